@@ -37,11 +37,8 @@ bool bytes_equal_ignoring_case(struct bytes a, struct bytes b)
 
 bool bytes_are_zero(struct bytes b)
 {
-    for (size_t i = 0; i < b.size; i++) {
-        if (b.data[i] != 0)
-            return false;
-    }
-    return true;
+    /* Each byte equals the next one. memcmp() is many times as fast as a loop over the bytes. */
+    return b.size == 0 || (b.data[0] == 0 && memcmp(b.data, b.data + 1, b.size - 1) == 0);
 }
 
 bool bytes_parse_u64(struct bytes text, uint64_t *out)
