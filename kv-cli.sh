@@ -221,7 +221,7 @@ hear_all() { # LOGIN: passes the replies on, except that to a login that was acc
     local reply=OK
     [[ -z $1 ]] || IFS= read -r reply
     if [[ $reply == OK || $reply == +OK ]]; then
-        cat
+        exec cat
     elif [[ -n $reply ]]; then
         printf '%s\n' "$reply"
     fi
@@ -296,6 +296,15 @@ find_fault() { # FILE with what talk() wrote to stderr: sets REASON, to '' if th
     done <"$1"
 }
 
+cut_last_reply() { # FILE: removes the reply to QUIT from its end; false if it is not there
+    local text
+    if IFS= read -rd '' -n 4096 text <"$1"; then # it is long, or holds NUL
+        tail -c 4 "$1" | cmp -s - <(printf '+OK\n') && truncate -s -4 "$1"
+    else # starting those programs would take a third of the time of a request
+        [[ $text == *$'+OK\n' ]] && printf '%s' "${text%????}" >"$1"
+    fi
+}
+
 exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     local node=$1 reply=$2 status
     # In the background, so that Ctrl-C need not wait for a node that does not answer.
@@ -305,10 +314,7 @@ exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     status=$?
     # Makes lines of the replies of the protocol of Redis.
     [[ -z ${RESP-} ]] || sed -i 's/\r$//; s/^-\(ERR \)\?/ERROR /' "$reply"
-    if ((status == 0)) && tail -c 4 "$reply" | cmp -s - <(printf '+OK\n'); then
-        truncate -s -4 "$reply"
-        return 0
-    fi
+    ((status == 0)) && cut_last_reply "$reply" && return
     REASON=$(head -c 1000 "$reply" | tr -d '\0' | head -n 1)
     [[ $REASON == ERROR* ]] && return "$EXIT_SERVER"
     can_grow "$reply" || cannot_copy "the answer of $node"
@@ -802,11 +808,12 @@ cmd_secret() {
 # --- commands that need the whole tree ------------------------------------------------------------
 
 eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs out first
-    local end=$((SECONDS + $1))
+    local begin=$SECONDS end=$((SECONDS + $1))
     shift
     until "$@"; do
         ((SECONDS < end)) || return 1
-        sleep 0.05
+        # Each attempt starts several programs: a long wait must not keep a core busy.
+        if ((SECONDS - begin < 2)); then sleep 0.05; else sleep 0.5; fi
     done
 }
 
