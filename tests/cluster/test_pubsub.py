@@ -113,7 +113,8 @@ class Publisher(threading.Thread):
                 pass
 
     def published_to_all(self):
-        return max((number for number, reached in self.reached.items() if reached == 2), default=-1)
+        so_far = self.reached.copy()  # the thread goes on adding to it
+        return max((number for number, reached in so_far.items() if reached == 2), default=-1)
 
 
 def check(publisher, subscriber):
