@@ -1,8 +1,8 @@
 """pytest wiring of the harness in kvtest.py."""
 
+import fcntl
 import hashlib
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -56,16 +56,16 @@ def node_packages():
     wanted = (REPOSITORY / "tests" / "clients" / "package.json").read_bytes()
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "simple-kv"
     directory = cache / f"clients-{hashlib.sha256(wanted).hexdigest()[:16]}"
-    if not directory.exists():
-        unfinished = cache / f"{directory.name}.{os.getpid()}"
-        unfinished.mkdir(parents=True)
-        (unfinished / "package.json").write_bytes(wanted)
-        subprocess.run(["npm", "install", "--package-lock=false", "--ignore-scripts", "--no-audit",
-                        "--no-fund", "--no-update-notifier"], cwd=unfinished, check=True, timeout=300)
-        try:
+    cache.mkdir(parents=True, exist_ok=True)
+    with open(cache / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # tests that run side by side wait for one installation
+        if not directory.exists():
+            unfinished = cache / f"{directory.name}.{os.getpid()}"
+            unfinished.mkdir()
+            (unfinished / "package.json").write_bytes(wanted)
+            subprocess.run(["npm", "install", "--package-lock=false", "--ignore-scripts", "--no-audit",
+                            "--no-fund", "--no-update-notifier"], cwd=unfinished, check=True, timeout=300)
             unfinished.rename(directory)
-        except OSError:  # another run was first
-            shutil.rmtree(unfinished)
     return directory / "node_modules"
 
 
