@@ -2,7 +2,7 @@ cmake_minimum_required(VERSION 3.25)
 project(simple-kv VERSION 0.1.0 LANGUAGES C)
 
 if(NOT CMAKE_BUILD_TYPE)
-    set(CMAKE_BUILD_TYPE Release)
+    set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
 option(SANITIZE "Build with AddressSanitizer and UndefinedBehaviorSanitizer" OFF)
 option(SANITIZE_THREADS "Build with ThreadSanitizer" OFF)
@@ -15,7 +15,8 @@ set(CMAKE_C_EXTENSIONS OFF)
 # Newer compilers and libraries bring new warnings, which must not keep users from building.
 set(CMAKE_COMPILE_WARNING_AS_ERROR ${BUILD_TESTS})
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
+set(CMAKE_C_FLAGS_RELEASE "-O2")
+set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
 # c-ares 1.28 deprecates functions whose successors Debian 12 does not have.
 add_compile_definitions(_POSIX_C_SOURCE=200809L CARES_NO_DEPRECATED)
 # The table of commands leaves out the fields that most commands do not need.
@@ -31,8 +32,9 @@ if(SANITIZE_THREADS)
     add_link_options(-fsanitize=thread)
 endif()
 if(FUZZ)
-    add_compile_options(-fsanitize=fuzzer-no-link
-                        -fsanitize-coverage-ignorelist=${PROJECT_SOURCE_DIR}/tests/fuzz/uncovered)
+    # Only for the code that fuzz targets contain: the unit tests and the simulator are built sooner without it.
+    set(fuzz_coverage -fsanitize=fuzzer-no-link
+                      -fsanitize-coverage-ignorelist=${PROJECT_SOURCE_DIR}/tests/fuzz/uncovered)
 endif()
 
 find_package(PkgConfig REQUIRED)
@@ -55,6 +57,7 @@ function(kv_library name)
     list(TRANSFORM patterns APPEND /*.c)
     file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${patterns})
     add_library(${name} STATIC ${sources})
+    target_compile_options(${name} PRIVATE ${fuzz_coverage})
 endfunction()
 
 kv_library(kv_base base)

@@ -1,5 +1,6 @@
 # Fuzz targets: -DFUZZ=ON, with clang. tests/fuzz/run runs them.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
+add_compile_options(${fuzz_coverage})
 
 # What they share, among it what the unit tests drive nodes, links and disks with.
 set(unit ${PROJECT_SOURCE_DIR}/tests/unit)
