@@ -46,7 +46,8 @@ def leftovers():
 @pytest.hookimpl(tryfirst=True)  # xdist reads the groups in the same hook
 def pytest_collection_modifyitems(items):
     for item in items:
-        item.add_marker(pytest.mark.xdist_group("machines" if hasattr(item.module, "Machine") else "cluster"))
+        if not item.get_closest_marker("xdist_group"):
+            item.add_marker(pytest.mark.xdist_group("machines" if hasattr(item.module, "Machine") else "cluster"))
 
 
 def pytest_sessionstart(session):

@@ -2,6 +2,7 @@
 # A Docker engine for the tests in this directory, on a bare Debian 12 and without a registry.
 #
 #   tests/docker/engine.sh start    have an engine and a base image; prints what to export
+#   tests/docker/engine.sh packages print the Debian packages that `start` would install first
 #   tests/docker/engine.sh status   say which engine `start` would use or has started
 #   tests/docker/engine.sh stop     end the private engine, if one runs
 #   tests/docker/engine.sh clean    stop, and remove everything that was cached
@@ -9,7 +10,7 @@
 # `start` uses the engine that `docker info` reaches, if there is one. Otherwise it starts a private
 # one (root only), with its own data, socket and process id, which touches no other engine's images.
 # The base image is debian:bookworm-slim if the engine has it or can pull it. Otherwise it is built
-# by debootstrap from the mirror that this machine's apt uses (or $DEBIAN_MIRROR). KV_TEST_SUITE=trixie
+# by mmdebstrap from the mirror that this machine's apt uses (or $DEBIAN_MIRROR). KV_TEST_SUITE=trixie
 # means Debian 13 instead of 12.
 #
 # Progress goes to stderr; stdout holds only lines for the shell:
@@ -39,12 +40,24 @@ need_root() {
     [ "$(id -u)" = 0 ] || fail "$1 needs root; or start a Docker engine of your own first"
 }
 
-# install PACKAGE... : those whose command is missing, as command=package
-install_missing() {
-    local pair missing=()
-    for pair in "$@"; do
-        command -v "${pair%%=*}" >/dev/null || missing+=("${pair#*=}")
-    done
+lacking() { # COMMAND PACKAGE: prints the package if its command is missing
+    command -v "$1" >/dev/null || echo "$2"
+}
+
+packages() {
+    lacking docker docker.io
+    docker compose version >/dev/null 2>&1 || lacking docker-compose docker-compose
+    ! docker info >/dev/null 2>&1 || return 0
+    lacking dockerd docker.io
+    lacking iptables iptables
+    lacking mmdebstrap mmdebstrap
+    # where the kernel enforces AppArmor, containers start only if its parser is there
+    ! grep -qs Y /sys/module/apparmor/parameters/enabled || lacking apparmor_parser apparmor
+}
+
+install_packages() { # those on stdin
+    local missing
+    mapfile -t missing < <(sort -u)
     [ ${#missing[@]} -gt 0 ] || return 0
     need_root "installing ${missing[*]}"
     say "installing ${missing[*]}"
@@ -65,15 +78,12 @@ private_pid() { # prints the id of the private engine if it lives
 
 start_private() {
     need_root "starting a Docker engine"
-    install_missing dockerd=docker.io iptables=iptables
-    # where the kernel enforces AppArmor, containers start only if its parser is there
-    if grep -qs Y /sys/module/apparmor/parameters/enabled; then
-        install_missing apparmor_parser=apparmor
-    fi
     mkdir -p "$cache_dir/engine" "$run_dir"
     [ -e /sys/class/net/docker0 ] || touch "$run_dir/made-docker0"
     say "starting a private engine (data in $cache_dir/engine, log in $engine_log)"
-    setsid dockerd --data-root "$cache_dir/engine" --exec-root "$run_dir/exec" \
+    # The engine starts itself again for each container and layer. Go's usual rate of garbage
+    # collection takes a third of that time.
+    GOGC=800 setsid dockerd --data-root "$cache_dir/engine" --exec-root "$run_dir/exec" \
         --pidfile "$pid_file" -H "$socket" >"$engine_log" 2>&1 9>&- </dev/null &
     local started=$! deadline=$((SECONDS + engine_timeout_s))
     until docker -H "$socket" info >/dev/null 2>&1; do
@@ -139,26 +149,17 @@ write_apt_config() { # DIR
         touch "$1/certs/ca-certificates.crt"
 }
 
-make_rootfs() { # TARBALL
-    local work mirror
-    need_root "debootstrap"
-    install_missing debootstrap=debootstrap
-    mirror=$(awk -v suite="$suite" '$2 == suite { print $1; exit }' <<<"$sources")
-    [ -n "$mirror" ] ||
-        fail "apt on this machine knows no archive of Debian; set DEBIAN_MIRROR=URL"
-    mkdir -p "$cache_dir"
-    work=$(mktemp -d "$cache_dir/rootfs.XXXXXX")
-    # shellcheck disable=SC2064  # the directory as it is now
-    trap "rm -rf '$work'" EXIT
-    say "building the base system of $suite by debootstrap (about a minute, once)"
-    debootstrap --variant=minbase "$suite" "$work/root" "$mirror" \
-        >"$cache_dir/debootstrap.log" 2>&1 ||
-        fail "debootstrap failed: $(tail -n 3 "$cache_dir/debootstrap.log")"
-    tar --numeric-owner --exclude='./var/cache/apt/*' --exclude='./var/lib/apt/lists/*' \
-        --exclude='./dev/*' -C "$work/root" -cf "$work/rootfs.tar" .
-    mv "$work/rootfs.tar" "$1"
-    rm -rf "$work"
-    trap - EXIT
+make_rootfs() { # TARBALL APT_CONFIG_DIR
+    need_root "mmdebstrap"
+    lacking mmdebstrap mmdebstrap | install_packages
+    [ -n "$sources" ] || fail "apt on this machine knows no archive of Debian; set DEBIAN_MIRROR=URL"
+    say "building the base system of $suite by mmdebstrap (once)"
+    # As in the public image, dpkg does not sync files, and apt fetches no translations.
+    mmdebstrap --variant=minbase --format=tar --dpkgopt=force-unsafe-io \
+        --aptopt='Acquire::Languages "none"' --aptopt="$2/apt.conf.d/99host" \
+        "$suite" "$1.new" - <"$2/sources.list" >"$cache_dir/mmdebstrap.log" 2>&1 ||
+        fail "mmdebstrap failed: $(tail -n 3 "$cache_dir/mmdebstrap.log")"
+    mv "$1.new" "$1"
 }
 
 build_base_image() { # NAME
@@ -167,16 +168,16 @@ build_base_image() { # NAME
     tarball=$cache_dir/rootfs-$suite-$arch.tar
     rootfs_image=simple-kv-tests/rootfs:$suite
     sources=$(debian_sources)
+    config=$(mktemp -d)
+    # shellcheck disable=SC2064  # the directory as it is now
+    trap "rm -rf '$config'" EXIT
+    write_apt_config "$config"
     # imported once only: every import is a new image, under which no cached layer would be found
     if ! docker image inspect "$rootfs_image" >/dev/null 2>&1; then
-        [ -s "$tarball" ] || make_rootfs "$tarball"
+        [ -s "$tarball" ] || make_rootfs "$tarball" "$config"
         say "importing $tarball"
         docker import "$tarball" "$rootfs_image" >/dev/null
     fi
-    config=$(mktemp -d)
-    # shellcheck disable=SC2064
-    trap "rm -rf '$config'" EXIT
-    write_apt_config "$config"
     printf '%s\n' "FROM $rootfs_image" 'COPY sources.list /etc/apt/' \
         'COPY apt.conf.d /etc/apt/apt.conf.d/' 'COPY certs /etc/ssl/certs/' \
         'CMD ["bash"]' >"$config/Dockerfile"
@@ -205,8 +206,7 @@ have_base_image() { # prints the base image's name if the engine has it, or can 
 
 start() {
     local base_image engine
-    install_missing docker=docker.io
-    docker compose version >/dev/null 2>&1 || install_missing docker-compose=docker-compose
+    packages | install_packages
     if private_pid >/dev/null; then
         engine=running
         say "the private engine runs already"
@@ -263,6 +263,7 @@ lock() {
 case "${1:-}" in
     start) lock && start ;;
     stop) lock && stop_private ;;
+    packages) packages ;;
     status) status ;;
     clean) lock && clean ;;
     *)
