@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # The one test command: installs what is missing, builds, and tests everything.
 #
-#   tests/run.sh            everything, about 15 minutes
+#   tests/run.sh            everything, about 12 minutes
 #   tests/run.sh unit       only some parts; any of: lint unit sim fuzz cluster bench docker
 #   tests/run.sh --long     everything, with an hour of the simulator, an hour of chaos, a minute of each
 #                           fuzz target, an upgrade from the last release, a Kubernetes, and the whole benchmark
 #                           instead of a smoke run of it
 #
-# What mostly waits (docker and cluster) runs beside what needs the processor: the builds, and then unit, sim,
-# and lint with fuzz. These give way to it. The output of a part that ran beside another one is shown when it has
-# ended. The whole benchmark comes last, alone; the figures of a smoke run do not matter.
+# What mostly waits (docker and cluster) starts as soon as it can. It runs beside what needs the processor: the
+# builds, and then unit, sim, and lint with fuzz. These give way to it. The output of a part that ran beside another
+# one is shown when it has ended. The whole benchmark comes last, alone; the figures of a smoke run do not matter.
 #
 # Needs Debian 12, and root (or sudo) where something has to be installed. Each part's output is shown
 # and kept in build-test/logs. The last line counts what passed and failed; the exit status is 1 if
@@ -22,6 +22,8 @@ all_parts=(lint unit sim fuzz cluster bench docker)
 out="build-test"
 logs=$out/logs
 unit_timeout_s=900 # a test that hangs does not hold up the rest
+# These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
+many_starts=(tests/cluster/test_cli*.py tests/cluster/test_crash*.py)
 passed=0
 failed=0
 skipped=0
@@ -33,10 +35,12 @@ as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
 }
 
-install_packages() {
-    local wanted missing=()
-    mapfile -t wanted < <(cat docker/packages-*.txt tests/packages.txt | sort -u)
-    for package in "${wanted[@]}"; do
+wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; } # PART
+
+install_packages() { # those on stdin
+    local packages package missing=()
+    mapfile -t packages < <(sort -u)
+    for package in "${packages[@]}"; do
         # A Node.js that is not Debian's brings npm with it, and cannot be installed beside Debian's.
         case $package in
         nodejs | npm) ! command -v npm >/dev/null || continue ;;
@@ -49,6 +53,13 @@ install_packages() {
     as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q &&
         as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
             "${missing[@]}"
+}
+
+# What the builds and the Docker tests need. Those of tests/packages-late.txt are installed while these run.
+first_packages() {
+    cat docker/packages-*.txt tests/packages.txt
+    [ "$long" = 0 ] || { echo lintian && cat tests/packages-late.txt; } # Kubernetes needs etcd
+    ! wanted docker || tests/docker/engine.sh packages
 }
 
 # Programs that Debian does not have, or only in older versions. Tests without theirs are skipped.
@@ -143,15 +154,20 @@ build() { # DIRECTORY COMPILER CMAKE_OPTIONS...
     shift 2
     cmake -S . -B "$directory" -G Ninja -DCMAKE_C_COMPILER="$compiler" -DBUILD_TESTS=ON \
         -DCMAKE_EXPORT_COMPILE_COMMANDS=ON "$@" &&
-        cmake --build "$directory"
+        nice -n 5 cmake --build "$directory"
 }
 
-# Sanitized programs are large: a build type with its own flags, and another linker, make them sooner.
-build_all() {
-    check "build gcc" build "$out/gcc" gcc &&
-        check "build clang sanitized" build "$out/clang-asan" clang -DSANITIZE=ON -DFUZZ=ON \
-            -DCMAKE_BUILD_TYPE=Sanitized -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" \
-            -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld
+# Line numbers are enough for valgrind and the sanitizers. With no more than these, and with another linker, the
+# programs are built sooner.
+build_plain() {
+    check "build gcc" build "$out/gcc" gcc -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS=-g1 \
+        -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld
+}
+
+build_sanitized() {
+    check "build clang sanitized" build "$out/clang-asan" clang -DSANITIZE=ON -DFUZZ=ON \
+        -DCMAKE_BUILD_TYPE=Sanitized -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" \
+        -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld
 }
 
 # --- the parts -------------------------------------------------------------------------------
@@ -206,8 +222,12 @@ run_unit() {
     # Random tests are long enough once. Sanitized ones take ten times as long.
     [ "$long" = 1 ] || local -x KV_ROUNDS=10
     unit_counted "unit clang sanitized" "$out/clang-asan"
-    # For memory that was never written: the sanitizers above find leaks, and all other errors.
-    unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1
+}
+
+# For memory that was never written: the sanitizers find leaks, and all other errors.
+run_unit_valgrind() {
+    [ "$long" = 1 ] || local -x KV_ROUNDS=10
+    unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1 --keep-stacktraces=none
 }
 
 # The stories that once went wrong, each with the line that says what it caught.
@@ -252,22 +272,31 @@ run_fuzz() {
     check "fuzz" tests/fuzz/run "$out/clang-asan"
 }
 
-run_cluster() {
+set_cluster_amounts() {
     [ "$long" = 0 ] || export KV_CHAOS_SECONDS=3600 KV_JOIN_KEYS=5000000 KV_CRASH_ROUNDS=500 \
         KV_DAMAGE_ROUNDS=300 KV_CONFORMANCE_ROUNDS=300
-    # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
-    local many_starts=(tests/cluster/test_cli*.py tests/cluster/test_crash*.py)
+}
+
+# Most cluster tests wait most of the time, so several files run side by side.
+run_cluster_plain() {
+    local -x KV_BINARY=$PWD/$out/gcc/simple-kv
+    local memory="memory or idle" # what a sanitizer's own memory would hide
+    set_cluster_amounts
+    pytest_counted "cluster starts" -n 6 --dist loadfile "${many_starts[@]}" -k "not ($memory)"
+    pytest_counted "cluster memory" tests/cluster -k "$memory"
+}
+
+run_cluster_sanitized() {
+    local -x KV_BINARY=$PWD/$out/clang-asan/simple-kv KV_SANITIZED=1
     # Freed memory is kept from use for a while, but little of it: new pages took a fifth of the time.
     local -x ASAN_OPTIONS=quarantine_size_mb=8
-    # Most of these tests wait most of the time, so several files run side by side.
-    KV_BINARY=$PWD/$out/clang-asan/simple-kv KV_SANITIZED=1 pytest_counted "cluster sanitized" \
-        -n 6 --dist loadfile "${many_starts[@]/#/--ignore=}" tests/cluster
-    KV_BINARY=$PWD/$out/gcc/simple-kv pytest_counted "cluster starts" -n 6 --dist loadfile "${many_starts[@]}"
+    set_cluster_amounts
+    # The test of a slow peer's memory always starts plain nodes, and "cluster memory" runs it.
+    pytest_counted "cluster sanitized" -n 6 --dist loadfile "${many_starts[@]/#/--ignore=}" tests/cluster \
+        -k "not (slow_peer and memory)"
     # A few tests with I/O threads. test_io_threads.py is among those above.
-    KV_TEST_IO_THREADS=2 KV_BINARY=$PWD/$out/clang-asan/simple-kv KV_SANITIZED=1 \
-        pytest_counted "cluster threads" tests/cluster/test_one_turn.py tests/cluster/test_shutdown.py
-    # What a sanitizer's own memory would hide.
-    KV_BINARY=$PWD/$out/gcc/simple-kv pytest_counted "cluster memory" tests/cluster -k "memory or idle"
+    KV_TEST_IO_THREADS=2 pytest_counted "cluster threads" -n 2 \
+        tests/cluster/test_one_turn.py tests/cluster/test_shutdown.py
     [ "$long" = 0 ] || run_races
 }
 
@@ -281,16 +310,17 @@ run_races() {
 # The newest Redis and Valkey, which cannot be installed into the same directory.
 install_stores() {
     local name
+    command -v micromamba >/dev/null || return 0
     for name in redis valkey; do
         [ -x "$out/$name/bin/$name-server" ] ||
-            micromamba create -q -y -p "$out/$name" --override-channels -c conda-forge "$name-server" || return 1
+            micromamba create -q -y -p "$out/$name" --override-channels -c conda-forge "$name-server"
     done
 }
 
 run_bench() {
     local quick=(--quick)
     [ "$long" = 0 ] || quick=()
-    if install_stores; then
+    if [ -x "$out/redis/bin/redis-server" ] && [ -x "$out/valkey/bin/valkey-server" ]; then
         check "bench" "$python" tests/bench/run "${quick[@]}" "$out/gcc/simple-kv"
     else
         say "bench: skipped, because Redis and Valkey could not be installed from conda-forge"
@@ -306,13 +336,14 @@ run_docker() {
         tests/docker/test_compose_document.py tests/docker/test_compose_balancer.py
 }
 
-# Runs those of the parts that are wanted, and leaves what they counted for add_counts.
-lane() { # NAME PARTS...
-    local name=$1 part
+# Runs the steps whose parts are wanted, and leaves what they counted for add_counts. A step is a part, or a
+# piece of one, such as unit_valgrind.
+lane() { # NAME STEPS...
+    local name=$1 step
     shift
     passed=0 failed=0 skipped=0 failures=()
-    for part in "$@"; do
-        [[ " ${parts[*]} " != *" $part "* ]] || "run_$part"
+    for step in "$@"; do
+        ! wanted "${step%%_*}" || "run_$step"
     done
     printf '%s\n' "$passed $failed $skipped" "${failures[@]}" >"$logs/$name.counts"
 }
@@ -344,37 +375,55 @@ show_failures() {
     printf 'failed: %s\n' "${failures[@]}"
 }
 
-# Starts a lane that gives way to those in front.
-lane_behind() { # NAME PARTS...
-    (renice -n 10 "$BASHPID" >/dev/null && lane "$@") >"$logs/$1.log" 2>&1 &
+# Starts a lane beside the others. With a niceness above 0, it gives way to them.
+start_lane() { # NICENESS NAME STEPS...
+    (renice -n "$1" "$BASHPID" >/dev/null; lane "${@:2}") >"$logs/$2.log" 2>&1 &
+    lanes+=("$2")
+}
+
+# Builds the plain programs while the last packages are installed.
+prepare_plain() {
+    local installing status
+    install_packages <tests/packages-late.txt >"$logs/packages.log" 2>&1 &
+    installing=$!
+    build_plain
+    status=$?
+    wait "$installing" || { count_one packages 1 && status=1; }
+    cat "$logs/packages.log"
+    return "$status"
 }
 
 run_lanes() {
-    local beside=(bench) last=()
+    local beside=(bench) last=() lanes=() built=0 name plain
     [ "$long" = 0 ] || { beside=() && last=(bench); }
     rm -f "$logs"/lane-*
-    (lane lane-docker docker) >"$logs/lane-docker.log" 2>&1 & # it builds its image by itself
-    if build_all; then
-        lane_behind lane-lint lint fuzz "${beside[@]}"
-        lane_behind lane-unit unit
-        lane_behind lane-sim sim
-        (lane lane-cluster cluster)
-        wait
-        cat "$logs/lane-lint.log" "$logs/lane-unit.log" "$logs/lane-sim.log"
-        (lane lane-bench "${last[@]}")
-        add_counts lane-lint
-        add_counts lane-unit
-        add_counts lane-sim
-        add_counts lane-cluster
-        add_counts lane-bench
+    start_lane 0 lane-docker docker # it builds its image by itself
+    if prepare_plain; then
+        start_lane 0 lane-plain cluster_plain
+        plain=$!
+        build_sanitized && built=1
+    fi
+    if [ "$built" = 1 ]; then
+        start_lane 10 lane-lint lint fuzz "${beside[@]}"
+        start_lane 10 lane-unit unit
+        start_lane 10 lane-valgrind unit_valgrind
+        start_lane 10 lane-sim sim
+        wait "$plain" # all cluster tests use the same ports
+        (lane lane-sanitized cluster_sanitized)
+        add_counts lane-sanitized
     fi
     wait
-    cat "$logs/lane-docker.log"
-    add_counts lane-docker
+    for name in "${lanes[@]}"; do
+        cat "$logs/$name.log"
+        add_counts "$name"
+    done
+    [ "$built" = 1 ] || return
+    (lane lane-bench "${last[@]}")
+    add_counts lane-bench
 }
 
 main() {
-    local argument
+    local argument installing
     parts=()
     long=0
     for argument in "$@"; do
@@ -389,11 +438,14 @@ main() {
     done
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
     mkdir -p "$logs"
-    install_packages || {
+    first_packages | install_packages &
+    installing=$!
+    install_programs # meanwhile: apt uses one core only
+    ! wanted bench || install_stores
+    wait "$installing" || {
         echo "tests/run.sh: the packages could not be installed" >&2
         exit 1
     }
-    install_programs
     run_lanes
     say "done"
     [ ${#failures[@]} = 0 ] || show_failures
