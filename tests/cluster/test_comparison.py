@@ -32,7 +32,7 @@ def test_tombstones_beyond_their_memory_are_dropped_and_the_cut_off_node_brings_
     net.plug("c")
     cluster.wait_linked()
     assert cluster.wait_equal(deadline_s=25) == KEYS + 10
-    assert c.number("comparisons_received") > 0
+    eventually(lambda: c.number("comparisons_received") > 0, 10, "the comparison ends, after its last delete")
     for node in cluster:
         assert node.cmd("EXISTS", "k000000", f"k{KEYS - 1:06}") == "0", node.name
         assert node.cmd("EXISTS", f"k{KEYS:06}", "own9") == "2", node.name

@@ -54,7 +54,7 @@ def test_a_node_away_past_forget_after_keeps_its_new_writes_and_loses_what_was_d
         assert node.cmd("GET", "new49") == "from c"
         assert node.number("members_forgotten") == 0
         assert node.number("divergence_repaired") == 0
-    assert sum(node.number("comparisons_received") for node in cluster) > 0
+    eventually(lambda: any(node.number("comparisons_received") for node in cluster), 10, "a comparison ends")
     a.cmd("SET", "k7", "new life")
     cluster.wait_everywhere("k7", "new life")
 
