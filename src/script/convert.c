@@ -98,6 +98,16 @@ static void convert_status(lua_State *lua, const uint8_t **at)
     lua_setfield(lua, -2, "ok");
 }
 
+/* Lua reads the digits, and "inf", too. */
+static void convert_digits(lua_State *lua, const uint8_t **at)
+{
+    lua_createtable(lua, 0, 1);
+    convert_push(lua, convert_line(at));
+    lua_pushnumber(lua, lua_tonumber(lua, -1));
+    lua_setfield(lua, -3, "double");
+    lua_pop(lua, 1);
+}
+
 /* Pushes the element at *at, and moves behind it. Knows the types that reply.h writes. */
 static void convert_element(lua_State *lua, const uint8_t **at)
 {
@@ -119,6 +129,8 @@ static void convert_element(lua_State *lua, const uint8_t **at)
         convert_list(lua, at);
     } else if (type == '=') {
         convert_verbatim(lua, at);
+    } else if (type == ',') {
+        convert_digits(lua, at);
     } else if (type == '_') {
         convert_line(at);
         lua_pushnil(lua);

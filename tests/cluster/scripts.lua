@@ -102,6 +102,9 @@ redis.setresp()
 redis.setresp(3) return redis.call('get','nokey')
 redis.setresp(3) return {redis.call('get','nokey')==nil,true,false}
 redis.setresp(3) return true
+redis.setresp(3) redis.call('zadd','z',0.1,'a','inf','b','-inf','c') return redis.call('zrange','z',0,-1,'withscores')
+redis.setresp(3) return {redis.call('zincrby','z',2,'a').double*10,redis.call('zmscore','z','b','nobody','c')}
+redis.setresp(3) redis.call('geoadd','g',13.4,52.5,'a') return redis.call('geopos','g','a')
 redis.setresp(3) return false
 return {double=3.25}
 return {double=1/0}

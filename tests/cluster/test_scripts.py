@@ -18,7 +18,8 @@ SCRIPTS = [line for line in (Path(__file__).parent / "scripts.lua").read_text().
 WORDS = ("2", "k1", "k2", "a1", "5", "a3")
 COMMANDS = ("get", "set", "incr", "decrby", "incrbyfloat", "append", "getrange", "strlen", "mget", "mset",
             "exists", "del", "type", "getset", "setbit", "getbit", "bitcount", "bitpos", "bitop", "rename", "copy",
-            "lcs", "ttl", "persist", "ping", "echo", "touch")
+            "lcs", "ttl", "persist", "ping", "echo", "touch", "hset", "hget", "hmget", "sadd", "sismember", "rpush",
+            "lrange", "lpop")
 VALUES = ("1", "-2.5", "'text'", "true", "false", "nil", "{}", "{1, 'x', {2}}", "{ok = 'fine'}", "{err = 'NO way'}",
           "{1, nil, 3}", "1e20", "{double = 0.1}", "{map = {a = 1}}", "{big_number = '12'}", "cjson.encode({1, 'x'})",
           "cmsgpack.pack(5, 'x')", "redis.sha1hex('x')", "bit.band(7, 11)", "struct.pack('>I2s', 5, 'x')")
