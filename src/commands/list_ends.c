@@ -60,7 +60,8 @@ static void trim(struct command_call *call)
     struct bytes key = call->words[1];
     uint64_t count = parts_count(&list);
     struct lists_range kept = lists_range(&list, first, last);
-    bool trimmed = kept.end == 0 /* with one record */
+    /* A delete needs only one record, but would also end what other nodes have pushed meanwhile. */
+    bool trimmed = kept.end == 0 && !call->replica->has_peers
                        ? command_delete(call, key) >= 0
                        : remove_items(call, key, kept.end, count - kept.end, &begin) &&
                              remove_items(call, key, 0, kept.first, &begin);

@@ -111,6 +111,8 @@ PAIR_TEST(2, items_that_two_nodes_push_at_once_both_stay)
     client_assert_both(p, "LRANGE l 0 -1", "4\ne\nb\nc\nd");
     client_write_both(p, "LTRIM l 1 0", "RPUSH l f");
     client_assert_both(p, "LRANGE l 0 -1", "1\nf");
+    client_write_both(p, "RPUSH l g", "LTRIM l 100 -1");
+    client_assert_both(p, "LRANGE l 0 -1", "1\ng");
 }
 
 /* Within the first seconds, peers may link that know this node, and have the same list. */
