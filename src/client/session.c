@@ -70,6 +70,10 @@ bool session_wants_input(const struct session *s)
 {
     if (s->closing || s->input_ended || (s->user == NULL && session_output_is_full(s)))
         return false;
+    /* Only the end of its input shows that a waiting client has gone, and must not get an item. */
+    if (s->job != NULL && s->job->waits)
+        return buffer_size(&s->in) < s->clients->replica->config.max_query_bytes ||
+               !session_input_is_long(s);
     return s->job == NULL || s->job->reads || !session_input_is_long(s);
 }
 

@@ -207,7 +207,7 @@ def test_a_timeout_ends_the_wait_in_time(kv, redis):
             assert blocked_clients(conn) == 0
 
 
-@pytest.mark.parametrize("goes", ["close", "half close", "reset", "killed"])
+@pytest.mark.parametrize("goes", ["close", "close after a long pipeline", "half close", "reset", "killed"])
 def test_a_client_that_has_gone_takes_no_item(kv, redis, goes):
     node = kv.node()
     for server in redis, node:
@@ -225,6 +225,7 @@ def test_a_client_that_has_gone_takes_no_item(kv, redis, goes):
                 client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 client.close()
             else:
+                client.send(encode(["ECHO", "x" * 100_000]) * (30 if "pipeline" in goes else 0))
                 client.close()
             eventually(lambda: blocked_clients(conn) <= 1, 10, "the client has gone")
             conn.value("RPUSH", "b", "1")
