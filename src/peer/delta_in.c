@@ -227,7 +227,9 @@ static void complete_delta(struct link *l)
         l->replica->unconfirmed_stamp = d->unconfirmed_stamp;
     if (d->scrub) {
         uint64_t brought = d->records + d->entries;
-        l->scrub.budget -= brought < l->scrub.budget ? brought : l->scrub.budget;
+        uint64_t within = brought < l->scrub.budget ? brought : l->scrub.budget;
+        l->scrub.budget -= within;
+        l->scrub.excess = brought - within;
         return;
     }
     /* Merge `dropped` first: if memory then runs out, the node only compares too much. */

@@ -136,6 +136,24 @@ COMPARING_TEST(link_scrub_goes_on_where_it_stopped_when_it_has_brought_enough)
     assert_int_equal(c->f.node->replica.counters.divergence_repaired, 0);
 }
 
+COMPARING_TEST(link_scrub_pauses_after_a_group_that_has_brought_very_much)
+{
+    struct comparing *c = *state;
+    static struct peer_entry entries[LINK_SCRUB_ENTRIES];
+    hold(c, c->keys[0], 2000, UNKNOWN_ORIGIN);
+    comparing_link(c);
+    tell_nothing(c);
+    assert_int_equal(requested_group(c), GROUP_OF(c->partition));
+    c->f.node->mesh.delta_source->delta_in.entries = 2 * LINK_SCRUB_EXCESS_ENTRIES;
+    serve(c, GROUP_OF(c->partition), NULL, entries, LINK_SCRUB_ENTRIES);
+    for (int i = 0; i < 2; i++) {
+        tell_nothing(c);
+        assert_int_equal(requested_group(c), -1);
+    }
+    tell_nothing(c);
+    assert_int_equal(requested_group(c), GROUP_OF(c->partition));
+}
+
 /* --- what is found ------------------------------------------------------------------------- */
 
 COMPARING_TEST(link_scrub_lets_what_is_late_flow_and_counts_nothing)

@@ -67,6 +67,10 @@
 /* Entries that scrubs may bring per DIGEST. The remaining groups wait for the next one. */
 #define LINK_SCRUB_ENTRIES 20000u
 
+/* A group is compared as a whole, and one with a large collection can bring many more. Then one DIGEST is ignored for
+ * each so many of them. Otherwise nodes would compare a large, busy collection all the time. */
+#define LINK_SCRUB_EXCESS_ENTRIES 500000u
+
 /* Maximum entries that a receiver keeps of a partition, until it has compared them. */
 #define LINK_LIST_ENTRIES_MAX (4u << 20)
 
@@ -159,6 +163,7 @@ struct link_scrub {
     uint32_t group; /* next to compare */
     uint32_t left; /* groups not compared yet */
     uint64_t budget; /* entries that may still arrive before the next DIGEST */
+    uint64_t excess; /* entries that have arrived beyond the budget, and not been made up for */
     uint64_t told[STORE_GROUPS]; /* the sender's digests */
 };
 
