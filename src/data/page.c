@@ -74,10 +74,10 @@ void page_splice(struct page *p, uint32_t offset, bool old, size_t bytes)
         page_note_last(p);
 }
 
-/* Returns an empty page with a little more room than needed. */
-static struct page *page_roomy(struct memory *m, size_t bytes)
+/* Returns an empty page for cells like those of `p`, perhaps with a little more room than needed. */
+static struct page *page_roomy(struct memory *m, const struct page *p, size_t bytes)
 {
-    size_t more = bytes + (bytes > PAGE_SMALL_BYTES ? bytes / PAGE_SPARE : 0);
+    size_t more = bytes + (bytes > PAGE_SMALL_BYTES && !page_is_sorted(p) ? bytes / PAGE_SPARE : 0);
     if (more > PAGE_BYTES)
         more = bytes > PAGE_BYTES ? bytes : PAGE_BYTES;
     return page_new(m, more);
@@ -86,7 +86,7 @@ static struct page *page_roomy(struct memory *m, size_t bytes)
 struct page *page_part(struct memory *m, const struct page *p, uint32_t first, uint32_t end,
                        unsigned count)
 {
-    struct page *part = page_roomy(m, end - first);
+    struct page *part = page_roomy(m, p, end - first);
     if (part == NULL)
         return NULL;
     page_append(part, p, first, end, count);
@@ -98,7 +98,7 @@ struct page *page_copy(struct memory *m, const struct page *p, uint32_t offset, 
                        size_t bytes)
 {
     size_t before = old ? cell_size(p->cells + offset) : 0;
-    struct page *copy = page_roomy(m, p->used + bytes - before);
+    struct page *copy = page_roomy(m, p, p->used + bytes - before);
     if (copy == NULL)
         return NULL;
     memcpy(copy->cells, p->cells, offset);

@@ -13,9 +13,12 @@
 #include "kv/base/allocator.h"
 
 /* Maximum bytes of cells, unless there is only one cell, which can have any size. More would cost time to
- * search, fewer would cost memory. */
-#define PAGE_BYTES     1024u
-#define PAGE_CELLS_MAX (PAGE_BYTES / 12u)
+ * search, fewer would cost memory. A sorted set has each member twice, so its pages are larger, and have no room to
+ * grow. */
+#define PAGE_BYTES        1024u
+#define PAGE_SORTED_BYTES 2048u
+#define PAGE_CELLS_MAX    (PAGE_SORTED_BYTES / 12u)
+_Static_assert(PAGE_CELLS_MAX <= UINT8_MAX, "see struct node");
 
 /* Counts what it allocates. */
 struct memory {
@@ -54,6 +57,17 @@ struct page {
 static inline struct bytes page_cell(struct page *p, uint32_t offset)
 {
     return bytes_of(p->cells + offset, cell_size(p->cells + offset));
+}
+
+/* True if the first cell belongs to a sorted set. */
+static inline bool page_is_sorted(const struct page *p)
+{
+    return p->cells[0] >> CELL_KIND_SHIFT >= RECORD_SCORE;
+}
+
+static inline size_t page_bytes_max(const struct page *p)
+{
+    return page_is_sorted(p) ? PAGE_SORTED_BYTES : PAGE_BYTES;
 }
 
 /* Returns the offset of the i-th cell. */

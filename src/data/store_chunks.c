@@ -100,21 +100,38 @@ static uint64_t chunk_hash(const struct store *s, const struct entry *e)
     return hash_seeded(bytes_of(entry_key(e), entry_key_bytes(e)), s->hash_seed);
 }
 
+/* Doubles the buckets. HASH_EXPAND_BUCKETS() would read every chunk, which takes 15 ms for the million tombstones of
+ * a queue. But a chunk's hash is its number, so each one stays in its bucket. Returns false if out of memory. */
+static bool chunk_double_buckets(struct store *s, struct partition *p)
+{
+    UT_hash_table *table = p->chunks->hh.tbl;
+    size_t bytes = table->num_buckets * sizeof *table->buckets;
+    UT_hash_bucket *buckets = store_alloc(s, 2 * bytes);
+    if (buckets == NULL)
+        return false;
+    memcpy(buckets, table->buckets, bytes);
+    store_release(s, table->buckets, bytes);
+    table->buckets = buckets;
+    table->num_buckets *= 2;
+    table->log2_num_buckets++;
+    chunk_note_table(p);
+    return true;
+}
+
 /* Adds the next number: its chunk gets about half of the keys of another one. If out of memory, that
  * has to wait, and chunks become fuller.
  *
  * The keys that stay keep their order, because cursors depend on it. */
 static void chunk_split(struct store *s, struct partition *p)
 {
-    bool oom = false;
     uint32_t number = p->numbers, bit = 1u << (31 - __builtin_clz(number));
-    if (number > p->bucket_mask) {
-        HASH_EXPAND_BUCKETS(hh, p->chunks->hh.tbl, oom);
-        chunk_note_table(p);
-    }
-    struct chunk *old = oom ? NULL : chunk_at(p, number - bit);
+    if (number > p->bucket_mask && !chunk_double_buckets(s, p))
+        return;
+    /* Only now, so that doubling touches no more new pages than it must. */
+    p->chunks->hh.tbl->buckets[number] = (UT_hash_bucket){0};
+    struct chunk *old = chunk_at(p, number - bit);
     struct chunk *added = old == NULL ? NULL : chunk_new(s, p, number, old->room);
-    if (oom || (old != NULL && added == NULL))
+    if (old != NULL && added == NULL)
         return;
     p->numbers++;
     if (old == NULL)

@@ -117,30 +117,29 @@ static void rank_as_before(struct merge *m, struct bytes member, struct rank bef
         tree_remove(&m->tree, &at);
 }
 
-/* Visits the members of which a trim leaves only some increments. */
+/* Visits the members of which a trim leaves only some increments. It reads no other pages than the trim does, so an
+ * EXPIRE, which trims nothing, reads none. */
 static int change_ranks(struct merge *m, uint64_t since, bool trims)
 {
-    struct tree t = {&m->store->forest, m->tree.root};
-    uint64_t count = t.root == NULL || tree_greatest_kind(t.root) != RECORD_RANK
-                         ? 0
-                         : tree_rank_from(&t, part_order_of(RECORD_RANK, 0));
+    if (m->tree.root == NULL || tree_greatest_kind(m->tree.root) != RECORD_RANK)
+        return 0;
+    uint64_t i = tree_rank_from(&m->tree, part_order_of(RECORD_SCORE, 0));
     struct tree_place at;
     struct cell c;
-    uint64_t i = tree_rank_from(&t, part_order_of(RECORD_SCORE, 0));
-    for (bool more = i < count && tree_at(&t, i, &at); i < count; i++, more = tree_next(&at)) {
-        CHECK(more);
+    for (bool in_page = false; in_page || tree_find_mixed(&m->tree, since, &i, &at); i++) {
         cell_read(tree_cell(&at), &c);
-        if (!c.counted)
-            continue;
+        if (c.kind == RECORD_RANK)
+            break;
         struct rank before = rank_from(&c, 0), after = rank_from(&c, since);
-        if (before.since == after.since || after.since == UINT64_MAX)
+        if (before.since == after.since || after.since == UINT64_MAX) {
+            in_page = at.slot + 1u < at.page->node.count && tree_next(&at);
             continue;
+        }
+        in_page = false; /* the member keeps its place, but its page may be replaced */
         if (!trims)
             rank_as_before(m, c.name, before, after);
         else if (rank_anew(m, c.name, before, after) != 0)
             return -ENOMEM;
-        /* The member has the same place as before, but its page may have been replaced. */
-        CHECK(tree_at(&m->tree, i, &at));
     }
     return 0;
 }

@@ -162,19 +162,15 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
     while (n->level > 0)
         n = descend(at, n, child_for(t->forest, as_inner(n), target));
     at->page = as_page(n);
+    if (target->order >> PART_ORDER_BITS >= RECORD_SCORE && at->height > 0) {
+        prefetch_node(
+            n); /* the cells are read one after the other, and each could miss the cache */
+        prefetch_node((const struct node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
+    }
     if (part_has_name_order((uint8_t)(target->order >> PART_ORDER_BITS)))
         find_in_order(t->forest, at->page, target, at);
     else
         find_cell(t->forest, at->page, target, at);
-}
-
-/* What searches read first: a page, or the children of an inner node. */
-#define PREFETCH_NODE_BYTES 1024u
-
-static void prefetch_node(const struct node *n)
-{
-    for (size_t i = 0; i < PREFETCH_NODE_BYTES; i += 64)
-        __builtin_prefetch((const uint8_t *)n + i);
 }
 
 void tree_prefetch(struct node **nodes, const struct bytes *names, size_t count)

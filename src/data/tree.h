@@ -138,6 +138,10 @@ static inline bool tree_next(struct tree_place *at)
     return tree_settle(at);
 }
 
+/* Finds the next cell, from *rank on, of a page from which tree_trim() would perhaps remove something, but not all. Sets
+ * *rank to its rank. False if there is none. */
+bool tree_find_mixed(const struct tree *t, uint64_t since, uint64_t *rank, struct tree_place *at);
+
 /* Removes all that began before `since`. Whole subtrees are only put aside. Needs no memory. */
 void tree_trim(struct tree *t, uint64_t since);
 

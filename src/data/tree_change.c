@@ -219,7 +219,7 @@ static int put_step(struct tree *t, const struct target *target, struct tree_pla
         return 0;
     }
     size_t others = p->used - (at->found ? tree_cell(at).size : 0);
-    if (others == 0 || others + size <= PAGE_BYTES)
+    if (others == 0 || others + size <= page_bytes_max(p))
         return put_here(t, at, size);
     /* A small cell fits after a split in the middle. A large one goes between two pages. */
     unsigned count = p->node.count;
@@ -270,7 +270,7 @@ static struct page *page_to_join(struct tree_place *at)
     if (parent == NULL || at->above[at->height - 1].index + 1u == parent->node.count)
         return NULL;
     struct page *next = as_page(parent->children[at->above[at->height - 1].index + 1].node);
-    return at->page->used + next->used > PAGE_BYTES / 2 ? NULL : next;
+    return at->page->used + next->used > page_bytes_max(next) / 2 ? NULL : next;
 }
 
 /* Gives memory back after a removal: joins the page with the next one, or makes it smaller. If out of

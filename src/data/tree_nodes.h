@@ -59,6 +59,15 @@ static inline void inner_remove(struct inner *n, unsigned i)
     memmove(sums(n) + i, sums(n) + i + 1, after * sizeof(struct sum));
 }
 
+/* What searches read first: a page, or the children of an inner node. */
+#define PREFETCH_NODE_BYTES 1024u
+
+static inline void prefetch_node(const struct node *n)
+{
+    for (size_t i = 0; i < PREFETCH_NODE_BYTES; i += 64)
+        __builtin_prefetch((const uint8_t *)n + i);
+}
+
 /* Returns the sum of the cells below a node. */
 struct sum tree_node_sum(const struct forest *f, struct node *n);
 

@@ -35,6 +35,30 @@ void tree_clear(struct tree *t)
     t->root = NULL;
 }
 
+/* Like tree_find_mixed(), with ranks that count from the node's first cell. */
+static bool find_mixed(struct node *n, uint64_t since, uint64_t *rank)
+{
+    uint64_t first = 0;
+    if (n->level == 0)
+        return *rank < n->count;
+    for (unsigned i = 0; i < n->count; i++) {
+        const struct sum *sum = &sums(as_inner(n))[i];
+        uint64_t within = *rank > first ? *rank - first : 0;
+        if (within < sum->count && sum->oldest < since && sum->newest >= since &&
+            find_mixed(as_inner(n)->children[i].node, since, &within)) {
+            *rank = first + within;
+            return true;
+        }
+        first += sum->count;
+    }
+    return false;
+}
+
+bool tree_find_mixed(const struct tree *t, uint64_t since, uint64_t *rank, struct tree_place *at)
+{
+    return t->root != NULL && find_mixed(t->root, since, rank) && tree_at(t, *rank, at);
+}
+
 /* Moves the cells that stay together, in one pass. */
 static void trim_page(struct page *p, uint64_t since)
 {
@@ -57,8 +81,11 @@ static void trim_page(struct page *p, uint64_t since)
 static struct node *trim_pages(struct forest *f, struct inner *n, uint64_t since)
 {
     unsigned stay = 0;
-    for (unsigned i = 0; i < n->node.count; i++)
+    for (unsigned i = 0; i < n->node.count; i++) {
         stay += sums(n)[i].newest >= since;
+        if (sums(n)[i].newest >= since && sums(n)[i].oldest < since)
+            prefetch_node(n->children[i].node);
+    }
     struct inner *kept = inner_new(f, n->node.level, stay);
     if (kept == NULL)
         return &n->node;
