@@ -236,6 +236,7 @@ void store_drop_over_parts(struct store *s, struct place *at)
     merge_count_parts(&m, &SUM_EMPTY, &after);
     entry_forget(at->entry);
     entry_record(at->entry, s->forest.origins, &m.base);
+    count_again(&m); /* without the value that has expired */
     merge_end(&m);
 }
 

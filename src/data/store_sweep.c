@@ -91,6 +91,33 @@ bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
     return seen >= budget;
 }
 
+/* Everything that began before a stamp in `dropped` is here: see replica_life(). So no EXPIRE can come any more. */
+uint64_t store_drop_again(struct store *s, uint32_t partition, const struct vector *dropped)
+{
+    const struct partition *p = &s->partitions[partition];
+    uint64_t settled = vector_greatest(dropped, UINT64_MAX), keys = p->keys;
+    struct store_cursor c;
+    struct record rec;
+    struct place at;
+    if ((s->features & RECORD_PARTS) == 0 ||
+        (p->expires_min > stamp_wall_ms(settled) && p->tombstone_min > settled))
+        return 0;
+    store_cursor_open(&c, s, partition);
+    while (store_cursor_next_key(&c, &rec)) {
+        if (rec.expires_ms == 0 || record_ended(&rec) > settled ||
+            !vector_covers(dropped, rec.origin, rec.stamp) ||
+            store_parts_newest(s, &rec) < record_end(&rec))
+            continue;
+        store_locate(s, rec.database, rec.key, &at);
+        if (!rec.tombstone && !store_hide_parts(s, &at))
+            continue; /* out of memory: tombstone_gc() does it later */
+        at.entry = *at.slot;
+        store_drop_over_parts(s, &at);
+    }
+    store_cursor_close(&c);
+    return keys;
+}
+
 /* --- counts and digests ------------------------------------------------------------------- */
 
 uint64_t store_live_count(const struct store *s)
@@ -174,6 +201,14 @@ uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition
 {
     CHECK(partition < STORE_PARTITIONS);
     return s->partitions[partition].tombstone_min;
+}
+
+uint32_t store_partitions_without_tombstones(const struct store *s, uint32_t first, uint64_t below)
+{
+    uint32_t end = first;
+    while (end < STORE_PARTITIONS && s->partitions[end].tombstone_min >= below)
+        end++;
+    return end - first;
 }
 
 void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min)

@@ -16,6 +16,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* Approximate keys that a step of RECOVERY_DROP looks at. */
+#define DROP_STEP_KEYS 2000u
+
 void storage_recover_init(struct storage *s)
 {
     struct recovery *r = &s->recovery;
@@ -268,9 +271,19 @@ static int recovery_judge(struct storage *s)
     }
     if (r->torn && (!s->config.read_only || s->config.repair_tail))
         tell_torn(s);
+    r->stage = RECOVERY_DROP;
     int error = restore_node(s);
-    if (error != 0)
-        return error;
+    return error != 0 ? error : 1;
+}
+
+static int recovery_drop(struct storage *s)
+{
+    struct recovery *r = &s->recovery;
+    for (uint64_t keys = 0; r->partition < STORE_PARTITIONS; r->partition++) {
+        if (keys >= DROP_STEP_KEYS)
+            return 1;
+        keys += store_drop_again(s->replica->store, r->partition, &s->replica->dropped);
+    }
     if (!s->config.read_only)
         return go_on_writing(s);
     r->stage = RECOVERY_DONE;
@@ -321,6 +334,8 @@ int storage_recover(struct storage *s, struct moment now)
         return recovery_search(s);
     case RECOVERY_JUDGE:
         return recovery_judge(s);
+    case RECOVERY_DROP:
+        return recovery_drop(s);
     case RECOVERY_SEGMENT:
         return recovery_begin_writing(s, now);
     case RECOVERY_DONE:

@@ -294,6 +294,9 @@ static void become_ready(struct mesh *mesh, struct moment now)
         linked += join_is_linked(mesh->members.list[i]);
         behind += join_is_linked(mesh->members.list[i]) && mesh->members.list[i]->given_up;
     }
+    /* The disk may be an old image, and the missing peer may have later increments. */
+    if (linked - behind < members_expected(&mesh->members) + mesh->look_ups)
+        replica_continue(mesh->replica, mesh->replica->origin);
     mesh->replica->joining = mesh->is_new = mesh->searches = false;
     list_for_each (item, &mesh->links) {
         vector_close(&container_of(item, struct link, all)->target.vector);

@@ -207,18 +207,21 @@ static struct collection plan(const struct mesh *mesh, struct moment now)
     return c;
 }
 
-/* Opens the next partition if it may have tombstones to drop. Otherwise skips it. */
-static bool pass_opened(struct mesh *mesh, const struct collection *c)
+/* Opens the next partition if it may have tombstones to drop, and returns 0. Otherwise skips partitions, at most `most`,
+ * and returns how many. */
+static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_t most)
 {
+    const struct store *store = mesh->replica->store;
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
     below = c->forced > below ? c->forced : below;
-    if (store_partition_tombstone_min(mesh->replica->store, mesh->pass.partition) < below &&
-        store_flushed_keys(mesh->replica->store, mesh->pass.partition) == 0) {
+    uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);
+    if (skipped == 0 && store_flushed_keys(store, mesh->pass.partition) == 0) {
         pass_begin(mesh);
-        return true;
+        return 0;
     }
-    mesh->pass.partition = (mesh->pass.partition + 1) % STORE_PARTITIONS;
-    return false;
+    skipped = skipped == 0 ? 1 : skipped < most ? skipped : most;
+    mesh->pass.partition = (mesh->pass.partition + skipped) % STORE_PARTITIONS;
+    return skipped;
 }
 
 bool tombstone_gc(struct mesh *mesh, struct moment now)
@@ -229,8 +232,11 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
         note_agreed(mesh->replica, mesh->members.list[i]);
     struct collection c = plan(mesh, now);
     uint64_t seen = 0, dropped = mesh->replica->counters.tombstones_dropped;
-    for (uint32_t i = 0; i <= STORE_PARTITIONS && seen < GC_ENTRIES; i++) {
-        if (!mesh->pass.open && !pass_opened(mesh, &c))
+    /* One more than there are partitions: the first visit may cover only the rest of one. */
+    for (uint32_t left = STORE_PARTITIONS + 1; left > 0 && seen < GC_ENTRIES;) {
+        uint32_t skipped = mesh->pass.open ? 0 : pass_skip(mesh, &c, left);
+        left -= skipped == 0 ? 1 : skipped;
+        if (skipped > 0)
             continue;
         seen += pass_step(mesh, &c, GC_ENTRIES - seen);
         if (c.forced != 0 && !is_over_limit(mesh))

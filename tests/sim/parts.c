@@ -263,6 +263,19 @@ bool parts_command(struct sim *s, struct sim_node *n, const char *line, int64_t 
     return n->node != NULL && !n->node->replica.joining && write_order(s, n, &o);
 }
 
+bool parts_has_record(const struct sim_node *n)
+{
+    struct record rec;
+    return n->node == NULL || (store_find_in(n->node->replica.store, PARTS_DATABASE,
+                                             bytes_text(parts_name(KEY_COUNTER)), &rec) &&
+                               rec.stamp != 0);
+}
+
+bool parts_shows_counter(const struct sim *s, const struct sim_node *n)
+{
+    return type_of(s, n, KEY_COUNTER) != 0;
+}
+
 void parts_read(struct sim *s, struct sim_node *n)
 {
     char reply[32];

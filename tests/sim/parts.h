@@ -26,6 +26,10 @@ void parts_step(struct sim *s, struct sim_node *n);
  * written. */
 bool parts_command(struct sim *s, struct sim_node *n, const char *line, int64_t adds);
 
+/* Of the counter that stories use: whether the node has a record of the key itself, and whether its clients see it. */
+bool parts_has_record(const struct sim_node *n);
+bool parts_shows_counter(const struct sim *s, const struct sim_node *n);
+
 /* A client reads everything. */
 void parts_read(struct sim *s, struct sim_node *n);
 

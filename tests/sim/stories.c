@@ -102,6 +102,16 @@ static bool covers_delete(const struct sim *s, const struct sim_node *n)
                                             s->story_told.delete_stamp);
 }
 
+static bool all_cover_written(const struct sim *s, const struct story *t)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct node *n = s->nodes[i].node;
+        if (n == NULL || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+            return false;
+    }
+    return true;
+}
+
 /* --- what is done -------------------------------------------------------------------------- */
 
 static bool write(struct sim *s, struct sim_node *n)
@@ -458,13 +468,8 @@ static bool clocks_end(struct sim *s, struct story *t)
         return true; /* it may have lost what it wrote */
     if (writer->config.origin != t->written_origin)
         sim_fail(s, 6, "%s has moved stamps back that were right", writer->name);
-    if (!is_calm(s))
+    if (!is_calm(s) || !all_cover_written(s, t))
         return false;
-    for (uint32_t i = 0; i < s->size; i++) {
-        const struct node *n = s->nodes[i].node;
-        if (!vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
-            return false;
-    }
     for (uint32_t i = 0; i < s->size; i++) {
         if (!holds_written(s, &s->nodes[i]))
             sim_fail(s, 2,
@@ -639,6 +644,40 @@ static bool share_count(struct sim *s, struct story *t)
     return true;
 }
 
+/* --- an old image of a disk, from a clean stop ------------------------------------------------ */
+
+static bool image_take(struct sim *s, struct story *t)
+{
+    struct sim_node *n = role(s, 0);
+    if (s->now_ms < t->due_ms || !is_calm(s) || !disk_stop_cleanly(s, n))
+        return false;
+    disk_take_image(s, n);
+    n->disk.older_taken = false; /* the story says when it comes back, not chance */
+    n->restart_ms = s->now_ms + RESTART_MS;
+    return true;
+}
+
+static bool image_count(struct sim *s, struct story *t)
+{
+    if (!is_calm(s) || !parts_command(s, role(s, 0), "INCRBY n0 2", 2))
+        return false;
+    t->written_stamp = role(s, 0)->node->replica.last_write;
+    t->written_origin = role(s, 0)->config.origin;
+    return true;
+}
+
+static bool image_return(struct sim *s, struct story *t)
+{
+    struct sim_node *n = role(s, 0);
+    if (!all_cover_written(s, t))
+        return false;
+    sim_stop_node(s, n, MEMORY_KILL);
+    disk_roll_back(s, n);
+    n->restart_ms = s->now_ms + RESTART_MS;
+    block(s, n->index, true);
+    return true;
+}
+
 /* --- a PERSIST from before an expiry is on its way when the key expires ----------------------- */
 
 static bool hidden_begin(struct sim *s, struct story *t)
@@ -680,6 +719,38 @@ static bool hidden_read(struct sim *s, struct story *t)
     return s->now_ms >= t->due_ms;
 }
 
+/* --- a restart reads an expired key again, whose tombstone was dropped ------------------------- */
+
+static bool reborn_count(struct sim *s, struct story *t)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (parts_has_record(&s->nodes[i]))
+            return false;
+    }
+    t->due_ms = s->now_ms + 2 * REQUEST_MS; /* until it is synced */
+    return image_count(s, t);
+}
+
+static bool reborn_restart(struct sim *s, struct story *t)
+{
+    if (s->now_ms < t->due_ms || !all_cover_written(s, t) || !parts_shows_counter(s, role(s, 1)))
+        return false;
+    sim_stop_node(s, role(s, 1), MEMORY_KILL);
+    role(s, 1)->restart_ms = s->now_ms + RESTART_MS;
+    return true;
+}
+
+static bool reborn_read(struct sim *s, struct story *t)
+{
+    const struct sim_node *n = role(s, 1);
+    if (!all_cover_written(s, t) || n->node->replica.joining)
+        return false;
+    if (!parts_shows_counter(s, n))
+        sim_fail(s, 22, "since its restart, %s hides a counter that began after an expiry",
+                 n->name);
+    return true;
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -699,11 +770,14 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
                          wait_until_due},
     [STORY_SHARE] = {share_begin, share_lose, share_crash, share_count, wait_until_due},
     [STORY_HIDDEN] = {hidden_begin, hidden_expire, hidden_persist, hidden_arrive, hidden_read},
+    [STORY_IMAGE] = {share_begin, image_take, image_count, image_return, share_count,
+                     wait_until_due},
+    [STORY_REBORN] = {hidden_begin, hidden_expire, reborn_count, reborn_restart, reborn_read},
 };
 
-static const char *const names[STORY_COUNT] = {"none",     "overtaken", "third", "late",
-                                               "forced",   "walked",    "ahead", "behind",
-                                               "together", "confirmed", "share", "hidden"};
+static const char *const names[STORY_COUNT] = {
+    "none",   "overtaken", "third",     "late",  "forced", "walked", "ahead",
+    "behind", "together",  "confirmed", "share", "hidden", "image",  "reborn"};
 
 enum story_kind story_drawn(uint64_t seed)
 {
@@ -740,7 +814,7 @@ void story_plan(struct sim_plan *plan, enum story_kind kind)
     }
     if (kind == STORY_SHARE)
         plan->faults |= 1u << FAULT_DISK | 1u << FAULT_POWER;
-    if (kind == STORY_AHEAD || kind == STORY_TOGETHER)
+    if (kind == STORY_AHEAD || kind == STORY_TOGETHER || kind >= STORY_IMAGE)
         plan->faults |= 1u << FAULT_DISK;
     plan->fault_one_in *= 16;
 }
@@ -779,7 +853,8 @@ static void end(struct sim *s, struct story *t, const char *how)
         block(s, role(s, 2)->index, false);
     if (s->plan.story == STORY_BEHIND || s->plan.story == STORY_TOGETHER)
         block(s, role(s, 1)->index, false);
-    for (uint32_t i = 0; i < s->size && s->plan.story == STORY_SHARE; i++)
+    for (uint32_t i = 0;
+         i < s->size && (s->plan.story == STORY_SHARE || s->plan.story == STORY_IMAGE); i++)
         block(s, i, false);
     for (uint32_t i = 1; i <= 2 && s->plan.story >= STORY_AHEAD; i++)
         role(s, i)->clock = (struct sim_clock){0};

@@ -17,6 +17,8 @@ enum story_kind {
     STORY_CONFIRMED, /* an EXPIRE from before a delete is on its way while its node confirms the delete */
     STORY_SHARE, /* a node loses its last increments, which a peer has, and counts again before they meet */
     STORY_HIDDEN, /* a PERSIST is on its way while its key expires elsewhere */
+    STORY_IMAGE, /* a node gets a disk back from a clean stop before its last increments, and counts alone */
+    STORY_REBORN, /* a key expires, is written again after its tombstone was dropped, and a node restarts */
     STORY_COUNT
 };
 

@@ -514,6 +514,44 @@ TEST(store_shift_ends_the_parts_that_are_then_older_than_a_delete)
     assert_int_equal(f.allocator.live, 0);
 }
 
+/* As after a start: the files have a counter that has expired, and an increment from after its tombstone was dropped. */
+TEST(store_drops_an_expired_record_again_only_if_its_time_is_over)
+{
+    struct fixture f;
+    struct vector dropped;
+    struct record shown, key = {.key = bytes_text("n"),
+                                .value = bytes_text("5"),
+                                .stamp = stamp_of_wall(1000),
+                                .origin = 1,
+                                .expires_ms = 2000};
+    struct record share = {.key = key.key,
+                           .value = bytes_of("\1\0\0\0\0\0\0", RECORD_SHARE_BYTES),
+                           .stamp = stamp_of_wall(9000),
+                           .origin = 2,
+                           .share = 7,
+                           .kind = RECORD_COUNT};
+    uint32_t partition = store_partition_in(0, key.key);
+    open_fixture(&f, __func__);
+    for (int hidden = 0; hidden < 2; hidden++) {
+        struct store *s = new_store(&f);
+        vector_init(&dropped, &f.allocator.allocator);
+        assert_int_equal(store_merge(s, &key, false), STORE_MERGED);
+        assert_int_equal(store_merge(s, &share, false), STORE_MERGED);
+        store_expire(s, hidden ? 9000 : 0, UINT64_MAX);
+        /* Until then, a PERSIST may be on its way. */
+        for (uint64_t settled_ms = 1999; settled_ms <= 2000; settled_ms++) {
+            assert_int_equal(vector_advance(&dropped, 1, stamp_of_wall(settled_ms)), 0);
+            store_drop_again(s, partition, &dropped);
+            assert_int_equal(store_get_in(s, 0, key.key, 9000, &shown), settled_ms == 2000);
+        }
+        assert_true(bytes_equal(shown.value, bytes_text("1")));
+        assert_true(store_live_count(s) == 1 && store_expiring_count(s) == 0);
+        vector_close(&dropped);
+        store_free(s);
+    }
+    assert_int_equal(f.allocator.live, 0);
+}
+
 /* All tombstones of a key are in one table, which is gone with the last of them. */
 TEST(store_flush_removes_the_tombstones_of_a_long_queue)
 {

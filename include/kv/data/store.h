@@ -10,6 +10,7 @@
 #include "kv/data/position.h"
 #include "kv/data/record.h"
 #include "kv/data/stamp.h"
+#include "kv/data/vector.h"
 
 #include "kv/base/allocator.h"
 #include "kv/base/hash.h"
@@ -138,6 +139,11 @@ bool store_next_flush(const struct store *s, uint32_t *database, struct record *
  * that the tombstone may be dropped. */
 void store_drop_tombstone(struct store *s, const struct record *tombstone);
 
+/* After a start: files do not say which tombstones were dropped. So the record of a key that has expired can be back,
+ * and hide the parts of the key's next life. Drops such records in one partition, if `dropped` says that their time is
+ * over. Returns how many keys it has looked at. */
+uint64_t store_drop_again(struct store *s, uint32_t partition, const struct vector *dropped);
+
 /* Makes room for an origin, so that store_shift() needs no memory. Returns 0 or -ENOMEM. */
 int store_reserve_origin(struct store *s, uint64_t origin);
 
@@ -219,6 +225,9 @@ uint64_t store_partition_stamp_max(const struct store *s, uint32_t partition);
 /* Returns a lower bound for the stamps of the partition's tombstones; UINT64_MAX = it has none, or
  * tombstone_gc() is visiting it. */
 uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition);
+
+/* Returns how many partitions, from `first` to the last one, come before one that may have a tombstone below this stamp. */
+uint32_t store_partitions_without_tombstones(const struct store *s, uint32_t first, uint64_t below);
 
 /* Sets a lower bound for the partition's tombstone stamps. New tombstones lower it. */
 void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min);

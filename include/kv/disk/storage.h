@@ -57,7 +57,7 @@
 #define STORAGE_SNAPSHOT_LOOK_BYTES (1u << 20)
 
 /* Approximate bytes per recovery step, and minimum bytes per read. */
-#define STORAGE_RECOVER_STEP_BYTES (64u << 10)
+#define STORAGE_RECOVER_STEP_BYTES (16u << 10)
 #define STORAGE_READ_BYTES         (1u << 20)
 
 #define STORAGE_REASON_BYTES 384u
@@ -106,6 +106,7 @@ enum recovery_stage {
     RECOVERY_ZEROS, /* checks that only zeros follow the end of a segment */
     RECOVERY_SEARCH, /* searches for the next intact entry after damage */
     RECOVERY_JUDGE, /* decides what the damage means, after all files were read */
+    RECOVERY_DROP, /* drops records again whose tombstones an earlier run has dropped */
     RECOVERY_SEGMENT, /* prepares the directory for this run's journal */
     RECOVERY_DONE
 };
@@ -134,6 +135,7 @@ struct recovery {
     struct vector vector, dropped; /* from the marks before any damage */
     struct vector scratch_vector, scratch_dropped;
     struct vector dropped_all; /* from all marks */
+    uint32_t partition; /* the next one of RECOVERY_DROP */
     uint64_t share_run; /* of the last run, if it has ended in order; else 0 */
     uint64_t unconfirmed_stamp;
     uint64_t stamp_max; /* greatest stamp in the vectors of all marks */
