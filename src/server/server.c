@@ -11,7 +11,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,9 +22,6 @@
 
 /* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
 #define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
-
-/* The maximum of glibc's M_MMAP_THRESHOLD. */
-#define MMAP_THRESHOLD_BYTES (32 << 20)
 
 /* Of the host name in the name of a node, so that a port fits after it. */
 #define HOST_BYTES_MAX (OPTIONS_NAME_BYTES_MAX - 6)
@@ -121,12 +117,21 @@ static void note_history(struct server *s, struct moment now)
         view_note(&s->loop.past, n, now);
 }
 
+/* Returns when the next tick is due. */
+static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
+{
+    const struct node *n = s->loop.node;
+    uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes;
+    bool soon = !n->replica.loading && heap_tick(&s->heap, now.mono_ms, used_bytes);
+    return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = container_of(timer, struct server, tick);
     struct moment now = loop_now(&s->loop);
     note_history(s, now);
-    uint64_t due = node_tick(s->loop.node, now);
+    uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
     if (s->loop.accept_waits)
         conn_accept(&s->loop);
@@ -429,19 +434,6 @@ static int run_loop(struct server *s)
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
 
-/* Raises two thresholds of malloc(). glibc would only do this after a large block is freed. Until
- * then, each large value or reply would get new pages from the kernel, which doubles its cost.
- *
- * Without M_MXFAST, glibc joins small freed blocks later, all at once: 0.2 s for a million tombstones. */
-static void set_up_malloc(void)
-{
-#ifdef __GLIBC__
-    mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
-    mallopt(M_TRIM_THRESHOLD, 2 * MMAP_THRESHOLD_BYTES);
-    mallopt(M_MXFAST, 0);
-#endif
-}
-
 int server_run(const struct options *options)
 {
     struct server *s = calloc(1, sizeof *s);
@@ -451,7 +443,7 @@ int server_run(const struct options *options)
     s->loop.log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
     s->loop.allocator = allocator_of_c_library();
-    set_up_malloc();
+    heap_init(&s->heap, &s->loop.allocator);
     list_init(&s->loop.conns);
     list_init(&s->loop.dials);
     signal(SIGPIPE, SIG_IGN);

@@ -214,3 +214,30 @@ def test_flushall_of_many_keys_holds_up_no_other_client(kv):
         wait_freed(cluster[1], full)
     cluster.wait_equal()
     assert {node.cmd("COUNT") for node in cluster} == {"1"}
+
+
+def test_the_expiry_of_a_large_sorted_set_changes_as_fast_as_that_of_a_small_one(kv):
+    """Rate limiters send it with each request."""
+    node = kv.node(binary=PLAIN_BINARY)
+    with node.connect(timeout_s=60) as conn:
+        conn.pipeline(b"ZADD z " + b" ".join(b"%d m%d" % (i, i) for i in range(first, first + AT_ONCE))
+                      for first in range(0, MANY, AT_ONCE))
+        with short_waits("EXPIRE", node):
+            assert set(conn.pipeline([b"EXPIRE z 1000", b"PERSIST z"] * 200)) == {b"1"}
+
+
+def test_the_pages_of_a_deleted_list_go_back_to_the_kernel(kv):
+    node = kv.node(binary=PLAIN_BINARY)
+    with node.connect(timeout_s=60) as conn:
+        for key, items in (b"l", 1000), (b"after", 50):  # so the first list is not at the end of the heap
+            conn.pipeline(b"RPUSH %s %s" % (key, b"x" * 100_000) for _ in range(items))
+    assert node.rss_bytes() > 100 * MIB and node.cmd("DEL l") == "1"
+    eventually(lambda: node.rss_bytes() < 40 * MIB, 20, "the process gets smaller")
+
+
+def test_a_key_that_was_written_again_after_its_expiry_is_there_after_a_restart(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", max_clock_drift="100ms")
+    assert [node.cmd("HSET h old 1"), node.cmd("PEXPIRE h 1")] == ["1", "1"]
+    eventually(lambda: node.number("tombstones_dropped") == 1, 20, "the tombstone is dropped")
+    assert node.cmd("HSET h new 2") == "1"
+    assert node.kill().start().wait_ready().lines("HGETALL h") == ["new", "2"]

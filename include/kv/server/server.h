@@ -7,6 +7,7 @@
 #include "kv/server/backups.h"
 #include "kv/server/credentials.h"
 #include "kv/server/discover.h"
+#include "kv/server/heap.h"
 #include "kv/server/http.h"
 #include "kv/server/loop.h"
 #include "kv/server/persistence.h"
@@ -19,6 +20,7 @@ struct server {
     uv_timer_t tick;
     uv_idle_t busy; /* active while there is work: the loop does not wait */
     uv_signal_t signals[2];
+    struct heap heap;
     struct host host;
     struct http http;
     struct systemd systemd;

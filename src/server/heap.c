@@ -1,0 +1,103 @@
+/* Returns free memory to the kernel: allocates it block by block, drops its pages, and frees all blocks at the end. */
+#define _GNU_SOURCE /* madvise, sbrk */
+#include "kv/server/heap.h"
+
+#include <malloc.h>
+#include <sys/mman.h>
+#include <unistd.h>
+#include <uv.h>
+
+/* The maximum of glibc's M_MMAP_THRESHOLD. */
+#define MMAP_THRESHOLD_BYTES (32 << 20)
+
+/* A pass begins if the process has this much more spare memory than after the last one. */
+#define SPARE_BYTES (32u << 20)
+#define LOOK_MS     5000u
+
+/* Smaller holes keep their pages. A step takes about 0.5 ms. */
+#define BLOCK_BYTES (256u << 10)
+#define STEP_BLOCKS 16u
+
+extern char end; /* of the variables of the program: see end(3). The heap comes after it */
+
+struct heap_block {
+    struct heap_block *next;
+};
+
+/* Without M_MMAP_THRESHOLD, each large value or reply would get new pages from the kernel, which doubles its cost.
+ * Without M_MXFAST, glibc joins small freed blocks later, all at once: 0.2 s for a million tombstones. */
+void heap_init(struct heap *h, struct allocator *allocator)
+{
+    *h = (struct heap){.allocator = allocator};
+#ifdef __GLIBC__
+    mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+    mallopt(M_TRIM_THRESHOLD, -1);
+    mallopt(M_MXFAST, 0);
+#endif
+}
+
+/* malloc stops sorting at a block of exactly the wanted size, such as that of the last call. So the size changes. */
+static void heap_sort_freed(struct heap *h)
+{
+    allocator_free(h->allocator, allocator_alloc(h->allocator, 4096u + 64u * (h->ticks++ % 64u)));
+}
+
+/* Returns false if there is no more free memory: the block is at the end of the heap, or not in it. */
+static bool heap_return_block(struct heap *h)
+{
+    struct heap_block *block = allocator_alloc(h->allocator, BLOCK_BYTES);
+    if (block == NULL)
+        return false;
+    block->next = h->held;
+    h->held = block;
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), begin = (uintptr_t)(block + 1);
+    uintptr_t first = (begin + page - 1) / page * page;
+    uintptr_t last = ((uintptr_t)block + BLOCK_BYTES) / page * page;
+    (void)madvise((void *)first, last - first, MADV_DONTNEED); /* if it fails, the pages stay */
+    return (uintptr_t)&end < first && last + 2 * BLOCK_BYTES < (uintptr_t)sbrk(0);
+}
+
+static void heap_return_some(struct heap *h)
+{
+    for (uint32_t i = 0; i < STEP_BLOCKS && h->returning; i++)
+        h->returning = heap_return_block(h);
+}
+
+static void heap_free_some(struct heap *h)
+{
+    for (uint32_t i = 0; i < STEP_BLOCKS * STEP_BLOCKS && h->held != NULL; i++) {
+        struct heap_block *block = h->held;
+        h->held = block->next;
+        allocator_free(h->allocator, block);
+    }
+}
+
+static uint64_t heap_spare_bytes(uint64_t used_bytes)
+{
+    size_t resident_bytes = 0;
+    (void)uv_resident_set_memory(&resident_bytes);
+    return resident_bytes > used_bytes ? resident_bytes - used_bytes : 0;
+}
+
+static void heap_look(struct heap *h, uint64_t used_bytes)
+{
+    uint64_t spare_bytes = heap_spare_bytes(used_bytes);
+    h->returning = spare_bytes > h->kept_bytes && spare_bytes - h->kept_bytes > SPARE_BYTES;
+    if (spare_bytes < h->kept_bytes)
+        h->kept_bytes = spare_bytes;
+}
+
+bool heap_tick(struct heap *h, uint64_t mono_ms, uint64_t used_bytes)
+{
+    heap_sort_freed(h);
+    if (h->returning) {
+        heap_return_some(h);
+    } else if (h->held != NULL) {
+        heap_free_some(h);
+        h->kept_bytes = heap_spare_bytes(used_bytes);
+    } else if (mono_ms >= h->look_mono_ms) {
+        h->look_mono_ms = mono_ms + LOOK_MS;
+        heap_look(h, used_bytes);
+    }
+    return h->returning || h->held != NULL;
+}
