@@ -46,6 +46,11 @@ def longest_wait(store: Store, work: Callable[[], object]) -> str:
     return f"{longest_s * 1000:.1f} ms"
 
 
+def idle(keys: int) -> Callable[[], object]:
+    """Returns work that does nothing: it shows how long the machine itself makes a client wait."""
+    return lambda: time.sleep(min(5, keys / 100_000))
+
+
 def expire(store: Store, keys: int) -> Callable[[], object]:
     """Writes keys that all expire at the same moment. Returns what waits until they are gone."""
     before, wait_s = store.client.dbsize(), 1 + keys / 100_000
@@ -71,7 +76,7 @@ def measure(program: str, directory: Path, keys: int) -> list[str]:
     try:
         store.fill(keys, 16)
         store.settle()
-        cells = [longest_wait(store, lambda: time.sleep(min(5, keys / 100_000))),
+        cells = [longest_wait(store, idle(keys)),
                  longest_wait(store, store.snapshot),
                  restart(store)]
 
