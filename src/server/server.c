@@ -431,6 +431,7 @@ static int run_loop(struct server *s)
     if (!list_is_empty(&s->loop.dials) || !backups_closed || s->credentials.deriving ||
         !persistence_close(&s->persistence))
         _exit(s->status); /* a thread still uses the memory */
+    backlog_close(&s->loop.node->replica.backlog); /* a search for leaks would read all of it */
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
 

@@ -25,7 +25,7 @@ def ask(port: int, owner: Connection) -> None:
     client.ping()
     owner.send("connected")
     longest_s = 0.0
-    while not owner.poll():
+    while not owner.poll(0.0003):  # the pause leaves time to peers and the load
         begin = time.perf_counter()
         client.get("key:000000000000")
         longest_s = max(longest_s, time.perf_counter() - begin)
