@@ -412,9 +412,8 @@ static const struct subcommand subcommands_memory[] = {
 #define SLOW COMMAND_SLOW
 
 const struct command commands_keyspace[] = {
-    {"COUNT", keyspace_count_keys, ACCESS_MONITOR, 1, 0, 0, 0,
-     COMMAND_OWN | COMMAND_READONLY | COMMAND_FAST, 0, "server", "",
-     "the number of keys in the selected database"},
+    {"COUNT", keyspace_count_keys, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_READONLY | COMMAND_FAST, 0,
+     "server", "", "the number of keys in the selected database"},
     {"DBSIZE", keyspace_count_keys, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_READONLY | COMMAND_FAST, 0,
      "server", "", "the same as COUNT"},
     {"KEYS", list_keys, ACCESS_READ, 2, 0, 0, 0, COMMAND_READONLY | SLOW, 0, "generic", "glob",

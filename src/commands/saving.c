@@ -55,17 +55,17 @@ static void saving_restore(struct command_call *call)
 
 const struct command commands_saving[] = {
     {"BACKUP", backup, ACCESS_ADMIN, 1, 0, 0, 0,
-     COMMAND_OWN | COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0,
-     "server", "", "take this connection over and send a backup; it ends with that"},
+     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0, "server", "",
+     "take this connection over and send a backup; it ends with that"},
     {"BGSAVE", background_save, ACCESS_ADMIN, -1, 0, 0, 0, COMMAND_ADMIN | COMMAND_NO_SCRIPT, 0,
      "server", "[SCHEDULE]", "the same as SNAPSHOT"},
     {"LASTSAVE", last_save, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_FAST, 0, "server", "",
      "when the last snapshot was begun, in Unix seconds; 0 = none by this run"},
     {"RESTORE", saving_restore, ACCESS_ADMIN, 1, 0, 0, 0,
-     COMMAND_OWN | COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_TAKES_OVER | COMMAND_WRITE |
-         COMMAND_NO_MULTI | COMMAND_NO_SCRIPT,
+     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_TAKES_OVER | COMMAND_WRITE | COMMAND_NO_MULTI |
+         COMMAND_NO_SCRIPT,
      0, "server", "", "take this connection over and write what a backup sent on it holds"},
-    {"SNAPSHOT", snapshot, ACCESS_ADMIN, 1, 0, 0, 0, COMMAND_OWN | COMMAND_ADMIN, 0, "server", "",
+    {"SNAPSHOT", snapshot, ACCESS_ADMIN, 1, 0, 0, 0, COMMAND_ADMIN, 0, "server", "",
      "write all data to a new file in --data-dir, while all goes on"},
     {0},
 };

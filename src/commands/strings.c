@@ -326,7 +326,7 @@ static void set_many_new(struct command_call *call)
 #define FAST  COMMAND_FAST
 
 const struct command commands_strings[] = {
-    /* name, run, arity, key_first, key_last, key_step, flags, rest_index, group, usage, summary */
+    /* name, run, access, arity, key_first, key_last, key_step, flags, rest_index, group, usage, summary */
     {"GET", strings_get, ACCESS_READ, 2, 1, 1, 1, READ, 0, "string", "key",
      "the key's value, or NOT_FOUND"},
     {"GETEX", get_with_options, ACCESS_WRITE, -2, 1, 1, 1, WRITE | FAST, 0, "string",

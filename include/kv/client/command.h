@@ -58,7 +58,6 @@ enum command_flag {
     COMMAND_READONLY = 64, /* reads keys; for COMMAND INFO and SLOWLOG */
     COMMAND_FAST = 128, /* takes constant time; for COMMAND INFO, SLOWLOG and LATENCY */
     COMMAND_ADMIN = 256, /* for COMMAND INFO */
-    COMMAND_OWN = 512, /* unknown to Redis */
     COMMAND_EXECABORT = 1024, /* ends a transaction even if refused: the error is EXECABORT */
     COMMAND_TAKES_OVER = 16384, /* what follows is data, not commands */
     COMMAND_ALL_KEYS = 8192, /* refused to users that may not use every key */
