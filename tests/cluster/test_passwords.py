@@ -595,9 +595,11 @@ def pair(shared, front):
                     for name, port, door in zip("ab", ports, doors)]).wait_linked()
 
 
-MEDDLING = {  # what is sent instead of the last piece
-    "altered": lambda pieces: pieces[-1][:-1] + bytes([pieces[-1][-1] ^ 1]),
-    "truncated": lambda pieces: pieces[-1][:-1],
+# What is sent instead of the last piece. A piece can have several records of TLS, so the first one is harmed, after its
+# header of 5 bytes. If only one byte were missing, the next piece could by chance begin with it.
+MEDDLING = {
+    "altered": lambda pieces: pieces[-1][:5] + bytes(byte ^ 1 for byte in pieces[-1][5:6]) + pieces[-1][6:],
+    "shortened": lambda pieces: pieces[-1][:5] + pieces[-1][13:],
     "replayed": lambda pieces: pieces[-2:][0],
 }
 
