@@ -514,6 +514,40 @@ TEST(store_shift_ends_the_parts_that_are_then_older_than_a_delete)
     assert_int_equal(f.allocator.live, 0);
 }
 
+/* The delete ends the scores, and leaves the increments that came after it, in some pages of a large tree. */
+TEST(store_ranks_members_anew_of_which_a_late_delete_leaves_a_part)
+{
+    const uint32_t members = 6000, each = 150;
+    struct fixture f;
+    struct parts set;
+    struct record key = {.key = bytes_text("z"), .stamp = 10000, .origin = 2, .tombstone = true};
+    open_fixture(&f, __func__);
+    struct store *s = new_store(&f);
+    for (uint32_t i = 0; i < members; i++) {
+        uint8_t score[SCORE_BYTES];
+        struct record rec = {.key = key.key,
+                             .part = bytes_of(&i, sizeof i),
+                             .value = score_write(1000.0 - i, score),
+                             .stamp = 1 + i,
+                             .origin = 1,
+                             .kind = RECORD_SCORE};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+        double added = i;
+        rec.value = bytes_of(&added, sizeof added);
+        rec.stamp += key.stamp;
+        rec.share = 7;
+        if (i % each == 0)
+            assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    assert_int_equal(store_merge(s, &key, false), STORE_MERGED);
+    assert_true(store_get_in(s, 0, bytes_text("z"), 0, &key));
+    parts_of(s, &key, RECORD_SCORE, &set);
+    assert_int_equal(parts_count(&set), members / each);
+    seen_ranks(&set);
+    store_free(s);
+    assert_int_equal(f.allocator.live, 0);
+}
+
 /* As after a start: the files have a counter that has expired, and an increment from after its tombstone was dropped. */
 TEST(store_drops_an_expired_record_again_only_if_its_time_is_over)
 {
