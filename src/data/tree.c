@@ -162,9 +162,9 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
     while (n->level > 0)
         n = descend(at, n, child_for(t->forest, as_inner(n), target));
     at->page = as_page(n);
+    /* The cells of these large pages are read one after the other, and each could miss the cache. */
     if (target->order >> PART_ORDER_BITS >= RECORD_SCORE && at->height > 0) {
-        prefetch_node(
-            n); /* the cells are read one after the other, and each could miss the cache */
+        prefetch_node(n);
         prefetch_node((const struct node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
     }
     if (part_has_name_order((uint8_t)(target->order >> PART_ORDER_BITS)))

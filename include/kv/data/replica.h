@@ -105,9 +105,9 @@ void replica_close(struct replica *r);
 int replica_restore_record(struct replica *r, const struct record *rec);
 int replica_restore(struct replica *r, const struct vector *vector, const struct vector *dropped);
 
-/* Goes on with the shares of counters that an earlier run has begun, or with its own `origin`, begins new ones. A peer
- * may know later increments of the old ones, unless the last run has ended in order, and this one has caught up with all
- * peers. Call it before the first write. */
+/* Chooses the shares of counters that this run writes: those that the run `share_run` has begun. Call it before the first
+ * write. An earlier run is safe only if the last one has ended in order, and this one has caught up with all peers.
+ * Otherwise a peer may know later increments. */
 void replica_continue(struct replica *r, uint64_t share_run);
 
 /* Notes that all records covered by `vector` are synced. Returns 0, -ENOMEM or -E2BIG. */
