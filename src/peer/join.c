@@ -225,12 +225,20 @@ static bool had_data(const struct mesh *mesh, const struct address *a)
     return mesh->is_new && (a->member != NULL ? a->member->had_data : mesh->has_part);
 }
 
+/* Returns true if no node ran at the address when it was dialled last. It may have started since, and be about to link.
+ * Then a new node must first hear which nodes it knows. */
+static bool is_absent(const struct mesh *mesh, const struct address *a)
+{
+    bool links = mesh->is_new && a->member != NULL && a->member->receiver != NULL;
+    return a->absent && a->state != ADDRESS_LINKED && !links;
+}
+
 /* Returns how long to wait for an address, depending on how the last attempt ended. */
 static uint64_t patience_ms(const struct mesh *mesh, const struct address *a)
 {
     if (a->refusal == REFUSED_CLUSTER)
         return 0;
-    if (a->absent && a->state != ADDRESS_LINKED && !had_data(mesh, a))
+    if (is_absent(mesh, a) && !had_data(mesh, a))
         return mesh->is_new && a->was_unreachable ? JOIN_BOOT_MS : JOIN_RETRY_MS;
     if (mesh->is_new)
         return UINT64_MAX;

@@ -61,6 +61,8 @@ struct node_view {
     uint64_t upset_ms; /* when something last kept it from its peers */
     struct vector owed[SIM_NODES_MAX]; /* what each peer had when this run began … */
     uint64_t keys[SIM_NODES_MAX]; /* … and how many keys, if it served clients */
+    uint64_t told_by_ms
+        [SIM_NODES_MAX]; /* by when its peers know of a node of which it has heard while joining */
 };
 
 struct checker {

@@ -11,6 +11,9 @@
 /* Before that a fault may still have its effects: connections that seem to stand, pauses between dials. */
 #define AFTERMATH_MS 10000u
 
+/* A node that has heard of another one needs some time to tell its peers. */
+#define TELLING_MS 1000u
+
 /* How long a start may take at most where data is small: each of several peers may come, and go again. */
 #define JOINING_MS_MAX 20000u
 
@@ -23,6 +26,24 @@ void checker_upset_all(struct sim *s)
 {
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
         s->checker->views[i].upset_ms = s->now_ms;
+}
+
+static bool knows(const struct sim_node *n, const struct sim_node *m)
+{
+    const struct members *members = &n->node->mesh.members;
+    for (uint32_t i = 0; i < members->address_count; i++) {
+        if (strcmp(members->addresses[i]->host, m->host) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void note_unknown(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (!knows(n, &s->nodes[i]))
+            s->checker->views[n->index].told_by_ms[i] = s->now_ms + TELLING_MS;
+    }
 }
 
 void checker_join_started(struct sim *s, const struct sim_node *n)
@@ -67,16 +88,6 @@ static bool is_troubled(const struct sim *s, const struct sim_node *n, uint64_t 
            (until_ms != 0 && until_ms + AFTERMATH_MS > since_ms);
 }
 
-static bool knows(const struct sim_node *n, const struct sim_node *m)
-{
-    const struct members *members = &n->node->mesh.members;
-    for (uint32_t i = 0; i < members->address_count; i++) {
-        if (strcmp(members->addresses[i]->host, m->host) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* An operator may let a node start without another one, which is then wrong if that runs. */
 static bool has_forgotten(const struct sim_node *n, const struct sim_node *m)
 {
@@ -111,7 +122,7 @@ static bool can_hear_of(const struct sim *s, const struct sim_node *n, const str
     for (uint32_t i = 0; i < s->size && !can && !alone; i++) {
         const struct sim_node *other = &s->nodes[i];
         can = other->node != NULL && is_linked_to(n, other) && knows(other, m) &&
-              !has_forgotten(other, m);
+              s->checker->views[i].told_by_ms[m->index] <= s->now_ms && !has_forgotten(other, m);
     }
     return can;
 }
@@ -152,13 +163,13 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
 {
     const struct node_view *v = &s->checker->views[n->index], *w = &s->checker->views[m->index];
     const struct replica *r = &n->node->replica;
-    /* Its keys may have been deleted or have expired since. Or n has caught up with an impostor of m, and
-     * refuses m. */
+    /* Its keys may have been deleted or have expired since. Or n had tombstones, and has dropped them. Or n has caught
+     * up with an impostor of m, and refuses m. */
     if (v->keys[m->index] == 0 || m->node == NULL ||
         store_live_count(m->node->replica.store) == 0 || w->started_ms > v->started_ms ||
         store_live_count(r->store) + store_tombstone_count(r->store) > 0 ||
-        r->counters.records_received > 0 || !can_hear_of(s, n, m) || has_forgotten(n, m) ||
-        is_impersonated(s, m))
+        r->counters.records_received + r->counters.tombstones_dropped > 0 ||
+        !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m))
         return;
     sim_fail(s, 19, "%s serves clients without any data, although %s runs and had %llu keys",
              n->name, m->name, (unsigned long long)v->keys[m->index]);
@@ -253,6 +264,7 @@ void checker_look_at_joining(struct sim *s, const struct sim_node *n)
     struct node_view *v = &s->checker->views[n->index];
     if (v->joining && n->node->replica.joining) {
         check_patience(s, n);
+        note_unknown(s, n);
         note_empty_peers(s, n);
     }
     if (!v->joining || n->node->replica.joining)
