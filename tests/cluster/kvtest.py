@@ -80,11 +80,11 @@ def always(condition, duration_s, what):
 
 
 class Stopwatch:
-    """Measures how long nodes take, without the time for which they and this test wait for a processor: so a
+    """Measures how long nodes take, without the time for which they and this thread wait for a processor: so a
     busy machine does not count."""
 
     def __init__(self, *nodes):
-        self.pids = ["self", *(node.pid for node in nodes)]
+        self.pids = ["thread-self", *(node.pid for node in nodes)]
         self.begin_s = self._now_s()
 
     def _now_s(self):

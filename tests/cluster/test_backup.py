@@ -12,7 +12,7 @@ import time
 import pytest
 
 from backupfile import Damaged, File
-from kvtest import BINARY, SANITIZED, always, eventually, free_ports
+from kvtest import BINARY, SANITIZED, Stopwatch, always, eventually, free_ports
 
 P99_MS = 60 if SANITIZED else 20  # of a client beside a backup; more where it is more without one
 KEYS = 20000
@@ -72,9 +72,9 @@ class Load(threading.Thread):
         try:
             with self.node.connect() as conn:
                 while not self.ended.is_set():
-                    begun = time.monotonic()
+                    watch = Stopwatch(self.node)
                     assert conn.cmd("SET", f"{self.prefix}{self.written}", "x") == "OK"
-                    self.times_ms.append((time.monotonic() - begun) * 1000)
+                    self.times_ms.append(watch.elapsed_s * 1000)
                     self.written += 1
         except Exception as error:  # seen by whoever joins
             self.error = error
