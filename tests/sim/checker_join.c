@@ -186,7 +186,8 @@ static void note_empty_peers(struct sim *s, const struct sim_node *n)
     }
 }
 
-/* Whether n has records, but its vector covers no writes but its own: it has a part of its first data. */
+/* Whether n has records, but its vector covers no writes but its own: it has a part of its first data. Moving stamps
+ * back can leave such a vector, too. */
 static bool has_part(const struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
@@ -195,7 +196,7 @@ static bool has_part(const struct sim_node *n)
             return false;
     }
     return store_live_count(r->store) + store_tombstone_count(r->store) > 0 &&
-           r->counters.records_received > 0;
+           r->counters.records_received > 0 && r->clock.done.by == 0;
 }
 
 /* Whether m has data, or will have it again once it runs. */
