@@ -21,7 +21,7 @@ python=/usr/bin/python3 # Debian's: it is the one that has python3-pytest
 all_parts=(lint unit sim fuzz cluster bench docker)
 out="build-test"
 logs=$out/logs
-unit_timeout_s=900 # a test that hangs does not hold up the rest
+unit_timeout_s=1800 # ends a test that hangs. On a busy machine, valgrind can take 15 minutes
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
 many_starts=(tests/cluster/test_cli*.py tests/cluster/test_crash*.py)
 passed=0
