@@ -157,6 +157,15 @@ static void check_owed(struct sim *s, const struct sim_node *n, const struct sim
                  m->name, key);
 }
 
+/* An impostor has no keys, but answers clients. So a new node that has caught up with it is no longer new. */
+static bool may_have_met_impostor(const struct sim *s, const struct sim_node *n)
+{
+    bool may = false;
+    for (uint32_t i = 0; i < s->size; i++)
+        may = may || (is_impersonated(s, &s->nodes[i]) && is_linked_to(n, &s->nodes[i]));
+    return may;
+}
+
 /* Whether n starts with nothing although m, which it has been told of, has had data all the time: then the
  * first writes of its clients would replace that. */
 static void check_empty(struct sim *s, const struct sim_node *n, const struct sim_node *m)
@@ -169,7 +178,8 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
         store_live_count(m->node->replica.store) == 0 || w->started_ms > v->started_ms ||
         store_live_count(r->store) + store_tombstone_count(r->store) > 0 ||
         r->counters.records_received + r->counters.tombstones_dropped > 0 ||
-        !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m))
+        !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m) ||
+        may_have_met_impostor(s, n))
         return;
     sim_fail(s, 19, "%s serves clients without any data, although %s runs and had %llu keys",
              n->name, m->name, (unsigned long long)v->keys[m->index]);
