@@ -225,8 +225,8 @@ static bool had_data(const struct mesh *mesh, const struct address *a)
     return mesh->is_new && (a->member != NULL ? a->member->had_data : mesh->has_part);
 }
 
-/* Returns true if no node ran at the address when it was dialled last. It may have started since, and be about to link.
- * Then a new node must first hear which nodes it knows. */
+/* Returns true if no node runs at the address, as far as this node knows. A peer may have started there since the last
+ * dial, and be in its handshake. A new node waits for that peer, because the peer may know a node with data. */
 static bool is_absent(const struct mesh *mesh, const struct address *a)
 {
     bool links = mesh->is_new && a->member != NULL && a->member->receiver != NULL;

@@ -14,7 +14,7 @@
 #define SPARE_BYTES (32u << 20)
 #define LOOK_MS     5000u
 
-/* Smaller holes keep their pages. A step takes about 0.5 ms. */
+/* Free pieces that are smaller than a block keep their pages. */
 #define BLOCK_BYTES (256u << 10)
 #define STEP_BLOCKS 16u
 
@@ -25,6 +25,7 @@ struct heap_block {
 };
 
 /* Without M_MMAP_THRESHOLD, each large value or reply would get new pages from the kernel, which doubles its cost.
+ * M_TRIM_THRESHOLD keeps free() from returning the whole end of the heap at once.
  * Without M_MXFAST, glibc joins small freed blocks later, all at once: 0.2 s for a million tombstones. */
 void heap_init(struct heap *h, struct allocator *allocator)
 {
