@@ -77,6 +77,7 @@ static void visit(struct window *w, struct scan_keys *keys)
     struct store_cursor cursor;
     bool whole = w->to - w->from == SPAN;
     CHECK(w->from < w->to && w->from / SPAN == (w->to - 1) / SPAN); /* in one partition */
+    w->looked_at += store_flushed_keys(w->store, (uint32_t)(w->from / SPAN));
     store_cursor_open(&cursor, w->store, (uint32_t)(w->from / SPAN));
     while (store_cursor_next_key(&cursor, &rec)) {
         w->looked_at++;

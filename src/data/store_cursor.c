@@ -118,7 +118,6 @@ void store_cursor_close(struct store_cursor *c)
 /* Returns the next entry of the table, or NULL at its end. */
 static struct entry **next_slot(struct store_cursor *c, const struct partition *p)
 {
-    store_partition_at(c->store, c->partition);
     for (; c->number < p->numbers; c->number++, c->left = UINT32_MAX) {
         struct chunk *chunk = chunk_at(p, c->number);
         if (chunk == NULL)
@@ -129,6 +128,26 @@ static struct entry **next_slot(struct store_cursor *c, const struct partition *
             c->left = chunk->count;
         if (c->left > 0)
             return &chunk_entries(chunk)[--c->left];
+    }
+    return NULL;
+}
+
+/* Returns the next key that no flush has ended, or NULL at the end. It passes the others, which is much faster than
+ * to free them. Only a purge shows what is left of a key with parts. */
+static struct entry *next_key(struct store_cursor *c)
+{
+    struct store *s = c->store;
+    struct partition *p = &s->partitions[c->partition];
+    struct entry **slot;
+    while ((slot = next_slot(c, p)) != NULL) {
+        if (!store_is_unpurged(s, c->partition) || !store_is_flushed(s, *slot))
+            return *slot;
+        uint32_t keys = p->keys;
+        if (((*slot)->size_and_flags & ENTRY_PARTS) == 0)
+            continue;
+        store_purge_key(s, p, slot); /* if out of memory, the next use tries again */
+        if (p->keys == keys)
+            return *slot;
     }
     return NULL;
 }
@@ -319,28 +338,27 @@ bool store_cursor_next_part(struct store_cursor *c, struct record *rec)
 bool store_cursor_next(struct store_cursor *c, struct record *rec)
 {
     struct store *s = c->store;
-    struct entry **slot;
     while (!c->past_keys) {
         if (c->in_parts && next_part(c, rec))
             return true;
         c->in_parts = false;
-        slot = next_slot(c, &s->partitions[c->partition]);
-        if (slot == NULL) {
+        struct entry *e = next_key(c);
+        if (e == NULL) {
             c->past_keys = true;
             c->number = 0;
             c->left = UINT32_MAX;
             break;
         }
-        if (((*slot)->size_and_flags & ENTRY_PARTS) != 0 && !enter_parts(c, *slot))
+        if ((e->size_and_flags & ENTRY_PARTS) != 0 && !enter_parts(c, e))
             continue;
-        if ((*slot)->stamp != 0) {
-            entry_record(*slot, s->forest.origins, rec);
+        if (e->stamp != 0) {
+            entry_record(e, s->forest.origins, rec);
             if (c->in_parts)
-                store_note_parts(*slot, rec);
+                store_note_parts(e, rec);
             return true;
         }
     }
-    slot = s->dead == NULL ? NULL : next_slot(c, &s->dead[c->partition]);
+    struct entry **slot = s->dead == NULL ? NULL : next_slot(c, &s->dead[c->partition]);
     if (slot == NULL)
         return c->partition == STORE_FLUSH_PARTITION && store_next_flush(s, &c->flush, rec);
     store_read_dead(s, *slot, rec);
@@ -349,9 +367,9 @@ bool store_cursor_next(struct store_cursor *c, struct record *rec)
 
 bool store_cursor_next_key(struct store_cursor *c, struct record *rec)
 {
-    struct entry **slot = next_slot(c, &c->store->partitions[c->partition]);
-    if (slot == NULL)
+    struct entry *e = next_key(c);
+    if (e == NULL)
         return false;
-    store_read_key(c->store, *slot, rec);
+    store_read_key(c->store, e, rec);
     return true;
 }

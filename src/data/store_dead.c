@@ -102,6 +102,6 @@ int store_dead_put(struct merge *m, const struct record *part, uint32_t origin, 
         return -ENOMEM;
     }
     count_dead(s, e, true);
-    partition_note_tombstone(m->at.partition, part);
+    store_note_tombstone(m->store, m->at.partition, part);
     return 0;
 }

@@ -47,7 +47,7 @@ int store_merge_flush(struct store *s, const struct record *rec)
     s->features |= record_features(rec);
     s->flushes++;
     s->recent.entry = NULL;
-    s->purged = s->dead_purged = s->dead_chunks = 0;
+    s->purge = s->dead_purge = (struct purge){0};
     partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], rec->stamp);
     return STORE_MERGED;
 }
@@ -99,17 +99,24 @@ static bool purge_over_parts(struct store *s, struct place *at, const struct flu
     return true;
 }
 
-/* A key that is removed was in no count any more. */
-static bool purge_key(struct store *s, struct partition *p, struct entry **slot)
+bool store_is_flushed(const struct store *s, const struct entry *e)
 {
+    struct record rec;
+    entry_record(e, s->forest.origins, &rec);
+    return record_since(&rec) < s->flushed[rec.database].stamp;
+}
+
+/* A key that is removed was in no count any more. */
+bool store_purge_key(struct store *s, struct partition *p, struct entry **slot)
+{
+    if (!store_is_flushed(s, *slot))
+        return true;
     struct record rec;
     struct place at = {.partition = p, .slot = slot, .entry = *slot};
     bool purged = true;
     entry_record(*slot, s->forest.origins, &rec);
     struct flush *f = &s->flushed[rec.database];
     struct store_database *d = &s->databases[rec.database], before = *d;
-    if (record_since(&rec) >= f->stamp)
-        return true;
     at.key_hash = record_hash(rec.database, rec.key);
     if ((at.entry->size_and_flags & ENTRY_PARTS) != 0) {
         purged = purge_over_parts(s, &at, f);
@@ -126,30 +133,47 @@ static bool purge_key(struct store *s, struct partition *p, struct entry **slot)
     return purged;
 }
 
-/* Removes tombstones of parts that a flush has ended. Until then, they do no harm. There can be very many in one
- * partition, so this goes by chunks. Returns true if there are more. */
-static bool purge_dead(struct store *s, uint64_t *budget)
+bool store_purge_found(struct store *s, uint8_t database, struct bytes key, struct place *at)
+{
+    bool purged = store_purge_key(s, at->partition, at->slot);
+    at->slot = store_find_slot(s, at->partition, database, key);
+    at->entry = at->slot == NULL ? NULL : *at->slot;
+    return purged;
+}
+
+/* Tombstones of parts that a flush has ended do no harm, so only store_free_removed() removes them. */
+static bool purge_dead(struct store *s, struct partition *p, struct entry **slot)
 {
     struct record rec;
-    for (; s->dead != NULL && s->flushes > 0 && s->dead_purged < STORE_PARTITIONS;
-         s->dead_purged++) {
-        struct partition *p = &s->dead[s->dead_purged];
-        for (; s->dead_chunks < p->numbers; s->dead_chunks++) {
-            struct chunk *c = chunk_at(p, s->dead_chunks);
+    store_read_dead(s, *slot, &rec);
+    if (record_since(&rec) < s->flushed[rec.database].stamp)
+        store_dead_remove(s, p, slot);
+    return true;
+}
+
+typedef bool purge_entry(struct store *s, struct partition *p, struct entry **slot);
+
+/* Purges the next chunks of the tables, until the budget is used up or memory runs out. Returns true at their end. */
+static bool purge_chunks(struct store *s, struct partition *tables, struct purge *at,
+                         purge_entry *purge, uint64_t *budget)
+{
+    for (; at->partition < STORE_PARTITIONS; at->partition++, at->chunk = 0) {
+        struct partition *p = &tables[at->partition];
+        for (; at->chunk < p->numbers; at->chunk++) {
+            struct chunk *c = chunk_at(p, at->chunk);
             uint32_t count = c == NULL ? 0 : c->count;
             if (*budget == 0)
-                return true;
+                return false;
             *budget -= count < *budget ? count : *budget;
+            for (uint32_t i = 0; i < count; i++)
+                __builtin_prefetch(chunk_entries(c)[i]);
             for (uint32_t i = count; i-- > 0;) {
-                struct entry **slot = slot_at(p, s->dead_chunks, i);
-                store_read_dead(s, *slot, &rec);
-                if (record_since(&rec) < s->flushed[rec.database].stamp)
-                    store_dead_remove(s, p, slot);
+                if (!purge(s, p, slot_at(p, at->chunk, i)))
+                    return false;
             }
         }
-        s->dead_chunks = 0;
     }
-    return false;
+    return true;
 }
 
 /* Keys that were written after a flush, or meanwhile, come back to the counts. */
@@ -162,46 +186,22 @@ static void end_purge(struct store *s)
     }
 }
 
-void store_purge(struct store *s, uint32_t partition)
-{
-    struct partition *p = &s->partitions[partition];
-    bool whole = true;
-    p->flushes = s->flushes;
-    for (uint32_t n = 0; n < p->numbers; n++) {
-        struct chunk *c = chunk_at(p, n);
-        for (uint32_t i = c == NULL ? 0 : c->count; i-- > 0;)
-            whole = purge_key(s, p, slot_at(p, n, i)) && whole;
-    }
-    if (!whole)
-        p->flushes--; /* the next use tries again */
-    else if (++s->purged == STORE_PARTITIONS)
-        end_purge(s);
-}
-
 bool store_has_flushed(const struct store *s)
 {
-    return s->flushes > 0 && s->purged < STORE_PARTITIONS;
+    return store_is_unpurged(s, STORE_PARTITIONS - 1);
 }
 
 uint64_t store_flushed_keys(const struct store *s, uint32_t partition)
 {
-    const struct partition *p = &s->partitions[partition];
-    return p->flushes == s->flushes ? 0 : p->keys;
+    return store_is_unpurged(s, partition) ? s->partitions[partition].keys : 0;
 }
 
+/* If out of memory, the next call tries again. */
 bool store_free_removed(struct store *s, uint64_t budget)
 {
-    uint64_t left = budget;
-    for (uint32_t n = 0; n < STORE_PARTITIONS && s->purged < STORE_PARTITIONS && s->flushes > 0;
-         n++) {
-        uint64_t keys = s->partitions[n].keys;
-        if (s->partitions[n].flushes == s->flushes)
-            continue;
-        if (keys > left && left < budget) /* one partition is never too much */
-            return true;
-        left -= keys < left ? keys : left;
-        store_purge(s, n);
-    }
-    bool more = purge_dead(s, &left);
-    return forest_free_removed(&s->forest, left) || more;
+    if (store_has_flushed(s) && purge_chunks(s, s->partitions, &s->purge, store_purge_key, &budget))
+        end_purge(s);
+    if (s->dead != NULL)
+        purge_chunks(s, s->dead, &s->dead_purge, purge_dead, &budget);
+    return forest_free_removed(&s->forest, budget) || budget == 0;
 }

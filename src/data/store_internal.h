@@ -47,19 +47,24 @@ struct partition {
     uint32_t numbers; /* chunks are numbered from 0; one without keys does not exist */
     struct chunk *chunks; /* the uthash head */
     uint32_t keys;
-    uint32_t flushes; /* of the store, when the partition was purged last */
     uint64_t stamp_max;
     uint64_t digest; /* sum over live records, see record_digest() */
     uint64_t expires_min; /* lower bound for expiries, except those the running sweep has visited */
     uint64_t tombstone_min; /* lower bound for the stamps of tombstones */
 };
 
-/* The last FLUSHDB of a database. What began before it is removed when its partition is used next, and step by
- * step by store_free_removed(). */
+/* The last FLUSHDB of a database. What began before it is purged when its key is used next, and step by step by
+ * store_free_removed(). */
 struct flush {
     uint64_t stamp, origin; /* 0 = there was none */
     /* How many keys are in no count any more, but may still be in tables. */
     struct store_database removed;
+};
+
+/* How far store_free_removed() has come since the last flush. Chunks that are split only give keys to later ones. */
+struct purge {
+    uint32_t partition; /* STORE_PARTITIONS = done */
+    uint32_t chunk;
 };
 
 /* Where a key is in the store, or would be. */
@@ -88,7 +93,7 @@ struct store {
     struct origin *origins; /* the uthash head, by id */
     struct origin *origin_last; /* the last one used: successive records often share it */
     uint32_t origin_count, origin_capacity;
-    uint64_t expires_min; /* lower bound for those of the partitions */
+    uint64_t expires_min, tombstone_min; /* lower bounds for those of the partitions */
     uint32_t expire_next; /* the partition that the expiry sweep visits now or next */
     bool sweeping; /* the sweep is in the middle of this partition */
     struct store_cursor sweep;
@@ -98,9 +103,7 @@ struct store {
     uint64_t overwritten; /* memory of pinned entries that are in no table any more */
     struct flush flushed[STORE_DATABASES];
     uint32_t flushes; /* how many there were */
-    uint32_t purged; /* partitions since the last one */
-    uint32_t dead_purged; /* the same of the tombstones of parts */
-    uint32_t dead_chunks; /* purged chunks of the next partition of those */
+    struct purge purge, dead_purge; /* of `partitions`, and of `dead` */
     struct place recent; /* of the key with parts that was found last; no entry = unknown */
     bool forgets_removed; /* see store_forget_removed() */
     uint64_t changes; /* of trees, and of keys with parts: a cursor must find its place again */
@@ -199,16 +202,21 @@ store_find_slot(const struct store *s, const struct partition *p, uint8_t databa
     return NULL;
 }
 
-/* Removes what a flush has ended: store_flush.c. */
-void store_purge(struct store *s, uint32_t partition);
-
-/* Returns the partition, without what a flush has ended. */
-static inline struct partition *store_partition_at(struct store *s, uint32_t number)
+/* Returns true if the partition can have keys that a flush has ended. */
+static inline bool store_is_unpurged(const struct store *s, uint32_t partition)
 {
-    if (s->partitions[number].flushes != s->flushes)
-        store_purge(s, number);
-    return &s->partitions[number];
+    return partition >= s->purge.partition;
 }
+
+/* Returns true if a flush has ended the key's own record. It can have parts that are newer. */
+bool store_is_flushed(const struct store *s, const struct entry *e);
+
+/* Removes what a flush has ended of one key. If it is all, the last key of the chunk takes its place. Returns false
+ * if out of memory. */
+bool store_purge_key(struct store *s, struct partition *p, struct entry **slot);
+
+/* Purges a key that was just found, and finds it again. Returns false if out of memory. */
+bool store_purge_found(struct store *s, uint8_t database, struct bytes key, struct place *at);
 
 /* A command finds a key with parts several times, so the last one is remembered. */
 __attribute__((always_inline)) static inline void store_locate(struct store *s, uint8_t database,
@@ -219,12 +227,16 @@ __attribute__((always_inline)) static inline void store_locate(struct store *s, 
         return;
     }
     at->key_hash = record_hash(database, key);
-    at->partition = store_partition_at(s, (uint32_t)(at->key_hash >> STORE_PARTITION_SHIFT));
+    uint32_t partition = (uint32_t)(at->key_hash >> STORE_PARTITION_SHIFT);
+    at->partition = &s->partitions[partition];
     at->slot = store_find_slot(s, at->partition, database, key);
     at->entry = at->slot == NULL ? NULL : *at->slot;
     s->recent.entry = NULL;
-    if (at->entry != NULL && (at->entry->size_and_flags & ENTRY_PARTS) != 0 &&
-        at->partition->flushes == s->flushes)
+    if (at->entry == NULL)
+        return;
+    if (store_is_unpurged(s, partition) && !store_purge_found(s, database, key, at))
+        return;
+    if (at->entry != NULL && (at->entry->size_and_flags & ENTRY_PARTS) != 0)
         s->recent = *at;
 }
 
@@ -295,11 +307,15 @@ static inline void partition_note_stamp(struct partition *p, uint64_t stamp)
 }
 
 /* Notes that the partition has a tombstone, for tombstone_gc(). */
-static inline void partition_note_tombstone(struct partition *p, const struct record *rec)
+static inline void store_note_tombstone(struct store *s, struct partition *p,
+                                        const struct record *rec)
 {
     uint64_t stamp = record_ended(rec);
-    if (p->tombstone_min > stamp)
-        p->tombstone_min = stamp;
+    if (stamp >= p->tombstone_min)
+        return;
+    p->tombstone_min = stamp;
+    if (stamp < s->tombstone_min)
+        s->tombstone_min = stamp;
 }
 
 /* Notes that something in the partition will expire, for the sweep. */
@@ -332,7 +348,7 @@ store_count_in(struct store *s, const struct place *at, const struct record *rec
     if (rec->tombstone) {
         s->tombstones++;
         s->tombstone_memory += entry_bytes(at->entry);
-        partition_note_tombstone(at->partition, rec);
+        store_note_tombstone(s, at->partition, rec);
     } else {
         s->live_bytes += record_bytes(rec);
         at->partition->digest += record_digest(at->key_hash, rec);

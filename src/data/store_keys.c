@@ -28,7 +28,7 @@ static void count_key(struct merge *m, bool add)
         s->tombstones += one;
         s->tombstone_memory += one * (entry_bytes(m->at.entry) + tree_sum(&m->tree).bytes);
         if (add)
-            partition_note_tombstone(m->at.partition, &m->base);
+            store_note_tombstone(s, m->at.partition, &m->base);
     }
 }
 

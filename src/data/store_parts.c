@@ -23,7 +23,9 @@ static int merge_make_entry(struct merge *m)
         store_entry_free(s, e);
         return -ENOMEM;
     } else {
-        store_locate(s, m->base.database, m->base.key, &m->at);
+        /* Not store_locate(): after a flush, it would purge an entry that has nothing yet. */
+        m->at.slot = store_find_slot(s, m->at.partition, m->base.database, m->base.key);
+        m->at.entry = e;
     }
     entry_record(e, s->forest.origins, &m->base);
     return 0;

@@ -78,7 +78,7 @@ bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
     /* One round more than there are partitions: the first may cover only the rest of one. */
     for (uint32_t i = 0; i <= STORE_PARTITIONS && seen < budget; i++) {
         if (!s->sweeping && (s->partitions[s->expire_next].expires_min > wall_ms ||
-                             s->partitions[s->expire_next].flushes != s->flushes)) {
+                             store_is_unpurged(s, s->expire_next))) {
             s->expire_next = (s->expire_next + 1) % STORE_PARTITIONS;
             continue;
         }
@@ -203,16 +203,26 @@ uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition
     return s->partitions[partition].tombstone_min;
 }
 
-uint32_t store_partitions_without_tombstones(const struct store *s, uint32_t first, uint64_t below)
+uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below)
 {
-    uint32_t end = first;
-    while (end < STORE_PARTITIONS && s->partitions[end].tombstone_min >= below)
-        end++;
-    return end - first;
+    uint64_t least = UINT64_MAX;
+    if (s->tombstone_min >= below)
+        return STORE_PARTITIONS - first;
+    for (uint32_t p = first; p < STORE_PARTITIONS; p++) {
+        uint64_t stamp = s->partitions[p].tombstone_min;
+        if (stamp < below)
+            return p - first;
+        least = stamp < least ? stamp : least;
+    }
+    if (first == 0) /* the next ticks need not look again */
+        s->tombstone_min = least;
+    return STORE_PARTITIONS - first;
 }
 
 void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min)
 {
     CHECK(partition < STORE_PARTITIONS);
     s->partitions[partition].tombstone_min = tombstone_min;
+    if (tombstone_min < s->tombstone_min)
+        s->tombstone_min = tombstone_min;
 }

@@ -54,38 +54,43 @@ static void put_end(struct dump *d, uint64_t position, struct buffer *out)
     mark_encode(&mark, &none, &replica->dropped, out);
 }
 
-static bool next_record(struct dump *d, struct record *rec)
+/* Reads the next record of the partition, or goes to the next partition and returns false. entries: counts the work. */
+static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
 {
-    while (d->walk.partition < STORE_PARTITIONS) {
-        if (!d->cursor_open) {
-            store_prefetch_partition(d->replica->store, d->walk.partition);
-            store_cursor_open(&d->cursor, d->replica->store, d->walk.partition);
-            d->cursor_open = true;
-        }
-        if (store_cursor_next(&d->cursor, rec))
-            return true;
-        store_cursor_close(&d->cursor);
-        d->cursor_open = false;
-        d->walk.partition++;
+    struct store *store = d->replica->store;
+    if (!d->cursor_open) {
+        store_prefetch_partition(store, d->walk.partition);
+        store_cursor_open(&d->cursor, store, d->walk.partition);
+        d->cursor_open = true;
+        *entries += store_flushed_keys(store, d->walk.partition);
     }
+    if (store_cursor_next(&d->cursor, rec)) {
+        (*entries)++;
+        return true;
+    }
+    store_cursor_close(&d->cursor);
+    d->cursor_open = false;
+    d->walk.partition++;
     return false;
 }
 
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
 {
     size_t before = buffer_size(out);
-    uint32_t entries = 0;
+    uint64_t entries = 0;
     struct record rec;
     CHECK(!d->ended);
     if (!d->begun)
         put_beginning(d, out);
     while (!buffer_failed(out) && buffer_size(out) - before < bytes &&
-           entries++ < DUMP_SLICE_ENTRIES) {
-        if (!next_record(d, &rec)) {
+           entries < DUMP_SLICE_ENTRIES) {
+        if (d->walk.partition == STORE_PARTITIONS) {
             put_end(d, d->bytes + buffer_size(out) - before, out);
             dump_end(d);
             break;
         }
+        if (!next_record(d, &rec, &entries))
+            continue;
         size_t size = record_bytes(&rec);
         uint8_t *at = buffer_reserve(out, size);
         if (at == NULL)

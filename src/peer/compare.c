@@ -171,8 +171,10 @@ bool compare_partition(struct link *l, uint32_t partition, bool listed)
     size_t count = seen.size / sizeof *entries;
     struct record rec;
     CHECK(partition < l->delta_in.partitions); /* all of it was sent or listed */
-    if (!d->compare_cursor_open)
+    if (!d->compare_cursor_open) {
         store_cursor_open(&d->compare_cursor, l->replica->store, partition);
+        d->looked_at += (uint32_t)store_flushed_keys(l->replica->store, partition);
+    }
     d->compare_cursor_open = true;
     while (d->looked_at < LINK_TURN_ENTRIES && l->state != LINK_CLOSED) {
         if (!store_cursor_next(&d->compare_cursor, &rec)) {

@@ -211,7 +211,7 @@ static struct collection plan(const struct mesh *mesh, struct moment now)
  * and returns how many. */
 static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_t most)
 {
-    const struct store *store = mesh->replica->store;
+    struct store *store = mesh->replica->store;
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
     below = c->forced > below ? c->forced : below;
     uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);

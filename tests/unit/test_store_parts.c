@@ -158,13 +158,13 @@ static uint64_t seen(struct store *s, const char *key, uint64_t wall_ms)
 
 static void assert_same(struct store *a, struct store *b)
 {
-    store_free_removed(a, UINT64_MAX);
-    store_free_removed(b, UINT64_MAX);
     static const char *const KEYS[] = {"k", "key", "other"};
+    store_free_removed(a, UINT64_MAX); /* b purges a key when it is read */
     for (uint32_t i = 0; i < 3; i++) {
         for (uint64_t ms = 1; ms < 4000; ms += 499)
             assert_true(seen(a, KEYS[i], ms) == seen(b, KEYS[i], ms));
     }
+    store_free_removed(b, UINT64_MAX);
     assert_true(store_digest(a) == store_digest(b));
     assert_true(store_live_count(a) == store_live_count(b));
     assert_true(store_expiring_count(a) == store_expiring_count(b));
@@ -345,7 +345,7 @@ TEST(store_cursor_visits_no_key_twice_in_a_row)
     }
 }
 
-/* Also if a partition has more keys than may be removed at once. */
+/* Also if a chunk has more keys than may be removed at once. */
 TEST(store_frees_what_a_flush_has_ended)
 {
     struct fixture f;
@@ -360,8 +360,65 @@ TEST(store_frees_what_a_flush_has_ended)
     }
     struct record flush = {.origin = 1, .stamp = 100, .tombstone = true};
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
-    assert_false(store_free_removed(s, 5));
+    while (store_free_removed(s, 5))
+        ;
     assert_int_equal(store_memory_bytes(s), empty);
+    store_free(s);
+}
+
+#define FLUSHED_KEYS 200u
+
+/* Returns a store in which a flush has just ended many keys of partition 9. */
+static struct store *new_flushed_store(struct fixture *f, char (*keys)[16])
+{
+    struct store *s = new_store(f);
+    records_keys_of_partition(9, keys, FLUSHED_KEYS);
+    for (uint32_t i = 0; i < FLUSHED_KEYS; i++) {
+        struct record rec = {.key = bytes_text(keys[i]), .origin = 1, .stamp = i + 1};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    struct record flush = {.origin = 1, .stamp = FLUSHED_KEYS + 1, .tombstone = true};
+    assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
+    return s;
+}
+
+/* With 10 million keys, freeing a whole partition takes milliseconds, and a pipeline can use all partitions. */
+TEST(store_purges_few_keys_at_once_after_a_flush)
+{
+    struct fixture f;
+    struct record rec;
+    struct store_cursor c;
+    char keys[FLUSHED_KEYS][16];
+    open_fixture(&f, __func__);
+    struct store *s = new_flushed_store(&f, keys);
+    assert_false(store_get(s, bytes_text(keys[0]), 1, &rec));
+    assert_int_equal(store_flushed_keys(s, 9), FLUSHED_KEYS - 1);
+    store_cursor_open(&c, s, 9);
+    assert_false(store_cursor_next(&c, &rec));
+    store_cursor_close(&c);
+    assert_int_equal(store_flushed_keys(s, 9), FLUSHED_KEYS - 1);
+    assert_true(store_free_removed(s, 10));
+    assert_in_range(store_flushed_keys(s, 9), FLUSHED_KEYS / 2, FLUSHED_KEYS - 11);
+    store_free(s);
+}
+
+TEST(store_keeps_what_is_written_while_a_flush_is_purged)
+{
+    struct fixture f;
+    char keys[FLUSHED_KEYS][16];
+    open_fixture(&f, __func__);
+    struct store *s = new_flushed_store(&f, keys);
+    for (uint32_t i = 0; i < FLUSHED_KEYS; i += 2) {
+        struct record rec = {.key = bytes_text(keys[i]), .origin = 1, .stamp = 1000 + i};
+        rec.kind = i % 4 == 0 ? RECORD_FIELD : RECORD_KEY;
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+        if (i % 32 == 0)
+            store_free_removed(s, 1);
+    }
+    store_free_removed(s, UINT64_MAX);
+    for (uint32_t i = 0; i < FLUSHED_KEYS; i++)
+        assert_int_equal(seen(s, keys[i], 1) != 0, i % 2 == 0);
+    assert_int_equal(store_live_count(s), FLUSHED_KEYS / 2);
     store_free(s);
 }
 

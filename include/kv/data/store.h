@@ -164,8 +164,8 @@ bool store_free_removed(struct store *s, uint64_t budget);
 /* True while there is something that FLUSHDB has deleted. The digests still contain it. */
 bool store_has_flushed(const struct store *s);
 
-/* Returns how many keys the next use of the partition has to look at first, because of a FLUSHDB. Background work
- * leaves such partitions to store_free_removed(). */
+/* Returns how many keys a cursor may pass in the partition without showing them, because of a FLUSHDB. Work that goes
+ * in steps counts them, or leaves such partitions to store_free_removed(). */
 uint64_t store_flushed_keys(const struct store *s, uint32_t partition);
 
 /* Minimum size of a value that can be pinned. Smaller values are copied faster than pinned. */
@@ -227,7 +227,7 @@ uint64_t store_partition_stamp_max(const struct store *s, uint32_t partition);
 uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition);
 
 /* Returns how many partitions, from `first` to the last one, come before one that may have a tombstone below this stamp. */
-uint32_t store_partitions_without_tombstones(const struct store *s, uint32_t first, uint64_t below);
+uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below);
 
 /* Sets a lower bound for the partition's tombstone stamps. New tombstones lower it. */
 void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min);
