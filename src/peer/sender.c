@@ -48,7 +48,7 @@ static void send_records(struct link *l)
     frame_put_u64(&l->out, after);
     size_t through_at = buffer_size(&l->out);
     frame_put_u64(&l->out, 0);
-    backlog_read(backlog, &l->reader, LINK_FRAME_BYTES, &l->out);
+    backlog_read(backlog, &l->reader, LINK_STREAM_FRAME_BYTES, &l->out);
     /* At the end of the backlog, use this node's own entry in its vector. It is later than the last
      * record, and says that there are no other writes up to now. */
     if (!backlog_has_more(backlog, &l->reader))

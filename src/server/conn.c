@@ -67,16 +67,23 @@ void conn_close(struct conn *c)
 
 /* --- reading ------------------------------------------------------------------------------- */
 
+static size_t within(size_t least, size_t size, size_t most)
+{
+    return size < least ? least : size > most ? most : size;
+}
+
 /* Returns how much to read in one turn. The limit is small, so that other connections get their
- * turn; the rest of a long value is read in larger pieces. */
+ * turn; the rest of a long value is read in larger pieces. A peer may send as much as all clients
+ * have sent: otherwise this node would fall behind it under load. */
 static size_t read_size(const struct conn *c)
 {
+    const struct input *in = &c->loop->input;
     size_t incomplete = c->kind == CONN_PEER ? buffer_size(&c->link->in) : c->session.in_searched;
     if (incomplete >= READ_BYTES)
         return INPUT_READ_BYTES;
-    size_t fair = TURN_READ_BYTES / (c->loop->input.senders_before + 1);
-    fair = fair < READ_BYTES ? fair : READ_BYTES;
-    return fair > READ_BYTES_MIN ? fair : READ_BYTES_MIN;
+    if (c->kind == CONN_PEER)
+        return within(READ_BYTES, in->bytes_before, INPUT_READ_BYTES);
+    return within(READ_BYTES_MIN, TURN_READ_BYTES / (in->senders_before + 1), READ_BYTES);
 }
 
 static uv_buf_t conn_on_room(struct socket *s)

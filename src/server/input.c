@@ -15,6 +15,7 @@ bool input_add(struct input *in, struct conn *c, size_t size, bool has_more)
         .conn = c, .bytes = bytes_of(input_room(in), size), .has_more = has_more};
     in->used += size;
     in->senders++;
+    in->bytes += size;
     return in->count == STORE_PREFETCH_MAX || in->used > INPUT_GATHERED_BYTES;
 }
 

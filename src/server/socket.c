@@ -223,8 +223,12 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
     struct socket *s = of_handle(handle);
     (void)suggested;
-    *buf = s->tls == NULL ? s->events->room(s)
-                          : uv_buf_init(s->tls->shared->ciphertext, TLS_READ_BYTES);
+    *buf = s->events->room(s);
+    if (s->tls == NULL)
+        return;
+    /* All that is read runs in this turn. A peer always has more, so its limit holds here, too. */
+    bool limited = s->tls->side != TLS_CLIENT && buf->len < TLS_READ_BYTES;
+    *buf = uv_buf_init(s->tls->shared->ciphertext, limited ? (unsigned)buf->len : TLS_READ_BYTES);
 }
 
 /* Passes plaintext to the owner until TLS needs more ciphertext, so that none is left over. */

@@ -46,10 +46,13 @@
 #define LINK_OUTPUT_BYTES (256u << 10)
 
 /* Maximum input that waits for checks. Beyond it, the link is not read. */
-#define LINK_INPUT_BYTES (256u << 10)
+#define LINK_INPUT_BYTES (8u << 10)
 
 /* A RECORDS or DELTA_RECORDS frame takes no further record once it has this size. */
 #define LINK_FRAME_BYTES (64u << 10)
+
+/* This node ends its RECORDS frames sooner, because the receiver merges a whole frame while its clients wait. */
+#define LINK_STREAM_FRAME_BYTES (4u << 10)
 
 /* Maximum entries that deltas, or checks, read in one turn of the event loop. In a large store,
  * each entry is a cache miss. */

@@ -23,6 +23,7 @@ struct input {
     size_t count;
     bool running;
     size_t senders, senders_before; /* pieces added in this turn, and in the turn before */
+    size_t bytes, bytes_before; /* of these pieces */
     struct input_piece pieces[STORE_PREFETCH_MAX];
     char buffer[INPUT_GATHERED_BYTES + INPUT_READ_BYTES];
 };
@@ -39,7 +40,8 @@ bool input_add(struct input *in, struct conn *c, size_t size, bool has_more);
 static inline void input_end_turn(struct input *in)
 {
     in->senders_before = in->senders;
-    in->senders = 0;
+    in->bytes_before = in->bytes;
+    in->senders = in->bytes = 0;
 }
 
 /* Discards the input of a connection that closes. */
