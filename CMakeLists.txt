@@ -46,7 +46,7 @@ pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(CARES REQUIRED IMPORTED_TARGET libcares)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
+pkg_check_modules(CURL REQUIRED libcurl) # only its headers: see src/server/libcurl.c
 pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
@@ -82,9 +82,10 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/page.h
 kv_library(kv_server options server tools)
 target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
+target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
 target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
                       PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::MICROHTTPD
-                      PkgConfig::SYSTEMD PkgConfig::CARES PkgConfig::CURL m)
+                      PkgConfig::SYSTEMD PkgConfig::CARES ${CMAKE_DL_LIBS} m)
 
 add_executable(simple-kv src/main.c)
 target_include_directories(simple-kv PRIVATE ${CMAKE_BINARY_DIR}/generated)

@@ -40,7 +40,7 @@ set(CPACK_PACKAGE_DESCRIPTION "Every node takes reads and writes.")
 set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd | systemd-standalone-sysusers") # and the libraries:
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4, systemd | systemd-standalone-sysusers") # and the linked libraries:
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA

@@ -29,12 +29,12 @@ static size_t on_data(char *data, size_t size, size_t count, void *user)
 static bool set_token(struct etcd *e)
 {
     char header[REGISTRY_TOKEN_BYTES + 32];
-    curl_slist_free_all(e->headers);
+    e->lib.slist_free_all(e->headers);
     e->headers = NULL;
     snprintf(header, sizeof header, "Authorization: %s", e->registry.token);
-    if (e->registry.token[0] != '\0' && (e->headers = curl_slist_append(NULL, header)) == NULL)
+    if (e->registry.token[0] != '\0' && (e->headers = e->lib.slist_append(NULL, header)) == NULL)
         return false;
-    return curl_easy_setopt(e->request, CURLOPT_HTTPHEADER, e->headers) == CURLE_OK;
+    return e->lib.easy_setopt(e->request, CURLOPT_HTTPHEADER, e->headers) == CURLE_OK;
 }
 
 static void etcd_ask(struct etcd *e)
@@ -45,9 +45,9 @@ static void etcd_ask(struct etcd *e)
     e->error[0] = '\0';
     snprintf(url, sizeof url, "%s%s", e->server, registry_path(&e->registry));
     bool asked = json != NULL && set_token(e) &&
-                 curl_easy_setopt(e->request, CURLOPT_URL, url) == CURLE_OK &&
-                 curl_easy_setopt(e->request, CURLOPT_COPYPOSTFIELDS, json) == CURLE_OK &&
-                 curl_multi_add_handle(e->curl, e->request) == CURLM_OK;
+                 e->lib.easy_setopt(e->request, CURLOPT_URL, url) == CURLE_OK &&
+                 e->lib.easy_setopt(e->request, CURLOPT_COPYPOSTFIELDS, json) == CURLE_OK &&
+                 e->lib.multi_add_handle(e->curl, e->request) == CURLM_OK;
     free(json);
     if (!asked)
         etcd_end(e, "out of memory");
@@ -57,15 +57,15 @@ static void etcd_ask(struct etcd *e)
 static const char *etcd_describe(const struct etcd *e, CURLcode result)
 {
     bool varies = result == CURLE_COULDNT_CONNECT || result == CURLE_OPERATION_TIMEDOUT;
-    return varies || e->error[0] == '\0' ? curl_easy_strerror(result) : e->error;
+    return varies || e->error[0] == '\0' ? e->lib.easy_strerror(result) : e->error;
 }
 
 static void on_answer(struct etcd *e, CURLcode result)
 {
     char error[REGISTRY_ERROR_BYTES];
     long status = 0;
-    curl_easy_getinfo(e->request, CURLINFO_RESPONSE_CODE, &status);
-    curl_multi_remove_handle(e->curl, e->request);
+    e->lib.easy_getinfo(e->request, CURLINFO_RESPONSE_CODE, &status);
+    e->lib.multi_remove_handle(e->curl, e->request);
     if (result != CURLE_OK)
         etcd_end(e, etcd_describe(e, result));
     else if (!registry_take(&e->registry, status, buffer_bytes(&e->answer),
@@ -84,8 +84,8 @@ static void work(struct etcd *e, curl_socket_t socket, int events)
 {
     int left;
     const CURLMsg *message;
-    curl_multi_socket_action(e->curl, socket, events, &left);
-    while ((message = curl_multi_info_read(e->curl, &left)) != NULL) {
+    e->lib.multi_socket_action(e->curl, socket, events, &left);
+    while ((message = e->lib.multi_info_read(e->curl, &left)) != NULL) {
         if (message->msg == CURLMSG_DONE)
             on_answer(e, message->data.result);
     }
@@ -160,27 +160,27 @@ void etcd_start(struct etcd *e)
 static bool set_up(struct etcd *e)
 {
     const struct options *o = e->look_up->loop->options;
-    bool done = curl_multi_setopt(e->curl, CURLMOPT_SOCKETFUNCTION, etcd_on_socket) == CURLM_OK &&
-                curl_multi_setopt(e->curl, CURLMOPT_SOCKETDATA, e) == CURLM_OK &&
-                curl_multi_setopt(e->curl, CURLMOPT_TIMERFUNCTION, etcd_on_timeout) == CURLM_OK &&
-                curl_multi_setopt(e->curl, CURLMOPT_TIMERDATA, e) == CURLM_OK;
+    bool done = e->lib.multi_setopt(e->curl, CURLMOPT_SOCKETFUNCTION, etcd_on_socket) == CURLM_OK &&
+                e->lib.multi_setopt(e->curl, CURLMOPT_SOCKETDATA, e) == CURLM_OK &&
+                e->lib.multi_setopt(e->curl, CURLMOPT_TIMERFUNCTION, etcd_on_timeout) == CURLM_OK &&
+                e->lib.multi_setopt(e->curl, CURLMOPT_TIMERDATA, e) == CURLM_OK;
     /* QUICK_EXIT: after a timeout, libcurl would wait for its thread that looks up the host name. */
-    done = done && curl_easy_setopt(e->request, CURLOPT_QUICK_EXIT, 1L) == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_NOSIGNAL, 1L) == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_PROXY, "") == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_TIMEOUT_MS, ETCD_TIMEOUT_MS) == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_WRITEFUNCTION, on_data) == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_WRITEDATA, e) == CURLE_OK &&
-           curl_easy_setopt(e->request, CURLOPT_ERRORBUFFER, e->error) == CURLE_OK;
+    done = done && e->lib.easy_setopt(e->request, CURLOPT_QUICK_EXIT, 1L) == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_NOSIGNAL, 1L) == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_PROXY, "") == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_TIMEOUT_MS, ETCD_TIMEOUT_MS) == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_WRITEFUNCTION, on_data) == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_WRITEDATA, e) == CURLE_OK &&
+           e->lib.easy_setopt(e->request, CURLOPT_ERRORBUFFER, e->error) == CURLE_OK;
     /* libcurl would also accept the system's authorities, which are in CURLOPT_CAPATH. */
     if (done && o->discover_ca[0] != '\0')
-        done = curl_easy_setopt(e->request, CURLOPT_CAINFO, o->discover_ca) == CURLE_OK &&
-               curl_easy_setopt(e->request, CURLOPT_CAPATH, NULL) == CURLE_OK;
+        done = e->lib.easy_setopt(e->request, CURLOPT_CAINFO, o->discover_ca) == CURLE_OK &&
+               e->lib.easy_setopt(e->request, CURLOPT_CAPATH, NULL) == CURLE_OK;
     /* KEYPASSWD: otherwise OpenSSL would ask for the passphrase of an encrypted key, and wait. */
     if (done && o->discover_cert[0] != '\0')
-        done = curl_easy_setopt(e->request, CURLOPT_SSLCERT, o->discover_cert) == CURLE_OK &&
-               curl_easy_setopt(e->request, CURLOPT_SSLKEY, o->discover_key) == CURLE_OK &&
-               curl_easy_setopt(e->request, CURLOPT_KEYPASSWD, "") == CURLE_OK;
+        done = e->lib.easy_setopt(e->request, CURLOPT_SSLCERT, o->discover_cert) == CURLE_OK &&
+               e->lib.easy_setopt(e->request, CURLOPT_SSLKEY, o->discover_key) == CURLE_OK &&
+               e->lib.easy_setopt(e->request, CURLOPT_KEYPASSWD, "") == CURLE_OK;
     return done;
 }
 
@@ -205,15 +205,24 @@ static void describe_node(struct etcd *e)
 
 bool etcd_open(struct etcd *e, struct look_up *l)
 {
+    const char *error = libcurl_load(&e->lib);
+    if (error != NULL) {
+        log_write(&l->loop->log, LOG_LEVEL_ERROR,
+                  "--discover needs libcurl (on Debian: apt-get install libcurl4): %s", error);
+        return false;
+    }
     e->look_up = l;
     describe_node(e);
     buffer_init(&e->answer, &l->loop->allocator);
     watches_init(&e->watches, l->loop, etcd_on_ready);
     uv_timer_init(&l->loop->uv, &e->timer);
-    curl_global_init(CURL_GLOBAL_DEFAULT);
-    e->curl = curl_multi_init();
-    e->request = curl_easy_init();
-    return e->curl != NULL && e->request != NULL && set_up(e);
+    e->lib.global_init(CURL_GLOBAL_DEFAULT);
+    e->curl = e->lib.multi_init();
+    e->request = e->lib.easy_init();
+    if (e->curl != NULL && e->request != NULL && set_up(e))
+        return true;
+    log_write(&l->loop->log, LOG_LEVEL_ERROR, "cannot start: out of memory");
+    return false;
 }
 
 void etcd_close(struct etcd *e)
@@ -221,11 +230,11 @@ void etcd_close(struct etcd *e)
     if (e->look_up == NULL)
         return;
     if (e->curl != NULL && e->request != NULL)
-        curl_multi_remove_handle(e->curl, e->request);
-    curl_easy_cleanup(e->request);
-    curl_multi_cleanup(e->curl);
-    curl_slist_free_all(e->headers);
-    curl_global_cleanup();
+        e->lib.multi_remove_handle(e->curl, e->request);
+    e->lib.easy_cleanup(e->request);
+    e->lib.multi_cleanup(e->curl);
+    e->lib.slist_free_all(e->headers);
+    e->lib.global_cleanup();
     buffer_close(&e->answer);
     uv_close((uv_handle_t *)&e->timer, NULL);
 }

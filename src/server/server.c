@@ -404,11 +404,7 @@ static int run_loop(struct server *s)
         node_free(s->loop.node);
         return 1;
     }
-    if (!discover_open(&s->discover, &s->loop)) {
-        log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory");
-        return 1;
-    }
-    if (!start_io(s))
+    if (!discover_open(&s->discover, &s->loop) || !start_io(s))
         return 1;
     credentials_begin(&s->credentials);
     host_begin(&s->host, &s->loop, port);

@@ -107,3 +107,11 @@ def test_the_authority_of_etcd_replaces_those_of_the_system(kv, authority, tmp_p
         node = kv.node(prefix=prefix, **{**etcd.options("one"), "discover_ca": None})
         assert registered(etcd, node)
         fails(kv, etcd, "certificate", prefix=prefix, discover_ca=other)
+
+
+def test_only_a_node_that_looks_into_etcd_needs_libcurl(kv, tmp_path):
+    (tmp_path / "libcurl.so.4").write_text("no library")
+    without = {"LD_LIBRARY_PATH": str(tmp_path)}
+    assert kv.node(env=without).cmd("PING") == "+PONG"
+    done = kv.run("--port", 0, "--discover", "etcd://127.0.0.1:1/nodes", env=without)
+    assert done.returncode == 1 and "--discover needs libcurl" in done.stderr

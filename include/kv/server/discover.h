@@ -45,7 +45,7 @@ struct discover {
 };
 
 /* Prepares the look-ups that --peers and --discover need. d: zero; must stay where it is. Returns
- * false if out of memory. */
+ * false after logging an error. */
 bool discover_open(struct discover *d, struct loop *l);
 
 /* Starts the look-ups that are due, and runs their timeouts. */

@@ -3,11 +3,10 @@
 #ifndef KV_SERVER_ETCD_H
 #define KV_SERVER_ETCD_H
 
+#include "kv/server/libcurl.h"
 #include "kv/server/look_up.h"
 #include "kv/server/registry.h"
 #include "kv/server/watch.h"
-
-#include <curl/curl.h>
 
 /* Maximum time for one request. */
 #define ETCD_TIMEOUT_MS 5000L
@@ -20,6 +19,7 @@ struct etcd {
     struct registry registry;
     struct watches watches;
     uv_timer_t timer; /* of libcurl */
+    struct libcurl lib;
     CURLM *curl; /* NULL = not open */
     CURL *request;
     struct curl_slist *headers; /* NULL = only those of libcurl */
@@ -29,7 +29,7 @@ struct etcd {
     char error[CURL_ERROR_SIZE];
 };
 
-/* Prepares for etcd_start(). e must stay where it is. Returns false if out of memory. */
+/* Prepares for etcd_start(). e must stay where it is. Returns false after logging an error. */
 bool etcd_open(struct etcd *e, struct look_up *l);
 
 /* Starts a round. */
