@@ -27,7 +27,7 @@ readonly START='./kv-cli.sh up or docker-compose up -d' # starts the nodes of th
 readonly PARTS=src/cli
 readonly VERSION='' # that of CMakeLists.txt
 
-ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
+ROOT=$(readlink -f "${BASH_SOURCE[0]}") ROOT=${ROOT%/*}
 TIMEOUT=        # seconds that a node may take to answer
 WORK=           # directory for requests and replies, removed at the end
 NAMES=()        # the nodes of KV_NODES, in its order
@@ -461,7 +461,12 @@ keep_value() { # COMMAND…: keeps what it prints; ends the script unless that i
 ends_with() { [[ $(tail -c 1 "$WORK/value" | od -An -tx1) == " $1" ]]; }
 
 fits_into_a_line() { # the value: it holds no newline, nor what would be taken for a part of one
-    (($(tr -cd '\n' <"$WORK/value" | head -c 1 | wc -c) == 0)) && ! ends_with 0d
+    local text
+    if IFS= read -rd '' -n 4096 text <"$WORK/value"; then # it is long, or holds NUL
+        (($(tr -cd '\n' <"$WORK/value" | head -c 1 | wc -c) == 0)) && ! ends_with 0d
+    else
+        [[ $text != *$'\n'* && $text != *$'\r' ]]
+    fi
 }
 
 cmd_get() {

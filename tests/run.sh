@@ -18,6 +18,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 python=/usr/bin/python3 # Debian's: it is the one that has python3-pytest
+unset PYTHONDONTWRITEBYTECODE # otherwise each of pytest's processes compiles all tests again
 all_parts=(lint unit sim fuzz cluster bench docker)
 out="build-test"
 logs=$out/logs
@@ -158,7 +159,7 @@ build() { # DIRECTORY COMPILER CMAKE_OPTIONS...
 }
 
 # Line numbers are enough for valgrind and the sanitizers. With no more than these, and with another linker, the
-# programs are built sooner.
+# programs are built sooner. Without PIE, a sanitized one starts sooner.
 build_plain() {
     check "build gcc" build "$out/gcc" gcc -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS=-g1 \
         -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld
@@ -167,7 +168,7 @@ build_plain() {
 build_sanitized() {
     check "build clang sanitized" build "$out/clang-asan" clang -DSANITIZE=ON -DFUZZ=ON \
         -DCMAKE_BUILD_TYPE=Sanitized -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" \
-        -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld
+        -DCMAKE_EXE_LINKER_FLAGS="-fuse-ld=lld -no-pie"
 }
 
 # --- the parts -------------------------------------------------------------------------------
@@ -227,7 +228,8 @@ run_unit() {
 # For memory that was never written: the sanitizers find leaks, and all other errors.
 run_unit_valgrind() {
     [ "$long" = 1 ] || local -x KV_ROUNDS=10
-    unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1 --keep-stacktraces=none
+    unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1 --leak-check=no \
+        --keep-stacktraces=none
 }
 
 # The stories that once went wrong, each with the line that says what it caught.
@@ -330,6 +332,7 @@ run_bench() {
 
 run_docker() {
     local v2=$PWD/$out/programs/bin
+    local -x GOGC=800 # Docker's programs run very often, and each only for a moment
     # Two groups of tests, which mostly wait; see conftest.py. Compose v2 needs much less time than Debian's v1.
     PATH=$v2:$PATH pytest_counted "docker" -n 2 --dist loadgroup tests/docker
     [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" \

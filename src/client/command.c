@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Maximum bytes of the words that the error for an unknown command quotes. */
 #define QUOTED_BYTES_MAX 128u
@@ -55,13 +56,16 @@ static void command_add(struct command_index *index, const struct command *c)
     size_t at = index->count++, slot = slot_of(bytes_text(c->name));
     CHECK(at < COMMAND_COUNT_MAX && strlen(c->name) <= COMMAND_NAME_BYTES_MAX);
     index->rows[at] = *c;
-    c = &index->rows[at];
-    for (; at > 0 && strcmp(index->sorted[at - 1]->name, c->name) > 0; at--)
-        index->sorted[at] = index->sorted[at - 1];
-    index->sorted[at] = c;
+    c = index->sorted[at] = &index->rows[at];
     while (index->slots[slot] != NULL)
         slot = (slot + 1) % COMMAND_SLOTS;
     index->slots[slot] = c;
+}
+
+static int command_compare(const void *a, const void *b)
+{
+    return strcmp((*(const struct command *const *)a)->name,
+                  (*(const struct command *const *)b)->name);
 }
 
 void command_index_init(struct command_index *index, const struct command *const *tables)
@@ -71,6 +75,7 @@ void command_index_init(struct command_index *index, const struct command *const
         for (const struct command *c = *tables; c->name != NULL; c++)
             command_add(index, c);
     }
+    qsort(index->sorted, index->count, sizeof(const struct command *), command_compare);
 }
 
 int command_line_usage_bytes(const struct command *c)

@@ -11,6 +11,9 @@
 
 #define MIB (1024.0 * 1024.0)
 
+/* The records in so many bytes of a file take less than half of the memory that is prefaulted. */
+#define PREFAULT_READ_BYTES (PREFAULT_AHEAD_BYTES / 8)
+
 bool persistence_open(struct persistence *p, struct loop *l)
 {
     p->loop = l;
@@ -87,6 +90,7 @@ static void tell_result(struct persistence *p, struct moment now)
 static int read_on(struct persistence *p, struct moment now)
 {
     bool first = p->storage->recovery.stage == RECOVERY_LIST;
+    uint64_t before = p->storage->recovery.bytes_read;
     int outcome = node_recover(p->loop->node, now);
     if (first && p->storage->recovery.bytes_total >= PERSISTENCE_PREFAULT_BYTES) {
         prefault_begin(&p->prefault);
@@ -94,7 +98,8 @@ static int read_on(struct persistence *p, struct moment now)
                   p->prefault.running ? "two threads: one reads, one readies memory"
                                       : "one thread");
     }
-    prefault_ahead(&p->prefault, &p->loop->allocator);
+    if (p->storage->recovery.bytes_read / PREFAULT_READ_BYTES != before / PREFAULT_READ_BYTES)
+        prefault_ahead(&p->prefault, &p->loop->allocator);
     return outcome;
 }
 

@@ -34,6 +34,8 @@ SANITIZED = os.environ.get("KV_SANITIZED") == "1"
 PLAIN_BINARY = (os.environ.get("KV_PLAIN_BINARY") or
                 (str(Path(BINARY).resolve().parents[1] / "gcc" / "simple-kv") if SANITIZED else BINARY))
 IO_THREADS = int(os.environ.get("KV_TEST_IO_THREADS", 0))
+# A sanitizer marks the whole backlog at each start and end: with the usual size, that takes a third of the time.
+DEFAULTS = {"KV_IO_THREADS": str(IO_THREADS), **({"KV_REPLICATION_BACKLOG": "16MiB"} if SANITIZED else {})}
 FAKETIME = Path("/usr/lib") / f"{os.uname().machine}-linux-gnu" / "faketime" / "libfaketime.so.1"
 SLOWNESS = 4 if SANITIZED or "PYTEST_XDIST_WORKER" in os.environ else 1  # of this program, or beside other tests
 SANITIZER_REPORT = re.compile(
@@ -312,7 +314,7 @@ class Node:
         with open(self.log_path, "ab") as log, self.inside():
             self.process = subprocess.Popen(
                 [*self.prefix, self.binary, *self.arguments()], stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log, env=clean_environment({"KV_IO_THREADS": str(IO_THREADS), **self.env, **clock}),
+                stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **self.env, **clock}),
                 start_new_session=True)
         eventually(self._listening, 15, f"{self.name} listens; log: {self.log()[-2000:]}")
         return self

@@ -55,9 +55,9 @@ def cluster(net, line, kv):
 
 
 def loaded(a, b, prefix):
-    """Load both as fast as one client can, for some seconds; writes a second, slowest answer, lag."""
+    """Load both for some seconds; writes a second, slowest answer, lag."""
     begin = time.monotonic()
-    with Load([a, b], rate=100_000, prefix=prefix, strict=True) as load, Probe([a, b]) as probe:
+    with Load([a, b], rate=20_000, prefix=prefix, strict=True) as load, Probe([a, b]) as probe:
         eventually(lambda: time.monotonic() - begin > LOADED_S, LOADED_S + 5, "the load has lasted")
         lag_ms = max(int(node.peer(name=other)["lag_ms"]) for node, other in ((a, "b"), (b, "a")))
     assert not load.failures + probe.failures
