@@ -163,7 +163,8 @@ int store_chunks_add(struct store *s, struct partition *p, struct entry *e)
         return -ENOMEM;
     chunk_append(c, chunk_tag(hash), e);
     p->keys++;
-    if (p->keys > (uint64_t)CHUNK_LOAD * p->numbers)
+    /* + 1: a second chunk in each partition would take a quarter of the table of a small store. */
+    if (p->keys > (uint64_t)CHUNK_LOAD * (p->numbers + 1))
         chunk_split(s, p);
     return 0;
 }
