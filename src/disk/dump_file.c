@@ -30,8 +30,11 @@ int dump_file_write(struct dump_file *f, uint64_t bytes)
 {
     CHECK(f->stage == DUMP_FILE_WRITING && f->file != NULL);
     bool more = true;
-    while (more && buffer_size(&f->out) < bytes && !buffer_failed(&f->out))
+    while (more && buffer_size(&f->out) < bytes && !buffer_failed(&f->out)) {
         more = dump_read(&f->dump, bytes - buffer_size(&f->out), &f->out);
+        if (store_has_flushed(f->dump.replica->store))
+            break; /* the next record may come after millions of deleted keys */
+    }
     int error = buffer_failed(&f->out)
                     ? -ENOMEM
                     : disk_write_all(f->disk, f->file, f->bytes, buffer_bytes(&f->out));

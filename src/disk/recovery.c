@@ -82,7 +82,7 @@ static void suspect(struct storage *s, const char *what)
     if (journal) {
         r->suspected = what;
         recovery_consume(r, size < SEGMENT_HEADER_BYTES ? size : SEGMENT_HEADER_BYTES);
-        r->stage = RECOVERY_ZEROS;
+        recovery_expect_zeros(r);
     } else {
         recovery_note_damage(s, 0, 0, what);
         r->stage = RECOVERY_SEARCH;

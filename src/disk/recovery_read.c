@@ -234,7 +234,7 @@ static int at_end(struct storage *s)
     if (r->header.kind != SEGMENT_JOURNAL)
         search_on(s, "the file ends before its end mark");
     else
-        r->stage = RECOVERY_ZEROS;
+        recovery_expect_zeros(r);
     return 0;
 }
 
@@ -288,35 +288,31 @@ static void something_follows(struct storage *s, uint64_t end)
     r->stage = RECOVERY_SEARCH;
 }
 
+void recovery_expect_zeros(struct recovery *r)
+{
+    r->entries_end = r->offset;
+    r->stage = RECOVERY_ZEROS;
+}
+
 /* Only zeros may follow the entries of a segment: unused preallocated space. Anything else means
  * that an entry is missing or cut short. */
 int recovery_read_zeros(struct storage *s)
 {
     struct recovery *r = &s->recovery;
-    uint64_t end = r->offset; /* of the entries, if only zeros follow */
-    uint64_t at = end;
-    for (;;) {
-        struct bytes in = buffer_bytes(&r->in);
-        if (!bytes_are_zero(in)) {
-            something_follows(s, end);
-            return 1;
-        }
-        if (at + in.size >= r->file_bytes)
-            break;
-        at += in.size;
-        buffer_truncate(&r->in, 0);
-        r->offset = at;
-        int got = recovery_fetch(s, 1);
-        if (got < 0)
-            return got;
-        if (got == 0)
-            break;
+    struct bytes in = buffer_bytes(&r->in);
+    if (!bytes_are_zero(in)) {
+        something_follows(s, r->entries_end);
+        return 1;
     }
+    recovery_consume(r, in.size);
+    int got = r->offset < r->file_bytes ? recovery_fetch(s, 1) : 0;
+    if (got != 0)
+        return got;
     if (r->suspected != NULL) {
         recovery_file(s, r->index)->unused = true;
         next_file(s);
     } else {
-        end_file(s, end);
+        end_file(s, r->entries_end);
     }
     return 1;
 }

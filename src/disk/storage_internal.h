@@ -117,6 +117,9 @@ bool recovery_is_surplus(const struct storage *s, uint32_t index);
 int recovery_read_entries(struct storage *s);
 int recovery_read_zeros(struct storage *s);
 int recovery_search(struct storage *s);
+
+/* Begins the stage that checks the rest of a segment. */
+void recovery_expect_zeros(struct recovery *r);
 /* Reads until r->in has at least `wanted` bytes. Returns 1, 0 if the file ends before, or an error
  * that prevents the start. */
 int recovery_fetch(struct storage *s, uint64_t wanted);

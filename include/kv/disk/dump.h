@@ -31,7 +31,7 @@ struct dump {
 void dump_begin(struct dump *d, struct replica *replica, const struct segment_header *header);
 void dump_end(struct dump *d);
 
-/* Appends at least `bytes` bytes to `out`, but at most DUMP_SLICE_ENTRIES records. False when the
+/* Appends at least `bytes` bytes to `out`, but stops after about DUMP_SLICE_ENTRIES entries. False when the
  * dump is complete. If out of memory, buffer_failed(out) is true. */
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out);
 

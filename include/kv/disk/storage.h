@@ -58,7 +58,7 @@
 
 /* Approximate bytes per recovery step, and minimum bytes per read. */
 #define STORAGE_RECOVER_STEP_BYTES (16u << 10)
-#define STORAGE_READ_BYTES         (1u << 20)
+#define STORAGE_READ_BYTES         (128u << 10)
 
 #define STORAGE_REASON_BYTES 384u
 
@@ -126,6 +126,7 @@ struct recovery {
     struct segment_header header;
     uint64_t file_bytes;
     uint64_t offset; /* in the file, of the first byte in `in` */
+    uint64_t entries_end; /* in RECOVERY_ZEROS: the offset at which the zeros begin */
     uint64_t file_records;
     const char *suspected; /* damage, unless the file has no entries; NULL = none */
     struct buffer in;

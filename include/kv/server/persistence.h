@@ -14,7 +14,7 @@
 #define PERSISTENCE_LOOK_MS 1000u
 
 /* Time per turn for loading data. Clients get replies between turns. */
-#define PERSISTENCE_TURN_MS 2u
+#define PERSISTENCE_TURN_MS 1u
 
 /* Minimum size of the data files for which a thread prefaults memory. */
 #define PERSISTENCE_PREFAULT_BYTES (16u << 20)
