@@ -19,8 +19,8 @@
 /* Entries that sweep() checks for expiry per call, so that clients do not wait long. */
 #define EXPIRE_ENTRIES 1000u
 
-/* Entries that sweep() removes per call after a FLUSHALL, and pages of deleted collections that it frees. */
-#define FREE_ENTRIES 500u
+/* Entries that node_free_some() removes after a FLUSHALL, or pages of deleted collections that it frees. */
+#define FREE_ENTRIES 8u
 
 struct node *node_new(const struct node_config *config, struct allocator *allocator,
                       struct moment now)
@@ -182,6 +182,11 @@ static void release_overdue(struct node *n, struct moment now)
     }
 }
 
+bool node_free_some(struct node *n)
+{
+    return store_free_removed(n->replica.store, FREE_ENTRIES);
+}
+
 /* Runs a part of a sweep: expires records, drops tombstones that are no longer needed, and frees what was
  * deleted. */
 static void sweep(struct node *n, struct moment now)
@@ -192,7 +197,7 @@ static void sweep(struct node *n, struct moment now)
         store_expire(r->store, clock_expiry_ms(&r->clock, now, r->has_peers), EXPIRE_ENTRIES);
     r->counters.expired += live - store_live_count(r->store);
     more = tombstone_gc(&n->mesh, now) || more;
-    more = store_free_removed(r->store, FREE_ENTRIES) || more;
+    more = node_free_some(n) || more;
     n->sweep_mono_ms = more ? now.mono_ms + NODE_SWEEP_MS : 0;
 }
 

@@ -66,6 +66,10 @@ void node_end_turn(struct node *n, struct moment now);
 /* Runs timeouts and periodic work. Returns the monotonic time in ms at which to call it again. */
 uint64_t node_tick(struct node *n, struct moment now);
 
+/* Frees a little of what FLUSHDB, DEL or an expiry has ended. Returns true if there is more. Each sweep does this once;
+ * the caller can repeat it for as long as clients may wait. */
+bool node_free_some(struct node *n);
+
 /* True if the node has more work right now, so that the event loop must not sleep. */
 bool node_is_busy(const struct node *n);
 

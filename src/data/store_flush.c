@@ -47,7 +47,7 @@ int store_merge_flush(struct store *s, const struct record *rec)
     s->features |= record_features(rec);
     s->flushes++;
     s->recent.entry = NULL;
-    s->purge = s->dead_purge = (struct purge){0};
+    s->purge = s->dead_purge = (struct purge){.left = UINT32_MAX};
     partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], rec->stamp);
     return STORE_MERGED;
 }
@@ -153,25 +153,32 @@ static bool purge_dead(struct store *s, struct partition *p, struct entry **slot
 
 typedef bool purge_entry(struct store *s, struct partition *p, struct entry **slot);
 
-/* Purges the next chunks of the tables, until the budget is used up or memory runs out. Returns true at their end. */
-static bool purge_chunks(struct store *s, struct partition *tables, struct purge *at,
+/* Purges the rest of a chunk, from its end, as a cursor goes. Returns false if the budget or memory has run out. */
+static bool purge_chunk(struct store *s, struct partition *p, struct purge *at, purge_entry *purge,
+                        uint64_t *budget)
+{
+    struct chunk *c = chunk_at(p, at->chunk);
+    uint32_t count = c == NULL ? 0 : c->count;
+    for (uint32_t i = 0; at->left == UINT32_MAX && i < count; i++)
+        __builtin_prefetch(chunk_entries(c)[i]);
+    for (at->left = at->left < count ? at->left : count; at->left > 0; at->left--, (*budget)--) {
+        if (*budget == 0 || !purge(s, p, slot_at(p, at->chunk, at->left - 1)))
+            return false;
+    }
+    at->left = UINT32_MAX;
+    return true;
+}
+
+/* Returns true at the end of the tables. */
+static bool purge_tables(struct store *s, struct partition *tables, struct purge *at,
                          purge_entry *purge, uint64_t *budget)
 {
     for (; at->partition < STORE_PARTITIONS; at->partition++, at->chunk = 0) {
-        struct partition *p = &tables[at->partition];
-        for (; at->chunk < p->numbers; at->chunk++) {
-            struct chunk *c = chunk_at(p, at->chunk);
-            uint32_t count = c == NULL ? 0 : c->count;
-            if (*budget == 0)
+        for (; at->chunk < tables[at->partition].numbers; at->chunk++) {
+            if (!purge_chunk(s, &tables[at->partition], at, purge, budget))
                 return false;
-            *budget -= count < *budget ? count : *budget;
-            for (uint32_t i = 0; i < count; i++)
-                __builtin_prefetch(chunk_entries(c)[i]);
-            for (uint32_t i = count; i-- > 0;) {
-                if (!purge(s, p, slot_at(p, at->chunk, i)))
-                    return false;
-            }
         }
+        at->left = UINT32_MAX; /* the table may have gone meanwhile */
     }
     return true;
 }
@@ -199,9 +206,9 @@ uint64_t store_flushed_keys(const struct store *s, uint32_t partition)
 /* If out of memory, the next call tries again. */
 bool store_free_removed(struct store *s, uint64_t budget)
 {
-    if (store_has_flushed(s) && purge_chunks(s, s->partitions, &s->purge, store_purge_key, &budget))
+    if (store_has_flushed(s) && purge_tables(s, s->partitions, &s->purge, store_purge_key, &budget))
         end_purge(s);
     if (s->dead != NULL)
-        purge_chunks(s, s->dead, &s->dead_purge, purge_dead, &budget);
+        purge_tables(s, s->dead, &s->dead_purge, purge_dead, &budget);
     return forest_free_removed(&s->forest, budget) || budget == 0;
 }

@@ -65,6 +65,7 @@ struct flush {
 struct purge {
     uint32_t partition; /* STORE_PARTITIONS = done */
     uint32_t chunk;
+    uint32_t left; /* keys of the chunk; UINT32_MAX = all */
 };
 
 /* Where a key is in the store, or would be. */

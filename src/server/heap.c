@@ -38,7 +38,7 @@ void heap_init(struct heap *h, struct allocator *allocator)
 }
 
 /* malloc stops sorting at a block of exactly the wanted size, such as that of the last call. So the size changes. */
-static void heap_sort_freed(struct heap *h)
+void heap_sort_freed(struct heap *h)
 {
     allocator_free(h->allocator, allocator_alloc(h->allocator, 4096u + 64u * (h->ticks++ % 64u)));
 }

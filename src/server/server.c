@@ -26,6 +26,9 @@
 /* Of the host name in the name of a node, so that a port fits after it. */
 #define HOST_BYTES_MAX (OPTIONS_NAME_BYTES_MAX - 6)
 
+/* Time of a tick for freeing deleted keys and collections. */
+#define FREE_NS 1000000u
+
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
 
@@ -117,12 +120,28 @@ static void note_history(struct server *s, struct moment now)
         view_note(&s->loop.past, n, now);
 }
 
+/* Returns true if there is more to free. The clock limits this, because the cost varies: if most memory is free, malloc
+ * needs up to 100 µs to sort a gap. */
+static bool free_removed(struct server *s)
+{
+    uint64_t end_ns = uv_hrtime() + FREE_NS;
+    while (node_free_some(s->loop.node)) {
+        heap_sort_freed(&s->heap);
+        if (uv_hrtime() >= end_ns)
+            return true;
+    }
+    return false;
+}
+
 /* Returns when the next tick is due. */
 static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
 {
     const struct node *n = s->loop.node;
+    /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
+    if (n->replica.loading || free_removed(s))
+        return due;
     uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes;
-    bool soon = !n->replica.loading && heap_tick(&s->heap, now.mono_ms, used_bytes);
+    bool soon = heap_tick(&s->heap, now.mono_ms, used_bytes);
     return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;
 }
 

@@ -398,7 +398,7 @@ TEST(store_purges_few_keys_at_once_after_a_flush)
     store_cursor_close(&c);
     assert_int_equal(store_flushed_keys(s, 9), FLUSHED_KEYS - 1);
     assert_true(store_free_removed(s, 10));
-    assert_in_range(store_flushed_keys(s, 9), FLUSHED_KEYS / 2, FLUSHED_KEYS - 11);
+    assert_int_equal(store_flushed_keys(s, 9), FLUSHED_KEYS - 11);
     store_free(s);
 }
 
@@ -412,8 +412,7 @@ TEST(store_keeps_what_is_written_while_a_flush_is_purged)
         struct record rec = {.key = bytes_text(keys[i]), .origin = 1, .stamp = 1000 + i};
         rec.kind = i % 4 == 0 ? RECORD_FIELD : RECORD_KEY;
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
-        if (i % 32 == 0)
-            store_free_removed(s, 1);
+        store_free_removed(s, i % 3);
     }
     store_free_removed(s, UINT64_MAX);
     for (uint32_t i = 0; i < FLUSHED_KEYS; i++)

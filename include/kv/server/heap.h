@@ -27,4 +27,7 @@ void heap_init(struct heap *h, struct allocator *allocator);
  * store and the replies; the rest counts as spare. Returns true if the next step should come soon. */
 bool heap_tick(struct heap *h, uint64_t mono_ms, uint64_t used_bytes);
 
+/* Lets malloc sort what was freed, so that no later allocation has to sort much. heap_tick() does this, too. */
+void heap_sort_freed(struct heap *h);
+
 #endif
