@@ -424,7 +424,7 @@ static int run_loop(struct server *s)
         return 1;
     }
     if (!discover_open(&s->discover, &s->loop) || !start_io(s))
-        return 1;
+        exit(1); /* its handles are open, so nothing can be freed */
     credentials_begin(&s->credentials);
     host_begin(&s->host, &s->loop, port);
     start_handles(s);

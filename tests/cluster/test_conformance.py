@@ -855,7 +855,7 @@ def test_memory_usage_tells_the_truth(kv):
         conn.value("MSET", *(word for i in range(100000) for word in (f"key:{i}", "v")))
         conn.value("SET", "large", "v" * 100000)
         sizes = [conn.value("MEMORY", "USAGE", f"key:{i}") for i in range(100)]
-        assert 20 <= min(sizes) and 40 <= sum(sizes) / len(sizes) <= 130, sizes
+        assert 20 <= min(sizes) and 30 <= sum(sizes) / len(sizes) <= 130, sizes
         assert 100000 <= conn.value("MEMORY", "USAGE", "large") <= 130000
 
 

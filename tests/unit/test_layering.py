@@ -21,7 +21,7 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
-    "commands/set_algebra": {"qsort"}, "commands/some_parts": {"qsort"},
+    "client/command": {"qsort"}, "commands/set_algebra": {"qsort"}, "commands/some_parts": {"qsort"},
     "commands/sort": {"qsort", "__errno_location"},
     "commands/numbers": {"strtod", "strtold", "__errno_location"},
     "commands/sorted_set_algebra": {"qsort"}, "commands/geo_search": {"qsort"}, "commands/geo": {"llrint"},

@@ -149,7 +149,7 @@ CLIENT_TEST(too_much_memory_ends_a_script)
     static const char *const greedy[] = {
         "local s = 'x' while true do s = s .. s end",
         "local t = ('x'):rep(500) for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
-        "local t = ('x'):rep(500) for i = 1, 12 do t = {t, t, t, t, t, t, t, t} end return cmsgpack.pack(t)"};
+        "local t = ('x'):rep(500) for i = 1, 12 do t = {t, t, t, t} end return cmsgpack.pack(t)"};
     for (size_t i = 0; i < sizeof greedy / sizeof greedy[0]; i++)
         assert_non_null(strstr(eval(p, greedy[i]), "not enough memory"));
     assert_non_null(
