@@ -87,6 +87,12 @@ target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
                       PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::MICROHTTPD
                       PkgConfig::SYSTEMD PkgConfig::CARES ${CMAKE_DL_LIBS} m)
 
+if(SANITIZE)
+    # With sanitizers, optimizing these takes longer than it saves in the tests.
+    file(GLOB unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/tools/*.c)
+    set_source_files_properties(${unoptimized} PROPERTIES COMPILE_OPTIONS -O0)
+endif()
+
 add_executable(simple-kv src/main.c)
 target_include_directories(simple-kv PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(simple-kv PRIVATE kv_server)

@@ -142,6 +142,8 @@ write_apt_config() { # DIR
     done <<<"$sources" >"$1/sources.list"
     {
         apt-config dump | grep -E '^Acquire::(https?(::|-)|Check-|ForceIPv|Retries)' || true
+        # As in the public image: apt keeps no second cache of the lists, which each build would make anew.
+        echo 'Dir::Cache::srcpkgcache "";'
         [ -z "${http_proxy:-}" ] || echo "Acquire::http::Proxy \"$http_proxy\";"
         [ -z "${https_proxy:-}" ] || echo "Acquire::https::Proxy \"$https_proxy\";"
     } >"$1/apt.conf.d/99host"

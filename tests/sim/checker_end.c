@@ -135,16 +135,13 @@ static void check_digests(struct sim *s, const struct sim_node *n)
             hash_mix(hash_key(rec.key), hash_mix(rec.origin, rec.stamp));
     }
     for (uint32_t p = 0; sums != NULL && p < STORE_PARTITIONS; p++) {
-        bool has_parts = false;
-        parts_keys(n, p, &has_parts);
-        if (!has_parts && sums[p] != store_partition_digest(n->node->replica.store, p))
+        if (sums[p] != store_partition_digest(n->node->replica.store, p) && !parts_are_in(p))
             sim_fail(s, 12, "%s has a false digest of partition %u", n->name, p);
     }
-    bool anywhere = false;
     while (store_free_removed(n->node->replica.store, UINT64_MAX)) {
         /* What is newer than a FLUSHDB counts again only after this. */
     }
-    live += parts_keys(n, 0, &anywhere);
+    live += parts_keys(n);
     if (live != store_live_count(n->node->replica.store))
         sim_fail(s, 12, "%s counts %llu keys and holds %llu", n->name,
                  (unsigned long long)store_live_count(n->node->replica.store),

@@ -44,7 +44,10 @@ void parts_stopped(struct sim *s, struct sim_node *n);
 /* All is calm: nothing is lost, and nothing is back. */
 void parts_check(struct sim *s);
 
-/* Returns how many of these keys the node has. *here: becomes true if one belongs to the partition. */
-uint32_t parts_keys(const struct sim_node *n, uint32_t partition, bool *here);
+/* Returns true if one of these keys belongs to the partition. */
+bool parts_are_in(uint32_t partition);
+
+/* Returns how many of these keys the node has. */
+uint32_t parts_keys(const struct sim_node *n);
 
 #endif

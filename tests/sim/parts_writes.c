@@ -106,15 +106,21 @@ void part_writes_read(const struct sim_node *n, uint64_t origin, uint64_t after,
     }
 }
 
-uint32_t parts_keys(const struct sim_node *n, uint32_t partition, bool *here)
+bool parts_are_in(uint32_t partition)
+{
+    uint32_t k = 0;
+    while (k < KEY_ALL && partition_of(k) != partition)
+        k++;
+    return k < KEY_ALL;
+}
+
+uint32_t parts_keys(const struct sim_node *n)
 {
     uint32_t live = 0;
     for (uint32_t k = 0; k < KEY_ALL; k++) {
         struct store_cursor c;
         struct record rec;
-        uint32_t p = partition_of(k);
-        *here = *here || p == partition;
-        store_cursor_open(&c, n->node->replica.store, p);
+        store_cursor_open(&c, n->node->replica.store, partition_of(k));
         while (store_cursor_next_key(&c, &rec))
             live += !rec.tombstone && key_of(&rec) == k;
         store_cursor_close(&c);
