@@ -330,16 +330,13 @@ run_bench() {
     fi
 }
 
-# Our user's document is tested with Debian's Compose v1, and the rest with v2, which needs much less time. A long run
-# tests the document and the balancer with both.
 run_docker() {
-    local v2=$PWD/$out/programs/bin v1_tests=(tests/docker/test_compose_document.py) only_v1=()
+    local v2=$PWD/$out/programs/bin
     local -x GOGC=800 # Docker's programs run very often, and each only for a moment
-    [ "$long" = 0 ] || v1_tests+=(tests/docker/test_compose_balancer.py)
-    [ "$long" = 1 ] || [ ! -x "$v2/docker-compose" ] || only_v1=("${v1_tests[@]/#/--ignore=}")
-    # Two groups of tests, which mostly wait; see conftest.py.
-    PATH=$v2:$PATH pytest_counted "docker" -n 2 --dist loadgroup "${only_v1[@]}" tests/docker
-    [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" "${v1_tests[@]}"
+    # Two groups of tests, which mostly wait; see conftest.py. Compose v2 needs much less time than Debian's v1.
+    PATH=$v2:$PATH pytest_counted "docker" -n 2 --dist loadgroup tests/docker
+    [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" \
+        tests/docker/test_compose_document.py tests/docker/test_compose_balancer.py
 }
 
 # Runs the steps whose parts are wanted, and leaves what they counted for add_counts. A step is a part, or a
