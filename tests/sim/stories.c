@@ -733,7 +733,12 @@ static bool reborn_count(struct sim *s, struct story *t)
 
 static bool reborn_restart(struct sim *s, struct story *t)
 {
-    if (s->now_ms < t->due_ms || !all_cover_written(s, t) || !parts_shows_counter(s, role(s, 1)))
+    const struct sim_node *n = role(s, 1);
+    if (s->now_ms < t->due_ms || !all_cover_written(s, t) || !parts_shows_counter(s, n))
+        return false;
+    /* A disk that was full knows of no drop. Then the node has to drop the tombstone again, with all peers. */
+    if (n->keeps_disk &&
+        !vector_covers(&n->node->replica.durable, t->written_origin, t->written_stamp))
         return false;
     sim_stop_node(s, role(s, 1), MEMORY_KILL);
     role(s, 1)->restart_ms = s->now_ms + RESTART_MS;
