@@ -59,7 +59,7 @@ static void list_keys(struct command_call *call)
 {
     struct scan_keys keys;
     struct glob glob;
-    uint64_t count = store_database(call->replica->store, call->database)->live;
+    uint64_t count = store_database(call->replica->store, call->database).live;
     uint64_t limit = call->replica->config.keys_limit;
     if (count > limit) {
         reply_error(call->reply,
@@ -193,7 +193,7 @@ static void random_key(struct command_call *call)
     uint64_t seen = 0;
     /* With few keys, many partitions are empty, and a key after a gap would be drawn more often.
      * So draw from all partitions. With many keys, one partition is enough. */
-    bool few = store_database(call->replica->store, call->database)->live <= STORE_PARTITIONS;
+    bool few = store_database(call->replica->store, call->database).live <= STORE_PARTITIONS;
     uint32_t first = (uint32_t)random_below(&call->replica->random, STORE_PARTITIONS);
     for (uint32_t i = 0; i < STORE_PARTITIONS && (few || seen == 0); i++)
         draw_key(call, (first + i) % STORE_PARTITIONS, &seen, &key);
@@ -205,7 +205,7 @@ static void random_key(struct command_call *call)
 
 static void keyspace_count_keys(struct command_call *call)
 {
-    reply_number(call->reply, (int64_t)store_database(call->replica->store, call->database)->live);
+    reply_number(call->reply, (int64_t)store_database(call->replica->store, call->database).live);
 }
 
 /* --- FLUSHALL, FLUSHDB --------------------------------------------------------------------- */
@@ -244,7 +244,7 @@ static void flush_all(struct command_call *call)
 {
     uint32_t end = call->replica->config.databases;
     for (uint32_t i = end; i < STORE_DATABASES; i++) {
-        if (store_database(call->replica->store, (uint8_t)i)->live > 0)
+        if (store_database(call->replica->store, (uint8_t)i).live > 0)
             end = i + 1;
     }
     flush(call, 0, end);

@@ -103,7 +103,7 @@ uint64_t store_expiring_count(const struct store *s)
 {
     uint64_t expiring = 0;
     for (uint32_t i = 0; i < STORE_DATABASES; i++)
-        expiring += s->databases[i].expiring;
+        expiring += store_counted(s->databases[i].expiring);
     return expiring;
 }
 

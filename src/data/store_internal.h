@@ -294,6 +294,12 @@ void store_replace_entry(struct store *s, struct place *at, struct entry *e);
 
 /* --- counting ------------------------------------------------------------------------------ */
 
+/* Until a flush is purged, newer keys that were here before it are in no count. Deleting them makes it negative. */
+static inline uint64_t store_counted(uint64_t keys)
+{
+    return (int64_t)keys < 0 ? 0 : keys;
+}
+
 static inline uint64_t record_digest(uint64_t key_hash, const struct record *rec)
 {
     return hash_mix(key_hash, hash_mix(rec->origin, rec->stamp));

@@ -124,7 +124,7 @@ uint64_t store_live_count(const struct store *s)
 {
     uint64_t live = 0;
     for (uint32_t i = 0; i < STORE_DATABASES; i++)
-        live += s->databases[i].live;
+        live += store_counted(s->databases[i].live);
     return live;
 }
 
@@ -148,9 +148,11 @@ unsigned store_features(const struct store *s)
     return s->features;
 }
 
-const struct store_database *store_database(const struct store *s, uint8_t database)
+struct store_database store_database(const struct store *s, uint8_t database)
 {
-    return &s->databases[database];
+    const struct store_database *d = &s->databases[database];
+    return (struct store_database){.live = store_counted(d->live),
+                                   .expiring = store_counted(d->expiring)};
 }
 
 uint64_t store_memory_bytes(const struct store *s)

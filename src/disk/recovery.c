@@ -279,6 +279,10 @@ static int recovery_judge(struct storage *s)
 static int recovery_drop(struct storage *s)
 {
     struct recovery *r = &s->recovery;
+    /* A snapshot has its flushes at the end. Its keys count again only when they have been looked at. */
+    if (store_free_removed(s->replica->store, DROP_STEP_KEYS) &&
+        store_has_flushed(s->replica->store))
+        return 1;
     for (uint64_t keys = 0; r->partition < STORE_PARTITIONS; r->partition++) {
         if (keys >= DROP_STEP_KEYS)
             return 1;

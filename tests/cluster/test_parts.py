@@ -86,3 +86,13 @@ def test_a_key_that_was_written_again_after_its_expiry_is_there_after_a_restart(
     eventually(lambda: node.number("tombstones_dropped") == 1, 20, "the tombstone is dropped")
     assert node.cmd("HSET h new 2") == "1"
     assert node.kill().start().wait_ready().lines("HGETALL h") == ["new", "2"]
+
+
+def test_keys_are_counted_at_once_after_a_restart_from_a_snapshot_with_a_flushall(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", binary=PLAIN_BINARY)
+    node.cmd("FLUSHALL")
+    with node.connect() as conn:
+        conn.pipeline(b"MSET" + b"".join(b" %d-%d v" % (i, k) for k in range(100)) for i in range(2000))
+    node.cmd("SNAPSHOT")
+    eventually(lambda: node.info()["snapshot_running"] == "no", 20, "the snapshot is complete")
+    assert node.stop().start().wait_ready().cmd("COUNT") == "200000"

@@ -402,6 +402,20 @@ TEST(store_purges_few_keys_at_once_after_a_flush)
     store_free(s);
 }
 
+TEST(store_never_counts_less_than_no_keys_after_a_late_flush)
+{
+    struct fixture f;
+    struct record rec = {.key = bytes_text("k"), .origin = 1, .stamp = 2, .expires_ms = 9};
+    struct record flush = {.origin = 2, .stamp = 1, .tombstone = true};
+    struct record gone = {.key = rec.key, .origin = 1, .stamp = 3, .tombstone = true};
+    open_fixture(&f, __func__);
+    struct store *s = new_store(&f);
+    records_merge_all(s, (struct record[]){rec, flush, gone}, 3);
+    assert_true(store_live_count(s) == 0 && store_expiring_count(s) == 0);
+    assert_true(store_database(s, 0).live == 0 && store_database(s, 0).expiring == 0);
+    store_free(s);
+}
+
 TEST(store_keeps_what_is_written_while_a_flush_is_purged)
 {
     struct fixture f;

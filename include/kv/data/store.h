@@ -186,7 +186,7 @@ uint64_t store_live_count(const struct store *s); /* includes expired records no
  * were looked at. */
 bool store_is_empty(const struct store *s);
 uint64_t store_expiring_count(const struct store *s); /* live records with an expiry */
-const struct store_database *store_database(const struct store *s, uint8_t database);
+struct store_database store_database(const struct store *s, uint8_t database);
 uint64_t store_tombstone_count(const struct store *s);
 uint64_t store_part_count(const struct store *s); /* living parts of all keys */
 uint64_t store_memory_bytes(const struct store *s); /* entries and tables */
