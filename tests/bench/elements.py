@@ -1,4 +1,4 @@
-"""Hashes, sets, sorted sets and lists with many elements: their memory, and how long other clients wait for them."""
+"""Hashes, sets, sorted sets and lists with many elements: their memory."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ import random
 from collections.abc import Callable
 from pathlib import Path
 
-from pauses import idle, longest_wait
-from store import Store, until
+from store import Store
 
 AT_ONCE = 100  # elements in a command
 
@@ -18,11 +17,8 @@ TYPES: dict[str, tuple[str, Callable[[str], list[str | float]]]] = {
     "sorted set": ("ZADD", lambda name: [random.random(), name]),
     "list": ("RPUSH", lambda name: [name]),
 }
-# How one of them is removed; valkey-benchmark fills in the number.
-REMOVALS = {"hash": "HDEL k elm:__rand_int__", "set": "SPOP k", "sorted set": "ZPOPMIN k", "list": "LPOP k"}
 
 MEMORY_COLUMNS = [*TYPES, "small hashes"]
-PAUSE_COLUMNS = ["idle", "snapshot", "new peer", "a tenth is removed", "expires"]
 
 
 def fill(store: Store, kind: str, count: int) -> None:
@@ -49,29 +45,5 @@ def bytes_each(program: str, directory: Path, column: str, count: int) -> str:
         else:
             fill_small_hashes(store, count)
         return f"{(store.memory_bytes() - before) / count:.1f}"
-    finally:
-        store.stop()
-
-
-def measure_pauses(program: str, directory: Path, kind: str, count: int) -> list[str]:
-    """Returns a cell for each of PAUSE_COLUMNS."""
-    store = Store(program, "snapshots", directory)
-
-    def join() -> None:
-        store.peers.append(Store(program, "snapshots", directory, store))
-        until(lambda: store.peers[0].has_data_of(store), "a new peer has all data")
-
-    def remove() -> None:
-        store.load("-c", 4, "-P", 8, "--sequential", "-r", count, "-n", count // 10, "--", *REMOVALS[kind].split())
-        until(lambda: bool(store.client.info()["tombstones"] == 0), "the tombstones are dropped")
-
-    def expire() -> None:
-        store.client.pexpire("k", 1)
-        until(lambda: bool(store.client.info()["memory_bytes"] < count), "the memory is free")
-
-    try:
-        fill(store, kind, count)
-        store.settle()
-        return [longest_wait(store, work) for work in (idle(count), store.snapshot, join, remove, expire)]
     finally:
         store.stop()
