@@ -12,7 +12,6 @@ struct store *store_new(struct allocator *allocator, uint64_t hash_seed)
     buffer_init(&s->name, allocator);
     buffer_init(&s->tally, allocator);
     s->hash_seed = hash_seed;
-    s->purge.partition = s->dead_purge.partition = STORE_PARTITIONS;
     list_init(&s->pins);
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
         store_chunks_init(&s->partitions[p]);

@@ -31,6 +31,12 @@ bool store_next_flush(const struct store *s, uint32_t *database, struct record *
     return true;
 }
 
+static void purge_begin(struct purge *at)
+{
+    *at = (struct purge){
+        .partitions_left = STORE_PARTITIONS, .partition = at->partition, .left = UINT32_MAX};
+}
+
 /* All keys of the database count as removed at once. Those that are newer come back to the count when all
  * partitions are purged. */
 int store_merge_flush(struct store *s, const struct record *rec)
@@ -47,7 +53,8 @@ int store_merge_flush(struct store *s, const struct record *rec)
     s->features |= record_features(rec);
     s->flushes++;
     s->recent.entry = NULL;
-    s->purge = s->dead_purge = (struct purge){.left = UINT32_MAX};
+    purge_begin(&s->purge);
+    purge_begin(&s->dead_purge);
     partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], rec->stamp);
     return STORE_MERGED;
 }
@@ -173,11 +180,13 @@ static bool purge_chunk(struct store *s, struct partition *p, struct purge *at, 
 static bool purge_tables(struct store *s, struct partition *tables, struct purge *at,
                          purge_entry *purge, uint64_t *budget)
 {
-    for (; at->partition < STORE_PARTITIONS; at->partition++, at->chunk = 0) {
+    for (; at->partitions_left > 0; at->partitions_left--) {
         for (; at->chunk < tables[at->partition].numbers; at->chunk++) {
             if (!purge_chunk(s, &tables[at->partition], at, purge, budget))
                 return false;
         }
+        at->partition = (at->partition + 1) % STORE_PARTITIONS;
+        at->chunk = 0;
         at->left = UINT32_MAX; /* the table may have gone meanwhile */
     }
     return true;
@@ -195,7 +204,7 @@ static void end_purge(struct store *s)
 
 bool store_has_flushed(const struct store *s)
 {
-    return store_is_unpurged(s, STORE_PARTITIONS - 1);
+    return s->purge.partitions_left > 0;
 }
 
 uint64_t store_flushed_keys(const struct store *s, uint32_t partition)

@@ -61,9 +61,11 @@ struct flush {
     struct store_database removed;
 };
 
-/* How far store_free_removed() has come since the last flush. Chunks that are split only give keys to later ones. */
+/* How far store_free_removed() has come. It goes once around all partitions after a flush, from wherever it is: so
+ * frequent flushes keep it from none. Chunks that are split only give keys to later ones. */
 struct purge {
-    uint32_t partition; /* STORE_PARTITIONS = done */
+    uint32_t partitions_left; /* 0 = done */
+    uint32_t partition;
     uint32_t chunk;
     uint32_t left; /* keys of the chunk; UINT32_MAX = all */
 };
@@ -206,7 +208,8 @@ store_find_slot(const struct store *s, const struct partition *p, uint8_t databa
 /* Returns true if the partition can have keys that a flush has ended. */
 static inline bool store_is_unpurged(const struct store *s, uint32_t partition)
 {
-    return partition >= s->purge.partition;
+    return s->purge.partitions_left != 0 &&
+           (partition - s->purge.partition) % STORE_PARTITIONS < s->purge.partitions_left;
 }
 
 /* Returns true if a flush has ended the key's own record. It can have parts that are newer. */

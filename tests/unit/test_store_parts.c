@@ -402,6 +402,29 @@ TEST(store_purges_few_keys_at_once_after_a_flush)
     store_free(s);
 }
 
+/* Keys of another database use up each step. */
+TEST(store_purges_all_partitions_although_flushes_keep_coming)
+{
+    struct fixture f;
+    char keys[FLUSHED_KEYS][16], name[16];
+    open_fixture(&f, __func__);
+    struct store *s = new_flushed_store(&f, keys);
+    for (uint32_t stamp = 1000, kept = 0; kept < 20; stamp++) {
+        struct record rec = {.origin = 1, .stamp = stamp, .database = 1};
+        rec.key = bytes_of(name, (size_t)snprintf(name, sizeof name, "%u", stamp));
+        if (store_partition_in(1, rec.key) < 9)
+            kept += store_merge(s, &rec, false) == STORE_MERGED;
+    }
+    uint64_t full = store_memory_bytes(s);
+    for (uint32_t i = 0; i < FLUSHED_KEYS; i++) {
+        struct record flush = {.origin = 1, .stamp = 100000 + i, .tombstone = true};
+        assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
+        store_free_removed(s, 10);
+    }
+    assert_true(store_memory_bytes(s) < full / 2);
+    store_free(s);
+}
+
 TEST(store_never_counts_less_than_no_keys_after_a_late_flush)
 {
     struct fixture f;
