@@ -38,10 +38,23 @@ static bool knows(const struct sim_node *n, const struct sim_node *m)
     return false;
 }
 
+/* An operator may let a node start without another one, which is then wrong if that runs. */
+static bool has_forgotten(const struct sim_node *n, const struct sim_node *m)
+{
+    const struct members *members = &n->node->mesh.members;
+    for (uint32_t i = 0; i < members->address_count; i++) {
+        const struct address *a = members->addresses[i];
+        if (strcmp(a->host, m->host) == 0)
+            return a->forgotten || (a->member != NULL && a->member->forgotten_ms != 0);
+    }
+    return false;
+}
+
+/* A node tells its peers of a member a moment after it has heard of it, or the forgotten one has returned. */
 static void note_unknown(struct sim *s, const struct sim_node *n)
 {
     for (uint32_t i = 0; i < s->size; i++) {
-        if (!knows(n, &s->nodes[i]))
+        if (!knows(n, &s->nodes[i]) || has_forgotten(n, &s->nodes[i]))
             s->checker->views[n->index].told_by_ms[i] = s->now_ms + TELLING_MS;
     }
 }
@@ -86,18 +99,6 @@ static bool is_troubled(const struct sim *s, const struct sim_node *n, uint64_t 
     bool clock = c->frozen_ms != 0 || llabs(c->offset_ms) > 2000 || llabs(c->drift_ppm) > 1000;
     return clock || n->node == NULL || is_impersonated(s, n) ||
            (until_ms != 0 && until_ms + AFTERMATH_MS > since_ms);
-}
-
-/* An operator may let a node start without another one, which is then wrong if that runs. */
-static bool has_forgotten(const struct sim_node *n, const struct sim_node *m)
-{
-    const struct members *members = &n->node->mesh.members;
-    for (uint32_t i = 0; i < members->address_count; i++) {
-        const struct address *a = members->addresses[i];
-        if (strcmp(a->host, m->host) == 0)
-            return a->forgotten || (a->member != NULL && a->member->forgotten_ms != 0);
-    }
-    return false;
 }
 
 /* A new node that has been sent any FORGET starts without what its peers may still find. */
