@@ -17,7 +17,7 @@
 #include <stdio.h>
 
 /* Entries that sweep() checks for expiry per call, so that clients do not wait long. */
-#define EXPIRE_ENTRIES 1000u
+#define EXPIRE_ENTRIES 400u
 
 /* Entries that node_free_some() removes after a FLUSHALL, or pages of deleted collections that it frees. */
 #define FREE_ENTRIES 8u

@@ -13,7 +13,7 @@
 #include "kv/peer/mesh.h"
 
 /* Pause between the parts of a sweep. */
-#define NODE_SWEEP_MS 5u
+#define NODE_SWEEP_MS 2u
 
 struct node {
     struct replica replica;

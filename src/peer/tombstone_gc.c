@@ -8,7 +8,7 @@
 #include "kv/peer/mesh.h"
 
 /* Entries checked per call, so that a call stays short. */
-#define GC_ENTRIES 1500u
+#define GC_ENTRIES 600u
 
 /* Stamps that limit what a call may drop; 0 = nothing. */
 struct collection {

@@ -23,6 +23,9 @@
 #define READ_BYTES_MIN  (1u << 10)
 #define TURN_READ_BYTES (1u << 20)
 
+/* The same for a peer. Each of its records is a write, and one to a large sorted set takes 4 µs. */
+#define READ_PEER_BYTES (8u << 10)
+
 static const struct socket_events EVENTS;
 
 struct conn *conn_new(struct loop *l)
@@ -82,7 +85,7 @@ static size_t read_size(const struct conn *c)
     if (incomplete >= READ_BYTES)
         return INPUT_READ_BYTES;
     if (c->kind == CONN_PEER)
-        return within(READ_BYTES, in->bytes_before, INPUT_READ_BYTES);
+        return within(READ_PEER_BYTES, in->bytes_before, INPUT_READ_BYTES);
     return within(READ_BYTES_MIN, TURN_READ_BYTES / (in->senders_before + 1), READ_BYTES);
 }
 

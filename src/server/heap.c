@@ -16,7 +16,7 @@
 
 /* Free pieces that are smaller than a block keep their pages. */
 #define BLOCK_BYTES (256u << 10)
-#define STEP_BLOCKS 16u
+#define STEP_BLOCKS 8u
 
 extern char end; /* of the variables of the program: see end(3). The heap comes after it */
 

@@ -224,11 +224,11 @@ PAIR_TEST(3, tombstone_gc_drops_many_in_bounded_steps)
     uint32_t ticks = 0;
     while (tombstones(p, 0) > 0) {
         pair_run(p, NODE_SWEEP_MS);
-        assert_true(before - tombstones(p, 0) <= 1500);
+        assert_true(before - tombstones(p, 0) <= 600);
         before = tombstones(p, 0);
         ticks++;
     }
-    assert_in_range(ticks, 30, 33);
+    assert_in_range(ticks, 75, 78);
     assert_true(store_memory_bytes(p->nodes[0].node->replica.store) <= empty + 2048);
 }
 

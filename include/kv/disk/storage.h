@@ -57,7 +57,7 @@
 #define STORAGE_SNAPSHOT_LOOK_BYTES (1u << 20)
 
 /* Approximate bytes per recovery step, and minimum bytes per read. */
-#define STORAGE_RECOVER_STEP_BYTES (16u << 10)
+#define STORAGE_RECOVER_STEP_BYTES (8u << 10)
 #define STORAGE_READ_BYTES         (128u << 10)
 
 #define STORAGE_REASON_BYTES 384u
