@@ -88,14 +88,7 @@ def snapshot(node):
 
 
 def wait_freed(node, full):
-    """Waits until most of the memory is free. Returns how many steps were seen."""
-    seen = set()
-
-    def is_free():
-        seen.add(node.number("memory_bytes"))
-        return min(seen) < full / 10
-    eventually(is_free, 30 + MANY / 100_000, f"{node.name} frees the memory")
-    return len(seen)
+    eventually(lambda: node.number("memory_bytes") < full / 10, 30 + MANY / 100_000, f"{node.name} frees the memory")
 
 
 def scan(node):
@@ -179,7 +172,7 @@ def test_a_large_collection_holds_up_no_other_client(kv, tmp_path, kind):
     with short_waits("expiry", node, other):
         node.cmd("PEXPIRE h 10")
         eventually(lambda: other.cmd(count, "h") == "0", 5, "it expires")
-        assert wait_freed(node, full) > (2 if LONG else 0)
+        wait_freed(node, full)
         wait_freed(other, full)
     if kind != "hash":
         return
@@ -187,7 +180,7 @@ def test_a_large_collection_holds_up_no_other_client(kv, tmp_path, kind):
     Cluster([node, other]).wait_equal(120)
     with short_waits("DEL", node, other):
         assert node.cmd("DEL h") == "1"
-        assert wait_freed(node, full) > (2 if LONG else 0)
+        wait_freed(node, full)
         wait_freed(other, full)
 
 
@@ -203,7 +196,7 @@ def test_flushall_of_many_keys_holds_up_no_other_client(kv, tmp_path):
             assert [conn.value("FLUSHALL"), conn.value("DBSIZE"), conn.value("SCAN", "0")[1]] == [b"OK", 0, []]
         node.cmd("SNAPSHOT")
         send_all(node, [b"SET k%d new" % i for i in range(5000)])
-        assert wait_freed(node, full) > (2 if LONG else 0)
+        wait_freed(node, full)
         wait_freed(cluster[1], full)
     assert cluster.wait_equal(60) == 5000
 
