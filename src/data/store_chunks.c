@@ -163,7 +163,7 @@ int store_chunks_add(struct store *s, struct partition *p, struct entry *e)
         return -ENOMEM;
     chunk_append(c, chunk_tag(hash), e);
     p->keys++;
-    /* + 1: a second chunk in each partition would take a quarter of the table of a small store. */
+    /* The first split comes later, because a second chunk in each partition costs a small store much memory. */
     if (p->keys > (uint64_t)CHUNK_LOAD * (p->numbers + 1))
         chunk_split(s, p);
     return 0;

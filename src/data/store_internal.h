@@ -61,8 +61,8 @@ struct flush {
     struct store_database removed;
 };
 
-/* How far store_free_removed() has come. It goes once around all partitions after a flush, from wherever it is: so
- * frequent flushes keep it from none. Chunks that are split only give keys to later ones. */
+/* How far store_free_removed() has come. After a flush, it visits each partition once, beginning where it is.
+ * If it began at 0, frequent flushes would starve the last partitions. Chunks that are split only give keys to later ones. */
 struct purge {
     uint32_t partitions_left; /* 0 = done */
     uint32_t partition;

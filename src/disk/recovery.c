@@ -279,7 +279,7 @@ static int recovery_judge(struct storage *s)
 static int recovery_drop(struct storage *s)
 {
     struct recovery *r = &s->recovery;
-    /* A snapshot has its flushes at the end. Its keys count again only when they have been looked at. */
+    /* A snapshot ends with the records of FLUSHDB. DBSIZE lacks the keys before them until the purge is complete. */
     if (store_free_removed(s->replica->store, DROP_STEP_KEYS) &&
         store_has_flushed(s->replica->store))
         return 1;

@@ -23,7 +23,7 @@
 #define READ_BYTES_MIN  (1u << 10)
 #define TURN_READ_BYTES (1u << 20)
 
-/* The same for a peer. Each of its records is a write, and one to a large sorted set takes 4 µs. */
+/* Bytes read from a peer per turn while clients send little. Merging a record into a large sorted set takes 4 µs. */
 #define READ_PEER_BYTES (8u << 10)
 
 static const struct socket_events EVENTS;

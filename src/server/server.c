@@ -26,7 +26,7 @@
 /* Of the host name in the name of a node, so that a port fits after it. */
 #define HOST_BYTES_MAX (OPTIONS_NAME_BYTES_MAX - 6)
 
-/* Time of a tick for freeing deleted keys and collections. */
+/* Maximum time that a tick spends on freeing deleted keys and collections. */
 #define FREE_NS 1000000u
 
 /* Turns of the event loop until all handles are closed. */
@@ -424,7 +424,7 @@ static int run_loop(struct server *s)
         return 1;
     }
     if (!discover_open(&s->discover, &s->loop) || !start_io(s))
-        exit(1); /* its handles are open, so nothing can be freed */
+        exit(1); /* handles of the event loop still use the node, so it cannot be freed */
     credentials_begin(&s->credentials);
     host_begin(&s->host, &s->loop, port);
     start_handles(s);

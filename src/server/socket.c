@@ -226,7 +226,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     *buf = s->events->room(s);
     if (s->tls == NULL)
         return;
-    /* All that is read runs in this turn. A peer always has more, so its limit holds here, too. */
+    /* The node merges all that it decrypts in this turn. So the limit for reading a peer applies to ciphertext, too. */
     bool limited = s->tls->side != TLS_CLIENT && buf->len < TLS_READ_BYTES;
     *buf = uv_buf_init(s->tls->shared->ciphertext, limited ? (unsigned)buf->len : TLS_READ_BYTES);
 }

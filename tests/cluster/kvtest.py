@@ -34,7 +34,7 @@ SANITIZED = os.environ.get("KV_SANITIZED") == "1"
 PLAIN_BINARY = (os.environ.get("KV_PLAIN_BINARY") or
                 (str(Path(BINARY).resolve().parents[1] / "gcc" / "simple-kv") if SANITIZED else BINARY))
 IO_THREADS = int(os.environ.get("KV_TEST_IO_THREADS", 0))
-# A sanitizer marks the whole backlog at each start and end: with the usual size, that takes a third of the time.
+# AddressSanitizer poisons the whole backlog when a node starts and ends. A smaller backlog saves time.
 DEFAULTS = {"KV_IO_THREADS": str(IO_THREADS), **({"KV_REPLICATION_BACKLOG": "16MiB"} if SANITIZED else {})}
 FAKETIME = Path("/usr/lib") / f"{os.uname().machine}-linux-gnu" / "faketime" / "libfaketime.so.1"
 SLOWNESS = 4 if SANITIZED or "PYTEST_XDIST_WORKER" in os.environ else 1  # of this program, or beside other tests

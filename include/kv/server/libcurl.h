@@ -1,5 +1,5 @@
-/* libcurl, loaded when it is needed. Only --discover uses it, and it brings 25 more libraries. Loading them would
- * take two thirds of the time of every start and of every --healthcheck. */
+/* libcurl, loaded when it is needed. Only --discover uses it, and it brings 17 more libraries. Loading them would
+ * double the time that the program needs to start, also for every --healthcheck. */
 #ifndef KV_SERVER_LIBCURL_H
 #define KV_SERVER_LIBCURL_H
 
