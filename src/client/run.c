@@ -34,39 +34,6 @@ static bool waits_for_memory(struct session *s, const struct command *command)
            s->clients->replies.bytes >= s->clients->replica->config.max_output_total_bytes;
 }
 
-/* Returns true if the command may use one of the keys, in any database. Transactions and scripts may use all. */
-static bool may_use(const struct command *c, const struct bytes *words, size_t count,
-                    const struct bytes held[2])
-{
-    const unsigned any = COMMAND_WRITE | COMMAND_READS_FIRST | COMMAND_EXECABORT;
-    if (c->key_first == 0 || c->key_number != 0)
-        return (c->flags & any) != 0;
-    size_t last = command_last_key(c, count);
-    for (size_t i = (size_t)c->key_first; i <= last && i < count; i += (size_t)c->key_step) {
-        if (bytes_equal(words[i], held[0]) || bytes_equal(words[i], held[1]))
-            return true;
-    }
-    return false;
-}
-
-/* Returns true if a job of another client holds a key of the command: see job.h. */
-static bool waits_for_key(const struct session *s, struct moment now, const struct command *command,
-                          const struct bytes *words, size_t count)
-{
-    list_for_each (item, &s->clients->holding) {
-        struct job *j = container_of(item, struct job, holding);
-        struct session *owner = j->session;
-        if (owner == s || command == NULL || !may_use(command, words, count, j->held))
-            continue;
-        if (session_has_pending(owner) || session_output_is_full(owner)) {
-            job_step(owner, now); /* it would wait until its own client reads */
-            session_wake(owner);
-        }
-        return true;
-    }
-    return false;
-}
-
 /* Between MULTI and EXEC, a command is checked at once, and runs later. */
 static void queue_call(struct command_call *call)
 {
@@ -86,7 +53,10 @@ bool session_run(struct session *s, struct moment now, const struct command *com
 {
     if (s->clients->replies.bytes >= s->clients->replies_stop_bytes && waits_for_memory(s, command))
         return false;
-    if (!list_is_empty(&s->clients->holding) && waits_for_key(s, now, command, words, count))
+    if (!list_is_empty(&s->clients->holding) &&
+        session_waits_for_job(s, now, command, words, count))
+        return false;
+    if (s->clients->store_removes && session_waits_for_trim(s, command, words, count))
         return false;
     struct buffer *out = session_reply_buffer(s);
     size_t before = buffer_size(out);

@@ -83,6 +83,7 @@ bool session_wants_input(const struct session *s)
  * first command is incomplete or must wait. */
 static size_t run_commands(struct session *s, struct moment now, struct bytes input)
 {
+    s->clients->store_removes = store_is_removing(s->clients->replica->store);
     if (input.data[0] == '*')
         return session_run_arrays(s, now, input);
     if (s->form != REPLY_LINE)

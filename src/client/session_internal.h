@@ -29,6 +29,13 @@ static inline bool session_input_is_long(const struct session *s)
     return buffer_size(&s->in) >= s->clients->replica->config.max_output_bytes;
 }
 
+/* key_waits.c: true if the command must wait, because a job of another client holds one of its keys (job.h), or
+ * because the store is trimming one. command: NULL = unknown. */
+bool session_waits_for_job(const struct session *s, struct moment now,
+                           const struct command *command, const struct bytes *words, size_t count);
+bool session_waits_for_trim(const struct session *s, const struct command *command,
+                            const struct bytes *words, size_t count);
+
 /* session_input.c: run the commands of their kind at the front of `input`. Return the bytes used; 0
  * if the first command is incomplete or must wait. */
 size_t session_run_lines(struct session *s, struct moment now, struct bytes input);

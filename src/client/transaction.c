@@ -52,11 +52,19 @@ static void append_size(struct buffer *b, uint64_t size)
     buffer_append(b, bytes_of(&size, sizeof size));
 }
 
-static uint64_t take_size(struct bytes *from)
+size_t transaction_take_count(struct bytes *queue)
 {
-    uint64_t size = get_u64(from->data);
-    *from = bytes_after(*from, sizeof size);
-    return size;
+    uint64_t count = get_u64(queue->data);
+    *queue = bytes_after(*queue, sizeof count);
+    return (size_t)count;
+}
+
+struct bytes transaction_take_word(struct bytes *queue)
+{
+    size_t size = transaction_take_count(queue);
+    struct bytes word = bytes_of(queue->data, size);
+    *queue = bytes_after(*queue, size);
+    return word;
 }
 
 bool transaction_fits_memory(struct command_call *call)
@@ -110,13 +118,11 @@ bool transaction_add(struct command_call *call)
 bool transaction_take(const struct command_call *exec, struct bytes *queue,
                       struct resp_reader *words, struct command_call *call)
 {
-    size_t count = (size_t)take_size(queue);
+    size_t count = transaction_take_count(queue);
     resp_reset(words);
     for (size_t i = 0; i < count; i++) {
-        size_t size = (size_t)take_size(queue);
-        struct bytes word = bytes_of(queue->data, size);
+        struct bytes word = transaction_take_word(queue);
         buffer_append(&words->words, bytes_of(&word, sizeof word));
-        *queue = bytes_after(*queue, size);
     }
     if (buffer_failed(&words->words))
         return false;

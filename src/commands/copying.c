@@ -50,7 +50,7 @@ void copying_add_key(struct buffer *copy, struct store *s, const struct record *
         return;
     }
     add_beginning(copy, rec);
-    parts_of(s, rec, rec->holds, &parts);
+    copy->failed |= !parts_of(s, rec, rec->holds, &parts);
     for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);)
         add_part(copy, rec, &part);
 }
@@ -122,7 +122,7 @@ static bool collect(struct copying *c, const struct record *old)
     buffer_truncate(&c->step, 0);
     if (c->position == 0)
         add_beginning(&c->step, &rec);
-    parts_of(c->replica->store, old, old->holds, &parts);
+    c->step.failed |= !parts_of(c->replica->store, old, old->holds, &parts);
     struct parts_walk walk = parts_walk(&parts, parts_rank(&parts, c->position));
     for (unsigned count = 0; parts_next(&walk, &part); count++) {
         uint64_t position = parts_position(parts.kind, part.name);
@@ -185,6 +185,8 @@ static void copying_reply(const struct job *j, struct reply *reply)
 static void copying_go_on(struct job *j, struct session *s, struct moment now)
 {
     struct copying *c = copying_of_job(j);
+    if (store_key_waits(c->replica->store, c->from, j->held[0], false))
+        return;
     c->outcome = copying_step(c, now);
     j->done = c->outcome <= 0;
     if (j->done)

@@ -251,29 +251,30 @@ static void increment_field_by_float(struct command_call *call)
 
 #define READ  COMMAND_READONLY
 #define FAST  COMMAND_FAST
+#define NAMED COMMAND_BY_NAME
 #define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
 #define WRITE (COMMAND_WRITE | COMMAND_FAST)
 #define GROWS (WRITE | COMMAND_GROWS)
 #define MIX   (GROWS | COMMAND_READS_FIRST)
 
 const struct command commands_hashes[] = {
-    {"HSET", set_fields, ACCESS_WRITE, -4, 1, 1, 1, GROWS, 0, "hash",
+    {"HSET", set_fields, ACCESS_WRITE, -4, 1, 1, 1, GROWS | NAMED, 0, "hash",
      "key field value [field value ...]", "set fields; answers how many are new"},
-    {"HMSET", set_fields_silently, ACCESS_WRITE, -4, 1, 1, 1, GROWS, 0, "hash",
+    {"HMSET", set_fields_silently, ACCESS_WRITE, -4, 1, 1, 1, GROWS | NAMED, 0, "hash",
      "key field value [field value ...]", "the same as HSET, but answers OK"},
-    {"HSETNX", set_new_field, ACCESS_WRITE, 4, 1, 1, 1, MIX, 3, "hash", "key field value",
+    {"HSETNX", set_new_field, ACCESS_WRITE, 4, 1, 1, 1, MIX | NAMED, 3, "hash", "key field value",
      "set a field if there is no such field; 1, or 0"},
-    {"HGET", get_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "hash", "key field",
+    {"HGET", get_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "hash", "key field",
      "the value of a field"},
-    {"HMGET", get_fields, ACCESS_READ, -3, 1, 1, 1, READ | FAST | COMMAND_LONG, 0, "hash",
+    {"HMGET", get_fields, ACCESS_READ, -3, 1, 1, 1, READ | FAST | COMMAND_LONG | NAMED, 0, "hash",
      "key field [field ...]", "the values of several fields"},
-    {"HDEL", delete_fields, ACCESS_WRITE, -3, 1, 1, 1, WRITE, 0, "hash", "key field [field ...]",
-     "delete fields; answers how many there were"},
-    {"HEXISTS", has_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "hash", "key field",
+    {"HDEL", delete_fields, ACCESS_WRITE, -3, 1, 1, 1, WRITE | NAMED, 0, "hash",
+     "key field [field ...]", "delete fields; answers how many there were"},
+    {"HEXISTS", has_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "hash", "key field",
      "1 if there is such a field, or 0"},
     {"HLEN", count_fields, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "hash", "key",
      "the number of fields"},
-    {"HSTRLEN", measure_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "hash", "key field",
+    {"HSTRLEN", measure_field, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "hash", "key field",
      "the size of a field's value in bytes"},
     {"HKEYS", get_names, ACCESS_READ, 2, 1, 1, 1, LONG, 0, "hash", "key",
      "the names of all fields"},
@@ -281,9 +282,9 @@ const struct command commands_hashes[] = {
      "the values of all fields"},
     {"HGETALL", get_all, ACCESS_READ, 2, 1, 1, 1, LONG, 0, "hash", "key",
      "all fields: each name, and then its value"},
-    {"HINCRBY", increment_field, ACCESS_WRITE, 4, 1, 1, 1, GROWS, 0, "hash", "key field number",
-     "add to a whole number; answers the sum"},
-    {"HINCRBYFLOAT", increment_field_by_float, ACCESS_WRITE, 4, 1, 1, 1, MIX, 0, "hash",
+    {"HINCRBY", increment_field, ACCESS_WRITE, 4, 1, 1, 1, GROWS | NAMED, 0, "hash",
+     "key field number", "add to a whole number; answers the sum"},
+    {"HINCRBYFLOAT", increment_field_by_float, ACCESS_WRITE, 4, 1, 1, 1, MIX | NAMED, 0, "hash",
      "key field number", "add to a number; answers the sum"},
     {"HRANDFIELD", get_random, ACCESS_READ, -2, 1, 1, 1, LONG, 0, "hash",
      "key [count [WITHVALUES]]", "random fields; with a count below 0, some can repeat"},

@@ -20,12 +20,16 @@ static bool parts_written(struct command_call *call, int error)
 bool command_parts(struct command_call *call, struct bytes key, enum record_kind kind,
                    struct parts *parts)
 {
-    *parts = (struct parts){.store = call->replica->store, .kind = kind};
+    *parts = (struct parts){.store = call->replica->store,
+                            .kind = kind,
+                            .by_name = (call->command->flags & COMMAND_BY_NAME) != 0};
     if (parts_use(parts, call->database, key, call->now.wall_ms))
         return true;
     struct record rec;
-    if (command_look(call, key, &rec))
+    if (command_look(call, key, &rec) && rec.holds != kind)
         command_refuse_type(call, &rec);
+    else
+        reply_error(call->reply, "out of memory");
     return false;
 }
 
@@ -188,20 +192,18 @@ static bool admits_words(struct command_call *call, size_t step)
 int64_t command_put_words(struct command_call *call, struct parts *parts, size_t step)
 {
     const struct store *s = call->replica->store;
-    enum record_kind kind = parts->kind;
-    bool exists = parts->root != NULL;
     if (!admits_words(call, step))
         return -1;
-    uint64_t before = store_part_count(s);
+    uint64_t before = store_parts_added(s);
     for (size_t i = 2; i < call->word_count; i += step) {
-        if (!command_put_part(call, call->words[1], kind, call->words[i],
+        if (!command_put_part(call, call->words[1], parts->kind, call->words[i],
                               value_after(call, i, step)))
             return -1;
+        /* In a key that has expired, the first one is new, even if another node has written it since. */
+        if (i == 2 && parts->root == NULL)
+            before = store_parts_added(s) - 1;
     }
-    if (exists)
-        return (int64_t)(store_part_count(s) - before);
-    /* The parts of a key that has expired may still have been among those before. */
-    return command_parts(call, call->words[1], kind, parts) ? (int64_t)parts_count(parts) : -1;
+    return (int64_t)(store_parts_added(s) - before);
 }
 
 void command_remove_words(struct command_call *call, enum record_kind kind)

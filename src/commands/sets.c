@@ -229,18 +229,19 @@ static void pop(struct command_call *call)
 
 #define READ  COMMAND_READONLY
 #define FAST  COMMAND_FAST
+#define NAMED COMMAND_BY_NAME
 #define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
 #define WRITE (COMMAND_WRITE | COMMAND_FAST)
 #define MIX   (WRITE | COMMAND_READS_FIRST)
 
 const struct command commands_sets[] = {
-    {"SADD", add_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | COMMAND_GROWS, 0, "set",
+    {"SADD", add_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | COMMAND_GROWS | NAMED, 0, "set",
      "key member [member ...]", "add members; answers how many are new"},
-    {"SREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE, 0, "set", "key member [member ...]",
-     "remove members; answers how many there were"},
-    {"SISMEMBER", has_member, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "set", "key member",
+    {"SREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | NAMED, 0, "set",
+     "key member [member ...]", "remove members; answers how many there were"},
+    {"SISMEMBER", has_member, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "set", "key member",
      "1 if there is such a member, or 0"},
-    {"SMISMEMBER", have_members, ACCESS_READ, -3, 1, 1, 1, READ | FAST, 0, "set",
+    {"SMISMEMBER", have_members, ACCESS_READ, -3, 1, 1, 1, READ | FAST | NAMED, 0, "set",
      "key member [member ...]", "the same for several members"},
     {"SCARD", count_members, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "set", "key",
      "the number of members"},

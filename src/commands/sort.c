@@ -175,7 +175,7 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
         return rec.holds <= RECORD_COUNT ? with_address(rec.value) : bytes_of(NULL, 0);
     if (rec.holds != RECORD_FIELD)
         return bytes_of(NULL, 0);
-    parts_of(s->call->replica->store, &rec, RECORD_FIELD, &hash);
+    parts_of(s->call->replica->store, &rec, RECORD_FIELD, &hash); /* needs no memory for a hash */
     return parts_find(&hash, p->field, &field) ? with_address(field.value) : bytes_of(NULL, 0);
 }
 
@@ -378,8 +378,10 @@ static bool find_items(struct command_call *call, struct parts *parts)
         command_refuse_type(call, &rec);
         return false;
     }
-    parts_of(call->replica->store, &rec, rec.holds, parts);
-    return true;
+    if (parts_of(call->replica->store, &rec, rec.holds, parts))
+        return true;
+    reply_error(call->reply, "out of memory");
+    return false;
 }
 
 static bool find_result(struct sorting *s)

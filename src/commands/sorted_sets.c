@@ -327,21 +327,22 @@ void sorted_set_store(struct command_call *call, struct bytes key, const struct 
 
 #define READ  COMMAND_READONLY
 #define FAST  COMMAND_FAST
+#define NAMED COMMAND_BY_NAME
 #define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
 #define WRITE (COMMAND_WRITE | COMMAND_FAST)
 #define GROWS (WRITE | COMMAND_GROWS)
 
 const struct command commands_sorted_sets[] = {
-    {"ZADD", add_members, ACCESS_WRITE, -4, 1, 1, 1, GROWS, 0, "sorted-set",
+    {"ZADD", add_members, ACCESS_WRITE, -4, 1, 1, 1, GROWS | NAMED, 0, "sorted-set",
      "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
      "add members or change their scores; answers how many are new"},
-    {"ZINCRBY", increment_score, ACCESS_WRITE, 4, 1, 1, 1, GROWS, 0, "sorted-set",
+    {"ZINCRBY", increment_score, ACCESS_WRITE, 4, 1, 1, 1, GROWS | NAMED, 0, "sorted-set",
      "key number member", "add to the score of a member; answers the sum"},
-    {"ZREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE, 0, "sorted-set",
+    {"ZREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | NAMED, 0, "sorted-set",
      "key member [member ...]", "remove members; answers how many there were"},
-    {"ZSCORE", get_score, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "sorted-set", "key member",
-     "the score of a member"},
-    {"ZMSCORE", get_scores, ACCESS_READ, -3, 1, 1, 1, READ | FAST, 0, "sorted-set",
+    {"ZSCORE", get_score, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "sorted-set",
+     "key member", "the score of a member"},
+    {"ZMSCORE", get_scores, ACCESS_READ, -3, 1, 1, 1, READ | FAST | NAMED, 0, "sorted-set",
      "key member [member ...]", "the scores of several members"},
     {"ZCARD", count_members, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "sorted-set", "key",
      "the number of members"},

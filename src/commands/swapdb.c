@@ -14,8 +14,12 @@ static void swapdb_copy(struct command_call *call, uint8_t database, struct buff
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
         store_cursor_open(&cursor, call->replica->store, p);
         while (store_cursor_next_key(&cursor, &rec)) {
-            if (rec.database == database && !rec.tombstone &&
-                !record_expired(&rec, call->now.wall_ms))
+            if (rec.database != database || rec.tombstone ||
+                record_expired(&rec, call->now.wall_ms))
+                continue;
+            /* During a trim, the cursor does not know exactly what the key holds. */
+            if (rec.holds == 0 ||
+                store_get_in(call->replica->store, database, rec.key, call->now.wall_ms, &rec))
                 copying_add_key(copy, call->replica->store, &rec);
         }
         store_cursor_close(&cursor);

@@ -65,6 +65,15 @@ struct sum cell_sum_at(struct bytes cell, uint64_t order, const uint64_t *origin
     return sum;
 }
 
+bool cell_outlives(const struct cell *c, uint64_t since)
+{
+    for (unsigned i = 0; c->counted && i < tally_count(c->value); i++) {
+        if (tally_share(c->value, i).since >= since)
+            return true;
+    }
+    return c->since >= since;
+}
+
 size_t cell_trim(uint8_t *at, size_t size, uint64_t since)
 {
     struct cell c;

@@ -179,6 +179,9 @@ static inline struct sum cell_sum(struct bytes cell, const uint64_t *origins)
     return cell_sum_at(cell, cell_order(cell), origins);
 }
 
+/* Returns true if the part's own record, or one of its shares, began at `since` or later. */
+bool cell_outlives(const struct cell *c, uint64_t since);
+
 /* Removes what began before `since` from a cell, in place. Returns its new size; 0 = nothing is left. */
 size_t cell_trim(uint8_t *at, size_t size, uint64_t since);
 

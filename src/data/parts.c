@@ -13,6 +13,7 @@ static struct tree tree_of(const struct parts *parts)
 
 uint64_t parts_count(struct parts *parts)
 {
+    CHECK(parts->ended == 0);
     if (parts->counted || parts->root == NULL) {
         parts->counted = true;
     } else if (tree_least_kind(parts->root) == parts->kind &&
@@ -28,32 +29,38 @@ uint64_t parts_count(struct parts *parts)
     return parts->count;
 }
 
-void parts_of(struct store *s, const struct record *key, enum record_kind kind, struct parts *parts)
+/* e: from store_read_key(). Returns false if out of memory. */
+static inline bool find_root(struct parts *parts, struct entry *e)
 {
+    bool hidden;
+    if (!parts->by_name && entry_trim(e) != NULL && !store_trim_all(parts->store, e))
+        return false;
+    parts->ended = entry_trim_since(e);
+    parts->root = entry_root(e, &hidden);
+    return true;
+}
+
+bool parts_of(struct store *s, const struct record *key, enum record_kind kind, struct parts *parts)
+{
+    bool found = true;
     *parts = (struct parts){.store = s, .kind = kind};
     if (key->holds != 0) {
-        bool hidden;
         struct entry *e = store_find_entry(s, key->database, key->key);
         CHECK(e != NULL);
-        parts->root = entry_root(e, &hidden);
+        found = find_root(parts, e);
     }
     parts_count(parts);
+    return found;
 }
 
 bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t wall_ms)
 {
     struct record rec;
-    bool hidden;
-    struct entry *e = store_find_entry(parts->store, database, key);
-    if (e == NULL)
-        return true;
-    store_read_key(parts->store, e, &rec);
-    if (rec.tombstone || record_expired(&rec, wall_ms))
+    struct entry *e = store_read_key(parts->store, database, key, &rec);
+    if (e == NULL || rec.tombstone || record_expired(&rec, wall_ms))
         return true;
     e->used_s = (uint32_t)(wall_ms / 1000);
-    if (rec.holds == parts->kind)
-        parts->root = entry_root(e, &hidden);
-    return rec.holds == parts->kind;
+    return rec.holds == parts->kind && find_root(parts, e);
 }
 
 static void view(const struct parts *parts, struct bytes cell, struct part *part)
@@ -71,15 +78,28 @@ static void view(const struct parts *parts, struct bytes cell, struct part *part
     part->value = cell_shown(&c);
 }
 
+/* Leaves out what has ended of a part that was just viewed. False if it is all. */
+static bool view_rest(const struct parts *parts, struct bytes cell, struct part *part)
+{
+    struct cell c;
+    cell_read(cell, &c);
+    if (!cell_outlives(&c, parts->ended))
+        return false;
+    part->since = 0;
+    part->value = tally_shown_since(c.value, c.kind, parts->ended, parts->store->forest.shown);
+    return true;
+}
+
 bool parts_find(const struct parts *parts, struct bytes name, struct part *part)
 {
     struct tree t = tree_of(parts);
     struct tree_place at;
     struct target target = target_of((uint8_t)parts->kind, name);
     tree_find(&t, &target, &at);
-    if (at.found)
-        view(parts, tree_cell(&at), part);
-    return at.found;
+    if (!at.found)
+        return false;
+    view(parts, tree_cell(&at), part);
+    return part->since >= parts->ended || view_rest(parts, tree_cell(&at), part);
 }
 
 uint64_t parts_order(struct bytes name)

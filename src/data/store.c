@@ -13,6 +13,7 @@ struct store *store_new(struct allocator *allocator, uint64_t hash_seed)
     buffer_init(&s->tally, allocator);
     s->hash_seed = hash_seed;
     list_init(&s->pins);
+    list_init(&s->trims);
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
         store_chunks_init(&s->partitions[p]);
         s->partitions[p].expires_min = s->partitions[p].tombstone_min = UINT64_MAX;
@@ -123,21 +124,14 @@ static bool store_is_live(const struct record *rec, uint64_t wall_ms)
 bool store_get_in(struct store *s, uint8_t database, struct bytes key, uint64_t wall_ms,
                   struct record *rec)
 {
-    struct entry *e = store_find_entry(s, database, key);
-    if (e == NULL)
-        return false;
-    store_read_key(s, e, rec);
-    return store_is_live(rec, wall_ms);
+    return store_read_key(s, database, key, rec) != NULL && store_is_live(rec, wall_ms);
 }
 
 bool store_use(struct store *s, uint8_t database, struct bytes key, uint64_t wall_ms,
                struct record *rec)
 {
-    struct entry *e = store_find_entry(s, database, key);
-    if (e == NULL)
-        return false;
-    store_read_key(s, e, rec);
-    if (!store_is_live(rec, wall_ms))
+    struct entry *e = store_read_key(s, database, key, rec);
+    if (e == NULL || !store_is_live(rec, wall_ms))
         return false;
     e->used_s = (uint32_t)(wall_ms / 1000);
     return true;
@@ -215,6 +209,9 @@ void store_free(struct store *s)
         free_table(s, &s->partitions[p]);
         if (s->dead != NULL)
             free_table(s, &s->dead[p]);
+    }
+    list_for_each (item, &s->trims) {
+        store_trim_free(s, container_of(item, struct trim, all));
     }
     while (forest_free_removed(&s->forest, UINT32_MAX))
         ;

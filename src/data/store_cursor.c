@@ -172,21 +172,22 @@ static struct entry *same_entry(struct store_cursor *c)
 }
 
 /* Makes the next record of a cell: its shares in the order of their indexes, and then its own record. So none is
- * missed if others come or go meanwhile. False if there is none. */
-static bool next_of_cell(struct store_cursor *c, const struct cell *cell, struct record *rec)
+ * missed if others come or go meanwhile. Leaves out what began before `ended`. False if there is none. */
+static bool next_of_cell(struct store_cursor *c, const struct cell *cell, uint64_t ended,
+                         struct record *rec)
 {
     const uint64_t *origins = c->store->forest.origins;
     struct share next = {.id = UINT32_MAX};
     unsigned at = 0;
     for (unsigned i = 0; cell->counted && i < tally_count(cell->value); i++) {
         struct share share = tally_share(cell->value, i);
-        if (share.id < c->share || share.id >= next.id)
+        if (share.id < c->share || share.id >= next.id || share.since < ended)
             continue;
         next = share;
         at = i;
     }
     bool own = next.id == UINT32_MAX;
-    if (own && cell->stamp == 0)
+    if (own && (cell->stamp == 0 || cell->since < ended))
         return false;
     uint64_t since = own ? cell->since : next.since;
     *rec = (struct record){.part = cell->name,
@@ -281,6 +282,7 @@ static bool next_part(struct store_cursor *c, struct record *rec)
 {
     struct cell cell;
     struct entry *e = same_entry(c);
+    uint64_t ended = entry_trim_since(e);
     bool known = c->page != NULL && c->changes == c->store->changes;
     while (e != NULL && (known || find_part_again(c, e))) {
         struct page *p = c->page;
@@ -288,14 +290,19 @@ static bool next_part(struct store_cursor *c, struct record *rec)
         if (cell.kind == RECORD_RANK) /* all that follow are no records */
             return false;
         cell.name = cell_full_name(page_cell(p, c->offset), c->store->forest.origins, c->position);
-        if (c->share < UINT32_MAX && next_of_cell(c, &cell, rec)) {
+        c->entry = e;
+        c->changes = c->store->changes;
+        if (c->share < UINT32_MAX && next_of_cell(c, &cell, ended, rec)) {
             rec->key = bytes_of(entry_key(e), entry_key_bytes(e));
-            c->entry = e;
-            c->changes = c->store->changes;
             c->passed++;
             return true;
         }
         known = pass_part(c);
+        if (!known && ended != 0) { /* see store_cursor_pauses() */
+            *rec = (struct record){.tombstone = true};
+            c->page = NULL;
+            return true;
+        }
     }
     return false;
 }
@@ -370,6 +377,8 @@ bool store_cursor_next_key(struct store_cursor *c, struct record *rec)
     struct entry *e = next_key(c);
     if (e == NULL)
         return false;
-    store_read_key(c->store, e, rec);
+    entry_record(e, c->store->forest.origins, rec);
+    if ((e->size_and_flags & ENTRY_PARTS) != 0)
+        store_show_parts(e, rec);
     return true;
 }

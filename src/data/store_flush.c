@@ -73,12 +73,9 @@ static bool purge_over_parts(struct store *s, struct place *at, const struct flu
     bool ends = tree_sum(&m.tree).newest < f->stamp, has_record = m.base.stamp != 0, done = true;
     if (!has_record && !ends) {
         /* It may have had a record that is newer than the flush, and was dropped. */
-        done = store_ranks_prepare(&m, f->stamp) == 0;
-        struct sum before = merge_sum_parts(&m);
+        done = merge_reserve_trim(&m, f->stamp) == 0;
         if (done)
-            tree_trim(&m.tree, f->stamp);
-        struct sum after = merge_sum_parts(&m);
-        merge_count_parts(&m, &before, &after);
+            merge_trim(&m, f->stamp);
     }
     if (ends) {
         struct sum sum = merge_sum_parts(&m);
@@ -202,9 +199,9 @@ static void end_purge(struct store *s)
     }
 }
 
-bool store_has_flushed(const struct store *s)
+bool store_is_removing(const struct store *s)
 {
-    return s->purge.partitions_left > 0;
+    return s->purge.partitions_left > 0 || store_is_trimming(s);
 }
 
 uint64_t store_flushed_keys(const struct store *s, uint32_t partition)
@@ -212,12 +209,19 @@ uint64_t store_flushed_keys(const struct store *s, uint32_t partition)
     return store_is_unpurged(s, partition) ? s->partitions[partition].keys : 0;
 }
 
+/* To trim a page takes as long as to purge so many keys. */
+#define TRIM_PAGE_COST 4u
+
 /* If out of memory, the next call tries again. */
 bool store_free_removed(struct store *s, uint64_t budget)
 {
-    if (store_has_flushed(s) && purge_tables(s, s->partitions, &s->purge, store_purge_key, &budget))
+    uint64_t pages = budget / TRIM_PAGE_COST + 1;
+    if (s->purge.partitions_left > 0 &&
+        purge_tables(s, s->partitions, &s->purge, store_purge_key, &budget))
         end_purge(s);
     if (s->dead != NULL)
         purge_tables(s, s->dead, &s->dead_purge, purge_dead, &budget);
+    if (store_trim_some(s, pages) == 0) /* clients may wait for this, and not for the memory */
+        return true;
     return forest_free_removed(&s->forest, budget) || budget == 0;
 }

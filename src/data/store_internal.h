@@ -70,6 +70,14 @@ struct purge {
     uint32_t left; /* keys of the chunk; UINT32_MAX = all */
 };
 
+/* A key whose tree still has parts that have ended: see store_trim.c. */
+struct trim {
+    struct list all; /* in store.trims */
+    struct entry *entry; /* points to this, instead of the root */
+    struct node *root;
+    uint64_t since; /* what began before has ended; 0 = nothing has */
+};
+
 /* Where a key is in the store, or would be. */
 struct place {
     struct partition *partition;
@@ -88,6 +96,7 @@ struct store {
     struct allocator *allocator;
     uint64_t hash_seed;
     uint64_t tombstones, parts;
+    uint64_t parts_added; /* ever */
     unsigned features; /* enum record_feature: what the merged records have needed */
     struct store_database databases[STORE_DATABASES];
     struct forest forest; /* parts, origins by index, and the memory of all but the origins */
@@ -107,6 +116,7 @@ struct store {
     struct flush flushed[STORE_DATABASES];
     uint32_t flushes; /* how many there were */
     struct purge purge, dead_purge; /* of `partitions`, and of `dead` */
+    struct list trims; /* of struct trim, owned */
     struct place recent; /* of the key with parts that was found last; no entry = unknown */
     bool forgets_removed; /* see store_forget_removed() */
     uint64_t changes; /* of trees, and of keys with parts: a cursor must find its place again */
@@ -368,17 +378,52 @@ store_count_in(struct store *s, const struct place *at, const struct record *rec
     partition_note_stamp(at->partition, rec->stamp);
 }
 
-/* --- keys with parts: store_keys.c, store_parts.c, store_dead.c, store_flush.c -------------- */
+/* --- keys with parts: store_keys.c, store_parts.c, store_trim.c, store_dead.c, store_flush.c */
 
-#define PARTS_HIDDEN 1u /* in the place of the root, which is aligned */
+/* In the place of the root, which is aligned. */
+#define PARTS_HIDDEN  1u
+#define PARTS_TRIMMED 2u
+#define PARTS_FLAGS   UINT64_C(3)
+
+static inline uint64_t entry_slot(struct entry *e)
+{
+    return (e->size_and_flags & ENTRY_PARTS) == 0 ? 0 : get_u64(entry_parts(e));
+}
+
+/* Returns NULL unless the key is being trimmed. */
+static inline struct trim *entry_trim(struct entry *e)
+{
+    uint64_t slot = entry_slot(e);
+    return (slot & PARTS_TRIMMED) == 0 ? NULL : (struct trim *)(uintptr_t)(slot & ~PARTS_FLAGS);
+}
+
+/* What began before this is still in the tree of the key, but has ended. 0 = there is nothing like that. e: or NULL. */
+static inline uint64_t entry_trim_since(struct entry *e)
+{
+    const struct trim *trim = e == NULL ? NULL : entry_trim(e);
+    return trim == NULL ? 0 : trim->since;
+}
 
 /* Returns the root of the key's parts, or NULL. *hidden: the key has expired; see store_hide_parts(). */
 static inline struct node *entry_root(struct entry *e, bool *hidden)
 {
-    uint64_t slot = (e->size_and_flags & ENTRY_PARTS) == 0 ? 0 : get_u64(entry_parts(e));
+    uint64_t slot = entry_slot(e);
+    void *to = (void *)(uintptr_t)(slot & ~PARTS_FLAGS);
     *hidden = (slot & PARTS_HIDDEN) != 0;
-    return (struct node *)(uintptr_t)(slot & ~(uint64_t)PARTS_HIDDEN);
+    return (slot & PARTS_TRIMMED) == 0 ? to : ((struct trim *)to)->root;
 }
+
+/* Trims a key until it is clear what it holds. Returns false if nothing is left, and the entry is gone. */
+bool store_trim_end(struct store *s, struct entry *e);
+
+/* Trims all of a key, after store_trim_end(). Returns false if out of memory. */
+bool store_trim_all(struct store *s, struct entry *e);
+
+/* Trims up to `budget` pages, of any keys. Returns what is left of the budget. */
+uint64_t store_trim_some(struct store *s, uint64_t budget);
+
+/* Does not touch the entry, or the tree. */
+void store_trim_free(struct store *s, struct trim *trim);
 
 /* Like store_merge(), for a record of a part, and for one of a key whose entry has ENTRY_PARTS. */
 int store_merge_part(struct store *s, const struct record *rec, bool covered);
@@ -394,12 +439,20 @@ int store_merge_late(struct store *s, const struct record *rec);
 void store_note_parts(struct entry *e, struct record *rec);
 void store_show_parts(struct entry *e, struct record *rec);
 
-/* Reads a key as clients see it. */
-static inline void store_read_key(const struct store *s, struct entry *e, struct record *rec)
+/* Finds a key, and reads it as clients see it. Returns NULL if it is missing. */
+__attribute__((always_inline)) static inline struct entry *
+store_read_key(struct store *s, uint8_t database, struct bytes key, struct record *rec)
 {
+    struct entry *e = store_find_entry(s, database, key);
+    if (e == NULL)
+        return NULL;
     entry_record(e, s->forest.origins, rec);
-    if ((e->size_and_flags & ENTRY_PARTS) != 0)
-        store_show_parts(e, rec);
+    if ((e->size_and_flags & ENTRY_PARTS) == 0)
+        return e;
+    if (entry_trim(e) != NULL && !store_trim_end(s, e))
+        return NULL;
+    store_show_parts(e, rec);
+    return e;
 }
 
 /* Drops the tombstone of a key, and its hidden parts. */

@@ -67,12 +67,14 @@ void merge_begin(struct merge *m, struct store *s, const struct place *at, const
     m->store = s;
     m->at = *at;
     m->hidden = false;
+    m->trim = NULL;
     m->tree = (struct tree){.forest = &s->forest};
     m->base = (struct record){.key = rec->key, .database = rec->database, .tombstone = true};
     if (at->entry == NULL)
         return;
     entry_record(at->entry, s->forest.origins, &m->base);
     m->tree.root = entry_root(at->entry, &m->hidden);
+    m->trim = entry_trim(at->entry);
     count_key(m, false);
 }
 
@@ -82,8 +84,9 @@ void merge_end(struct merge *m)
     m->store->changes++;
     if (e == NULL)
         return;
+    uint64_t slot = m->trim == NULL ? (uintptr_t)m->tree.root : merge_leave_trim(m);
     if ((e->size_and_flags & ENTRY_PARTS) != 0)
-        put_u64(entry_parts(e), (uintptr_t)m->tree.root | (m->hidden ? PARTS_HIDDEN : 0));
+        put_u64(entry_parts(e), slot | (m->hidden ? PARTS_HIDDEN : 0));
     if (m->tree.root == NULL && m->base.stamp == 0) {
         store_chunks_remove(m->store, m->at.partition, m->at.slot);
         store_entry_free(m->store, e);
@@ -103,8 +106,7 @@ static bool find_count(struct node *root, struct tree_place *at, struct cell *c)
     return c->kind == RECORD_COUNT;
 }
 
-/* Adds up again after the value of the key has changed. */
-static void count_again(struct merge *m)
+void merge_count_again(struct merge *m)
 {
     struct tree_place at;
     struct cell c;
@@ -132,6 +134,22 @@ static int put_base(struct merge *m, const struct record *rec, uint32_t origin, 
     return 0;
 }
 
+/* Ends the parts that began before `since`, and shows the others. all: none is left. Otherwise call
+ * merge_reserve_trim() first. */
+static void end_parts(struct merge *m, uint64_t since, bool all)
+{
+    struct sum sum = all != m->hidden ? merge_sum_parts(m) : SUM_EMPTY;
+    m->hidden = false;
+    if (all) {
+        merge_count_parts(m, &sum, &SUM_EMPTY);
+        tree_clear(&m->tree);
+        return;
+    }
+    merge_count_parts(m, &SUM_EMPTY, &sum);
+    merge_trim(m, since);
+    merge_count_again(m);
+}
+
 int store_merge_over_parts(struct store *s, struct place *at, const struct record *rec,
                            bool covered)
 {
@@ -141,31 +159,20 @@ int store_merge_over_parts(struct store *s, struct place *at, const struct recor
     if (store_intern_origin(s, rec->origin, &origin) != 0)
         return -ENOMEM;
     merge_begin(&m, s, at, rec);
-    bool ends = tree_sum(&m.tree).newest < since;
-    int error = ends ? 0 : store_ranks_prepare(&m, since);
-    struct sum before = merge_sum_parts(&m);
+    struct sum sum = tree_sum(&m.tree);
     /* What the vector covers can be older than a tombstone that was dropped. Then it must not come back as the key's
      * own record, with its expiry. */
-    if (covered && m.base.stamp == 0 && before.oldest >= since) {
+    if (covered && m.base.stamp == 0 &&
+        (sum.oldest >= since || entry_trim_since(at->entry) >= since)) {
         merge_end(&m);
         return STORE_STALE;
     }
-    if (error == 0) {
+    bool ends = sum.newest < since;
+    int error = ends ? 0 : merge_reserve_trim(&m, since);
+    if (error == 0)
         error = put_base(&m, rec, origin, entry_flags(rec, origin) | (ends ? 0 : ENTRY_PARTS));
-        if (error != 0 && !ends)
-            store_ranks_keep(&m, since);
-    }
     if (error == 0) {
-        if (ends)
-            tree_clear(&m.tree);
-        else
-            tree_trim(&m.tree, since);
-        if (m.hidden)
-            before = SUM_EMPTY;
-        m.hidden = false;
-        struct sum after = merge_sum_parts(&m);
-        merge_count_parts(&m, &before, &after);
-        count_again(&m);
+        end_parts(&m, since, ends);
         partition_note_stamp(at->partition, stamp);
     }
     merge_end(&m);
@@ -223,20 +230,12 @@ void store_drop_over_parts(struct store *s, struct place *at)
     merge_begin(&m, s, at, &(struct record){0});
     CHECK(!lives(&m));
     uint64_t end = record_end(&m.base);
-    if (tree_sum(&m.tree).newest < end) {
-        tree_clear(&m.tree);
-    } else if (store_ranks_prepare(&m, end) == 0) {
-        tree_trim(&m.tree, end);
-    } else {
-        merge_end(&m); /* another time */
-        return;
+    bool ends = tree_sum(&m.tree).newest < end;
+    if (ends || merge_reserve_trim(&m, end) == 0) { /* otherwise another time */
+        entry_forget(at->entry);
+        entry_record(at->entry, s->forest.origins, &m.base);
+        end_parts(&m, end, ends);
     }
-    m.hidden = false;
-    struct sum after = merge_sum_parts(&m);
-    merge_count_parts(&m, &SUM_EMPTY, &after);
-    entry_forget(at->entry);
-    entry_record(at->entry, s->forest.origins, &m.base);
-    count_again(&m); /* without the value that has expired */
     merge_end(&m);
 }
 
@@ -272,10 +271,8 @@ static uint64_t shift_base(struct merge *m, const struct stamp_shift *by, uint32
 static void end_older_parts(struct merge *m)
 {
     uint64_t since = record_since(&m->base);
-    if (tree_sum(&m->tree).oldest >= since || store_ranks_prepare(m, since) != 0)
-        return;
-    tree_trim(&m->tree, since);
-    count_again(m);
+    if (merge_reserve_trim(m, since) == 0)
+        merge_trim(m, since);
 }
 
 uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp_shift *by,
@@ -291,9 +288,10 @@ uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp
     struct sum before = merge_sum_parts(&m);
     if (before.newest > by->after)
         tree_change_all(&m.tree, shift_part, &shift);
-    end_older_parts(&m);
     struct sum after = merge_sum_parts(&m);
     merge_count_parts(&m, &before, &after);
+    merge_shift_trim(&m, by);
+    end_older_parts(&m);
     partition_note_stamp(at->partition, after.newest > m.base.stamp ? after.newest : m.base.stamp);
     merge_end(&m);
     return moved + shift.moved;

@@ -10,12 +10,13 @@ struct merge {
     struct place at;
     struct record base; /* its own record; stamp 0 = it has none */
     struct tree tree; /* its living parts */
+    struct trim *trim; /* NULL, unless the tree still has parts that have ended */
     bool hidden; /* the key has expired: see store_hide_parts() */
 };
 
 /* --- store_keys.c -------------------------------------------------------------------------- */
 
-/* Takes the key out of the counts, and merge_end() puts it back. In between, tree, base and hidden may change. A key
+/* Takes the key out of the counts, and merge_end() puts it back. In between, all but `store` may change. A key
  * of which nothing is left is removed. at: from store_locate(). */
 void merge_begin(struct merge *m, struct store *s, const struct place *at,
                  const struct record *rec);
@@ -27,6 +28,26 @@ void merge_count_base(struct merge *m, bool add);
 struct sum merge_sum_parts(const struct merge *m);
 /* The same as merge_count_base() for a change of its parts. */
 void merge_count_parts(struct merge *m, const struct sum *before, const struct sum *after);
+
+/* Adds up the key's counter again, after its value has changed or the counter was trimmed. */
+void merge_count_again(struct merge *m);
+
+/* --- store_trim.c -------------------------------------------------------------------------- */
+
+/* Call before merge_trim(), so that it cannot fail. Returns 0 or -ENOMEM. */
+int merge_reserve_trim(struct merge *m, uint64_t since);
+
+/* Ends the parts that began before `since`. Removes them at once if the tree is a single page; otherwise in steps. */
+void merge_trim(struct merge *m, uint64_t since);
+
+/* Removes what has ended of one part, so that a record of it can be merged. Returns 0 or -ENOMEM. */
+int merge_trim_part(struct merge *m, const struct record *part);
+
+/* Moves the time of a trim, with the stamps of the parts. */
+void merge_shift_trim(struct merge *m, const struct stamp_shift *by);
+
+/* For merge_end(): frees the trim if it is done. Returns what the entry must point to: the trim, or the root. */
+uint64_t merge_leave_trim(struct merge *m);
 
 /* --- store_positions.c --------------------------------------------------------------------- */
 
@@ -44,10 +65,9 @@ void store_rank_correct(struct merge *m, const struct cell *member);
 /* score: as score_order() returns it. */
 void store_rank_remove(struct merge *m, uint64_t score, struct bytes member);
 
-/* Call before tree_trim(): if it will end only some increments of a member, the score changes, and needs another rank.
- * Returns 0, or -ENOMEM with nothing changed. store_ranks_keep(): there will be no trim after all. */
-int store_ranks_prepare(struct merge *m, uint64_t since);
-void store_ranks_keep(struct merge *m, uint64_t since);
+/* Call before tree_trim(): if it will end only some increments of a member of the page, the score changes, and needs
+ * another rank. Keeps the place valid. Returns 0, or -ENOMEM: then call it again later. */
+int store_ranks_prepare(struct merge *m, struct tree_place *at, uint64_t since);
 
 /* --- store_dead.c -------------------------------------------------------------------------- */
 

@@ -86,6 +86,7 @@ static int write_cell(struct merge *m, struct part_merge *p, const struct cell *
     if (at == NULL)
         return -ENOMEM;
     cell_write(c, at);
+    m->store->parts_added += before.count == 0;
     struct sum after = tree_written(&m->tree, &p->place, p->target.order, &before);
     merge_count_parts(m, &before, &after);
     return 0;
@@ -349,6 +350,8 @@ int store_merge_part(struct store *s, const struct record *rec, bool covered)
     int outcome = STORE_STALE;
     if (record_since(rec) >= record_since(&m.base)) {
         outcome = rec->tombstone ? 0 : merge_make_entry(&m);
+        if (outcome == 0 && m.trim != NULL)
+            outcome = merge_trim_part(&m, rec);
         if (outcome == 0)
             outcome = find_part(&m, rec, &p);
         if (outcome == 0)
@@ -369,7 +372,10 @@ static struct sum sum_of(struct store *s, const struct record *key)
     bool hidden;
     struct entry *e = store_find_entry(s, key->database, key->key);
     struct tree t = {&s->forest, e == NULL ? NULL : entry_root(e, &hidden)};
-    return tree_sum(&t);
+    struct sum sum = tree_sum(&t);
+    if (sum.oldest < entry_trim_since(e))
+        sum.oldest = entry_trim_since(e);
+    return sum;
 }
 
 uint64_t store_version(struct store *s, const struct record *key)
@@ -403,10 +409,11 @@ bool store_has_live(struct store *s, const struct record *rec)
 {
     struct merge m;
     struct part_merge p;
-    const struct entry *e = store_find_entry(s, rec->database, rec->key);
+    struct entry *e = store_find_entry(s, rec->database, rec->key);
     if (rec->kind == RECORD_KEY)
         return e != NULL && (e->size_and_flags & ENTRY_TOMBSTONE) == 0;
-    return look_at_part(&m, s, rec, &p) && p.place.found;
+    return look_at_part(&m, s, rec, &p) && p.place.found &&
+           cell_outlives(&p.cell, entry_trim_since(e));
 }
 
 bool store_find_share(struct store *s, const struct record *share, struct record *found)
@@ -423,7 +430,7 @@ bool store_find_share(struct store *s, const struct record *share, struct record
     cell_read(tree_cell(&at), &c);
     for (unsigned i = 0; c.counted && i < tally_count(c.value); i++) {
         struct share one = tally_share(c.value, i);
-        if (s->forest.origins[one.id] != share->share)
+        if (s->forest.origins[one.id] != share->share || one.since < entry_trim_since(e))
             continue;
         *found = (struct record){
             .value = bytes_of(c.value.data + tally_bytes(i + 1, 0) - RECORD_SHARE_BYTES,

@@ -39,7 +39,8 @@ static bool find_rank(struct merge *m, uint64_t score, struct bytes member, stru
     return at->found;
 }
 
-static int add_rank(struct merge *m, struct rank rank, struct bytes member)
+/* During a trim, the rank may be there already: one that has ended, and is not removed yet. */
+static int put_rank(struct merge *m, struct rank rank, struct bytes member)
 {
     struct tree_place at;
     struct target target = target_of_rank(rank.score, member);
@@ -48,7 +49,8 @@ static int add_rank(struct merge *m, struct rank rank, struct bytes member)
                      .since = rank.since,
                      .kind = RECORD_RANK};
     tree_find(&m->tree, &target, &at);
-    CHECK(!at.found);
+    CHECK(!at.found || m->trim != NULL);
+    struct sum before = at.found ? cell_sum(tree_cell(&at), NULL) : SUM_EMPTY;
     uint8_t *cell = tree_put(&m->tree, &target, &at, cell_bytes(&c));
     if (cell == NULL)
         return -ENOMEM;
@@ -58,28 +60,24 @@ static int add_rank(struct merge *m, struct rank rank, struct bytes member)
         memcpy(name + SCORE_BYTES, member.data, member.size);
     c.name.data = name;
     cell_write(&c, cell);
-    tree_written(&m->tree, &at, target.order, &SUM_EMPTY);
+    tree_written(&m->tree, &at, target.order, &before);
     return 0;
-}
-
-static void note_since(struct merge *m, struct rank rank, struct bytes member)
-{
-    struct tree_place at;
-    CHECK(find_rank(m, rank.score, member, &at));
-    struct sum before = cell_sum(tree_cell(&at), NULL);
-    uint8_t *cell = at.page->cells + at.offset;
-    put_u64(cell + cell_stamp_at(cell[0]), rank.since);
-    tree_written(&m->tree, &at, part_order_of(RECORD_RANK, rank.score), &before);
 }
 
 int store_rank_add(struct merge *m, const struct cell *member)
 {
-    return add_rank(m, rank_from(member, 0), member->name);
+    return put_rank(m, rank_from(member, 0), member->name);
 }
 
 void store_rank_correct(struct merge *m, const struct cell *member)
 {
-    note_since(m, rank_from(member, 0), member->name);
+    struct tree_place at;
+    struct rank rank = rank_from(member, 0);
+    CHECK(find_rank(m, rank.score, member->name, &at));
+    struct sum before = cell_sum(tree_cell(&at), NULL);
+    uint8_t *cell = at.page->cells + at.offset;
+    put_u64(cell + cell_stamp_at(cell[0]), rank.since);
+    tree_written(&m->tree, &at, part_order_of(RECORD_RANK, rank.score), &before);
 }
 
 void store_rank_remove(struct merge *m, uint64_t score, struct bytes member)
@@ -91,68 +89,45 @@ void store_rank_remove(struct merge *m, uint64_t score, struct bytes member)
 
 /* --- before a trim ------------------------------------------------------------------------- */
 
-/* Gives the member the rank that it has after the trim. Returns 0 or -ENOMEM. */
-static int rank_anew(struct merge *m, struct bytes member, struct rank before, struct rank after)
+/* Returns true if a trim leaves only some increments of the part, and it is a member. */
+static bool loses_some(const struct cell *c, uint64_t since)
+{
+    return c->kind == RECORD_SCORE && c->counted && cell_outlives(c, since) &&
+           rank_from(c, 0).since < since;
+}
+
+/* Gives the member the rank that it has after the trim. Its old one ends. Returns 0 or -ENOMEM. */
+static int rank_anew(struct merge *m, const struct cell *c, uint64_t since)
 {
     struct buffer *name = &m->store->tally; /* the one in the tree will move */
-    if (after.score == before.score) {
-        note_since(m, after, member);
-        return 0;
-    }
     buffer_truncate(name, 0);
-    buffer_append(name, member);
+    buffer_append(name, c->name);
     if (!buffer_failed(name))
-        return add_rank(m, after, buffer_bytes(name));
+        return put_rank(m, rank_from(c, since), buffer_bytes(name));
     buffer_close(name);
     return -ENOMEM;
 }
 
-static void rank_as_before(struct merge *m, struct bytes member, struct rank before,
-                           struct rank after)
+/* Members come before all ranks. So a new rank can replace their page, but leaves the number of cells before them. */
+int store_ranks_prepare(struct merge *m, struct tree_place *at, uint64_t since)
 {
-    struct tree_place at;
-    if (after.score == before.score)
-        note_since(m, before, member);
-    else if (find_rank(m, after.score, member, &at))
-        tree_remove(&m->tree, &at);
-}
-
-/* Visits the members of which a trim leaves only some increments. It reads no other pages than the trim does, so an
- * EXPIRE, which trims nothing, reads none. */
-static int change_ranks(struct merge *m, uint64_t since, bool trims)
-{
-    if (m->tree.root == NULL || tree_greatest_kind(m->tree.root) != RECORD_RANK)
-        return 0;
-    uint64_t i = tree_rank_from(&m->tree, part_order_of(RECORD_SCORE, 0));
-    struct tree_place at;
+    struct tree_place member = *at;
     struct cell c;
-    for (bool in_page = false; in_page || tree_find_mixed(&m->tree, since, &i, &at); i++) {
-        cell_read(tree_cell(&at), &c);
-        if (c.kind == RECORD_RANK)
-            break;
-        struct rank before = rank_from(&c, 0), after = rank_from(&c, since);
-        if (before.since == after.since || after.since == UINT64_MAX) {
-            in_page = at.slot + 1u < at.page->node.count && tree_next(&at);
+    unsigned count = at->page->node.count;
+    uint64_t rank = UINT64_MAX; /* of the place, once the tree has changed */
+    member.slot = member.offset = 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (i > 0)
+            tree_next(&member);
+        cell_read(tree_cell(&member), &c);
+        if (!loses_some(&c, since))
             continue;
-        }
-        in_page = false; /* the member keeps its place, but its page may be replaced */
-        if (!trims)
-            rank_as_before(m, c.name, before, after);
-        else if (rank_anew(m, c.name, before, after) != 0)
+        uint64_t own = tree_place_rank(&member);
+        rank = own - i + at->slot;
+        if (rank_anew(m, &c, since) != 0)
             return -ENOMEM;
+        CHECK(tree_at(&m->tree, own, &member));
     }
+    CHECK(rank == UINT64_MAX || tree_at(&m->tree, rank, at));
     return 0;
-}
-
-int store_ranks_prepare(struct merge *m, uint64_t since)
-{
-    int error = change_ranks(m, since, true);
-    if (error != 0)
-        store_ranks_keep(m, since);
-    return error;
-}
-
-void store_ranks_keep(struct merge *m, uint64_t since)
-{
-    change_ranks(m, since, false);
 }

@@ -130,7 +130,7 @@ uint64_t store_live_count(const struct store *s)
 
 bool store_is_empty(const struct store *s)
 {
-    return store_live_count(s) == 0 && !store_has_flushed(s);
+    return store_live_count(s) == 0 && !store_is_removing(s);
 }
 
 uint64_t store_tombstone_count(const struct store *s)
@@ -141,6 +141,11 @@ uint64_t store_tombstone_count(const struct store *s)
 uint64_t store_part_count(const struct store *s)
 {
     return s->parts;
+}
+
+uint64_t store_parts_added(const struct store *s)
+{
+    return s->parts_added;
 }
 
 unsigned store_features(const struct store *s)

@@ -65,25 +65,35 @@ static void sum_scores(uint8_t *tally, struct bytes base)
     tally[AT_TEXT_SIZE] = (uint8_t)score_write(score, tally + AT_TEXT).size;
 }
 
+/* Adds the shares that began at `since` or later to a number, and prints the sum. Returns its size. */
+static inline size_t print_sum(struct bytes tally, uint64_t total, uint64_t since, uint8_t *text)
+{
+    for (unsigned i = 0; i < tally_count(tally); i++) {
+        struct share share = tally_share(tally, i);
+        total += share.since >= since ? share.sum : 0;
+    }
+    bool negative = total > INT64_MAX;
+    text[0] = '-';
+    return negative + bytes_print_u64(negative ? 0 - total : total, text + negative);
+}
+
 void tally_sum(uint8_t *tally, uint8_t kind, struct bytes base)
 {
     int64_t number = 0;
-    unsigned count = get_u16(tally);
-    if (kind == RECORD_SCORE) {
+    struct bytes shares = bytes_of(tally, tally_bytes(get_u16(tally), 0));
+    if (kind == RECORD_SCORE)
         sum_scores(tally, base);
-        return;
-    }
-    if (base.size > 0 && !bytes_parse_i64(base, &number)) {
+    else if (base.size > 0 && !bytes_parse_i64(base, &number))
         tally[AT_TEXT_SIZE] = NOT_A_NUMBER;
-        return;
-    }
-    uint64_t total = (uint64_t)number;
-    for (unsigned i = 0; i < count; i++)
-        total += get_u64(tally + tally_bytes(i, 0) + 24);
-    bool negative = total > INT64_MAX;
-    tally[AT_TEXT] = '-';
-    size_t digits = bytes_print_u64(negative ? 0 - total : total, tally + AT_TEXT + negative);
-    tally[AT_TEXT_SIZE] = (uint8_t)(digits + negative);
+    else
+        tally[AT_TEXT_SIZE] = (uint8_t)print_sum(shares, (uint64_t)number, 0, tally + AT_TEXT);
+}
+
+struct bytes tally_shown_since(struct bytes tally, uint8_t kind, uint64_t since, uint8_t *text)
+{
+    if (kind == RECORD_SCORE)
+        return score_write(tally_score(tally, bytes_of(NULL, 0), since), text);
+    return bytes_of(text, print_sum(tally, 0, since, text));
 }
 
 size_t tally_trim(uint8_t *tally, size_t size, uint64_t since)

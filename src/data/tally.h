@@ -76,6 +76,9 @@ void tally_sum(uint8_t *tally, uint8_t kind, struct bytes base);
 /* Returns the score of a member: its base, and the shares that began at `since` or later. */
 double tally_score(struct bytes tally, struct bytes base, uint64_t since);
 
+/* Returns what clients see without the base, and without the shares that began before `since`. text: BYTES_DIGITS_MAX */
+struct bytes tally_shown_since(struct bytes tally, uint8_t kind, uint64_t since, uint8_t *text);
+
 /* Returns the sum of a share to which `delta` is added. */
 uint64_t tally_add(uint8_t kind, uint64_t sum, uint64_t delta);
 

@@ -215,16 +215,47 @@ bool tree_from(const struct tree *t, uint64_t order, struct tree_place *at)
     return tree_settle(at);
 }
 
+uint64_t tree_place_rank(const struct tree_place *at)
+{
+    uint64_t rank = at->slot;
+    for (unsigned i = 0; i < at->height; i++) {
+        for (unsigned k = 0; k < at->above[i].index; k++)
+            rank += sums(at->above[i].node)[k].count;
+    }
+    return rank;
+}
+
 uint64_t tree_rank(const struct tree *t, const struct target *target)
 {
     struct tree_place at;
     tree_find(t, target, &at);
-    uint64_t rank = at.slot;
-    for (unsigned i = 0; i < at.height; i++) {
-        for (unsigned k = 0; k < at.above[i].index; k++)
-            rank += sums(at.above[i].node)[k].count;
+    return tree_place_rank(&at);
+}
+
+bool tree_find_old(const struct tree *t, uint64_t since, struct tree_place *at)
+{
+    struct node *n = t->root;
+    if (tree_sum(t).oldest >= since)
+        return false;
+    *at = (struct tree_place){.found = true};
+    /* A bound can be that of a cell that was removed. Then this comes to the first page below it. */
+    while (n->level > 0) {
+        unsigned i = n->count - 1u;
+        while (i > 0 && sums(as_inner(n))[i].oldest >= since)
+            i--;
+        n = descend(at, n, i);
     }
-    return rank;
+    at->page = as_page(n);
+    return true;
+}
+
+bool tree_is_last_page(const struct tree_place *at)
+{
+    for (unsigned i = 0; i < at->height; i++) {
+        if (at->above[i].index + 1u < at->above[i].node->node.count)
+            return false;
+    }
+    return true;
 }
 
 bool tree_next_page(struct tree_place *at)

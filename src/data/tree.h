@@ -31,6 +31,8 @@ struct forest {
     uint64_t *origins; /* by index */
     struct inner *removed; /* whole subtrees, to be freed in steps */
     uint8_t position[POSITION_BYTES]; /* of the item that parts.c has read last */
+    uint8_t shown
+        [BYTES_DIGITS_MAX]; /* of the counter that it has read last while its key was trimmed */
 };
 
 struct tree {
@@ -88,6 +90,9 @@ static inline uint64_t tree_rank_from(const struct tree *t, uint64_t order)
     return tree_rank(t, &(struct target){.order = order, .only_order = true});
 }
 
+/* Returns how many cells are before the place. */
+uint64_t tree_place_rank(const struct tree_place *at);
+
 /* Returns the cell of the place, which must have one. */
 static inline struct bytes tree_cell(const struct tree_place *at)
 {
@@ -138,12 +143,14 @@ static inline bool tree_next(struct tree_place *at)
     return tree_settle(at);
 }
 
-/* Finds the next cell, from *rank on, of a page from which tree_trim() would perhaps remove something, but not all. Sets
- * *rank to its rank. False if there is none. */
-bool tree_find_mixed(const struct tree *t, uint64_t since, uint64_t *rank, struct tree_place *at);
+/* Finds the last page that may have something that began before `since`. False if there is none. */
+bool tree_find_old(const struct tree *t, uint64_t since, struct tree_place *at);
 
-/* Removes all that began before `since`. Whole subtrees are only put aside. Needs no memory. */
-void tree_trim(struct tree *t, uint64_t since);
+bool tree_is_last_page(const struct tree_place *at);
+
+/* Removes all that began before `since` from the page of the place, which is then no longer valid. Also puts aside the
+ * subtrees next to its path that have nothing newer. Needs no memory. */
+void tree_trim(struct tree *t, struct tree_place *at, uint64_t since);
 
 /* Removes all cells. Their nodes are only put aside. */
 void tree_clear(struct tree *t);

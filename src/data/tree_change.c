@@ -42,15 +42,6 @@ struct sum tree_written(const struct tree *t, struct tree_place *at, uint64_t or
 
 /* --- changing the shape -------------------------------------------------------------------- */
 
-/* Replaces the node at this depth of the path. The caller frees the old one. */
-static void link_node(struct tree *t, struct tree_place *at, unsigned depth, struct node *n)
-{
-    if (depth == 0)
-        t->root = n;
-    else
-        at->above[depth - 1].node->children[at->above[depth - 1].index].node = n;
-}
-
 static int add_root(struct tree *t)
 {
     struct inner *n = inner_new(t->forest, t->root->level + 1u, 2);
@@ -273,9 +264,7 @@ static struct page *page_to_join(struct tree_place *at)
     return at->page->used + next->used > page_bytes_max(next) / 2 ? NULL : next;
 }
 
-/* Gives memory back after a removal: joins the page with the next one, or makes it smaller. If out of
- * memory, the page stays as it is. */
-static void shrink_page(struct tree *t, struct tree_place *at)
+void tree_shrink_page(struct tree *t, struct tree_place *at)
 {
     struct memory *m = &t->forest->memory;
     struct page *p = at->page;
@@ -308,7 +297,7 @@ void tree_remove(struct tree *t, struct tree_place *at)
         remove_page(t, at);
     } else {
         page_splice(at->page, at->offset, true, 0);
-        shrink_page(t, at);
+        tree_shrink_page(t, at);
     }
     tree_drop_useless_roots(t);
 }

@@ -59,6 +59,15 @@ static inline void inner_remove(struct inner *n, unsigned i)
     memmove(sums(n) + i, sums(n) + i + 1, after * sizeof(struct sum));
 }
 
+/* Replaces the node at this depth of the path. The caller frees the old one. */
+static inline void link_node(struct tree *t, struct tree_place *at, unsigned depth, struct node *n)
+{
+    if (depth == 0)
+        t->root = n;
+    else
+        at->above[depth - 1].node->children[at->above[depth - 1].index].node = n;
+}
+
 /* What searches read first: a page, or the children of an inner node. */
 #define PREFETCH_NODE_BYTES 1024u
 
@@ -70,6 +79,10 @@ static inline void prefetch_node(const struct node *n)
 
 /* Returns the sum of the cells below a node. */
 struct sum tree_node_sum(const struct forest *f, struct node *n);
+
+/* Gives memory back after a removal: joins the page with the next one, or makes it smaller. If out of
+ * memory, the page stays as it is. */
+void tree_shrink_page(struct tree *t, struct tree_place *at);
 
 /* A root with a single child gives its place to the child. */
 void tree_drop_useless_roots(struct tree *t);

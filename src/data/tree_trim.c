@@ -35,30 +35,6 @@ void tree_clear(struct tree *t)
     t->root = NULL;
 }
 
-/* Like tree_find_mixed(), with ranks that count from the node's first cell. */
-static bool find_mixed(struct node *n, uint64_t since, uint64_t *rank)
-{
-    uint64_t first = 0;
-    if (n->level == 0)
-        return *rank < n->count;
-    for (unsigned i = 0; i < n->count; i++) {
-        const struct sum *sum = &sums(as_inner(n))[i];
-        uint64_t within = *rank > first ? *rank - first : 0;
-        if (within < sum->count && sum->oldest < since && sum->newest >= since &&
-            find_mixed(as_inner(n)->children[i].node, since, &within)) {
-            *rank = first + within;
-            return true;
-        }
-        first += sum->count;
-    }
-    return false;
-}
-
-bool tree_find_mixed(const struct tree *t, uint64_t since, uint64_t *rank, struct tree_place *at)
-{
-    return t->root != NULL && find_mixed(t->root, since, rank) && tree_at(t, *rank, at);
-}
-
 /* Moves the cells that stay together, in one pass. */
 static void trim_page(struct page *p, uint64_t since)
 {
@@ -76,59 +52,55 @@ static void trim_page(struct page *p, uint64_t since)
     p->used = used;
 }
 
-/* Moves the pages that stay to a new node, and puts the old one aside with the others: freeing them here could take
- * long. If out of memory, returns the old one with all pages. */
-static struct node *trim_pages(struct forest *f, struct inner *n, uint64_t since)
+/* Puts the children aside that have nothing newer. Returns the node with the others, or NULL if there are none. Many
+ * pages stay in the old node, and go with it: freeing them here could take long. */
+static struct node *keep_newer(struct forest *f, struct inner *n, uint64_t since)
 {
     unsigned stay = 0;
-    for (unsigned i = 0; i < n->node.count; i++) {
+    for (unsigned i = 0; i < n->node.count; i++)
         stay += sums(n)[i].newest >= since;
-        if (sums(n)[i].newest >= since && sums(n)[i].oldest < since)
-            prefetch_node(n->children[i].node);
+    if (stay == 0) {
+        put_aside(f, &n->node);
+        return NULL;
     }
-    struct inner *kept = inner_new(f, n->node.level, stay);
-    if (kept == NULL)
-        return &n->node;
+    bool many = n->node.level == 1 && n->node.count - stay > 1;
+    struct inner *kept = many ? inner_new(f, n->node.level, stay) : NULL;
     for (unsigned i = n->node.count; i-- > 0;) {
-        if (sums(n)[i].newest < since)
+        if ((sums(n)[i].newest >= since) != (kept != NULL))
             continue;
-        inner_insert(kept, 0, n->children[i], sums(n)[i]);
+        if (kept != NULL)
+            inner_insert(kept, 0, n->children[i], sums(n)[i]);
+        else if (n->children[i].node != NULL)
+            put_aside(f, n->children[i].node);
         inner_remove(n, i);
     }
+    if (kept == NULL)
+        return &n->node;
     put_aside(f, &n->node);
     return &kept->node;
 }
 
-/* Returns the node, or NULL if nothing is left of it. *sum: of its cells, before and after. Recurses at most
- * TREE_HEIGHT_MAX deep. */
-static struct node *trim_node(struct forest *f, struct node *n, uint64_t since, struct sum *sum)
+/* Corrects the sum of the node at this depth of the path. n: NULL = it is gone. */
+static void add_up(const struct tree *t, struct tree_place *at, unsigned depth, struct node *n)
 {
-    if (sum->oldest >= since)
-        return n;
-    if (sum->newest >= since) {
-        if (n->level == 0)
-            trim_page(as_page(n), since);
-        if (n->level == 1)
-            n = trim_pages(f, as_inner(n), since);
-        for (unsigned i = n->level == 0 ? 0 : n->count; i-- > 0;) {
-            struct child *c = &as_inner(n)->children[i];
-            c->node = trim_node(f, c->node, since, &sums(as_inner(n))[i]);
-            if (c->node == NULL)
-                inner_remove(as_inner(n), i);
-        }
-        *sum = tree_node_sum(f, n);
-        if (n->count > 0)
-            return n;
-    }
-    put_aside(f, n);
-    return NULL;
+    if (depth > 0)
+        sums(at->above[depth - 1].node)[at->above[depth - 1].index] =
+            n == NULL ? SUM_EMPTY : tree_node_sum(t->forest, n);
 }
 
-void tree_trim(struct tree *t, uint64_t since)
+void tree_trim(struct tree *t, struct tree_place *at, uint64_t since)
 {
-    struct sum sum = tree_sum(t);
-    if (t->root != NULL)
-        t->root = trim_node(t->forest, t->root, since, &sum);
+    trim_page(at->page, since);
+    add_up(t, at, at->height, &at->page->node);
+    if (at->page->node.count > 0)
+        tree_shrink_page(t, at);
+    else if (at->height == 0)
+        tree_clear(t);
+    for (unsigned depth = at->height; depth-- > 0;) {
+        struct node *n = keep_newer(t->forest, at->above[depth].node, since);
+        link_node(t, at, depth, n);
+        add_up(t, at, depth, n);
+    }
     tree_drop_useless_roots(t);
 }
 

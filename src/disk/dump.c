@@ -54,7 +54,7 @@ static void put_end(struct dump *d, uint64_t position, struct buffer *out)
     mark_encode(&mark, &none, &replica->dropped, out);
 }
 
-/* Reads the next record of the partition, or goes to the next partition and returns false. entries: counts the work. */
+/* Reads the next record of the partition. Returns false if it only gets further. entries: counts the work. */
 static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
 {
     struct store *store = d->replica->store;
@@ -66,7 +66,7 @@ static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
     }
     if (store_cursor_next(&d->cursor, rec)) {
         (*entries)++;
-        return true;
+        return !store_cursor_pauses(rec);
     }
     store_cursor_close(&d->cursor);
     d->cursor_open = false;

@@ -32,8 +32,8 @@ int dump_file_write(struct dump_file *f, uint64_t bytes)
     bool more = true;
     while (more && buffer_size(&f->out) < bytes && !buffer_failed(&f->out)) {
         more = dump_read(&f->dump, bytes - buffer_size(&f->out), &f->out);
-        if (store_has_flushed(f->dump.replica->store))
-            break; /* the next record may come after millions of deleted keys */
+        if (store_is_removing(f->dump.replica->store))
+            break; /* the next record may come after millions of deleted keys or parts */
     }
     int error = buffer_failed(&f->out)
                     ? -ENOMEM

@@ -276,18 +276,24 @@ static int recovery_judge(struct storage *s)
     return error != 0 ? error : 1;
 }
 
+/* Returns true if the counts of keys and parts are not exact yet. */
+static bool remove_some(struct store *store)
+{
+    return store_free_removed(store, DROP_STEP_KEYS) && store_is_removing(store);
+}
+
 static int recovery_drop(struct storage *s)
 {
     struct recovery *r = &s->recovery;
-    /* A snapshot ends with the records of FLUSHDB. DBSIZE lacks the keys before them until the purge is complete. */
-    if (store_free_removed(s->replica->store, DROP_STEP_KEYS) &&
-        store_has_flushed(s->replica->store))
+    if (remove_some(s->replica->store)) /* a snapshot ends with the records of FLUSHDB */
         return 1;
     for (uint64_t keys = 0; r->partition < STORE_PARTITIONS; r->partition++) {
         if (keys >= DROP_STEP_KEYS)
             return 1;
         keys += store_drop_again(s->replica->store, r->partition, &s->replica->dropped);
     }
+    if (store_is_trimming(s->replica->store) && remove_some(s->replica->store))
+        return 1;
     if (!s->config.read_only)
         return go_on_writing(s);
     r->stage = RECOVERY_DONE;

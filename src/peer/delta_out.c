@@ -229,7 +229,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         if (!store_cursor_next(&scan->cursor, &rec))
             return false;
         (*entries)++;
-        if (rec.key.size == 0) /* send_flushes() has sent it */
+        if (rec.key.size == 0) /* a pause of the cursor, or send_flushes() has sent it */
             continue;
         *last = rec;
         if (!silent && vector_covers(&scan->wanted, rec.origin, rec.stamp) &&

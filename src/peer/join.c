@@ -340,7 +340,7 @@ static bool has_data(const struct replica *r)
         struct record rec;
         store_cursor_open(&cursor, r->store, i);
         for (; left > 0 && !found && store_cursor_next(&cursor, &rec); left--)
-            found = vector_covers(&r->vector, rec.origin, rec.stamp);
+            found = !store_cursor_pauses(&rec) && vector_covers(&r->vector, rec.origin, rec.stamp);
         store_cursor_close(&cursor);
     }
     return found;

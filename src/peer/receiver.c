@@ -135,8 +135,8 @@ void link_on_digest(struct link *l, struct moment now, struct frame_reader *payl
     (void)now;
     for (uint32_t g = 0; g < STORE_GROUPS; g++)
         s->told[g] = frame_read_u64(payload);
-    /* After a flush, digests differ until all nodes have removed what it has ended. */
-    s->under_way = !payload->failed && !store_has_flushed(l->replica->store) &&
+    /* After a flush or a late DEL, digests differ until all nodes have removed what it has ended. */
+    s->under_way = !payload->failed && !store_is_removing(l->replica->store) &&
                    s->excess < LINK_SCRUB_EXCESS_ENTRIES;
     s->excess = s->excess < LINK_SCRUB_EXCESS_ENTRIES ? 0 : s->excess - LINK_SCRUB_EXCESS_ENTRIES;
     s->left = STORE_GROUPS;

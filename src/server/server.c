@@ -29,6 +29,9 @@
 /* Maximum time that a tick spends on freeing deleted keys and collections. */
 #define FREE_NS 1000000u
 
+/* The same for each turn while a collection is trimmed. It cannot wait for ticks, because some commands wait for it. */
+#define TRIM_NS 250000u
+
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
 
@@ -71,13 +74,32 @@ static void dial_due(struct server *s, struct moment now)
         dial_start(&s->loop, due);
 }
 
+/* Returns true if there is more to free. The clock limits this, because the cost varies: if most memory is free, malloc
+ * needs up to 100 µs to sort a gap. */
+static bool free_removed(struct server *s, uint64_t most_ns)
+{
+    uint64_t end_ns = uv_hrtime() + most_ns;
+    while (node_free_some(s->loop.node)) {
+        heap_sort_freed(&s->heap);
+        if (uv_hrtime() >= end_ns)
+            return true;
+    }
+    return false;
+}
+
+static bool is_trimming(const struct server *s)
+{
+    const struct replica *r = &s->loop.node->replica;
+    return store_is_trimming(r->store) && !r->loading;
+}
+
 static bool is_busy(const struct server *s)
 {
     const struct storage *storage = s->loop.node->storage;
     return node_is_busy(s->loop.node) || !list_is_empty(&s->loop.node->clients.ready) ||
            (s->loop.node->replica.loading && !s->loop.stopping) ||
            (storage != NULL && storage_is_busy(storage)) || periodic_is_busy(&s->periodic) ||
-           tls_is_busy(&s->loop.tls);
+           tls_is_busy(&s->loop.tls) || is_trimming(s);
 }
 
 /* Runs one turn. For the order of the steps, see node_turn() in kv/node.h. */
@@ -93,6 +115,8 @@ static void server_on_turn(uv_prepare_t *turn)
         end_loop(s, 1);
         return;
     }
+    if (is_trimming(s))
+        free_removed(s, TRIM_NS);
     node_turn(s->loop.node, now);
     send_to_peers(s);
     send_replies(s);
@@ -120,25 +144,12 @@ static void note_history(struct server *s, struct moment now)
         view_note(&s->loop.past, n, now);
 }
 
-/* Returns true if there is more to free. The clock limits this, because the cost varies: if most memory is free, malloc
- * needs up to 100 µs to sort a gap. */
-static bool free_removed(struct server *s)
-{
-    uint64_t end_ns = uv_hrtime() + FREE_NS;
-    while (node_free_some(s->loop.node)) {
-        heap_sort_freed(&s->heap);
-        if (uv_hrtime() >= end_ns)
-            return true;
-    }
-    return false;
-}
-
 /* Returns when the next tick is due. */
 static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
 {
     const struct node *n = s->loop.node;
     /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
-    if (n->replica.loading || free_removed(s))
+    if (n->replica.loading || free_removed(s, FREE_NS))
         return due;
     uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes;
     bool soon = heap_tick(&s->heap, now.mono_ms, used_bytes);

@@ -26,9 +26,9 @@ TYPES = {
 }
 
 
-def ask_on(host, port, pid, pipe):
-    """Sends one INFO after the other until the pipe says something. Answers for how many ms of processor time the
-    node was busy while a request waited, at most."""
+def ask_on(host, port, pid, first, pipe):
+    """Sends one request after the other until the pipe says something: the command `first`, and INFO. Answers for how
+    many ms of processor time the node was busy while a request waited, at most."""
     clock = ~pid << 3 | 2  # of the node's processor time: see clock_getcpuclockid(3)
     longest = [0.0] * 3
     with Conn(host, port, timeout_s=60) as conn:
@@ -37,8 +37,9 @@ def ask_on(host, port, pid, pipe):
         while not pipe.poll(0.0005):
             # The reply says when the node has made it. Until this process runs again, the node may do much more.
             sent_s = time.monotonic()
-            conn.send(b"INFO CPU\n")
+            conn.send(first + b"\nINFO CPU\n")
             begin_s = time.clock_gettime(clock)
+            assert not conn.line().startswith(b"ERROR")
             cpu = fields(to_text(conn.line()) for _ in range(int(conn.line())))
             end_s = float(cpu["used_cpu_sys"]) + float(cpu["used_cpu_user"])
             busy_s = min(end_s - begin_s, time.monotonic() - sent_s)  # several threads may have run at once
@@ -47,12 +48,12 @@ def ask_on(host, port, pid, pipe):
 
 
 @contextmanager
-def short_waits(what, *nodes):
+def short_waits(what, *nodes, first=b"PING"):
     """Checks that other clients of the nodes do not wait for what is done meanwhile."""
     clients = []
     for node in nodes:
         ours, its = Pipe()
-        Process(target=ask_on, args=(node.host, node.port, node.pid, its), daemon=True).start()
+        Process(target=ask_on, args=(node.host, node.port, node.pid, first, its), daemon=True).start()
         assert ours.recv() == "begun"
         clients.append((node, ours))
     begin = time.monotonic()
@@ -66,10 +67,10 @@ def short_waits(what, *nodes):
         assert longest[-1] < BUSY_MS_MAX
 
 
-def fill(node, command, words_of):
+def fill(node, command, words_of, count=MANY):
     with node.connect(timeout_s=60) as conn:
         replies = conn.pipeline((b" ".join([command, *map(words_of, range(first, first + AT_ONCE))])
-                                 for first in range(0, MANY, AT_ONCE)), window=100)
+                                 for first in range(0, count, AT_ONCE)), window=100)
     assert not any(reply.startswith(b"ERROR") for reply in replies)
 
 
@@ -182,6 +183,32 @@ def test_a_large_collection_holds_up_no_other_client(kv, tmp_path, kind):
         assert node.cmd("DEL h") == "1"
         wait_freed(node, full)
         wait_freed(other, full)
+
+
+@pytest.mark.parametrize("kind,ending", [*((kind, "DEL h") for kind in TYPES), ("hash", "FLUSHALL")]
+                         if LONG else [("hash", "DEL h")])
+def test_a_late_delete_holds_up_no_other_client(kv, tmp_path, kind, ending):
+    """Not even one that writes to this collection. The node must pick the newer tenth out of all pages."""
+    add, count, _, words_of = TYPES[kind]
+    away = kv.node(data_dir=tmp_path / "away", join_timeout="100ms", binary=PLAIN_BINARY)
+    node = kv.node(data_dir=tmp_path / "data", peers=away.address, binary=PLAIN_BINARY)
+    Cluster([node, away]).wait_linked()
+    away.cmd(add, "h", *words_of(0).split())
+    away.stop()
+    fill(node, add + b" h", words_of)
+    node.pause()
+    away.start().wait_ready()
+    away.cmd(*ending.split())
+    away.pause()
+    node.resume()
+    fill(node, add + b" h", lambda i: words_of(MANY + i), MANY // 10)
+    full = node.number("memory_bytes")
+    with short_waits(f"late {ending}", node, first=b"PING" if kind == "list" else b"%s h %s" % (add, words_of(MANY))):
+        away.resume()
+        eventually(lambda: node.cmd(count, "h") == str(MANY // 10), 60, "only the newer elements are left")
+        eventually(lambda: node.number("memory_bytes") < full / 4, 60, "the node frees the memory")
+    Cluster([node, away]).wait_equal(120)
+    assert away.cmd(count, "h") == str(MANY // 10)
 
 
 def test_flushall_of_many_keys_holds_up_no_other_client(kv, tmp_path):

@@ -13,6 +13,11 @@
 
 #define HASHES_FROM 1000000u /* so that older stories stay as they were */
 #define SETS_FROM   2000000u
+#define LONG_FROM   3000000u
+
+/* In some runs, the names of fields and members are so much longer. Then a collection has several pages, and a late
+ * delete leaves it half trimmed until the next sweep. */
+#define LONGER_BYTES 700
 
 uint32_t parts_drawn(uint64_t seed)
 {
@@ -57,6 +62,24 @@ void parts_free(struct sim *s)
 
 /* --- the client ---------------------------------------------------------------------------- */
 
+static int longer_bytes(const struct sim *s)
+{
+    return s->plan.seed >= LONG_FROM && hash_mix(s->plan.seed, 9) % 2 == 0 ? LONGER_BYTES : 0;
+}
+
+/* Sends lines, with the names f0, f1, … as long as they are in this run. */
+static void send_lines(struct sim *s, struct sim_node *n, struct session *client, const char *lines)
+{
+    char sent[sizeof((struct order *)0)->lines + 2 * LONGER_BYTES], *to = sent;
+    for (const char *from = lines; *from != 0; from++) {
+        size_t zeros = *from == 'f' ? (size_t)longer_bytes(s) : 0;
+        CHECK(to + zeros < sent + sizeof sent);
+        *to++ = *from;
+        to = (char *)memset(to, '0', zeros) + zeros;
+    }
+    session_read(client, sim_now(s, n), bytes_of(sent, (size_t)(to - sent)));
+}
+
 /* Runs lines on the node. Returns whether there was a reply, and its last line. Each call is a client of its own, so
  * that no line waits for the reply to another one. */
 static bool run_lines(struct sim *s, struct sim_node *n, const char *lines, char reply[32])
@@ -67,7 +90,7 @@ static bool run_lines(struct sim *s, struct sim_node *n, const char *lines, char
     bool selected = bytes_equal(buffer_bytes(session_output(&client)), bytes_text("OK\n"));
     if (selected) {
         buffer_consume(session_output(&client), 3);
-        session_read(&client, sim_now(s, n), bytes_text(lines));
+        send_lines(s, n, &client, lines);
     }
     struct bytes out = buffer_bytes(session_output(&client));
     bool replied = selected && out.size > 1 && out.size <= 31;
@@ -78,10 +101,10 @@ static bool run_lines(struct sim *s, struct sim_node *n, const char *lines, char
     return replied;
 }
 
-static uint64_t field_of(uint32_t key, uint32_t field)
+static uint64_t field_of(const struct sim *s, uint32_t key, uint32_t field)
 {
-    char name[4];
-    snprintf(name, sizeof name, "f%u", field);
+    char name[LONGER_BYTES + 16];
+    snprintf(name, sizeof name, "f%0*u", longer_bytes(s) + 1, field);
     struct record rec = {.key = bytes_text(parts_name(key)),
                          .database = PARTS_DATABASE,
                          .part = bytes_text(key < KEY_HASH ? "" : name),
@@ -108,7 +131,7 @@ static void read_number(struct sim *s, struct sim_node *n, uint32_t key, uint32_
     snprintf(line, sizeof line, commands[kind], parts_name(key), field);
     bool replied = run_lines(s, n, line, reply);
     bool missing = strcmp(reply, kind == RECORD_MEMBER ? "0" : "NOT_FOUND") == 0;
-    struct shown is = part_writes_shown(s, n, key, field_of(key, field));
+    struct shown is = part_writes_shown(s, n, key, field_of(s, key, field));
     if (!replied || parts_excused(s) || !is.sure ||
         (!missing && (reply[0] < '0' || reply[0] > '9')))
         return;

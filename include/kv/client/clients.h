@@ -32,6 +32,7 @@ struct clients {
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list blocked; /* commands that wait for an item: blocking.c */
     struct list holding; /* jobs that hold keys: job.c */
+    bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */

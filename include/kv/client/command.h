@@ -68,7 +68,9 @@ enum command_flag {
     COMMAND_HEALTH = 4096, /* refused when writes are: load balancers use it as a health check */
     COMMAND_SUBSCRIBED = 1 << 20, /* allowed to subscribers that do not speak RESP3 */
     COMMAND_PUBLISHES = 1 << 21, /* waits for the next turn after many messages */
-    COMMAND_BLOCKS = 1 << 22 /* may wait for an item: blocking.h. For COMMAND INFO */
+    COMMAND_BLOCKS = 1 << 22, /* may wait for an item: blocking.h. For COMMAND INFO */
+    COMMAND_BY_NAME =
+        1 << 23 /* needs neither number nor order of elements: see store_key_waits() */
 };
 
 /* A subcommand, named by the second word. */

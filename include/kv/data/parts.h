@@ -16,6 +16,9 @@ struct parts {
     struct store *store;
     struct node *root; /* of all parts of the key; NULL = it has none */
     enum record_kind kind;
+    bool
+        by_name; /* only parts_find() will be called, so a trim need not be finished: see store_key_waits() */
+    uint64_t ended; /* … and what began before this has ended, but is still there */
     bool counted; /* if not, parts_count() sets the fields below */
     uint64_t first; /* how many parts of other kinds are before them */
     uint64_t count;
@@ -28,19 +31,20 @@ struct part {
     uint64_t since; /* see record.h; 0 = only increments have made it */
 };
 
-/* key: from store_get(). Without parts of the kind, parts->count is 0. */
-void parts_of(struct store *s, const struct record *key, enum record_kind kind,
+/* key: from store_get(). Without parts of the kind, parts->count is 0. Returns false, with no parts, if out of
+ * memory. */
+bool parts_of(struct store *s, const struct record *key, enum record_kind kind,
               struct parts *parts);
 
 /* Finds the parts of a key that has not expired, and notes its use like store_use(). They are not counted yet.
- * Returns false if the key holds something else. Without a key, there are no parts.
- * parts: store and kind are set, the rest is 0. */
+ * Returns false if the key holds something else, or if out of memory. Without a key, there are no parts.
+ * parts: store, kind and by_name are set, the rest is 0. */
 bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t wall_ms);
 
 /* Returns how many there are. */
 uint64_t parts_count(struct parts *parts);
 
-/* Finds a part by its name. False if there is none. */
+/* Finds a part by its name. False if there is none. With by_name, its value is only valid until the next call. */
 bool parts_find(const struct parts *parts, struct bytes name, struct part *part);
 
 /* Memory that a part takes, besides its name and value. */

@@ -157,12 +157,19 @@ uint64_t store_shift(struct store *s, const struct stamp_shift *shift);
  * sent, because every node makes its own. */
 bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget);
 
-/* Removes keys that FLUSHDB has deleted, and frees the memory of deleted collections. Visits about `budget`
- * entries. Returns true if there is more. */
+/* Removes keys that FLUSHDB has deleted, trims collections, and frees the memory of deleted ones. Visits about `budget`
+ * entries or pages. Returns true if there is more. */
 bool store_free_removed(struct store *s, uint64_t budget);
 
-/* True while there is something that FLUSHDB has deleted. The digests still contain it. */
-bool store_has_flushed(const struct store *s);
+/* True while a collection is being trimmed: a delete has ended some of its parts, and they are picked out in steps. */
+bool store_is_trimming(const struct store *s);
+
+/* True during a trim, and while there is something that FLUSHDB has deleted. Digests and counts are not exact then. */
+bool store_is_removing(const struct store *s);
+
+/* Returns true if reading the key now would take long, because its trim would have to be finished first.
+ * by_name: the reader needs neither the number of the parts nor their order. */
+bool store_key_waits(struct store *s, uint8_t database, struct bytes key, bool by_name);
 
 /* Returns how many keys a cursor may pass in the partition without showing them, because of a FLUSHDB. Work that goes
  * in steps counts them, or leaves such partitions to store_free_removed(). */
@@ -189,6 +196,7 @@ uint64_t store_expiring_count(const struct store *s); /* live records with an ex
 struct store_database store_database(const struct store *s, uint8_t database);
 uint64_t store_tombstone_count(const struct store *s);
 uint64_t store_part_count(const struct store *s); /* living parts of all keys */
+uint64_t store_parts_added(const struct store *s); /* how many have ever begun to live */
 uint64_t store_memory_bytes(const struct store *s); /* entries and tables */
 uint64_t store_tombstone_bytes(const struct store *s); /* entries of tombstones only */
 uint64_t store_live_bytes(const struct store *s); /* encoded size of live records */
@@ -269,6 +277,13 @@ void store_cursor_close(struct store_cursor *c);
 /* False at the end. *rec points into the store until its next change. A key comes before its parts. */
 bool store_cursor_next(struct store_cursor *c, struct record *rec);
 
+/* A cursor that passes the parts which a trim has not removed yet pauses after each page, so that its caller can count
+ * the work. Returns true if *rec only stands for such a pause. It is a tombstone without a key. */
+static inline bool store_cursor_pauses(const struct record *rec)
+{
+    return rec->stamp == 0;
+}
+
 /* Returns true if the last record is of a living part. Then c->order is its place among the parts of the key, which
  * is the same on all nodes. Other parts can have the same one. */
 static inline bool store_cursor_in_parts(const struct store_cursor *c)
@@ -297,7 +312,8 @@ void store_cursor_open_parts(struct store_cursor *c, struct store *s, uint8_t da
 /* False if the key has no further living parts. */
 bool store_cursor_next_part(struct store_cursor *c, struct record *rec);
 
-/* The same for keys only, as clients see them: see store_get(). Also visits tombstones and expired keys. */
+/* The same for keys only, as clients see them: see store_get(). Also visits tombstones and expired keys.
+ * During a trim, a key can seem to hold what has just ended. */
 bool store_cursor_next_key(struct store_cursor *c, struct record *rec);
 
 #endif

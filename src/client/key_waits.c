@@ -1,0 +1,89 @@
+/* Commands that must wait until one of their keys is ready. The session runs them again in the next turn. */
+#include "session_internal.h"
+
+#include "kv/base/check.h"
+#include "kv/client/transaction.h"
+#include "kv/data/store.h"
+
+/* Returns true if the word at this position is a key of the command. For scripts, and for commands that count their
+ * keys, the table does not tell: then any word may be one. */
+static bool may_be_key(const struct command *c, size_t position, size_t count)
+{
+    if (c->key_first == 0 || c->key_number != 0)
+        return (c->flags & (COMMAND_WRITE | COMMAND_READS_FIRST | COMMAND_READONLY)) != 0;
+    return position >= (size_t)c->key_first && position <= command_last_key(c, count) &&
+           (position - (size_t)c->key_first) % (size_t)c->key_step == 0;
+}
+
+/* --- keys that a job holds ----------------------------------------------------------------- */
+
+/* Returns true if the command may use one of the keys, in any database. Transactions and scripts may use all. */
+static bool may_use(const struct command *c, const struct bytes *words, size_t count,
+                    const struct bytes held[2])
+{
+    const unsigned any = COMMAND_WRITE | COMMAND_READS_FIRST | COMMAND_EXECABORT;
+    if (c->key_first == 0 || c->key_number != 0)
+        return (c->flags & any) != 0;
+    for (size_t i = 1; i < count; i++) {
+        if (may_be_key(c, i, count) &&
+            (bytes_equal(words[i], held[0]) || bytes_equal(words[i], held[1])))
+            return true;
+    }
+    return false;
+}
+
+bool session_waits_for_job(const struct session *s, struct moment now,
+                           const struct command *command, const struct bytes *words, size_t count)
+{
+    list_for_each (item, &s->clients->holding) {
+        struct job *j = container_of(item, struct job, holding);
+        struct session *owner = j->session;
+        if (owner == s || command == NULL || !may_use(command, words, count, j->held))
+            continue;
+        if (session_has_pending(owner) || session_output_is_full(owner)) {
+            job_step(owner, now); /* it would wait until its own client reads */
+            session_wake(owner);
+        }
+        return true;
+    }
+    return false;
+}
+
+/* --- keys that the store trims ------------------------------------------------------------- */
+
+static bool word_waits(const struct session *s, const struct command *c, struct bytes word,
+                       size_t position, size_t count)
+{
+    return word.size > 0 && word.size <= RECORD_KEY_BYTES_MAX && may_be_key(c, position, count) &&
+           store_key_waits(s->clients->replica->store, s->database, word,
+                           (c->flags & COMMAND_BY_NAME) != 0);
+}
+
+static bool queue_waits(const struct session *s, struct bytes queue)
+{
+    while (queue.size > 0) {
+        size_t count = transaction_take_count(&queue);
+        const struct command *c =
+            command_find(&s->clients->commands, transaction_take_word(&queue));
+        for (size_t i = 1; i < count; i++) {
+            if (word_waits(s, c, transaction_take_word(&queue), i, count))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* What this misses, such as a key that a script has not declared, is still right: it finishes the trim in one step. */
+bool session_waits_for_trim(const struct session *s, const struct command *command,
+                            const struct bytes *words, size_t count)
+{
+    if (command == NULL || s->user == NULL)
+        return false;
+    if ((command->flags & COMMAND_EXECABORT) != 0)
+        return s->transaction != NULL && queue_waits(s, buffer_bytes(&s->transaction->queue));
+    for (size_t i = 1; i < count; i++) {
+        if (word_waits(s, command, words[i], i, count))
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,187 @@
+/* Trims: a delete that arrives late ends the older parts of a key, and leaves the newer ones. They are mixed in the
+ * pages of the tree, so picking them out takes many steps. The same follows from a late flush, and from an expiry.
+ *
+ * Meanwhile, no caller sees what has ended. Cursors and parts_find() leave it out. A merge trims the page of its part
+ * first. Only the number and the order of the parts are unknown: to read them finishes the trim in one step, which is
+ * why commands ask store_key_waits() before.
+ *
+ * A trim goes from the last page to the first. So it soon knows the greatest kind, which is what the key holds. */
+#include "store_merge.h"
+
+/* --- within a merge ------------------------------------------------------------------------ */
+
+/* The digest still contains what has ended. With `since`, it differs from that of a node where this lives. */
+static void set_since(struct merge *m, uint64_t since)
+{
+    m->at.partition->digest += since - m->trim->since;
+    m->trim->since = since;
+}
+
+/* Returns false if out of memory. */
+static bool trim_place(struct merge *m, struct tree_place *at)
+{
+    if (store_ranks_prepare(m, at, m->trim->since) != 0)
+        return false;
+    tree_trim(&m->tree, at, m->trim->since);
+    return true;
+}
+
+/* Corrects the counts after some pages were trimmed. */
+static void count_trimmed(struct merge *m, const struct sum *before)
+{
+    struct sum after = merge_sum_parts(m);
+    merge_count_parts(m, before, &after);
+    merge_count_again(m);
+}
+
+/* How far to trim. */
+enum goal {
+    GOAL_END, /* until nothing in the last page has ended */
+    GOAL_ALL
+};
+
+/* Each page lowers the budget by one. Returns true if the goal is reached; false if budget or memory has run out. */
+static bool trim_pages(struct merge *m, enum goal goal, uint64_t *budget)
+{
+    struct tree_place at;
+    struct sum before = merge_sum_parts(m);
+    bool more, reached = false;
+    for (; (more = tree_find_old(&m->tree, m->trim->since, &at)); (*budget)--) {
+        reached = goal == GOAL_END && !tree_is_last_page(&at);
+        if (reached || *budget == 0 || !trim_place(m, &at))
+            break;
+    }
+    count_trimmed(m, &before);
+    if (!more)
+        set_since(m, 0);
+    return reached || !more;
+}
+
+int merge_reserve_trim(struct merge *m, uint64_t since)
+{
+    if (m->trim != NULL || tree_sum(&m->tree).oldest >= since)
+        return 0;
+    m->trim = store_alloc(m->store, sizeof *m->trim);
+    if (m->trim == NULL)
+        return -ENOMEM;
+    *m->trim = (struct trim){.since = 0};
+    list_push_back(&m->store->trims, &m->trim->all);
+    return 0;
+}
+
+void merge_trim(struct merge *m, uint64_t since)
+{
+    uint64_t budget = UINT64_MAX;
+    if (m->trim == NULL)
+        return;
+    if (since > m->trim->since)
+        set_since(m, since);
+    if (m->tree.root->level == 0)
+        trim_pages(m, GOAL_ALL, &budget);
+}
+
+int merge_trim_part(struct merge *m, const struct record *part)
+{
+    struct tree_place at;
+    struct target target = target_of(part->kind, part->part);
+    tree_find(&m->tree, &target, &at);
+    if (!at.found || cell_sum(tree_cell(&at), m->store->forest.origins).oldest >= m->trim->since)
+        return 0;
+    struct sum before = merge_sum_parts(m);
+    if (!trim_place(m, &at))
+        return -ENOMEM;
+    count_trimmed(m, &before);
+    return 0;
+}
+
+void merge_shift_trim(struct merge *m, const struct stamp_shift *by)
+{
+    if (m->trim != NULL)
+        set_since(m, stamp_shifted(by, m->trim->since));
+}
+
+uint64_t merge_leave_trim(struct merge *m)
+{
+    if (m->trim->since == 0 || m->tree.root == NULL) {
+        set_since(m, 0);
+        store_trim_free(m->store, m->trim);
+        return (uintptr_t)m->tree.root;
+    }
+    m->trim->entry = m->at.entry;
+    m->trim->root = m->tree.root;
+    return (uintptr_t)m->trim | PARTS_TRIMMED;
+}
+
+/* --- steps --------------------------------------------------------------------------------- */
+
+void store_trim_free(struct store *s, struct trim *trim)
+{
+    list_remove(&trim->all);
+    store_release(s, trim, sizeof *trim);
+}
+
+/* Not with store_locate(), which could purge the entry. */
+static void begin_step(struct merge *m, struct store *s, struct entry *e)
+{
+    struct record key;
+    entry_record(e, s->forest.origins, &key);
+    struct place at = {.key_hash = record_hash(key.database, key.key), .entry = e};
+    at.partition = &s->partitions[at.key_hash >> STORE_PARTITION_SHIFT];
+    at.slot = store_find_slot(s, at.partition, key.database, key.key);
+    merge_begin(m, s, &at, &key);
+}
+
+static bool trim_key(struct store *s, struct entry *e, enum goal goal, uint64_t *budget)
+{
+    struct merge m;
+    begin_step(&m, s, e);
+    bool reached = trim_pages(&m, goal, budget);
+    merge_end(&m);
+    return reached;
+}
+
+/* Memory is only needed for a member of a sorted set that stays. Then it is clear what the key holds, too. */
+bool store_trim_end(struct store *s, struct entry *e)
+{
+    struct merge m;
+    uint64_t budget = UINT64_MAX;
+    begin_step(&m, s, e);
+    trim_pages(&m, GOAL_END, &budget);
+    bool stays = m.tree.root != NULL || m.base.stamp != 0;
+    merge_end(&m);
+    return stays;
+}
+
+bool store_trim_all(struct store *s, struct entry *e)
+{
+    uint64_t budget = UINT64_MAX;
+    return trim_key(s, e, GOAL_ALL, &budget);
+}
+
+/* Keys take turns, so that a large one does not hold up the others. */
+uint64_t store_trim_some(struct store *s, uint64_t budget)
+{
+    bool done = true;
+    while (done && budget > 0 && store_is_trimming(s)) {
+        struct trim *trim = container_of(s->trims.next, struct trim, all);
+        list_remove(&trim->all);
+        list_push_back(&s->trims, &trim->all);
+        done = trim_key(s, trim->entry, GOAL_ALL, &budget);
+    }
+    return budget;
+}
+
+bool store_is_trimming(const struct store *s)
+{
+    return !list_is_empty(&s->trims);
+}
+
+/* The last page is trimmed here, so that readers by name seldom wait. */
+bool store_key_waits(struct store *s, uint8_t database, struct bytes key, bool by_name)
+{
+    uint64_t budget = 1;
+    struct entry *e = store_find_entry(s, database, key);
+    if (e == NULL || entry_trim(e) == NULL)
+        return false;
+    return !by_name || !trim_key(s, e, GOAL_END, &budget);
+}
