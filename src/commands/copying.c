@@ -92,6 +92,7 @@ struct copying {
     uint8_t from, to; /* databases */
     bool moves, says_ok;
     uint64_t begun; /* the greatest stamp at that time */
+    uint64_t life; /* of the old key: what began before has ended */
     struct moment now; /* of the last step */
     uint64_t position; /* of the next part */
     struct buffer step; /* its records */
@@ -103,12 +104,20 @@ static struct copying *copying_of_job(const struct job *j)
     return container_of(j, struct copying, job);
 }
 
-/* Finds the old key. False if another node has deleted or replaced it since the copying began. */
-static bool find_old(const struct copying *c, struct moment now, struct record *rec)
+/* Finds the old key. False if another node has deleted or replaced it since the copying began. If an earlier delete has
+ * arrived meanwhile, the copy has parts that it has ended, and begins again. */
+static bool find_old(struct copying *c, struct moment now, struct record *rec)
 {
+    struct store *store = c->replica->store;
     struct bytes key = bytes_of(buffer_bytes(&c->keys).data, c->old_bytes);
-    return store_get_in(c->replica->store, c->from, key, now.wall_ms, rec) &&
-           rec->holds > RECORD_COUNT && record_since(rec) <= c->begun;
+    if (!store_get_in(store, c->from, key, now.wall_ms, rec) || rec->holds <= RECORD_COUNT)
+        return false;
+    uint64_t flushed = store_flushed(store, c->from);
+    uint64_t life = record_since(rec) > flushed ? record_since(rec) : flushed;
+    if (life > c->life)
+        c->position = 0;
+    c->life = life;
+    return life <= c->begun;
 }
 
 /* Appends the next parts to c->step, as those of the new key. Returns whether there are more. */
@@ -150,12 +159,26 @@ static int end_old(struct copying *c, struct moment now)
     return error;
 }
 
+/* Deletes what was copied so far. Returns 0, or an error: then it stays. */
+static int end_new(struct copying *c)
+{
+    struct record gone = {.key = bytes_after(buffer_bytes(&c->keys), c->old_bytes),
+                          .database = c->to,
+                          .tombstone = true};
+    int error = replica_write(c->replica, c->now, &gone);
+    if (error == 0)
+        c->job.written = gone.stamp;
+    return error;
+}
+
 static int copying_step(struct copying *c, struct moment now)
 {
     struct record rec;
     c->now = now;
-    if (!find_old(c, now, &rec))
-        return -ENOENT;
+    if (!find_old(c, now, &rec)) {
+        int error = end_new(c);
+        return error != 0 ? error : -ENOENT;
+    }
     bool more = collect(c, &rec);
     if (buffer_failed(&c->step))
         return -ENOMEM;
@@ -172,7 +195,8 @@ static void copying_reply(const struct job *j, struct reply *reply)
 {
     const struct copying *c = copying_of_job(j);
     if (c->outcome == -ENOENT)
-        reply_error(reply, "the key was deleted or replaced meanwhile; the copy is incomplete");
+        reply_error(reply,
+                    "the key was deleted or replaced meanwhile; the new key is deleted, too");
     else if (c->outcome != 0)
         reply_error(reply, "%s; the copy is incomplete",
                     c->outcome == -ENOMEM ? "out of memory" : "the disk takes no writes");
@@ -197,6 +221,7 @@ static void copying_shift(struct job *j, const struct stamp_shift *by)
 {
     struct copying *c = copying_of_job(j);
     c->begun = stamp_shifted(by, c->begun);
+    c->life = stamp_shifted(by, c->life);
 }
 
 static void copying_free(struct copying *c)
@@ -210,10 +235,9 @@ static void copying_free(struct copying *c)
 static void copying_close_job(struct job *j, struct session *s)
 {
     struct copying *c = copying_of_job(j);
-    struct record gone = {.key = j->held[1], .database = c->to, .tombstone = true};
     (void)s;
     if (c->outcome == 1)
-        (void)replica_write(c->replica, c->now, &gone); /* without memory, the part stays */
+        (void)end_new(c);
     copying_free(c);
 }
 

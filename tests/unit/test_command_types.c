@@ -372,6 +372,7 @@ CLIENT_TEST(a_large_hash_is_copied_in_steps)
     struct record gone = {.key = bytes_text("i"), .tombstone = true};
     assert_int_equal(replica_write(&p->nodes[0].node->replica, pair_now(p, 0), &gone), 0);
     assert_non_null(strstr(client_finish(p, 0), "-ERR the key was deleted or replaced meanwhile"));
+    assert_resp(p, "EXISTS h", ":0");
     put_fields(p, "i", 1000);
     assert_resp(p, "MULTI", "+OK");
     assert_resp(p, "RENAME i h", "+QUEUED");
