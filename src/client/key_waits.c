@@ -51,22 +51,28 @@ bool session_waits_for_job(const struct session *s, struct moment now,
 
 /* --- keys that the store trims ------------------------------------------------------------- */
 
-static bool word_waits(const struct session *s, const struct command *c, struct bytes word,
-                       size_t position, size_t count)
+static bool word_waits(struct store *store, uint8_t database, const struct command *c,
+                       struct bytes word)
 {
-    return word.size > 0 && word.size <= RECORD_KEY_BYTES_MAX && may_be_key(c, position, count) &&
-           store_key_waits(s->clients->replica->store, s->database, word,
-                           (c->flags & COMMAND_BY_NAME) != 0);
+    return word.size > 0 && word.size <= RECORD_KEY_BYTES_MAX &&
+           store_key_waits(store, database, word, (c->flags & COMMAND_BY_NAME) != 0);
 }
 
 static bool queue_waits(const struct session *s, struct bytes queue)
 {
+    const struct command *select = command_find(&s->clients->commands, bytes_text("SELECT"));
+    uint8_t database = s->database;
+    int64_t number;
     while (queue.size > 0) {
         size_t count = transaction_take_count(&queue);
         const struct command *c =
             command_find(&s->clients->commands, transaction_take_word(&queue));
         for (size_t i = 1; i < count; i++) {
-            if (word_waits(s, c, transaction_take_word(&queue), i, count))
+            struct bytes word = transaction_take_word(&queue);
+            if (c == select && bytes_parse_i64(word, &number))
+                database = (uint8_t)number;
+            if (may_be_key(c, i, count) &&
+                word_waits(s->clients->replica->store, database, c, word))
                 return true;
         }
     }
@@ -82,7 +88,8 @@ bool session_waits_for_trim(const struct session *s, const struct command *comma
     if ((command->flags & COMMAND_EXECABORT) != 0)
         return s->transaction != NULL && queue_waits(s, buffer_bytes(&s->transaction->queue));
     for (size_t i = 1; i < count; i++) {
-        if (word_waits(s, command, words[i], i, count))
+        if (may_be_key(command, i, count) &&
+            word_waits(s->clients->replica->store, s->database, command, words[i]))
             return true;
     }
     return false;

@@ -156,7 +156,6 @@ static struct bytes with_address(struct bytes value)
 static struct bytes find_value(struct sorting *s, const struct pattern *p, struct bytes item)
 {
     struct record rec;
-    struct parts hash;
     struct part field;
     if (p->is_item)
         return with_address(item);
@@ -175,7 +174,10 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
         return rec.holds <= RECORD_COUNT ? with_address(rec.value) : bytes_of(NULL, 0);
     if (rec.holds != RECORD_FIELD)
         return bytes_of(NULL, 0);
-    parts_of(s->call->replica->store, &rec, RECORD_FIELD, &hash); /* needs no memory for a hash */
+    /* ALPHA keeps the values until all are read. */
+    struct parts hash = {
+        .store = s->call->replica->store, .kind = RECORD_FIELD, .by_name = !s->alpha};
+    parts_use(&hash, s->call->database, buffer_bytes(&s->key), s->call->now.wall_ms);
     return parts_find(&hash, p->field, &field) ? with_address(field.value) : bytes_of(NULL, 0);
 }
 

@@ -65,9 +65,9 @@ void store_rank_correct(struct merge *m, const struct cell *member);
 /* score: as score_order() returns it. */
 void store_rank_remove(struct merge *m, uint64_t score, struct bytes member);
 
-/* Call before tree_trim(): if it will end only some increments of a member of the page, the score changes, and needs
- * another rank. Keeps the place valid. Returns 0, or -ENOMEM: then call it again later. */
-int store_ranks_prepare(struct merge *m, struct tree_place *at, uint64_t since);
+/* Call before a cell is trimmed. If it is a member of which only some increments stay, adds the rank of its new score; the
+ * old rank ends with the trim. Returns 1 if the tree has changed, 0, or -ENOMEM. May be repeated. */
+int store_rank_trim(struct merge *m, struct bytes cell, uint64_t since);
 
 /* --- store_dead.c -------------------------------------------------------------------------- */
 

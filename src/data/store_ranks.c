@@ -89,45 +89,18 @@ void store_rank_remove(struct merge *m, uint64_t score, struct bytes member)
 
 /* --- before a trim ------------------------------------------------------------------------- */
 
-/* Returns true if a trim leaves only some increments of the part, and it is a member. */
-static bool loses_some(const struct cell *c, uint64_t since)
-{
-    return c->kind == RECORD_SCORE && c->counted && cell_outlives(c, since) &&
-           rank_from(c, 0).since < since;
-}
-
-/* Gives the member the rank that it has after the trim. Its old one ends. Returns 0 or -ENOMEM. */
-static int rank_anew(struct merge *m, const struct cell *c, uint64_t since)
+int store_rank_trim(struct merge *m, struct bytes cell, uint64_t since)
 {
     struct buffer *name = &m->store->tally; /* the one in the tree will move */
+    struct cell c;
+    cell_read(cell, &c);
+    if (c.kind != RECORD_SCORE || !c.counted || !cell_outlives(&c, since) ||
+        rank_from(&c, 0).since >= since)
+        return 0;
     buffer_truncate(name, 0);
-    buffer_append(name, c->name);
+    buffer_append(name, c.name);
     if (!buffer_failed(name))
-        return put_rank(m, rank_from(c, since), buffer_bytes(name));
+        return put_rank(m, rank_from(&c, since), buffer_bytes(name)) == 0 ? 1 : -ENOMEM;
     buffer_close(name);
     return -ENOMEM;
-}
-
-/* Members come before all ranks. So a new rank can replace their page, but leaves the number of cells before them. */
-int store_ranks_prepare(struct merge *m, struct tree_place *at, uint64_t since)
-{
-    struct tree_place member = *at;
-    struct cell c;
-    unsigned count = at->page->node.count;
-    uint64_t rank = UINT64_MAX; /* of the place, once the tree has changed */
-    member.slot = member.offset = 0;
-    for (unsigned i = 0; i < count; i++) {
-        if (i > 0)
-            tree_next(&member);
-        cell_read(tree_cell(&member), &c);
-        if (!loses_some(&c, since))
-            continue;
-        uint64_t own = tree_place_rank(&member);
-        rank = own - i + at->slot;
-        if (rank_anew(m, &c, since) != 0)
-            return -ENOMEM;
-        CHECK(tree_at(&m->tree, own, &member));
-    }
-    CHECK(rank == UINT64_MAX || tree_at(&m->tree, rank, at));
-    return 0;
 }

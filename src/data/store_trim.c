@@ -1,7 +1,7 @@
 /* Trims: a delete that arrives late ends the older parts of a key, and leaves the newer ones. They are mixed in the
  * pages of the tree, so picking them out takes many steps. The same follows from a late flush, and from an expiry.
  *
- * Meanwhile, no caller sees what has ended. Cursors and parts_find() leave it out. A merge trims the page of its part
+ * Meanwhile, no caller sees what has ended. Cursors and parts_find() leave it out. A merge trims its part
  * first. Only the number and the order of the parts are unknown: to read them finishes the trim in one step, which is
  * why commands ask store_key_waits() before.
  *
@@ -17,21 +17,36 @@ static void set_since(struct merge *m, uint64_t since)
     m->trim->since = since;
 }
 
-/* Returns false if out of memory. */
-static bool trim_place(struct merge *m, struct tree_place *at)
+/* Gives the members of a page the ranks that they have after the trim, and keeps the place valid: their page can be
+ * replaced, but all ranks come after them. at: the first cell. Returns how many ranks it has added, or -ENOMEM. */
+static int rank_page(struct merge *m, struct tree_place *at)
 {
-    if (store_ranks_prepare(m, at, m->trim->since) != 0)
-        return false;
-    tree_trim(&m->tree, at, m->trim->since);
-    return true;
+    struct tree_place member = *at;
+    uint64_t first = tree_place_rank(at);
+    int added = 0;
+    for (unsigned i = 0, count = at->page->node.count; i < count; i++) {
+        if (i > 0)
+            tree_next(&member);
+        int changed = store_rank_trim(m, tree_cell(&member), m->trim->since);
+        if (changed < 0)
+            return changed;
+        added += changed;
+        CHECK(changed == 0 || tree_at(&m->tree, first + i, &member));
+    }
+    CHECK(added == 0 || tree_at(&m->tree, first, at));
+    return added;
 }
 
-/* Corrects the counts after some pages were trimmed. */
-static void count_trimmed(struct merge *m, const struct sum *before)
+/* Lowers the budget by one for the page, and for each new rank. Returns false if out of memory. */
+static bool trim_place(struct merge *m, struct tree_place *at, uint64_t *budget)
 {
-    struct sum after = merge_sum_parts(m);
-    merge_count_parts(m, before, &after);
-    merge_count_again(m);
+    bool has_members = at->page->cells[at->page->last] >> CELL_KIND_SHIFT >= RECORD_SCORE;
+    int ranks = has_members ? rank_page(m, at) : 0;
+    if (ranks < 0)
+        return false;
+    tree_trim(&m->tree, at, m->trim->since);
+    *budget -= (uint64_t)ranks < *budget ? (uint64_t)ranks + 1 : *budget;
+    return true;
 }
 
 /* How far to trim. */
@@ -40,18 +55,20 @@ enum goal {
     GOAL_ALL
 };
 
-/* Each page lowers the budget by one. Returns true if the goal is reached; false if budget or memory has run out. */
+/* Returns true if the goal is reached; false if budget or memory has run out. */
 static bool trim_pages(struct merge *m, enum goal goal, uint64_t *budget)
 {
     struct tree_place at;
     struct sum before = merge_sum_parts(m);
     bool more, reached = false;
-    for (; (more = tree_find_old(&m->tree, m->trim->since, &at)); (*budget)--) {
+    while ((more = tree_find_old(&m->tree, m->trim->since, &at))) {
         reached = goal == GOAL_END && !tree_is_last_page(&at);
-        if (reached || *budget == 0 || !trim_place(m, &at))
+        if (reached || *budget == 0 || !trim_place(m, &at, budget))
             break;
     }
-    count_trimmed(m, &before);
+    struct sum after = merge_sum_parts(m);
+    merge_count_parts(m, &before, &after);
+    merge_count_again(m);
     if (!more)
         set_since(m, 0);
     return reached || !more;
@@ -80,17 +97,24 @@ void merge_trim(struct merge *m, uint64_t since)
         trim_pages(m, GOAL_ALL, &budget);
 }
 
+/* Not the whole page: one frame of a peer can have parts in hundreds of them. */
 int merge_trim_part(struct merge *m, const struct record *part)
 {
     struct tree_place at;
     struct target target = target_of(part->kind, part->part);
     tree_find(&m->tree, &target, &at);
-    if (!at.found || cell_sum(tree_cell(&at), m->store->forest.origins).oldest >= m->trim->since)
+    struct sum before = at.found ? cell_sum(tree_cell(&at), m->store->forest.origins) : SUM_EMPTY;
+    if (before.oldest >= m->trim->since)
         return 0;
-    struct sum before = merge_sum_parts(m);
-    if (!trim_place(m, &at))
-        return -ENOMEM;
-    count_trimmed(m, &before);
+    int changed = store_rank_trim(m, tree_cell(&at), m->trim->since);
+    if (changed < 0)
+        return changed;
+    if (changed > 0)
+        tree_find(&m->tree, &target, &at);
+    struct sum after = tree_trim_cell(&m->tree, &at, m->trim->since);
+    merge_count_parts(m, &before, &after);
+    if (part->kind == RECORD_COUNT)
+        merge_count_again(m);
     return 0;
 }
 

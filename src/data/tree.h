@@ -152,6 +152,9 @@ bool tree_is_last_page(const struct tree_place *at);
  * subtrees next to its path that have nothing newer. Needs no memory. */
 void tree_trim(struct tree *t, struct tree_place *at, uint64_t since);
 
+/* The same for only the cell of the place. Returns its new sum. */
+struct sum tree_trim_cell(struct tree *t, struct tree_place *at, uint64_t since);
+
 /* Removes all cells. Their nodes are only put aside. */
 void tree_clear(struct tree *t);
 

@@ -104,6 +104,25 @@ void tree_trim(struct tree *t, struct tree_place *at, uint64_t since)
     tree_drop_useless_roots(t);
 }
 
+struct sum tree_trim_cell(struct tree *t, struct tree_place *at, uint64_t since)
+{
+    struct page *p = at->page;
+    struct bytes old = tree_cell(at);
+    struct cell c;
+    cell_read(old, &c);
+    if (!cell_outlives(&c, since)) {
+        tree_remove(t, at);
+        return SUM_EMPTY;
+    }
+    struct sum before = cell_sum(old, t->forest->origins);
+    uint8_t *cell = p->cells + at->offset;
+    size_t size = cell_trim(cell, old.size, since);
+    memmove(cell + size, cell + old.size, p->used - at->offset - old.size);
+    p->used -= (uint32_t)(old.size - size);
+    page_note_last(p);
+    return tree_written(t, at, cell_order(tree_cell(at)), &before);
+}
+
 static void change_node(struct forest *f, struct node *n,
                         void (*change)(void *context, uint8_t *cell, size_t size), void *context)
 {

@@ -39,7 +39,8 @@ def ask_on(host, port, pid, first, pipe):
             sent_s = time.monotonic()
             conn.send(first + b"\nINFO CPU\n")
             begin_s = time.clock_gettime(clock)
-            assert not conn.line().startswith(b"ERROR")
+            reply = conn.line()
+            assert first == b"PING" or not reply.startswith(b"ERROR")  # a starting node refuses PING
             cpu = fields(to_text(conn.line()) for _ in range(int(conn.line())))
             end_s = float(cpu["used_cpu_sys"]) + float(cpu["used_cpu_user"])
             busy_s = min(end_s - begin_s, time.monotonic() - sent_s)  # several threads may have run at once
@@ -185,8 +186,8 @@ def test_a_large_collection_holds_up_no_other_client(kv, tmp_path, kind):
         wait_freed(other, full)
 
 
-@pytest.mark.parametrize("kind,ending", [*((kind, "DEL h") for kind in TYPES), ("hash", "FLUSHALL")]
-                         if LONG else [("hash", "DEL h")])
+@pytest.mark.parametrize("kind,ending", [*((kind, "DEL h") for kind in TYPES), ("hash", "FLUSHALL"),
+                                         ("hash", "PEXPIRE h 1")] if LONG else [("hash", "DEL h")])
 def test_a_late_delete_holds_up_no_other_client(kv, tmp_path, kind, ending):
     """Not even one that writes to this collection. The node must pick the newer tenth out of all pages."""
     add, count, _, words_of = TYPES[kind]

@@ -143,8 +143,9 @@ def failure(simulator, options, limit_s):
 def search(simulator, mutant, limit_s, options=()):
     """Returns the first of fresh seeds that fails with the mutation and passes without: (seed, invariant, text).
 
-    Tries 100 seeds at a time, in turn without keys with parts, with counters and hashes, and with the others."""
-    seeds, deadline = {1: 1, 4: 1000000, 10: 2000007}, time.monotonic() + limit_s
+    Tries 100 seeds at a time, in turn without keys with parts, with counters and hashes, with the others, and with
+    some that have long names."""
+    seeds, deadline = {1: 1, 4: 1000000, 10: 2000007, 20: 3000007}, time.monotonic() + limit_s
     while time.monotonic() < deadline:
         for step, seed in seeds.items():
             found = failure(mutant, [*options, "--seed", str(seed), "--step", str(step), "--seeds", "100"],

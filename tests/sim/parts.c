@@ -230,6 +230,16 @@ static void end_wait(struct sim *s, struct sim_node *n)
     parts_close(n);
 }
 
+/* Chance would seldom let a client read in the moments in which a key is half trimmed. */
+static void read_by_name(struct sim *s, struct sim_node *n)
+{
+    char reply[32];
+    for (uint32_t k = parts_first(s); k < parts_end(s); k++) {
+        for (uint32_t f = 0; f < FIELDS && fields_of(k) == FIELDS; f++)
+            read_number(s, n, k, f, reply);
+    }
+}
+
 void parts_turn(struct sim *s, struct sim_node *n)
 {
     struct parts queue;
@@ -237,8 +247,11 @@ void parts_turn(struct sim *s, struct sim_node *n)
         end_wait(s, n);
     else if (n->consumes && parts_use_key(s, n, KEY_QUEUE, &queue) && parts_count(&queue) > 0)
         sim_fail(s, 14, "a client of %s waits for an item although there is one", n->name);
-    if (n->node != NULL)
-        n->noted = n->node->replica.last_write;
+    if (n->node == NULL)
+        return;
+    n->noted = n->node->replica.last_write;
+    if (store_is_trimming(n->node->replica.store))
+        read_by_name(s, n);
 }
 
 /* --- what clients do -------------------------------------------------------------------------- */

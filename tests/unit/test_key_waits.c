@@ -4,8 +4,8 @@
 
 #define FIELDS 2000u
 
-/* Node 1 has a hash whose even fields are older than the DEL that it has just got. */
-static void delete_late(struct pair *p)
+/* Node 1 has a hash whose even fields are older than a DEL on node 0. */
+static void write_apart(struct pair *p)
 {
     char line[64];
     pair_start_all(p);
@@ -21,6 +21,11 @@ static void delete_late(struct pair *p)
             assert_string_equal(pair_command(p, 0, "DEL h"), "1");
         pair_run(p, 100);
     }
+}
+
+static void delete_late(struct pair *p)
+{
+    write_apart(p);
     pair_heal(p, 0, 1);
     pair_settle(p);
     assert_true(store_is_trimming(p->nodes[1].node->replica.store));
@@ -47,6 +52,8 @@ PAIR_TEST(2, key_waits_not_for_a_trim_if_the_command_names_its_elements)
                                            {"TYPE h", "hash"},
                                            {"EXPIRE h 100", "1"},
                                            {"SET other h", "OK"},
+                                           {"SADD s h", "1"},
+                                           {"SORT s BY nosort GET *->f19", "1\n19"},
                                            {"HLEN h", ""}};
     struct pair *p = *state;
     delete_late(p);
@@ -73,23 +80,28 @@ PAIR_TEST(2, key_waits_not_for_a_trim_in_a_script_that_hides_the_key)
     assert_string_equal(pair_command(p, 1, "EVAL \"return redis.call('HLEN', 'h')\" 0"), "1000");
 }
 
-PAIR_TEST(2, key_waits_for_a_trim_that_has_begun_since_a_command_was_queued)
+PAIR_TEST(2, key_waits_for_a_trim_in_a_transaction_that_selects_the_database)
 {
     struct pair *p = *state;
-    struct session other;
     delete_late(p);
-    struct clients *clients = &p->nodes[1].node->clients;
-    store_free_removed(clients->replica->store, UINT64_MAX);
-    assert_string_equal(pair_command(p, 1, "MULTI"), "OK");
-    assert_string_equal(pair_command(p, 1, "HLEN h"), "QUEUED");
-    struct record end = {.key = bytes_text("h"), .origin = 9, .tombstone = true};
-    end.stamp = clients->replica->clock.stamps.last + 1;
-    session_init(&other, clients);
-    session_read(&other, pair_now(p, 1), bytes_text("HSET h new 1 newer 2\n"));
-    session_close(&other);
-    assert_int_equal(store_merge(clients->replica->store, &end, false), STORE_MERGED);
+    assert_string_equal(pair_command(p, 1, "SELECT 1\nMULTI\nSELECT 0\nHLEN h"),
+                        "OK\nOK\nQUEUED\nQUEUED");
     assert_string_equal(pair_command(p, 1, "EXEC"), "");
-    assert_string_equal(finish(p), "1\n2");
+    assert_string_equal(finish(p), "2\nOK\n1000");
+}
+
+PAIR_TEST(2, key_waits_for_a_trim_in_a_copy_that_then_begins_again)
+{
+    struct pair *p = *state;
+    write_apart(p);
+    assert_string_equal(pair_command(p, 1, "COPY h copy"), "");
+    pair_heal(p, 0, 1);
+    pair_settle(p);
+    for (const char *reply = finish(p); strcmp(reply, "1") != 0; reply = pair_replies(p, 1)) {
+        assert_string_equal(reply, "");
+        session_resume(&p->nodes[1].session, pair_now(p, 1));
+    }
+    assert_string_equal(pair_command(p, 1, "HLEN copy"), "1000");
 }
 
 /* The first write shows the fields that another node has written after the expiry. */
