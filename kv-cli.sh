@@ -135,6 +135,10 @@ TEXT
 say() { printf '%s\n' "$*" >&2; }
 step() { say "==> $*"; }
 
+# If a signal arrives while bash 5.2 parses a $(…), it loses a trap that does not end with this parenthesis.
+# shellcheck disable=SC2064
+exit_on() { trap "$2"$'\n)' "$1"; } # SIGNAL COMMANDS, the last of which is exit
+
 die() { # STATUS MESSAGE…
     local status=$1
     shift
@@ -778,7 +782,8 @@ cmd_top() {
         return
     fi
     AT_END=leave_screen
-    trap 'exit 0' INT TERM
+    exit_on INT 'exit 0'
+    exit_on TERM 'exit 0'
     enter_screen
     while [[ $key != [qQ] ]]; do
         frame=$(print_top && printf '\n%(%T)T  every %s s, q quits' -1 "$TOP_SECONDS")

@@ -191,8 +191,8 @@ test_cluster() {
     fi
     # shellcheck disable=SC2034
     AT_END=remove_test_keys
-    trap 'say Interrupted, removing the keys.; exit 130' INT
-    trap 'exit 143' TERM
+    exit_on INT 'say Interrupted, removing the keys.; exit 130'
+    exit_on TERM 'exit 143'
     for node in "${NAMES[@]}"; do
         section "Basics on $node"
         test_basics "$node"
