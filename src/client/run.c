@@ -245,15 +245,6 @@ bool command_state_allows(struct command_call *call, unsigned flags)
 
 /* --- what may wait --------------------------------------------------------------------------- */
 
-bool session_output_is_full(const struct session *s)
-{
-    size_t unsent = session_unsent_bytes(s);
-    if (s->user == NULL)
-        return unsent >= SESSION_SHORT_BYTES;
-    /* While the input takes less memory than the replies, running it would only need more. */
-    return unsent >= s->clients->replica->config.max_output_bytes && unsent > buffer_size(&s->in);
-}
-
 bool session_may_run(const struct session *s)
 {
     return !s->closing && !s->failed && !s->killed && s->job == NULL && !s->waits_for_memory &&

@@ -12,6 +12,10 @@
 /* Scratch memory of all sessions: if a buffer is larger after a command, it is freed. */
 #define SCRATCH_KEPT_BYTES (64u << 10)
 
+/* Output buffers above this size are freed once they are empty. A client that has not logged in may
+ * have this much unsent. */
+#define SESSION_SHORT_BYTES (16u << 10)
+
 /* run.c */
 /* Runs a command, or queues it within MULTI, and replies in order. command: NULL = unknown. False,
  * with nothing done, if it must wait for memory or a key: the command then stays in the input. */
@@ -22,7 +26,14 @@ void session_refuse(struct session *s, const char *known, const char *reason);
 /* True if the next command may run. */
 bool session_may_run(const struct session *s);
 /* True if the client has so many unread replies that its commands wait. */
-bool session_output_is_full(const struct session *s);
+static inline bool session_output_is_full(const struct session *s)
+{
+    size_t unsent = session_unsent_bytes(s);
+    if (s->user == NULL)
+        return unsent >= SESSION_SHORT_BYTES;
+    /* While the input takes less memory than the replies, running it would only need more. */
+    return unsent >= s->clients->replica->config.max_output_bytes && unsent > buffer_size(&s->in);
+}
 /* True if so much input waits that jobs must make way for it. */
 static inline bool session_input_is_long(const struct session *s)
 {
@@ -75,9 +86,5 @@ void session_limit_pending(struct session *s, uint64_t deadline_mono_ms);
 
 /* How long replies may be pending after the client has closed its side: it may be gone. */
 #define SESSION_ENDED_WAIT_MS 60000u
-
-/* Output buffers above this size are freed once they are empty. A client that has not logged in may
- * have this much unsent. */
-#define SESSION_SHORT_BYTES (16u << 10)
 
 #endif

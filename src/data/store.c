@@ -137,6 +137,15 @@ bool store_use(struct store *s, uint8_t database, struct bytes key, uint64_t wal
     return true;
 }
 
+/* The last page is trimmed here, so that readers by name seldom wait. */
+bool store_key_waits(struct store *s, uint8_t database, struct bytes key, bool by_name)
+{
+    struct entry *e = store_find_entry(s, database, key);
+    if (e == NULL || entry_trim(e) == NULL)
+        return false;
+    return !by_name || !store_trim_last_page(s, e);
+}
+
 uint64_t store_used_s(struct store *s, const struct record *rec)
 {
     const struct entry *e = store_find_entry(s, rec->database, rec->key);

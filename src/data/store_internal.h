@@ -378,7 +378,7 @@ store_count_in(struct store *s, const struct place *at, const struct record *rec
     partition_note_stamp(at->partition, rec->stamp);
 }
 
-/* --- keys with parts: store_keys.c, store_parts.c, store_trim.c, store_dead.c, store_flush.c */
+/* --- keys with parts: the files that include store_merge.h --------------------------------- */
 
 /* In the place of the root, which is aligned. */
 #define PARTS_HIDDEN  1u
@@ -415,6 +415,9 @@ static inline struct node *entry_root(struct entry *e, bool *hidden)
 
 /* Trims a key until it is clear what it holds. Returns false if nothing is left, and the entry is gone. */
 bool store_trim_end(struct store *s, struct entry *e);
+
+/* The same, but at most one page. Returns true if that was enough. The entry may be gone. */
+bool store_trim_last_page(struct store *s, struct entry *e);
 
 /* Trims all of a key, after store_trim_end(). Returns false if out of memory. */
 bool store_trim_all(struct store *s, struct entry *e);

@@ -6,113 +6,7 @@
 
 #include <errno.h>
 
-/* --- counting ------------------------------------------------------------------------------ */
-
-static bool lives(const struct merge *m)
-{
-    return !m->base.tombstone || (m->tree.root != NULL && !m->hidden);
-}
-
-/* Adds the key to the counts, or subtracts it. */
-static void count_key(struct merge *m, bool add)
-{
-    struct store *s = m->store;
-    struct store_database *d = &s->databases[m->base.database];
-    uint64_t one = add ? 1 : UINT64_MAX;
-    if (lives(m)) {
-        d->live += one;
-        d->expiring += m->base.expires_ms != 0 ? one : 0;
-        if (add && m->base.expires_ms != 0)
-            store_note_expiry(s, m->at.partition, m->base.expires_ms);
-    } else if (m->base.stamp != 0) {
-        s->tombstones += one;
-        s->tombstone_memory += one * (entry_bytes(m->at.entry) + tree_sum(&m->tree).bytes);
-        if (add)
-            store_note_tombstone(s, m->at.partition, &m->base);
-    }
-}
-
-void merge_count_base(struct merge *m, bool add)
-{
-    uint64_t one = add ? 1 : UINT64_MAX;
-    if (m->base.tombstone)
-        return;
-    m->store->live_bytes += one * record_bytes(&m->base);
-    m->at.partition->digest += one * record_digest(m->at.key_hash, &m->base);
-}
-
-struct sum merge_sum_parts(const struct merge *m)
-{
-    struct sum sum = tree_sum(&m->tree);
-    if (m->tree.root != NULL && tree_greatest_kind(m->tree.root) == RECORD_RANK)
-        sum.count = tree_rank_from(&m->tree, part_order_of(RECORD_RANK, 0));
-    return sum;
-}
-
-void merge_count_parts(struct merge *m, const struct sum *before, const struct sum *after)
-{
-    /* What an encoded record has more than a cell. */
-    uint64_t more = RECORD_HEADER_BYTES + RECORD_PART_HEAD + m->base.key.size - cell_head(0);
-    if (m->hidden)
-        return;
-    m->store->parts += after->count - before->count;
-    m->store->live_bytes += after->bytes - before->bytes + (after->count - before->count) * more;
-    m->at.partition->digest += after->digest - before->digest;
-}
-
-/* --- the key ------------------------------------------------------------------------------- */
-
-void merge_begin(struct merge *m, struct store *s, const struct place *at, const struct record *rec)
-{
-    m->store = s;
-    m->at = *at;
-    m->hidden = false;
-    m->trim = NULL;
-    m->tree = (struct tree){.forest = &s->forest};
-    m->base = (struct record){.key = rec->key, .database = rec->database, .tombstone = true};
-    if (at->entry == NULL)
-        return;
-    entry_record(at->entry, s->forest.origins, &m->base);
-    m->tree.root = entry_root(at->entry, &m->hidden);
-    m->trim = entry_trim(at->entry);
-    count_key(m, false);
-}
-
-void merge_end(struct merge *m)
-{
-    struct entry *e = m->at.entry;
-    m->store->changes++;
-    if (e == NULL)
-        return;
-    uint64_t slot = m->trim == NULL ? (uintptr_t)m->tree.root : merge_leave_trim(m);
-    if ((e->size_and_flags & ENTRY_PARTS) != 0)
-        put_u64(entry_parts(e), slot | (m->hidden ? PARTS_HIDDEN : 0));
-    if (m->tree.root == NULL && m->base.stamp == 0) {
-        store_chunks_remove(m->store, m->at.partition, m->at.slot);
-        store_entry_free(m->store, e);
-        return;
-    }
-    count_key(m, true);
-}
-
 /* --- records of keys ----------------------------------------------------------------------- */
-
-/* Finds what was added to the value of a key: its least part. */
-static bool find_count(struct node *root, struct tree_place *at, struct cell *c)
-{
-    if (!tree_from(&(struct tree){.root = root}, 0, at))
-        return false;
-    cell_read(tree_cell(at), c);
-    return c->kind == RECORD_COUNT;
-}
-
-void merge_count_again(struct merge *m)
-{
-    struct tree_place at;
-    struct cell c;
-    if (find_count(m->tree.root, &at, &c))
-        tally_sum(at.page->cells + (c.value.data - at.page->cells), RECORD_COUNT, m->base.value);
-}
 
 /* Writes the key's record, and keeps the place for parts if `flags` say so. Returns 0 or -ENOMEM. */
 static int put_base(struct merge *m, const struct record *rec, uint32_t origin, unsigned flags)
@@ -215,7 +109,7 @@ void store_show_parts(struct entry *e, struct record *rec)
     if (rec->holds == 0)
         return;
     rec->tombstone = false;
-    if (rec->holds == RECORD_COUNT && find_count(entry_root(e, &hidden), &at, &c) &&
+    if (rec->holds == RECORD_COUNT && store_find_count(entry_root(e, &hidden), &at, &c) &&
         tally_shown(c.value).size > 0)
         rec->value = tally_shown(c.value);
 }
@@ -228,7 +122,7 @@ void store_drop_over_parts(struct store *s, struct place *at)
 {
     struct merge m;
     merge_begin(&m, s, at, &(struct record){0});
-    CHECK(!lives(&m));
+    CHECK(m.base.tombstone && (m.tree.root == NULL || m.hidden));
     uint64_t end = record_end(&m.base);
     bool ends = tree_sum(&m.tree).newest < end;
     if (ends || merge_reserve_trim(&m, end) == 0) { /* otherwise another time */

@@ -14,7 +14,7 @@ struct merge {
     bool hidden; /* the key has expired: see store_hide_parts() */
 };
 
-/* --- store_keys.c -------------------------------------------------------------------------- */
+/* --- store_merge.c ------------------------------------------------------------------------- */
 
 /* Takes the key out of the counts, and merge_end() puts it back. In between, all but `store` may change. A key
  * of which nothing is left is removed. at: from store_locate(). */
@@ -32,6 +32,12 @@ void merge_count_parts(struct merge *m, const struct sum *before, const struct s
 /* Adds up the key's counter again, after its value has changed or the counter was trimmed. */
 void merge_count_again(struct merge *m);
 
+/* Finds what was added to the value of a key: its least part. */
+bool store_find_count(struct node *root, struct tree_place *at, struct cell *c);
+
+/* Sets m->trim->since. With 0, merge_end() frees the trim. */
+void merge_set_trim(struct merge *m, uint64_t since);
+
 /* --- store_trim.c -------------------------------------------------------------------------- */
 
 /* Call before merge_trim(), so that it cannot fail. Returns 0 or -ENOMEM. */
@@ -45,9 +51,6 @@ int merge_trim_part(struct merge *m, const struct record *part);
 
 /* Moves the time of a trim, with the stamps of the parts. */
 void merge_shift_trim(struct merge *m, const struct stamp_shift *by);
-
-/* For merge_end(): frees the trim if it is done. Returns what the entry must point to: the trim, or the root. */
-uint64_t merge_leave_trim(struct merge *m);
 
 /* --- store_positions.c --------------------------------------------------------------------- */
 

@@ -1,21 +1,14 @@
 /* Trims: a delete that arrives late ends the older parts of a key, and leaves the newer ones. They are mixed in the
  * pages of the tree, so picking them out takes many steps. The same follows from a late flush, and from an expiry.
  *
- * Meanwhile, no caller sees what has ended. Cursors and parts_find() leave it out. A merge trims its part
- * first. Only the number and the order of the parts are unknown: to read them finishes the trim in one step, which is
- * why commands ask store_key_waits() before.
+ * Meanwhile, no caller sees what has ended. Cursors and parts_find() leave it out. A merge trims its part first. Only
+ * the number and the order of the parts are unknown. Reading them finishes the trim in one step, so commands ask
+ * store_key_waits() before.
  *
  * A trim goes from the last page to the first. So it soon knows the greatest kind, which is what the key holds. */
 #include "store_merge.h"
 
 /* --- within a merge ------------------------------------------------------------------------ */
-
-/* The digest still contains what has ended. With `since`, it differs from that of a node where this lives. */
-static void set_since(struct merge *m, uint64_t since)
-{
-    m->at.partition->digest += since - m->trim->since;
-    m->trim->since = since;
-}
 
 /* Gives the members of a page the ranks that they have after the trim, and keeps the place valid: their page can be
  * replaced, but all ranks come after them. at: the first cell. Returns how many ranks it has added, or -ENOMEM. */
@@ -70,7 +63,7 @@ static bool trim_pages(struct merge *m, enum goal goal, uint64_t *budget)
     merge_count_parts(m, &before, &after);
     merge_count_again(m);
     if (!more)
-        set_since(m, 0);
+        merge_set_trim(m, 0);
     return reached || !more;
 }
 
@@ -92,7 +85,7 @@ void merge_trim(struct merge *m, uint64_t since)
     if (m->trim == NULL)
         return;
     if (since > m->trim->since)
-        set_since(m, since);
+        merge_set_trim(m, since);
     if (m->tree.root->level == 0)
         trim_pages(m, GOAL_ALL, &budget);
 }
@@ -121,28 +114,10 @@ int merge_trim_part(struct merge *m, const struct record *part)
 void merge_shift_trim(struct merge *m, const struct stamp_shift *by)
 {
     if (m->trim != NULL)
-        set_since(m, stamp_shifted(by, m->trim->since));
-}
-
-uint64_t merge_leave_trim(struct merge *m)
-{
-    if (m->trim->since == 0 || m->tree.root == NULL) {
-        set_since(m, 0);
-        store_trim_free(m->store, m->trim);
-        return (uintptr_t)m->tree.root;
-    }
-    m->trim->entry = m->at.entry;
-    m->trim->root = m->tree.root;
-    return (uintptr_t)m->trim | PARTS_TRIMMED;
+        merge_set_trim(m, stamp_shifted(by, m->trim->since));
 }
 
 /* --- steps --------------------------------------------------------------------------------- */
-
-void store_trim_free(struct store *s, struct trim *trim)
-{
-    list_remove(&trim->all);
-    store_release(s, trim, sizeof *trim);
-}
 
 /* Not with store_locate(), which could purge the entry. */
 static void begin_step(struct merge *m, struct store *s, struct entry *e)
@@ -176,6 +151,12 @@ bool store_trim_end(struct store *s, struct entry *e)
     return stays;
 }
 
+bool store_trim_last_page(struct store *s, struct entry *e)
+{
+    uint64_t budget = 1;
+    return trim_key(s, e, GOAL_END, &budget);
+}
+
 bool store_trim_all(struct store *s, struct entry *e)
 {
     uint64_t budget = UINT64_MAX;
@@ -198,14 +179,4 @@ uint64_t store_trim_some(struct store *s, uint64_t budget)
 bool store_is_trimming(const struct store *s)
 {
     return !list_is_empty(&s->trims);
-}
-
-/* The last page is trimmed here, so that readers by name seldom wait. */
-bool store_key_waits(struct store *s, uint8_t database, struct bytes key, bool by_name)
-{
-    uint64_t budget = 1;
-    struct entry *e = store_find_entry(s, database, key);
-    if (e == NULL || entry_trim(e) == NULL)
-        return false;
-    return !by_name || !trim_key(s, e, GOAL_END, &budget);
 }
