@@ -37,6 +37,13 @@ static void purge_begin(struct purge *at)
         .partitions_left = STORE_PARTITIONS, .partition = at->partition, .left = UINT32_MAX};
 }
 
+void store_begin_purge(struct store *s)
+{
+    s->recent.entry = NULL;
+    purge_begin(&s->purge);
+    purge_begin(&s->dead_purge);
+}
+
 /* All keys of the database count as removed at once. Those that are newer come back to the count when all
  * partitions are purged. */
 int store_merge_flush(struct store *s, const struct record *rec)
@@ -52,9 +59,7 @@ int store_merge_flush(struct store *s, const struct record *rec)
     *d = (struct store_database){0};
     s->features |= record_features(rec);
     s->flushes++;
-    s->recent.entry = NULL;
-    purge_begin(&s->purge);
-    purge_begin(&s->dead_purge);
+    store_begin_purge(s);
     partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], rec->stamp);
     return STORE_MERGED;
 }

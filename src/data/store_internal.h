@@ -222,6 +222,9 @@ static inline bool store_is_unpurged(const struct store *s, uint32_t partition)
            (partition - s->purge.partition) % STORE_PARTITIONS < s->purge.partitions_left;
 }
 
+/* From now on, all partitions can have such keys. */
+void store_begin_purge(struct store *s);
+
 /* Returns true if a flush has ended the key's own record. It can have parts that are newer. */
 bool store_is_flushed(const struct store *s, const struct entry *e);
 

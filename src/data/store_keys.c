@@ -180,8 +180,10 @@ uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp
     if (tree_sum(&m.tree).newest > by->after)
         store_keep_positions(&m, by->after);
     struct sum before = merge_sum_parts(&m);
-    if (before.newest > by->after)
+    if (before.newest > by->after) {
         tree_change_all(&m.tree, shift_part, &shift);
+        store_ranks_after_shift(&m);
+    }
     struct sum after = merge_sum_parts(&m);
     merge_count_parts(&m, &before, &after);
     merge_shift_trim(&m, by);

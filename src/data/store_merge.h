@@ -65,6 +65,9 @@ int store_rank_add(struct merge *m, const struct cell *member);
 /* Corrects the stamp of the rank after a change that keeps the score. */
 void store_rank_correct(struct merge *m, const struct cell *member);
 
+/* The same for all members, after stamps have moved: another increment can be the oldest one now. */
+void store_ranks_after_shift(struct merge *m);
+
 /* score: as score_order() returns it. */
 void store_rank_remove(struct merge *m, uint64_t score, struct bytes member);
 

@@ -87,6 +87,22 @@ void store_rank_remove(struct merge *m, uint64_t score, struct bytes member)
     tree_remove(&m->tree, &at);
 }
 
+/* The rank of a plain member has moved with it. During a trim, some ranks may have gone already. */
+void store_ranks_after_shift(struct merge *m)
+{
+    struct tree_place at, ranked;
+    struct cell c;
+    for (bool more = tree_from(&m->tree, part_order_of(RECORD_SCORE, 0), &at); more;
+         more = tree_next(&at)) {
+        cell_read(tree_cell(&at), &c);
+        if (c.kind != RECORD_SCORE)
+            return;
+        if ((tree_cell(&at).data[0] & (CELL_COUNTED | CELL_SINCE)) != 0 &&
+            find_rank(m, rank_from(&c, 0).score, c.name, &ranked))
+            store_rank_correct(m, &c);
+    }
+}
+
 /* --- before a trim ------------------------------------------------------------------------- */
 
 int store_rank_trim(struct merge *m, struct bytes cell, uint64_t since)

@@ -61,11 +61,26 @@ static void shift_flushes(struct store *s, const struct stamp_shift *shift)
     }
 }
 
+static void remove_all(struct store *s)
+{
+    while (store_free_removed(s, UINT64_MAX))
+        ;
+}
+
+/* What was written ahead of time can now be older than a flush with a stamp that was right. */
+static void purge_moved(struct store *s, const struct stamp_shift *shift)
+{
+    for (uint32_t i = 0; i < STORE_DATABASES; i++) {
+        if (s->flushed[i].stamp > shift->floor)
+            store_begin_purge(s);
+    }
+    remove_all(s);
+}
+
 uint64_t store_shift(struct store *s, const struct stamp_shift *shift)
 {
     uint64_t moved = 0;
-    while (store_free_removed(s, UINT64_MAX)) /* by the stamps of before */
-        ;
+    remove_all(s); /* by the stamps of before */
     for (uint32_t n = 0; n < STORE_PARTITIONS; n++) {
         struct partition *p = &s->partitions[n], *dead = s->dead == NULL ? NULL : &s->dead[n];
         if (p->stamp_max <= shift->after)
@@ -78,6 +93,7 @@ uint64_t store_shift(struct store *s, const struct stamp_shift *shift)
             moved += shift_chunk(s, dead, p, i, shift);
     }
     shift_flushes(s, shift);
+    purge_moved(s, shift);
     for (uint32_t i = 0; i < STORE_DATABASES; i++)
         partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], s->flushed[i].stamp);
     return moved;
