@@ -167,6 +167,19 @@ static bool may_have_met_impostor(const struct sim *s, const struct sim_node *n)
     return may;
 }
 
+/* A peer that was told to start without m answers clients. So the same holds for a node that has caught up with it. */
+static bool follows_forgetter(const struct sim *s, const struct sim_node *n,
+                              const struct sim_node *m)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct sim_node *other = &s->nodes[i];
+        if (other->node != NULL && !other->node->replica.joining && is_linked_to(n, other) &&
+            has_forgotten(other, m))
+            return true;
+    }
+    return false;
+}
+
 /* Whether n starts with nothing although m, which it has been told of, has had data all the time: then the
  * first writes of its clients would replace that. */
 static void check_empty(struct sim *s, const struct sim_node *n, const struct sim_node *m)
@@ -180,7 +193,7 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
         store_live_count(r->store) + store_tombstone_count(r->store) > 0 ||
         r->counters.records_received + r->counters.tombstones_dropped > 0 ||
         !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m) ||
-        may_have_met_impostor(s, n))
+        may_have_met_impostor(s, n) || follows_forgetter(s, n, m))
         return;
     sim_fail(s, 19, "%s serves clients without any data, although %s runs and had %llu keys",
              n->name, m->name, (unsigned long long)v->keys[m->index]);
