@@ -32,6 +32,7 @@ static int put_base(struct merge *m, const struct record *rec, uint32_t origin, 
  * merge_reserve_trim() first. */
 static void end_parts(struct merge *m, uint64_t since, bool all)
 {
+    /* Hidden parts are in no count. So the counts change if shown parts end, or hidden ones stay. */
     struct sum sum = all != m->hidden ? merge_sum_parts(m) : SUM_EMPTY;
     m->hidden = false;
     if (all) {
