@@ -135,7 +135,7 @@ TEXT
 say() { printf '%s\n' "$*" >&2; }
 step() { say "==> $*"; }
 
-# If a signal arrives while bash 5.2 parses a $(…), it loses a trap that does not end with this parenthesis.
+# If a signal arrives while bash 5.2 parses a $(…), bash runs the trap only if its text ends with a parenthesis.
 # shellcheck disable=SC2064
 exit_on() { trap "$2"$'\n)' "$1"; } # SIGNAL COMMANDS, the last of which is exit
 

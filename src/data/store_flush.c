@@ -226,7 +226,7 @@ bool store_free_removed(struct store *s, uint64_t budget)
         end_purge(s);
     if (s->dead != NULL)
         purge_tables(s, s->dead, &s->dead_purge, purge_dead, &budget);
-    if (store_trim_some(s, pages) == 0) /* clients may wait for this, and not for the memory */
+    if (store_trim_some(s, pages) == 0) /* first, because commands wait for trims */
         return true;
     return forest_free_removed(&s->forest, budget) || budget == 0;
 }

@@ -9,7 +9,7 @@ struct merge {
     struct store *store;
     struct place at;
     struct record base; /* its own record; stamp 0 = it has none */
-    struct tree tree; /* its living parts */
+    struct tree tree; /* its parts */
     struct trim *trim; /* NULL, unless the tree still has parts that have ended */
     bool hidden; /* the key has expired: see store_hide_parts() */
 };

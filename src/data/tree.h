@@ -31,8 +31,8 @@ struct forest {
     uint64_t *origins; /* by index */
     struct inner *removed; /* whole subtrees, to be freed in steps */
     uint8_t position[POSITION_BYTES]; /* of the item that parts.c has read last */
-    uint8_t shown
-        [BYTES_DIGITS_MAX]; /* of the counter that it has read last while its key was trimmed */
+    /* The value of the counter that parts.c has read last during a trim. */
+    uint8_t shown[BYTES_DIGITS_MAX];
 };
 
 struct tree {

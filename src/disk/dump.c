@@ -54,7 +54,8 @@ static void put_end(struct dump *d, uint64_t position, struct buffer *out)
     mark_encode(&mark, &none, &replica->dropped, out);
 }
 
-/* Reads the next record of the partition. Returns false if it only gets further. entries: counts the work. */
+/* Reads the next record of the partition. Returns false at its end, and if the cursor pauses.
+ * entries: counts the work. */
 static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
 {
     struct store *store = d->replica->store;

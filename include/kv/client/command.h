@@ -69,8 +69,8 @@ enum command_flag {
     COMMAND_SUBSCRIBED = 1 << 20, /* allowed to subscribers that do not speak RESP3 */
     COMMAND_PUBLISHES = 1 << 21, /* waits for the next turn after many messages */
     COMMAND_BLOCKS = 1 << 22, /* may wait for an item: blocking.h. For COMMAND INFO */
-    COMMAND_BY_NAME =
-        1 << 23 /* needs neither number nor order of elements: see store_key_waits() */
+    /* Needs neither the number nor the order of a key's elements: see store_key_waits(). */
+    COMMAND_BY_NAME = 1 << 23
 };
 
 /* A subcommand, named by the second word. */

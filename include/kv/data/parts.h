@@ -16,9 +16,10 @@ struct parts {
     struct store *store;
     struct node *root; /* of all parts of the key; NULL = it has none */
     enum record_kind kind;
-    bool
-        by_name; /* only parts_find() will be called, so a trim need not be finished: see store_key_waits() */
-    uint64_t ended; /* … and what began before this has ended, but is still there */
+    /* The caller only uses parts_find(), so the store need not finish a trim first: see store_key_waits(). */
+    bool by_name;
+    /* With by_name: parts that began before this are deleted, but still in the tree. */
+    uint64_t ended;
     bool counted; /* if not, parts_count() sets the fields below */
     uint64_t first; /* how many parts of other kinds are before them */
     uint64_t count;
