@@ -23,7 +23,8 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE and YES
     for argument in "$@"; do
         case $command:$argument in
             restore:--yes | restore:-y) YES=yes ;;
-            *:-) files+=(-) ;;
+            *:- | backup:/dev/stdout | export:/dev/stdout) files+=(-) ;;
+            restore:/dev/stdin | import:/dev/stdin) files+=(-) ;;
             *:-*) misused "$command does not know $argument" ;;
             *) files+=("$argument") ;;
         esac
@@ -73,8 +74,13 @@ require_zstd() {
     die 1 "zstd is not installed (on Debian: apt-get install zstd)"
 }
 
-pack() { # as the name of FILE asks for
-    if [[ $FILE == *.zst ]]; then zstd -q -T0; else cat; fi
+# Opening /dev/stdout again would empty a file after >>, and fails on a socket.
+save() { # copies stdin to stdout or PART, packed if the name of FILE asks for it
+    case $FILE in
+        -) cat ;;
+        *.zst) zstd -q -T0 >"$PART" ;;
+        *) cat >"$PART" ;;
+    esac
 }
 
 is_packed() { # pzstd writes another kind of frame first
@@ -161,10 +167,7 @@ discard() { rm -f "$PART"; }
 
 begin_file() { # PART is where it is written to, and goes if it stays unfinished
     [[ ! -d $FILE ]] || misused "$FILE is a directory; expected the name of a file"
-    if [[ $FILE == - ]]; then
-        PART=/dev/stdout
-        return
-    fi
+    [[ $FILE != - ]] || return 0
     [[ ! -L $FILE ]] || FILE=$(readlink -f "$FILE")
     if [[ -e $FILE && ! -f $FILE ]]; then
         misused "$FILE is no plain file; - as the name is stdout, which goes anywhere"
@@ -199,7 +202,7 @@ backup() {
     [[ $FILE != *.zst ]] || require_zstd
     request COUNT # also where writes are refused
     begin_file
-    pull | pack >"$PART" || pull_failed $?
+    pull | save || pull_failed $?
     verify
     finish_file
 }
@@ -210,7 +213,7 @@ export_lines() {
     [[ $FILE != *.zst ]] || require_zstd
     request COUNT # also where writes are refused
     begin_file
-    pull | "${PROGRAM[@]}" --export 2>"$WORK/export.err" | pack >"$PART" ||
+    pull | "${PROGRAM[@]}" --export 2>"$WORK/export.err" | save ||
         pull_failed $? "$(tail -n 1 "$WORK/export.err")"
     finish_file
 }
@@ -222,6 +225,9 @@ unpack() { # sets SOURCE to a plain file with what FILE holds
     if [[ $FILE == - ]]; then
         SOURCE=$WORK/given
         REASON=$(cat 2>&1 >"$SOURCE") || cannot_copy "stdin" "; nothing was written"
+    elif [[ -p $FILE && -r $FILE ]]; then # a pipe can be read only once
+        SOURCE=$WORK/given
+        REASON=$(cat "$FILE" 2>&1 >"$SOURCE") || cannot_copy "$FILE" "; nothing was written"
     fi
     [[ -r $SOURCE && ! -d $SOURCE ]] || die 1 "cannot read $FILE"
     if is_packed "$SOURCE"; then

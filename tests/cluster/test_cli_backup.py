@@ -4,6 +4,7 @@ import json
 import os
 import pty
 import shutil
+import socket
 import subprocess
 
 import pytest
@@ -84,6 +85,29 @@ def test_backup_and_restore_by_way_of_a_pipe(kv, cli, node):
     other = kv.node("b")
     assert Cli([other], KV_BINARY=BINARY).out("restore", "--yes", "-", stdin=data) == b"OK 7 keys\n"
     assert live(other) == live(node)
+
+
+@pytest.mark.parametrize("words, begin", [
+    (["export"], b'{"key'), (["export", "/dev/stdout"], b'{"key'), (["backup", "-"], b"SIMPLEKV")])
+def test_stdout_may_be_a_socket_or_the_end_of_a_file(cli, tmp_path, words, begin):
+    def write_to(out):
+        subprocess.run([CLI, *words], env=cli.environment(), stdout=out, check=True, timeout=60)
+    path = tmp_path / "all"
+    path.write_bytes(b"before\n")
+    with path.open("ab") as out:
+        write_to(out)
+    assert path.read_bytes().startswith(b"before\n" + begin)
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        write_to(theirs)
+        assert ours.recv(len(begin)) == begin
+
+
+@pytest.mark.parametrize("name", ["/dev/stdin", "<(cat)"])
+def test_import_reads_a_pipe_that_has_a_name(cli, node, name):
+    subprocess.run(["bash", "-c", f'"$0" import {name}', CLI], input=b'{"key":"new","value":"x"}\n',
+                   env=cli.environment(), check=True, timeout=60)
+    assert node.cmd("GET", "new") == "x"
 
 
 def test_without_the_program_beginning_and_end_of_a_file_are_looked_at(node, tmp_path):
