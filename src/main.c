@@ -58,7 +58,7 @@ int main(int argc, char **argv)
     if (options.export_json)
         return exchange_export(stdin, stdout, stderr);
     if (options.import_json)
-        return exchange_import(stdin, stdout, stderr);
+        return exchange_import(stdin, stdout, stderr, options.databases);
     if (options.healthcheck)
         return healthcheck_run(&options);
     warn_of_variables(&options);

@@ -314,7 +314,8 @@ import_lines() {
     require_program import
     require_restore
     unpack
-    "${PROGRAM[@]}" --import <"$SOURCE" 2>"$WORK/import.err" >"$WORK/backup" ||
+    request 'CONFIG GET databases'
+    "${PROGRAM[@]}" --import --databases "${ANSWER[-1]}" <"$SOURCE" 2>"$WORK/import.err" >"$WORK/backup" ||
         die 1 "$FILE: $(tail -n 1 "$WORK/import.err"); nothing was written"
     SOURCE=$WORK/backup
     push

@@ -35,6 +35,7 @@ struct exchange {
     bool encoded; /* the last part is in base64 */
 
     /* For import: */
+    uint32_t databases; /* that the node has */
     struct stamp_clock clock;
     uint64_t origin;
     struct buffer buffer; /* unwritten output */

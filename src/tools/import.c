@@ -4,7 +4,6 @@
 
 #include "kv/base/base64.h"
 #include "kv/data/score.h"
-#include "kv/data/store.h"
 #include "kv/options/escape.h"
 
 #include <errno.h>
@@ -99,9 +98,10 @@ static int find_database(struct exchange *x, const json_t *object, uint8_t *data
     const json_t *given = json_object_get(object, "database");
     if (given == NULL)
         return 0;
-    if (!json_is_integer(given) || json_integer_value(given) <= 0 ||
-        json_integer_value(given) >= (json_int_t)STORE_DATABASES)
-        return wrong(x, "expected \"database\" to be a whole number from 1 to 255");
+    if (!json_is_integer(given) || json_integer_value(given) < 0 ||
+        json_integer_value(given) >= (json_int_t)x->databases)
+        return wrong(x, "expected \"database\" to be a whole number from 0 to %u (--databases)",
+                     (unsigned)x->databases - 1);
     *database = (uint8_t)json_integer_value(given);
     return 0;
 }
@@ -400,11 +400,12 @@ static int import_lines(struct exchange *x)
     return result;
 }
 
-int exchange_import(FILE *in, FILE *out, FILE *messages)
+int exchange_import(FILE *in, FILE *out, FILE *messages, uint32_t databases)
 {
     struct exchange x;
     uint64_t random;
     exchange_begin(&x, in, out, messages);
+    x.databases = databases;
     if (getrandom(&random, sizeof random, 0) != sizeof random) {
         fprintf(messages, "simple-kv: no randomness: %s\n", strerror(errno));
         return exchange_end(&x, -EIO);

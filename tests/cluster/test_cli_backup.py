@@ -254,12 +254,26 @@ def test_the_last_of_two_types_of_a_key_is_imported(kv):
     ('{"key":"a","value_base64":"YR=="}', "no base64"),
     ('{"key":"a","value":"x","expires_ms":0}', "expires_ms"), ('{"key":"a","zset":{"b":"x"}}', 'see "b"'),
     ('{"key":"a","value":"x","ttl":5}', 'see "ttl"'),
+    ('{"key":"a","value":"x","database":16}', "0 to 15 (--databases)"),
+    ('{"key":"a","value":"x","database":-1}', "0 to 15 (--databases)"),
 ])
 def test_a_wrong_line_is_named_and_nothing_is_imported(cli, node, line, reason):
     before = node.cmd("COUNT")
     lines = '{"key":"new","value":"x"}\n\n' + line + "\n"
     fails(cli("import", stdin=lines.encode()), MISSING, "line 3: ", reason, "nothing was written")
     assert node.cmd("COUNT") == before
+
+
+def test_keys_go_only_to_databases_that_the_node_has(kv, cli):
+    lines = '{"key":"a","value":"0","database":0}\n{"key":"a","value":"31","database":31}\n'
+    node = kv.node("many", databases=32)
+    many = Cli([node], KV_BINARY=BINARY)
+    assert many.out("import", stdin=lines.encode()) == b"OK 2 keys\n"
+    with node.connect() as conn:
+        assert conn.pipeline([b"GET a", b"SELECT 31", b"GET a"]) == [b"0", b"OK", b"31"]
+    fails(cli("restore", "--yes", "-", stdin=many.out("backup", "-")), SERVER, "database 31", "--databases")
+    alone = subprocess.run([BINARY, "--import"], input=lines.encode(), capture_output=True)
+    assert alone.returncode == 1 and b"line 2: " in alone.stderr
 
 
 def test_what_the_server_says_and_what_does_not_answer(cli, tmp_path):

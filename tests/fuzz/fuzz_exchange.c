@@ -11,6 +11,11 @@ struct text {
     size_t size;
 };
 
+static int import_all(FILE *in, FILE *out, FILE *messages)
+{
+    return exchange_import(in, out, messages, 256);
+}
+
 static int run(int (*exchange)(FILE *, FILE *, FILE *), struct bytes from, struct text *to)
 {
     struct text messages = {.size = 0};
@@ -41,10 +46,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct text backup = {.size = 0}, lines = {.size = 0}, second = {.size = 0}, same = {.size = 0};
     if (!fuzz_input_begin(&in, data, size) || in.rest.size == 0)
         return 0;
-    if (run(exchange_import, in.rest, &backup) == 0) {
+    if (run(import_all, in.rest, &backup) == 0) {
         CHECK(run(exchange_export, bytes_of_text(&backup), &lines) == 0);
         if (lines.size > 0) {
-            CHECK(run(exchange_import, bytes_of_text(&lines), &second) == 0);
+            CHECK(run(import_all, bytes_of_text(&lines), &second) == 0);
             CHECK(run(exchange_export, bytes_of_text(&second), &same) == 0);
             CHECK(bytes_equal(bytes_of_text(&lines), bytes_of_text(&same)));
         }

@@ -70,6 +70,11 @@ TEST(base64_refuses_what_is_none)
     buffer_close(&out);
 }
 
+static int import_all(FILE *in, FILE *out, FILE *messages)
+{
+    return exchange_import(in, out, messages, 256);
+}
+
 /* Runs one of the two on `in`. *out: returned, to be freed. */
 static int run(int (*exchange)(FILE *, FILE *, FILE *), const char *in, size_t in_bytes, char **out,
                size_t *out_bytes)
@@ -98,7 +103,7 @@ TEST(exchange_returns_the_lines_that_it_was_given)
     char *backup = NULL, *back = NULL;
     size_t backup_bytes, back_bytes;
     (void)state;
-    assert_int_equal(run(exchange_import, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_bytes_are(bytes_of(back, back_bytes), lines);
     free(backup);
@@ -110,8 +115,8 @@ static struct bytes there_and_back(struct bytes lines, char **back)
 {
     char *backup = NULL;
     size_t backup_bytes, back_bytes;
-    assert_int_equal(
-        run(exchange_import, (const char *)lines.data, lines.size, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, (const char *)lines.data, lines.size, &backup, &backup_bytes),
+                     0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, back, &back_bytes), 0);
     free(backup);
     return bytes_of(*back, back_bytes);
@@ -191,7 +196,7 @@ TEST(exchange_leaves_out_what_has_expired)
     char *backup = NULL, *back = NULL;
     size_t backup_bytes, back_bytes;
     (void)state;
-    assert_int_equal(run(exchange_import, line, sizeof line - 1, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_int_equal(back_bytes, 0);
     free(backup);
@@ -205,7 +210,7 @@ TEST(exchange_finds_every_flipped_byte_and_every_cut)
     char *backup = NULL, *back = NULL;
     size_t backup_bytes, back_bytes;
     (void)state;
-    assert_int_equal(run(exchange_import, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     for (size_t at = 0; at < backup_bytes; at++) {
         backup[at] = (char)(backup[at] ^ (1 << at % 8));
         assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 1);
@@ -225,13 +230,13 @@ TEST(exchange_reads_lines_as_windows_writes_them)
     char *backup = NULL, *back = NULL;
     size_t backup_bytes, back_bytes;
     (void)state;
-    assert_int_equal(run(exchange_import, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, lines, sizeof lines - 1, &backup, &backup_bytes), 0);
     assert_int_equal(run(exchange_export, backup, backup_bytes, &back, &back_bytes), 0);
     assert_bytes_are(bytes_of(back, back_bytes),
                      "{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"value\":\"2\"}\n");
     free(backup);
     free(back);
-    assert_int_equal(run(exchange_import, utf16, sizeof utf16 - 1, &backup, &backup_bytes), 1);
+    assert_int_equal(run(import_all, utf16, sizeof utf16 - 1, &backup, &backup_bytes), 1);
     free(backup);
 }
 
@@ -241,7 +246,7 @@ TEST(exchange_exports_what_zstd_has_packed_unless_it_is_cut)
     char *backup = NULL, *back = NULL, packed[1024];
     size_t backup_bytes, back_bytes;
     (void)state;
-    assert_int_equal(run(exchange_import, line, sizeof line - 1, &backup, &backup_bytes), 0);
+    assert_int_equal(run(import_all, line, sizeof line - 1, &backup, &backup_bytes), 0);
     size_t packed_bytes = ZSTD_compress(packed, sizeof packed, backup, backup_bytes, 1);
     assert_false(ZSTD_isError(packed_bytes));
     assert_int_equal(run(exchange_export, packed, packed_bytes, &back, &back_bytes), 0);
@@ -263,7 +268,7 @@ static char *import_refuses(const char *lines, size_t bytes)
     FILE *said = open_memstream(&messages, &messages_bytes);
     assert_int_equal(fwrite(lines, 1, bytes, in), bytes);
     rewind(in);
-    assert_int_equal(exchange_import(in, out, said), 1);
+    assert_int_equal(import_all(in, out, said), 1);
     fclose(in);
     fclose(out);
     fclose(said);

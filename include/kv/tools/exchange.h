@@ -6,12 +6,14 @@
 #ifndef KV_TOOLS_EXCHANGE_H
 #define KV_TOOLS_EXCHANGE_H
 
+#include <stdint.h>
 #include <stdio.h>
 
 /* Converts a backup or snapshot, compressed or not. Skips tombstones and expired records. */
 int exchange_export(FILE *in, FILE *out, FILE *messages);
 
-/* Converts JSON lines to a backup. With exit status 1, the backup is incomplete. */
-int exchange_import(FILE *in, FILE *out, FILE *messages);
+/* Converts JSON lines to a backup. With exit status 1, the backup is incomplete.
+ * databases: the number that the node has, 1 to 256. A line for another database is an error. */
+int exchange_import(FILE *in, FILE *out, FILE *messages, uint32_t databases);
 
 #endif
