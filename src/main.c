@@ -34,6 +34,8 @@ static void warn_of_variables(const struct options *o)
         if (variables_check(*entry, text) == VARIABLES_IGNORED)
             log_write(&log, LOG_LEVEL_WARN, "%s", text);
     }
+    if (o->ignored[0] != '\0')
+        log_write(&log, LOG_LEVEL_WARN, "%s", o->ignored);
 }
 
 int main(int argc, char **argv)

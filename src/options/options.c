@@ -192,6 +192,17 @@ static const char *find_variable(char **env, const char *name)
     return NULL;
 }
 
+/* Turns the last error, which concerns the option's variable, into a warning. */
+static void ignore_variable(struct parser *p, const struct option *option)
+{
+    char name[OPTIONS_VARIABLE], reason[OPTIONS_TEXT_MAX];
+    size_t used = strlen(p->o->ignored);
+    option_variable(option, name);
+    escape_text(reason, sizeof reason, p->reason, strlen(p->reason), ESCAPE_TEXT);
+    snprintf(p->o->ignored + used, sizeof p->o->ignored - used, "%s%s has no effect: %s",
+             used == 0 ? "" : ". ", name, reason);
+}
+
 static int read_environment(struct parser *p, char **env)
 {
     int result = 0;
@@ -202,6 +213,10 @@ static int read_environment(struct parser *p, char **env)
         const char *value = option->kind == OPTION_SWITCH ? NULL : find_variable(env, name);
         if (value != NULL)
             result = set_written(p, option, (struct source){SOURCE_ENVIRONMENT, 0}, value, false);
+        if (result != 0 && !variables_are_strict(option)) {
+            ignore_variable(p, option);
+            result = 0;
+        }
     }
     return result;
 }
@@ -365,10 +380,23 @@ static int check_etcd_files(struct parser *p)
     return check_pair(p, "discover", o->discover_cert, o->discover_key);
 }
 
+/* The variables of the certificate for etcd are not strict: see variables_are_strict(). */
+static void ignore_etcd_variables(struct parser *p)
+{
+    static const enum option_id ids[] = {OPTION_DISCOVER_CERT_ID, OPTION_DISCOVER_KEY_ID};
+    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
+        if (p->sources[ids[i]].kind != SOURCE_ENVIRONMENT || check_etcd_files(p) == 0)
+            continue;
+        ignore_variable(p, &OPTION_TABLE[ids[i]]);
+        option_store(p->o, &OPTION_TABLE[ids[i]], "");
+    }
+}
+
 /* Rejects --discover if the other nodes could not reach what this node would register in etcd. */
 static int check_discover(struct parser *p)
 {
     const struct options *o = p->o;
+    ignore_etcd_variables(p);
     if (check_etcd_files(p) != 0)
         return -EINVAL;
     bool everywhere = o->bind[strspn(o->bind, "0.:")] == '\0';

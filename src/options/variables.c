@@ -19,6 +19,24 @@ static const char *const OTHERS[] = {
  * counts only as a whole. */
 static const char *const SECRETS[] = {"pass", "pwd", "psw", "secret", "auth", "credential"};
 
+/* A mistake in the variable of one of these options stops the start. Never add an option: its
+ * variable, or a similar one, may belong to another program beside a node that runs today. */
+static const char STRICT[] =
+    " port bind name peers discover discover-login discover-ca advertise cluster password-file"
+    " users-file tls-cert tls-key tls-ca publish login-timeout http-port http-bind data-dir fsync"
+    " segment-size snapshot-size snapshot-percent backup-dir backup-interval backup-keep min-acks"
+    " ack-timeout join-timeout max-clock-drift tombstone-memory forget-after max-memory max-value"
+    " max-query max-reply max-arguments rmw max-clients io-threads replication-backlog keys-limit"
+    " max-output max-output-total output-timeout shutdown-timeout log-level log-format config"
+    " check ";
+
+bool variables_are_strict(const struct option *option)
+{
+    char word[NAME_BYTES];
+    snprintf(word, sizeof word, " %s ", option->name);
+    return strstr(STRICT, word) != NULL;
+}
+
 static bool is_one_of(const char *name)
 {
     for (size_t i = 0; i < sizeof OTHERS / sizeof OTHERS[0]; i++) {
@@ -102,9 +120,12 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
     const struct option *meant = option_misspelt(words, strlen(words));
     if (meant != NULL && meant->kind != OPTION_SWITCH) {
         option_variable(meant, right);
+        if (strcmp(name, right) == 0)
+            return VARIABLES_FINE;
         snprintf(text, VARIABLES_TEXT_BYTES, "environment variable %s: did you mean %s?", name,
                  right);
-        return strcmp(name, right) == 0 ? VARIABLES_FINE : VARIABLES_REFUSED;
+        if (variables_are_strict(meant))
+            return VARIABLES_REFUSED;
     }
     if (is_secret(words)) {
         snprintf(text, VARIABLES_TEXT_BYTES,

@@ -150,6 +150,12 @@ def test_the_log_names_a_variable_that_has_no_effect(kv):
     assert len(warnings) == 1 and "did you mean KV_MAX_MEMORY?" in warnings[0], warnings
 
 
+def test_variables_like_those_of_a_new_option_do_not_stop_the_start(kv):
+    node = kv.node(env={"KV_DATABASE": "x", "KV_SCRIPT_TIMEOUT": "never"})
+    node.wait_log("KV_DATABASE has no effect: did you mean KV_DATABASES?")
+    node.wait_log("KV_SCRIPT_TIMEOUT has no effect")
+
+
 def test_a_node_does_not_start_with_a_password_that_it_ignores(kv):
     refused(kv.run("--port", 0, env={"KV_PASSWORD": "0123456789abcdef"}), "KV_PASSWORD", "KV_PASSWORD_FILE")
 

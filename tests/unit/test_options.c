@@ -166,6 +166,23 @@ FIXTURE_TEST(options_parse_refuses_a_variable_with_one_wrong_letter)
                               "KV_RUN_DIR=x", "KV_BINARY=x", "KV_METRICS_PASSWORD_FILE=x"));
 }
 
+FIXTURE_TEST(options_parse_ignores_mistakes_in_the_variables_of_new_options)
+{
+    struct fixture *f = *state;
+    assert_accepted(f, NOTHING,
+                    ARGUMENTS("KV_DATABASE=x", "KV_SCRIPT_TIMEOUTS=1", "kv_databases=2"));
+    assert_accepted(f, NOTHING, ARGUMENTS("KV_DATABASES=users,orders", "KV_SCRIPT_TIMEOUT=7s"));
+    assert_true(f->o.databases == 16 && f->o.script_timeout_ms == 7000);
+    assert_non_null(strstr(f->o.ignored, "KV_DATABASES has no effect"));
+    assert_accepted(f, NOTHING, ARGUMENTS("KV_DISCOVER_KEY=k", "KV_DISCOVER_CERT=c"));
+    assert_true(f->o.discover_key[0] == 0 && f->o.discover_cert[0] == 0);
+    assert_non_null(strstr(f->o.ignored, "KV_DISCOVER_KEY has no effect"));
+    assert_accepted(f, ARGUMENTS("--discover=etcds://e:1/kv"),
+                    ARGUMENTS("KV_DISCOVER_KEY=k", "KV_DISCOVER_CERT=c"));
+    assert_true(f->o.discover_key[0] == 'k' && f->o.ignored[0] == 0);
+    assert_refused(f, ARGUMENTS("--databases=x"), NULL, "--databases", "from 1 to 256");
+}
+
 FIXTURE_TEST(options_parse_refuses_a_password_in_a_variable)
 {
     struct fixture *f = *state;

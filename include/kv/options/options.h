@@ -85,6 +85,7 @@ struct options {
     enum log_format log_format;
     bool healthcheck, show_version, show_help;
     bool export_json, import_json;
+    char ignored[OPTIONS_ERROR_BYTES]; /* variables with unusable values, for the log; "" = none */
 };
 
 /* Reads the options. The command line overrides the environment, which overrides the file that

@@ -9,8 +9,14 @@
 enum variables_result {
     VARIABLES_FINE, /* an option, or a variable that other programs have set */
     VARIABLES_IGNORED, /* the node has to warn of it */
-    VARIABLES_REFUSED /* the node must not start: a password, or a name with one wrong letter */
+    VARIABLES_REFUSED /* the node must not start: a password, or a misspelt strict option */
 };
+
+struct option;
+
+/* True if a mistake in the name or value of the option's variable stops the start. For options from
+ * 0.1.0 on, the node only warns: a new option must not stop a node that ran before. */
+bool variables_are_strict(const struct option *option);
 
 /* Checks one variable. entry: "NAME=value". text: for the last two results, the reason. */
 enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES]);
