@@ -112,16 +112,46 @@ def test_commands_do_what_the_page_says(shards):
                              "BITOP": ["AND", "x", "y"], "WATCH": ["x"]}.get(name, ["x", "y"]))
 
 
+def write_all_types(client):
+    """Returns the keys: so many of each type that some of them move. Every second one expires."""
+    keys = []
+    for i in range(20):
+        names = [b"\xff%d" % n for n in range(2500 if i % 4 == 0 else 3)]
+        client.set(f"{i}:string", b"\xff")
+        client.incrby(f"{i}:counter", i)
+        client.hset(f"{i}:hash", mapping={name: name * 2 for name in names})
+        client.rpush(f"{i}:list", *names, *names)
+        client.sadd(f"{i}:set", *names)
+        client.zadd(f"{i}:zset", {"last": float("inf"), **{name: n / 7 for n, name in enumerate(names)}})
+        keys += [f"{i}:{kind}" for kind in ("string", "counter", "hash", "list", "set", "zset")]
+    for key in keys:
+        if int(key.partition(":")[0]) % 2:
+            client.expire(key, 1000)
+    return keys
+
+
+def contents(client, keys):
+    readers = {b"none": lambda key: None, b"string": client.get, b"hash": client.hgetall, b"set": client.smembers,
+               b"list": lambda key: client.lrange(key, 0, -1),
+               b"zset": lambda key: client.zrange(key, 0, -1, withscores=True)}
+    return {key: (readers[client.type(key)](key), 0 < client.ttl(key) <= 1000) for key in keys}
+
+
 def test_a_cluster_is_added_without_losing_a_key(shards):
-    shards.client().set("expires", "later", ex=1000)
+    keys = write_all_types(shards.client())
+    before = contents(shards.client(), keys)
     shards.add_cluster("c")
     shards.stop_proxies()
     line = re.search(r"`(- [\d.]+:)7003(:1 c)`", PAGE)
     shards.start_proxies(f"{line[1]}{shards.ports[7003]}{line[2]}")
     assert not shards.has_all()
+    moving = [key for key in keys if not shards.client().exists(key)]
+    assert len({key.partition(":")[2] for key in moving}) == 6
+    shards.client().rpush(next(key for key in moving if key.endswith("list")), "of an interrupted run")
     program, = shards.blocks("python")
-    subprocess.run(["/usr/bin/python3", "-c", program], check=True, timeout=DEADLINE_S)
-    assert shards.has_all()
-    assert 900 < shards.client().ttl("expires") <= 1000
+    for _ in range(2):
+        subprocess.run(["/usr/bin/python3", "-c", program], check=True, timeout=DEADLINE_S)
+        assert shards.has_all()
+        assert contents(shards.client(), keys) == before
     counts = shards.counts()
-    assert sum(counts) == len(PAIRS) + 1 and min(counts) > 20, counts
+    assert sum(counts) == len(PAIRS) + len(keys) and min(counts) > 20, counts
