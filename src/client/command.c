@@ -386,19 +386,51 @@ void command_refuse_memory(struct command_call *call, uint64_t wanted_bytes)
                       r->config.max_memory_bytes);
 }
 
+/* --- long replies ---------------------------------------------------------------------------- */
+
+/* A short element with its score can take more bytes in a reply than in the store. */
+#define REPLY_BYTES_PER_DATA_BYTE 2u
+
+uint64_t command_reply_bytes_max(const struct command_call *call)
+{
+    const struct replica *r = call->replica;
+    if (call->whole_reply)
+        return UINT64_MAX;
+    if (!r->config.max_reply_grows)
+        return r->config.max_reply_bytes;
+    return r->config.max_reply_bytes + REPLY_BYTES_PER_DATA_BYTE * store_memory_bytes(r->store);
+}
+
+static void refuse_reply_over(struct command_call *call, uint64_t limit_bytes)
+{
+    reply_error(call->reply,
+                "the answer would be over %" PRIu64
+                " bytes (--max-reply); it takes several requests",
+                limit_bytes);
+}
+
+void command_refuse_reply(struct command_call *call)
+{
+    refuse_reply_over(call, command_reply_bytes_max(call));
+}
+
 bool command_refuse_long_reply(struct command_call *call, const struct reply_mark *begin)
 {
-    if (buffer_size(call->reply->out) - begin->size <= call->replica->config.max_reply_bytes)
+    size_t size = buffer_size(call->reply->out) - begin->size;
+    if (size <= call->replica->config.max_reply_bytes || size <= command_reply_bytes_max(call))
         return false;
     reply_take_back(call->reply, begin);
     command_refuse_reply(call);
     return true;
 }
 
-void command_refuse_reply(struct command_call *call)
+bool command_refuse_endless_reply(struct command_call *call, const struct reply_mark *begin)
 {
-    reply_error(call->reply,
-                "the answer would be over %" PRIu64
-                " bytes (--max-reply); it takes several requests",
-                call->replica->config.max_reply_bytes);
+    uint64_t limit_bytes = call->replica->config.max_reply_bytes;
+    const struct buffer *out = call->reply->out;
+    if (buffer_size(out) - begin->size <= limit_bytes && !buffer_failed(out))
+        return false;
+    reply_take_back(call->reply, begin);
+    refuse_reply_over(call, limit_bytes);
+    return true;
 }

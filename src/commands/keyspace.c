@@ -43,7 +43,7 @@ static void keyspace_find_matches(const struct command_call *call, const struct 
                                   struct scan_keys *keys)
 {
     struct record rec;
-    uint64_t most = call->replica->config.max_reply_bytes;
+    uint64_t most = command_reply_bytes_max(call);
     for (uint32_t p = 0; p < STORE_PARTITIONS && keys->bytes <= most; p++) {
         struct store_cursor cursor;
         store_cursor_open(&cursor, call->replica->store, p);
@@ -74,11 +74,11 @@ static void list_keys(struct command_call *call)
         keyspace_find_matches(call, &glob, &keys);
     if (!read || buffer_failed(&keys.list))
         reply_error(call->reply, "out of memory; a narrower glob is needed");
-    else if (keys.bytes > call->replica->config.max_reply_bytes)
+    else if (keys.bytes > command_reply_bytes_max(call))
         reply_error(call->reply,
                     "the answer would be over %" PRIu64
                     " bytes (--max-reply); a narrower glob is needed",
-                    call->replica->config.max_reply_bytes);
+                    command_reply_bytes_max(call));
     else
         keyspace_reply_keys(call, &keys);
     glob_close(&glob);

@@ -96,7 +96,7 @@ static void random_repeated(struct command_call *call, struct parts *parts, uint
     for (uint64_t i = 0; i < count; i++) {
         struct part part = command_random_part(call, parts);
         form->reply(call->reply, &part);
-        if (command_refuse_long_reply(call, &begin))
+        if (command_refuse_endless_reply(call, &begin))
             return;
     }
 }

@@ -38,26 +38,27 @@ static void watch(struct command_call *call)
         reply_error(call->reply, "WATCH inside MULTI is not allowed");
         return;
     }
-    if (t->watch_count + call->word_count - 1 > TRANSACTION_WATCHES_MAX) {
-        reply_error(call->reply, "at most %u keys can be watched", TRANSACTION_WATCHES_MAX);
-        return;
-    }
-    for (size_t i = 1; i < call->word_count; i++) {
+    uint64_t most = call->replica->config.max_query_bytes;
+    for (size_t i = 1; i < call->word_count && buffer_size(&t->watches) <= most; i++) {
         struct bytes key = call->words[i];
         struct watch w = {.version = transactions_version(call, call->database, key),
                           .database = call->database,
                           .key_bytes = key.size};
         buffer_append(&t->watches, bytes_of(&w, sizeof w));
         buffer_append(&t->watches, key);
-        t->watch_count++;
     }
     if (buffer_failed(&t->watches)) {
-        /* Watching only some of the keys would be wrong. */
-        transaction_free(call->session);
         reply_error(call->reply, "out of memory; nothing is watched");
+    } else if (buffer_size(&t->watches) > most) {
+        reply_error(call->reply, "watched keys take at most %llu bytes (--max-query)",
+                    (unsigned long long)most);
+    } else {
+        reply_ok(call->reply);
         return;
     }
-    reply_ok(call->reply);
+    /* The client may have sent MULTI and EXEC already. They must not run unguarded. */
+    buffer_close(&t->watches);
+    t->failed = true;
 }
 
 static void unwatch(struct command_call *call)
@@ -143,9 +144,8 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
     if (call.wait.wanted)
         answer_at_once(&call);
     size_t size = buffer_size(exec->reply->out);
-    if (size - exec_begun > exec->clients->replica->config.max_reply_bytes &&
-        size - before.size > REFUSAL_BYTES) {
-        reply_take_back(exec->reply, &before); /* the command has run all the same */
+    if (size - before.size > REFUSAL_BYTES && size - exec_begun > command_reply_bytes_max(exec)) {
+        reply_take_back(exec->reply, &before);
         command_refuse_reply(exec);
         exec->reply->errors_counted = exec->reply->errors;
     }
@@ -187,12 +187,21 @@ static bool may_run_all(struct command_call *call, const struct transaction *t)
     return false;
 }
 
+/* Scripts have COMMAND_READS_FIRST, and may write if their user may. */
+static bool may_write(const struct command_call *call, const struct transaction *t)
+{
+    enum access_class may = call->session->user->may;
+    return (t->flags & (COMMAND_WRITE | COMMAND_READS_FIRST)) != 0 &&
+           (may == ACCESS_WRITE || may == ACCESS_ADMIN);
+}
+
 static void run_all(struct command_call *call, const struct transaction *t)
 {
     struct resp_reader words = {0};
     struct bytes queue = buffer_bytes(&t->queue);
     buffer_init(&words.words, call->replica->allocator);
     size_t begun = buffer_size(call->reply->out);
+    call->whole_reply = may_write(call, t);
     reply_list(call->reply, t->count);
     for (size_t i = 0; i < t->count; i++)
         run_queued(call, begun, &queue, &words);

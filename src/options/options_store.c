@@ -100,6 +100,11 @@ static int store_measure(struct options *o, const struct option *option, const c
 {
     uint64_t value = 0;
     int result = 0;
+    if (option->kind != OPTION_CHOICE && isalpha((unsigned char)text[0]) &&
+        option->default_text != NULL && strcmp(text, option->default_text) == 0) {
+        store_number(o, option, OPTIONS_NO_NUMBER);
+        return 0;
+    }
     if (option->kind == OPTION_CHOICE)
         result = value_parse_choice(text, option->placeholder, &value);
     else if (option->kind == OPTION_SIZE)

@@ -367,7 +367,9 @@ static struct node *make_node(struct server *s, uint16_t port)
         .backlog_bytes = o->replication_backlog_bytes,
         .keys_limit = o->keys_limit,
         .max_clients = o->max_clients,
-        .max_reply_bytes = o->max_reply_bytes,
+        .max_reply_grows = o->max_reply_bytes == OPTIONS_NO_NUMBER,
+        .max_reply_bytes =
+            o->max_reply_bytes == OPTIONS_NO_NUMBER ? REPLY_LARGE_BYTES : o->max_reply_bytes,
         .max_query_bytes = o->max_query_bytes,
         .max_words = o->max_arguments,
         .script_timeout_ms = o->script_timeout_ms,

@@ -124,18 +124,16 @@ CLIENT_TEST(exec_may_end_its_own_connection)
     assert_true(session_finished(session_of(p)));
 }
 
-CLIENT_TEST(as_many_keys_are_watched_as_the_limit_tells)
+CLIENT_TEST(exec_runs_nothing_after_a_watch_that_was_refused)
 {
     struct pair *p = *state;
-    char line[64];
+    p->nodes[0].config.max_query_bytes = 100;
     pair_start(p, 0);
-    for (unsigned i = 0; i < TRANSACTION_WATCHES_MAX; i += 2) {
-        snprintf(line, sizeof line, "WATCH k%u k%u", i, i + 1);
-        assert_answer(p, line, "OK");
-    }
-    assert_answer(p, "WATCH one", "ERROR at most 10000 keys can be watched");
-    assert_answer(p, "MULTI\nPING\nEXEC", "OK\nQUEUED\n1\n+PONG");
-    assert_answer(p, "WATCH one", "OK");
+    assert_answer(p, "WATCH a b", "OK");
+    assert_answer(p, "WATCH c d e f", "ERROR watched keys take at most 100 bytes (--max-query)");
+    assert_answer(p, "MULTI\nSET a 1\nEXEC",
+                  "OK\nQUEUED\nERROR Transaction discarded because of previous errors.");
+    assert_answer(p, "WATCH a\nMULTI\nSET a 1\nEXEC", "OK\nOK\nQUEUED\n1\nOK");
 }
 
 CLIENT_TEST(what_is_queued_is_limited)
@@ -169,6 +167,30 @@ CLIENT_TEST(a_last_reply_that_is_too_long_leaves_the_others_whole)
         assert_memory_equal(answer, expected, strlen(expected));
         assert_null(strchr(answer + strlen(expected), '\n'));
     }
+}
+
+CLIENT_TEST(a_transaction_that_writes_gets_its_whole_reply)
+{
+    struct pair *p = *state;
+    char line[300], expected[600];
+    p->nodes[0].config.max_reply_bytes = 300;
+    pair_start(p, 0);
+    snprintf(line, sizeof line, "RPUSH jobs %0200d", 0);
+    pair_command(p, 0, line);
+    pair_command(p, 0, line);
+    assert_true(client_is_refused(p, "LPOP jobs 2", "--max-reply"));
+    assert_answer(p, "MULTI\nLRANGE jobs 0 -1\nDEL jobs", "OK\nQUEUED\nQUEUED");
+    snprintf(expected, sizeof expected, "3\n%0200d\n%0200d\n1", 0, 0);
+    assert_answer(p, "EXEC", expected);
+}
+
+CLIENT_TEST(random_elements_end_also_in_a_transaction_that_writes)
+{
+    struct pair *p = *state;
+    p->nodes[0].config.max_reply_bytes = 300;
+    pair_start(p, 0);
+    assert_answer(p, "MULTI\nSADD s a\nSRANDMEMBER s -100000", "OK\nQUEUED\nQUEUED");
+    assert_non_null(strstr(pair_command(p, 0, "EXEC"), "over 300 bytes (--max-reply)"));
 }
 
 /* Returns whether an allocation failed. All is run then or nothing, and what was watched is not forgotten

@@ -32,10 +32,10 @@ FIXTURE_TEST(options_parse_gives_every_option_its_default)
     assert_int_equal(o->max_value_bytes, 16 * MIB);
     assert_int_equal(o->max_clients, 10000);
     assert_int_equal(o->replication_backlog_bytes, 64 * MIB);
-    assert_int_equal(o->keys_limit, 100000);
-    assert_int_equal(o->max_reply_bytes, 64 * MIB);
+    assert_int_equal(o->keys_limit, OPTIONS_NO_NUMBER);
+    assert_int_equal(o->max_reply_bytes, OPTIONS_NO_NUMBER);
     assert_int_equal(o->max_query_bytes, 1024 * MIB);
-    assert_int_equal(o->max_arguments, 1048576);
+    assert_int_equal(o->max_arguments, INT32_MAX);
     assert_int_equal(o->rmw, OPTIONS_RMW_LOCAL);
     assert_int_equal(o->max_output_bytes, MIB);
     assert_int_equal(o->max_output_total_bytes, 256 * MIB);
@@ -478,9 +478,9 @@ FIXTURE_TEST(options_print_help_shows_each_option_with_its_default)
         "--max-query SIZE",
         "[1GiB]",
         "--max-reply SIZE",
-        "[64MiB]",
+        "[auto]",
         "--max-arguments N",
-        "[1048576]",
+        "[2147483647]",
         "--rmw local|reject",
         "[local]",
         "--max-clients N",
@@ -488,7 +488,7 @@ FIXTURE_TEST(options_print_help_shows_each_option_with_its_default)
         "--replication-backlog SIZE",
         "[64MiB]",
         "--keys-limit N",
-        "[100000]",
+        "[none]",
         "--max-output SIZE",
         "[1MiB]",
         "--max-output-total SIZE",

@@ -40,6 +40,7 @@ struct command_call {
     struct moment now;
     uint8_t database; /* in which it runs */
     bool in_exec; /* run by EXEC or a script: the command must complete in this turn */
+    bool whole_reply; /* no --max-reply: its transaction or script may delete what it returns */
     const struct bytes *served; /* a command that has waited runs again: this key has an item */
     struct reply *reply;
     uint64_t written; /* out: stamp of the last record written, 0 = none */
@@ -211,10 +212,18 @@ void command_refuse_subscriber(struct command_call *call);
 void command_refuse_busy(struct command_call *call);
 /* Replies that the node's clock is wrong. */
 void command_refuse_over_clock(struct command_call *call);
+
+/* Returns --max-reply. By default, it grows with the data, so that only replies that repeat data exceed it.
+ * UINT64_MAX with call->whole_reply. */
+uint64_t command_reply_bytes_max(const struct command_call *call);
 /* Replies that the reply would be longer than --max-reply. */
 void command_refuse_reply(struct command_call *call);
-/* If the reply since `begin` is longer than --max-reply, replies with an error instead and returns true. */
+/* If the reply since `begin` is longer than --max-reply, replies with an error instead and returns true. A command
+ * that removes what it returns must call this before it removes anything. */
 bool command_refuse_long_reply(struct command_call *call, const struct reply_mark *begin);
+/* The same for random elements that may repeat: a short request can ask for any number of them. So this limit does
+ * not grow with the data, and also holds with call->whole_reply. */
+bool command_refuse_endless_reply(struct command_call *call, const struct reply_mark *begin);
 
 /* If the disk accepts no writes, replies with an error and returns true. */
 bool command_refuse_unwritable(struct command_call *call);

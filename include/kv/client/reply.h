@@ -37,6 +37,9 @@ enum reply_form { REPLY_LINE, REPLY_RESP2, REPLY_RESP3 };
 /* Maximum depth of nested lists. */
 #define REPLY_DEPTH_MAX 8u
 
+/* By default, a reply may be larger than this only if the node has much data. */
+#define REPLY_LARGE_BYTES (64u << 20)
+
 /* The reply of one command. */
 struct reply {
     struct buffer *out; /* borrowed; remembers a failed allocation */

@@ -6,18 +6,14 @@
 #include "kv/base/buffer.h"
 #include "kv/client/command.h"
 
-/* Maximum watched keys per session. */
-#define TRANSACTION_WATCHES_MAX 10000u
-
 struct resp_reader;
 
 struct transaction {
     bool open; /* between MULTI and EXEC */
-    bool failed; /* a command could not be queued */
+    bool failed; /* a command could not be queued, or a key not be watched */
     unsigned flags; /* of all queued commands */
     size_t count; /* queued commands */
     struct buffer queue; /* per command: word count, then size and bytes of each word */
-    size_t watch_count;
     struct buffer watches; /* struct watch and key, one after another */
 };
 

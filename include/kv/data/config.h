@@ -36,6 +36,7 @@ struct node_config {
     uint64_t max_output_bytes; /* unsent replies of one client */
     uint64_t max_output_total_bytes; /* unsent replies of all clients */
     uint64_t max_reply_bytes; /* of a list; a single value may be larger */
+    bool max_reply_grows; /* … with the data: see command_reply_bytes_max() */
     uint64_t max_query_bytes; /* of one RESP command, or of all that MULTI queues */
     uint64_t max_words; /* of one RESP command */
     uint64_t

@@ -13,6 +13,7 @@
 #define OPTIONS_PEERS_MAX      64
 #define OPTIONS_IO_THREADS_MAX 15
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
+#define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
 #define OPTIONS_ERROR_BYTES    1024 /* for the error line of options_parse() */
 
@@ -71,8 +72,8 @@ struct options {
     uint16_t http_port; /* 0 = no HTTP */
     char http_bind[OPTIONS_TEXT_MAX]; /* like bind */
     uint64_t replication_backlog_bytes; /* at least 1 MiB */
-    uint64_t keys_limit; /* keys in the store above which KEYS is refused */
-    uint64_t max_reply_bytes; /* at least 64 KiB */
+    uint64_t keys_limit; /* keys in the store above which KEYS is refused, or OPTIONS_NO_NUMBER */
+    uint64_t max_reply_bytes; /* at least 64 KiB, or OPTIONS_NO_NUMBER */
     uint64_t max_query_bytes; /* at least 64 KiB */
     uint32_t max_arguments; /* at least 8 */
     enum options_rmw rmw;

@@ -110,9 +110,9 @@ enum option_kind {
     X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
       "1GiB", "SIZE", "maximum size of one command from a Redis client")                           \
     X(MAX_REPLY, "max-reply", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_reply_bytes),     \
-      "64MiB", "SIZE", "maximum size of a reply that is a list, such as that of MGET")             \
-    X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments), "1048576",  \
-      "N", "maximum number of words in one command from a Redis client")                           \
+      "auto", "SIZE", "maximum size of a list in a reply; auto: 64MiB + twice the data")           \
+    X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),             \
+      "2147483647", "N", "maximum number of words in one command from a Redis client")             \
     X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
       "run or refuse commands that read and then write, such as INCR")                             \
     X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
@@ -126,7 +126,7 @@ enum option_kind {
       "memory for recent writes that peers may still need")                                        \
     X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
       "number of databases that SELECT chooses from")                                              \
-    X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "100000", "N",       \
+    X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
       "number of keys in the store above which KEYS is refused")                                   \
     X(MAX_OUTPUT, "max-output", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_output_bytes),       \
       "1MiB", "SIZE", "size of unsent replies at which a client's next commands wait")             \
@@ -171,7 +171,8 @@ struct option {
     enum option_kind kind;
     uint64_t min, max; /* see enum option_kind */
     size_t offset, size; /* of the field in struct options */
-    const char *default_text; /* NULL = the field stays zero */
+    const char
+        *default_text; /* NULL = the field stays zero; a word for a number: OPTIONS_NO_NUMBER */
     const char *placeholder; /* the value in --help; "" for a switch */
     const char *help; /* one line */
 };

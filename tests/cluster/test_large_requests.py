@@ -1,0 +1,61 @@
+"""Large requests and replies that work with Redis work here, and no limit costs data."""
+
+import hashlib
+
+import pytest
+import redis
+
+from kvtest import MIB
+
+ITEM = b"x" * MIB
+
+
+def fill(client, key, mib):
+    for _ in range(mib // 10):
+        client.rpush(key, *[ITEM] * 10)
+
+
+@pytest.mark.parametrize("options", [{}, {"max_reply": "1MiB"}])
+def test_a_transaction_gets_the_list_that_it_deletes(kv, options):
+    client = redis.Redis(port=kv.node(**options).port)
+    fill(client, "jobs", 70)
+    items, deleted = client.pipeline().lrange("jobs", 0, -1).delete("jobs").execute()
+    assert (items.count(ITEM), deleted) == (70, 1)
+
+
+def test_by_default_only_a_reply_that_repeats_data_is_too_long(kv):
+    client = redis.Redis(port=kv.node().port)
+    client.set("value", ITEM)
+    with pytest.raises(redis.ResponseError, match="--max-reply"):
+        client.mget(["value"] * 100)
+    fill(client, "jobs", 70)
+    assert client.lrange("jobs", 0, -1).count(ITEM) == 70
+    assert client.lpop("jobs", 70).count(ITEM) == 70
+
+
+def test_a_user_that_only_reads_cannot_lift_the_limit_of_replies(kv, tmp_path):
+    password = "0123456789abcdef"
+    (tmp_path / "password").write_text(f"{password}\nnone\n")
+    (tmp_path / "users").write_text(f"reader read {hashlib.sha256(password.encode()).hexdigest()}\n")
+    node = kv.node(max_reply="1MiB", password_file=tmp_path / "password", users_file=tmp_path / "users")
+    redis.Redis(port=node.port).set("value", ITEM)
+    reader = redis.Redis(port=node.port, username="reader", password=password)
+    with pytest.raises(redis.ResponseError, match="--max-reply"):
+        reader.pipeline().eval("return 1", 0).mget(["value"] * 2).execute()
+
+
+def test_a_program_lists_and_watches_many_keys(kv):
+    client = redis.Redis(port=kv.node().port)
+    client.mset({f"cache:{i}": 1 for i in range(101_000)})
+    keys = client.keys("cache:*")
+    with client.pipeline() as transaction:
+        transaction.watch(*keys)
+        transaction.multi()
+        assert transaction.delete(*keys).execute() == [101_000]
+
+
+def test_a_command_may_have_more_than_a_million_words(kv):
+    count = 1_100_000
+    with kv.node().connect(timeout_s=60) as conn:
+        conn.send(b"SET k v\n*%d\r\n$6\r\nEXISTS\r\n" % (count + 1) + b"$1\r\nk\r\n" * count)
+        assert (conn.line(), conn.line()) == (b"OK", b":%d\r" % count)
