@@ -13,6 +13,7 @@
 /* A pass begins if the process has this much more spare memory than after the last one. */
 #define SPARE_BYTES (32u << 20)
 #define LOOK_MS     5000u
+#define AGAIN_MS    60000u
 
 /* Free pieces that are smaller than a block keep their pages. */
 #define BLOCK_BYTES (256u << 10)
@@ -80,10 +81,18 @@ static uint64_t heap_spare_bytes(uint64_t used_bytes)
     return resident_bytes > used_bytes ? resident_bytes - used_bytes : 0;
 }
 
-static void heap_look(struct heap *h, uint64_t used_bytes)
+/* A few keys between small free pieces can keep much memory from going back. When these keys go, the pieces join,
+ * though there is hardly more spare memory. So a pass is repeated if the data has shrunk, and rarely if it has changed. */
+static void heap_look(struct heap *h, uint64_t mono_ms, uint64_t used_bytes)
 {
     uint64_t spare_bytes = heap_spare_bytes(used_bytes);
-    h->returning = spare_bytes > h->kept_bytes && spare_bytes - h->kept_bytes > SPARE_BYTES;
+    bool again = used_bytes < h->pass_used_bytes ||
+                 (used_bytes > h->pass_used_bytes && mono_ms - h->pass_mono_ms >= AGAIN_MS);
+    h->returning = spare_bytes > SPARE_BYTES + (again ? 0 : h->kept_bytes);
+    if (h->returning) {
+        h->pass_used_bytes = used_bytes;
+        h->pass_mono_ms = mono_ms;
+    }
     if (spare_bytes < h->kept_bytes)
         h->kept_bytes = spare_bytes;
 }
@@ -98,7 +107,7 @@ bool heap_tick(struct heap *h, uint64_t mono_ms, uint64_t used_bytes)
         h->kept_bytes = heap_spare_bytes(used_bytes);
     } else if (mono_ms >= h->look_mono_ms) {
         h->look_mono_ms = mono_ms + LOOK_MS;
-        heap_look(h, used_bytes);
+        heap_look(h, mono_ms, used_bytes);
     }
     return h->returning || h->held != NULL;
 }

@@ -17,6 +17,7 @@ struct heap {
     bool returning; /* a pass is looking for more of it */
     uint64_t look_mono_ms; /* when the next pass may begin */
     uint64_t kept_bytes; /* spare memory that the last pass could not return */
+    uint64_t pass_mono_ms, pass_used_bytes; /* when the last pass began, and what was in use then */
     uint32_t ticks;
 };
 
