@@ -53,30 +53,72 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
 /* Maximum clients that are disconnected at once: each takes a search through all clients. */
 #define DISCONNECTS_MAX 64u
 
-static size_t greed(const struct session *s)
+/* The clients whose replies may exceed the limit. Long replies begin while a quarter of it is left,
+ * which is too little for a large one. The largest one is not counted at all, so that it delays no
+ * other client. So two large replies need room. */
+struct spared {
+    const struct session *large[2]; /* the largest first; NULL = none */
+    uint64_t owed_bytes; /* memory of the other clients that wait for the reply to a write */
+};
+
+static size_t memory_of(const struct session *s)
 {
-    return s->failed ? 0 : session_unsent_bytes(s) + session_overwritten_bytes(s);
+    if (s == NULL)
+        return 0;
+    return s->out.capacity + s->pending_text.capacity + s->pending.capacity +
+           (s->unsent > 0 ? s->unsent_capacity : 0);
+}
+
+static bool is_owed(const struct session *s)
+{
+    return s != NULL && s->owed_bytes > 0 && session_unsent_bytes(s) > 0;
+}
+
+static struct spared find_spared(const struct clients *clients)
+{
+    struct spared found = {.owed_bytes = 0};
+    list_for_each (item, &clients->sessions) {
+        const struct session *s = container_of(item, struct session, all);
+        size_t bytes = memory_of(s);
+        found.owed_bytes += is_owed(s) ? bytes : 0;
+        if (bytes <= REPLY_LARGE_BYTES || bytes <= memory_of(found.large[1]))
+            continue;
+        bool largest = bytes > memory_of(found.large[0]);
+        found.large[1] = largest ? found.large[0] : s;
+        found.large[0] = largest ? s : found.large[0];
+    }
+    found.owed_bytes -= is_owed(found.large[0]) ? memory_of(found.large[0]) : 0;
+    return found;
+}
+
+/* Returns 0 for a client that must stay connected. */
+static size_t greed(const struct session *s, const struct spared *spared)
+{
+    if (s->failed || is_owed(s) || s == spared->large[0] || s == spared->large[1])
+        return 0;
+    return session_unsent_bytes(s) + session_overwritten_bytes(s);
 }
 
 /* Returns the client with the most unsent replies. Of those with at least half as many, returns the one
  * that has sent nothing for the longest time: the others may just have begun to read. */
-static struct session *greediest(const struct clients *clients)
+static struct session *greediest(const struct clients *clients, const struct spared *spared)
 {
     struct session *found = NULL;
     size_t greatest = 1;
     list_for_each (item, &clients->sessions) {
-        size_t bytes = greed(container_of(item, struct session, all));
+        size_t bytes = greed(container_of(item, struct session, all), spared);
         greatest = bytes > greatest ? bytes : greatest;
     }
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
-        if (greed(s) > greatest / 2 && (found == NULL || s->active_mono_ms < found->active_mono_ms))
+        if (greed(s, spared) > greatest / 2 &&
+            (found == NULL || s->active_mono_ms < found->active_mono_ms))
             found = s;
     }
     return found;
 }
 
-static void disconnect(struct session *s, struct moment now)
+static void disconnect(struct session *s, struct moment now, size_t unsent_bytes)
 {
     struct clients *clients = s->clients;
     char theirs[64], ours[64];
@@ -86,7 +128,7 @@ static void disconnect(struct session *s, struct moment now)
                      "those with the most, first %s with %zu KiB. If they only read slowly, raise "
                      "the limit",
                      (unsigned long long)clients->replica->config.max_output_total_bytes >> 20,
-                     theirs, greed(s) >> 10);
+                     theirs, unsent_bytes >> 10);
     job_end(s);
     s->failed = true;
     session_wake(s);
@@ -94,7 +136,8 @@ static void disconnect(struct session *s, struct moment now)
 
 bool clients_have_turn(const struct clients *clients)
 {
-    return clients->reply_waits && clients->replies.bytes < replies_full_bytes(clients);
+    return clients->reply_waits &&
+           clients->replies.bytes < replies_full_bytes(clients) + clients->largest_bytes;
 }
 
 static void resume_waiting(struct clients *clients)
@@ -109,27 +152,47 @@ static void resume_waiting(struct clients *clients)
     }
 }
 
+/* Disconnects clients until they have freed this much. */
+static void disconnect_some(struct clients *clients, struct moment now, const struct spared *spared,
+                            uint64_t wanted_bytes)
+{
+    uint64_t freed_bytes = 0;
+    clients->disconnected_mono_ms = now.mono_ms;
+    for (uint32_t i = 0; i < DISCONNECTS_MAX && freed_bytes < wanted_bytes; i++) {
+        struct session *s = greediest(clients, spared);
+        if (s == NULL)
+            return;
+        size_t bytes = greed(s, spared);
+        freed_bytes += bytes;
+        disconnect(s, now, bytes);
+    }
+}
+
 void clients_limit_replies(struct clients *clients, struct moment now)
 {
+    uint64_t most = clients->replica->config.max_output_total_bytes;
     uint64_t full = replies_full_bytes(clients), bytes = clients->replies.bytes;
     uint64_t all = bytes + store_overwritten_bytes(clients->replica->store);
-    clients->replies_stop_bytes = bytes + TURN_BYTES < full ? bytes + TURN_BYTES : full;
+    struct spared spared = all < full ? (struct spared){.owed_bytes = 0} : find_spared(clients);
+    clients->largest_bytes = memory_of(spared.large[0]);
+    uint64_t kept = clients->largest_bytes + spared.owed_bytes,
+             room = full + clients->largest_bytes;
+    clients->spared_bytes = kept + (is_owed(spared.large[1]) ? 0 : memory_of(spared.large[1]));
+    clients->owes_much = spared.owed_bytes >= full;
+    clients->replies_stop_bytes = bytes + TURN_BYTES < room ? bytes + TURN_BYTES : room;
     if (clients_have_turn(clients))
         resume_waiting(clients);
     if (!clients->reply_waits)
         clients->replies_fit_mono_ms = now.mono_ms;
-    bool limited = all >= clients->replica->config.max_output_total_bytes ||
-                   now.mono_ms - clients->replies_fit_mono_ms >= REPLIES_WAIT_MS;
-    if (!limited || now.mono_ms - clients->disconnected_mono_ms < DISCONNECT_MS)
+    if (all < room || now.mono_ms - clients->disconnected_mono_ms < DISCONNECT_MS)
         return;
-    clients->disconnected_mono_ms = now.mono_ms;
-    for (uint32_t i = 0; i < DISCONNECTS_MAX && all >= full; i++) {
-        struct session *s = greediest(clients);
-        if (s == NULL)
-            return;
-        size_t frees = greed(s);
-        all -= frees < all ? frees : all;
-        disconnect(s, now);
+    if (all >= most + clients->spared_bytes) {
+        disconnect_some(clients, now, &spared, all - clients->spared_bytes - full + 1);
+    } else if (now.mono_ms - clients->replies_fit_mono_ms >= REPLIES_WAIT_MS &&
+               all >= kept + most / 4) { /* with less, the other clients are not the cause */
+        uint64_t needed = all - room + 1, possible = all - kept - most / 4 + 1;
+        spared.large[1] = NULL;
+        disconnect_some(clients, now, &spared, needed < possible ? needed : possible);
     }
 }
 

@@ -68,6 +68,7 @@ void job_answer(struct session *s, struct moment now)
     j->kind->answer(j, &reply);
     if (j->written != 0) {
         s->last_write = j->written;
+        s->owed_bytes = session_unsent_bytes(s);
         session_promise(s, j->written, &wait);
     }
     if (j->silent) {

@@ -175,8 +175,9 @@ static bool is_too_much(const struct session *s, size_t size)
     uint64_t most = clients->replica->config.max_output_total_bytes;
     size_t unread = session_unsent_bytes(s) + buffer_size(&s->subscriber->late);
     /* clients_limit_replies() keeps to the limit once a turn. The quarter is for this turn. */
-    return (unread > 0 && unread + size > PUBSUB_UNREAD_BYTES_MAX) ||
-           clients->replies.bytes + size > most + most / 4;
+    return (unread > 0 && unread + size > PUBSUB_UNREAD_BYTES_MAX + s->owed_bytes) ||
+           (clients->pushed_bytes + size > most / 4 &&
+            clients->replies.bytes + size > most + most / 4 + clients->spared_bytes);
 }
 
 static void disconnect_slow(struct session *s, struct moment now)

@@ -31,7 +31,8 @@ static bool waits_for_memory(struct session *s, const struct command *command)
         pubsub_waits(s->clients->pushed_bytes))
         return true;
     return s->waits_for_memory ||
-           s->clients->replies.bytes >= s->clients->replica->config.max_output_total_bytes;
+           s->clients->replies.bytes >=
+               s->clients->replica->config.max_output_total_bytes + s->clients->spared_bytes;
 }
 
 /* Between MULTI and EXEC, a command is checked at once, and runs later. */
@@ -81,6 +82,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
         command_run(&call);
     if (call.written != 0) {
         s->last_write = call.written;
+        s->owed_bytes = session_unsent_bytes(s);
         session_promise(s, call.written, &call.wait);
     }
     s->closing = s->closing || call.quit;

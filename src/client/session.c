@@ -98,6 +98,8 @@ void session_read(struct session *s, struct moment now, struct bytes bytes)
     session_wake(s);
     if (s->closing || s->failed)
         return;
+    if (s->owed_bytes > 0 && session_unsent_bytes(s) == 0)
+        s->owed_bytes = 0;
     struct bytes input = buffer_join(&s->in, bytes);
     size_t parsed = 0, taken = 1, most = bytes.size + TURN_INPUT_BYTES;
     if (s->job != NULL && !s->job->reads && session_input_is_long(s) && !session_has_pending(s))

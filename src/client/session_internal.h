@@ -13,7 +13,7 @@
 #define SCRATCH_KEPT_BYTES (64u << 10)
 
 /* Output buffers above this size are freed once they are empty. A client that has not logged in may
- * have this much unsent. */
+ * have this much unsent, and so may all clients while clients.owes_much. */
 #define SESSION_SHORT_BYTES (16u << 10)
 
 /* run.c */
@@ -29,7 +29,7 @@ bool session_may_run(const struct session *s);
 static inline bool session_output_is_full(const struct session *s)
 {
     size_t unsent = session_unsent_bytes(s);
-    if (s->user == NULL)
+    if (s->user == NULL || s->clients->owes_much)
         return unsent >= SESSION_SHORT_BYTES;
     /* While the input takes less memory than the replies, running it would only need more. */
     return unsent >= s->clients->replica->config.max_output_bytes && unsent > buffer_size(&s->in);

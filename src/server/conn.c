@@ -477,6 +477,8 @@ static bool conn_send_output(struct conn *c, struct buffer *out)
     }
     count_sent(c, (size_t)sent);
     *unsent_of(c) += buffer_size(&c->socket.writing);
+    if (c->kind == CONN_CLIENT)
+        c->session.unsent_capacity = c->socket.writing.capacity;
     return true;
 }
 

@@ -231,7 +231,7 @@ def test_clients_that_read_are_served_while_others_take_all_room(kv):
         assert watch.elapsed_s < SLOWNESS
         assert [len(value) for value in conn.lines("MGET", "big")] == [16 * MIB]
         assert watch.elapsed_s < 10 * SLOWNESS
-        assert node.number("output_bytes") < 256 * MIB
+        assert node.number("output_bytes") < (256 + 65) * MIB  # one large reply is not counted
 
 
 def test_clients_that_read_get_their_long_replies_beside_those_that_do_not(kv):

@@ -1,11 +1,13 @@
 """Large requests and replies that work with Redis work here, and no limit costs data."""
 
 import hashlib
+import socket
 
 import pytest
 import redis
 
 from kvtest import MIB
+from resp import Resp, encode
 
 ITEM = b"x" * MIB
 
@@ -31,6 +33,35 @@ def test_by_default_only_a_reply_that_repeats_data_is_too_long(kv):
     fill(client, "jobs", 70)
     assert client.lrange("jobs", 0, -1).count(ITEM) == 70
     assert client.lpop("jobs", 70).count(ITEM) == 70
+
+
+@pytest.mark.parametrize("command", ["LPOP", "LRANGE"])
+def test_replies_over_the_total_limit_arrive_and_delay_nobody(kv, command):
+    node = kv.node(max_output_total="64MiB")
+    client = redis.Redis(port=node.port, socket_timeout=30)
+    with Resp(node.host, node.port) as one, Resp(node.host, node.port) as two, \
+            Resp(node.host, node.port, protocol=3) as subscriber:
+        subscriber.ask("SUBSCRIBE", "news")
+        for key, conn in ("one", one), ("two", two):
+            fill(client, key, 70)
+            assert client.mget("none") == [None]
+            conn.send(encode([command, key, *([70] if command == "LPOP" else [0, -1])]))
+            conn.sock.recv(1, socket.MSG_PEEK)
+        assert client.publish("news", "still here") == 1
+        assert subscriber.reply().plain()[-1] == b"still here"
+        assert [conn.reply().plain().count(ITEM) for conn in (one, two)] == [70, 70]
+
+
+def test_a_message_does_not_disconnect_a_subscriber_that_waits_for_what_it_has_removed(kv):
+    node = kv.node()
+    client = redis.Redis(port=node.port)
+    fill(client, "jobs", 50)
+    with Resp(node.host, node.port, protocol=3) as conn:
+        conn.ask("SUBSCRIBE", "news")
+        conn.send(encode(["LPOP", "jobs", 50]))
+        conn.sock.recv(1, socket.MSG_PEEK)
+        client.publish("news", "hello")
+        assert conn.reply().plain().count(ITEM) == 50
 
 
 def test_a_user_that_only_reads_cannot_lift_the_limit_of_replies(kv, tmp_path):

@@ -147,6 +147,31 @@ FIXTURE_TEST(the_client_with_the_most_unsent_replies_is_disconnected)
     assert_non_null(strstr(notice.text, "--max-output-total"));
 }
 
+FIXTURE_TEST(a_client_is_not_disconnected_before_it_has_what_it_has_removed)
+{
+    struct fixture *f = *state;
+    feed(f, 0, "MULTI\nMGET long huge huge\nDEL long huge\nEXEC\n");
+    node_turn(f->node, f->pair.now);
+    feed(f, 1, "PING\nMGET long\n");
+    assert_int_equal(output(f, 1), 6);
+    f->pair.now.mono_ms += REPLIES_WAIT_MS;
+    node_turn(f->node, f->pair.now);
+    assert_false(session_finished(&f->clients[0]) || session_finished(&f->clients[1]));
+    assert_true(take(f, 0) > 2 * HUGE_BYTES);
+    take(f, 1);
+    assert_true(output(f, 1) > 0);
+}
+
+FIXTURE_TEST(replies_to_writes_that_nobody_takes_stop_growing)
+{
+    struct fixture *f = *state;
+    feed(f, 0, "GETDEL huge\n");
+    node_turn(f->node, f->pair.now);
+    for (uint32_t i = 0; i < 10000; i++)
+        feed(f, 1, "INCRBY counter 1000000\n");
+    assert_in_range(output(f, 1), 16 << 10, 17 << 10);
+}
+
 FIXTURE_TEST(others_go_on_while_a_client_is_disconnected)
 {
     struct fixture *f = *state;

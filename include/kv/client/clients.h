@@ -37,6 +37,9 @@ struct clients {
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */
     bool reply_waits; /* such a command waits */
+    uint64_t largest_bytes; /* of `replies`: the most of one client, if over REPLY_LARGE_BYTES */
+    uint64_t spared_bytes; /* of `replies`: no client is disconnected at once for them */
+    bool owes_much; /* the replies to writes alone take three quarters of the limit */
     uint64_t replies_fit_mono_ms; /* when last none had to wait for clients that do not read */
     uint64_t disconnected_mono_ms; /* when --max-output-total last ended connections */
     uint64_t pushed_bytes; /* messages for subscribers, written in this turn */
@@ -57,7 +60,10 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
 /* Limits the memory of all unsent replies to --max-output-total. Called once per turn.
  *
  * From three quarters of it, commands with long replies wait. If they wait for REPLIES_WAIT_MS, or
- * if the limit is reached, the clients with the most unsent replies are disconnected. */
+ * if the limit is reached, the clients with the most unsent replies are disconnected.
+ *
+ * A client that has not taken the reply to a write is never disconnected here: the reply may hold
+ * the only copy of what the write has removed. Replies over REPLY_LARGE_BYTES get extra room. */
 void clients_limit_replies(struct clients *clients, struct moment now);
 
 #define REPLIES_WAIT_MS 5000u

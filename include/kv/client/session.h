@@ -68,6 +68,8 @@ struct session {
     struct job *job; /* the next commands wait for it; owned; NULL = none */
     bool waits_for_memory; /* the reply to its next command may be long, and memory is short */
     size_t unsent; /* bytes that the server has taken but not sent yet */
+    size_t unsent_capacity; /* of the buffer that holds them */
+    size_t owed_bytes; /* unsent after its last write; 0 = the client has taken that reply */
     bool input_ended; /* the client has closed its side */
     bool closing; /* reads no more; close after all replies are sent */
     bool failed; /* close at once: out of memory, or over --max-output-total */
@@ -93,7 +95,8 @@ void session_read_end(struct session *s, struct moment now);
 void session_stop_waiting(struct session *s);
 
 /* The replies that may be sent now. The server either consumes them here, or moves the buffer away.
- * If it moves the buffer, it adds the size to s->unsent, and subtracts it after sending. */
+ * If it moves the buffer, it adds the size to s->unsent, and subtracts it after sending. It also sets
+ * s->unsent_capacity. */
 static inline struct buffer *session_output(struct session *s)
 {
     return &s->out;
