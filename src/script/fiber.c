@@ -2,6 +2,7 @@
 
 /* With it, longjmp() refuses to go to another stack. */
 #undef _FORTIFY_SOURCE
+#define _GNU_SOURCE /* MAP_ANONYMOUS, MAP_STACK */
 
 #include "kv/script/fiber.h"
 
@@ -10,11 +11,11 @@
 #include <setjmp.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/mman.h>
 #include <ucontext.h>
 
-/* Lua nests at most 200 calls of C functions, with buffers of 8 KiB each. The system gives memory
- * only to the part of the stack that is used. */
-#define STACK_BYTES (4u << 20)
+/* Inaccessible addresses below the stack. No frame is so large that it could skip them. */
+#define GUARD_BYTES (1u << 20)
 
 struct stack {
     ucontext_t context; /* where it begins; only of a fiber */
@@ -87,19 +88,32 @@ static void fiber_begin(unsigned high, unsigned low)
     }
 }
 
+/* Returns the lowest address of a new stack, or NULL. An allocator cannot give it a guard. */
+static void *fiber_map_stack(void)
+{
+    uint8_t *guard = mmap(NULL, GUARD_BYTES + FIBER_STACK_BYTES, PROT_NONE,
+                          MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+    if (guard == MAP_FAILED)
+        return NULL;
+    if (mprotect(guard + GUARD_BYTES, FIBER_STACK_BYTES, PROT_READ | PROT_WRITE) == 0)
+        return guard + GUARD_BYTES;
+    munmap(guard, GUARD_BYTES + FIBER_STACK_BYTES);
+    return NULL;
+}
+
 struct fiber *fiber_new(struct allocator *allocator)
 {
     struct fiber *f = allocator_zalloc(allocator, sizeof *f);
-    void *memory = f == NULL ? NULL : allocator_alloc(allocator, STACK_BYTES);
+    void *memory = f == NULL ? NULL : fiber_map_stack();
     if (memory == NULL) {
         allocator_free(allocator, f);
         return NULL;
     }
     f->allocator = allocator;
-    f->own = (struct stack){.bottom = memory, .size = STACK_BYTES, .thread = THREAD_NEW()};
+    f->own = (struct stack){.bottom = memory, .size = FIBER_STACK_BYTES, .thread = THREAD_NEW()};
     getcontext(&f->own.context);
     f->own.context.uc_stack.ss_sp = memory;
-    f->own.context.uc_stack.ss_size = STACK_BYTES;
+    f->own.context.uc_stack.ss_size = FIBER_STACK_BYTES;
     makecontext(&f->own.context, (void (*)(void))fiber_begin, 2,
                 (unsigned)((uint64_t)(uintptr_t)f >> 32), (unsigned)(uintptr_t)f);
     return f;
@@ -110,7 +124,7 @@ void fiber_free(struct fiber *f)
     if (f == NULL)
         return;
     THREAD_FREE(f->own.thread);
-    allocator_free(f->allocator, f->own.context.uc_stack.ss_sp);
+    munmap((uint8_t *)f->own.context.uc_stack.ss_sp - GUARD_BYTES, GUARD_BYTES + FIBER_STACK_BYTES);
     allocator_free(f->allocator, f);
 }
 
@@ -134,4 +148,9 @@ bool fiber_continue(struct fiber *f)
 void fiber_pause(struct fiber *f)
 {
     fiber_switch(&f->own, &f->caller, false);
+}
+
+size_t fiber_unused_bytes(const struct fiber *f)
+{
+    return (uintptr_t)__builtin_frame_address(0) - (uintptr_t)f->own.context.uc_stack.ss_sp;
 }

@@ -4,8 +4,8 @@
 
 #include <lua-cjson.h>
 
-/* cjson ends at this depth by default. */
-#define DEPTH_MAX 1000
+/* cjson refuses deeper tables, unless the script has changed its settings. */
+#define DEPTH_DEFAULT 1000
 
 /* After a text of this size, cjson would keep its buffer. */
 #define KEPT_BYTES (1u << 20)
@@ -18,8 +18,10 @@ static bool json_fits(lua_State *lua, size_t *left, int depth)
     if (size > *left)
         return false;
     *left -= size;
-    if (!lua_istable(lua, -1) || depth == DEPTH_MAX || !lua_checkstack(lua, 3))
+    if (!lua_istable(lua, -1) || (depth == DEPTH_DEFAULT && !scripts_of(lua)->json_changed))
         return true;
+    if (!lua_checkstack(lua, 3))
+        luaL_error(lua, "Cannot serialise, excessive nesting (%d)", depth + 1);
     for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
         if (json_fits(lua, left, depth + 1))
             continue;

@@ -89,26 +89,18 @@ static int readonly_getmetatable(lua_State *lua)
     return 1;
 }
 
-/* Replaces a function of the table on top of the stack by one that knows the original. */
-static void readonly_guard(lua_State *lua, const char *name, lua_CFunction function)
-{
-    lua_getfield(lua, -1, name);
-    lua_pushcclosure(lua, function, 1);
-    lua_setfield(lua, -2, name);
-}
-
 void readonly_register(lua_State *lua)
 {
-    readonly_guard(lua, "rawset", readonly_change);
-    readonly_guard(lua, "setmetatable", readonly_change);
-    readonly_guard(lua, "rawget", readonly_look);
-    readonly_guard(lua, "next", readonly_look);
-    readonly_guard(lua, "getmetatable", readonly_getmetatable);
+    script_guard(lua, "rawset", readonly_change);
+    script_guard(lua, "setmetatable", readonly_change);
+    script_guard(lua, "rawget", readonly_look);
+    script_guard(lua, "next", readonly_look);
+    script_guard(lua, "getmetatable", readonly_getmetatable);
     lua_getfield(lua, -1, "next");
     lua_pushcclosure(lua, readonly_pairs, 1);
     lua_setfield(lua, -2, "pairs");
     lua_getfield(lua, -1, "table");
-    readonly_guard(lua, "insert", readonly_change);
-    readonly_guard(lua, "foreach", readonly_look);
+    script_guard(lua, "insert", readonly_change);
+    script_guard(lua, "foreach", readonly_look);
     lua_pop(lua, 1);
 }

@@ -134,6 +134,7 @@ static int sandbox_fill(lua_State *lua)
     }
     builtins_register(lua);
     readonly_register(lua);
+    stack_register(lua);
     sandbox_extend(lua, "math", builtins_register_math);
     sandbox_extend(lua, "bit", builtins_register_bit);
     sandbox_extend(lua, "struct", struct_register);

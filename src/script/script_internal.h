@@ -85,6 +85,15 @@ static inline struct scripts *scripts_of(lua_State *lua)
     return owner;
 }
 
+/* Replaces a function of the table on top of the stack by one that has the original as its
+ * upvalue. */
+static inline void script_guard(lua_State *lua, const char *name, lua_CFunction function)
+{
+    lua_getfield(lua, -1, name);
+    lua_pushcclosure(lua, function, 1);
+    lua_setfield(lua, -2, name);
+}
+
 /* pause.c */
 /* Pauses the script if it runs for too long, and raises an error if it must end. Called while it
  * runs: by Lua after some instructions, and by redis.call. */
@@ -106,6 +115,7 @@ void readonly_register(lua_State *lua);
 
 /* Each adds its functions to the table on top of the stack. */
 void builtins_register(lua_State *lua); /* globals */
+void stack_register(lua_State *lua); /* globals */
 void builtins_register_math(lua_State *lua);
 void builtins_register_bit(lua_State *lua);
 void redis_register(lua_State *lua);

@@ -26,9 +26,11 @@ SYMBOLS_OF = {  # … but for these files
     "commands/numbers": {"strtod", "strtold", "__errno_location"},
     "commands/sorted_set_algebra": {"qsort"}, "commands/geo_search": {"qsort"}, "commands/geo": {"llrint"},
     "commands/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
-    "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp"}, "script/cache": {"SHA1"}}
+    "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
+    "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
-FIBER_HEADERS = {"setjmp.h", "ucontext.h", "sanitizer/common_interface_defs.h", "sanitizer/tsan_interface.h"}
+FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",
+                 "sanitizer/tsan_interface.h"}
 
 
 def room_of(name):

@@ -5,6 +5,11 @@
 #define KV_SCRIPT_FIBER_H
 
 #include <stdbool.h>
+#include <stddef.h>
+
+/* The system gives memory only to the part of the stack that is used. A function that needs more
+ * hits a guard: the process crashes, and no other memory is overwritten. */
+#define FIBER_STACK_BYTES (16u << 20)
 
 struct allocator;
 struct fiber;
@@ -23,5 +28,8 @@ bool fiber_continue(struct fiber *f);
 
 /* Called by the function: pauses it until the next fiber_continue(). */
 void fiber_pause(struct fiber *f);
+
+/* Called by the function: returns how much of the stack is left. */
+size_t fiber_unused_bytes(const struct fiber *f);
 
 #endif
