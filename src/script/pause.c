@@ -5,6 +5,9 @@
 #include "kv/data/replica.h"
 #include "kv/script/fiber.h"
 
+/* Instructions between two looks at the clock: less than a millisecond. */
+#define INSTRUCTIONS_PER_CHECK 100000
+
 /* --- the client ------------------------------------------------------------------------------ */
 
 void pause_free_job(struct script_job *j)
@@ -91,10 +94,22 @@ static bool pause_is_late(struct scripts *s)
     return now_us - s->run.begin_us >= limit_us;
 }
 
-void pause_on_count(lua_State *lua, lua_Debug *unused)
+static void pause_on_count(lua_State *lua, lua_Debug *unused)
 {
     (void)unused;
+    lua_sethook(lua, pause_on_count, LUA_MASKCOUNT, INSTRUCTIONS_PER_CHECK);
     pause_check(lua);
+}
+
+void pause_check_regularly(lua_State *lua)
+{
+    lua_sethook(lua, pause_on_count, LUA_MASKCOUNT, INSTRUCTIONS_PER_CHECK);
+}
+
+void pause_check_soon(lua_State *lua)
+{
+    if (lua_gethookmask(lua) == LUA_MASKCOUNT)
+        lua_sethook(lua, pause_on_count, LUA_MASKCOUNT, 1);
 }
 
 void pause_check(lua_State *lua)

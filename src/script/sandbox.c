@@ -11,23 +11,6 @@
 #define MEMORY_BYTES  (64u << 20)
 #define MEMORY_VALUES 4u
 
-static void *sandbox_allocate(void *owner, void *pointer, size_t before, size_t size)
-{
-    struct scripts *s = owner;
-    if (size == 0) {
-        allocator_free(s->allocator, pointer);
-        s->bytes -= before;
-        return NULL;
-    }
-    if (size > before && s->bytes + (size - before) > s->bytes_max)
-        return NULL;
-    void *memory = allocator_resize(s->allocator, pointer, size);
-    if (memory == NULL)
-        return size <= before ? pointer : NULL; /* Lua relies on it that shrinking works */
-    s->bytes = s->bytes - before + size;
-    return memory;
-}
-
 /* --- tables ---------------------------------------------------------------------------------- */
 
 /* Makes the table in this field of the globals, which are on top of the stack, read-only. */
@@ -154,7 +137,7 @@ static int sandbox_fill(lua_State *lua)
 bool sandbox_open(struct scripts *s)
 {
     s->bytes_max = MEMORY_BYTES + MEMORY_VALUES * s->clients->replica->config.max_value_bytes;
-    s->lua = lua_newstate(sandbox_allocate, s);
+    s->lua = lua_newstate(memory_allocate, s);
     if (s->lua == NULL)
         return false;
     lua_atpanic(s->lua, sandbox_panic);

@@ -55,6 +55,7 @@ struct scripts {
     struct allocator *allocator;
     lua_State *lua; /* owned; NULL after SCRIPT FLUSH */
     size_t bytes, bytes_max; /* memory of the interpreter */
+    size_t bytes_least; /* since memory.c last asked for a collection */
     struct fiber *fiber;
     struct script_run run;
     bool running;
@@ -98,8 +99,17 @@ static inline void script_guard(lua_State *lua, const char *name, lua_CFunction 
 /* Pauses the script if it runs for too long, and raises an error if it must end. Called while it
  * runs: by Lua after some instructions, and by redis.call. */
 void pause_check(lua_State *lua);
-void pause_on_count(lua_State *lua, lua_Debug *unused);
+/* Lets Lua call pause_check() after some instructions, again and again. */
+void pause_check_regularly(lua_State *lua);
+/* If a script runs, lets Lua call pause_check() after its next instruction. */
+void pause_check_soon(lua_State *lua);
 void pause_free_job(struct script_job *j);
+
+/* memory.c */
+/* The allocator of Lua (lua_Alloc). owner: the struct scripts. */
+void *memory_allocate(void *owner, void *pointer, size_t before, size_t size);
+/* After a script that needed whole collections, lets Lua collect in small steps again. */
+void memory_collect_in_steps(lua_State *lua);
 
 /* sandbox.c */
 /* Creates the interpreter with what a script may use. False when out of memory. */

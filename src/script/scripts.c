@@ -5,9 +5,6 @@
 #include "kv/data/replica.h"
 #include "kv/script/fiber.h"
 
-/* Instructions between two looks at the clock: less than a millisecond. */
-#define INSTRUCTIONS_PER_CHECK 100000
-
 /* After a script that has left so much garbage, it is collected at once. */
 #define GARBAGE_BYTES (16u << 20)
 
@@ -104,7 +101,7 @@ static int scripts_protected(lua_State *lua)
     scripts_set_list(lua, "KEYS", a->words, a->keys);
     scripts_set_list(lua, "ARGV", a->words + a->keys, a->count - a->keys);
     lua_pop(lua, 1);
-    lua_sethook(lua, pause_on_count, LUA_MASKCOUNT, INSTRUCTIONS_PER_CHECK);
+    pause_check_regularly(lua);
     int error = lua_pcall(lua, 0, 1, 1);
     lua_sethook(lua, NULL, 0, 0);
     run->before = reply_mark(run->reply);
@@ -149,6 +146,7 @@ static void scripts_run_all(void *context)
                                                         : "execution failure");
     }
     lua_settop(s->lua, 0);
+    memory_collect_in_steps(s->lua);
     /* If it cannot tidy up, the next script must not see what this one has left. */
     if ((s->json_changed || s->bytes > GARBAGE_BYTES) &&
         lua_cpcall(s->lua, scripts_tidy, NULL) != 0) {

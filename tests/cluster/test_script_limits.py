@@ -110,3 +110,17 @@ def test_cjson_does_not_take_all_memory_for_deeply_nested_tables(conn):
               "cjson.encode_max_depth(2000) return cjson.encode(t)")
     # With the line: the error comes before cjson has written the text.
     assert b"user_script:1: not enough memory" in conn.ask("EVAL_RO", script, 0).raw
+
+
+# Keeps 60 of the 80 MiB.
+KEEPS = "local mib, kept = ('x'):rep(2^20), {} for i = 1, 59 do kept[i] = mib .. i end "
+
+
+@pytest.mark.parametrize("script", (
+    "for i = 1, 200 do local garbage = redis.call('ECHO', mib .. i .. i .. i) end",
+    "for i = 1, 1000000 do local garbage = {i} end",
+    "coroutine.wrap(function() for i = 1, 200 do local garbage = i .. mib .. i end end)()",
+), ids=("strings", "tables", "coroutine"))
+def test_garbage_does_not_use_up_the_memory_of_a_script(conn, script):
+    assert conn.ask("EVAL", f"{KEEPS} {script} return 1", 0).raw == b":1\r\n"
+    assert conn.value("EVAL", "return collectgarbage('setstepmul', 200)", 0) == 200

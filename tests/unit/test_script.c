@@ -157,6 +157,18 @@ CLIENT_TEST(too_much_memory_ends_a_script)
     assert_string_equal(eval(p, "return 1"), ":1\r");
 }
 
+CLIENT_TEST(a_script_that_needs_many_collections_pauses_after_few_instructions)
+{
+    uint64_t us = 0;
+    unit_skip_in_valgrind();
+    ((struct pair *)*state)->nodes[0].config.max_value_bytes = 1 << 10;
+    struct pair *p = start_with_clock(state, &us);
+    assert_string_equal(eval(p, "local mib, kept = ('x'):rep(2^20), {} "
+                                "for i = 1, 100 do kept[i % 50] = mib .. i end"),
+                        "");
+    assert_non_null(clients_of(p)->script_session);
+}
+
 /* Whichever allocation fails, there is a reply or the connection ends, and nothing leaks. */
 CLIENT_TEST(every_allocation_may_fail)
 {

@@ -1,0 +1,57 @@
+/* Limits the memory of the interpreter, and keeps garbage from using it up.
+ *
+ * Lua 5.1 does not collect garbage when an allocation fails. It begins only after its memory has
+ * doubled, and then takes one small step for each allocation, however large. So the nearer the
+ * memory comes to its limit, the more often this file asks for a whole collection. */
+#include "script_internal.h"
+
+/* Lua collects after a script has taken this part of the memory that was left … */
+#define LEFT_DIVISOR 4u
+
+/* … but at least this part of the limit: a collection looks at all values. */
+#define LIMIT_DIVISOR 32u
+
+/* Lua's default for the size of a step, in percent. */
+#define STEP_PERCENT 200
+
+static bool memory_collection_is_due(const struct scripts *s, size_t wanted_bytes)
+{
+    size_t grown = wanted_bytes - s->bytes_least;
+    return grown > (s->bytes_max - s->bytes_least) / LEFT_DIVISOR &&
+           grown > s->bytes_max / LIMIT_DIVISOR;
+}
+
+/* Lua cannot collect within an allocation. These calls only set variables: Lua then takes a step of
+ * unlimited size at the next safe point, also within a coroutine or a function of C. */
+static void memory_ask_for_collection(struct scripts *s)
+{
+    lua_gc(s->lua, LUA_GCSETSTEPMUL, 0);
+    lua_gc(s->lua, LUA_GCRESTART, 0);
+    pause_check_soon(s->lua); /* a collection takes as long as many instructions */
+}
+
+void *memory_allocate(void *owner, void *pointer, size_t before, size_t size)
+{
+    struct scripts *s = owner;
+    size_t wanted_bytes = s->bytes - before + size;
+    bool collects = size > before && s->lua != NULL && memory_collection_is_due(s, wanted_bytes);
+    void *memory = NULL;
+    if (collects)
+        memory_ask_for_collection(s);
+    if (size == 0)
+        allocator_free(s->allocator, pointer);
+    else if (wanted_bytes <= s->bytes_max)
+        memory = allocator_resize(s->allocator, pointer, size);
+    if (memory == NULL && size > before)
+        return NULL;
+    s->bytes = wanted_bytes;
+    if (collects || s->bytes < s->bytes_least)
+        s->bytes_least = s->bytes;
+    return memory == NULL && size > 0 ? pointer
+                                      : memory; /* Lua relies on it that shrinking works */
+}
+
+void memory_collect_in_steps(lua_State *lua)
+{
+    lua_gc(lua, LUA_GCSETSTEPMUL, STEP_PERCENT);
+}
