@@ -87,6 +87,17 @@ void fact_info(const struct facts *f, const char *field, uint64_t value)
         buffer_printf(f->out, "%s:%" PRIu64 "\n", field, value);
 }
 
+/* A text may quote a path or a peer. Clients split INFO into lines, and redis-py splits a text with
+ * both ',' and '=' into pairs. */
+static void facts_clean(char *text)
+{
+    bool has_comma = strchr(text, ',') != NULL;
+    for (char *c = text; *c != '\0'; c++) {
+        if ((unsigned char)*c < ' ' || (has_comma && *c == '='))
+            *c = '?';
+    }
+}
+
 void fact_text(const struct facts *f, const char *field, const char *format, ...)
 {
     char text[512];
@@ -96,6 +107,7 @@ void fact_text(const struct facts *f, const char *field, const char *format, ...
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
+    facts_clean(text);
     buffer_printf(f->out, "%s:%s\n", field, text);
 }
 

@@ -198,13 +198,11 @@ static void tell_cluster(const struct facts *f)
 
 static void tell_keyspace(const struct facts *f)
 {
-    for (unsigned i = 0; i < STORE_DATABASES; i++) {
+    for (unsigned i = 0; i < STORE_DATABASES && !f->metrics; i++) {
         struct store_database d = store_database(f->clients->replica->store, (uint8_t)i);
-        char name[8];
-        snprintf(name, sizeof name, "db%u", i);
         if (d.live > 0)
-            fact_text(f, name, "keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0", d.live,
-                      d.expiring);
+            buffer_printf(f->out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\n", i,
+                          d.live, d.expiring);
     }
 }
 

@@ -84,6 +84,31 @@ void errors_append_line(struct buffer *out, const char *type, struct bytes text)
     buffer_append_text(out, "\r\n");
 }
 
+/* As in Redis, the code is the first word, if a space follows within so many bytes. */
+#define CODE_SPACE_BYTES 31u
+
+static bool errors_has_room(const struct error_counts *counts, const char *code)
+{
+    for (size_t i = 0; i < counts->used; i++) {
+        if (strcmp(counts->list[i].code, code) == 0)
+            return true;
+    }
+    return counts->used < ERROR_CODES_MAX / 2; /* the rest is for the node's own codes */
+}
+
+/* A script can choose any code, and INFO prints it in the name of a field. */
+static void errors_count(struct error_counts *counts, struct bytes text)
+{
+    char code[ERROR_CODE_BYTES] = "";
+    const uint8_t *space =
+        memchr(text.data, ' ', text.size < CODE_SPACE_BYTES ? text.size : CODE_SPACE_BYTES);
+    for (size_t i = 0; space != NULL && text.data + i < space && i + 1 < sizeof code; i++) {
+        char c = (char)text.data[i];
+        code[i] = c > ' ' && c <= '~' && c != ':' && c != '#' ? c : '_';
+    }
+    error_counts_add(counts, code[0] != 0 && errors_has_room(counts, code) ? code : "ERR");
+}
+
 void errors_reply_text(struct reply *r, struct bytes text, bool counted)
 {
     while (text.size > 0 && is_line_end((char)text.data[text.size - 1]))
@@ -95,7 +120,7 @@ void errors_reply_text(struct reply *r, struct bytes text, bool counted)
     }
     r->errors++;
     if (r->counts != NULL && !counted)
-        error_counts_add(r->counts, (const char *)text.data);
+        errors_count(r->counts, text);
     errors_append_line(r->out, "-", text);
 }
 

@@ -21,11 +21,14 @@
 #define DAY_S            86400u
 #define CERTIFICATE_DAYS 14u
 
-/* Prints a text in which `code` is marked. */
+/* Stands for the backticks of an advice, because names and paths may contain backticks, too. */
+#define CODE_MARK "\x1f"
+
+/* Prints a text in which code is marked. */
 static void print_marked(struct buffer *out, const char *text)
 {
     for (bool code = false;; code = !code) {
-        size_t size = strcspn(text, "`");
+        size_t size = strcspn(text, CODE_MARK);
         html_printf(out, "%.*s", (int)size, text);
         if (text[size] == 0) {
             buffer_append_text(out, code ? "</code>" : "");
@@ -41,10 +44,13 @@ static void print_marked(struct buffer *out, const char *text)
 __attribute__((format(printf, 4, 5))) static void report(struct page *p, bool serious,
                                                          const char *what, const char *advice, ...)
 {
-    char text[HTML_TEXT_BYTES];
+    char format[HTML_TEXT_BYTES], text[HTML_TEXT_BYTES];
+    snprintf(format, sizeof format, "%s", advice);
+    for (char *c = strchr(format, '`'); c != NULL; c = strchr(c, '`'))
+        *c = CODE_MARK[0];
     va_list arguments;
     va_start(arguments, advice);
-    vsnprintf(text, sizeof text, advice, arguments);
+    vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
     p->problem_count++;
     p->serious = p->serious || serious;

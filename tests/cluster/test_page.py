@@ -63,6 +63,12 @@ def test_the_page_names_slow_commands_but_no_keys_or_values(kv):
     assert "secret" not in page
 
 
+def test_the_page_shows_backticks_of_a_name(kv):
+    nodes = start(kv, "one", "t`w`o")
+    nodes[1].kill()
+    shows(nodes[0], "FORGET t`w`o")
+
+
 def test_the_page_says_what_to_do_about_a_full_disk(small_disk, kv):
     node = kv.node(http_port=free_ports(1)[0], data_dir=small_disk / "data", segment_size="64KiB")
     fill(small_disk / "filler")
