@@ -72,6 +72,7 @@ static bool takes_writes(const struct page *p, const struct view_node *n)
     if (n->refusals != 0)
         return false;
     return !n->self || (clients_state(&node->clients) == NODE_UP && !p->loop->stopping &&
+                        node->clients.script_session == NULL &&
                         node->replica.config.min_acks <= mesh_linked_count(&node->mesh));
 }
 
@@ -180,7 +181,9 @@ static void describe_self(struct page *p, const struct view_node *n)
         buffer_append_text(p->out, "refuses writes");
         break;
     case NODE_UP:
-        if (p->view.count > 1 && mesh_linked_count(&node->mesh) == 0)
+        if (node->clients.script_session != NULL)
+            buffer_append_text(p->out, "busy with a script");
+        else if (p->view.count > 1 && mesh_linked_count(&node->mesh) == 0)
             buffer_append_text(p->out, "not connected to any other node");
         else if (node->replica.config.min_acks > mesh_linked_count(&node->mesh))
             buffer_append_text(p->out, "too few peers to confirm writes");

@@ -273,6 +273,15 @@ static void check_state(struct page *p)
                clients_disk_error(clients), p->loop->options->data_dir);
 }
 
+static void check_script(struct page *p)
+{
+    if (p->loop->node->clients.script_session != NULL)
+        report(p, true, "This node refuses clients because of a script",
+               "The script runs for longer than `--script-timeout`; the log names its client. "
+               "`SCRIPT KILL` ends it if it has written nothing. Otherwise wait, or restart the "
+               "node.");
+}
+
 /* A peer whose clock is wrong differs from all others. So its own page reports it, too. */
 static void check_clocks(struct page *p)
 {
@@ -403,6 +412,7 @@ static void check_access(struct page *p)
 void page_find_problems(struct page *p)
 {
     check_state(p);
+    check_script(p);
     check_nodes(p);
     check_clocks(p);
     check_confirmations(p);

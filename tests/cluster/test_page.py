@@ -10,6 +10,7 @@ from contextlib import ExitStack
 
 from disktest import fill
 from kvtest import REPOSITORY, SLOWNESS, Clock, Cluster, eventually, free_ports
+from resp import Resp, encode
 from securitytest import Authority
 
 HOSTILE = "<script>alert('\"')</script>"  # a valid name of a node, and of a client
@@ -61,6 +62,16 @@ def test_the_page_names_slow_commands_but_no_keys_or_values(kv):
     page = page_of(node)
     assert re.search(rf"just now +SET +[\d.]+ [µm]?s +{re.escape(HOSTILE)}", page), page
     assert "secret" not in page
+
+
+def test_the_page_says_that_a_script_blocks_the_node(kv):
+    node = kv.node(http_port=free_ports(1)[0], script_timeout="100ms")
+    with Resp(node.host, node.port) as busy:
+        busy.send(encode(["EVAL", "while true do end", "0"]))
+        shows(node, "This node refuses clients because of a script")
+        shows(node, "this node, busy with a script")
+        draws(node, {node.name: "alarm"})
+    shows(node, "This node works")
 
 
 def test_the_page_shows_backticks_of_a_name(kv):

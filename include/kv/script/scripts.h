@@ -2,7 +2,8 @@
  *
  * Each node has one Lua interpreter, and runs one script at a time. Commands of other clients wait
  * until the script ends. After --script-timeout, the script pauses once per turn of the event loop:
- * peers are served, other clients get BUSY, and SCRIPT KILL can end the script. */
+ * peers are served, other clients get BUSY, the node is not ready, and SCRIPT KILL can end the
+ * script. */
 #ifndef KV_SCRIPT_SCRIPTS_H
 #define KV_SCRIPT_SCRIPTS_H
 
