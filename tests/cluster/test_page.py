@@ -71,7 +71,8 @@ def test_the_page_says_that_a_script_blocks_the_node(kv):
         shows(node, "This node refuses clients because of a script")
         shows(node, "this node, busy with a script")
         draws(node, {node.name: "alarm"})
-    shows(node, "This node works")
+        node.cmd("SCRIPT", "KILL")
+        shows(node, "This node works")
 
 
 def test_the_page_shows_backticks_of_a_name(kv):
