@@ -229,8 +229,7 @@ bool command_state_allows(struct command_call *call, unsigned flags)
 {
     bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
     const struct session *script = call->clients->script_session;
-    if (script != NULL && script != call->session &&
-        (flags & (COMMAND_BUSY | COMMAND_HEALTH)) == 0) {
+    if (script != NULL && script != call->session && (flags & COMMAND_BUSY) == 0) {
         command_refuse_busy(call);
         return false;
     }

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from kvtest import eventually, free_ports
+from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
 from disktest import fill
 
@@ -51,6 +52,28 @@ def test_a_node_that_serves_is_alive_and_ready(kv):
     web = Web(start(kv))
     assert web.ask("/livez") == web.ask("/readyz") == web.ask("/readyz?verbose") == (200, "ok\n")
     assert web.ask("/livez", method="HEAD") == (200, "")
+
+
+def test_a_node_that_is_busy_with_a_script_is_not_ready(kv, tmp_path):
+    reason = "a script runs for longer than --script-timeout"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(str(tmp_path / "notify"))
+        systemd.settimeout(15)
+        node = start(kv, script_timeout="100ms", env={"NOTIFY_SOCKET": str(tmp_path / "notify")})
+        web = Web(node)
+        with Resp(node.host, node.port) as busy, Resp(node.host, node.port) as other:
+            busy.send(encode(["EVAL", "while true do end", "0"]))
+            eventually(lambda: other.ask("GET", "a").raw.startswith(b"-BUSY"), 10, "other clients get BUSY")
+            assert web.ask("/readyz?verbose") == (503, f"not ready\n{reason}\n")
+            assert web.ask("/livez") == (200, "ok\n")
+            assert web.metrics()["simplekv_ready"] == 0
+            assert other.ask("PING").raw.startswith(b"-BUSY")
+            check = kv.run("--healthcheck", "--port", node.port)
+            assert check.returncode == 1 and reason in check.stderr
+            eventually(lambda: f"STATUS={reason}" in systemd.recv(1000).decode(), 10, "systemd gets the reason")
+            assert other.value("SCRIPT", "KILL") and busy.reply().is_error
+    assert web.ask("/readyz") == (200, "ok\n")
+    assert kv.run("--healthcheck", "--port", node.port).returncode == 0
 
 
 def test_options_and_head_get_the_status_of_get(small_disk, kv):

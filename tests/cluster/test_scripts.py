@@ -105,7 +105,7 @@ def test_a_script_replicates_what_it_has_written(kv):
         assert conn.value("EVAL", "return redis.call('GET', 'a')", 0) == b"1"
 
 
-def test_a_long_script_stops_neither_peers_nor_health_checks(kv):
+def test_a_long_script_does_not_stop_peers(kv):
     nodes = kv.cluster(2, script_timeout="100ms")
     with Resp(nodes[0].host, nodes[0].port) as busy, Resp(nodes[0].host, nodes[0].port) as other:
         busy.send(encode(["EVAL", "while true do pcall(function() while true do end end) end", "0"]))
@@ -113,7 +113,6 @@ def test_a_long_script_stops_neither_peers_nor_health_checks(kv):
         assert nodes[1].cmd("SET", "a", "1") == "OK"
         before = nodes[1].peers()
         assert [peer["state"] for peer in nodes[1].peers()] == [peer["state"] for peer in before]
-        assert other.ask("PING").raw == b"+PONG\r\n"
         assert other.ask("SCRIPT", "KILL").raw == b"+OK\r\n"
         assert busy.reply().raw.startswith(b"-ERR Script killed by user")
         eventually(lambda: other.value("GET", "a") == b"1", 10, "the peer's write has arrived")

@@ -98,7 +98,8 @@ CLIENT_TEST(a_long_script_pauses_and_others_get_busy)
     buffer_append(session_output(&other), bytes_of("", 1));
     const char *replies = (const char *)buffer_bytes(session_output(&other)).data;
     assert_int_equal(strncmp(replies, "-BUSY ", 6), 0);
-    assert_non_null(strstr(replies, "\r\n+PONG\r\n+OK\r\n"));
+    assert_non_null(strstr(replies, "\r\n-BUSY "));
+    assert_non_null(strstr(replies, "\r\n+OK\r\n"));
     node_turn(p->nodes[0].node, pair_now(p, 0));
     assert_non_null(strstr(client_finish(p, 0), "-ERR Script killed by user"));
     assert_false(node_is_busy(p->nodes[0].node));

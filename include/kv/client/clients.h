@@ -116,8 +116,8 @@ enum node_state clients_state(const struct clients *clients);
 /* "joining", "readonly" or "up". */
 const char *clients_state_name(enum node_state state);
 
-/* Returns true if a load balancer should send clients to this node: it is up, and its peers do not
- * refuse it. */
+/* Returns true if a load balancer should send clients to this node: it is up, no script blocks it,
+ * and its peers do not refuse it. */
 bool clients_are_welcome(const struct clients *clients);
 
 /* Writes to `text` why clients are not welcome, or "-" if they are. Returns text. */

@@ -10,8 +10,8 @@
 
 /* --- counts of the errors that clients get, by their codes, for INFO errorstats ---------------- */
 
-/* There are about 12 codes. Errors with further ones would not be counted. */
-#define ERROR_CODES_MAX  32u
+/* Half of them for the codes of scripts. Errors with further ones would not be counted. */
+#define ERROR_CODES_MAX  64u
 #define ERROR_CODE_BYTES 16u
 
 struct error_count {
