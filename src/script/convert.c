@@ -151,15 +151,19 @@ void convert_reply(lua_State *lua, struct bytes reply)
 /* Maximum depth of nested tables. */
 #define DEPTH_MAX 500u
 
-/* Maximum number of values in a reply: more would keep other clients waiting for long. */
+/* Maximum number of values in a reply besides those that the script has read: more would keep
+ * other clients waiting for long. */
 #define VALUES_MAX (1u << 20)
+
+/* The size of the shortest value in RESP. */
+#define VALUE_BYTES_MIN 3u
 
 struct result {
     lua_State *lua;
     struct reply *reply;
     enum reply_form form; /* of the script: for RESP3, true stays true */
-    size_t bytes_max;
-    uint32_t depth, values;
+    size_t bytes_max, values, values_max;
+    uint32_t depth;
 };
 
 /* Pushes a field if it has this type. */
@@ -321,7 +325,7 @@ static void convert_one(struct result *r)
                 (r->reply->form == REPLY_LINE && r->reply->depth == REPLY_DEPTH_MAX);
     if (buffer_size(r->reply->out) > r->bytes_max)
         luaL_error(r->lua, "the reply is too long (--max-reply)");
-    if (++r->values > VALUES_MAX)
+    if (++r->values > r->values_max)
         luaL_error(r->lua, "the reply has too many values");
     r->depth++;
     if (type == LUA_TSTRING)
@@ -343,10 +347,15 @@ static void convert_one(struct result *r)
 void convert_value(lua_State *lua, struct reply *r)
 {
     const struct scripts *s = scripts_of(lua);
+    const struct node_config *config = &s->clients->replica->config;
+    /* The script may have deleted what it has read. Twice as much leaves room for another form. */
+    size_t read =
+        s->run.read_bytes < 2 * s->run.data_bytes ? s->run.read_bytes : 2 * s->run.data_bytes;
+    size_t more = s->run.whole_reply || config->max_reply_grows ? 2 * read : 0;
     struct result result = {.lua = lua,
                             .reply = r,
                             .form = s->run.form,
-                            .bytes_max =
-                                buffer_size(r->out) + s->clients->replica->config.max_reply_bytes};
+                            .bytes_max = buffer_size(r->out) + config->max_reply_bytes + more,
+                            .values_max = VALUES_MAX + read / VALUE_BYTES_MIN};
     convert_one(&result);
 }

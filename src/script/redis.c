@@ -104,7 +104,10 @@ static void redis_run(struct scripts *s, struct command_call *call)
         return;
     }
     run->wrote = run->wrote || (call->command->flags & COMMAND_WRITE) != 0;
+    call->whole_reply = run->whole_reply = run->whole_reply || run->wrote;
     command_run(call);
+    run->read_bytes += buffer_size(&s->reply);
+    sandbox_limit_memory(s);
     run->written = call->written != 0 ? call->written : run->written;
 }
 

@@ -40,6 +40,9 @@ struct script_run {
     bool read_only;
     bool grows_always; /* --max-memory does not stop it */
     bool in_exec; /* cannot pause: EXEC must complete in this turn */
+    bool whole_reply; /* no --max-reply for its commands: it or its transaction writes */
+    size_t read_bytes; /* of the replies that it has got */
+    size_t data_bytes; /* memory of the data when it began */
     bool wrote; /* it has called a command that writes */
     uint64_t written; /* stamp of its last write; 0 = none */
     const char *ended_by; /* why it must end; NULL = it may go on */
@@ -112,6 +115,9 @@ void *memory_allocate(void *owner, void *pointer, size_t before, size_t size);
 void memory_collect_in_steps(lua_State *lua);
 
 /* sandbox.c */
+/* Sets the memory limit. It grows with what the script has read, because a script that has removed
+ * a collection must be able to return it. */
+void sandbox_limit_memory(struct scripts *s);
 /* Creates the interpreter with what a script may use. False when out of memory. */
 bool sandbox_open(struct scripts *s);
 /* Replaces cjson, after a script has changed its settings. */

@@ -189,7 +189,10 @@ void scripts_run(struct command_call *call, unsigned how)
                                .reply = call->reply,
                                .form = REPLY_RESP2,
                                .read_only = (how & SCRIPT_READ_ONLY) != 0,
+                               .whole_reply = call->whole_reply,
+                               .data_bytes = store_memory_bytes(call->replica->store),
                                .in_exec = call->in_exec};
+    sandbox_limit_memory(s);
     if ((how & SCRIPT_BY_SHA) != 0)
         bytes_lower(call->words[1], run->sha);
     else

@@ -25,6 +25,24 @@ def test_a_transaction_gets_the_list_that_it_deletes(kv, options):
     assert (items.count(ITEM), deleted) == (70, 1)
 
 
+@pytest.mark.parametrize("script", [
+    "local all = redis.call('LRANGE', KEYS[1], 0, -1) redis.call('DEL', KEYS[1]) return all",
+    "return redis.call('LPOP', KEYS[1], 140)"])
+def test_a_script_returns_a_list_that_is_larger_than_its_usual_memory(kv, script):
+    client = redis.Redis(port=kv.node().port)
+    for i in range(140):
+        client.rpush("jobs", b"%03d" % i * (MIB // 3))
+    assert [int(item[:3]) for item in client.eval(script, 1, "jobs")] == list(range(140))
+
+
+def test_a_script_returns_more_than_a_million_items_that_it_has_removed(kv):
+    node, count = kv.node(max_reply="1MiB", script_timeout="60s"), 1_100_000
+    with node.connect(timeout_s=60) as conn:
+        conn.pipeline(b"EVAL \"for i = 1, 100000 do redis.call('RPUSH', 'l', 'x') end\" 0" for _ in range(11))
+        conn.send(b"EVAL \"return redis.call('LPOP', 'l', %d)\" 0\nQUIT\n" % count)
+        assert conn.rest().count(b"x\n") == count
+
+
 def test_by_default_only_a_reply_that_repeats_data_is_too_long(kv):
     client = redis.Redis(port=kv.node().port)
     client.set("value", ITEM)
