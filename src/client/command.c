@@ -338,10 +338,10 @@ bool command_refuse_unwritable(struct command_call *call)
     return true;
 }
 
-bool command_refuse_unstorable(struct command_call *call, unsigned features)
+bool command_refuse_unstorable(struct command_call *call, unsigned format)
 {
     char reason[NODE_REASON_BYTES];
-    if (versions_allow(call->clients->mesh, features, reason, sizeof reason))
+    if (versions_allow(call->clients->mesh, format, reason, sizeof reason))
         return false;
     call->refused = true;
     reply_error(call->reply, "%s", reason);

@@ -162,16 +162,18 @@ static bool is_well_formed(struct command_call *call)
     return c->subcommands == NULL || call->word_count < 2 || subcommand_is_well_formed(call);
 }
 
-bool command_key_is_valid(const struct command_call *call, struct bytes key)
+bool command_key_is_valid(struct command_call *call, struct bytes key)
 {
-    if (key.size >= 1 && key.size <= RECORD_KEY_BYTES_MAX)
+    if (key.size == 0 && (call->command->flags & COMMAND_WRITE) != 0)
+        return !command_refuse_unstorable(call, record_format(&(struct record){.key = key}));
+    if (key.size <= RECORD_KEY_BYTES_MAX)
         return true;
-    reply_error(call->reply, "key of %zu bytes; a key takes 1 to %u", key.size,
+    reply_error(call->reply, "key of %zu bytes; a key takes at most %u", key.size,
                 RECORD_KEY_BYTES_MAX);
     return false;
 }
 
-static bool keys_are_valid(const struct command_call *call)
+static bool keys_are_valid(struct command_call *call)
 {
     const struct command *c = call->command;
     size_t counted = c->key_number == 0 ? 0 : command_counted_keys(call);

@@ -23,7 +23,6 @@ static void backup_close_job(struct job *j, struct session *s)
         dump_end(&b->dump);
         b->clients->backups--;
     }
-    buffer_close(&b->key);
     shown_close(&b->shown);
     allocator_free(s->clients->replica->allocator, b);
 }
@@ -34,7 +33,6 @@ static struct backup *backup_begin(struct session *s, const struct job_kind *kin
     if (b == NULL)
         return NULL;
     b->clients = s->clients;
-    buffer_init(&b->key, s->clients->replica->allocator);
     shown_init(&b->shown, s->clients->replica->allocator);
     job_begin(s, &b->job, kind);
     return b;
@@ -100,26 +98,18 @@ static size_t backup_read_header(struct backup *b, struct bytes from)
     return (size_t)size;
 }
 
-/* Notes a key whose own record has been read, or its first part without one. */
-static void begin_key(struct backup *b, const struct record *read)
-{
-    buffer_truncate(&b->key, 0);
-    buffer_append(&b->key, read->key);
-    b->database = read->database;
-    b->expires_ms = read->expires_ms;
-    b->begun = false;
-}
-
 /* Writes a value with a new stamp. Whatever the key held before ends with the first one. */
 static int write_value(struct backup *b, struct moment now, struct record *rec)
 {
     struct replica *r = b->clients->replica;
     if (rec->kind == RECORD_KEY)
         return replica_write(r, now, rec);
-    struct record beginning = {
-        .key = rec->key, .expires_ms = b->expires_ms, .database = rec->database, .tombstone = true};
+    struct record beginning = {.key = rec->key,
+                               .expires_ms = b->shown.expires_ms,
+                               .database = rec->database,
+                               .tombstone = true};
     int error = b->begun ? 0 : replica_write(r, now, &beginning);
-    return error == 0 ? replica_write_part(r, now, rec) : error;
+    return error == 0 ? replica_write_copy(r, now, rec) : error;
 }
 
 static void write_record(struct backup *b, struct moment now, const struct record *read)
@@ -130,8 +120,8 @@ static void write_record(struct backup *b, struct moment now, const struct recor
     int error = shown_next(&b->shown, read, &rec.value);
     if (error == 0)
         return;
-    if (read->kind == RECORD_KEY || read->kind == RECORD_COUNT)
-        rec.expires_ms = b->expires_ms;
+    if (!record_kinds[read->kind].is_element)
+        rec.expires_ms = b->shown.expires_ms;
     else
         rec.kind = read->kind;
     /* Items are pushed again, so that whatever is pushed later comes before or after them. */
@@ -143,7 +133,7 @@ static void write_record(struct backup *b, struct moment now, const struct recor
     } else if (rec.database >= clients->replica->config.databases) {
         fail(b, "the backup has keys in database %u, which this node does not have (--databases)",
              (unsigned)rec.database);
-    } else if (!versions_allow(clients->mesh, record_features(&rec), reason, sizeof reason)) {
+    } else if (!versions_allow(clients->mesh, record_format(&rec), reason, sizeof reason)) {
         fail(b, "%s", reason);
     } else if (!replica_fits_memory(clients->replica, &rec)) {
         fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
@@ -161,17 +151,13 @@ static void write_record(struct backup *b, struct moment now, const struct recor
     }
 }
 
-/* Takes a key, or a part. The parts of a key follow its own record, if it has one. */
 static void take_record(struct backup *b, struct moment now, const struct record *read)
 {
-    if (read->kind != RECORD_KEY && read->tombstone)
-        return;
-    if (read->kind == RECORD_KEY || read->database != b->database ||
-        !bytes_equal(read->key, buffer_bytes(&b->key)))
-        begin_key(b, read);
-    if (buffer_failed(&b->key))
+    int step = shown_follow(&b->shown, read);
+    b->begun = b->begun && step != SHOWN_NEW_KEY;
+    if (step < 0)
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
-    else if (!read->tombstone && (b->expires_ms == 0 || b->expires_ms > now.wall_ms))
+    else if (shown_is_visible(&b->shown, read, now.wall_ms))
         write_record(b, now, read);
 }
 

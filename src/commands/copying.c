@@ -45,7 +45,7 @@ void copying_add_key(struct buffer *copy, struct store *s, const struct record *
 {
     struct parts parts;
     struct part part;
-    if (rec->holds <= RECORD_COUNT) {
+    if (!record_is_collection(rec)) {
         copying_add(copy, rec);
         return;
     }
@@ -65,14 +65,9 @@ bool copying_next(struct bytes *copy, struct record *rec)
     return size > 0;
 }
 
-static int write_record(struct replica *r, struct moment now, struct record *rec)
-{
-    return rec->kind == RECORD_KEY ? replica_write(r, now, rec) : replica_write_part(r, now, rec);
-}
-
 int copying_write(struct command_call *call, struct record *rec)
 {
-    int error = write_record(call->replica, call->now, rec);
+    int error = replica_write_copy(call->replica, call->now, rec);
     if (error == 0)
         call->written = rec->stamp;
     return error;
@@ -110,7 +105,7 @@ static bool find_old(struct copying *c, struct moment now, struct record *rec)
 {
     struct store *store = c->replica->store;
     struct bytes key = bytes_of(buffer_bytes(&c->keys).data, c->old_bytes);
-    if (!store_get_in(store, c->from, key, now.wall_ms, rec) || rec->holds <= RECORD_COUNT)
+    if (!store_get_in(store, c->from, key, now.wall_ms, rec) || !record_is_collection(rec))
         return false;
     uint64_t flushed = store_flushed(store, c->from);
     uint64_t life = record_since(rec) > flushed ? record_since(rec) : flushed;
@@ -183,7 +178,7 @@ static int copying_step(struct copying *c, struct moment now)
     if (buffer_failed(&c->step))
         return -ENOMEM;
     for (struct bytes rest = buffer_bytes(&c->step); copying_next(&rest, &rec);) {
-        int error = write_record(c->replica, now, &rec);
+        int error = replica_write_copy(c->replica, now, &rec);
         if (error != 0)
             return error;
         c->job.written = rec.stamp;
@@ -295,7 +290,7 @@ void command_copy_key(struct command_call *call, const struct record *rec,
                       const struct destination *to)
 {
     uint8_t from = call->database;
-    if (rec->holds > RECORD_COUNT) {
+    if (record_is_collection(rec)) {
         /* Both keys exist until the copy is complete. */
         uint64_t bytes = store_key_bytes(call->replica->store, rec);
         if (command_admits_memory(call, to->key, bytes, rec->expires_ms))

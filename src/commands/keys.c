@@ -256,9 +256,8 @@ static void keys_copy(struct command_call *call)
     else if (!command_read(call, call->words[1], &rec) ||
              (!replace && is_taken(call, 2, to.database)))
         reply_number(call->reply, 0);
-    else if ((to.database == 0 || !command_refuse_unstorable(call, RECORD_DATABASES)) &&
-             (rec.holds > RECORD_COUNT ||
-              command_admits(call, to.key, rec.value.size, rec.expires_ms)))
+    else if (record_is_collection(&rec) ||
+             command_admits(call, to.key, rec.value.size, rec.expires_ms))
         command_copy_key(call, &rec, &to);
 }
 
@@ -272,7 +271,7 @@ static void move_to_database(struct command_call *call)
         reply_error(call->reply, "source and destination objects are the same");
     else if (!command_use(call, call->words[1], &rec) || is_taken(call, 1, to.database))
         reply_number(call->reply, 0);
-    else if (to.database == 0 || !command_refuse_unstorable(call, RECORD_DATABASES))
+    else
         command_copy_key(call, &rec, &to);
 }
 

@@ -213,9 +213,7 @@ static void keyspace_count_keys(struct command_call *call)
 /* One record deletes all keys of a database. Their memory is freed step by step. */
 static bool flush_one(struct command_call *call, uint8_t database)
 {
-    struct record rec = {.database = database, .tombstone = true};
-    if (command_refuse_unstorable(call, record_features(&rec)))
-        return false;
+    struct record rec = {.database = database, .tombstone = true, .flush = true};
     int error = replica_write(call->replica, call->now, &rec);
     if (error != 0)
         reply_error(call->reply, "%s; not everything was deleted",
@@ -309,7 +307,7 @@ static void object_encoding(struct command_call *call)
 {
     struct record rec;
     if (find_object(call, &rec))
-        reply_value_text(call->reply, rec.holds <= RECORD_COUNT
+        reply_value_text(call->reply, !record_is_collection(&rec)
                                           ? encoding_of(rec.value)
                                           : encoding_of_parts(call->replica->store, &rec));
 }

@@ -221,7 +221,7 @@ static bool lcs_read(const struct command_call *call, size_t index, struct bytes
     struct record rec;
     bool found = command_read(call, call->words[index], &rec);
     *value = found ? rec.value : bytes_of(NULL, 0);
-    return !found || rec.holds <= RECORD_COUNT;
+    return !found || !record_is_collection(&rec);
 }
 
 static void find_common(struct command_call *call)

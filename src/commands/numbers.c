@@ -6,7 +6,6 @@
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -40,9 +39,9 @@ static void numbers_add(struct command_call *call, int64_t delta)
         return;
     }
     number += delta;
-    bool adds = call->replica->has_peers && versions_know(call->clients->mesh, RECORD_PARTS);
-    if (adds ? command_add_to_part(call, call->words[1], RECORD_COUNT, bytes_of(NULL, 0), delta)
-             : write_number(call, number, old.expires_ms))
+    if (call->replica->has_peers
+            ? command_add_to_part(call, call->words[1], RECORD_COUNT, bytes_of(NULL, 0), delta)
+            : write_number(call, number, old.expires_ms))
         reply_number(call->reply, number);
 }
 

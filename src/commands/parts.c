@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/peer/versions.h"
 
 #include <errno.h>
 
@@ -58,8 +59,7 @@ bool command_admits_part(struct command_call *call, struct bytes name, struct by
 
 bool command_admits_parts(struct command_call *call, struct bytes key, uint64_t bytes)
 {
-    unsigned features = RECORD_PARTS | (call->database != 0 ? RECORD_DATABASES : 0u);
-    return !command_refuse_unstorable(call, features) && command_admits_memory(call, key, bytes, 0);
+    return command_admits_memory(call, key, bytes, 0);
 }
 
 bool command_put_part(struct command_call *call, struct bytes key, enum record_kind kind,
@@ -136,17 +136,17 @@ bool command_insert(struct command_call *call, struct bytes key, struct parts *l
     return written;
 }
 
-/* A key without parts of its kind loses its expiry, and what another node has put there as another type. */
+/* A key without parts of its kind loses what another node has put there as another type. Its expiry stays for what other
+ * nodes add meanwhile, unless a member would give it to the next life of the key, as 0.1.0 does. */
 static int forget_key(struct command_call *call, struct bytes key)
 {
-    struct record rec = {.key = key, .database = call->database, .tombstone = true}, old;
-    bool more = command_look(call, key, &old);
-    if (!more &&
-        (!store_find_in(call->replica->store, call->database, key, &old) || old.expires_ms == 0))
+    struct record rec = {.key = key, .database = call->database, .tombstone = true}, other;
+    if (command_look(call, key, &other))
+        return replica_write(call->replica, call->now, &rec);
+    if (call->replica->has_peers &&
+        versions_know(call->clients->mesh, record_kinds[RECORD_EXPIRY].format))
         return 0;
-    if (!more)
-        rec.since = record_since(&old); /* what another node adds meanwhile stays */
-    return replica_write(call->replica, call->now, &rec);
+    return replica_clear_expiry(call->replica, call->now, &rec);
 }
 
 bool command_remove_part(struct command_call *call, struct bytes key, enum record_kind kind,

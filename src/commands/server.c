@@ -1,5 +1,6 @@
 /* Commands about the node. */
 #include "internal.h"
+#include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -7,13 +8,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The clock counts milliseconds, so the microseconds are multiples of 1000. */
+/* All commands of a turn have the same call->now. But limiters and queues tell requests apart by this reply. */
 static void tell_time(struct command_call *call)
 {
     char seconds[24], rest[24];
-    uint64_t ms = call->now.wall_ms;
-    snprintf(seconds, sizeof seconds, "%" PRIu64, ms / 1000);
-    snprintf(rest, sizeof rest, "%" PRIu64, ms % 1000 * 1000);
+    const struct node_host *host = &call->clients->host;
+    uint64_t us = host->wall_us != NULL ? host->wall_us(host->owner)
+                                        : call->now.wall_ms * 1000 + call->now.fraction_us;
+    snprintf(seconds, sizeof seconds, "%" PRIu64, us / 1000000);
+    snprintf(rest, sizeof rest, "%" PRIu64, us % 1000000);
     reply_list(call->reply, 2);
     reply_value_text(call->reply, seconds);
     reply_value_text(call->reply, rest);

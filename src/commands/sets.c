@@ -143,8 +143,6 @@ static void move_member(struct command_call *call)
         reply_number(call->reply, found);
         return;
     }
-    if (command_refuse_unstorable(call, RECORD_PARTS))
-        return;
     if (is_wanted(call, &to, name) &&
         !command_put_part(call, key, RECORD_MEMBER, name, bytes_of(NULL, 0)))
         return;

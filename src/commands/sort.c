@@ -171,7 +171,7 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
     if (!command_read(s->call, buffer_bytes(&s->key), &rec))
         return bytes_of(NULL, 0);
     if (p->field.size == 0)
-        return rec.holds <= RECORD_COUNT ? with_address(rec.value) : bytes_of(NULL, 0);
+        return !record_is_collection(&rec) ? with_address(rec.value) : bytes_of(NULL, 0);
     if (rec.holds != RECORD_FIELD)
         return bytes_of(NULL, 0);
     /* ALPHA keeps the values until all are read. */
@@ -376,7 +376,7 @@ static bool find_items(struct command_call *call, struct parts *parts)
     *parts = (struct parts){.store = call->replica->store, .kind = RECORD_ITEM};
     if (!command_read(call, call->words[1], &rec))
         return true;
-    if (rec.holds < RECORD_MEMBER) {
+    if (!record_is_collection(&rec) || rec.holds == RECORD_FIELD) {
         command_refuse_type(call, &rec);
         return false;
     }

@@ -24,7 +24,7 @@ static void get_many(struct command_call *call)
     reply_list(reply, call->word_count - 1);
     for (size_t i = 1; i < call->word_count; i++) {
         command_look_ahead(call, i);
-        if (command_read(call, call->words[i], &rec) && rec.holds <= RECORD_COUNT)
+        if (command_read(call, call->words[i], &rec) && !record_is_collection(&rec))
             reply_value(reply, rec.value);
         else
             reply_missing(reply);

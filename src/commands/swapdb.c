@@ -74,8 +74,6 @@ static void swap_databases(struct command_call *call)
         reply_error(call->reply, "DB index is out of range");
         return;
     }
-    if (first != second && command_refuse_unstorable(call, RECORD_DATABASES))
-        return;
     buffer_init(&one, call->replica->allocator);
     buffer_init(&two, call->replica->allocator);
     if (first != second) {

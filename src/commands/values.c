@@ -148,9 +148,7 @@ static bool admits_memory(struct command_call *call, const struct record *rec)
 
 static bool admits_record(struct command_call *call, const struct record *rec)
 {
-    return command_admits_value(call, rec->value.size) &&
-           (call->database == 0 || !command_refuse_unstorable(call, RECORD_DATABASES)) &&
-           admits_memory(call, rec);
+    return command_admits_value(call, rec->value.size) && admits_memory(call, rec);
 }
 
 bool command_admits(struct command_call *call, struct bytes key, uint64_t value_bytes,
@@ -167,18 +165,19 @@ bool command_admits_memory(struct command_call *call, struct bytes key, uint64_t
     return admits_memory(call, &rec);
 }
 
-/* Returns 1 if the key was deleted, 0 if there was none, or -ENOMEM. */
+/* Returns 1 if the key was deleted, 0 if there was none, or -ENOMEM. A write of the key can be on its way from a peer. */
 static int delete_key(struct command_call *call, struct bytes key)
 {
     struct record rec;
-    if (!command_look(call, key, &rec))
+    bool found = command_look(call, key, &rec);
+    if (!found && !call->replica->has_peers)
         return 0;
     rec = (struct record){.key = key, .database = call->database, .tombstone = true};
     int error = replica_write(call->replica, call->now, &rec);
     if (error != 0)
         return error;
     call->written = rec.stamp;
-    return 1;
+    return found;
 }
 
 static int put_record(struct command_call *call, struct record *rec)
@@ -259,25 +258,40 @@ bool command_rewrite(struct command_call *call, struct bytes key, struct bytes v
     return written;
 }
 
-bool command_change_expiry(struct command_call *call, const struct record *old, uint64_t expires_ms)
+/* Writes the key's own record again, with another expiry. Its life goes on, so its parts stay. */
+static bool change_own_expiry(struct command_call *call, const struct record *own,
+                              uint64_t expires_ms)
 {
-    struct replica *r = call->replica;
-    struct bytes key = call->words[1];
-    struct record base;
     struct buffer copy;
-    bool keeps_life = old->holds != 0 || versions_know(call->clients->mesh, RECORD_LIVES);
-    /* Only the key's own record changes. The fields of a hash and the shares of a counter stay as they are. */
-    CHECK(store_find_in(r->store, call->database, key, &base));
-    struct record rec = {.key = key,
-                         .expires_ms = expires_ms,
-                         .since = keeps_life ? replica_life(r, call->database, key) : 0,
-                         .database = call->database,
-                         .tombstone = base.tombstone};
-    bool copied = command_copy(call, base.value, &copy);
+    struct record rec = new_record(call, call->words[1], own->value, expires_ms);
+    rec.since = own->stamp != 0 ? record_since(own) : versions_life(call->clients->mesh, &rec);
+    rec.tombstone = own->tombstone;
+    bool copied = command_copy(call, own->value, &copy);
     rec.value = buffer_bytes(&copy);
     bool written = copied && put_or_answer(call, &rec);
     buffer_close(&copy);
     return written;
+}
+
+bool command_change_expiry(struct command_call *call, const struct record *old, uint64_t expires_ms)
+{
+    struct replica *r = call->replica;
+    struct record key = new_record(call, call->words[1], bytes_of(NULL, 0), expires_ms), own;
+    struct expiry x;
+    store_find_expiry(r->store, &key, &x);
+    if ((old->holds != 0 || x.is_part) && !record_expired(&key, call->now.wall_ms) &&
+        versions_know(call->clients->mesh, record_kinds[RECORD_EXPIRY].format)) {
+        if (replica_set_expiry(r, call->now, &key) != 0) {
+            reply_error(call->reply, OUT_OF_MEMORY_TEXT);
+            return false;
+        }
+        call->written = r->last_write;
+        CHECK(store_find_in(r->store, call->database, key.key, &own));
+        /* The value to which a counter adds would still expire by its own record. */
+        return own.tombstone || own.expires_ms == 0 || change_own_expiry(call, &own, 0);
+    }
+    CHECK(store_find_in(r->store, call->database, key.key, &own));
+    return change_own_expiry(call, &own, expires_ms);
 }
 
 int command_delete(struct command_call *call, struct bytes key)
@@ -297,10 +311,7 @@ bool command_use(const struct command_call *call, struct bytes key, struct recor
 
 const char *command_type(const struct record *rec)
 {
-    static const char *const types[] = {
-        [RECORD_KEY] = "string", [RECORD_COUNT] = "string", [RECORD_FIELD] = "hash",
-        [RECORD_MEMBER] = "set", [RECORD_ITEM] = "list",    [RECORD_SCORE] = "zset"};
-    return types[rec->holds];
+    return record_kinds[rec->holds].type;
 }
 
 void command_refuse_type(struct command_call *call, const struct record *rec)

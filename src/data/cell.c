@@ -100,6 +100,17 @@ static uint64_t shifted_since(const struct stamp_shift *shift, uint64_t since, u
     return moved < stamp ? moved : stamp;
 }
 
+/* A node that only repeats an expiry has not added to its own clock. */
+static void shift_expiry(uint8_t *value, uint64_t since, const struct stamp_shift *shift)
+{
+    struct expiry x;
+    expiry_read(&x, bytes_of(value, EXPIRY_VALUE_BYTES));
+    if (since > shift->after)
+        x.expires_ms = expiry_shifted(x.expires_ms, shift);
+    x.begun = shifted_since(shift, x.begun, stamp_shifted(shift, since));
+    expiry_write(&x, value);
+}
+
 uint64_t cell_shift(uint8_t *at, size_t size, const struct stamp_shift *shift, uint32_t origin)
 {
     struct cell c;
@@ -119,6 +130,8 @@ uint64_t cell_shift(uint8_t *at, size_t size, const struct stamp_shift *shift, u
             at[1] = (uint8_t)origin;
         moved++;
     }
+    if (c.kind == RECORD_EXPIRY && c.stamp > shift->after)
+        shift_expiry(at + (c.value.data - at), c.since, shift);
     uint8_t *tally = at + (c.value.data - at);
     for (unsigned i = 0; c.counted && i < tally_count(c.value); i++) {
         struct share share = tally_share(c.value, i);

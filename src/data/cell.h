@@ -24,24 +24,19 @@ enum cell_flag {
 };
 #define CELL_KIND_SHIFT 4
 
-/* The place of a part among the others of its key: first its kind, then the hash of its name. Items and ranks
+/* The place of a part among the others of its key: first that of its kind, then the hash of its name. Items and ranks
  * are in the order of their names, which have at least 8 bytes. */
 #define PART_ORDER_BITS 60u
 
 static inline uint64_t part_order_of(uint8_t kind, uint64_t place)
 {
-    return (uint64_t)kind << PART_ORDER_BITS | place >> (64 - PART_ORDER_BITS);
-}
-
-static inline bool part_has_name_order(uint8_t kind)
-{
-    return kind == RECORD_ITEM || kind == RECORD_RANK;
+    return (uint64_t)record_kinds[kind].place << PART_ORDER_BITS | place >> (64 - PART_ORDER_BITS);
 }
 
 static inline uint64_t part_order(uint8_t kind, struct bytes name)
 {
-    return part_order_of(kind, part_has_name_order(kind) ? __builtin_bswap64(get_u64(name.data))
-                                                         : hash_key(name));
+    return part_order_of(kind, record_kinds[kind].name_order ? __builtin_bswap64(get_u64(name.data))
+                                                             : hash_key(name));
 }
 
 struct cell {

@@ -89,7 +89,7 @@ uint64_t clock_stamp_ms(struct clock *c, struct moment now)
 
 uint64_t clock_stamp(struct clock *c, struct moment now)
 {
-    return stamp_next(&c->stamps, clock_stamp_ms(c, now));
+    return stamp_next(&c->stamps, clock_stamp_ms(c, now), now.fraction_us);
 }
 
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due)

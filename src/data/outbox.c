@@ -40,3 +40,9 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec)
         outbox_note(o, rec->stamp);
     return bytes_of(at, size);
 }
+
+void outbox_take_back(struct outbox *o, struct bytes last)
+{
+    buffer_truncate(&o->batch, buffer_size(&o->batch) - last.size);
+    o->records--;
+}

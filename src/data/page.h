@@ -59,10 +59,10 @@ static inline struct bytes page_cell(struct page *p, uint32_t offset)
     return bytes_of(p->cells + offset, cell_size(p->cells + offset));
 }
 
-/* True if the first cell belongs to a sorted set. */
+/* True if the last cell belongs to a sorted set. */
 static inline bool page_is_sorted(const struct page *p)
 {
-    return p->cells[0] >> CELL_KIND_SHIFT >= RECORD_SCORE;
+    return p->used > 0 && record_kinds[p->cells[p->last] >> CELL_KIND_SHIFT].is_sorted;
 }
 
 static inline size_t page_bytes_max(const struct page *p)

@@ -21,9 +21,9 @@ uint64_t parts_count(struct parts *parts)
         parts->count = tree_count(parts->root);
     } else {
         struct tree t = tree_of(parts);
-        parts->first = tree_rank_from(&t, (uint64_t)parts->kind << PART_ORDER_BITS);
-        parts->count =
-            tree_rank_from(&t, (uint64_t)(parts->kind + 1) << PART_ORDER_BITS) - parts->first;
+        uint64_t first = part_order_of((uint8_t)parts->kind, 0);
+        parts->first = tree_rank_from(&t, first);
+        parts->count = tree_rank_from(&t, first + (UINT64_C(1) << PART_ORDER_BITS)) - parts->first;
     }
     parts->counted = true;
     return parts->count;
@@ -111,8 +111,8 @@ uint64_t parts_rank(struct parts *parts, uint64_t position)
 {
     struct tree t = tree_of(parts);
     parts_count(parts);
-    return tree_rank_from(&t, (uint64_t)parts->kind << PART_ORDER_BITS |
-                                  position << (PART_ORDER_BITS - PARTS_POSITION_BITS)) -
+    return tree_rank_from(
+               &t, part_order_of((uint8_t)parts->kind, position << (64 - PARTS_POSITION_BITS))) -
            parts->first;
 }
 

@@ -60,6 +60,15 @@ static uint8_t *put_part(const struct record *rec, uint8_t *at)
     return at + rec->part.size;
 }
 
+static bool expiry_is_valid(const struct record *rec)
+{
+    struct expiry x;
+    if (rec->value.size != EXPIRY_VALUE_BYTES)
+        return false;
+    expiry_read(&x, rec->value);
+    return x.expires_ms <= RECORD_EXPIRES_MAX && x.begun <= rec->stamp;
+}
+
 /* Takes the part from the front of the value. False if it is malformed. */
 static bool take_part(struct record *rec)
 {
@@ -69,14 +78,17 @@ static bool take_part(struct record *rec)
     bool share = (at[0] & PART_IS_SHARE) != 0;
     size_t head = RECORD_PART_HEAD + (share ? RECORD_SHARE_BYTES : 0), size = get_u32(at + 1);
     rec->kind = (uint8_t)(at[0] & ~PART_IS_SHARE);
-    if (rec->kind == RECORD_KEY || rec->kind > RECORD_KIND_MAX || size > RECORD_PART_BYTES_MAX ||
-        rec->value.size < head || rec->value.size - head < size)
+    if (rec->kind == RECORD_KEY || rec->kind >= KINDS || record_kinds[rec->kind].format == 0 ||
+        size > RECORD_PART_BYTES_MAX || rec->value.size < head || rec->value.size - head < size)
         return false;
     rec->share = share ? get_u64(at + RECORD_PART_HEAD) : 0;
     rec->part = bytes_of(at + head, size);
     rec->value = bytes_after(rec->value, head + size);
-    if ((share && rec->share == 0) || (rec->kind == RECORD_ITEM && size < POSITION_BYTES))
+    if ((share && (rec->share == 0 || record_kinds[rec->kind].merge == KIND_NEWEST_WINS)) ||
+        (rec->kind == RECORD_ITEM && size < POSITION_BYTES))
         return false;
+    if (rec->kind == RECORD_EXPIRY && !rec->tombstone)
+        return size == 0 && expiry_is_valid(rec);
     if (rec->kind == RECORD_SCORE && !share && !rec->tombstone)
         return score_is_valid(rec->value);
     return rec->tombstone ? rec->value.size == 0 : !share || rec->value.size == sizeof(uint64_t);
@@ -85,7 +97,7 @@ static bool take_part(struct record *rec)
 void record_encode(const struct record *rec, uint8_t *at)
 {
     CHECK(rec->key.size <= RECORD_KEY_BYTES_MAX);
-    CHECK(rec->key.size >= 1 || (rec->tombstone && rec->kind == RECORD_KEY));
+    CHECK(rec->tombstone || !(rec->flush || rec->drop));
     CHECK(rec->value.size <= RECORD_VALUE_BYTES_MAX);
     CHECK(rec->stamp != 0 && rec->origin != 0); /* record_decode() refuses these */
     CHECK(!rec->tombstone || rec->value.size == 0);
@@ -100,7 +112,9 @@ void record_encode(const struct record *rec, uint8_t *at)
     at[AT_FLAGS] = (uint8_t)((rec->tombstone ? RECORD_TOMBSTONE : 0) |
                              (rec->expires_ms != 0 ? RECORD_EXPIRES : 0) |
                              (rec->since != 0 ? RECORD_SINCE : 0) |
-                             (rec->kind != RECORD_KEY ? RECORD_PART : 0));
+                             (rec->kind != RECORD_KEY ? RECORD_PART : 0) |
+                             (rec->key.size == 0 && !rec->flush ? RECORD_EMPTY_KEY : 0) |
+                             (rec->drop ? RECORD_DROP : 0));
     at[AT_DATABASE] = rec->database;
     put_u64(at + AT_STAMP, rec->stamp);
     put_u64(at + AT_ORIGIN, rec->origin);
@@ -146,10 +160,12 @@ uint64_t record_stamp_at(const uint8_t *from)
     return get_u64(from + AT_STAMP);
 }
 
-static bool flags_are_valid(uint8_t flags)
+static bool flags_are_valid(uint8_t flags, size_t key_bytes)
 {
-    return flags < 2 * RECORD_PART &&
-           (flags & (RECORD_PART | RECORD_EXPIRES)) != (RECORD_PART | RECORD_EXPIRES);
+    bool is_empty = (flags & RECORD_EMPTY_KEY) != 0, is_flush = flags == RECORD_TOMBSTONE;
+    return flags < 2 * RECORD_DROP && (key_bytes == 0 ? is_empty || is_flush : !is_empty) &&
+           (flags & (RECORD_PART | RECORD_EXPIRES)) != (RECORD_PART | RECORD_EXPIRES) &&
+           (flags & (RECORD_DROP | RECORD_TOMBSTONE)) != RECORD_DROP;
 }
 
 int64_t record_decode(struct record *rec, struct bytes from)
@@ -163,10 +179,11 @@ int64_t record_decode(struct record *rec, struct bytes from)
     *rec = (struct record){.stamp = get_u64(at + AT_STAMP),
                            .origin = get_u64(at + AT_ORIGIN),
                            .database = at[AT_DATABASE],
-                           .tombstone = (flags & RECORD_TOMBSTONE) != 0};
+                           .tombstone = (flags & RECORD_TOMBSTONE) != 0,
+                           .flush = key_bytes == 0 && flags == RECORD_TOMBSTONE,
+                           .drop = (flags & RECORD_DROP) != 0};
     /* Checked first: with a damaged size, the caller would wait forever for the rest. */
-    if (!flags_are_valid(flags) || (key_bytes == 0 && flags != RECORD_TOMBSTONE) ||
-        value_bytes > RECORD_VALUE_BYTES_MAX ||
+    if (!flags_are_valid(flags, key_bytes) || value_bytes > RECORD_VALUE_BYTES_MAX ||
         (rec->tombstone && (flags & RECORD_PART) == 0 && value_bytes != 0) || rec->stamp == 0 ||
         rec->stamp > STAMP_MAX || rec->origin == 0)
         return -EBADMSG;

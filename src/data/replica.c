@@ -1,8 +1,6 @@
 /* Merges records, and passes them to the outbox and the backlog. */
 #include "kv/data/replica.h"
 
-#include "tally.h"
-
 #include "kv/base/check.h"
 
 #include <errno.h>
@@ -61,7 +59,10 @@ unsigned replica_refusals(const struct replica *r, struct moment now)
 int replica_restore_record(struct replica *r, const struct record *rec)
 {
     CHECK(r->last_write == 0); /* this run has not written yet */
-    int outcome = store_merge(r->store, rec, false);
+    /* A node without peers drops the tombstone of a part as it writes it: see merge_own(). */
+    int outcome = rec->drop && rec->kind == RECORD_KEY ? 0 : store_merge(r->store, rec, false);
+    if (outcome >= 0 && rec->drop)
+        outcome = store_drop(r->store, rec);
     if (outcome < 0)
         return outcome;
     stamp_observe(&r->clock.stamps, rec->stamp);
@@ -88,7 +89,7 @@ int replica_restore(struct replica *r, const struct vector *vector, const struct
 
 void replica_continue(struct replica *r, uint64_t share_run)
 {
-    CHECK(r->last_write == 0 && share_run != 0);
+    CHECK(share_run != 0);
     r->share_run = share_run;
     r->share = hash_mix(share_run, hash_key(bytes_text(r->config.name))) | 1; /* 0 = no share */
 }
@@ -121,7 +122,7 @@ static inline int merge(struct replica *r, const struct record *rec, bool covere
     int outcome = store_merge(r->store, rec, covered);
     if (outcome == STORE_MERGED && r->outbox.open)
         *encoded = outbox_append(&r->outbox, rec);
-    if (r->awaited.count > 0 && rec->kind >= RECORD_ITEM && !rec->tombstone)
+    if (r->awaited.count > 0 && record_kinds[rec->kind].wakes && !rec->tombstone)
         awaited_note(&r->awaited, rec->database, rec->key);
     return outcome;
 }
@@ -157,14 +158,15 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
         now.mono_ms - r->started.mono_ms < r->config.max_clock_drift_ms ||
         vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
         return merge(r, rec, false, encoded);
+    struct record dropped = *rec;
+    dropped.drop = true;
     store_forget_removed(r->store, true);
-    int outcome = merge(r, rec, false, encoded);
+    int outcome = merge(r, &dropped, false, encoded);
     store_forget_removed(r->store, false);
     return outcome;
 }
 
-/* expires: for a part; its key may have an expiry. */
-static int write_record(struct replica *r, struct moment now, struct record *rec, bool expires)
+int replica_write(struct replica *r, struct moment now, struct record *rec)
 {
     CHECK(!r->loading); /* the disk may have a newer record of the key */
     rec->origin = r->origin;
@@ -172,8 +174,10 @@ static int write_record(struct replica *r, struct moment now, struct record *rec
     if (rec->kind == RECORD_ITEM && rec->part.size < POSITION_BYTES)
         rec->part = position_of_push((enum position_end)rec->part.size, rec->stamp, rec->origin,
                                      r->position);
-    if (expires && rec->since == 0)
-        rec->since = store_part_since(r->store, rec);
+    if (rec->since != 0 && rec->since < store_flushed(r->store, rec->database))
+        rec->since = store_flushed(r->store, rec->database);
+    if (rec->since >= rec->stamp)
+        rec->since = 0;
     struct bytes encoded;
     int outcome = merge_own(r, now, rec, &encoded);
     if (outcome < 0)
@@ -188,69 +192,25 @@ static int write_record(struct replica *r, struct moment now, struct record *rec
     /* The vector already contains this node's origin, so this needs no memory. */
     CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);
     r->last_write = rec->stamp;
-    if (rec->since != 0)
-        r->last_since = rec->stamp;
     r->written_bytes += record_bytes(rec);
     return 0;
 }
 
-int replica_write(struct replica *r, struct moment now, struct record *rec)
+/* The record is encoded first, because the drop frees its key. */
+int replica_drop(struct replica *r, const struct record *tombstone)
 {
-    return write_record(r, now, rec, rec->kind != RECORD_KEY);
-}
-
-/* Ends a key that has expired, so that what begins now is not hidden with it. All nodes that do this write the
- * same `since`. So none of them ends what another one has begun. *expires: out, whether the key has an expiry. */
-static int end_expired(struct replica *r, struct moment now, const struct record *part,
-                       bool *expires)
-{
-    struct record key;
-    *expires = store_find_in(r->store, part->database, part->key, &key) && key.expires_ms != 0;
-    if (!*expires || !record_expired(&key, now.wall_ms))
-        return 0;
-    struct record end = {
-        .key = part->key, .database = part->database, .since = record_end(&key), .tombstone = true};
-    return replica_write(r, now, &end);
-}
-
-int replica_write_part(struct replica *r, struct moment now, struct record *rec)
-{
-    CHECK(rec->kind != RECORD_KEY);
-    bool expires;
-    int error = end_expired(r, now, rec, &expires);
-    return error == 0 ? write_record(r, now, rec, expires) : error;
-}
-
-int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta)
-{
-    uint8_t sum[RECORD_SHARE_BYTES];
-    struct record old;
-    bool expires;
-    rec->share = r->share;
-    int error = end_expired(r, now, rec, &expires);
+    struct record dropped = *tombstone;
+    dropped.drop = true;
+    if (!r->outbox.open)
+        return store_drop(r->store, tombstone);
+    int error = outbox_reserve(&r->outbox, record_bytes(&dropped));
     if (error != 0)
         return error;
-    bool goes_on = store_find_share(r->store, rec, &old);
-    rec->since = goes_on ? record_since(&old) : 0;
-    put_u64(sum, tally_add(rec->kind, goes_on ? get_u64(old.value.data) : 0, (uint64_t)delta));
-    rec->value = bytes_of(sum, sizeof sum);
-    error = write_record(r, now, rec, expires);
-    rec->value = bytes_of(NULL, 0);
+    struct bytes encoded = outbox_append(&r->outbox, &dropped);
+    error = store_drop(r->store, tombstone);
+    if (error != 0)
+        outbox_take_back(&r->outbox, encoded);
     return error;
-}
-
-/* A key without a record of its own has begun after everything that was dropped here, and all that began before
- * that is here. So no other node has an older part, or a newer tombstone, that this one does not know. */
-uint64_t replica_life(const struct replica *r, uint8_t database, struct bytes key)
-{
-    struct record rec = {.key = key, .database = database};
-    if (store_find_in(r->store, database, key, &rec) && rec.stamp != 0)
-        return record_since(&rec);
-    uint64_t settled = vector_greatest(&r->dropped, UINT64_MAX);
-    uint64_t oldest = store_parts_oldest(r->store, &rec);
-    uint64_t flushed = store_flushed(r->store, database);
-    uint64_t life = settled == 0 ? 1 : settled < oldest ? settled : oldest;
-    return life > flushed ? life : flushed;
 }
 
 /* True if the node's vector covers the record. During a delta, the sender's vector counts, too. */

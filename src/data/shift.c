@@ -77,7 +77,6 @@ uint64_t shift_apply(struct replica *r, struct moment now, const struct stamp_sh
     r->origin = shift->origin;
     r->unconfirmed_stamp = stamp_shifted(shift, r->unconfirmed_stamp);
     r->last_write = stamp_shifted(shift, r->last_write);
-    r->last_since = 0; /* the backlog is emptied below */
     r->acks_wanted = stamp_shifted(shift, r->acks_wanted);
     r->clock.stamps.last = stamp_shifted(shift, r->clock.stamps.last);
     /* Stamps that were right stay where they are, which can be above the moved ones. */

@@ -1,4 +1,4 @@
-/* Adds up the shares of counters. */
+/* Follows the keys of a backup, and adds up the shares of counters. */
 #include "kv/data/shown.h"
 
 #include "tally.h"
@@ -11,6 +11,7 @@ void shown_init(struct shown *s, struct allocator *allocator)
     buffer_init(&s->name, allocator);
     buffer_init(&s->tally, allocator);
     buffer_init(&s->base, allocator);
+    buffer_init(&s->key, allocator);
 }
 
 void shown_close(struct shown *s)
@@ -18,7 +19,42 @@ void shown_close(struct shown *s)
     buffer_close(&s->name);
     buffer_close(&s->tally);
     buffer_close(&s->base);
+    buffer_close(&s->key);
 }
+
+/* --- keys ---------------------------------------------------------------------------------- */
+
+/* A key begins with its own record or its expiry part, if it has one. Its other parts follow. */
+int shown_follow(struct shown *s, const struct record *rec)
+{
+    struct bytes key = buffer_bytes(&s->key);
+    struct expiry x;
+    if (rec->flush || (rec->kind != RECORD_KEY && rec->tombstone))
+        return SHOWN_SAME_KEY;
+    bool same = key.size > 0 && key.data[0] == rec->database &&
+                bytes_equal(bytes_after(key, 1), rec->key) &&
+                (rec->kind != RECORD_KEY || s->after_expiry);
+    s->after_expiry = rec->kind == RECORD_EXPIRY;
+    if (!same) {
+        buffer_truncate(&s->key, 0);
+        buffer_append(&s->key, bytes_of(&rec->database, 1));
+        buffer_append(&s->key, rec->key);
+        s->expires_ms = rec->expires_ms;
+    }
+    if (rec->kind == RECORD_EXPIRY) {
+        expiry_read(&x, rec->value);
+        s->expires_ms = x.expires_ms;
+    }
+    return buffer_failed(&s->key) ? -ENOMEM : same ? SHOWN_SAME_KEY : SHOWN_NEW_KEY;
+}
+
+bool shown_is_visible(const struct shown *s, const struct record *rec, uint64_t wall_ms)
+{
+    return !rec->tombstone && rec->kind != RECORD_EXPIRY &&
+           (s->expires_ms == 0 || s->expires_ms > wall_ms);
+}
+
+/* --- values -------------------------------------------------------------------------------- */
 
 /* Begins with 0 if the record is not about the same value as the one before. False if out of memory. */
 static bool begin_value(struct shown *s, const struct record *rec)

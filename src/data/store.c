@@ -61,8 +61,10 @@ int store_merge(struct store *s, const struct record *rec, bool covered)
         return store_merge_late(s, rec);
     if (rec->kind != RECORD_KEY)
         return store_merge_part(s, rec, covered);
-    if (rec->key.size == 0)
+    if (rec->flush)
         return store_merge_flush(s, rec);
+    if (rec->key.size == 0)
+        store_note_format(s, rec);
     store_locate(s, rec->database, rec->key, &at);
     struct record old; /* without an entry, it counts like a tombstone */
     old.tombstone = true;
@@ -92,8 +94,6 @@ int store_merge(struct store *s, const struct record *rec, bool covered)
             return error;
     }
     /* rec may have pointed into the old entry, so only its numbers are used from here on. */
-    if (rec->database != 0)
-        s->features |= RECORD_DATABASES;
     count_keys(s, rec, &old);
     store_count_in(s, &at, rec);
     return STORE_MERGED;
@@ -170,29 +170,6 @@ struct store_pin *store_pin(struct store *s, const struct record *rec)
     struct entry *e = store_find_entry(s, rec->database, rec->key);
     CHECK(e != NULL);
     return store_pin_entry(s, e);
-}
-
-void store_drop_tombstone(struct store *s, const struct record *tombstone)
-{
-    struct record found;
-    struct place at;
-    if (tombstone->kind != RECORD_KEY) {
-        store_drop_dead(s, tombstone);
-        return;
-    }
-    store_locate(s, tombstone->database, tombstone->key, &at);
-    if (at.entry == NULL)
-        return;
-    entry_record(at.entry, s->forest.origins, &found);
-    if (!found.tombstone || found.stamp != tombstone->stamp || found.origin != tombstone->origin)
-        return;
-    if ((at.entry->size_and_flags & ENTRY_PARTS) != 0) {
-        store_drop_over_parts(s, &at);
-        return;
-    }
-    store_count_out(s, &at, &found);
-    store_chunks_remove(s, at.partition, at.slot);
-    store_entry_free(s, at.entry);
 }
 
 static void free_table(struct store *s, struct partition *p)

@@ -132,14 +132,14 @@ static struct entry **next_slot(struct store_cursor *c, const struct partition *
     return NULL;
 }
 
-/* Returns the next key that no flush has ended, or NULL at the end. It passes the others, which is much faster than
- * to free them. Only a purge shows what is left of a key with parts. */
-static struct entry *next_key(struct store_cursor *c)
+/* It is much faster to pass the keys that a flush has ended than to free them. Only a purge shows what is left of a key
+ * with parts. */
+struct entry *store_cursor_next_entry(struct store_cursor *c)
 {
     struct store *s = c->store;
     struct partition *p = &s->partitions[c->partition];
     struct entry **slot;
-    while ((slot = next_slot(c, p)) != NULL) {
+    while (!c->past_keys && (slot = next_slot(c, p)) != NULL) {
         if (!store_is_unpurged(s, c->partition) || !store_is_flushed(s, *slot))
             return *slot;
         uint32_t keys = p->keys;
@@ -150,6 +150,20 @@ static struct entry *next_key(struct store_cursor *c)
             return *slot;
     }
     return NULL;
+}
+
+bool store_cursor_next_dead(struct store_cursor *c, struct record *rec)
+{
+    struct store *s = c->store;
+    if (!c->past_keys) {
+        c->past_keys = true;
+        c->number = 0;
+        c->left = UINT32_MAX;
+    }
+    struct entry **slot = s->dead == NULL ? NULL : next_slot(c, &s->dead[c->partition]);
+    if (slot != NULL)
+        store_read_dead(s, *slot, rec);
+    return slot != NULL;
 }
 
 /* --- the parts of a key -------------------------------------------------------------------- */
@@ -287,7 +301,8 @@ static bool next_part(struct store_cursor *c, struct record *rec)
     while (e != NULL && (known || find_part_again(c, e))) {
         struct page *p = c->page;
         cell_read(page_cell(p, c->offset), &cell);
-        if (cell.kind == RECORD_RANK) /* all that follow are no records */
+        if (record_kinds[cell.kind].format ==
+            0) /* this cell is no record, nor are those that follow */
             return false;
         cell.name = cell_full_name(page_cell(p, c->offset), c->store->forest.origins, c->position);
         c->entry = e;
@@ -349,13 +364,9 @@ bool store_cursor_next(struct store_cursor *c, struct record *rec)
         if (c->in_parts && next_part(c, rec))
             return true;
         c->in_parts = false;
-        struct entry *e = next_key(c);
-        if (e == NULL) {
-            c->past_keys = true;
-            c->number = 0;
-            c->left = UINT32_MAX;
+        struct entry *e = store_cursor_next_entry(c);
+        if (e == NULL)
             break;
-        }
         if ((e->size_and_flags & ENTRY_PARTS) != 0 && !enter_parts(c, e))
             continue;
         if (e->stamp != 0) {
@@ -365,20 +376,17 @@ bool store_cursor_next(struct store_cursor *c, struct record *rec)
             return true;
         }
     }
-    struct entry **slot = s->dead == NULL ? NULL : next_slot(c, &s->dead[c->partition]);
-    if (slot == NULL)
-        return c->partition == STORE_FLUSH_PARTITION && store_next_flush(s, &c->flush, rec);
-    store_read_dead(s, *slot, rec);
-    return true;
+    return store_cursor_next_dead(c, rec) ||
+           (c->partition == STORE_FLUSH_PARTITION && store_next_flush(s, &c->flush, rec));
 }
 
 bool store_cursor_next_key(struct store_cursor *c, struct record *rec)
 {
-    struct entry *e = next_key(c);
+    struct entry *e = store_cursor_next_entry(c);
     if (e == NULL)
         return false;
     entry_record(e, c->store->forest.origins, rec);
     if ((e->size_and_flags & ENTRY_PARTS) != 0)
-        store_show_parts(e, rec);
+        store_show_parts(c->store, e, rec);
     return true;
 }

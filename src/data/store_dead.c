@@ -59,15 +59,18 @@ struct entry **store_dead_find(struct store *s, const struct record *part)
                                              buffer_bytes(&s->name));
 }
 
-void store_drop_dead(struct store *s, const struct record *tombstone)
+int store_drop_dead(struct store *s, const struct record *tombstone)
 {
     struct record found;
-    struct entry **slot = store_dead_name(s, tombstone) ? store_dead_find(s, tombstone) : NULL;
+    if (!store_dead_name(s, tombstone))
+        return -ENOMEM;
+    struct entry **slot = store_dead_find(s, tombstone);
     if (slot == NULL)
-        return;
+        return 0;
     store_read_dead(s, *slot, &found);
     if (found.stamp == tombstone->stamp && found.origin == tombstone->origin)
         store_dead_remove(s, store_dead_partition(s, tombstone), slot);
+    return 0;
 }
 
 static bool make_dead_partitions(struct store *s)

@@ -21,7 +21,8 @@ struct entry *store_entry_new(struct store *s, const struct record *rec, uint32_
         return NULL;
     e->used_s = 0;
     entry_write(e, rec, origin_index, flags);
-    memcpy((uint8_t *)e + entry_head(flags), rec->key.data, rec->key.size);
+    if (rec->key.size > 0)
+        memcpy((uint8_t *)e + entry_head(flags), rec->key.data, rec->key.size);
     return e;
 }
 

@@ -18,7 +18,7 @@
 
 struct entry {
     uint64_t stamp;
-    uint32_t used_s; /* Unix time of the last read, 0 = none */
+    uint32_t used_s; /* Unix time of the last read, 0 = none; see also entry_emptied() */
     uint8_t key_bytes; /* with ENTRY_WIDE: the lowest 8 bits */
     uint8_t origin; /* the same of the origin's index in the store */
     uint16_t size_and_flags; /* value size, but with ENTRY_WIDE only flags */
@@ -115,7 +115,7 @@ static inline size_t entry_bytes(const struct entry *e)
 static inline bool entry_same_bytes(const uint8_t *a, const uint8_t *b, size_t size)
 {
     if (size < 8 || size > 16)
-        return memcmp(a, b, size) == 0;
+        return size == 0 || memcmp(a, b, size) == 0;
     const uint8_t *a_end = a + size - 8, *b_end = b + size - 8;
     return ((get_u64(a) ^ get_u64(b)) | (get_u64(a_end) ^ get_u64(b_end))) == 0;
 }
@@ -162,6 +162,7 @@ static inline void entry_record(const struct entry *e, const uint64_t *origins, 
     rec->database = entry_database(e);
     rec->tombstone = (flags & ENTRY_TOMBSTONE) != 0;
     rec->kind = rec->holds = 0;
+    rec->flush = rec->drop = false;
 }
 
 /* Returns true if entry_write() can put a record of the same key into this entry. */

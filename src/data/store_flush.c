@@ -27,7 +27,8 @@ bool store_next_flush(const struct store *s, uint32_t *database, struct record *
     *rec = (struct record){.stamp = f->stamp,
                            .origin = f->origin,
                            .database = (uint8_t)(*database)++,
-                           .tombstone = true};
+                           .tombstone = true,
+                           .flush = true};
     return true;
 }
 
@@ -57,7 +58,6 @@ int store_merge_flush(struct store *s, const struct record *rec)
     f->removed.live += d->live;
     f->removed.expiring += d->expiring;
     *d = (struct store_database){0};
-    s->features |= record_features(rec);
     s->flushes++;
     store_begin_purge(s);
     partition_note_stamp(&s->partitions[STORE_FLUSH_PARTITION], rec->stamp);
@@ -75,37 +75,16 @@ static bool purge_over_parts(struct store *s, struct place *at, const struct flu
 {
     struct merge m;
     merge_begin(&m, s, at, &(struct record){0});
-    bool ends = tree_sum(&m.tree).newest < f->stamp, has_record = m.base.stamp != 0, done = true;
-    if (!has_record && !ends) {
-        /* It may have had a record that is newer than the flush, and was dropped. */
-        done = merge_reserve_trim(&m, f->stamp) == 0;
-        if (done)
-            merge_trim(&m, f->stamp);
-    }
-    if (ends) {
-        struct sum sum = merge_sum_parts(&m);
+    bool all = tree_sum(&m.tree).newest < f->stamp;
+    bool done = all || (merge_reserve_trim(&m, f->stamp) == 0 && merge_forget_base(&m) == 0);
+    if (done)
+        merge_end_parts(&m, f->stamp, all);
+    if (all) { /* merge_end() removes the entry. This needs no memory */
         merge_count_base(&m, false);
-        merge_count_parts(&m, &sum, &SUM_EMPTY);
-        tree_clear(&m.tree);
         m.base.stamp = 0;
     }
-    struct record gone = {.key = m.base.key,
-                          .stamp = f->stamp,
-                          .origin = f->origin,
-                          .database = m.base.database,
-                          .tombstone = true};
     merge_end(&m);
-    if (ends || !has_record)
-        return ends || done;
-    if (store_merge_over_parts(s, at, &gone, false) != STORE_MERGED)
-        return false;
-    /* The tombstone would beat a record with the same stamp, which the flush does not end. */
-    at->entry = *at->slot;
-    merge_begin(&m, s, at, &(struct record){0});
-    entry_forget(at->entry);
-    entry_record(at->entry, s->forest.origins, &m.base);
-    merge_end(&m);
-    return true;
+    return done;
 }
 
 bool store_is_flushed(const struct store *s, const struct entry *e)
@@ -130,11 +109,7 @@ bool store_purge_key(struct store *s, struct partition *p, struct entry **slot)
     if ((at.entry->size_and_flags & ENTRY_PARTS) != 0) {
         purged = purge_over_parts(s, &at, f);
     } else {
-        d->live -= !rec.tombstone;
-        d->expiring -= !rec.tombstone && rec.expires_ms != 0;
-        store_count_out(s, &at, &rec);
-        store_chunks_remove(s, p, slot);
-        store_entry_free(s, at.entry);
+        store_remove_entry(s, &at, &rec);
     }
     f->removed.live -= before.live - d->live;
     f->removed.expiring -= before.expiring - d->expiring;

@@ -97,7 +97,7 @@ struct store {
     uint64_t hash_seed;
     uint64_t tombstones, parts;
     uint64_t parts_added; /* ever */
-    unsigned features; /* enum record_feature: what the merged records have needed */
+    unsigned format; /* see store_format() */
     struct store_database databases[STORE_DATABASES];
     struct forest forest; /* parts, origins by index, and the memory of all but the origins */
     uint64_t tombstone_memory; /* the part of this memory for tombstones */
@@ -381,16 +381,47 @@ store_count_in(struct store *s, const struct place *at, const struct record *rec
     partition_note_stamp(at->partition, rec->stamp);
 }
 
+/* Removes an entry without parts. rec: its record. */
+static inline void store_remove_entry(struct store *s, const struct place *at,
+                                      const struct record *rec)
+{
+    struct store_database *d = &s->databases[rec->database];
+    d->live -= !rec->tombstone;
+    d->expiring -= !rec->tombstone && rec->expires_ms != 0;
+    store_count_out(s, at, rec);
+    store_chunks_remove(s, at->partition, at->slot);
+    store_entry_free(s, at->entry);
+}
+
+static inline void store_note_format(struct store *s, const struct record *rec)
+{
+    if (s->format < record_format(rec))
+        s->format = record_format(rec);
+}
+
 /* --- keys with parts: the files that include store_merge.h --------------------------------- */
 
 /* In the place of the root, which is aligned. */
 #define PARTS_HIDDEN  1u
 #define PARTS_TRIMMED 2u
-#define PARTS_FLAGS   UINT64_C(3)
+#define PARTS_EXPIRY  4u /* the tree may have a RECORD_EXPIRY */
+#define PARTS_FLAGS   UINT64_C(7)
 
 static inline uint64_t entry_slot(struct entry *e)
 {
     return (e->size_and_flags & ENTRY_PARTS) == 0 ? 0 : get_u64(entry_parts(e));
+}
+
+static inline bool entry_has_expiry_part(struct entry *e)
+{
+    return (entry_slot(e) & PARTS_EXPIRY) != 0;
+}
+
+/* Of a key that has only an expiry: returns a stamp after the removal of its last element. Clients cannot use such a
+ * key, so the time of its last use is free for this. */
+static inline uint64_t entry_emptied(const struct entry *e)
+{
+    return stamp_of_wall(((uint64_t)e->used_s + 1) * 1000);
 }
 
 /* Returns NULL unless the key is being trimmed. */
@@ -407,7 +438,7 @@ static inline uint64_t entry_trim_since(struct entry *e)
     return trim == NULL ? 0 : trim->since;
 }
 
-/* Returns the root of the key's parts, or NULL. *hidden: the key has expired; see store_hide_parts(). */
+/* Returns the root of the key's parts, or NULL. *hidden: the key has expired; see merge_hide(). */
 static inline struct node *entry_root(struct entry *e, bool *hidden)
 {
     uint64_t slot = entry_slot(e);
@@ -443,7 +474,7 @@ int store_merge_late(struct store *s, const struct record *rec);
 /* For a key whose entry has ENTRY_PARTS: sets rec->holds. store_show_parts() also makes the record what
  * clients see. */
 void store_note_parts(struct entry *e, struct record *rec);
-void store_show_parts(struct entry *e, struct record *rec);
+void store_show_parts(struct store *s, struct entry *e, struct record *rec);
 
 /* Finds a key, and reads it as clients see it. Returns NULL if it is missing. */
 __attribute__((always_inline)) static inline struct entry *
@@ -457,12 +488,9 @@ store_read_key(struct store *s, uint8_t database, struct bytes key, struct recor
         return e;
     if (entry_trim(e) != NULL && !store_trim_end(s, e))
         return NULL;
-    store_show_parts(e, rec);
+    store_show_parts(s, e, rec);
     return e;
 }
-
-/* Drops the tombstone of a key, and its hidden parts. */
-void store_drop_over_parts(struct store *s, struct place *at);
 
 /* Moves the stamps of a key with parts: see store_shift(). origin: index. Returns how many were moved. */
 uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp_shift *by,
@@ -471,21 +499,24 @@ uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp
 /* Moves the stamps and the expiry of a record, but not its origin. */
 static inline void record_shift(struct record *rec, const struct stamp_shift *by)
 {
-    uint64_t by_ms = stamp_wall_ms(by->by);
     rec->stamp = stamp_shifted(by, rec->stamp);
     if (rec->since != 0) {
         uint64_t since = stamp_shifted(by, rec->since);
         rec->since = since < rec->stamp ? since : rec->stamp;
     }
-    if (rec->expires_ms != 0)
-        rec->expires_ms = rec->expires_ms > by_ms ? rec->expires_ms - by_ms : 1;
+    rec->expires_ms = expiry_shifted(rec->expires_ms, by);
 }
-
-/* Hides the parts of a key that has expired, and makes its record a tombstone. False if out of memory. */
-bool store_hide_parts(struct store *s, struct place *at);
 
 /* Makes the entry of a part's tombstone a record. */
 void store_read_dead(const struct store *s, const struct entry *e, struct record *rec);
-void store_drop_dead(struct store *s, const struct record *tombstone);
+int store_drop_dead(struct store *s, const struct record *tombstone);
+
+/* --- store_cursor.c ------------------------------------------------------------------------ */
+
+/* Returns the next key that no flush has ended, or NULL at the end of the keys. */
+struct entry *store_cursor_next_entry(struct store_cursor *c);
+
+/* After the keys: finds the next tombstone of a part. False at the end. */
+bool store_cursor_next_dead(struct store_cursor *c, struct record *rec);
 
 #endif

@@ -28,21 +28,38 @@ static int put_base(struct merge *m, const struct record *rec, uint32_t origin, 
     return 0;
 }
 
-/* Ends the parts that began before `since`, and shows the others. all: none is left. Otherwise call
- * merge_reserve_trim() first. */
-static void end_parts(struct merge *m, uint64_t since, bool all)
+int merge_end_value(struct merge *m)
 {
-    /* Hidden parts are in no count. So the counts change if shown parts end, or hidden ones stay. */
-    struct sum sum = all != m->hidden ? merge_sum_parts(m) : SUM_EMPTY;
-    m->hidden = false;
+    struct record gone = m->base;
+    uint32_t origin = entry_origin(m->at.entry);
+    gone.tombstone = true;
+    gone.value = bytes_of(NULL, 0);
+    int error = put_base(m, &gone, origin, entry_flags(&gone, origin) | ENTRY_PARTS);
+    merge_count_again(m);
+    return error;
+}
+
+int merge_forget_base(struct merge *m)
+{
+    if (!m->base.tombstone && merge_end_value(m) != 0)
+        return -ENOMEM;
+    entry_forget(m->at.entry);
+    entry_record(m->at.entry, m->store->forest.origins, &m->base);
+    return 0;
+}
+
+void merge_end_parts(struct merge *m, uint64_t since, bool all)
+{
     if (all) {
+        struct sum sum = merge_sum_parts(m);
         merge_count_parts(m, &sum, &SUM_EMPTY);
         tree_clear(&m->tree);
-        return;
     }
-    merge_count_parts(m, &SUM_EMPTY, &sum);
-    merge_trim(m, since);
-    merge_count_again(m);
+    merge_hide(m, false);
+    if (!all) {
+        merge_trim(m, since);
+        merge_count_again(m);
+    }
 }
 
 int store_merge_over_parts(struct store *s, struct place *at, const struct record *rec,
@@ -67,71 +84,46 @@ int store_merge_over_parts(struct store *s, struct place *at, const struct recor
     if (error == 0)
         error = put_base(&m, rec, origin, entry_flags(rec, origin) | (ends ? 0 : ENTRY_PARTS));
     if (error == 0) {
-        end_parts(&m, since, ends);
+        merge_end_parts(&m, since, ends);
         partition_note_stamp(at->partition, stamp);
     }
     merge_end(&m);
     return error == 0 ? STORE_MERGED : error;
 }
 
-bool store_hide_parts(struct store *s, struct place *at)
-{
-    struct merge m;
-    merge_begin(&m, s, at, &(struct record){0});
-    struct record gone = m.base;
-    gone.tombstone = true;
-    gone.value = bytes_of(NULL, 0);
-    uint32_t origin = entry_origin(at->entry);
-    bool done = put_base(&m, &gone, origin, entry_flags(&gone, origin) | ENTRY_PARTS) == 0;
-    if (done) {
-        struct sum before = merge_sum_parts(&m);
-        merge_count_parts(&m, &before, &SUM_EMPTY);
-        m.hidden = true;
-    }
-    merge_end(&m);
-    return done;
-}
+/* --- reading ------------------------------------------------------------------------------- */
 
 void store_note_parts(struct entry *e, struct record *rec)
 {
     bool hidden;
     struct node *root = entry_root(e, &hidden);
-    rec->holds = root == NULL || hidden ? 0 : tree_greatest_kind(root);
-    if (rec->holds == RECORD_RANK)
-        rec->holds = RECORD_SCORE;
+    rec->holds = root == NULL || hidden ? 0 : record_kinds[tree_greatest_kind(root)].holds;
 }
 
-void store_show_parts(struct entry *e, struct record *rec)
+static void show_expiry(struct store *s, struct entry *e, struct record *rec)
+{
+    struct merge m;
+    struct expiry x;
+    merge_look(&m, s, e);
+    merge_expiry(&m, &x);
+    rec->expires_ms = x.expires_ms;
+    rec->tombstone = rec->tombstone || x.is_hidden;
+}
+
+void store_show_parts(struct store *s, struct entry *e, struct record *rec)
 {
     struct tree_place at;
     struct cell c;
     bool hidden;
     store_note_parts(e, rec);
+    if (entry_has_expiry_part(e))
+        show_expiry(s, e, rec);
     if (rec->holds == 0)
         return;
     rec->tombstone = false;
     if (rec->holds == RECORD_COUNT && store_find_count(entry_root(e, &hidden), &at, &c) &&
         tally_shown(c.value).size > 0)
         rec->value = tally_shown(c.value);
-}
-
-/* --- what is no longer needed ---------------------------------------------------------------- */
-
-/* Parts that have begun after the expiry stay: they were written by a node that had not heard of it, or not any
- * more. They are hidden until now, because an EXPIRE that was given in time could have arrived. */
-void store_drop_over_parts(struct store *s, struct place *at)
-{
-    struct merge m;
-    merge_begin(&m, s, at, &(struct record){0});
-    CHECK(m.base.tombstone && (m.tree.root == NULL || m.hidden));
-    uint64_t end = record_end(&m.base);
-    bool ends = tree_sum(&m.tree).newest < end;
-    if (ends || merge_reserve_trim(&m, end) == 0) { /* otherwise another time */
-        entry_forget(at->entry);
-        entry_record(at->entry, s->forest.origins, &m.base);
-        end_parts(&m, end, ends);
-    }
-    merge_end(&m);
 }
 
 /* --- stamps that were made ahead of time ----------------------------------------------------- */
@@ -177,6 +169,7 @@ uint64_t store_shift_parts(struct store *s, struct place *at, const struct stamp
     struct part_shift shift = {.by = by, .origin = origin};
     merge_begin(&m, s, at, &(struct record){0});
     m.at.key_hash = record_hash(m.base.database, m.base.key);
+    merge_hide(&m, false);
     uint64_t moved = shift_base(&m, by, origin);
     if (tree_sum(&m.tree).newest > by->after)
         store_keep_positions(&m, by->after);

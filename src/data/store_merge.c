@@ -1,36 +1,118 @@
 /* Begins and ends a change of a key with parts, and keeps the store's counts and digests right. */
 #include "store_merge.h"
 
+/* --- the expiry ---------------------------------------------------------------------------- */
+
+/* Finds the expiry part, which is the first one. */
+static bool find_expiry_cell(const struct merge *m, struct cell *c)
+{
+    if (!m->has_expiry_part || m->tree.root == NULL)
+        return false;
+    cell_read(tree_first_cell(m->tree.root), c);
+    return c->kind == RECORD_EXPIRY;
+}
+
+static bool is_empty(const struct merge *m)
+{
+    return m->base.tombstone &&
+           (m->tree.root == NULL ||
+            (m->has_expiry_part && tree_greatest_kind(m->tree.root) == RECORD_EXPIRY));
+}
+
+bool merge_expiry(const struct merge *m, struct expiry *x)
+{
+    struct cell c;
+    if (find_expiry_cell(m, &c) && (m->trim == NULL || c.since >= m->trim->since)) {
+        *x = (struct expiry){.since = c.since,
+                             .stamp = c.stamp,
+                             .origin = m->store->forest.origins[c.origin],
+                             .is_part = true};
+        expiry_read(x, c.value);
+    } else if (m->base.expires_ms != 0) {
+        *x = (struct expiry){.expires_ms = m->base.expires_ms,
+                             .since = record_since(&m->base),
+                             .stamp = m->base.stamp,
+                             .origin = m->base.origin,
+                             .begun = record_since(&m->base)};
+    } else {
+        *x = (struct expiry){0};
+        return false;
+    }
+    x->is_hidden = m->hidden;
+    x->is_left_over = is_empty(m);
+    return true;
+}
+
+void merge_hide(struct merge *m, bool hidden)
+{
+    if (m->hidden == hidden)
+        return;
+    struct sum sum = merge_sum_parts(m);
+    m->hidden = false;
+    merge_count_base(m, !hidden);
+    merge_count_parts(m, hidden ? &sum : &SUM_EMPTY, hidden ? &SUM_EMPTY : &sum);
+    m->hidden = hidden;
+}
+
 /* --- counting ------------------------------------------------------------------------------ */
 
-static bool lives(const struct merge *m)
+static void count_tombstone(struct merge *m, uint64_t one, const struct record *rec)
 {
-    return !m->base.tombstone || (m->tree.root != NULL && !m->hidden);
+    m->store->tombstones += one;
+    m->store->tombstone_memory += one * (entry_bytes(m->at.entry) + tree_sum(&m->tree).bytes);
+    if (one == 1)
+        store_note_tombstone(m->store, m->at.partition, rec);
+}
+
+/* --tombstone-memory does not count an expiry that is left over, because no node drops it unconfirmed. */
+static void count_left_over(struct merge *m, uint64_t one)
+{
+    m->store->tombstones += one;
+    if (one != 1)
+        return;
+    m->at.entry->used_s = (uint32_t)(stamp_wall_ms(m->at.partition->stamp_max) / 1000);
+    store_note_tombstone(m->store, m->at.partition,
+                         &(struct record){.stamp = entry_emptied(m->at.entry)});
+}
+
+/* Counts a key that has an expiry. one: 1 to add it, -1 to subtract it. */
+static void count_expiring(struct merge *m, uint64_t one, const struct expiry *x)
+{
+    struct store_database *d = &m->store->databases[m->base.database];
+    bool has_parts = (m->at.entry->size_and_flags & ENTRY_PARTS) != 0;
+    if (x->is_hidden || (x->is_left_over && !has_parts)) {
+        count_tombstone(m, one, &(struct record){.stamp = x->stamp, .expires_ms = x->expires_ms});
+        return;
+    }
+    if (x->is_left_over) {
+        count_left_over(m, one);
+    } else {
+        d->live += one;
+        d->expiring += x->expires_ms != 0 ? one : 0;
+    }
+    if (one == 1 && x->expires_ms != 0)
+        store_note_expiry(m->store, m->at.partition, x->expires_ms);
+    if (one == 1 && m->base.expires_ms != 0 && !m->base.tombstone)
+        store_note_expiry(m->store, m->at.partition, m->base.expires_ms);
 }
 
 /* Adds the key to the counts, or subtracts it. */
 static void count_key(struct merge *m, bool add)
 {
-    struct store *s = m->store;
-    struct store_database *d = &s->databases[m->base.database];
+    struct expiry x;
     uint64_t one = add ? 1 : UINT64_MAX;
-    if (lives(m)) {
-        d->live += one;
-        d->expiring += m->base.expires_ms != 0 ? one : 0;
-        if (add && m->base.expires_ms != 0)
-            store_note_expiry(s, m->at.partition, m->base.expires_ms);
-    } else if (m->base.stamp != 0) {
-        s->tombstones += one;
-        s->tombstone_memory += one * (entry_bytes(m->at.entry) + tree_sum(&m->tree).bytes);
-        if (add)
-            store_note_tombstone(s, m->at.partition, &m->base);
-    }
+    if ((m->has_expiry_part || m->base.expires_ms != 0) && merge_expiry(m, &x))
+        count_expiring(m, one, &x);
+    else if (!m->base.tombstone || m->tree.root != NULL)
+        m->store->databases[m->base.database].live += one;
+    else if (m->base.stamp != 0)
+        count_tombstone(m, one, &m->base);
 }
 
 void merge_count_base(struct merge *m, bool add)
 {
     uint64_t one = add ? 1 : UINT64_MAX;
-    if (m->base.tombstone)
+    if (m->base.tombstone || m->hidden)
         return;
     m->store->live_bytes += one * record_bytes(&m->base);
     m->at.partition->digest += one * record_digest(m->at.key_hash, &m->base);
@@ -57,7 +139,7 @@ void merge_count_parts(struct merge *m, const struct sum *before, const struct s
 
 bool store_find_count(struct node *root, struct tree_place *at, struct cell *c)
 {
-    if (!tree_from(&(struct tree){.root = root}, 0, at))
+    if (!tree_from(&(struct tree){.root = root}, part_order_of(RECORD_COUNT, 0), at))
         return false;
     cell_read(tree_cell(at), c);
     return c->kind == RECORD_COUNT;
@@ -73,20 +155,37 @@ void merge_count_again(struct merge *m)
 
 /* --- the key ------------------------------------------------------------------------------- */
 
-void merge_begin(struct merge *m, struct store *s, const struct place *at, const struct record *rec)
+void merge_look(struct merge *m, struct store *s, struct entry *e)
 {
     m->store = s;
-    m->at = *at;
-    m->hidden = false;
-    m->trim = NULL;
-    m->tree = (struct tree){.forest = &s->forest};
-    m->base = (struct record){.key = rec->key, .database = rec->database, .tombstone = true};
-    if (at->entry == NULL)
+    entry_record(e, s->forest.origins, &m->base);
+    m->tree = (struct tree){&s->forest, entry_root(e, &m->hidden)};
+    m->trim = entry_trim(e);
+    m->has_expiry_part = entry_has_expiry_part(e);
+}
+
+void merge_begin(struct merge *m, struct store *s, const struct place *at, const struct record *rec)
+{
+    if (at->entry == NULL) {
+        *m = (struct merge){.store = s,
+                            .at = *at,
+                            .base = {.key = rec->key, .database = rec->database, .tombstone = true},
+                            .tree = {.forest = &s->forest}};
         return;
-    entry_record(at->entry, s->forest.origins, &m->base);
-    m->tree.root = entry_root(at->entry, &m->hidden);
-    m->trim = entry_trim(at->entry);
+    }
+    m->at = *at;
+    merge_look(m, s, at->entry);
     count_key(m, false);
+}
+
+void merge_begin_entry(struct merge *m, struct store *s, struct entry *e)
+{
+    struct record key;
+    entry_record(e, s->forest.origins, &key);
+    struct place at = {.key_hash = record_hash(key.database, key.key), .entry = e};
+    at.partition = &s->partitions[at.key_hash >> STORE_PARTITION_SHIFT];
+    at.slot = store_find_slot(s, at.partition, key.database, key.key);
+    merge_begin(m, s, &at, &key);
 }
 
 /* The digest still contains what has ended. With `since`, it differs from that of a node where this lives. */
@@ -108,6 +207,7 @@ static uint64_t leave_trim(struct merge *m)
     if (m->trim->since == 0 || m->tree.root == NULL) {
         merge_set_trim(m, 0);
         store_trim_free(m->store, m->trim);
+        m->trim = NULL;
         return (uintptr_t)m->tree.root;
     }
     m->trim->entry = m->at.entry;
@@ -117,13 +217,16 @@ static uint64_t leave_trim(struct merge *m)
 
 void merge_end(struct merge *m)
 {
+    struct cell c;
     struct entry *e = m->at.entry;
     m->store->changes++;
     if (e == NULL)
         return;
     uint64_t slot = m->trim == NULL ? (uintptr_t)m->tree.root : leave_trim(m);
+    m->has_expiry_part = find_expiry_cell(m, &c);
     if ((e->size_and_flags & ENTRY_PARTS) != 0)
-        put_u64(entry_parts(e), slot | (m->hidden ? PARTS_HIDDEN : 0));
+        put_u64(entry_parts(e),
+                slot | (m->hidden ? PARTS_HIDDEN : 0) | (m->has_expiry_part ? PARTS_EXPIRY : 0));
     if (m->tree.root == NULL && m->base.stamp == 0) {
         store_chunks_remove(m->store, m->at.partition, m->at.slot);
         store_entry_free(m->store, e);

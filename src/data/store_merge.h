@@ -11,7 +11,8 @@ struct merge {
     struct record base; /* its own record; stamp 0 = it has none */
     struct tree tree; /* its parts */
     struct trim *trim; /* NULL, unless the tree still has parts that have ended */
-    bool hidden; /* the key has expired: see store_hide_parts() */
+    bool hidden; /* the key has expired: see merge_hide() */
+    bool has_expiry_part; /* perhaps one that has ended */
 };
 
 /* --- store_merge.c ------------------------------------------------------------------------- */
@@ -21,6 +22,19 @@ struct merge {
 void merge_begin(struct merge *m, struct store *s, const struct place *at,
                  const struct record *rec);
 void merge_end(struct merge *m);
+
+/* The same as merge_begin(), but without store_locate(), which could purge the entry. */
+void merge_begin_entry(struct merge *m, struct store *s, struct entry *e);
+
+/* Fills *m for reading only. It needs no merge_end(). */
+void merge_look(struct merge *m, struct store *s, struct entry *e);
+
+/* See store_find_expiry(). */
+bool merge_expiry(const struct merge *m, struct expiry *x);
+
+/* Takes all records of an expired key out of the digest and the counts, or puts them back. Call it with false if the
+ * expiry may change: the sweep hides the key again. */
+void merge_hide(struct merge *m, bool hidden);
 
 /* Adds the key's own record to the digest and the size of the data, or subtracts it. */
 void merge_count_base(struct merge *m, bool add);
@@ -32,11 +46,22 @@ void merge_count_parts(struct merge *m, const struct sum *before, const struct s
 /* Adds up the key's counter again, after its value has changed or the counter was trimmed. */
 void merge_count_again(struct merge *m);
 
-/* Finds what was added to the value of a key: its least part. */
+/* Finds what was added to the value of a key. */
 bool store_find_count(struct node *root, struct tree_place *at, struct cell *c);
 
 /* Sets m->trim->since. With 0, merge_end() frees the trim. */
 void merge_set_trim(struct merge *m, uint64_t since);
+
+/* --- store_keys.c -------------------------------------------------------------------------- */
+
+/* Turn the key's own record into a tombstone with the same stamps, and remove this record. Return 0, or -ENOMEM with the
+ * store unchanged. */
+int merge_end_value(struct merge *m);
+int merge_forget_base(struct merge *m);
+
+/* Ends the parts that began before `since`, and shows the others. all: none is left. Otherwise call
+ * merge_reserve_trim() first. */
+void merge_end_parts(struct merge *m, uint64_t since, bool all);
 
 /* --- store_trim.c -------------------------------------------------------------------------- */
 

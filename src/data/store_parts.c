@@ -357,11 +357,15 @@ int store_merge_part(struct store *s, const struct record *rec, bool covered)
         if (outcome == 0)
             outcome = rec->share != 0 ? merge_share(&m, &p, covered) : merge_value(&m, &p, covered);
     }
-    merge_end(&m);
     if (outcome >= 0)
         partition_note_stamp(at.partition, rec->stamp);
     if (outcome == STORE_MERGED)
-        s->features |= record_features(rec);
+        store_note_format(s, rec);
+    if (outcome == STORE_MERGED && rec->kind == RECORD_EXPIRY) {
+        m.has_expiry_part = true;
+        merge_hide(&m, false);
+    }
+    merge_end(&m);
     return outcome;
 }
 
@@ -381,7 +385,8 @@ static struct sum sum_of(struct store *s, const struct record *key)
 uint64_t store_version(struct store *s, const struct record *key)
 {
     uint64_t version = hash_mix(key->origin, key->stamp);
-    return key->holds == 0 ? version : hash_mix(version, sum_of(s, key).digest);
+    uint64_t digest = sum_of(s, key).digest;
+    return digest == 0 ? version : hash_mix(version, digest);
 }
 
 uint64_t store_parts_newest(struct store *s, const struct record *key)
@@ -444,20 +449,17 @@ bool store_find_share(struct store *s, const struct record *share, struct record
 
 uint64_t store_part_since(struct store *s, const struct record *part)
 {
-    struct record key, old;
+    struct record old;
     struct merge m;
     struct part_merge p;
-    const struct entry *e = store_find_entry(s, part->database, part->key);
-    if (e == NULL || (e->size_and_flags & ENTRY_EXPIRES) == 0)
-        return 0;
-    entry_record(e, s->forest.origins, &key);
-    uint64_t since = stamp_of_wall(key.expires_ms) - 1;
-    if (part->stamp <= since)
-        return 0;
-    if (since < record_since(&key))
-        since = record_since(&key);
-    /* The new record must win against what is there. */
-    if (look_at_part(&m, s, part, &p) && part_record(&m, &p, &old) && since < record_since(&old))
-        since = record_since(&old);
+    if (part->kind == RECORD_ITEM && part->part.size < POSITION_BYTES)
+        return 0; /* a push: its position is new */
+    if (!look_at_part(&m, s, part, &p))
+        return UINT64_MAX; /* the stamp of the write always wins */
+    uint64_t since = part_record(&m, &p, &old) ? record_since(&old) : 0;
+    for (unsigned i = 0; part->share == 0 && p.cell.counted && i < tally_count(p.cell.value); i++) {
+        uint64_t begun = tally_share(p.cell.value, i).since;
+        since = since > begun ? since : begun + 1;
+    }
     return since;
 }

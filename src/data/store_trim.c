@@ -33,8 +33,7 @@ static int rank_page(struct merge *m, struct tree_place *at)
 /* Lowers the budget by one for the page, and for each new rank. Returns false if out of memory. */
 static bool trim_place(struct merge *m, struct tree_place *at, uint64_t *budget)
 {
-    bool has_members = at->page->cells[at->page->last] >> CELL_KIND_SHIFT >= RECORD_SCORE;
-    int ranks = has_members ? rank_page(m, at) : 0;
+    int ranks = page_is_sorted(at->page) ? rank_page(m, at) : 0;
     if (ranks < 0)
         return false;
     tree_trim(&m->tree, at, m->trim->since);
@@ -119,21 +118,10 @@ void merge_shift_trim(struct merge *m, const struct stamp_shift *by)
 
 /* --- steps --------------------------------------------------------------------------------- */
 
-/* Not with store_locate(), which could purge the entry. */
-static void begin_step(struct merge *m, struct store *s, struct entry *e)
-{
-    struct record key;
-    entry_record(e, s->forest.origins, &key);
-    struct place at = {.key_hash = record_hash(key.database, key.key), .entry = e};
-    at.partition = &s->partitions[at.key_hash >> STORE_PARTITION_SHIFT];
-    at.slot = store_find_slot(s, at.partition, key.database, key.key);
-    merge_begin(m, s, &at, &key);
-}
-
 static bool trim_key(struct store *s, struct entry *e, enum goal goal, uint64_t *budget)
 {
     struct merge m;
-    begin_step(&m, s, e);
+    merge_begin_entry(&m, s, e);
     bool reached = trim_pages(&m, goal, budget);
     merge_end(&m);
     return reached;
@@ -144,7 +132,7 @@ bool store_trim_end(struct store *s, struct entry *e)
 {
     struct merge m;
     uint64_t budget = UINT64_MAX;
-    begin_step(&m, s, e);
+    merge_begin_entry(&m, s, e);
     trim_pages(&m, GOAL_END, &budget);
     bool stays = m.tree.root != NULL || m.base.stamp != 0;
     merge_end(&m);

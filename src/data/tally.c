@@ -25,7 +25,7 @@ static double double_of(uint64_t bits)
 
 uint64_t tally_add(uint8_t kind, uint64_t sum, uint64_t delta)
 {
-    if (kind != RECORD_SCORE)
+    if (record_kinds[kind].merge != KIND_DOUBLES_ADD)
         return sum + delta;
     double score = double_of(sum) + double_of(delta);
     memcpy(&sum, &score, sizeof sum);
@@ -81,7 +81,7 @@ void tally_sum(uint8_t *tally, uint8_t kind, struct bytes base)
 {
     int64_t number = 0;
     struct bytes shares = bytes_of(tally, tally_bytes(get_u16(tally), 0));
-    if (kind == RECORD_SCORE)
+    if (record_kinds[kind].merge == KIND_DOUBLES_ADD)
         sum_scores(tally, base);
     else if (base.size > 0 && !bytes_parse_i64(base, &number))
         tally[AT_TEXT_SIZE] = NOT_A_NUMBER;
@@ -91,7 +91,7 @@ void tally_sum(uint8_t *tally, uint8_t kind, struct bytes base)
 
 struct bytes tally_shown_since(struct bytes tally, uint8_t kind, uint64_t since, uint8_t *text)
 {
-    if (kind == RECORD_SCORE)
+    if (record_kinds[kind].merge == KIND_DOUBLES_ADD)
         return score_write(tally_score(tally, bytes_of(NULL, 0), since), text);
     return bytes_of(text, print_sum(tally, 0, since, text));
 }

@@ -94,7 +94,7 @@ static inline bool is_target(const struct target *target, uint8_t last, const ui
     const uint8_t *name = cell + cell_head(cell[0]);
     size_t size = (cell[0] & CELL_WIDE) != 0 ? get_u32(cell + 5) : cell[2];
     return size == target->name.size && (size == 0 || name[size - 1] == last) &&
-           cell[0] >> CELL_KIND_SHIFT == target->order >> PART_ORDER_BITS &&
+           record_kinds[cell[0] >> CELL_KIND_SHIFT].place == target->order >> PART_ORDER_BITS &&
            bytes_equal(target->name, bytes_of(name, size));
 }
 
@@ -162,12 +162,13 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
     while (n->level > 0)
         n = descend(at, n, child_for(t->forest, as_inner(n), target));
     at->page = as_page(n);
+    const struct kind *kind = &record_kinds[target->order >> PART_ORDER_BITS];
     /* The cells of these large pages are read one after the other, and each could miss the cache. */
-    if (target->order >> PART_ORDER_BITS >= RECORD_SCORE && at->height > 0) {
+    if (kind->is_sorted && at->height > 0) {
         prefetch_node(n);
         prefetch_node((const struct node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
     }
-    if (part_has_name_order((uint8_t)(target->order >> PART_ORDER_BITS)))
+    if (kind->name_order)
         find_in_order(t->forest, at->page, target, at);
     else
         find_cell(t->forest, at->page, target, at);
@@ -188,7 +189,7 @@ void tree_prefetch(struct node **nodes, const struct bytes *names, size_t count)
         uint8_t kind = nodes[i]->count < 2 /* after a lack of memory */
                            ? RECORD_ITEM
                            : (uint8_t)(as_inner(nodes[i])->children[1].order >> PART_ORDER_BITS);
-        if (part_has_name_order(kind)) { /* no command names these */
+        if (record_kinds[kind].name_order) { /* no command names these */
             nodes[i] = NULL;
             continue;
         }
@@ -314,11 +315,11 @@ uint64_t tree_bytes(struct node *root)
     return inner_bytes(n->room) + bytes * n->node.count / seen;
 }
 
-uint8_t tree_least_kind(struct node *n)
+struct bytes tree_first_cell(struct node *n)
 {
     while (n->level > 0)
         n = as_inner(n)->children[0].node;
-    return as_page(n)->cells[0] >> CELL_KIND_SHIFT;
+    return page_cell(as_page(n), 0);
 }
 
 uint64_t tree_count(struct node *root)

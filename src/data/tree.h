@@ -120,8 +120,13 @@ bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at);
 /* Returns the memory that a tree takes, estimated if the tree is large. root: perhaps NULL. */
 uint64_t tree_bytes(struct node *root);
 
+struct bytes tree_first_cell(struct node *root);
+
 /* Return the kinds of the first cell and of the last one. */
-uint8_t tree_least_kind(struct node *root);
+static inline uint8_t tree_least_kind(struct node *root)
+{
+    return tree_first_cell(root).data[0] >> CELL_KIND_SHIFT;
+}
 uint8_t tree_greatest_kind(struct node *root);
 
 uint64_t tree_count(struct node *root);

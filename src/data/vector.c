@@ -130,6 +130,20 @@ void vector_lower(struct vector *v, uint64_t above, uint64_t to)
     v->count = kept;
 }
 
+bool vector_lower_to(struct vector *v, uint64_t above, const struct vector *other)
+{
+    bool lowered = false;
+    for (uint32_t i = 0; i < v->count; i++) {
+        struct vector_entry *e = &v->entries[i];
+        if (e->stamp <= above)
+            continue;
+        uint64_t stamp = vector_get(other, e->origin);
+        e->stamp = stamp != 0 && stamp < above ? stamp : above;
+        lowered = true;
+    }
+    return lowered;
+}
+
 uint64_t vector_greatest(const struct vector *v, uint64_t most)
 {
     uint64_t greatest = 0;

@@ -75,6 +75,36 @@ static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
     return false;
 }
 
+static void put_record(struct dump *d, const struct record *rec, struct buffer *out)
+{
+    size_t size = record_bytes(rec);
+    uint8_t *at = buffer_reserve(out, size);
+    if (at == NULL)
+        return;
+    record_encode(rec, at);
+    buffer_added(out, size);
+    d->records++;
+}
+
+/* The expiry part of a key comes before all its values, so that a reader can skip an expired key. The cursor brings it
+ * only after the key's own record. */
+static void put_expiry(struct dump *d, const struct record *key, struct buffer *out)
+{
+    uint8_t value[EXPIRY_VALUE_BYTES];
+    struct expiry x;
+    if (!store_find_expiry(d->replica->store, key, &x) || !x.is_part)
+        return;
+    put_record(d,
+               &(struct record){.key = key->key,
+                                .value = expiry_write(&x, value),
+                                .stamp = x.stamp,
+                                .origin = x.origin,
+                                .since = x.since == x.stamp ? 0 : x.since,
+                                .database = key->database,
+                                .kind = RECORD_EXPIRY},
+               out);
+}
+
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
 {
     size_t before = buffer_size(out);
@@ -92,13 +122,9 @@ bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
         }
         if (!next_record(d, &rec, &entries))
             continue;
-        size_t size = record_bytes(&rec);
-        uint8_t *at = buffer_reserve(out, size);
-        if (at == NULL)
-            break;
-        record_encode(&rec, at);
-        buffer_added(out, size);
-        d->records++;
+        if (rec.kind == RECORD_KEY && !rec.tombstone && d->cursor.in_parts)
+            put_expiry(d, &rec, out);
+        put_record(d, &rec, out);
     }
     d->bytes += buffer_size(out) - before;
     return !d->ended;

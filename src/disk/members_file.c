@@ -1,7 +1,7 @@
 /* The file `members`: the other members, so that the next start waits for them (join.h).
  *
- *     node2 10.0.0.2 8080          a line for each member: name, host and port
- *     node3 10.0.0.3 8080
+ *     node2 10.0.0.2 8080 4        a line for each member: name, host, port, and the format that it can store
+ *     node3 10.0.0.3 8080 3
  *     checksum=1f0c99ab            hash_checksum() of the lines before, in hexadecimal
  *
  * The mesh writes and parses the lines. When they change, a new file replaces the old one. If the

@@ -7,6 +7,7 @@
  * are merged, but the vector starts empty, so that peers send everything and compare. Unless
  * --salvage is set, the node serves no clients until a peer has done this: it could return deleted
  * keys. */
+#include "format3.h"
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
@@ -28,6 +29,7 @@ void storage_recover_init(struct storage *s)
     vector_init(&r->scratch_vector, s->allocator);
     vector_init(&r->scratch_dropped, s->allocator);
     vector_init(&r->dropped_all, s->allocator);
+    vector_init(&r->unmarked, s->allocator);
 }
 
 void storage_recover_close(struct storage *s)
@@ -39,6 +41,7 @@ void storage_recover_close(struct storage *s)
     vector_close(&r->scratch_vector);
     vector_close(&r->scratch_dropped);
     vector_close(&r->dropped_all);
+    vector_close(&r->unmarked);
 }
 
 /* --- which files, in which order ----------------------------------------------------------- */
@@ -215,14 +218,17 @@ static int restore_node(struct storage *s)
                    s->outbox->unlisted_stamp > r->stamp_max ? s->outbox->unlisted_stamp
                                                             : r->stamp_max,
                    &r->due);
-    replica->unconfirmed_stamp = r->unconfirmed_stamp;
+    uint64_t unmarked = vector_greatest(&r->unmarked, UINT64_MAX);
+    replica->unconfirmed_stamp = r->unconfirmed_stamp > unmarked ? r->unconfirmed_stamp : unmarked;
+    bool healed = format3_heal_dropped(s);
     if (trusted && r->share_run != 0)
         replica_continue(replica, r->share_run);
     if (replica_restore(replica, trusted ? &r->vector : &none,
-                        trusted ? &r->dropped : &r->dropped_all) != 0)
+                        trusted ? &r->dropped : &r->dropped_all) != 0 ||
+        vector_merge(&replica->dropped, &r->unmarked) != 0)
         return recovery_out_of_memory(s);
     replica->refilling = !trusted && !s->config.salvage;
-    s->snapshot.wanted = !trusted;
+    s->snapshot.wanted = !trusted || healed;
     return 0;
 }
 
@@ -287,10 +293,10 @@ static int recovery_drop(struct storage *s)
     struct recovery *r = &s->recovery;
     if (remove_some(s->replica->store)) /* a snapshot ends with the records of FLUSHDB */
         return 1;
-    for (uint64_t keys = 0; r->partition < STORE_PARTITIONS; r->partition++) {
+    for (uint64_t keys = 0; r->version == 3 && r->partition < STORE_PARTITIONS; r->partition++) {
         if (keys >= DROP_STEP_KEYS)
             return 1;
-        keys += store_drop_again(s->replica->store, r->partition, &s->replica->dropped);
+        keys += format3_drop_again(s, r->partition);
     }
     if (store_is_trimming(s->replica->store) && remove_some(s->replica->store))
         return 1;

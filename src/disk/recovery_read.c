@@ -1,4 +1,5 @@
 /* Reads one file of the data directory: its entries, its end, and what follows damage. */
+#include "format3.h"
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
@@ -123,7 +124,13 @@ static int recovery_read_take_record(struct storage *s, const struct record *rec
         return 0;
     r->records++;
     outbox_note(s->outbox, rec->stamp);
-    int error = replica_restore_record(s->replica, rec);
+    r->version = r->header.version;
+    int error = r->version == 3 ? format3_make_way(s, rec) : 0;
+    if (error == 0)
+        error = replica_restore_record(s->replica, rec);
+    /* The mark that notes the drop in the dropped vector may be cut off. */
+    if (error == 0 && rec->drop && vector_covers(&r->vector, rec->origin, rec->stamp))
+        error = vector_advance(&r->unmarked, rec->origin, rec->stamp);
     return error == 0 ? 0 : recovery_out_of_memory(s);
 }
 
@@ -134,6 +141,8 @@ static int take_vectors(struct storage *s, const struct mark *m)
     if (error == 0)
         error = vector_merge(&r->dropped_all, &r->scratch_dropped);
     bool trusted = r->pass == RECOVERY_LOAD;
+    if (trusted && !mark_ends(m->type))
+        vector_lower(&r->unmarked, 0, 0);
     if (error == 0 && trusted)
         error = vector_merge(&r->vector, &r->scratch_vector);
     if (error == 0 && trusted)

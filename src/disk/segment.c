@@ -63,6 +63,7 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
         return -EPROTONOSUPPORT;
     uint32_t kind = get_u32(at + AT_KIND);
     *h = (struct segment_header){.kind = (enum segment_kind)kind,
+                                 .version = get_u32(at + AT_VERSION),
                                  .number = get_u64(at + AT_NUMBER),
                                  .position = get_u64(at + AT_POSITION),
                                  .created_ms = get_u64(at + AT_CREATED),

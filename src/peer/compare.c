@@ -37,10 +37,9 @@ static bool is_expiring(const struct link *l, const struct record *rec)
 {
     uint64_t soon_ms =
         stamp_wall_ms(l->replica->clock.stamps.last) + l->replica->config.max_clock_drift_ms;
-    struct record key = *rec;
-    if (rec->kind != RECORD_KEY)
-        store_find_in(l->replica->store, rec->database, rec->key, &key);
-    return key.expires_ms != 0 && key.expires_ms <= soon_ms;
+    struct expiry x;
+    store_find_expiry(l->replica->store, rec, &x);
+    return record_expired(rec, soon_ms) || (x.expires_ms != 0 && x.expires_ms <= soon_ms);
 }
 
 /* Returns true if only a fault can explain that the sender lacks a record that both vectors cover.
@@ -52,12 +51,44 @@ static bool is_divergence(const struct link *l, const struct record *rec)
            vector_covers(&l->delta_in.asked, rec->origin, rec->stamp);
 }
 
-static void compare_delete_record(struct link *l, const struct record *rec)
+/* The sender no longer has this expiry: it has dropped the expired key, or a delete has ended the expiry. In the second
+ * case, the key can have newer parts, which must not expire here. The expiry goes last, so that no client sees an
+ * expired part again. */
+static void delete_expiry_later(struct link *l, const struct record *rec)
+{
+    struct record gone = *rec;
+    gone.tombstone = true;
+    gone.expires_ms = 0;
+    gone.value = bytes_of(NULL, 0);
+    uint8_t *at = buffer_reserve(&l->delta_in.expiries, record_bytes(&gone));
+    if (at == NULL) {
+        link_fail_merge(l, -ENOMEM);
+        return;
+    }
+    record_encode(&gone, at);
+    buffer_added(&l->delta_in.expiries, record_bytes(&gone));
+}
+
+/* A tombstone without an expiry would lose against the key's own record, so this record is dropped. */
+static void delete_expiries(struct link *l)
+{
+    struct buffer *expiries = &l->delta_in.expiries;
+    struct record gone;
+    while (buffer_size(expiries) > 0 && l->state != LINK_CLOSED) {
+        int64_t size = record_decode(&gone, buffer_bytes(expiries));
+        CHECK(size > 0);
+        int outcome = gone.kind == RECORD_KEY ? replica_drop(l->replica, &gone)
+                                              : replica_merge(l->replica, &gone, false);
+        if (outcome < 0)
+            link_fail_merge(l, outcome);
+        buffer_consume(expiries, (size_t)size);
+    }
+}
+
+static int delete_now(struct link *l, const struct record *rec, bool expiring)
 {
     struct buffer *names = &l->delta_in.names;
-    CHECK(!rec->tombstone);
     struct record gone = *rec;
-    bool divergence = is_divergence(l, rec), expiring = is_expiring(l, rec);
     gone.tombstone = true;
     if (!expiring) /* else the parts must end, too */
         gone.expires_ms = 0;
@@ -67,14 +98,25 @@ static void compare_delete_record(struct link *l, const struct record *rec)
     buffer_append(names, rec->key);
     if (rec->kind != RECORD_KEY)
         buffer_append(names, rec->part);
-    int outcome = -ENOMEM;
-    if (!buffer_failed(names)) {
-        gone.key = bytes_of(buffer_bytes(names).data, rec->key.size);
-        gone.part = bytes_after(buffer_bytes(names), rec->key.size);
-        outcome = replica_merge(l->replica, &gone, false);
-    }
-    if (outcome < 0) {
+    if (buffer_failed(names)) {
         buffer_close(names);
+        return -ENOMEM;
+    }
+    gone.key = bytes_of(buffer_bytes(names).data, rec->key.size);
+    gone.part = bytes_after(buffer_bytes(names), rec->key.size);
+    return replica_merge(l->replica, &gone, false);
+}
+
+static void compare_delete_record(struct link *l, const struct record *rec)
+{
+    CHECK(!rec->tombstone);
+    bool divergence = is_divergence(l, rec), expiring = is_expiring(l, rec);
+    int outcome = 0;
+    if (rec->kind == RECORD_EXPIRY)
+        delete_expiry_later(l, rec);
+    else
+        outcome = delete_now(l, rec, expiring);
+    if (outcome < 0) {
         link_fail_merge(l, outcome);
         return;
     }
@@ -101,15 +143,27 @@ static bool may_be_deleted(const struct link *l, uint64_t since)
     return l->delta_in.behind || since <= l->replica->unconfirmed_stamp;
 }
 
+/* Returns true if this is a key's own record with an expiry that ends parts of the key. 0.1.0 does not show whether it
+ * has such a record as a tombstone. */
+static bool expires_parts(const struct link *l, const struct record *rec)
+{
+    return rec->expires_ms != 0 && l->member->format > 3 &&
+           store_parts_newest(l->replica->store, rec) != 0;
+}
+
 static void compare_record(struct link *l, const struct record *rec, bool listed,
                            const struct list_entry *entries, size_t count)
 {
     struct delta_in *d = &l->delta_in;
     bool was_here = vector_covers(&d->asked, rec->origin, rec->stamp);
-    if (rec->tombstone || (was_here && !listed) ||
+    if ((rec->tombstone && rec->expires_ms == 0) || (was_here && !listed) ||
         !vector_covers(&d->vector, rec->origin, rec->stamp))
         return;
     const struct list_entry *e = find_entry(entries, count, record_identity(rec));
+    if (e == NULL && expires_parts(l, rec) && (rec->tombstone || is_expiring(l, rec)))
+        delete_expiry_later(l, rec);
+    if (rec->tombstone)
+        return;
     if (e == NULL || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
         compare_delete_record(l, rec);
     } else if (compare_listed(e, rec) > 0 && vector_covers(&d->asked, e->origin, e->stamp) &&
@@ -179,6 +233,7 @@ bool compare_partition(struct link *l, uint32_t partition, bool listed)
     while (d->looked_at < LINK_TURN_ENTRIES && l->state != LINK_CLOSED) {
         if (!store_cursor_next(&d->compare_cursor, &rec)) {
             compare_end(l);
+            delete_expiries(l);
             return true;
         }
         d->looked_at++;

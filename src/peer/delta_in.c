@@ -16,6 +16,7 @@ void delta_in_init(struct link *l)
     buffer_init(&d->seen, allocator);
     buffer_init(&d->done, allocator);
     buffer_init(&d->names, allocator);
+    buffer_init(&d->expiries, allocator);
 }
 
 /* Ends the delta, so that another link can request one. */
@@ -33,6 +34,7 @@ void delta_in_close(struct link *l)
     leave(l);
     compare_end(l);
     buffer_close(&d->names);
+    buffer_close(&d->expiries);
     vector_close(&d->asked);
     vector_close(&d->vector);
     vector_close(&d->dropped);
@@ -128,34 +130,19 @@ void link_on_delta_records(struct link *l, struct moment now, struct frame_reade
         l->delta_in.records += l->replica->counters.records_received - before;
 }
 
-static void note_listed(struct delta_in *d, struct bytes list, size_t entry_bytes)
-{
-    struct list_entry e;
-    if (entry_bytes == sizeof e) {
-        buffer_append(&d->seen, list);
-        return;
-    }
-    for (; list.size > 0; list = bytes_after(list, entry_bytes)) {
-        memcpy(&e, list.data, entry_bytes);
-        e.since = e.stamp;
-        buffer_append(&d->seen, bytes_of((const uint8_t *)&e, sizeof e));
-    }
-}
-
 void link_on_delta_list(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct delta_in *d = &l->delta_in;
     if (!delta_expected(l, now, true))
         return;
-    size_t size = payload->rest.size, entry = list_entry_bytes(l);
+    size_t size = payload->rest.size, entry = sizeof(struct list_entry);
     if (size % entry != 0) {
         payload->failed = true;
-    } else if (buffer_size(&d->seen) / sizeof(struct list_entry) + size / entry >
-               LINK_LIST_ENTRIES_MAX) {
+    } else if ((buffer_size(&d->seen) + size) / entry > LINK_LIST_ENTRIES_MAX) {
         link_fail(l, "it sent a list of more than %u keys for one partition",
                   LINK_LIST_ENTRIES_MAX);
     } else {
-        note_listed(d, payload->rest, entry);
+        buffer_append(&d->seen, payload->rest);
         d->entries += size / entry;
     }
 }
@@ -316,8 +303,8 @@ void link_on_delta_parts(struct link *l, struct moment now, struct frame_reader 
     if (payload->failed || !delta_expected(l, now, true))
         return;
     uint32_t partition = store_partition_in((uint8_t)database, key);
-    if (key.size == 0 || database >= STORE_DATABASES || partition < d->partitions ||
-        partition >= d->end || !note_parts(d, record_hash((uint8_t)database, key), from, to)) {
+    if (database >= STORE_DATABASES || partition < d->partitions || partition >= d->end ||
+        !note_parts(d, record_hash((uint8_t)database, key), from, to)) {
         payload->failed = true;
     } else if (buffer_failed(&d->seen) || buffer_failed(&d->done)) {
         link_fail(l, "out of memory");
@@ -343,9 +330,11 @@ void link_on_delta_end(struct link *l, struct moment now, struct frame_reader *p
         payload->failed = true;
         return;
     }
-    if (!link_read_vector(l, payload, &d->dropped) || !link_vector_fits(l, now, &d->dropped) ||
-        !link_stamp_fits(l, now, unconfirmed_stamp))
+    if (!link_read_vector(l, payload, &d->dropped) || !link_stamp_fits(l, now, unconfirmed_stamp))
         return;
+    /* 0.1.0 can have put the time of a future expiry there. */
+    uint64_t latest_ms = link_own_ms(l->mesh, now) + l->replica->config.max_clock_drift_ms;
+    vector_lower_to(&d->dropped, stamp_of_wall(latest_ms + 1) - 1, &l->vector);
     d->unconfirmed_stamp = unconfirmed_stamp;
     delta_in_finish(l, now);
 }

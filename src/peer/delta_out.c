@@ -197,7 +197,7 @@ static void next_partition(struct link *l)
 static void list_record(struct link *l, const struct record *rec)
 {
     struct list_entry e = {record_identity(rec), rec->origin, rec->stamp, record_since(rec)};
-    buffer_append(&l->delta_out.list, bytes_of((const uint8_t *)&e, list_entry_bytes(l)));
+    buffer_append(&l->delta_out.list, bytes_of((const uint8_t *)&e, sizeof e));
 }
 
 static void end_records(struct link *l, size_t begun)
@@ -209,10 +209,11 @@ static void end_records(struct link *l, size_t begun)
 }
 
 /* Returns true if the record says which parts of a key are over. Nodes keep it as long as the key has living parts. A
- * receiver whose vector covers it may still have dropped it, and got an older part since. */
+ * receiver whose vector covers it may still have dropped it, and got an older part since. A tombstone with an expiry
+ * shows the receiver that no delete has ended this expiry: see compare.c. */
 static bool ends_parts(const struct record *rec)
 {
-    return rec->tombstone && rec->kind == RECORD_KEY && rec->holds != 0;
+    return rec->tombstone && rec->kind == RECORD_KEY && (rec->holds != 0 || rec->expires_ms != 0);
 }
 
 /* Adds records that the receiver lacks to the begun frame. Returns true if there are more. *last: the one that it
@@ -229,7 +230,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         if (!store_cursor_next(&scan->cursor, &rec))
             return false;
         (*entries)++;
-        if (rec.key.size == 0) /* a pause of the cursor, or send_flushes() has sent it */
+        if (rec.flush || store_cursor_pauses(&rec)) /* send_flushes() sends the flushes */
             continue;
         *last = rec;
         if (!silent && vector_covers(&scan->wanted, rec.origin, rec.stamp) &&
@@ -239,10 +240,6 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
             continue;
         }
         silent = false;
-        if (!link_takes_since(l))
-            rec.since = 0;
-        if (rec.tombstone && (l->member->features & RECORD_PARTS) == 0)
-            rec.expires_ms = 0; /* it would hide parts */
         uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
         if (at == NULL)
             return true; /* link_output ends the link */
@@ -255,7 +252,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
 static void send_list(struct link *l)
 {
     struct delta_out *scan = &l->delta_out;
-    const size_t most = LINK_FRAME_BYTES / list_entry_bytes(l) * list_entry_bytes(l);
+    const size_t most = LINK_FRAME_BYTES / sizeof(struct list_entry) * sizeof(struct list_entry);
     if (buffer_failed(&scan->list)) {
         link_fail(l, "out of memory");
         return;

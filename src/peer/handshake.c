@@ -15,10 +15,9 @@
 #define HELLO_KEEPS_DISK 1u
 #define HELLO_REFILLING  2u
 #define HELLO_IS_NEW     4u
-#define HELLO_MESSAGES   8u /* knows the frames of messages.h, and databases other than 0 */
 #define HELLO_SEARCHES   16u
-#define HELLO_SINCE      32u /* knows records with `since` */
-#define HELLO_PARTS      64u /* knows parts of keys, and records of databases */
+#define HELLO_FORMAT_3   (8u | 32u | 64u) /* can store these records: versions.h */
+#define HELLO_FORMAT_4   128u
 
 /* If a member was not heard from for this long, another run may take its name, even if the old
  * connections still seem to stand. Heartbeats come every second. */
@@ -44,8 +43,8 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_u16(&l->out, (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
                                       (l->replica->refilling ? HELLO_REFILLING : 0) |
                                       (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_MESSAGES |
-                                      HELLO_SINCE | HELLO_PARTS));
+                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_3 |
+                                      HELLO_FORMAT_4));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -90,12 +89,12 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     return link_read_vector(l, payload, &l->vector);
 }
 
-/* Returns what the other end's version can store: enum record_feature. */
-static unsigned handshake_features(const struct hello *h)
+/* Returns the newest format that the other end's version can store. */
+static unsigned handshake_format(const struct hello *h)
 {
-    return ((h->flags & HELLO_MESSAGES) != 0 ? RECORD_DATABASES : 0) |
-           ((h->flags & HELLO_SINCE) != 0 ? RECORD_LIVES : 0) |
-           ((h->flags & HELLO_PARTS) != 0 ? RECORD_PARTS | RECORD_FLUSHES : 0);
+    if ((h->flags & HELLO_FORMAT_3) != HELLO_FORMAT_3)
+        return 2;
+    return (h->flags & HELLO_FORMAT_4) != 0 ? 4 : 3;
 }
 
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */
@@ -148,7 +147,7 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
         link_clock_reason(l, h->name, ahead_ms, reason);
         return REFUSED_CLOCK;
     }
-    if (!versions_fit(mesh, h->name, handshake_features(h), reason, size))
+    if (!versions_fit(mesh, h->name, handshake_format(h), reason, size))
         return REFUSED_VERSION;
     return 0;
 }
@@ -208,8 +207,9 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         vector_close(&m->awaited);
         m->refusals = 0;
     }
-    if (m->run != h->origin) {
+    if (m->run != h->origin || m->format != handshake_format(h)) {
         m->run = h->origin;
+        m->format = handshake_format(h);
         mesh->members.generation++;
     }
     m->run_stamp = vector_get(&l->vector, h->origin);
@@ -218,7 +218,6 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     if ((h->flags & HELLO_SEARCHES) != 0)
         m->refusals |= MEMBER_SEARCHES;
     m->had_data = (m->refusals & MEMBER_IS_NEW) == 0;
-    m->features = handshake_features(h);
     m->keeps_disk = (h->flags & HELLO_KEEPS_DISK) != 0;
     if (m->forgotten_ms != 0) {
         m->forgotten_ms = 0;
@@ -289,7 +288,6 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     }
     l->member->sender = l;
     link_send_members(l);
-    l->takes_messages = (h.flags & HELLO_MESSAGES) != 0;
     messages_begin(l);
 }
 

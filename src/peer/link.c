@@ -45,10 +45,10 @@ static const struct rule rules[] = {
     {FRAME_DELTA_BEGIN, TO_RECEIVER, LINKED, 6, 2 + VECTOR_BYTES_MAX, link_on_delta_begin},
     {FRAME_DELTA_RECORDS, TO_RECEIVER, LINKED, RECORD_HEADER_BYTES,
      LINK_FRAME_BYTES + RECORD_BYTES_MAX, link_on_delta_records},
-    {FRAME_DELTA_LIST, TO_RECEIVER, LINKED, LIST_ENTRY_OLD_BYTES, LINK_FRAME_BYTES,
+    {FRAME_DELTA_LIST, TO_RECEIVER, LINKED, sizeof(struct list_entry), LINK_FRAME_BYTES,
      link_on_delta_list},
     {FRAME_DELTA_MARK, TO_RECEIVER, LINKED, 6, 6, link_on_delta_mark},
-    {FRAME_DELTA_PARTS, TO_RECEIVER, LINKED, 23, 22 + RECORD_KEY_BYTES_MAX, link_on_delta_parts},
+    {FRAME_DELTA_PARTS, TO_RECEIVER, LINKED, 22, 22 + RECORD_KEY_BYTES_MAX, link_on_delta_parts},
     {FRAME_DELTA_END, TO_RECEIVER, LINKED, 12, 8 + VECTOR_BYTES_MAX, link_on_delta_end},
     {FRAME_DIGESTS_WANTED, TO_RECEIVER, LINKED, 0, 0, link_on_digests_wanted},
     {FRAME_DIGEST, TO_RECEIVER, LINKED, 8 * STORE_GROUPS, 8 * STORE_GROUPS, link_on_digest},
@@ -410,7 +410,7 @@ static void link_check_version(struct link *l)
     if (l->member == NULL || l->state == LINK_CLOSED)
         return;
     struct bytes name = bytes_text(l->member->name);
-    if (!versions_fit(l->mesh, name, l->member->features, reason, sizeof reason))
+    if (!versions_fit(l->mesh, name, l->member->format, reason, sizeof reason))
         link_refuse(l, l->now, REFUSED_VERSION, name, reason);
 }
 

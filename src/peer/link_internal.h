@@ -13,24 +13,11 @@
 /* Handles one frame. On errors it calls link_fail, or sets payload->failed if it is malformed. */
 typedef void link_handler(struct link *l, struct moment now, struct frame_reader *payload);
 
-/* Names a live record in a list, as sent. A node that does not know `since` gets and sends only the first
- * LIST_ENTRY_OLD_BYTES. */
+/* Names a live record in a list, as sent. */
 struct list_entry {
     uint64_t key_hash, origin, stamp;
     uint64_t since; /* record_since() */
 };
-#define LIST_ENTRY_OLD_BYTES offsetof(struct list_entry, since)
-
-/* Returns true if the other end's version knows `since`. The handshake must be over. */
-static inline bool link_takes_since(const struct link *l)
-{
-    return (l->member->features & RECORD_LIVES) != 0;
-}
-
-static inline size_t list_entry_bytes(const struct link *l)
-{
-    return link_takes_since(l) ? sizeof(struct list_entry) : LIST_ENTRY_OLD_BYTES;
-}
 
 /* Flags of DELTA_REQUEST. */
 #define LINK_REQUEST_EMPTY 1u /* the receiver has no live record */

@@ -315,7 +315,8 @@ void members_print(const struct members *m, struct buffer *out)
     for (uint32_t i = 0; i < m->count; i++) {
         const struct member *one = m->list[i];
         if (one->forgotten_ms == 0 && one->host[0] != 0)
-            buffer_printf(out, "%s %s %u\n", one->name, one->host, (unsigned)one->port);
+            buffer_printf(out, "%s %s %u %u\n", one->name, one->host, (unsigned)one->port,
+                          one->format);
     }
 }
 
@@ -328,19 +329,31 @@ static struct bytes take_until(struct bytes *text, char end)
     return taken;
 }
 
+/* Reads the end of a line: the port, and the format, which 0.1.0 did not write. */
+static bool parse_numbers(struct bytes text, uint64_t *port, uint64_t *format)
+{
+    bool has_format = text.size > 0 && memchr(text.data, ' ', text.size) != NULL;
+    struct bytes first = has_format ? take_until(&text, ' ') : text;
+    *format = 0;
+    return bytes_parse_u64(first, port) && *port != 0 && *port <= UINT16_MAX &&
+           (!has_format || (bytes_parse_u64(text, format) && *format <= UINT8_MAX));
+}
+
 bool members_parse(struct members *m, struct bytes text, const char *own_name)
 {
     while (text.size > 0) {
-        uint64_t port;
+        uint64_t port, format;
         struct bytes name = take_until(&text, ' '), host = take_until(&text, ' ');
         if (name.size == 0 || name.size > MEMBER_NAME_BYTES || host.size == 0 ||
-            !bytes_parse_u64(take_until(&text, '\n'), &port) || port == 0 || port > UINT16_MAX)
+            !parse_numbers(take_until(&text, '\n'), &port, &format))
             return false;
         if (bytes_equal(name, bytes_text(own_name)))
             continue; /* this node was renamed */
         struct member *member = members_add(m, name);
-        if (member != NULL)
-            members_set_address(m, member, host, (uint16_t)port);
+        if (member == NULL)
+            continue;
+        members_set_address(m, member, host, (uint16_t)port);
+        member->format = (unsigned)format;
     }
     return true;
 }

@@ -8,13 +8,12 @@
 
 /* --- sending --------------------------------------------------------------------------------- */
 
-/* Returns the link on which this node sends to the member. NULL if there is none, or if the member
- * has an older version, to which these frames are unknown. */
+/* Returns the link on which this node sends to the member. NULL if there is none. */
 static struct link *messages_link(const struct member *m)
 {
     struct link *l = m->sender;
     bool open = l != NULL && (l->state == LINK_HOLD || l->state == LINK_LIVE);
-    return open && l->takes_messages ? l : NULL;
+    return open ? l : NULL;
 }
 
 static void put_clients(struct link *l, const struct topic *topic)
@@ -41,7 +40,7 @@ void messages_tell_clients(struct mesh *mesh, const struct topic *topic)
 
 void messages_begin(struct link *l)
 {
-    for (uint32_t kind = 0; l->takes_messages && kind < TOPIC_KINDS; kind++) {
+    for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
         const struct topic *topic = l->mesh->topics.all[kind];
         for (; topic != NULL && l->state != LINK_CLOSED; topic = topic->hh.next)
             put_clients(l, topic);

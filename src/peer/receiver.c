@@ -58,7 +58,7 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
         }
         ahead -= ahead > 0;
         int64_t size = record_decode(&rec, from);
-        if (size <= 0) {
+        if (size <= 0 || rec.drop) {
             link_fail(l, "a record arrived damaged");
             return false;
         }
@@ -69,14 +69,15 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
         }
         if (!link_stamp_fits(l, now, rec.stamp))
             return false;
-        int error = repair ? replica_repair(l->mesh->replica, &rec)
-                           : replica_receive(l->mesh->replica, &rec);
+        int error = rec.kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, &rec) : 0;
+        if (error == 0)
+            error = repair ? replica_repair(l->replica, &rec) : replica_receive(l->replica, &rec);
         if (error != 0) {
             link_fail_merge(l, error);
             return false;
         }
-        /* Only living records are compared. A queue has millions of tombstones in one partition. */
-        if (run == NULL && !rec.tombstone)
+        /* Other tombstones are not compared. A queue has millions of them in one partition. */
+        if (run == NULL && (!rec.tombstone || rec.expires_ms != 0))
             note_seen(l, &rec);
         from = bytes_of(from.data + size, from.size - (size_t)size);
     }

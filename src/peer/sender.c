@@ -8,18 +8,11 @@ static bool has_room(const struct link *l)
     return buffer_size(&l->out) + l->unsent < LINK_OUTPUT_BYTES && !buffer_failed(&l->out);
 }
 
-/* Returns the stamp after which the other end can read all that the backlog has. */
-static uint64_t readable_after(const struct link *l)
-{
-    uint64_t floor = backlog_floor(&l->replica->backlog), since = l->replica->last_since;
-    return link_takes_since(l) || since < floor ? floor : since;
-}
-
 static void send_gap(struct link *l)
 {
     CHECK(l->role == LINK_SENDER && l->state == LINK_LIVE);
     size_t begun = frame_begin(&l->out);
-    frame_put_u64(&l->out, readable_after(l));
+    frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
     frame_end(&l->out, begun, FRAME_GAP);
     l->state = LINK_HOLD;
 }
@@ -29,7 +22,7 @@ void link_on_stream(struct link *l, struct moment now, struct frame_reader *payl
     uint64_t after = frame_read_u64(payload);
     (void)now;
     l->state = LINK_LIVE;
-    if (after < readable_after(l) || !backlog_seek(&l->replica->backlog, after, &l->reader))
+    if (!backlog_seek(&l->replica->backlog, after, &l->reader))
         send_gap(l);
 }
 

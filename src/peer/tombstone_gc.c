@@ -15,6 +15,9 @@ struct collection {
     uint64_t confirmed; /* below it, drop what all members have confirmed */
     uint64_t forced; /* below it, drop everything: too much memory is used */
     uint64_t stranded; /* below it, drop what no vector will ever cover */
+    struct moment now;
+    uint64_t gone; /* tombstones and expiries, in this call */
+    uint64_t shared; /* see shared_stamp(); UINT64_MAX = not computed yet */
 };
 
 enum verdict { STAYS, GOES, GOES_STRANDED, GOES_UNCONFIRMED };
@@ -95,9 +98,10 @@ static enum verdict tombstone_gc_judge(const struct mesh *mesh, const struct rec
         return STAYS;
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
-    if (rec->stamp < c->stranded && !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+    if (record_ended(rec) < c->stranded &&
+        !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
         return GOES_STRANDED;
-    return rec->stamp < c->forced && !is_promised(mesh, rec) ? GOES_UNCONFIRMED : STAYS;
+    return record_ended(rec) < c->forced && !is_promised(mesh, rec) ? GOES_UNCONFIRMED : STAYS;
 }
 
 /* Returns true if a member was forgotten: tombstones are then dropped without its confirmation. */
@@ -114,26 +118,66 @@ static bool somebody_is_forgotten(const struct mesh *mesh)
     return false;
 }
 
-/* Returns false, and keeps the tombstone, if out of memory. */
+/* Returns false if the tombstone stays: by the verdict, or because memory has run out. */
 static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdict)
 {
-    CHECK(rec->tombstone && verdict != STAYS);
+    struct replica *r = mesh->replica;
+    CHECK(rec->tombstone);
+    if (verdict == STAYS)
+        return false;
     /* No vector will ever cover a stranded one, so every later delta would compare lists. */
-    if (verdict != GOES_STRANDED &&
-        vector_advance(&mesh->replica->dropped, rec->origin, rec->stamp) != 0)
+    if (verdict != GOES_STRANDED && vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
         return false;
-    /* Everything that began before a stamp in `dropped` is here: see replica_life(). */
-    if (rec->expires_ms != 0 && vector_advance(&mesh->replica->dropped, mesh->replica->origin,
-                                               stamp_of_wall(rec->expires_ms)) != 0)
+    if ((verdict != GOES || somebody_is_forgotten(mesh)) && r->unconfirmed_stamp < rec->stamp)
+        r->unconfirmed_stamp = rec->stamp;
+    if (replica_drop(r, rec) != 0)
         return false;
-    if ((verdict != GOES || somebody_is_forgotten(mesh)) &&
-        mesh->replica->unconfirmed_stamp < rec->stamp)
-        mesh->replica->unconfirmed_stamp = rec->stamp;
-    mesh->replica->counters.tombstones_unconfirmed += verdict != GOES;
-    mesh->replica->counters.tombstones_dropped++;
-    store_drop_tombstone(mesh->replica->store, rec);
+    r->counters.tombstones_unconfirmed += verdict != GOES;
+    r->counters.tombstones_dropped++;
     return true;
 }
+
+/* --- expiries of empty keys ---------------------------------------------------------------- */
+
+/* Returns a stamp up to which every member has what any member has written. This node has all that they had by then. */
+static uint64_t shared_stamp(const struct mesh *mesh)
+{
+    uint64_t least = STAMP_MAX;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        for (uint32_t k = 0; k <= mesh->members.count && m->forgotten_ms == 0; k++) {
+            const struct member *of = k < mesh->members.count ? mesh->members.list[k] : NULL;
+            uint64_t stamp =
+                vector_get(&m->agreed, of != NULL ? of->origin : mesh->replica->origin);
+            if ((of == NULL || of->forgotten_ms == 0) && stamp < least)
+                least = stamp;
+        }
+    }
+    return least;
+}
+
+/* The expiry of an empty key is there for elements that a member adds before it knows that the key is empty. Once no
+ * such element can come, this node deletes the expiry. Returns true if it has. */
+static bool clear_left_over(struct mesh *mesh, const struct record *rec, struct collection *c)
+{
+    struct replica *r = mesh->replica;
+    struct expiry x;
+    struct buffer key;
+    if (c->shared == UINT64_MAX)
+        c->shared = shared_stamp(mesh);
+    if (rec->stamp >= c->confirmed || rec->stamp > c->shared || r->joining || r->outbox.blocked ||
+        !store_find_expiry(r->store, rec, &x) ||
+        (x.expires_ms != 0 && x.expires_ms <= c->now.wall_ms + r->config.max_clock_drift_ms))
+        return false; /* an expiry that is so close goes by itself */
+    buffer_init(&key, r->allocator);
+    buffer_append(&key, rec->key);
+    struct record copy = {.key = buffer_bytes(&key), .database = rec->database};
+    bool cleared = !buffer_failed(&key) && replica_clear_expiry(r, c->now, &copy) == 0;
+    buffer_close(&key);
+    return cleared;
+}
+
+/* --- the search ---------------------------------------------------------------------------- */
 
 static void pass_begin(struct mesh *mesh)
 {
@@ -156,21 +200,22 @@ static void pass_end(struct mesh *mesh)
 }
 
 /* Checks up to `budget` entries of the open partition. Returns how many it has checked. */
-static uint64_t pass_step(struct mesh *mesh, const struct collection *c, uint64_t budget)
+static uint64_t pass_step(struct mesh *mesh, struct collection *c, uint64_t budget)
 {
     struct record rec;
     CHECK(mesh->pass.open);
     for (uint64_t seen = 0; seen < budget; seen++) {
-        if (!store_cursor_next(&mesh->pass.cursor, &rec)) {
+        enum store_remains found = store_cursor_next_remains(&mesh->pass.cursor, &rec);
+        if (found == STORE_NO_MORE) {
             pass_end(mesh);
             return seen;
         }
-        store_cursor_skip_parts(&mesh->pass.cursor); /* their tombstones are not among them */
-        if (!rec.tombstone || rec.holds != 0 || rec.key.size == 0) /* records of databases stay */
+        if (found == STORE_NEEDED)
             continue;
         uint64_t stamp = record_ended(&rec);
-        enum verdict verdict = tombstone_gc_judge(mesh, &rec, c);
-        bool gone = verdict != STAYS && drop(mesh, &rec, verdict);
+        bool gone = found == STORE_LEFT_OVER ? clear_left_over(mesh, &rec, c)
+                                             : drop(mesh, &rec, tombstone_gc_judge(mesh, &rec, c));
+        c->gone += gone;
         if (!gone && stamp < mesh->pass.least)
             mesh->pass.least = stamp;
     }
@@ -195,7 +240,7 @@ static bool is_over_limit(const struct mesh *mesh)
 
 static struct collection plan(const struct mesh *mesh, struct moment now)
 {
-    struct collection c = {.confirmed = 0};
+    struct collection c = {.now = now, .shared = UINT64_MAX};
     uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
     bool delta = mesh->deltas_out > 0 || mesh->delta_source != NULL;
     if (!delta && !somebody_is_unknown(mesh))
@@ -231,7 +276,7 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
     for (uint32_t i = 0; i < mesh->members.count; i++)
         note_agreed(mesh->replica, mesh->members.list[i]);
     struct collection c = plan(mesh, now);
-    uint64_t seen = 0, dropped = mesh->replica->counters.tombstones_dropped;
+    uint64_t seen = 0;
     /* One more than there are partitions: the first visit may cover only the rest of one. */
     for (uint32_t left = STORE_PARTITIONS + 1; left > 0 && seen < GC_ENTRIES;) {
         uint32_t skipped = mesh->pass.open ? 0 : pass_skip(mesh, &c, left);
@@ -242,5 +287,5 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
         if (c.forced != 0 && !is_over_limit(mesh))
             return false; /* below the limit again: no more unconfirmed drops */
     }
-    return seen >= GC_ENTRIES && mesh->replica->counters.tombstones_dropped > dropped;
+    return seen >= GC_ENTRIES && c.gone > 0;
 }

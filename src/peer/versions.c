@@ -6,53 +6,65 @@
 
 #include <stdio.h>
 
-/* Returns what needs one of these features. A record can do without the others. */
-static const char *versions_records(unsigned features)
+/* Returns a member that may be unable to store the format, or NULL. If the store has such records already, no older
+ * member is linked, and one more record changes nothing. */
+static const struct member *versions_find_older(const struct mesh *mesh, unsigned format)
 {
-    return (features & RECORD_PARTS) != 0     ? "hashes, and counters that add up"
-           : (features & RECORD_FLUSHES) != 0 ? "what FLUSHALL writes"
-                                              : "keys in databases other than 0";
-}
-
-/* Returns a member that lacks one of the features, or NULL. */
-static const struct member *versions_find_older(const struct mesh *mesh, unsigned features)
-{
+    if (format <= VERSIONS_FORMAT_MIN || format <= store_format(mesh->replica->store))
+        return NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->origin != 0 && m->forgotten_ms == 0 && (features & ~m->features) != 0)
+        if (m->forgotten_ms == 0 && m->format < format)
             return m;
     }
     return NULL;
 }
 
-bool versions_know(const struct mesh *mesh, unsigned features)
+bool versions_know(const struct mesh *mesh, unsigned format)
 {
-    return versions_find_older(mesh, features) == NULL;
+    return versions_find_older(mesh, format) == NULL;
 }
 
-bool versions_allow(const struct mesh *mesh, unsigned features, char *reason, size_t size)
+bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size)
 {
-    /* If the store has such records already, no older member is linked. One more changes nothing. */
-    unsigned added = features & ~store_features(mesh->replica->store);
-    const struct member *m = added == 0 ? NULL : versions_find_older(mesh, added);
+    const struct member *m = versions_find_older(mesh, format);
     if (m != NULL)
-        snprintf(
-            reason, size,
-            "%s runs an older version of simple-kv, which cannot store %s: upgrade it, or send "
-            "FORGET %s if it is gone for good",
-            m->name, versions_records(added & ~m->features), m->name);
+        snprintf(reason, size,
+                 "%s %s simple-kv 0.1.0, which cannot store the empty key: upgrade it, or send "
+                 "FORGET %s if it is gone for good",
+                 m->name, m->format == 0 ? "may run" : "runs", m->name);
     return m == NULL;
 }
 
-bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned features, char *reason,
+bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, char *reason,
                   size_t size)
 {
-    unsigned missing = store_features(mesh->replica->store) & ~features;
-    if (missing != 0)
+    if (format < VERSIONS_FORMAT_MIN)
         snprintf(reason, size,
-                 "%.*s runs an older version of simple-kv, which cannot store the %s that %s has: "
-                 "upgrade %.*s",
-                 (int)name.size, (const char *)name.data, versions_records(missing),
-                 mesh->replica->config.name, (int)name.size, (const char *)name.data);
-    return missing == 0;
+                 "%.*s runs a version of simple-kv before 0.1.0: upgrade all nodes to 0.1.0 first",
+                 (int)name.size, (const char *)name.data);
+    else if (format < store_format(mesh->replica->store))
+        snprintf(
+            reason, size,
+            "%.*s runs simple-kv 0.1.0, which cannot store all records that %s has: upgrade %.*s",
+            (int)name.size, (const char *)name.data, mesh->replica->config.name, (int)name.size,
+            (const char *)name.data);
+    else
+        return true;
+    return false;
+}
+
+/* The record must win against tombstones that this node has dropped, because other nodes can still have them. But it
+ * ends all parts that began before it. So it must not be newer than a part here, or than one that is still to come. */
+uint64_t versions_life(const struct mesh *mesh, const struct record *key)
+{
+    const struct replica *r = mesh->replica;
+    uint64_t life = vector_greatest(&r->dropped, UINT64_MAX);
+    uint64_t oldest = store_parts_oldest(r->store, key);
+    life = oldest < life ? oldest : life;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        uint64_t heard = vector_get(&r->vector, mesh->members.list[i]->run);
+        life = heard < life ? heard : life;
+    }
+    return life == 0 ? 1 : life;
 }

@@ -5,6 +5,8 @@
  * memory comes to its limit, the more often this file asks for a whole collection. */
 #include "script_internal.h"
 
+#include "kv/data/replica.h"
+
 /* Lua collects after a script has taken this part of the memory that was left … */
 #define LEFT_DIVISOR 4u
 
@@ -13,6 +15,22 @@
 
 /* Lua's default for the size of a step, in percent. */
 #define STEP_PERCENT 200
+
+/* The interpreter may use this much, and in addition a few values of the greatest size. */
+#define MEMORY_BYTES  (64u << 20)
+#define MEMORY_VALUES 4u
+
+/* A short element takes up to so many times more memory in Lua than in a reply, and in the store. */
+#define MEMORY_PER_READ_BYTE 10u
+#define MEMORY_PER_DATA_BYTE 5u
+
+void memory_set_limit(struct scripts *s)
+{
+    size_t read = MEMORY_PER_READ_BYTE * s->run.read_bytes;
+    size_t data = MEMORY_PER_DATA_BYTE * s->run.data_bytes;
+    s->bytes_max = MEMORY_BYTES + MEMORY_VALUES * s->clients->replica->config.max_value_bytes +
+                   (read < data ? read : data);
+}
 
 static bool memory_collection_is_due(const struct scripts *s, size_t wanted_bytes)
 {

@@ -107,7 +107,7 @@ static void redis_run(struct scripts *s, struct command_call *call)
     call->whole_reply = run->whole_reply = run->whole_reply || run->wrote;
     command_run(call);
     run->read_bytes += buffer_size(&s->reply);
-    sandbox_limit_memory(s);
+    memory_set_limit(s);
     run->written = call->written != 0 ? call->written : run->written;
 }
 

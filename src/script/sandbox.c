@@ -7,22 +7,6 @@
 #include <lua-bitop.h>
 #include <lualib.h>
 
-/* The interpreter may use this much, and in addition a few values of the greatest size. */
-#define MEMORY_BYTES  (64u << 20)
-#define MEMORY_VALUES 4u
-
-/* A short element takes up to so many times more memory in Lua than in a reply, and in the store. */
-#define MEMORY_PER_READ_BYTE 10u
-#define MEMORY_PER_DATA_BYTE 5u
-
-void sandbox_limit_memory(struct scripts *s)
-{
-    size_t read = MEMORY_PER_READ_BYTE * s->run.read_bytes;
-    size_t data = MEMORY_PER_DATA_BYTE * s->run.data_bytes;
-    s->bytes_max = MEMORY_BYTES + MEMORY_VALUES * s->clients->replica->config.max_value_bytes +
-                   (read < data ? read : data);
-}
-
 /* --- tables ---------------------------------------------------------------------------------- */
 
 /* Makes the table in this field of the globals, which are on top of the stack, read-only. */
@@ -148,7 +132,7 @@ static int sandbox_fill(lua_State *lua)
 
 bool sandbox_open(struct scripts *s)
 {
-    sandbox_limit_memory(s);
+    memory_set_limit(s);
     s->lua = lua_newstate(memory_allocate, s);
     if (s->lua == NULL)
         return false;

@@ -109,15 +109,15 @@ void pause_check_soon(lua_State *lua);
 void pause_free_job(struct script_job *j);
 
 /* memory.c */
+/* Sets the memory limit. It grows with what the script has read, because a script that has removed
+ * a collection must be able to return it. */
+void memory_set_limit(struct scripts *s);
 /* The allocator of Lua (lua_Alloc). owner: the struct scripts. */
 void *memory_allocate(void *owner, void *pointer, size_t before, size_t size);
 /* After a script that needed whole collections, lets Lua collect in small steps again. */
 void memory_collect_in_steps(lua_State *lua);
 
 /* sandbox.c */
-/* Sets the memory limit. It grows with what the script has read, because a script that has removed
- * a collection must be able to return it. */
-void sandbox_limit_memory(struct scripts *s);
 /* Creates the interpreter with what a script may use. False when out of memory. */
 bool sandbox_open(struct scripts *s);
 /* Replaces cjson, after a script has changed its settings. */

@@ -192,7 +192,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                .whole_reply = call->whole_reply,
                                .data_bytes = store_memory_bytes(call->replica->store),
                                .in_exec = call->in_exec};
-    sandbox_limit_memory(s);
+    memory_set_limit(s);
     if ((how & SCRIPT_BY_SHA) != 0)
         bytes_lower(call->words[1], run->sha);
     else

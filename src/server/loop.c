@@ -14,6 +14,7 @@ void loop_read_clock(struct loop *l)
         clock_gettime(CLOCK_REALTIME, &wall);
     } while (uv_hrtime() / 1000000 > uv_now(&l->uv) + 1);
     l->now.wall_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
+    l->now.fraction_us = (uint32_t)(wall.tv_nsec / 1000 % 1000);
     l->now.mono_ms = uv_now(&l->uv);
 }
 

@@ -83,6 +83,14 @@ static void process_reset_statistics(void *owner)
     h->longest_ns = 0;
 }
 
+static uint64_t wall_us(void *owner)
+{
+    struct timespec t;
+    (void)owner;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
 static uint64_t monotonic_us(void *owner)
 {
     (void)owner;
@@ -109,6 +117,7 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .process = tell_process,
                                                   .reset_statistics = process_reset_statistics,
                                                   .monotonic_us = monotonic_us,
+                                                  .wall_us = wall_us,
                                                   .addresses = tell_addresses};
 }
 

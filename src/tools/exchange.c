@@ -8,6 +8,7 @@
 const struct exchange_form exchange_forms[RECORD_KIND_MAX + 1] = {
     [RECORD_KEY] = {{"value", "value_base64"}, "\"text\""},
     [RECORD_COUNT] = {{"", ""}, ""}, /* belongs to the value */
+    [RECORD_EXPIRY] = {{"", ""}, ""}, /* is "expires_ms" */
     [RECORD_FIELD] = {{"hash", "hash_base64"}, "{\"field\":\"value\"}"},
     [RECORD_MEMBER] = {{"set", "set_base64"}, "[\"member\",\"member\"]"},
     [RECORD_ITEM] = {{"list", "list_base64"}, "[\"first\",\"second\"]"},

@@ -192,7 +192,7 @@ static int export_live(struct exchange *x, const struct record *rec)
     int result = shown_next(&x->shown, rec, &value);
     if (result <= 0)
         return result == 0 ? 0 : exchange_out_of_memory(x);
-    bool is_value = rec->kind <= RECORD_COUNT;
+    bool is_value = !record_kinds[rec->kind].is_element;
     bool encoded = !is_value && needs_base64(x, rec, value);
     result = prepare_line(x, rec, encoded);
     if (result != 0)
@@ -205,28 +205,17 @@ static int export_live(struct exchange *x, const struct record *rec)
                : exchange_out_of_memory(x);
 }
 
-/* The parts of a key follow its own record, if it has one. */
 static int export_record(struct exchange *x, const struct record *rec)
 {
-    if (rec->kind != RECORD_KEY && rec->tombstone)
-        return 0;
-    if (rec->kind == RECORD_KEY || rec->database != x->database ||
-        !bytes_equal(rec->key, buffer_bytes(&x->key))) {
-        int error = end_line(x);
-        if (error != 0)
-            return error;
-        buffer_truncate(&x->key, 0);
-        buffer_append(&x->key, rec->key);
-        x->database = rec->database;
-        x->expires_ms = rec->expires_ms;
-    }
-    if (buffer_failed(&x->key))
+    int step = shown_follow(&x->shown, rec);
+    if (step < 0)
         return exchange_out_of_memory(x);
-    if (x->expires_ms > INT64_MAX)
-        return damaged(x, "has an expiry beyond all time");
-    return rec->tombstone || (x->expires_ms != 0 && x->expires_ms <= x->now_ms)
-               ? 0
-               : export_live(x, rec);
+    int error = step == SHOWN_NEW_KEY ? end_line(x) : 0;
+    if (error != 0 || !shown_is_visible(&x->shown, rec, x->now_ms))
+        return error;
+    x->database = rec->database;
+    x->expires_ms = x->shown.expires_ms;
+    return export_live(x, rec);
 }
 
 static int export_records(struct exchange *x)

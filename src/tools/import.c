@@ -109,7 +109,7 @@ static int find_database(struct exchange *x, const json_t *object, uint8_t *data
 static int add_record(struct exchange *x, struct record *rec)
 {
     rec->origin = x->origin;
-    rec->stamp = stamp_next(&x->clock, x->now_ms);
+    rec->stamp = stamp_next(&x->clock, x->now_ms, 0);
     if (rec->kind == RECORD_ITEM)
         rec->part = position_of_push(POSITION_RIGHT, rec->stamp, rec->origin, x->position);
     uint8_t *at = buffer_reserve(&x->buffer, record_bytes(rec));
@@ -267,11 +267,12 @@ static int find_key(struct exchange *x, const json_t *object, struct record *rec
         result = find_database(x, object, &rec->database);
     if (result != 0)
         return result;
-    if (rec->key.size == 0 || rec->key.size > RECORD_KEY_BYTES_MAX)
-        return wrong(x, "expected a key of 1 to 65535 bytes");
+    if (rec->key.size > RECORD_KEY_BYTES_MAX)
+        return wrong(x, "expected a key of at most 65535 bytes");
     if (in_text)
         rec->key.data = buffer_bytes(&x->text).data;
-    *same = rec->database == x->database && bytes_equal(rec->key, buffer_bytes(&x->key));
+    *same = x->records > 0 && rec->database == x->database &&
+            bytes_equal(rec->key, buffer_bytes(&x->key));
     buffer_truncate(&x->key, 0);
     buffer_append(&x->key, rec->key);
     x->database = rec->database;

@@ -9,8 +9,8 @@ import xxhash
 
 SEGMENT, SNAPSHOT, BACKUP = 1, 2, 3
 VECTOR_MARK, END_MARK, SHIFT_MARK, STOP_MARK = 1, 2, 3, 4
-TOMBSTONE, EXPIRES, SINCE, PART = 1, 2, 4, 8
-COUNT, FIELD, MEMBER, ITEM, SCORE, SHARE = 1, 2, 3, 4, 5, 128
+TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
+COUNT, FIELD, MEMBER, ITEM, SCORE, EXPIRY, SHARE = 1, 2, 3, 4, 5, 6, 128
 HEADER_BYTES, MARK_FLAGS = 64, 0x80
 
 
@@ -31,8 +31,11 @@ class Record:
     def __init__(self, data):
         self.value_bytes, self.key_bytes, self.flags, self.database, self.stamp, self.origin = \
             struct.unpack_from("<IHBBQQ", data, 4)
-        require(self.flags < 16 and self.flags & (PART | EXPIRES) != PART | EXPIRES, "flags")
-        require((self.key_bytes > 0 or self.flags == TOMBSTONE) and self.value_bytes <= 512 << 20, "sizes")
+        require(self.flags < 64 and self.flags & (PART | EXPIRES) != PART | EXPIRES, "flags")
+        require(self.flags & (DROP | TOMBSTONE) != DROP, "a drop is a tombstone")
+        self.flush = self.key_bytes == 0 and self.flags == TOMBSTONE
+        require(self.flush or (self.key_bytes == 0) == bool(self.flags & EMPTY_KEY), "size of the key")
+        require(self.value_bytes <= 512 << 20, "size of the value")
         require(0 < self.stamp < 1 << 63 and self.origin > 0, "stamp")
         since_at = 36 if self.flags & EXPIRES else 28
         start = since_at + (8 if self.flags & SINCE else 0)
@@ -53,13 +56,14 @@ class Record:
         require(self.value_bytes >= 5, "size of a part")
         kind, name_bytes = struct.unpack_from("<BI", self.value)
         start = 13 if kind & SHARE else 5
-        require(COUNT <= kind & ~SHARE <= SCORE and name_bytes <= 8 << 20, "part")
+        require(COUNT <= kind & ~SHARE <= EXPIRY and name_bytes <= 8 << 20, "part")
         require(start + name_bytes <= self.value_bytes, "size of a part")
         share = struct.unpack_from("<Q", self.value, 5)[0] if kind & SHARE else 0
         name, self.value = self.value[start:start + name_bytes], self.value[start + name_bytes:]
         require(bool(share) == bool(kind & SHARE), "share")
         require(not share or self.tombstone or len(self.value) == 8, "size of a share")
         require(kind != ITEM or name_bytes >= 16, "position")
+        require(kind != EXPIRY or self.tombstone or (name_bytes, len(self.value)) == (0, 16), "expiry")
         return kind & ~SHARE, name, share
 
 
@@ -102,9 +106,9 @@ class File:
         require(len(data) >= HEADER_BYTES and data[:8] == b"SIMPLEKV", "magic")
         version, self.kind, self.number, self.position, self.created_ms, self.origin = \
             struct.unpack_from("<IIQQQQ", data, 8)
-        require(version in (1, 2, 3) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
+        require(version in (1, 2, 3, 4) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
         self.share_run = struct.unpack_from("<Q", data, 48)[0]
-        require((self.share_run != 0) == (self.kind == SEGMENT and version == 3), "share_run")
+        require((self.share_run != 0) == (self.kind == SEGMENT and version >= 3), "share_run")
         require(bytes(data[56:60]) == bytes(4), "zeros")
         require(struct.unpack_from("<I", data, 60)[0] == checksum(data[:60]), "checksum")
         self.records, self.marks, at = [], [], HEADER_BYTES
@@ -120,10 +124,11 @@ class File:
         self.size = at
 
     def live(self, database=0):
-        """{key: its value}; of a hash {field: value}, of a sorted set {member: score}. Nothing may have expired."""
+        """{key: its value}; of a hash {field: value}, of a sorted set {member: score}. Nothing may have expired,
+        and nothing may follow the drop of its tombstone."""
         greatest = {}
         for record in self.records:
-            about = (record.key, record.part)
+            about = (None if record.flush else record.key, record.part)
             if record.database == database and (
                     about not in greatest or _order(greatest[about]) <= _order(record)):
                 greatest[about] = record
@@ -133,8 +138,8 @@ class File:
         found, shares = {}, {}
         for (key, part), record in greatest.items():
             kind, name, share = part or (0, b"", 0)
-            ends = max(ended(b"", None), ended(key, None), ended(key, (kind, name, 0)) if share else 0)
-            if record.tombstone or record.since < ends:
+            ends = max(ended(None, None), ended(key, None), ended(key, (kind, name, 0)) if share else 0)
+            if record.tombstone or record.since < ends or kind == EXPIRY:
                 continue
             kind = 0 if kind == COUNT else kind
             if share:

@@ -22,9 +22,9 @@ PARTITIONS, GROUPS = 4096, 64
  DELTA_RECORDS, DELTA_LIST, DELTA_MARK, DELTA_END, DIGESTS_WANTED, DIGEST) = range(1, 17)
 (REFUSED_VERSION, REFUSED_CLUSTER, REFUSED_NAME, REFUSED_SELF, REFUSED_FULL,
  REFUSED_CLOCK) = range(1, 7)
-TOMBSTONE, EXPIRES, SINCE, PART = 1, 2, 4, 8
-SHARE = 128
-KEEPS_DISK, KNOWS_DATABASES, KNOWS_SINCE, KNOWS_PARTS = 1, 8, 32, 64
+TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
+EXPIRY, SHARE = 6, 128
+KEEPS_DISK, FORMAT_3, FORMAT_4 = 1, 8 + 32 + 64, 128
 REQUEST_EMPTY, REQUEST_SCRUB = 1, 2
 BEGIN_CHECKED, BEGIN_BEHIND = 1, 2
 U64 = (1 << 64) - 1
@@ -105,7 +105,7 @@ def place(about):
     if isinstance(about, bytes):
         return key_hash(about)
     _, kind, name, _ = about
-    return kind << 60 | key_hash(name) >> 4
+    return (0 if kind == EXPIRY else kind) << 60 | key_hash(name) >> 4
 
 
 def identity(about):
@@ -158,10 +158,9 @@ def stamp_of_now():
 class Link:
     """One connection to a node, from either side."""
 
-    def __init__(self, sock, lists_since=False):
+    def __init__(self, sock):
         self.sock = sock
         self.sock.settimeout(10 * SLOWNESS)
-        self.list_entry = "<QQQQ" if lists_since else "<QQQ"
 
     def __enter__(self):
         return self
@@ -213,7 +212,7 @@ class Peer:
     """What a node needs to know of itself to take part."""
 
     def __init__(self, name=b"python", cluster=b"simple-kv", origin=0x70797468, version=3,
-                 flags=0):
+                 flags=FORMAT_3 | FORMAT_4):
         self.name, self.cluster, self.origin, self.version = name, cluster, origin, version
         self.flags = flags
         self.vector, self.durable = {}, {}
@@ -254,7 +253,7 @@ class Peer:
 
     def accept(self):
         """The next connection from a node, as its receiver: both HELLOs done."""
-        link = Link(self.listener.accept()[0], bool(self.flags & KNOWS_SINCE))
+        link = Link(self.listener.accept()[0])
         assert link.exactly(4) == MAGIC
         kind, payload = link.receive()
         assert kind == HELLO
@@ -296,7 +295,6 @@ class Delta:
 
     def __init__(self, link, kinds=(DELTA_RECORDS, DELTA_LIST, DELTA_MARK, DELTA_END)):
         payload = link.wait_for(DELTA_BEGIN)[1]
-        self.list_entry = link.list_entry
         self.flags, self.vector = struct.unpack_from("<H", payload)[0], read_vector(payload[2:])
         self.records, self.listed, self.partitions_listed, self.mark = {}, {}, set(), 0
         while (got := link.wait_for(*kinds))[0] != DELTA_END:
@@ -312,7 +310,7 @@ class Delta:
             self.partitions_listed |= {mark - 1} if listed else set()
             self.mark = mark
         elif kind == DELTA_LIST:
-            for identified, origin, stamp, *_ in struct.iter_unpack(self.list_entry, payload):
+            for identified, origin, stamp, *_ in struct.iter_unpack("<QQQQ", payload):
                 self.listed[identified] = (origin, stamp)
         else:
             records = read_records(payload)

@@ -501,8 +501,6 @@ def same(words, theirs, ours):
     name = name_of(words)
     if name == "bgsave":
         return {theirs.raw, ours.raw} <= SAVES
-    if theirs.is_error and ours.raw.startswith(b"-ERR key of 0 bytes"):
-        return True  # of two mistakes, the empty key is seen first: docs/commands.md
     if theirs.is_error or ours.is_error or theirs.kind != ours.kind:
         return False
     if name in TIMES:

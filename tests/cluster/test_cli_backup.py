@@ -248,7 +248,8 @@ def test_the_last_of_two_types_of_a_key_is_imported(kv):
 
 @pytest.mark.parametrize("line, reason", [
     ("{", "no JSON object"), ("[1]", "expected one text"), ('{"key":"a"}', "value"),
-    ('{"key":"","value":"x"}', "1 to 65535"), ('{"key":"a","value":1}', "value"),
+    pytest.param('{"key":"%s","value":"x"}' % ("k" * 65536), "at most 65535", id="long key"),
+    ('{"key":"a","value":1}', "value"),
     ('{"key":"a","key_base64":"YQ==","value":"x"}', "key"),
     ('{"key":"a","value_base64":"?"}', "no base64"),
     ('{"key":"a","value_base64":"YR=="}', "no base64"),

@@ -838,7 +838,7 @@ def test_globs_match_the_same_keys(kv, redis):
             assert found == wanted, (glob, set(found) ^ set(wanted))
 
 
-def test_time_is_the_present_in_whole_milliseconds(kv, redis):
+def test_time_is_the_present(kv, redis):
     """Never one before the time that another server on this machine told earlier."""
     node = kv.node()
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
@@ -846,7 +846,7 @@ def test_time_is_the_present_in_whole_milliseconds(kv, redis):
             before, middle, after = (tuple(map(int, conn.value("TIME")))
                                      for conn in (theirs, ours, theirs))
             before, middle, after = (seconds * 1000000 + rest for seconds, rest in (before, middle, after))
-            assert before // 1000 * 1000 <= middle <= after and middle % 1000 == 0
+            assert before <= middle <= after
 
 
 def test_memory_usage_tells_the_truth(kv):

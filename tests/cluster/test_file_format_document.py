@@ -1,11 +1,12 @@
 """docs/file-format.md says what files hold: a reader written from it alone reads real ones."""
 
 import re
+import struct
 import time
 
 import pytest
 
-from backupfile import BACKUP, COUNT, SEGMENT, SNAPSHOT, Damaged, File, VECTOR_MARK, END_MARK, STOP_MARK
+from backupfile import BACKUP, COUNT, DROP, EXPIRY, SEGMENT, SNAPSHOT, Damaged, File, VECTOR_MARK, END_MARK, STOP_MARK
 from kvtest import REPOSITORY, eventually
 
 
@@ -76,7 +77,7 @@ def test_hashes_counters_and_flushes_read_as_the_document_says(kv):
     assert file.live() == {b"n": b"8", b"h": {b"a": b"-1"}}
     shares = {record.part[2]: record.value for record in file.records if record.part and record.part[0] == COUNT}
     assert sorted(int.from_bytes(value, "little", signed=True) for value in shares.values()) == [-7, 5]
-    assert {record.database for record in file.records if not record.key} == set(range(16))
+    assert {record.database for record in file.records if record.flush} == set(range(16))
 
 
 def test_sets_lists_and_sorted_sets_read_as_the_document_says(kv):
@@ -95,6 +96,28 @@ def test_sets_lists_and_sorted_sets_read_as_the_document_says(kv):
     assert File(backup_of(two)).live() == {
         b"s": {b"a"}, b"l": [b"a", b"b", b"c", b"c", b"inserted", b"d"],
         b"z": {b"first": float("-inf"), b"a": 0.1 + 0.2 + 0.2, b"b": -2.5, b"new": 6.0}}
+
+
+def test_an_expiry_part_comes_before_the_values_of_its_key(kv):
+    node = kv.cluster(2)[0]
+    expires_ms = int(time.time() * 1000) + 100_000
+    for line in ("SET n 10", "INCR n", f"PEXPIREAT n {expires_ms}", "HSET h f v", f"PEXPIREAT h {expires_ms}"):
+        node.cmd(line)
+    file = File(backup_of(node))
+    assert file.live() == {b"n": b"11", b"h": {b"f": b"v"}}
+    for key in b"n", b"h":
+        first = next(record for record in file.records if record.key == key and not record.tombstone)
+        assert first.part == (EXPIRY, b"", 0) and struct.unpack("<QQ", first.value)[0] == expires_ms
+
+
+def test_a_segment_says_which_tombstones_were_dropped(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", max_clock_drift="200ms")
+    node.cmd("SET", "k", "v")
+    node.cmd("DEL", "k")
+    eventually(lambda: node.number("tombstones_dropped") == 1, 10, "the tombstone is dropped")
+    node.stop()
+    _, tombstone, drop = File(max((tmp_path / "data").glob("journal-*")).read_bytes()).records
+    assert (drop.key, drop.stamp, drop.flags) == (b"k", tombstone.stamp, tombstone.flags | DROP)
 
 
 def test_a_segment_reads_as_the_document_says(kv, tmp_path):
@@ -134,10 +157,10 @@ def test_the_limits_in_the_document_are_those_of_the_headers():
     def constant(name):
         return re.search(rf"#define {name}\s+\(?(\d+)u?", header).group(1)
 
-    assert f"in version **{constant('SEGMENT_VERSION')}**" in document
+    assert f"in version **{constant('RECORD_FORMAT')}**" in document
     assert f"{constant('SEGMENT_HEADER_BYTES')} bytes:" in document
     assert constant("SEGMENT_PREFIX_BYTES") == "12"
-    assert f"1 … {int(constant('RECORD_KEY_BYTES_MAX')):,}" in document
+    assert f"0 … {int(constant('RECORD_KEY_BYTES_MAX')):,}" in document
     assert f"0 … {int(constant('RECORD_VALUE_BYTES_MAX')) << 20:,} (512 MiB)" in document
     assert f"count             0 … {int(constant('VECTOR_ORIGINS_MAX')):,}" in document
     assert f"40 … {32 + 32 + 2 * 4 + 2 * 16 * int(constant('VECTOR_ORIGINS_MAX')):,}" in document

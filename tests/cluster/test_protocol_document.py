@@ -8,8 +8,8 @@ import pytest
 
 from documentpeer import (ACK_WANTED, BEGIN_BEHIND, BEGIN_CHECKED, DELTA_BEGIN, DELTA_END,
                           DELTA_LIST, DELTA_MARK, DELTA_RECORDS, DELTA_REQUEST, DIGEST,
-                          DIGESTS_WANTED, EXPIRES, GAP, GROUPS, HEARTBEAT, KEEPS_DISK,
-                          KNOWS_DATABASES, KNOWS_PARTS, KNOWS_SINCE, MEMBERS, PARTITIONS, RECORDS,
+                          DIGESTS_WANTED, EXPIRES, EXPIRY, FORMAT_3, FORMAT_4, GAP, GROUPS, HEARTBEAT,
+                          KEEPS_DISK, MEMBERS, PARTITIONS, RECORDS,
                           REQUEST_EMPTY, REQUEST_SCRUB, SINCE, STREAM, TOMBSTONE,
                           Delta, Peer, delta_begin, delta_end, delta_mark, delta_request,
                           group_digests, identity, key_hash, partition, partition_digests, read_members,
@@ -33,7 +33,7 @@ def test_a_node_says_who_it_is(kv, peer):
     node = kv.node_with_data("first", peers=peer.address, join_timeout="100ms")
     link, said = peer.accept()
     with link:
-        assert (said["version"], said["flags"], said["cluster"]) == (3, 1 + 8 + 32 + 64, b"simple-kv")
+        assert (said["version"], said["flags"], said["cluster"]) == (3, KEEPS_DISK | FORMAT_3 | FORMAT_4, b"simple-kv")
         assert (said["name"], said["host"], said["port"]) == (b"first", b"", node.port)
         assert said["origin"] == int(node.info()["run_id"][:16], 16)
         assert abs(said["wall_ms"] - time.time() * 1000) < 5000 * SLOWNESS
@@ -62,20 +62,33 @@ def test_its_writes_are_streamed_in_order(kv, peer):
         assert time.monotonic() - before < 2 * SLOWNESS
 
 
-@pytest.mark.parametrize("flags", (0, KNOWS_SINCE))
-def test_only_a_peer_that_knows_since_gets_it(kv, flags):
+def test_a_string_keeps_its_since_when_it_gets_an_expiry(kv, peer):
     node = kv.node()
-    with Peer(flags=flags) as peer, peer.dialled(node)[0]:
-        link = peer.accept()[0]
-        with link:
-            node.cmd("SET", "k", "v")
-            node.cmd("EXPIRE", "k", 100)
-            link.send(DELTA_REQUEST, delta_request({}))
-            payload = link.wait_for(DELTA_RECORDS)[1]
-            assert payload[10] == EXPIRES + (SINCE if flags else 0)
-            if flags:
-                stamp, since = (struct.unpack_from("<Q", payload, at)[0] for at in (12, 36))
-                assert 0 < since < stamp
+    with peer.dialled(node)[0], peer.accept()[0] as link:
+        node.cmd("SET", "k", "v")
+        node.cmd("EXPIRE", "k", 100)
+        link.send(DELTA_REQUEST, delta_request({}))
+        payload = link.wait_for(DELTA_RECORDS)[1]
+        assert payload[10] == EXPIRES + SINCE
+        stamp, since = (struct.unpack_from("<Q", payload, at)[0] for at in (12, 36))
+        assert 0 < since < stamp
+
+
+@pytest.mark.parametrize("flags", (FORMAT_3, FORMAT_3 | FORMAT_4))
+def test_the_expiry_of_a_hash_is_a_part_only_if_all_members_can_store_that(kv, flags):
+    node = kv.node()
+    expires_ms = int(time.time() * 1000) + 100_000
+    with Peer(flags=flags) as peer, peer.dialled(node)[0], peer.accept()[0] as link:
+        node.cmd("HSET", "h", "f", "v")
+        node.cmd("PEXPIREAT", "h", expires_ms)
+        link.send(DELTA_REQUEST, delta_request({}))
+        delta = Delta(link)
+        field, expiry = (b"h", 2, b"f", 0), (b"h", EXPIRY, b"", 0)
+        assert set(delta.records) == {field, expiry if flags & FORMAT_4 else b"h"}
+        if flags & FORMAT_4:
+            said_ms, begun = struct.unpack("<QQ", delta.records[expiry][0])
+            assert said_ms == expires_ms and begun <= delta.records[field][1]
+        assert list(struct.unpack(f"<{GROUPS}Q", link.wait_for(DIGEST)[1])) == group_digests(delta.live)
 
 
 def test_a_stream_that_is_not_in_the_ring_any_more_is_answered_by_gap(kv, peer):
@@ -146,7 +159,7 @@ def test_who_missed_dropped_tombstones_has_to_give_digests_and_gets_lists(kv, pe
 def test_hashes_and_counters_have_a_record_for_each_part(kv):
     node = kv.node()
     node.cmd("SET", "n", 1)
-    with Peer(flags=KNOWS_DATABASES | KNOWS_SINCE | KNOWS_PARTS) as peer, peer.dialled(node)[0]:
+    with Peer() as peer, peer.dialled(node)[0]:
         link, said = peer.accept()
         with link:
             for line in ("INCRBY n 5", "HSET h f v", "HINCRBY h n -3", "HSET h gone v", "HDEL h gone"):
@@ -326,7 +339,7 @@ def test_what_a_checked_delta_does_not_show_was_deleted(kv, peer):
         link.send(DELTA_BEGIN, delta_begin(theirs, BEGIN_CHECKED | BEGIN_BEHIND))
         for key in keys:
             if key == b"kept":
-                link.send(DELTA_LIST, struct.pack("<QQQ", key_hash(key), peer.origin, stamps[key]))
+                link.send(DELTA_LIST, struct.pack("<QQQQ", key_hash(key), peer.origin, stamps[key], stamps[key]))
             link.send(DELTA_MARK, delta_mark(partition(key) + 1, key != b"unlisted"))
         link.send(DELTA_MARK, delta_mark(PARTITIONS))
         link.send(DELTA_END, delta_end({past: stamp - 6}))
@@ -367,7 +380,7 @@ def test_digests_that_differ_are_answered_by_a_scrub(kv, peer):
 def test_only_what_is_durable_lets_tombstones_of_a_member_with_a_disk_go(kv):
     node = kv.node(max_clock_drift=f"{DRIFT_MS}ms")
     node.cmd("SET", "k", "v")
-    with Peer(flags=KEEPS_DISK) as peer:
+    with Peer(flags=KEEPS_DISK | FORMAT_3 | FORMAT_4) as peer:
         sender, said = peer.dialled(node)
         receiver, _ = peer.accept()
         with sender, receiver:

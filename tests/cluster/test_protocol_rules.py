@@ -33,7 +33,7 @@ def refusal(link, passing=False):
 
 
 @pytest.mark.parametrize("code,wrong", [
-    (REFUSED_VERSION, {"version": 1}), (REFUSED_VERSION, {"version": 4}),
+    (REFUSED_VERSION, {"version": 1}), (REFUSED_VERSION, {"version": 4}), (REFUSED_VERSION, {"flags": 8 + 32}),
     (REFUSED_CLUSTER, {"cluster": b"other"}), (REFUSED_NAME, {"name": b"first"})])
 def test_a_stranger_is_refused_with_the_code_of_his_fault(kv, code, wrong):
     node = kv.node("first")

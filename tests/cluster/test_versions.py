@@ -11,7 +11,7 @@ import pytest
 
 import olddata
 from disktest import TINY, Ledger, Writer, check
-from documentpeer import Peer
+from documentpeer import FORMAT_3, Peer
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
 from resp import Resp
 
@@ -64,17 +64,18 @@ def test_backups_of_older_versions_can_be_read(kv, tmp_path, version):
 
 # --- one cluster ------------------------------------------------------------------------------------
 
-def test_records_that_an_older_member_cannot_store_are_not_restored(kv):
+def test_the_empty_key_is_not_written_while_a_member_cannot_store_it(kv):
     source, node = kv.node("source"), kv.node("node")
     with source.connect() as conn:
-        assert [conn.cmd("SET k zero"), conn.cmd("SELECT 3"), conn.cmd("SET k three")] == ["OK"] * 3
+        assert conn.cmd('SET "" v') == "OK"
         conn.send(b"BACKUP\n")
         backup = conn.rest()
-    with Peer(b"older") as peer, peer.dialled(node)[0], node.connect() as conn:
+    refusal = "older runs simple-kv 0.1.0, which cannot store the empty key"
+    with Peer(b"older", flags=FORMAT_3) as peer, peer.dialled(node)[0], node.connect() as conn:
         conn.send(b"RESTORE\n" + backup)
-        assert b"older runs an older version of simple-kv, which cannot store keys in databases other than 0" \
-            in conn.rest()
-        assert node.cmd("SELECT 3") == "OK" and node.cmd("GET k") == "NOT_FOUND"
+        assert refusal in conn.rest().decode()
+        assert refusal in node.cmd('SET "" v')
+        assert node.cmd('GET ""') == "NOT_FOUND"
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-enum { RECORD, VECTOR, ENTRY, HEADER, KINDS };
+enum { RECORD, VECTOR, ENTRY, HEADER, DECODERS };
 #define RAW          0x80u /* checksums stay as they are */
 #define MEMORY_BYTES (1u << 20)
 
@@ -102,7 +102,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fuzz_limit(&allocator, MEMORY_BYTES);
     uint8_t *copy = fuzz_copy(in.rest);
     struct bytes from = bytes_of(copy, in.rest.size);
-    unsigned kind = (in.choices & 0x7f) % KINDS;
+    unsigned kind = (in.choices & 0x7f) % DECODERS;
     if ((in.choices & RAW) == 0 && kind == HEADER)
         repair_file(copy, from.size, false);
     else if ((in.choices & RAW) == 0 && kind != VECTOR)

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #define DEEP_LOOK_ONE_IN 8u /* of the looks at a node: all keys against its vector */
+#define RELOAD_ONE_IN    128u /* of the looks at a node: its disk is loaded */
 #define STILL_MS         500u /* without a turn: its process stands still; a tick is due every 100 ms */
 
 /* --- what was issued ----------------------------------------------------------------------- */
@@ -256,7 +257,7 @@ int seen_compare(const struct seen *a, const struct seen *b)
     return (int)a->tombstone - (int)b->tombstone;
 }
 
-bool has_expired(const struct sim *s, const struct issued *x)
+uint64_t checker_latest_ms(const struct sim *s)
 {
     uint64_t latest = 0;
     /* An impostor's clock, too, can let a record expire. */
@@ -269,7 +270,13 @@ bool has_expired(const struct sim *s, const struct issued *x)
     }
     latest = s->checker->latest_wall_ms > latest ? s->checker->latest_wall_ms : latest;
     s->checker->latest_wall_ms = latest;
-    return x->expires_ms != 0 && x->expires_ms <= latest;
+    return latest;
+}
+
+bool has_expired(const struct sim *s, const struct issued *x)
+{
+    uint64_t latest_ms = checker_latest_ms(s);
+    return x->expires_ms != 0 && x->expires_ms <= latest_ms;
 }
 
 /* A live record became a tombstone without a client: it has expired, or something beat it elsewhere. */
@@ -585,6 +592,9 @@ void checker_look(struct sim *s, struct sim_node *n)
     struct node_view *v = &s->checker->views[n->index];
     bool caught_up = v->deltas != n->node->replica.counters.deltas_received;
     v->deltas = n->node->replica.counters.deltas_received;
+    check_vectors(s, n);
+    if (s->checker->looks % RELOAD_ONE_IN == 0)
+        checker_reload(s, n);
     if (++s->checker->looks % DEEP_LOOK_ONE_IN != 0 && n->node->mesh.delta_source == NULL &&
         !caught_up)
         return;

@@ -24,7 +24,10 @@
  *  20 a subscriber gets each message once, in the order in which it was published
  *  21 a change of the expiry never undoes a SET or DEL: the value from before it does not come back
  *  22 no increment and no field is lost
- *  23 no part of a key comes back after it was deleted */
+ *  23 no part of a key comes back after it was deleted
+ *  24 loading a node's own disk gives the data that the node has
+ *  25 no vector is ahead of all clocks
+ *  26 a key expires if every writer has set an expiry; a new key has no old expiry; a replaced list is no mix */
 #ifndef CHECKER_H
 #define CHECKER_H
 

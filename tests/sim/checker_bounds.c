@@ -50,6 +50,26 @@ void check_digests_of_keys(struct sim *s, const struct sim_node *n)
     }
 }
 
+/* Stamps go on from where they were when a clock is set back, or stands still. A second is for counters that overflow. */
+void check_vectors(struct sim *s, const struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    uint64_t own_ms = sim_now(s, n).wall_ms + r->clock.lead_ms, *latest_ms = &s->checker->stamp_ms;
+    for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
+        const struct sim_node *m = &s->nodes[i];
+        uint64_t ms =
+            m->node == NULL ? own_ms : sim_now(s, m).wall_ms + m->node->replica.clock.lead_ms;
+        *latest_ms = ms > *latest_ms ? ms : *latest_ms;
+    }
+    const struct vector *vectors[] = {&r->vector, &r->durable, &r->dropped};
+    for (size_t i = 0; i < sizeof vectors / sizeof vectors[0]; i++) {
+        uint64_t ms = stamp_wall_ms(vector_greatest(vectors[i], UINT64_MAX));
+        if (ms > *latest_ms + 1000)
+            sim_fail(s, 25, "a vector of %s is %llu ms ahead of all clocks", n->name,
+                     (unsigned long long)(ms - *latest_ms));
+    }
+}
+
 void check_stranger(struct sim *s, const struct sim_node *n)
 {
     const struct sim_node *stranger = &s->nodes[SIM_NODES_MAX - 1];

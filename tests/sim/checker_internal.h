@@ -79,6 +79,7 @@ struct checker {
     char text[SIM_KEYS_MAX][16]; /* … */
     uint32_t partitions[SIM_KEYS_MAX]; /* … and where they are */
     uint64_t latest_wall_ms; /* any node's */
+    uint64_t stamp_ms; /* the latest time by which any node has made stamps */
     struct vector nothing;
 };
 
@@ -89,6 +90,8 @@ struct issued *issued_find(struct checker *c, uint32_t key, uint64_t stamp, uint
 bool look_up(struct sim *s, const struct sim_node *n, uint32_t key, struct record *rec);
 /* Of that key a tombstone with that stamp may be missing somewhere. It beats what began before it. */
 void checker_except_below(struct checker *c, uint32_t key, uint64_t stamp);
+/* Returns the latest time that any clock has shown, in Unix ms. */
+uint64_t checker_latest_ms(const struct sim *s);
 bool has_expired(const struct sim *s, const struct issued *x);
 /* Whether it may be that the key is absent, or deleted by what is older, though x was here. */
 bool may_be_gone(const struct sim *s, const struct sim_node *n, uint32_t key,
@@ -105,6 +108,9 @@ void checker_except_returned(struct sim *s, const struct sim_node *n, uint32_t k
 /* What the node has begun with is what its disk owes. */
 void checker_recovered(struct sim *s, const struct sim_node *n);
 
+/* checker_reload.c */
+void checker_reload(struct sim *s, const struct sim_node *n);
+
 /* checker_join.c */
 void checker_join_started(struct sim *s, const struct sim_node *n);
 void checker_look_at_joining(struct sim *s, const struct sim_node *n);
@@ -114,6 +120,7 @@ void checker_look_at_joining(struct sim *s, const struct sim_node *n);
 void check_links(struct sim *s, struct sim_node *n);
 void check_sessions(struct sim *s, struct sim_node *n);
 void check_digests_of_keys(struct sim *s, const struct sim_node *n);
+void check_vectors(struct sim *s, const struct sim_node *n);
 void check_stranger(struct sim *s, const struct sim_node *n);
 void check_stream(struct sim *s, const struct sim_node *n, uint32_t key, const struct seen *is);
 

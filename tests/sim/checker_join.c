@@ -254,12 +254,14 @@ static bool is_fed(const struct mesh *mesh)
     return false;
 }
 
-/* A new node waits as long as it cannot know whether a peer runs, or the clocks disagree. */
+/* A new node waits as long as it cannot know whether a peer runs, the clocks disagree, or another node has
+ * its name. */
 static bool may_wait(const struct sim *s, const struct sim_node *n)
 {
     const struct members *members = &n->node->mesh.members;
     for (uint32_t i = 0; i < members->address_count && n->node->mesh.is_new; i++) {
-        if (members->addresses[i]->refusal == REFUSED_CLOCK)
+        enum refusal refusal = members->addresses[i]->refusal;
+        if (refusal == REFUSED_CLOCK || refusal == REFUSED_NAME)
             return true;
     }
     for (uint32_t i = 0; i < s->size && n->node->mesh.is_new; i++) {

@@ -27,7 +27,7 @@ bool plan_has(const struct sim_plan *plan, enum fault f)
 
 /* Swarm testing (Groce et al. 2012): each seed has only some of the faults, so that none hides what
  * another would show. */
-void plan_draw(struct sim_plan *plan, uint64_t seed)
+void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts)
 {
     struct random r;
     random_init(&r, hash_mix(seed, 0));
@@ -39,7 +39,7 @@ void plan_draw(struct sim_plan *plan, uint64_t seed)
                               .write_percent = 50 + (uint32_t)random_below(&r, 50),
                               .fault_one_in = 40u << random_below(&r, 4),
                               .mend_one_in = 4u << random_below(&r, 3),
-                              .parts = parts_drawn(seed)};
+                              .parts = parts};
     if (random_below(&r, 8) == 0)
         plan->nodes = 3 + (uint32_t)random_below(&r, 7);
     if (random_below(&r, 3) == 0)

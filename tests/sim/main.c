@@ -1,4 +1,5 @@
 /* simple-kv-sim: runs seeds, and tells what it found. */
+#include "parts.h"
 #include "shrink.h"
 #include "sim.h"
 #include "stories.h"
@@ -10,45 +11,45 @@
 #include <time.h>
 
 struct options {
-    uint64_t seed, seeds, seconds, step;
+    uint64_t seed, seeds, seconds;
     bool verbose, once, no_shrink;
     struct sim_plan given; /* fields other than 0 were given */
-    bool faults_given;
+    bool faults_given, parts_given;
 };
 
 static int usage(void)
 {
-    fputs("Usage: simple-kv-sim [OPTION]…\n"
-          "\n"
-          "Runs clusters of simple-kv's core under faults drawn from a seed, and checks them.\n"
-          "\n"
-          "  --seed N          the first seed, or the only one [from the clock]\n"
-          "  --seeds COUNT     how many [1 with --seed, else 100]\n"
-          "  --seconds N       as many as fit\n"
-          "  --step N          from one seed to the next [1]. From 1000000 on, every 4th has "
-          "counters and hashes;\n"
-          "                    from 2000007 on, every 10th has sets, sorted sets and lists\n"
-          "  --events N        of the phase under faults [10000]\n"
-          "  --nodes N         instead of what the seed draws; likewise\n"
-          "  --keys N, --clients N, --min-acks N, --faults BITS (hexadecimal)\n"
-          "  --story N         directed faults: 1 to 13, 0 = none; without it, none with --faults\n"
-          "  --verbose         tell the story of the seed\n"
-          "  --no-shrink       print a failing seed as it is\n"
-          "\n"
-          "Exit status: 0 all passed, 1 one failed, 2 usage.\n",
-          stderr);
+    fputs(
+        "Usage: simple-kv-sim [OPTION]…\n"
+        "\n"
+        "Runs clusters of simple-kv's core under faults drawn from a seed, and checks them.\n"
+        "\n"
+        "  --seed N          the first seed, or the only one [from the clock]\n"
+        "  --seeds COUNT     how many [1 with --seed, else 100]\n"
+        "  --seconds N       as many as fit\n"
+        "  --parts N         0 = only strings, 1 = also counters and hashes, 2 = sets and lists,\n"
+        "                    3 = applications [drawn from the seed; 0 for seeds below 1000000]\n"
+        "  --events N        of the phase under faults [10000]\n"
+        "  --nodes N         instead of what the seed draws; likewise\n"
+        "  --keys N, --clients N, --min-acks N, --faults BITS (hexadecimal)\n"
+        "  --story N         directed faults: 1 to 14, 0 = none; without it, none with --faults\n"
+        "  --verbose         tell the story of the seed\n"
+        "  --no-shrink       print a failing seed as it is\n"
+        "\n"
+        "Exit status: 0 all passed, 1 one failed, 2 usage.\n",
+        stderr);
     return 2;
 }
 
 static struct sim_plan plan_of(const struct options *o, uint64_t seed)
 {
     struct sim_plan plan;
-    plan_draw(&plan, seed);
+    plan_draw(&plan, seed, o->parts_given ? o->given.parts : parts_drawn(seed));
     if (o->given.story != 0)
         story_plan(&plan,
                    o->given.story == UINT32_MAX ? STORY_NONE : (enum story_kind)o->given.story);
     else if (!o->faults_given)
-        story_plan(&plan, story_drawn(seed));
+        story_plan(&plan, story_drawn(&plan));
     if (o->given.events != 0)
         plan.events = o->given.events;
     if (o->given.nodes != 0)
@@ -108,7 +109,7 @@ static int run(const struct options *o)
     struct tally t = {0};
     printf("first seed %llu\n", (unsigned long long)o->seed);
     while (o->seconds != 0 ? spent < (double)o->seconds : t.seeds < o->seeds) {
-        t.failures += !run_seed(o, o->seed + t.seeds * o->step, &t);
+        t.failures += !run_seed(o, o->seed + t.seeds, &t);
         t.seeds++;
         spent = seconds_now() - begin;
         fflush(stdout);
@@ -133,8 +134,9 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
         o->seeds = number;
     } else if (strcmp(name, "--seconds") == 0) {
         o->seconds = number;
-    } else if (strcmp(name, "--step") == 0) {
-        o->step = number;
+    } else if (strcmp(name, "--parts") == 0 && number < PARTS_KINDS) {
+        g->parts = (uint32_t)number;
+        o->parts_given = true;
     } else if (strcmp(name, "--events") == 0) {
         g->events = (uint32_t)number;
     } else if (strcmp(name, "--nodes") == 0 && number >= 3 && number < SIM_NODES_MAX) {
@@ -180,7 +182,7 @@ static bool parse(struct options *o, int count, char **words)
 
 int main(int count, char **words)
 {
-    struct options o = {.step = 1};
+    struct options o = {0};
     struct timespec t;
     clock_gettime(CLOCK_REALTIME, &t);
     o.seed = (uint64_t)t.tv_sec * 1000 % 1000000000;

@@ -26,7 +26,7 @@ import subprocess
 import sys
 import time
 
-INVARIANTS = range(1, 24)
+INVARIANTS = range(1, 27)
 LIMIT_S = 300  # for one search
 FAILED = re.compile(r"seed (\d+) FAILED, invariant (\d+): (.*)")
 SHRUNK = re.compile(r"shrunk: invariant (\d+): (.*)")
@@ -143,20 +143,18 @@ def failure(simulator, options, limit_s):
 def search(simulator, mutant, limit_s, options=()):
     """Returns the first of fresh seeds that fails with the mutation and passes without: (seed, invariant, text).
 
-    Tries 100 seeds at a time, in turn without keys with parts, with counters and hashes, with the others, and with
-    some that have long names."""
-    seeds, deadline = {1: 1, 4: 1000000, 10: 2000007, 20: 3000007}, time.monotonic() + limit_s
+    Tries 100 seeds at a time, in turn with only strings, and with keys that have parts."""
+    seeds, deadline = [1, 3000000], time.monotonic() + limit_s
     while time.monotonic() < deadline:
-        for step, seed in seeds.items():
-            found = failure(mutant, [*options, "--seed", str(seed), "--step", str(step), "--seeds", "100"],
-                            deadline - time.monotonic())
-            seeds[step] = seed + 100 * step
+        for i, seed in enumerate(seeds):
+            found = failure(mutant, [*options, "--seed", str(seed), "--seeds", "100"], deadline - time.monotonic())
+            seeds[i] = seed + 100
             if found is None:
                 continue
             if failure(simulator, [*options, "--seed", str(found[0])], LIMIT_S) is None:
                 return found
             print(f"seed {found[0]} fails without any mutation", file=sys.stderr)
-            seeds[step] = found[0] + step
+            seeds[i] = found[0] + 1
     return None
 
 

@@ -11,9 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define HASHES_FROM 1000000u /* so that older stories stay as they were */
-#define SETS_FROM   2000000u
-#define LONG_FROM   3000000u
+#define PARTS_FROM 1000000u /* so that older stories stay as they were */
+#define LONG_FROM  3000000u
 
 /* In some runs, the names of fields and members are so much longer. Then a collection has several pages, and a late
  * delete leaves it half trimmed until the next sweep. */
@@ -21,9 +20,7 @@
 
 uint32_t parts_drawn(uint64_t seed)
 {
-    if (seed >= SETS_FROM && seed % 10 == 7)
-        return PARTS_SETS;
-    return seed >= HASHES_FROM && seed % 4 == 0 ? PARTS_HASHES : PARTS_NONE;
+    return seed < PARTS_FROM ? PARTS_NONE : (uint32_t)(hash_mix(seed, 10) % PARTS_KINDS);
 }
 
 /* Where members are forgotten, disks harmed or clocks wrong, the rules make exceptions. */
@@ -38,16 +35,23 @@ bool parts_excused(const struct sim *s)
            (s->plan.story != STORY_NONE && s->plan.story < STORY_SHARE);
 }
 
+bool parts_have_wrong_clocks(const struct sim *s)
+{
+    return plan_has(&s->plan, FAULT_CLOCK) || s->plan.story == STORY_AHEAD ||
+           s->plan.story == STORY_BEHIND;
+}
+
 void parts_plan(struct sim_plan *plan)
 {
     if (plan->story >= STORY_SHARE ||
-        (plan->parts != PARTS_NONE && hash_mix(plan->seed, 8) % 4 != 0))
+        (plan->parts != PARTS_NONE && hash_mix(plan->seed, 8) % 2 != 0))
         plan->faults &= ~EXCUSES;
 }
 
 void parts_open(struct sim *s, struct sim_node *n)
 {
     n->counts = s->plan.parts != PARTS_NONE && !n->stranger;
+    n->noted = backlog_end(&n->node->replica.backlog);
     if (n->counts && s->parts == NULL)
         s->parts = calloc(1, sizeof *s->parts);
 }
@@ -64,7 +68,10 @@ void parts_free(struct sim *s)
 
 static int longer_bytes(const struct sim *s)
 {
-    return s->plan.seed >= LONG_FROM && hash_mix(s->plan.seed, 9) % 2 == 0 ? LONGER_BYTES : 0;
+    return s->plan.seed >= LONG_FROM && s->plan.parts != PARTS_APPLICATIONS &&
+                   hash_mix(s->plan.seed, 9) % 2 == 0
+               ? LONGER_BYTES
+               : 0;
 }
 
 /* Sends lines, with the names f0, f1, … as long as they are in this run. */
@@ -158,41 +165,49 @@ static void read_part(struct sim *s, struct sim_node *n, uint32_t key, uint32_t 
         read_number(s, n, key, field, reply);
 }
 
-static void note_writes(struct sim *s, struct sim_node *n, uint64_t before, const struct order *o,
-                        const char *reply)
+/* Returns whether the node has written something since the last call. */
+static bool note_writes(struct sim *s, struct sim_node *n, const struct order *o, const char *reply)
 {
     struct part_writes new = {0};
-    part_writes_read(n, n->node->replica.origin, before, &new);
+    part_writes_read_new(s, n, &new);
     for (uint32_t i = 0; i < new.count; i++) {
         struct part_write *w = &new.list[i];
         w->way = o->way;
         w->number = w->share ? o->adds : w->number;
-        if (!parts_excused(s))
+        sim_tell(s, "  %s writes %s of kind %u to %s: since %llx, stamp %llx, expires %llu",
+                 n->name, w->tombstone ? "a tombstone" : "a value", w->kind, parts_name(w->key),
+                 (unsigned long long)w->since, (unsigned long long)w->stamp,
+                 (unsigned long long)(w->expires_ms == 0 ? 0 : w->expires_ms - SIM_START_WALL_MS));
+        if (o->lines[0] == 0 && w->kind == RECORD_KEY)
+            part_writes_check_own(s, n, w);
+        else if (!parts_excused(s))
             part_writes_check_new(s, n, w);
         if (w->key == KEY_QUEUE && !parts_excused(s))
             parts_check_popped(s, n, w, reply);
+        part_writes_add(s->parts, w);
     }
-    for (uint32_t i = 0; i < new.count; i++)
-        part_writes_add(s->parts, &new.list[i]);
     free(new.list);
-    n->noted = n->node->replica.last_write;
+    return new.count > 0;
 }
 
-/* Returns whether something was written. */
-static bool write_order(struct sim *s, struct sim_node *n, const struct order *o)
+/* A node also writes without a command: it deletes expired lives, and the expiries of empty keys. */
+static void note_own_writes(struct sim *s, struct sim_node *n)
+{
+    if (n->counts && backlog_has_more(&n->node->replica.backlog, &n->noted))
+        note_writes(s, n, &(struct order){.way = WAY_ADDS}, "");
+}
+
+bool parts_write(struct sim *s, struct sim_node *n, const struct order *o)
 {
     char reply[32];
-    uint64_t before = n->node->replica.last_write;
-    run_lines(s, n, o->lines, reply);
-    if (n->node->replica.last_write <= before) {
-        /* An older removal can be on its way, also if the member is there. */
-        if (strncmp(o->lines, "SADD", 4) == 0 && reply[0] >= '0' && reply[0] <= '9')
-            sim_fail(s, 22, "%s has written nothing for %s", n->name, o->lines);
-        return false;
-    }
     sim_tell(s, "%s: %.*s", n->name, (int)strlen(o->lines) - 1, o->lines);
-    note_writes(s, n, before, o, reply);
-    return true;
+    run_lines(s, n, o->lines, reply);
+    if (note_writes(s, n, o, reply))
+        return true;
+    /* An older removal can be on its way, also if the member is there. */
+    if (strncmp(o->lines, "SADD", 4) == 0 && reply[0] >= '0' && reply[0] <= '9')
+        sim_fail(s, 22, "%s has written nothing for %s", n->name, o->lines);
+    return false;
 }
 
 /* --- a client that waits for an item of the queue ------------------------------------------ */
@@ -226,7 +241,7 @@ static void end_wait(struct sim *s, struct sim_node *n)
     item = item == NULL ? reply + size : item + 3;
     item[strcspn(item, "\n")] = 0;
     sim_tell(s, "%s: BLPOP q0 gets %s", n->name, item);
-    note_writes(s, n, n->noted, &o, item);
+    note_writes(s, n, &o, item);
     parts_close(n);
 }
 
@@ -249,7 +264,7 @@ void parts_turn(struct sim *s, struct sim_node *n)
         sim_fail(s, 14, "a client of %s waits for an item although there is one", n->name);
     if (n->node == NULL)
         return;
-    n->noted = n->node->replica.last_write;
+    note_own_writes(s, n);
     if (store_is_trimming(n->node->replica.store))
         read_by_name(s, n);
 }
@@ -273,6 +288,10 @@ void parts_step(struct sim *s, struct sim_node *n)
     if (n->node == NULL || !n->counts || s->plan.story >= STORY_SHARE ||
         random_below(&s->work, 2) != 0)
         return;
+    if (s->plan.parts == PARTS_APPLICATIONS) {
+        applications_step(s, n);
+        return;
+    }
     uint32_t key = parts_first(s) + (uint32_t)random_below(&s->work, parts_end(s) - parts_first(s));
     uint32_t field = (uint32_t)random_below(&s->work, FIELDS);
     if (random_below(&s->work, 3) == 0) {
@@ -285,7 +304,7 @@ void parts_step(struct sim *s, struct sim_node *n)
     }
     part_command_draw(s, &o, key, field);
     uint8_t before = type_of(s, n, key);
-    write_order(s, n, &o);
+    parts_write(s, n, &o);
     uint8_t after = type_of(s, n, key);
     if (key == KEY_MIXED && before != 0 && after != 0 && after != before)
         sim_fail(s, 23, "the removal of the last element from %s on %s has shown another type",
@@ -296,15 +315,15 @@ bool parts_command(struct sim *s, struct sim_node *n, const char *line, int64_t 
 {
     struct order o = {.way = adds != 0 ? WAY_ADDS : WAY_KEEPS, .adds = adds};
     snprintf(o.lines, sizeof o.lines, "%s\n", line);
-    return n->node != NULL && !n->node->replica.joining && write_order(s, n, &o);
+    return n->node != NULL && !n->node->replica.joining && parts_write(s, n, &o);
 }
 
 bool parts_has_record(const struct sim_node *n)
 {
-    struct record rec;
-    return n->node == NULL || (store_find_in(n->node->replica.store, PARTS_DATABASE,
-                                             bytes_text(parts_name(KEY_COUNTER)), &rec) &&
-                               rec.stamp != 0);
+    struct record rec = {.key = bytes_text(parts_name(KEY_COUNTER)), .database = PARTS_DATABASE};
+    struct expiry x;
+    return n->node == NULL || store_find_expiry(n->node->replica.store, &rec, &x) ||
+           (store_find_in(n->node->replica.store, rec.database, rec.key, &rec) && rec.stamp != 0);
 }
 
 bool parts_shows_counter(const struct sim *s, const struct sim_node *n)
@@ -325,6 +344,7 @@ void parts_stopped(struct sim *s, struct sim_node *n)
 {
     if (n->consumes && n->consumer.job == NULL)
         end_wait(s, n);
+    note_own_writes(s, n);
     for (uint32_t i = 0; s->parts != NULL && i < s->parts->count; i++) {
         struct part_write *w = &s->parts->list[i];
         bool safe = w->maybe_lost;
@@ -349,7 +369,7 @@ static bool may_have_ended(const struct sim *s, const struct part_write *w)
             continue;
         bool over =
             x->expires_ms != 0 && x->expires_ms < latest_ms && part_writes_end(x) > w->since;
-        if (x->kind == RECORD_KEY && ((x->way == WAY_ENDS && x->since > w->since) || over))
+        if ((x->kind == RECORD_KEY && x->way == WAY_ENDS && x->since > w->since) || over)
             return true;
         if (w->share && !x->share && x->identity == w->of && x->since > w->since)
             return true;
@@ -359,13 +379,22 @@ static bool may_have_ended(const struct sim *s, const struct part_write *w)
     return false;
 }
 
-static void check_write(struct sim *s, const struct part_write *w, const struct part_writes *have)
+static const struct part_write *find_part(const struct part_writes *have, uint64_t identity)
 {
-    const struct part_write *found = NULL;
+    for (uint32_t i = have->count; i > 0; i--) {
+        if (have->list[i - 1].identity == identity)
+            return &have->list[i - 1];
+    }
+    return NULL;
+}
+
+/* An unconfirmed drop may let a deleted part back in. */
+static void check_not_back(struct sim *s, const struct part_write *w,
+                           const struct part_writes *have)
+{
+    const struct part_write *found = find_part(have, w->identity);
     for (uint32_t i = 0; i < have->count; i++) {
         const struct part_write *x = &have->list[i];
-        if (x->identity == w->identity)
-            found = x;
         /* (An expired key keeps its parts for a while.) */
         bool ended = w->kind == RECORD_KEY && w->expires_ms == 0 &&
                      (x->key == w->key || w->key == KEY_ALL) && x->kind != RECORD_KEY &&
@@ -377,7 +406,14 @@ static void check_write(struct sim *s, const struct part_write *w, const struct 
         return;
     if (w->tombstone && found != NULL && !found->tombstone && part_writes_compare(found, w) < 0)
         sim_fail(s, 23, "%s has a part back that was deleted", parts_name(w->key));
-    if (!w->tombstone && !may_have_ended(s, w) &&
+}
+
+/* This holds after unconfirmed drops, too. */
+static void check_not_lost(struct sim *s, const struct part_write *w,
+                           const struct part_writes *have)
+{
+    const struct part_write *found = find_part(have, w->identity);
+    if (w->kind != RECORD_KEY && !w->tombstone && !may_have_ended(s, w) &&
         (found == NULL || part_writes_compare(found, w) < 0))
         sim_fail(s, 22, "%s has lost %s that was written at %llx", parts_name(w->key),
                  w->share ? "an increment" : "a part", (unsigned long long)w->stamp);
@@ -400,12 +436,12 @@ static bool is_ending(const struct sim *s, uint32_t key)
  * then got new parts. */
 static bool is_hidden(const struct sim *s, uint32_t key)
 {
-    struct record rec;
+    const struct record rec = {.key = bytes_text(parts_name(key)), .database = PARTS_DATABASE};
+    struct expiry x;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (store_find_in(n->node->replica.store, PARTS_DATABASE, bytes_text(parts_name(key)),
-                          &rec) &&
-            record_expired(&rec, sim_now(s, n).wall_ms))
+        if (store_find_expiry(n->node->replica.store, &rec, &x) && x.expires_ms != 0 &&
+            x.expires_ms <= sim_now(s, n).wall_ms)
             return true;
     }
     return false;
@@ -436,12 +472,15 @@ void parts_check(struct sim *s)
         for (uint32_t f = 0; f < fields_of(k); f++)
             check_reads(s, k, f);
     }
-    if (parts_excused(s))
-        return;
-    part_writes_read(&s->nodes[0], 0, 0, &have);
+    if (s->plan.parts == PARTS_APPLICATIONS)
+        applications_check(s);
+    part_writes_read(&s->nodes[0], &have);
     for (uint32_t i = 0; i < s->parts->count; i++) {
-        if (!s->parts->list[i].maybe_lost)
-            check_write(s, &s->parts->list[i], &have);
+        const struct part_write *w = &s->parts->list[i];
+        if (!w->maybe_lost && !parts_excused(s))
+            check_not_back(s, w, &have);
+        if (!w->maybe_lost && !parts_have_wrong_clocks(s))
+            check_not_lost(s, w, &have);
     }
     free(have.list);
 }

@@ -7,13 +7,15 @@
 enum parts_kinds {
     PARTS_NONE,
     PARTS_HASHES, /* and counters */
-    PARTS_SETS /* sorted sets and lists */
+    PARTS_SETS, /* sorted sets and lists */
+    PARTS_APPLICATIONS, /* parts_applications.c */
+    PARTS_KINDS
 };
 
-/* Returns which of them a run with this seed has: enum parts_kinds. */
+/* Returns which of them a run with this seed has, unless --parts says so: enum parts_kinds. */
 uint32_t parts_drawn(uint64_t seed);
 
-/* In most runs with them, takes the faults away for which the rules make exceptions. */
+/* In half of the runs with them, takes the faults away for which the rules make exceptions. */
 void parts_plan(struct sim_plan *plan);
 
 void parts_open(struct sim *s, struct sim_node *n);
@@ -26,9 +28,12 @@ void parts_step(struct sim *s, struct sim_node *n);
  * written. */
 bool parts_command(struct sim *s, struct sim_node *n, const char *line, int64_t adds);
 
-/* Of the counter that stories use: whether the node has a record of the key itself, and whether its clients see it. */
+/* Of the counter that stories use: whether the node has an expiry or a record of the key itself, and whether its clients see it. */
 bool parts_has_record(const struct sim_node *n);
 bool parts_shows_counter(const struct sim *s, const struct sim_node *n);
+
+/* Goes on with t->script, or draws one if that is NULL. Returns true at its end. */
+bool applications_tell(struct sim *s, struct story *t);
 
 /* A client reads everything. */
 void parts_read(struct sim *s, struct sim_node *n);

@@ -39,6 +39,7 @@ struct part_write {
     uint64_t identity; /* of a share, that of what it counts is `of` */
     uint64_t of;
     uint64_t since, stamp, expires_ms;
+    uint64_t begun; /* of an expiry part: expiry.h */
     uint64_t origin;
     int64_t number; /* the value; of a share, what this write has added; of scores, in tenths */
     enum part_way way;
@@ -51,6 +52,9 @@ struct part_writes {
     struct part_write *list; /* owned */
     uint32_t count, capacity;
     uint32_t pushed; /* the last item of the queue */
+    /* parts_applications.c: */
+    uint64_t session_used_ms, session_begun_ms;
+    bool torn[4]; /* by application: a request has failed after its first command */
 };
 
 /* What a client may read. */
@@ -70,13 +74,18 @@ enum record_kind parts_kind(uint32_t key);
 /* True if the rules make exceptions in this run. */
 bool parts_excused(const struct sim *s);
 
+/* True if stamps can move in this run. The checker then does not know which of two writes of parts is the later one. */
+bool parts_have_wrong_clocks(const struct sim *s);
+
 /* --- parts_writes.c ------------------------------------------------------------------------ */
 
 void part_writes_add(struct part_writes *to, const struct part_write *w);
 
-/* Reads what the node has of the keys: all that was stamped after `after` by `origin`, or by any node (0). */
-void part_writes_read(const struct sim_node *n, uint64_t origin, uint64_t after,
-                      struct part_writes *to);
+/* Reads what the node has of the keys. */
+void part_writes_read(const struct sim_node *n, struct part_writes *to);
+
+/* Reads what the node has written to the keys since the last call. */
+void part_writes_read_new(struct sim *s, struct sim_node *n, struct part_writes *to);
 
 /* Returns < 0 if `a` loses against `b`. */
 int part_writes_compare(const struct part_write *a, const struct part_write *b);
@@ -92,6 +101,9 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 /* Fails if the node should not have written this. */
 void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w);
 
+/* The same for the tombstone of a key that the node has written without a command. */
+void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct part_write *w);
+
 /* --- parts_commands.c ---------------------------------------------------------------------- */
 
 struct order {
@@ -102,6 +114,17 @@ struct order {
 
 /* Draws what a client writes to the key. */
 void part_command_draw(struct sim *s, struct order *o, uint32_t key, uint32_t field);
+
+/* Runs the lines on the node, and notes what they write. Returns whether they have written something. */
+bool parts_write(struct sim *s, struct sim_node *n, const struct order *o);
+
+/* --- parts_applications.c ------------------------------------------------------------------ */
+
+/* Checks the key of one application, and now and then sends a request of it to the node. */
+void applications_step(struct sim *s, struct sim_node *n);
+
+/* Checks all keys on all nodes. */
+void applications_check(struct sim *s);
 
 /* --- parts_order.c: lists, and the ranks of members ---------------------------------------- */
 

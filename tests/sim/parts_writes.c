@@ -22,7 +22,7 @@ uint32_t parts_first(const struct sim *s)
 
 uint32_t parts_end(const struct sim *s)
 {
-    return s->plan.parts == PARTS_SETS ? KEY_ALL : KEY_SET;
+    return s->plan.parts == PARTS_HASHES ? KEY_SET : KEY_ALL;
 }
 
 const char *parts_name(uint32_t key)
@@ -77,33 +77,57 @@ static int64_t number_of(const struct record *rec)
     return strtoll(digits, NULL, 10);
 }
 
-void part_writes_read(const struct sim_node *n, uint64_t origin, uint64_t after,
-                      struct part_writes *to)
+static void add_record(struct part_writes *to, const struct record *rec)
+{
+    bool share = rec->kind != RECORD_KEY && rec->share != 0;
+    bool is_expiry = rec->kind == RECORD_EXPIRY && !rec->tombstone;
+    struct record of = *rec;
+    of.share = 0;
+    part_writes_add(to, &(struct part_write){
+                            .key = key_of(rec),
+                            .identity = record_identity(rec),
+                            .of = record_identity(&of),
+                            .since = record_since(rec),
+                            .stamp = rec->stamp,
+                            .expires_ms = is_expiry ? get_u64(rec->value.data) : rec->expires_ms,
+                            .begun = is_expiry ? get_u64(rec->value.data + 8) : record_since(rec),
+                            .origin = rec->origin,
+                            .number = share || is_expiry ? 0 : number_of(rec),
+                            .kind = rec->kind,
+                            .tombstone = rec->tombstone,
+                            .share = share});
+}
+
+void part_writes_read(const struct sim_node *n, struct part_writes *to)
 {
     for (uint32_t k = 0; k <= KEY_ALL; k++) {
         struct store_cursor c;
         struct record rec;
         store_cursor_open(&c, n->node->replica.store, partition_of(k));
         while (store_cursor_next(&c, &rec)) {
-            if (key_of(&rec) != k || rec.stamp <= after || (origin != 0 && rec.origin != origin))
-                continue;
-            bool share = rec.kind != RECORD_KEY && rec.share != 0;
-            struct record of = rec;
-            of.share = 0;
-            part_writes_add(to, &(struct part_write){.key = k,
-                                                     .identity = record_identity(&rec),
-                                                     .of = record_identity(&of),
-                                                     .since = record_since(&rec),
-                                                     .stamp = rec.stamp,
-                                                     .expires_ms = rec.expires_ms,
-                                                     .origin = rec.origin,
-                                                     .number = share ? 0 : number_of(&rec),
-                                                     .kind = rec.kind,
-                                                     .tombstone = rec.tombstone,
-                                                     .share = share});
+            if (key_of(&rec) == k && !store_cursor_pauses(&rec))
+                add_record(to, &rec);
         }
         store_cursor_close(&c);
     }
+}
+
+/* The store would not do: it no longer has a record that a later one has replaced. */
+void part_writes_read_new(struct sim *s, struct sim_node *n, struct part_writes *to)
+{
+    const struct backlog *backlog = &n->node->replica.backlog;
+    struct buffer written;
+    struct record rec;
+    if (backlog_overtaken(backlog, &n->noted))
+        CHECK(backlog_seek(backlog, backlog_floor(backlog), &n->noted));
+    buffer_init(&written, &s->plain);
+    backlog_read(backlog, &n->noted, SIZE_MAX, &written);
+    for (struct bytes rest = buffer_bytes(&written); rest.size > 0;) {
+        rest = bytes_after(rest, (size_t)record_decode(&rec, rest));
+        if (key_of(&rec) <= KEY_ALL)
+            add_record(to, &rec);
+    }
+    buffer_close(&written);
 }
 
 bool parts_are_in(uint32_t partition)
@@ -170,23 +194,59 @@ uint64_t part_writes_end(const struct part_write *base)
     return end > base->stamp ? end : base->stamp + 1;
 }
 
-/* Returns `since` of the oldest parts that live; 0 = all do. After an expiry, only those are left that began later. */
-static uint64_t life_of(const struct part_write *base, uint64_t wall_ms)
+/* Returns the record whose expiry counts: the expiry part if it lives, and otherwise `base`. */
+static const struct part_write *expiry_of(const struct sim *s, const struct sim_node *n,
+                                          uint32_t key, const struct part_write *base, bool *sure)
 {
-    if (base == NULL || base->expires_ms == 0 || base->expires_ms > wall_ms)
-        return base == NULL ? 0 : base->since;
-    return part_writes_end(base);
+    const struct record rec = {
+        .key = bytes_text(NAMES[key]), .database = PARTS_DATABASE, .kind = RECORD_EXPIRY};
+    const struct part_write *part = greatest(s, n, key, record_identity(&rec), sure);
+    return part != NULL && !part->tombstone && (base == NULL || part->since >= base->since) ? part
+                                                                                            : base;
 }
 
-/* A node that does not know of an expiry can write a part after it. Others hide this part, too, and may drop it: this
- * is not mended yet. */
-static bool may_be_hidden(const struct sim *s, uint32_t key, const struct part_write *base,
+static bool is_expired(const struct part_write *w, uint64_t wall_ms)
+{
+    return w != NULL && w->expires_ms != 0 && w->expires_ms <= wall_ms;
+}
+
+/* True if the node has a later expiry or delete that was written for the same life of the key. */
+static bool is_replaced(const struct sim *s, const struct sim_node *n, const struct part_write *old)
+{
+    for (uint32_t i = s->parts->count; i > 0; i--) {
+        const struct part_write *x = &s->parts->list[i - 1];
+        bool about = (x->key == old->key || x->key == KEY_ALL) &&
+                     (x->kind == RECORD_KEY || x->kind == RECORD_EXPIRY);
+        if (about && x->begun < part_writes_end(old) && part_writes_compare(x, old) > 0 &&
+            covers(n, x))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the end of the last life that has expired, even if a later life has another expiry now. The node has dropped
+ * the older parts, or deleted them, or shows them until the delete of another node arrives. */
+static uint64_t expired_before(const struct sim *s, const struct sim_node *n, uint32_t key,
+                               uint64_t life)
+{
+    uint64_t wall_ms = sim_now(s, n).wall_ms + (plan_has(&s->plan, FAULT_SKEW) ? CLOCKS_MS : 0);
+    for (uint32_t i = s->parts->count; i > 0; i--) {
+        const struct part_write *x = &s->parts->list[i - 1];
+        if (x->key == key && is_expired(x, wall_ms) && part_writes_end(x) > life &&
+            !is_replaced(s, n, x))
+            life = part_writes_end(x);
+    }
+    return life;
+}
+
+/* A node that does not know of an expiry can write a part after it. Others hide this part, too, until they drop the
+ * expired key. */
+static bool may_be_hidden(const struct sim *s, uint32_t key, const struct part_write *expiry,
                           uint64_t wall_ms)
 {
-    uint64_t life = life_of(base, wall_ms);
-    for (uint32_t i = 0; i < s->parts->count && base != NULL && life > base->since; i++) {
+    for (uint32_t i = 0; i < s->parts->count && is_expired(expiry, wall_ms); i++) {
         const struct part_write *x = &s->parts->list[i];
-        if (x->key == key && x->kind != RECORD_KEY && x->stamp >= life)
+        if (x->key == key && x->kind != RECORD_KEY && x->stamp >= part_writes_end(expiry))
             return true;
     }
     return false;
@@ -197,16 +257,23 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 {
     struct shown is = {.sure = true};
     const struct part_write *base = greatest(s, n, key, 0, &is.sure), *own = base;
-    uint64_t wall_ms = sim_now(s, n).wall_ms, life = life_of(base, wall_ms);
-    bool ending = base != NULL && base->expires_ms > wall_ms &&
-                  base->expires_ms < wall_ms + CLOCKS_MS && plan_has(&s->plan, FAULT_SKEW);
-    is.sure = is.sure && !ending && !may_be_hidden(s, key, base, wall_ms);
+    const struct part_write *expiry = expiry_of(s, n, key, base, &is.sure);
+    uint64_t wall_ms = sim_now(s, n).wall_ms, life = base == NULL ? 0 : base->since;
+    if (is_expired(expiry, wall_ms)) /* only parts that began later are left */
+        life = part_writes_end(expiry);
+    bool ending = !is_expired(expiry, wall_ms) && is_expired(expiry, wall_ms + CLOCKS_MS - 1) &&
+                  plan_has(&s->plan, FAULT_SKEW);
+    /* If SET and EXPIRE have met, the next sweep deletes the value by its own expiry. */
+    bool has_two = expiry != base && is_expired(base, wall_ms + CLOCKS_MS) && !base->tombstone;
+    is.sure = is.sure && !ending && !has_two && !may_be_hidden(s, key, expiry, wall_ms);
+    uint64_t sure_life = expired_before(s, n, key, life);
     if (key >= KEY_HASH) {
         own = greatest(s, n, key, part, &is.sure);
         own = own != NULL && own->since < life ? NULL : own;
         life = own != NULL ? own->since : life;
     }
     if (own != NULL && !own->tombstone && own->since >= life) {
+        is.sure = is.sure && own->since >= sure_life;
         is.exists = is.may_exist = true;
         is.least = is.most = own->number;
     }
@@ -216,7 +283,7 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
             continue;
         is.most += x->number;
         is.may_exist = true;
-        if (covers(n, x)) {
+        if (covers(n, x) && x->since >= sure_life) {
             is.least += x->number;
             is.exists = true;
         }
@@ -230,33 +297,51 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
 void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct part_write *w)
 {
     bool sure = true, goes_on = false;
-    const struct part_write *base = greatest(s, n, w->key, 0, &sure);
+    const struct part_write *expiry =
+        expiry_of(s, n, w->key, greatest(s, n, w->key, 0, &sure), &sure);
     for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *x = &s->parts->list[i];
         bool ends = x->kind == RECORD_KEY && (x->key == w->key || x->key == KEY_ALL);
         if (!covers(n, x))
             continue;
         goes_on = goes_on || x->identity == w->identity || x->identity == w->of;
+        if (x->share && x->of == w->identity && x->since >= w->since)
+            sim_fail(s, 23, "%s has replaced a part of %s, and its increments stay", n->name,
+                     parts_name(w->key));
         if (!ends && x->identity != w->identity)
             continue;
         if (w->kind == RECORD_KEY || !ends ? part_writes_compare(w, x) <= 0 : w->since < x->since)
             sim_fail(s, 22, "%s wrote to %s what loses against an older write that it had", n->name,
                      parts_name(w->key));
     }
-    if (w->kind != RECORD_KEY && w->tombstone && sure) {
+    if (w->kind != RECORD_KEY && w->kind != RECORD_EXPIRY && w->tombstone && sure) {
         struct shown had = part_writes_shown(s, n, w->key, w->identity);
         if (had.sure && !had.may_exist)
             sim_fail(s, 23, "%s has removed from %s what was not there", n->name,
                      parts_name(w->key));
     }
-    if (base == NULL || !sure || base->expires_ms == 0 || w->way != WAY_ADDS)
+    if (expiry == NULL || !sure || expiry->expires_ms == 0 || w->way != WAY_ADDS)
         return;
-    bool expired = base->expires_ms <= sim_now(s, n).wall_ms;
-    if (expired && w->kind == RECORD_KEY && w->since > part_writes_end(base) &&
-        !may_be_hidden(s, w->key, base, sim_now(s, n).wall_ms))
+    bool expired = is_expired(expiry, sim_now(s, n).wall_ms);
+    if (expired && w->kind == RECORD_KEY && w->since > part_writes_end(expiry) &&
+        !may_be_hidden(s, w->key, expiry, sim_now(s, n).wall_ms))
         sim_fail(s, 22, "%s ends what others may have written to %s since it has expired", n->name,
                  parts_name(w->key));
-    if (!expired && !goes_on && w->kind != RECORD_KEY && w->since >= part_writes_end(base))
+    if (!expired && !goes_on && w->kind != RECORD_KEY && w->since >= part_writes_end(expiry))
         sim_fail(s, 23, "%s wrote a part of %s that will outlive its expiry", n->name,
                  parts_name(w->key));
+}
+
+/* It only clears the expiry of the key's own record, or some node has given an expiry to a later life. */
+void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct part_write *w)
+{
+    for (uint32_t i = 0; i < s->parts->count; i++) {
+        const struct part_write *x = &s->parts->list[i];
+        if (x->key == w->key &&
+            (x->kind == RECORD_KEY ? x->since == w->since && x->expires_ms != 0
+                                   : x->kind == RECORD_EXPIRY && x->begun >= w->since))
+            return;
+    }
+    if (!parts_have_wrong_clocks(s))
+        sim_fail(s, 22, "%s has deleted %s, which was still in use", n->name, parts_name(w->key));
 }

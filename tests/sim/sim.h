@@ -186,7 +186,8 @@ struct sim_node {
     bool counts; /* clients write keys with parts: parts.c */
     bool consumes; /* … and this one waits for an item: */
     struct session consumer;
-    uint64_t noted; /* the checker knows all parts that the node has written up to this stamp */
+    struct backlog_reader
+        noted; /* the checker knows all parts that the node has written before it */
 };
 
 struct sim_allocator {
@@ -209,6 +210,7 @@ struct story {
     uint64_t served; /* deltas, by role 2, before */
     bool together; /* roles 1 and 2 */
     uint32_t writer, written_run; /* the role that wrote last, and which of its runs */
+    const char *script; /* what is left of it: applications_tell() */
     uint32_t ahead_runs[STORY_ROLES]; /* of those whose clocks are ahead, or were */
 };
 
@@ -293,7 +295,8 @@ void network_heal(struct sim *s);
 void network_stand(struct sim *s, uint32_t dialer, uint32_t acceptor, bool back, bool stands);
 
 /* faults.c */
-void plan_draw(struct sim_plan *plan, uint64_t seed);
+/* parts: enum parts_kinds. */
+void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts);
 const char *fault_name(enum fault f);
 bool plan_has(const struct sim_plan *plan, enum fault f);
 void faults_begin(struct sim *s);

@@ -756,6 +756,14 @@ static bool reborn_read(struct sim *s, struct story *t)
     return true;
 }
 
+/* --- applications ------------------------------------------------------------------------------ */
+
+static bool applications_begin(struct sim *s, struct story *t)
+{
+    t->script = NULL;
+    return is_calm(s);
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -778,18 +786,21 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
     [STORY_IMAGE] = {share_begin, image_take, image_count, image_return, share_count,
                      wait_until_due},
     [STORY_REBORN] = {hidden_begin, hidden_expire, reborn_count, reborn_restart, reborn_read},
+    [STORY_APPLICATIONS] = {applications_begin, applications_tell},
 };
 
 static const char *const names[STORY_COUNT] = {
-    "none",   "overtaken", "third",     "late",  "forced", "walked", "ahead",
-    "behind", "together",  "confirmed", "share", "hidden", "image",  "reborn"};
+    "none",     "overtaken", "third", "late",   "forced", "walked", "ahead",       "behind",
+    "together", "confirmed", "share", "hidden", "image",  "reborn", "applications"};
 
-enum story_kind story_drawn(uint64_t seed)
+enum story_kind story_drawn(const struct sim_plan *plan)
 {
-    uint64_t drawn = hash_mix(seed, 6);
-    unsigned count = parts_drawn(seed) == PARTS_HASHES
-                         ? STORY_COUNT
+    uint64_t drawn = hash_mix(plan->seed, 6);
+    unsigned count = plan->parts == PARTS_HASHES
+                         ? STORY_APPLICATIONS
                          : STORY_SHARE; /* older stories stay as they were */
+    if (plan->parts == PARTS_APPLICATIONS && drawn % 4 == 1)
+        return STORY_APPLICATIONS;
     return drawn % 4 != 0 ? STORY_NONE : (enum story_kind)(1 + drawn / 4 % (count - 1));
 }
 
@@ -814,7 +825,7 @@ void story_plan(struct sim_plan *plan, enum story_kind kind)
     if (kind == STORY_WALKED)
         plan->faults |= 1u << FAULT_DISK | 1u << FAULT_POWER;
     if (kind >= STORY_SHARE) {
-        plan->parts = PARTS_HASHES;
+        plan->parts = kind == STORY_APPLICATIONS ? PARTS_APPLICATIONS : PARTS_HASHES;
         parts_plan(plan);
     }
     if (kind == STORY_SHARE)

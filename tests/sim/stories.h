@@ -19,11 +19,12 @@ enum story_kind {
     STORY_HIDDEN, /* a PERSIST is on its way while its key expires elsewhere */
     STORY_IMAGE, /* a node gets a disk back from a clean stop before its last increments, and counts alone */
     STORY_REBORN, /* a key expires, is written again after its tombstone was dropped, and a node restarts */
+    STORY_APPLICATIONS, /* the situations for which the rules of expiry exist: parts_applications.c */
     STORY_COUNT
 };
 
-/* Which one is told in the run of that seed. */
-enum story_kind story_drawn(uint64_t seed);
+/* Which one is told in the run with that plan. */
+enum story_kind story_drawn(const struct sim_plan *plan);
 
 /* Makes the plan one in which the story can be told. */
 void story_plan(struct sim_plan *plan, enum story_kind kind);

@@ -113,7 +113,16 @@ static size_t put_value(struct sim *s, char *at)
     return size + pad;
 }
 
-static size_t put_write(struct sim *s, struct sim_client *c, const char *key, char *line)
+/* The tombstones of missing keys hide other faults, so only the runs with parts have them. */
+static bool deletes(const struct sim *s, const struct sim_node *n, const char *key)
+{
+    struct record rec;
+    return s->plan.parts != PARTS_NONE || n->node->replica.joining ||
+           store_get(n->node->replica.store, bytes_text(key), sim_now(s, n).wall_ms, &rec);
+}
+
+static size_t put_write(struct sim *s, struct sim_node *n, struct sim_client *c, const char *key,
+                        char *line)
 {
     uint64_t kind = random_below(&s->work, 100);
     bool expiry = plan_has(&s->plan, FAULT_EXPIRY);
@@ -121,7 +130,7 @@ static size_t put_write(struct sim *s, struct sim_client *c, const char *key, ch
     c->write_kind = WRITE_EXPIRY;
     if (kind < 35) {
         c->write_kind = WRITE_DELETE;
-        size = (size_t)sprintf(line, "DEL %s", key);
+        size = (size_t)sprintf(line, deletes(s, n, key) ? "DEL %s" : "GETDEL %s", key);
     } else if (kind < 50 && expiry) {
         begun =
             (size_t)sprintf(line, "SETEX %s %u ", key, (unsigned)random_below(&s->work, 30) + 1);
@@ -206,7 +215,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     else if (random_below(&s->work, 10) == 0)
         size = put_modified(s, n, c, key, line);
     else
-        size = put_write(s, c, key, line);
+        size = put_write(s, n, c, key, line);
     if (c->session.last_write != 0 && random_below(&s->work, 40) == 0) {
         uint64_t stamp = c->session.last_write;
         c->value_bytes = 0;

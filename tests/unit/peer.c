@@ -18,6 +18,7 @@ void peer_open(struct peer *x, struct node *n, struct moment now, enum link_role
                        .name = "peer",
                        .cluster = n->replica.config.cluster,
                        .origin = PEER_ORIGIN,
+                       .format = RECORD_FORMAT,
                        .open = true};
     buffer_init(&x->frame, &x->allocator);
     buffer_init(&x->got, &x->allocator);
@@ -94,8 +95,8 @@ void peer_hello(struct peer *x, const struct vector *vector, uint64_t floor)
 {
     struct buffer *out = peer_begin(x);
     frame_put_u16(out, FRAME_PROTOCOL_VERSION);
-    frame_put_u16(
-        out, (uint16_t)(x->keeps_disk + (x->takes_messages ? 8 : 0) + (x->takes_since ? 32 : 0)));
+    frame_put_u16(out, (uint16_t)(x->keeps_disk + (x->format >= 3 ? 8 + 32 + 64 : 0) +
+                                  (x->format >= 4 ? 128 : 0)));
     frame_put_u64(out, x->origin);
     frame_put_u64(out, clock_of(x));
     frame_put_u64(out, floor);
@@ -169,8 +170,7 @@ void peer_delta_list(struct peer *x, const struct peer_entry *entries, size_t co
         frame_put_u64(out, entries[i].key_hash);
         frame_put_u64(out, entries[i].origin);
         frame_put_u64(out, entries[i].stamp);
-        if (x->takes_since)
-            frame_put_u64(out, entries[i].since);
+        frame_put_u64(out, entries[i].since);
     }
     peer_send(x, FRAME_DELTA_LIST);
 }

@@ -17,7 +17,8 @@ struct peer {
     const char *name, *cluster, *host; /* as it introduces itself */
     uint64_t origin;
     int64_t clock_ahead_ms; /* its clock against x->now */
-    bool keeps_disk, takes_messages, takes_since;
+    unsigned format; /* the newest one that its version can store */
+    bool keeps_disk;
     bool open;
 };
 
@@ -30,7 +31,7 @@ struct peer {
 /* Names a live record in a DELTA_LIST. */
 struct peer_entry {
     uint64_t key_hash, origin, stamp;
-    uint64_t since; /* only sent with takes_since */
+    uint64_t since;
 };
 
 /* The node's link is a receiver when the peer dialled, a sender when it was dialled. */

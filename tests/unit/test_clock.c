@@ -82,6 +82,8 @@ TEST(link_refuses_what_is_further_ahead_and_merges_nothing_of_it)
     for (enum way way = 0; way < WAYS; way++) {
         struct comparing c;
         struct frame_reader payload;
+        if (way == BY_DELTA_DROPPED) /* such a stamp is lowered */
+            continue;
         comparing_open(&c);
         uint64_t far = ahead(&c, DRIFT_MS + 1);
         send_ahead(&c, way, DRIFT_MS + 1);

@@ -140,7 +140,7 @@ COMMAND_TEST(command_run_names_what_it_does_not_know)
     assert_true(strlen(pair_command(p, 0, line)) < 120);
 }
 
-COMMAND_TEST(command_run_refuses_an_empty_key_and_one_that_is_too_long)
+COMMAND_TEST(command_run_refuses_a_key_that_is_too_long)
 {
     struct pair *p = *state;
     static const char *const FORMS[] = {"GET %s",      "SET %s v",    "SETEX %s 5 v", "DEL a %s",
@@ -150,13 +150,10 @@ COMMAND_TEST(command_run_refuses_an_empty_key_and_one_that_is_too_long)
     key[RECORD_KEY_BYTES_MAX + 1] = 0;
     for (size_t i = 0; i < sizeof FORMS / sizeof FORMS[0]; i++) {
         const char *at = strchr(FORMS[i], '%');
-        for (int k = 0; k < 2; k++) {
-            snprintf(line, RECORD_KEY_BYTES_MAX + 32, "%.*s%s%s", (int)(at - FORMS[i]), FORMS[i],
-                     k == 0 ? "\"\"" : key, at + 2);
-            assert_string_equal(pair_command(p, 0, line),
-                                k == 0 ? "ERROR key of 0 bytes; a key takes 1 to 65535"
-                                       : "ERROR key of 65536 bytes; a key takes 1 to 65535");
-        }
+        snprintf(line, RECORD_KEY_BYTES_MAX + 32, "%.*s%s%s", (int)(at - FORMS[i]), FORMS[i], key,
+                 at + 2);
+        assert_string_equal(pair_command(p, 0, line),
+                            "ERROR key of 65536 bytes; a key takes at most 65535");
     }
     free(key);
     free(line);

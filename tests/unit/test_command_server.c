@@ -130,7 +130,7 @@ PAIR_TEST(2, command_info_has_an_offset_that_grows_with_the_nodes_own_writes)
     pair_start_all(p);
     pair_run(p, 3000);
     assert_int_equal(pair_info(p, 0, "master_repl_offset"), 0);
-    pair_command(p, 0, "SET a 1\nGET a\nDEL a\nDEL a");
+    pair_command(p, 0, "SET a 1\nGET a\nDEL a\nEXPIRE a 5");
     pair_settle(p);
     assert_int_equal(pair_info(p, 0, "master_repl_offset"), 30 + 29);
     assert_int_equal(pair_info(p, 1, "records_received"), 2);

@@ -484,8 +484,7 @@ PAIR_TEST(2, an_expiry_keeps_fields_of_another_node)
     assert_both(p, "TTL h", "47");
     write_apart(p, "RENAME h i", "HSET h d 4");
     assert_both(p, "HLEN i", "3");
-    assert_both(p, "HLEN h", "1");
-    assert_both(p, "TTL h", "-1");
+    assert_both(p, "EXISTS h", "0"); /* the field was written under the expiry, and ends with it */
 }
 
 /* One node has not heard of the expiry, and writes when it is over. Until no EXPIRE can arrive any more that was given

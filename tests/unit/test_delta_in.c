@@ -212,7 +212,7 @@ PAIR_TEST(3, node_receive_discards_what_its_vector_covers_and_the_store_lacks)
     rec.value = bytes_text("");
     rec.stamp = 12;
     peer_records(&x, 10, 20, &rec, 1);
-    store_drop_tombstone(p->nodes[0].node->replica.store, &rec);
+    store_drop(p->nodes[0].node->replica.store, &rec);
     assert_false(pending(p, "k"));
     assert_int_equal(replica_receive(&p->nodes[0].node->replica, &again), 0);
     assert_false(pending(p, "k"));

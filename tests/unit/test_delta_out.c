@@ -67,6 +67,7 @@ static void take_frame(struct served *s, enum frame_type type, struct frame_read
             s->entry.key_hash = frame_read_u64(payload);
             s->entry.origin = frame_read_u64(payload);
             s->entry.stamp = frame_read_u64(payload);
+            s->entry.since = frame_read_u64(payload);
         }
         break;
     case FRAME_DELTA_MARK:
@@ -373,8 +374,7 @@ static uint64_t flush_before_mark(struct comparing *c, uint32_t partition)
         assert_int_not_equal(type, 0);
         if (type == FRAME_DELTA_MARK)
             marked = frame_read_u32(&payload);
-        else if (type == FRAME_DELTA_RECORDS && record_decode(&rec, payload.rest) > 0 &&
-                 rec.key.size == 0)
+        else if (type == FRAME_DELTA_RECORDS && record_decode(&rec, payload.rest) > 0 && rec.flush)
             stamp = rec.stamp;
     }
     return stamp;
@@ -384,11 +384,11 @@ static uint64_t flush_before_mark(struct comparing *c, uint32_t partition)
 COMPARING_TEST(delta_out_sends_a_flush_before_it_marks_what_that_has_changed)
 {
     struct comparing *c = *state;
-    const struct record first = {.stamp = 45, .origin = FIRST_ORIGIN, .tombstone = true},
-                        second = {.stamp = 200, .origin = SECOND_ORIGIN, .tombstone = true};
+    const struct record
+        first = {.stamp = 45, .origin = FIRST_ORIGIN, .tombstone = true, .flush = true},
+        second = {.stamp = 200, .origin = SECOND_ORIGIN, .tombstone = true, .flush = true};
     hold_much(c);
     comparing_dial(c);
-    c->f.x.link.member->features = RECORD_FLUSHES;
     comparing_hold(c, &first);
     request(c, FLAGS_NONE, 40, 0, NULL);
     fill_until_in(c);

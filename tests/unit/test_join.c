@@ -131,7 +131,7 @@ static void start_flushed(struct pair *p, uint32_t node, uint32_t keys, uint64_t
 {
     char key[16];
     struct vector vector, dropped;
-    struct record flush = {.stamp = 5, .origin = PAST_ORIGIN, .tombstone = true};
+    struct record flush = {.stamp = 5, .origin = PAST_ORIGIN, .tombstone = true, .flush = true};
     struct record rec = {.value = bytes_text("v"), .origin = PAST_ORIGIN};
     pair_start(p, node);
     struct replica *r = &p->nodes[node].node->replica;

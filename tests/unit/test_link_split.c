@@ -16,20 +16,20 @@
 static char past_keys[2][16];
 
 /* What flows besides the live records: nothing, what only a delta brings, or lists. */
-enum kind { PLAIN, DELTA, COMPARISON, KINDS };
+enum sort { PLAIN, DELTA, COMPARISON, SORTS };
 
 /* Both directions of one connection, and what the two nodes were when it was opened. */
 struct recording {
     struct pair pair; /* stays open: its clock and configurations are used again */
     struct buffer to_acceptor, to_dialer;
-    enum kind kind;
+    enum sort kind;
     struct moment now;
     uint64_t digest; /* of both nodes at the end */
     uint64_t origin, through; /* of the dialer: what the acceptor's vector said at the end */
 };
 
 /* A past in which something was deleted, of which the acceptor does not know. */
-static void give_past(struct node *n, enum kind kind, uint32_t role)
+static void give_past(struct node *n, enum sort kind, uint32_t role)
 {
     struct vector past, dropped;
     struct record rec = {.key = bytes_text(past_keys[0]), .stamp = 6, .origin = PAST_ORIGIN};
@@ -53,7 +53,7 @@ static void give_past(struct node *n, enum kind kind, uint32_t role)
 }
 
 /* dialer and acceptor link, records flow, and what is of that kind. */
-static void record(struct recording *r, enum kind kind)
+static void record(struct recording *r, enum sort kind)
 {
     struct pair *p = &r->pair;
     memset(r, 0, sizeof *r);
@@ -184,7 +184,7 @@ static size_t stride(void)
 
 TEST(link_receives_the_same_when_cut_in_two_anywhere)
 {
-    for (enum kind kind = PLAIN; kind < KINDS; kind++) {
+    for (enum sort kind = PLAIN; kind < SORTS; kind++) {
         struct recording r;
         record(&r, kind);
         struct bytes bytes = buffer_bytes(&r.to_acceptor);
@@ -202,7 +202,7 @@ TEST(link_receives_the_same_when_cut_in_two_anywhere)
 
 TEST(link_receives_the_same_byte_by_byte)
 {
-    for (enum kind kind = PLAIN; kind < KINDS; kind++) {
+    for (enum sort kind = PLAIN; kind < SORTS; kind++) {
         struct recording r;
         struct replay y;
         record(&r, kind);
@@ -224,7 +224,7 @@ static size_t step_at(size_t at)
 
 TEST(link_that_dialled_understands_the_same_however_the_answers_are_cut)
 {
-    for (enum kind kind = PLAIN; kind < KINDS; kind++) {
+    for (enum sort kind = PLAIN; kind < SORTS; kind++) {
         struct recording r;
         record(&r, kind);
         struct bytes bytes = buffer_bytes(&r.to_dialer);

@@ -215,7 +215,7 @@ TEST(link_ends_at_the_end_of_a_delta_that_has_not_come)
 TEST(link_ends_at_a_part_of_an_entry_of_a_list)
 {
     static const uint8_t zeros[100];
-    static const size_t SIZES[] = {25, 47, 49};
+    static const size_t SIZES[] = {33, 63, 65};
     for (size_t i = 0; i < 3; i++) {
         struct fixture f;
         situation_open(&f, RECEIVER_DELTA);

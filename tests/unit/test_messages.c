@@ -13,33 +13,27 @@ static uint64_t send_news(struct pair *p, const char *text)
 }
 
 /* The node dials a peer that is played by hand. */
-static void open_peer(struct pair *p, struct peer *x, enum link_role role, bool takes_messages)
+static void open_peer(struct pair *p, struct peer *x, enum link_role role)
 {
     pair_start(p, 0);
     peer_open(x, p->nodes[0].node, p->now, role);
-    x->takes_messages = takes_messages;
     peer_hello(x, NULL, 0);
 }
 
-PAIR_TEST(1, messages_go_to_peers_that_know_them)
+PAIR_TEST(1, messages_go_to_peers)
 {
     struct pair *p = *state;
-    for (int knows = 0; knows < 2; knows++) {
-        struct peer x;
-        struct frame_reader payload;
-        open_peer(p, &x, LINK_SENDER, knows);
-        pair_command(p, 0, "SUBSCRIBE news");
-        send_news(p, "hi");
-        assert_int_equal(peer_take_until(&x, FRAME_SUBSCRIBERS, &payload), knows);
-        assert_int_equal(peer_take_until(&x, FRAME_MESSAGE, &payload), knows);
-        if (knows) {
-            assert_int_equal(frame_read_u16(&payload), TOPIC_CHANNEL);
-            assert_bytes_are(frame_read_text(&payload), "news");
-            assert_bytes_are(payload.rest, "hi");
-        }
-        peer_close(&x);
-        pair_stop(p, 0);
-    }
+    struct peer x;
+    struct frame_reader payload;
+    open_peer(p, &x, LINK_SENDER);
+    pair_command(p, 0, "SUBSCRIBE news");
+    send_news(p, "hi");
+    assert_true(peer_take_until(&x, FRAME_SUBSCRIBERS, &payload));
+    assert_true(peer_take_until(&x, FRAME_MESSAGE, &payload));
+    assert_int_equal(frame_read_u16(&payload), TOPIC_CHANNEL);
+    assert_bytes_are(frame_read_text(&payload), "news");
+    assert_bytes_are(payload.rest, "hi");
+    peer_close(&x);
 }
 
 PAIR_TEST(1, messages_a_new_link_begins_with_all_topics)
@@ -50,7 +44,6 @@ PAIR_TEST(1, messages_a_new_link_begins_with_all_topics)
     pair_start(p, 0);
     pair_command(p, 0, "SUBSCRIBE news");
     peer_open(&x, p->nodes[0].node, p->now, LINK_SENDER);
-    x.takes_messages = true;
     peer_hello(&x, NULL, 0);
     assert_true(peer_take_until(&x, FRAME_SUBSCRIBERS, &payload));
     assert_int_equal(frame_read_u16(&payload), TOPIC_CHANNEL);
@@ -63,7 +56,7 @@ PAIR_TEST(1, messages_count_the_clients_of_linked_peers_only)
 {
     struct pair *p = *state;
     struct peer x;
-    open_peer(p, &x, LINK_RECEIVER, true);
+    open_peer(p, &x, LINK_RECEIVER);
     const struct mesh *mesh = &p->nodes[0].node->mesh;
     peer_subscribers(&x, TOPIC_CHANNEL, 3, "news");
     assert_int_equal(messages_clients(mesh, TOPIC_CHANNEL, bytes_text("news")), 3);
@@ -80,7 +73,7 @@ PAIR_TEST(1, messages_malformed_frames_end_the_link)
     struct pair *p = *state;
     for (int i = 0; i < 4; i++) {
         struct peer x;
-        open_peer(p, &x, LINK_RECEIVER, true);
+        open_peer(p, &x, LINK_RECEIVER);
         if (i == 0) {
             peer_subscribers(&x, TOPIC_KINDS, 1, "news");
         } else if (i == 1) {
@@ -108,7 +101,7 @@ PAIR_TEST(1, messages_for_a_slow_peer_take_bounded_memory)
     struct peer x;
     static char text[1u << 20];
     memset(text, 'x', sizeof text - 1);
-    open_peer(p, &x, LINK_SENDER, true);
+    open_peer(p, &x, LINK_SENDER);
     for (int i = 0; i < 50; i++)
         send_news(p, text);
     assert_true(buffer_size(&x.link.messages) <= MESSAGES_WAITING_BYTES);

@@ -103,7 +103,7 @@ TEST(session_does_not_hold_what_wrote_nothing)
 {
     struct pair *p = open_three(2);
     pair_cut(p, 0, 1);
-    assert_string_equal(pair_command(p, 0, "DEL nothing"), "0");
+    assert_string_equal(pair_command(p, 0, "HDEL nothing f"), "0");
     assert_string_equal(pair_command(p, 0, "EXPIRE nothing 5"), "0");
     assert_string_equal(pair_command(p, 0, "PING"), "+PONG");
     close_three(p);

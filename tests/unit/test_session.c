@@ -267,9 +267,9 @@ PAIR_TEST(1, session_refuses_a_value_and_a_key_over_the_limit)
         buffer_append_text(&line, "k");
     buffer_append_text(&line, " v\nSET k 123456\nSET \"\" v\nSET k 12345\n");
     session_read(session_of(p), p->now, buffer_bytes(&line));
-    assert_output(p, "ERROR key of 65536 bytes; a key takes 1 to 65535\n"
+    assert_output(p, "ERROR key of 65536 bytes; a key takes at most 65535\n"
                      "ERROR value of 6 bytes; a value takes at most 5 (--max-value)\n"
-                     "ERROR key of 0 bytes; a key takes 1 to 65535\nOK\n");
+                     "OK\nOK\n");
     buffer_close(&line);
 }
 

@@ -1,4 +1,4 @@
-/* When the life of a value began: which commands begin one, what wins, and nodes that do not know of it. */
+/* When the life of a value began: which commands begin one, and what wins. */
 #include "comparing.h"
 #include "unit.h"
 
@@ -65,84 +65,6 @@ PAIR_TEST(2, since_lets_a_write_win_against_a_later_expire)
     }
 }
 
-/* --- nodes that do not know it --------------------------------------------------------------- */
-
-PAIR_TEST(1, since_is_not_written_while_a_member_has_an_old_version)
-{
-    struct pair *p = *state;
-    struct peer old, new;
-    pair_start(p, 0);
-    struct node *n = p->nodes[0].node;
-    pair_command(p, 0, "SET k v");
-    peer_open(&new, n, p->now, LINK_RECEIVER);
-    new.takes_since = true;
-    peer_hello(&new, NULL, 0);
-    pair_command(p, 0, "EXPIRE k 100");
-    assert_true(find(n, "k").since != 0);
-    for (int role = 0; role < 2; role++) {
-        peer_open(&old, n, p->now, role == 0 ? LINK_SENDER : LINK_RECEIVER);
-        old.name = "old";
-        old.origin++;
-        peer_hello(&old, NULL, 0);
-        assert_int_equal(old.link.state, role == 0 ? LINK_HOLD : LINK_LIVE);
-        pair_command(p, 0, "EXPIRE k 100");
-        assert_int_equal(find(n, "k").since, 0);
-        peer_close(&old);
-        pair_command(p, 0, "EXPIRE k 100");
-        assert_int_equal(find(n, "k").since, 0); /* it may come back */
-        assert_string_equal(pair_command(p, 0, "FORGET old"), "OK");
-        pair_command(p, 0, "EXPIRE k 100");
-        assert_true(find(n, "k").since != 0);
-    }
-    peer_close(&new);
-}
-
-static struct record record_sent(struct peer *x, enum frame_type type, size_t prefix)
-{
-    struct frame_reader payload;
-    struct record rec = {.stamp = 0};
-    while (rec.stamp == 0) {
-        assert_true(peer_take_until(x, type, &payload));
-        if (payload.rest.size > prefix)
-            assert_true(record_decode(&rec, bytes_after(payload.rest, prefix)) > 0);
-    }
-    return rec;
-}
-
-/* The stream would contain it, so an old version gets a delta. */
-PAIR_TEST(1, since_is_not_sent_to_an_old_version)
-{
-    struct pair *p = *state;
-    struct frame_reader payload;
-    for (int knows = 0; knows < 2; knows++) {
-        struct peer x;
-        p->nodes[0].peers = 1;
-        pair_start(p, 0);
-        struct node *n = p->nodes[0].node;
-        n->replica.has_peers = true;
-        uint64_t begun = n->replica.backlog.last;
-        pair_command(p, 0, "SET k v");
-        pair_command(p, 0, "EXPIRE k 100");
-        struct record held = find(n, "k");
-        peer_open(&x, n, p->now, LINK_SENDER);
-        x.takes_since = knows;
-        peer_hello(&x, NULL, 0);
-        peer_number(&x, FRAME_STREAM, begun);
-        if (knows) {
-            assert_int_equal(record_sent(&x, FRAME_RECORDS, 16).since, 0); /* SET */
-        } else {
-            assert_true(peer_take_until(&x, FRAME_GAP, &payload));
-            assert_int_equal(frame_read_u64(&payload), held.stamp);
-        }
-        peer_ask(&x, NULL);
-        struct record sent = record_sent(&x, FRAME_DELTA_RECORDS, 0);
-        assert_int_equal(sent.stamp, held.stamp);
-        assert_int_equal(sent.since, knows ? held.since : 0);
-        peer_close(&x);
-        pair_stop(p, 0);
-    }
-}
-
 /* --- lists ------------------------------------------------------------------------------------ */
 
 COMPARING_TEST(since_is_in_the_lists)
@@ -154,7 +76,6 @@ COMPARING_TEST(since_is_in_the_lists)
     changed.since = 5;
     comparing_hold(c, &changed);
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_SENDER);
-    c->f.x.takes_since = true;
     peer_hello(&c->f.x, NULL, 0);
     comparing_vector(c, &has, PAST_STAMP, 0);
     uint16_t group = (uint16_t)(c->partition / STORE_GROUP_PARTITIONS);
@@ -182,7 +103,6 @@ COMPARING_TEST(since_decides_which_of_two_is_older_when_lists_are_compared)
     comparing_hold(c, &here);
     comparing_hold(c, &kept);
     peer_open(&c->f.x, c->f.node, c->f.pair.now, LINK_RECEIVER);
-    c->f.x.takes_since = true;
     comparing_vector(c, &has, PAST_STAMP, PAST_STAMP);
     assert_int_equal(vector_advance(&has, c->f.x.origin, 100), 0);
     peer_hello(&c->f.x, &has, 100);

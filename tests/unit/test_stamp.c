@@ -7,34 +7,34 @@
 TEST(stamp_next_takes_the_wall_clock_when_it_is_ahead)
 {
     struct stamp_clock clock = {0};
-    assert_true(stamp_next(&clock, 1000) == UINT64_C(1000) << 16);
-    assert_int_equal(stamp_wall_ms(stamp_next(&clock, 2000)), 2000);
+    assert_true(stamp_next(&clock, 1000, 0) == UINT64_C(1000) << 16);
+    assert_int_equal(stamp_wall_ms(stamp_next(&clock, 2000, 0)), 2000);
 }
 
 TEST(stamp_next_counts_within_a_millisecond_and_when_the_clock_falls_back)
 {
     struct stamp_clock clock = {0};
-    uint64_t first = stamp_next(&clock, 1000);
-    assert_true(stamp_next(&clock, 1000) == first + 1);
-    assert_true(stamp_next(&clock, 500) == first + 2);
-    assert_true(stamp_next(&clock, 0) == first + 3);
+    uint64_t first = stamp_next(&clock, 1000, 0);
+    assert_true(stamp_next(&clock, 1000, 0) == first + 1);
+    assert_true(stamp_next(&clock, 500, 0) == first + 2);
+    assert_true(stamp_next(&clock, 0, 0) == first + 3);
 }
 
 TEST(stamp_next_carries_into_the_milliseconds)
 {
     struct stamp_clock clock = {.last = (UINT64_C(1000) << 16) | 0xffff};
-    uint64_t stamp = stamp_next(&clock, 1000);
+    uint64_t stamp = stamp_next(&clock, 1000, 0);
     assert_int_equal(stamp_wall_ms(stamp), 1001);
-    assert_true(stamp_next(&clock, 1001) == stamp + 1);
+    assert_true(stamp_next(&clock, 1001, 0) == stamp + 1);
 }
 
 TEST(stamp_observe_makes_later_stamps_greater)
 {
     struct stamp_clock clock = {0};
     stamp_observe(&clock, UINT64_C(5000) << 16);
-    assert_true(stamp_next(&clock, 1000) == (UINT64_C(5000) << 16) + 1);
+    assert_true(stamp_next(&clock, 1000, 0) == (UINT64_C(5000) << 16) + 1);
     stamp_observe(&clock, 3);
-    assert_true(stamp_next(&clock, 1000) == (UINT64_C(5000) << 16) + 2);
+    assert_true(stamp_next(&clock, 1000, 0) == (UINT64_C(5000) << 16) + 2);
 }
 
 TEST(stamp_next_always_increases)
@@ -49,7 +49,7 @@ TEST(stamp_next_always_increases)
             stamp_observe(&clock, seen);
             last = seen > last ? seen : last;
         }
-        uint64_t stamp = stamp_next(&clock, random_below(&random, 2000));
+        uint64_t stamp = stamp_next(&clock, random_below(&random, 2000), 0);
         assert_true(stamp > last);
         last = stamp;
     }
@@ -59,7 +59,7 @@ TEST(stamp_next_does_not_overflow_after_the_greatest_from_outside)
 {
     struct stamp_clock clock = {0};
     stamp_observe(&clock, STAMP_MAX);
-    assert_true(stamp_next(&clock, 1000) > STAMP_MAX);
+    assert_true(stamp_next(&clock, 1000, 0) > STAMP_MAX);
 }
 
 TEST(stamp_shifted_moves_what_is_above_and_nothing_below_the_floor)

@@ -445,8 +445,8 @@ TEST(storage_snapshot_waits_for_the_sync_of_deletes_that_have_gone)
     turns_until(&t, DUMP_FILE_NONE);
     stored_crash(&t, MEMORY_POWER_CUT_LOSES);
     assert_int_equal(stored_start(&t), 0);
-    assert_true(store_find(t.node->replica.store, d.deleted.key, &found));
-    assert_true(found.tombstone && found.stamp == d.deleted.stamp);
+    assert_false(store_find(t.node->replica.store, d.deleted.key, &found));
+    assert_true(vector_covers(&t.node->replica.dropped, d.deleted.origin, d.deleted.stamp));
     stored_close(&t);
 }
 

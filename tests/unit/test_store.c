@@ -179,30 +179,30 @@ FIXTURE_TEST(store_merge_takes_a_covered_tombstone_that_beats_what_is_there)
     assert_true(store_find(f->store, bytes_text("k"), &rec) && rec.tombstone);
 }
 
-FIXTURE_TEST(store_drop_tombstone_takes_only_that_very_tombstone)
+FIXTURE_TEST(store_drop_takes_only_that_very_tombstone)
 {
     struct fixture *f = *state;
     struct record rec, wrong = tombstone("k", 5);
     merge(f, tombstone("k", 6));
-    store_drop_tombstone(f->store, &wrong);
+    store_drop(f->store, &wrong);
     wrong = tombstone("k", 6);
     wrong.origin = 8;
-    store_drop_tombstone(f->store, &wrong);
+    store_drop(f->store, &wrong);
     wrong = tombstone("absent", 6);
-    store_drop_tombstone(f->store, &wrong);
+    store_drop(f->store, &wrong);
     assert_int_equal(store_tombstone_count(f->store), 1);
     store_find(f->store, bytes_text("k"), &rec);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     assert_int_equal(store_tombstone_count(f->store), 0);
     assert_false(store_find(f->store, bytes_text("k"), &rec));
 }
 
-FIXTURE_TEST(store_drop_tombstone_leaves_a_live_record)
+FIXTURE_TEST(store_drop_leaves_a_newer_value)
 {
     struct fixture *f = *state;
-    struct record rec = tombstone("k", 5);
+    struct record rec = tombstone("k", 4);
     merge(f, live("k", "v", 5));
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     assert_value(f, "k", "v");
 }
 
@@ -271,13 +271,13 @@ FIXTURE_TEST(store_memory_bytes_falls_when_records_go)
     struct fixture *f = *state;
     struct record rec = tombstone("first", 1);
     merge(f, rec);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     uint64_t before = store_memory_bytes(f->store);
     merge(f, live("k", "value", 1));
     assert_true(store_memory_bytes(f->store) > before);
     rec = tombstone("k", 2);
     merge(f, rec);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     assert_int_equal(store_memory_bytes(f->store), before);
 }
 
@@ -309,7 +309,7 @@ FIXTURE_TEST(store_partition_tombstone_min_is_above_no_tombstone)
     merge(f, tombstone(keys[2], 7));
     assert_int_equal(store_partition_tombstone_min(f->store, 3), 7);
     struct record rec = tombstone(keys[2], 7);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     store_partition_swept(f->store, 3, 9);
     assert_int_equal(store_partition_tombstone_min(f->store, 3), 9);
     merge(f, tombstone(keys[2], 8));
@@ -324,7 +324,7 @@ FIXTURE_TEST(store_partition_stamp_max_never_falls)
     merge(f, live("k", "v", 5));
     assert_int_equal(store_partition_stamp_max(f->store, p), 5);
     merge(f, rec);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     assert_int_equal(store_partition_stamp_max(f->store, p), 9);
 }
 
@@ -396,7 +396,7 @@ FIXTURE_TEST(store_tombstone_bytes_counts_what_tombstones_take)
                      store_entry_bytes(1, 0, false) + store_entry_bytes(2, 0, false));
     merge(f, live("a", "v", 4));
     assert_int_equal(store_tombstone_bytes(f->store), store_entry_bytes(2, 0, false));
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     assert_int_equal(store_tombstone_bytes(f->store), 0);
 }
 

@@ -85,7 +85,7 @@ static void fill_and_empty(struct fixture *f)
         rec.tombstone = true;
         rec.value.size = 0;
         assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
-        store_drop_tombstone(f->store, &rec);
+        store_drop(f->store, &rec);
         if (i % 50 == 0)
             assert_holds(f, i + 1, KEYS_MAX);
     }
@@ -124,7 +124,7 @@ FIXTURE_TEST(store_gives_memory_back_when_most_keys_of_a_partition_go)
     for (uint32_t i = 0; i < KEYS_MAX * 9 / 10; i++) {
         struct record rec = make(f, i, 1);
         rec.tombstone = true;
-        store_drop_tombstone(f->store, &rec);
+        store_drop(f->store, &rec);
     }
     assert_true(store_memory_bytes(f->store) - store_tombstone_bytes(f->store) < full * 3 / 4);
 }

@@ -64,7 +64,7 @@ static void remove_key(struct fixture *f, uint32_t key)
     struct record rec = {
         .key = bytes_text(keys[key]), .stamp = ++f->stamp, .origin = 1, .tombstone = true};
     assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
-    store_drop_tombstone(f->store, &rec);
+    store_drop(f->store, &rec);
     f->present[key] = false;
     for (uint32_t i = 0; i < CURSORS_MAX; i++)
         f->watched[i].owed[key] = false;
@@ -180,7 +180,7 @@ TEST_WITH(store_cursor_allows_the_visited_tombstone_to_be_dropped, make_keys, NU
     }
     store_cursor_open(&cursor, s, PARTITION);
     for (; store_cursor_next(&cursor, &rec); visited++)
-        store_drop_tombstone(s, &rec);
+        store_drop(s, &rec);
     store_cursor_close(&cursor);
     assert_int_equal(visited, KEYS_MAX);
     assert_int_equal(store_tombstone_count(s), 0);

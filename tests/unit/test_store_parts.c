@@ -89,8 +89,10 @@ static void make_record(struct fixture *f, uint32_t i)
     if (rec->kind == 0 && below(f, 3) == 0)
         rec->expires_ms = 1 + below(f, 3000);
     if (below(f, RECORDS) == 0) /* FLUSHDB; another node can have written with the same stamp */
-        *rec = (struct record){
-            .stamp = f->records[below(f, i + 1)].stamp, .origin = 6 + i, .tombstone = true};
+        *rec = (struct record){.stamp = f->records[below(f, i + 1)].stamp,
+                               .origin = 6 + i,
+                               .tombstone = true,
+                               .flush = true};
 }
 
 static void make_records(struct fixture *f)
@@ -258,10 +260,10 @@ TEST(store_cursor_finds_its_place_among_parts_again)
         make_records(&f);
         f.keys = 1;
         for (uint32_t i = 0; i < RECORDS; i++)
-            f.records[i].key = bytes_text(f.records[i].key.size == 0 ? "" : "k");
+            f.records[i].key = bytes_text(f.records[i].flush ? "" : "k");
         records_merge_all(s, f.records, RECORDS);
         for (uint32_t i = 0; i < RECORDS; i++) { /* these belong to another partition */
-            if (f.records[i].key.size == 0)
+            if (f.records[i].flush)
                 assert_true(store_merge(copy, &f.records[i], false) > 0);
         }
         store_cursor_open(&c, s, store_partition(bytes_text("k")));
@@ -358,7 +360,7 @@ TEST(store_frees_what_a_flush_has_ended)
         struct record rec = {.key = bytes_text(keys[i]), .origin = 1, .stamp = i + 1};
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     }
-    struct record flush = {.origin = 1, .stamp = 100, .tombstone = true};
+    struct record flush = {.origin = 1, .stamp = 100, .tombstone = true, .flush = true};
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
     while (store_free_removed(s, 5))
         ;
@@ -377,7 +379,8 @@ static struct store *new_flushed_store(struct fixture *f, char (*keys)[16])
         struct record rec = {.key = bytes_text(keys[i]), .origin = 1, .stamp = i + 1};
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     }
-    struct record flush = {.origin = 1, .stamp = FLUSHED_KEYS + 1, .tombstone = true};
+    struct record flush = {
+        .origin = 1, .stamp = FLUSHED_KEYS + 1, .tombstone = true, .flush = true};
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
     return s;
 }
@@ -417,7 +420,7 @@ TEST(store_purges_all_partitions_although_flushes_keep_coming)
     }
     uint64_t full = store_memory_bytes(s);
     for (uint32_t i = 0; i < FLUSHED_KEYS; i++) {
-        struct record flush = {.origin = 1, .stamp = 100000 + i, .tombstone = true};
+        struct record flush = {.origin = 1, .stamp = 100000 + i, .tombstone = true, .flush = true};
         assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
         store_free_removed(s, 10);
     }
@@ -429,7 +432,7 @@ TEST(store_never_counts_less_than_no_keys_after_a_late_flush)
 {
     struct fixture f;
     struct record rec = {.key = bytes_text("k"), .origin = 1, .stamp = 2, .expires_ms = 9};
-    struct record flush = {.origin = 2, .stamp = 1, .tombstone = true};
+    struct record flush = {.origin = 2, .stamp = 1, .tombstone = true, .flush = true};
     struct record gone = {.key = rec.key, .origin = 1, .stamp = 3, .tombstone = true};
     open_fixture(&f, __func__);
     struct store *s = new_store(&f);
@@ -462,7 +465,8 @@ TEST(store_keeps_what_is_written_while_a_flush_is_purged)
 TEST(store_cursors_over_all_partitions_find_a_flush_that_has_come_meanwhile)
 {
     struct fixture f;
-    struct record rec, flush = {.origin = 1, .stamp = 100, .database = 3, .tombstone = true};
+    struct record rec,
+        flush = {.origin = 1, .stamp = 100, .database = 3, .tombstone = true, .flush = true};
     uint32_t found = 0;
     open_fixture(&f, __func__);
     struct store *s = new_store(&f);
@@ -493,7 +497,7 @@ TEST(store_frees_the_tombstones_of_many_parts_in_steps)
         rec.part = bytes_of(name, (size_t)snprintf(name, sizeof name, "%u", i));
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     }
-    struct record flush = {.origin = 1, .stamp = 900, .tombstone = true};
+    struct record flush = {.origin = 1, .stamp = 900, .tombstone = true, .flush = true};
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
     unsigned steps = 0;
     for (; store_free_removed(s, 100); steps++)
@@ -641,44 +645,6 @@ TEST(store_ranks_members_anew_of_which_a_late_delete_leaves_a_part)
     assert_int_equal(f.allocator.live, 0);
 }
 
-/* As after a start: the files have a counter that has expired, and an increment from after its tombstone was dropped. */
-TEST(store_drops_an_expired_record_again_only_if_its_time_is_over)
-{
-    struct fixture f;
-    struct vector dropped;
-    struct record shown, key = {.key = bytes_text("n"),
-                                .value = bytes_text("5"),
-                                .stamp = stamp_of_wall(1000),
-                                .origin = 1,
-                                .expires_ms = 2000};
-    struct record share = {.key = key.key,
-                           .value = bytes_of("\1\0\0\0\0\0\0", RECORD_SHARE_BYTES),
-                           .stamp = stamp_of_wall(9000),
-                           .origin = 2,
-                           .share = 7,
-                           .kind = RECORD_COUNT};
-    uint32_t partition = store_partition_in(0, key.key);
-    open_fixture(&f, __func__);
-    for (int hidden = 0; hidden < 2; hidden++) {
-        struct store *s = new_store(&f);
-        vector_init(&dropped, &f.allocator.allocator);
-        assert_int_equal(store_merge(s, &key, false), STORE_MERGED);
-        assert_int_equal(store_merge(s, &share, false), STORE_MERGED);
-        store_expire(s, hidden ? 9000 : 0, UINT64_MAX);
-        /* Until then, a PERSIST may be on its way. */
-        for (uint64_t settled_ms = 1999; settled_ms <= 2000; settled_ms++) {
-            assert_int_equal(vector_advance(&dropped, 1, stamp_of_wall(settled_ms)), 0);
-            store_drop_again(s, partition, &dropped);
-            assert_int_equal(store_get_in(s, 0, key.key, 9000, &shown), settled_ms == 2000);
-        }
-        assert_true(bytes_equal(shown.value, bytes_text("1")));
-        assert_true(store_live_count(s) == 1 && store_expiring_count(s) == 0);
-        vector_close(&dropped);
-        store_free(s);
-    }
-    assert_int_equal(f.allocator.live, 0);
-}
-
 /* All tombstones of a key are in one table, which is gone with the last of them. */
 TEST(store_flush_removes_the_tombstones_of_a_long_queue)
 {
@@ -697,7 +663,7 @@ TEST(store_flush_removes_the_tombstones_of_a_long_queue)
                              .tombstone = true};
         assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
     }
-    struct record flush = {.stamp = 3 * ITEMS, .origin = 1, .tombstone = true};
+    struct record flush = {.stamp = 3 * ITEMS, .origin = 1, .tombstone = true, .flush = true};
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
     while (store_free_removed(s, 1000))
         ;

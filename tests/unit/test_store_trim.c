@@ -111,7 +111,8 @@ static void end_late(struct fixture *f, struct store *s, enum ending ending)
     f->end = (struct record){
         .key = bytes_text(KEY), .stamp = stamp_of_wall(ms), .origin = 9, .tombstone = true};
     struct record rec = f->end;
-    if (ending == BY_FLUSH)
+    rec.flush = ending == BY_FLUSH;
+    if (rec.flush)
         rec.key.size = 0;
     if (ending == BY_EXPIRY) {
         struct record old;
@@ -121,7 +122,7 @@ static void end_late(struct fixture *f, struct store *s, enum ending ending)
     merge(s, &rec);
     if (ending == BY_EXPIRY && store_parts_newest(s, &rec) != 0) {
         store_expire(s, ms, UINT64_MAX);
-        store_drop_tombstone(s, &rec);
+        store_drop(s, &rec);
     }
 }
 

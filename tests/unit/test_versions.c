@@ -5,15 +5,13 @@
 
 #include <inttypes.h>
 
-static const char OLDER[] =
-    "ERROR peer runs an older version of simple-kv, which cannot store keys "
-    "in databases other than 0: upgrade it, or send FORGET peer";
+static const char OLDER[] = "ERROR peer runs simple-kv 0.1.0, which cannot store the empty key: "
+                            "upgrade it, or send FORGET peer";
 
-/* A peer that takes messages has this version; the other one is older. */
 static void link_peer(struct pair *p, struct peer *x, enum link_role role, bool is_older)
 {
     peer_open(x, p->nodes[0].node, p->now, role);
-    x->takes_messages = !is_older;
+    x->format = is_older ? 3 : RECORD_FORMAT;
     x->origin += is_older;
     peer_hello(x, NULL, 0);
 }
@@ -26,28 +24,28 @@ static void assert_begins(const char *text, const char *begin)
 
 PAIR_TEST(1, versions_what_an_older_member_cannot_store_is_not_written)
 {
-    static const char *const WRITES[] = {"MOVE k 3", "COPY k other DB 3", "SWAPDB 0 3"};
+    static const char *const WRITES[] = {
+        "RENAME k \"\"",     "COPY k \"\"",        "SET \"\" v",
+        "INCR \"\"",         "DEL \"\"",           "MSET a 1 \"\" 2",
+        "HSET \"\" f v",     "SMOVE s \"\" m",     "LMOVE l \"\" LEFT LEFT",
+        "SORT l STORE \"\"", "SUNIONSTORE \"\" s", "ZUNIONSTORE \"\" 1 s",
+        "BITOP NOT \"\" k"};
     struct pair *p = *state;
     struct peer x;
-    char expected[sizeof OLDER + 10];
     pair_start(p, 0);
     assert_string_equal(pair_command(p, 0, "SET k v"), "OK");
+    pair_command(p, 0, "SADD s m\nRPUSH l 1");
     link_peer(p, &x, LINK_RECEIVER, true);
     for (size_t i = 0; i < sizeof WRITES / sizeof WRITES[0]; i++)
         assert_begins(pair_command(p, 0, WRITES[i]), OLDER);
-    assert_string_equal(pair_command(p, 0, "SELECT 3"), "OK");
-    assert_begins(pair_command(p, 0, "SET k v"), OLDER);
-    assert_begins(pair_command(p, 0, "INCR k"), OLDER);
     assert_non_null(
-        strstr(pair_command(p, 0, "EVAL \"return redis.call('SET', 'k', 'v')\" 0"), OLDER + 6));
-    assert_string_equal(pair_command(p, 0, "DEL k"), "0");
+        strstr(pair_command(p, 0, "EVAL \"return redis.call('SET', '', 'v')\" 0"), OLDER + 6));
+    assert_string_equal(pair_command(p, 0, "EXISTS \"\""), "0");
     assert_string_equal(pair_command(p, 0, "MULTI"), "OK");
-    assert_string_equal(pair_command(p, 0, "SET k v"), "QUEUED");
-    snprintf(expected, sizeof expected, "1\n%s", OLDER);
-    assert_begins(pair_command(p, 0, "EXEC"), expected);
-    assert_int_equal(store_features(p->nodes[0].node->replica.store), 0);
+    assert_begins(pair_command(p, 0, "SET \"\" v"), OLDER);
+    assert_non_null(strstr(pair_command(p, 0, "EXEC"), "discarded"));
+    assert_true(store_format(p->nodes[0].node->replica.store) <= 3);
     assert_int_not_equal(x.link.state, LINK_CLOSED);
-    assert_string_equal(pair_command(p, 0, "SELECT 0"), "OK");
     assert_string_equal(pair_command(p, 0, "SET k w"), "OK");
     peer_close(&x);
 }
@@ -61,8 +59,7 @@ PAIR_TEST(1, versions_an_older_member_counts_until_it_is_upgraded_or_forgotten)
         link_peer(p, &x, LINK_RECEIVER, true);
         peer_close(&x);
         pair_run(p, 2000);
-        pair_command(p, 0, "SELECT 3");
-        assert_begins(pair_command(p, 0, "SET k v"), OLDER);
+        assert_begins(pair_command(p, 0, "SET \"\" v"), OLDER);
         if (forgotten) {
             assert_string_equal(pair_command(p, 0, "FORGET peer"), "OK");
         } else {
@@ -70,7 +67,7 @@ PAIR_TEST(1, versions_an_older_member_counts_until_it_is_upgraded_or_forgotten)
             link_peer(p, &x, LINK_RECEIVER, false);
             assert_int_not_equal(x.link.state, LINK_CLOSED);
         }
-        assert_string_equal(pair_command(p, 0, "SET k v"), "OK");
+        assert_string_equal(pair_command(p, 0, "SET \"\" v"), "OK");
         peer_close(&x);
         pair_stop(p, 0);
     }
@@ -81,9 +78,8 @@ PAIR_TEST(1, versions_an_older_node_is_refused_if_it_could_not_store_all_records
 {
     struct pair *p = *state;
     pair_start(p, 0);
-    pair_command(p, 0, "SELECT 3");
-    pair_command(p, 0, "SET k v");
-    pair_command(p, 0, "DEL k"); /* a tombstone is a record, too */
+    pair_command(p, 0, "SET \"\" v");
+    pair_command(p, 0, "DEL \"\""); /* a tombstone is a record, too */
     for (int role = 0; role < 2; role++) {
         struct frame_reader payload;
         struct peer x;
@@ -91,9 +87,9 @@ PAIR_TEST(1, versions_an_older_node_is_refused_if_it_could_not_store_all_records
         assert_int_equal(x.link.state, LINK_CLOSED);
         assert_true(peer_take_until(&x, FRAME_REFUSED, &payload));
         assert_int_equal(frame_read_u16(&payload), REFUSED_VERSION);
-        assert_bytes_are(frame_read_text(&payload),
-                         "peer runs an older version of simple-kv, which cannot store the keys in "
-                         "databases other than 0 that a has: upgrade peer");
+        assert_bytes_are(
+            frame_read_text(&payload),
+            "peer runs simple-kv 0.1.0, which cannot store all records that a has: upgrade peer");
         peer_close(&x);
         link_peer(p, &x, role == 0 ? LINK_RECEIVER : LINK_SENDER, false);
         assert_int_not_equal(x.link.state, LINK_CLOSED);
@@ -114,8 +110,7 @@ PAIR_TEST(2, versions_a_link_to_an_older_node_ends_before_it_brings_such_a_recor
         link_peer(p, &x, role == 0 ? LINK_RECEIVER : LINK_SENDER, true);
         if (role == 1)
             peer_number(&x, FRAME_STREAM, 0);
-        pair_command(p, 1, "SELECT 3");
-        assert_string_equal(pair_command(p, 1, "SET k v"), "OK");
+        assert_string_equal(pair_command(p, 1, "SET \"\" v"), "OK");
         pair_settle(p);
         assert_int_not_equal(x.link.state, LINK_CLOSED);
         buffer_size(link_output(&x.link, p->now));

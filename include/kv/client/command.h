@@ -150,8 +150,8 @@ static inline size_t command_last_key(const struct command *c, size_t words)
     return c->key_last < 0 ? words - (size_t)-c->key_last : (size_t)c->key_last;
 }
 
-/* Checks the size of a key, or replies with an error. */
-bool command_key_is_valid(const struct command_call *call, struct bytes key);
+/* Checks the size of a key, and that all members can store it, or replies with an error. */
+bool command_key_is_valid(struct command_call *call, struct bytes key);
 
 /* Appends one line with usage and summary for each command, or for `only` if it is not NULL. */
 void command_help(const struct command_index *index, struct buffer *out,
@@ -228,9 +228,9 @@ bool command_refuse_endless_reply(struct command_call *call, const struct reply_
 /* If the disk accepts no writes, replies with an error and returns true. */
 bool command_refuse_unwritable(struct command_call *call);
 
-/* If a member runs an older version, which cannot store records with these features (enum record_feature),
- * replies with an error and returns true. */
-bool command_refuse_unstorable(struct command_call *call, unsigned features);
+/* If a member runs an older version, which cannot store records of this format (record_format()), replies with an
+ * error and returns true. */
+bool command_refuse_unstorable(struct command_call *call, unsigned format);
 
 /* With --rmw reject: replies with an error and returns true. For commands that read first only with
  * some options. For COMMAND_READS_FIRST, command_run checks this itself. */

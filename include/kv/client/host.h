@@ -46,6 +46,7 @@ struct node_host {
     void (*process)(void *owner, struct node_process *process);
     void (*reset_statistics)(void *owner);
     uint64_t (*monotonic_us)(void *owner);
+    uint64_t (*wall_us)(void *owner); /* Unix time */
     /* Writes the client's and the node's address as "IP:port", with at most `size` bytes each. */
     void (*addresses)(void *owner, const struct session *s, char *theirs, char *ours, size_t size);
 };

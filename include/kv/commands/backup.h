@@ -35,10 +35,7 @@ struct backup {
     /* RESTORE only: */
     enum restore_state state;
     struct segment_reader reader; /* offset 0 = the header comes first */
-    struct buffer key; /* that was read last, and what its own record said: */
-    uint8_t database;
-    uint64_t expires_ms;
-    bool begun; /* something of it was written */
+    bool begun; /* something of the current key was written */
     struct shown shown;
     uint64_t written; /* keys */
     uint32_t turn_records; /* left in this turn */

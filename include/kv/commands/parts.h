@@ -42,7 +42,7 @@ bool command_push(struct command_call *call, struct bytes key, enum position_end
 bool command_insert(struct command_call *call, struct bytes key, struct parts *list, uint64_t rank,
                     struct bytes value);
 
-/* Removes a part that is there. With the last one, the key goes, and its expiry. */
+/* Removes a part that is there. With the last one, the key goes. */
 bool command_remove_part(struct command_call *call, struct bytes key, enum record_kind kind,
                          struct bytes name);
 

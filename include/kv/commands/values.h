@@ -25,7 +25,7 @@ bool command_expiry(struct command_call *call, size_t index, enum command_time t
 /* Reads the number of a database from words[index], or replies with an error. */
 bool command_database(struct command_call *call, size_t index, uint8_t *database);
 
-/* Checks a write against --max-value, --max-memory and the versions of the members, or replies with an error.
+/* Checks a write against --max-value and --max-memory, or replies with an error.
  * expires_ms: Unix ms, 0 = never. */
 bool command_admits(struct command_call *call, struct bytes key, uint64_t value_bytes,
                     uint64_t expires_ms);
@@ -69,7 +69,7 @@ void command_refuse_type(struct command_call *call, const struct record *rec);
 /* Returns true if the key holds a string, or a counter. Otherwise replies with an error. rec: just found. */
 static inline bool command_is_string(struct command_call *call, const struct record *rec)
 {
-    if (rec->holds <= RECORD_COUNT)
+    if (!record_is_collection(rec))
         return true;
     command_refuse_type(call, rec);
     return false;
@@ -90,7 +90,7 @@ bool command_copy_to_change(struct command_call *call, const struct record *old,
  * closes the copy. */
 bool command_copy(struct command_call *call, struct bytes bytes, struct buffer *copy);
 
-/* Deletes a key. Returns 1, 0 if there was none, or -ENOMEM after replying with an error. The key
+/* Deletes a key, also if only other nodes have it so far. Returns 1, 0 if there was none, or -ENOMEM after replying with an error. The key
  * must not point into the store. */
 int command_delete(struct command_call *call, struct bytes key);
 

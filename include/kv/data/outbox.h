@@ -29,6 +29,9 @@ int outbox_reserve(struct outbox *o, size_t bytes);
 /* Appends a copy of a record. Returns the encoded bytes, borrowed until the outbox changes. */
 struct bytes outbox_append(struct outbox *o, const struct record *rec);
 
+/* Removes the record that outbox_append() has just returned. */
+void outbox_take_back(struct outbox *o, struct bytes last);
+
 /* Notes a record on the disk that `appended` lacks: from an earlier run, or for lack of memory. */
 static inline void outbox_note(struct outbox *o, uint64_t stamp)
 {

@@ -56,7 +56,8 @@ bool parts_find(const struct parts *parts, struct bytes name, struct part *part)
 
 static inline uint64_t parts_position(enum record_kind kind, struct bytes name)
 {
-    uint64_t place = kind == RECORD_ITEM ? __builtin_bswap64(get_u64(name.data)) : hash_key(name);
+    uint64_t place =
+        record_kinds[kind].name_order ? __builtin_bswap64(get_u64(name.data)) : hash_key(name);
     return place >> (64 - PARTS_POSITION_BITS);
 }
 

@@ -1,5 +1,5 @@
 /* A record: a key with its value or tombstone, stamp, origin and expiry. Or a part of a key, such as the field
- * of a hash. Or a tombstone without a key, which ends all keys of the database that began before it.
+ * of a hash. Or a flush: a tombstone without a key, which ends all keys of the database that began before it.
  *
  * Links, files and backups all use this byte format (little-endian):
  *
@@ -7,7 +7,8 @@
  *          0      4  checksum: hash_checksum() of all that follows
  *          4      4  value_bytes  0 … RECORD_VALUE_BYTES_MAX; 0 for a tombstone
  *          8      2  key_bytes    0 … RECORD_KEY_BYTES_MAX
- *         10      1  flags        1 = tombstone; 2 = has an expiry; 4 = says when its value began; 8 = a part
+ *         10      1  flags        1 = tombstone; 2 = has an expiry; 4 = says when its value began; 8 = a part;
+ *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in a journal
  *         11      1  database
  *         12      8  stamp        > 0, at most STAMP_MAX
  *         20      8  origin       > 0
@@ -28,6 +29,8 @@
 
 #include "kv/base/bytes.h"
 #include "kv/base/hash.h"
+#include "kv/data/expiry.h"
+#include "kv/data/kind.h"
 #include "kv/data/stamp.h"
 
 #define RECORD_KEY_BYTES_MAX   65535u
@@ -45,20 +48,17 @@
 
 #define RECORD_EXPIRES_MAX INT64_MAX
 
-enum record_flag { RECORD_TOMBSTONE = 1, RECORD_EXPIRES = 2, RECORD_SINCE = 4, RECORD_PART = 8 };
-
-/* What a record is about. If a key has parts of several kinds, because two nodes have created it at once, it
- * is what the greatest one says. */
-enum record_kind {
-    RECORD_KEY = 0, /* the key itself */
-    RECORD_COUNT = 1, /* what has been added to the value of the key; the part has no name */
-    RECORD_FIELD = 2, /* of a hash */
-    RECORD_MEMBER = 3, /* of a set; it has no value */
-    RECORD_ITEM = 4, /* of a list; its name is its position: position.h */
-    RECORD_SCORE = 5, /* a member of a sorted set; its value is its score: score.h */
-    RECORD_RANK = 6 /* only inside the store: a member once more, in the order of the scores */
+enum record_flag {
+    RECORD_TOMBSTONE = 1,
+    RECORD_EXPIRES = 2,
+    RECORD_SINCE = 4,
+    RECORD_PART = 8,
+    RECORD_EMPTY_KEY = 16,
+    RECORD_DROP = 32
 };
-#define RECORD_KIND_MAX RECORD_SCORE
+
+/* The newest format of files, and of the records in them. docs/file-format.md says what each one has added. */
+#define RECORD_FORMAT 4u
 
 struct record {
     struct bytes key; /* borrowed */
@@ -74,22 +74,21 @@ struct record {
     uint8_t database; /* a key can exist in each of them */
     bool tombstone;
     uint8_t kind; /* enum record_kind */
-    uint8_t holds; /* from the store: the greatest kind of the living parts of this key; 0 = none */
+    uint8_t holds; /* from the store: what the living parts of this key say, see kind.h; 0 = none */
+    bool flush; /* the tombstone of all keys of the database; its key is empty */
+    bool drop; /* the node has dropped this tombstone: see replica_drop() */
 };
 
-/* What a node must know to store a record. Older versions do not know all of it: peer/versions.h. */
-enum record_feature {
-    RECORD_DATABASES = 1, /* databases other than 0 */
-    RECORD_LIVES = 2, /* `since`; a record can do without it */
-    RECORD_PARTS = 4,
-    RECORD_FLUSHES = 8
-};
-
-/* Returns the sum of the features that the record cannot do without. */
-static inline unsigned record_features(const struct record *rec)
+/* Returns the oldest format that can have the record, if that is 3 or more: see peer/versions.h. */
+static inline unsigned record_format(const struct record *rec)
 {
-    return (rec->database != 0 ? RECORD_DATABASES : 0u) | (rec->kind != 0 ? RECORD_PARTS : 0u) |
-           (rec->key.size == 0 ? RECORD_FLUSHES : 0u);
+    return rec->key.size == 0 && !rec->flush ? 4 : record_kinds[rec->kind].format;
+}
+
+/* Returns true if the key holds a hash, a list, a set or a sorted set. key: from the store. */
+static inline bool record_is_collection(const struct record *key)
+{
+    return record_kinds[key->holds].is_element;
 }
 
 /* Returns the hash of a key in a database. It orders the keys, and is the same on every node. */
@@ -125,12 +124,10 @@ static inline uint64_t record_ended(const struct record *tombstone)
     return expired > tombstone->stamp ? expired : tombstone->stamp;
 }
 
-/* Returns when the life of a key ends that has this expiry: parts that have begun before are over then. The stamps can
- * be ahead of the clock by which the key expires. */
+/* Returns the least `since` of a part that outlives the expiry in this record. */
 static inline uint64_t record_end(const struct record *key)
 {
-    uint64_t end = stamp_of_wall(key->expires_ms);
-    return key->stamp < end ? end : key->stamp + 1;
+    return expiry_end(key->expires_ms, key->stamp);
 }
 
 static inline bool record_expired(const struct record *rec, uint64_t wall_ms)

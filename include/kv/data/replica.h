@@ -78,7 +78,6 @@ struct replica {
     uint64_t memory_refused_bytes; /* how much that write would have needed */
     uint8_t position[POSITION_BYTES]; /* of the item that was pushed last */
     uint64_t last_write; /* stamp of this node's newest write */
-    uint64_t last_since; /* … of its newest write with `since` */
     uint64_t written_bytes; /* encoded size of all writes of this node */
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
     bool acks_arrived; /* pending replies may be due */
@@ -101,12 +100,12 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
 void replica_close(struct replica *r);
 
 /* Restore data of an earlier run, before any session or link exists. This run keeps its own origin.
- * rec: borrowed, may be a tombstone. Return 0, -ENOMEM or -E2BIG. */
+ * rec: borrowed, may be a tombstone or a drop. Return 0, -ENOMEM or -E2BIG. */
 int replica_restore_record(struct replica *r, const struct record *rec);
 int replica_restore(struct replica *r, const struct vector *vector, const struct vector *dropped);
 
 /* Chooses the shares of counters that this run writes: those that the run `share_run` has begun. Call it before the first
- * write. An earlier run is safe only if the last one has ended in order, and this one has caught up with all peers.
+ * write of a client. An earlier run is safe only if the last one has ended in order, and this one has caught up with all peers.
  * Otherwise a peer may know later increments. */
 void replica_continue(struct replica *r, uint64_t share_run);
 
@@ -117,17 +116,31 @@ int replica_synced(struct replica *r, const struct vector *vector);
  * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged. */
 int replica_write(struct replica *r, struct moment now, struct record *rec);
 
-/* The same for a part of a key, such as a field of a hash. If the key has expired, it begins anew. An item of a list
- * can have the size of an enum position_end instead of a position: then it is pushed there. */
+/* The same for a part of a key, such as a field of a hash. If the key has expired or is empty, it begins anew, without an
+ * expiry. An item of a list can have the size of an enum position_end instead of a position: then it is pushed there. */
 int replica_write_part(struct replica *r, struct moment now, struct record *rec);
+
+/* The same for a record of a copy. A collection begins with a tombstone that has its expiry, and its parts follow. */
+int replica_write_copy(struct replica *r, struct moment now, struct record *rec);
 
 /* Adds to a number: the value of the key (RECORD_COUNT), or of a part. Writes only this node's share, so
  * that no increment on another node is lost. rec: with key, database, kind and part. delta: an int64_t, or for a
  * score the bits of a double. */
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta);
 
-/* Returns `since` for a record that only changes the expiry of a key. */
-uint64_t replica_life(const struct replica *r, uint8_t database, struct bytes key);
+/* Writes the expiry part of a key that exists. key: with key, database and expires_ms. */
+int replica_set_expiry(struct replica *r, struct moment now, const struct record *key);
+
+/* Deletes the expiry of a key that has neither a value nor an element. Does nothing to other keys. */
+int replica_clear_expiry(struct replica *r, struct moment now, const struct record *key);
+
+/* Call before an expiry part of a peer is merged. If it belongs to a later life of a key that has expired here, deletes
+ * the expired life first. Otherwise the new expiry would bring that back. */
+int replica_expiry_arrives(struct replica *r, struct moment now, const struct record *rec);
+
+/* Like store_drop(), but also tells the journal. Otherwise the tombstone would be back after a restart, and would delete
+ * older writes that have arrived since the drop. Can also return -ENOSPC. */
+int replica_drop(struct replica *r, const struct record *tombstone);
 
 /* True if --max-memory allows the record: it fits, or is no larger than the one it replaces. */
 bool replica_fits_memory(const struct replica *r, const struct record *rec);

@@ -11,12 +11,23 @@ struct shown {
     struct buffer tally; /* its shares, as the store has them; empty = there are none */
     struct buffer base; /* the number before all shares */
     bool is_number;
+    struct buffer key; /* whose records are being read: database and key; empty = none yet */
+    uint64_t expires_ms; /* of this key; 0 = never */
+    bool after_expiry; /* the last record was an expiry part */
 };
 
 void shown_init(struct shown *s, struct allocator *allocator);
 void shown_close(struct shown *s);
 
-/* Takes the next live record. All records of a value follow each other, in any order.
+enum shown_step { SHOWN_SAME_KEY, SHOWN_NEW_KEY };
+
+/* Takes each record of a backup first, and keeps s->expires_ms up to date. Returns enum shown_step, or -ENOMEM. */
+int shown_follow(struct shown *s, const struct record *rec);
+
+/* Returns true if clients see the record that shown_follow() has just taken. */
+bool shown_is_visible(const struct shown *s, const struct record *rec, uint64_t wall_ms);
+
+/* Takes the next visible record. All records of a value follow each other, in any order.
  *
  * *value   out: what clients see of all records so far; valid until the next call
  * Returns  1; 0 if the record changes nothing; or -ENOMEM */

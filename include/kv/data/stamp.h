@@ -5,6 +5,7 @@
  *     | wall clock, ms     | counter    |
  *     +--------------------+------------+
  *
+ * The counter begins at the fraction of the millisecond. So requests on two nodes seldom get stamps that alternate.
  * If the counter overflows, it carries into the milliseconds. 0 is less than every stamp. */
 #ifndef KV_DATA_STAMP_H
 #define KV_DATA_STAMP_H
@@ -13,16 +14,18 @@
 #include <stdint.h>
 
 #define STAMP_COUNTER_BITS 16
+#define STAMPS_PER_US      ((1u << STAMP_COUNTER_BITS) / 1000)
 
 /* Greater stamps from outside are refused, so that this node's next stamps cannot overflow. */
 #define STAMP_MAX (UINT64_MAX / 2)
 
 struct stamp_clock {
     uint64_t last; /* the greatest stamp issued or seen */
+    uint32_t fraction_us; /* of the clock at the last stamp */
 };
 
 /* Returns a stamp greater than all issued or seen before, even if the wall clock was set back. */
-uint64_t stamp_next(struct stamp_clock *clock, uint64_t wall_ms);
+uint64_t stamp_next(struct stamp_clock *clock, uint64_t wall_ms, uint32_t fraction_us);
 
 /* Notes a stamp from elsewhere, so that later stamps are greater. */
 static inline void stamp_observe(struct stamp_clock *clock, uint64_t stamp)

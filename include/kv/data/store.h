@@ -50,7 +50,7 @@ void store_free(struct store *s);
 /* Merges one record. This is the only way into the store.
  *
  * rec      copied. May point into the store, but is then invalid after the call.
- *          Key 1..RECORD_KEY_BYTES_MAX bytes, value 0..RECORD_VALUE_BYTES_MAX.
+ *          Key 0..RECORD_KEY_BYTES_MAX bytes, value 0..RECORD_VALUE_BYTES_MAX.
  * covered  true if this node's vector says that the record was merged before. A covered live record
  *          is discarded: if it is missing, something newer has removed it. This keeps deleted keys
  *          deleted. A covered tombstone is merged if its key exists.
@@ -109,10 +109,14 @@ static inline bool store_find(struct store *s, struct bytes key, struct record *
 /* True if the store has a value where the record belongs: of the key, or of the part. */
 bool store_has_live(struct store *s, const struct record *rec);
 
-/* --- for writes of parts, see replica.c --- */
+/* Finds the expiry that counts for a key, even if it has passed, or is "never". key: only its key and database are
+ * used. Returns false, with all zeros in *x, if there is none. */
+bool store_find_expiry(struct store *s, const struct record *key, struct expiry *x);
 
-/* Returns `since` for a part that is written now; 0 = its stamp. It is older if the key has an expiry: once that
- * has passed, the part must end, even if the stamps are ahead of the clock. */
+/* --- for writes of parts, see replica_parts.c --- */
+
+/* Returns the least `since` with which a new record of this part takes effect. A value or tombstone must also end the
+ * shares of the part. */
 uint64_t store_part_since(struct store *s, const struct record *part);
 
 /* Finds the living share of a counter that has the same name. */
@@ -135,14 +139,12 @@ uint32_t store_flushes(const struct store *s);
  * it. Returns false if there are no more. */
 bool store_next_flush(const struct store *s, uint32_t *database, struct record *rec);
 
-/* Removes a tombstone if the store has it with this stamp and origin. The caller must make sure
- * that the tombstone may be dropped. */
-void store_drop_tombstone(struct store *s, const struct record *tombstone);
-
-/* After a start: files do not say which tombstones were dropped. So the record of a key that has expired can be back,
- * and hide the parts of the key's next life. Drops such records in one partition, if `dropped` says that their time is
- * over. Returns how many keys it has looked at. */
-uint64_t store_drop_again(struct store *s, uint32_t partition, const struct vector *dropped);
+/* Removes a tombstone, and all that it ends. With an expiry, that is all of the key that began before the expiry.
+ *
+ * tombstone  from store_cursor_next_remains(), or from a journal. May point into the store, but is then invalid after
+ *            the call. The caller must make sure that the tombstone may be dropped.
+ * Returns    0, or -ENOMEM with the store unchanged. */
+int store_drop(struct store *s, const struct record *tombstone);
 
 /* Makes room for an origin, so that store_shift() needs no memory. Returns 0 or -ENOMEM. */
 int store_reserve_origin(struct store *s, uint64_t origin);
@@ -152,7 +154,7 @@ int store_reserve_origin(struct store *s, uint64_t origin);
  * would win. Cursors stay valid. Returns how many records were moved. */
 uint64_t store_shift(struct store *s, const struct stamp_shift *shift);
 
-/* Turns expired records into tombstones with the same stamps. Visits up to `budget` entries, and
+/* Turns expired values into tombstones with the same stamps, and hides the parts of expired keys. Visits up to `budget` entries, and
  * continues there next time. Returns true if the budget was used up. The tombstones need not be
  * sent, because every node makes its own. */
 bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget);
@@ -201,8 +203,8 @@ uint64_t store_memory_bytes(const struct store *s); /* entries and tables */
 uint64_t store_tombstone_bytes(const struct store *s); /* entries of tombstones only */
 uint64_t store_live_bytes(const struct store *s); /* encoded size of live records */
 
-/* Returns the sum of the features (record.h) that any record merged so far has needed. */
-unsigned store_features(const struct store *s);
+/* Returns the greatest record_format() of the records that were merged so far, if it is more than 3. */
+unsigned store_format(const struct store *s);
 
 /* Returns the bytes to allocate for an entry. */
 uint64_t store_entry_bytes(size_t key_bytes, size_t value_bytes, bool expires);
@@ -315,5 +317,16 @@ bool store_cursor_next_part(struct store_cursor *c, struct record *rec);
 /* The same for keys only, as clients see them: see store_get(). Also visits tombstones and expired keys.
  * During a trim, a key can seem to hold what has just ended. */
 bool store_cursor_next_key(struct store_cursor *c, struct record *rec);
+
+/* What store_cursor_next_remains() has found. */
+enum store_remains {
+    STORE_NO_MORE,
+    STORE_NEEDED, /* a key that clients see */
+    STORE_TOMBSTONE, /* of a key or a part. For an expired key with parts, one with the stamps of its expiry */
+    STORE_LEFT_OVER /* a key that has only an expiry. Its last element was removed before rec->stamp */
+};
+
+/* Visits the next key, or the next tombstone of a part. *rec points into the store until its next change. */
+enum store_remains store_cursor_next_remains(struct store_cursor *c, struct record *rec);
 
 #endif

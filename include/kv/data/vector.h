@@ -60,6 +60,10 @@ int vector_copy(struct vector *v, const struct vector *other);
 /* Replaces stamps above `above` by `to`, which must not be greater. If `to` is 0, removes them. */
 void vector_lower(struct vector *v, uint64_t above, uint64_t to);
 
+/* Replaces each stamp above `above` by the stamp that `other` has for the origin, if that is lower, and otherwise by
+ * `above`. Returns true if there was one. */
+bool vector_lower_to(struct vector *v, uint64_t above, const struct vector *other);
+
 /* Returns the greatest stamp that is not above `most`, or 0 if there is none. */
 uint64_t vector_greatest(const struct vector *v, uint64_t most);
 

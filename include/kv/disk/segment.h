@@ -51,8 +51,8 @@
 #include "kv/data/stamp.h"
 #include "kv/data/vector.h"
 
-/* Older files can be read, too: 1 has no shifts, and 2 only database 0 and no `since`. */
-#define SEGMENT_VERSION      3u
+/* Older files can be read, too: 1 has no shifts, 2 only database 0 and no `since`, and 3 no drops. */
+#define SEGMENT_VERSION      RECORD_FORMAT
 #define SEGMENT_MAGIC        "SIMPLEKV"
 #define SEGMENT_MAGIC_BYTES  8u
 #define SEGMENT_HEADER_BYTES 64u
@@ -64,6 +64,7 @@ enum segment_kind { SEGMENT_JOURNAL = 1, SEGMENT_SNAPSHOT = 2, SEGMENT_BACKUP = 
 
 struct segment_header {
     enum segment_kind kind;
+    uint32_t version; /* as read; a new file always gets SEGMENT_VERSION */
     uint64_t number;
     uint64_t position;
     uint64_t created_ms;

@@ -106,7 +106,7 @@ enum recovery_stage {
     RECOVERY_ZEROS, /* checks that only zeros follow the end of a segment */
     RECOVERY_SEARCH, /* searches for the next intact entry after damage */
     RECOVERY_JUDGE, /* decides what the damage means, after all files were read */
-    RECOVERY_DROP, /* drops records again whose tombstones an earlier run has dropped */
+    RECOVERY_DROP, /* removes what flushes have ended, and what 0.1.0 has dropped without a note */
     RECOVERY_SEGMENT, /* prepares the directory for this run's journal */
     RECOVERY_DONE
 };
@@ -136,6 +136,8 @@ struct recovery {
     struct vector vector, dropped; /* from the marks before any damage */
     struct vector scratch_vector, scratch_dropped;
     struct vector dropped_all; /* from all marks */
+    struct vector unmarked; /* the drops after the last mark */
+    uint32_t version; /* of the last file that has records */
     uint32_t partition; /* the next one of RECOVERY_DROP */
     uint64_t share_run; /* of the last run, if it has ended in order; else 0 */
     uint64_t unconfirmed_stamp;

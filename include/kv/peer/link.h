@@ -143,6 +143,8 @@ struct delta_in {
     uint32_t partitions; /* those below this one are complete */
     uint32_t first, end; /* the requested partitions; `end` is exclusive */
     struct buffer names; /* of the record being deleted: its key, and its part */
+    struct buffer
+        expiries; /* encoded tombstones: of expiries to delete after the current partition */
     struct buffer seen; /* struct list_entry: listed or sent, of the current partition */
     struct buffer done; /* struct parts_done: not to be compared again with the partition */
     size_t kept; /* bytes of `seen` from before the parts that are compared by themselves */
@@ -204,7 +206,6 @@ struct link {
     uint64_t asked_mono_ms; /* when it was sent; 0 = never */
     struct delta_out delta_out;
     uint64_t digest_mono_ms; /* when digests were last sent; 0 = due now */
-    bool takes_messages; /* the other end's version knows messages.h */
     struct buffer messages; /* frames of messages.h that wait for room in `out` */
 
     /* receiver */

@@ -1,0 +1,59 @@
+/* When a key expires. docs/convergence.md ("Expiry") has the rules and their reasons.
+ *
+ * A string has its expiry in its own record. A key with parts has it in a part of its own (RECORD_EXPIRY), so that
+ * EXPIRE does not share the fate of an older life of the key. Without such a part, the expiry in the key's own record
+ * counts. The value of the part:
+ *
+ *     offset  bytes
+ *          0      8  expires_ms  0 = never; at most RECORD_EXPIRES_MAX
+ *          8      8  begun       at most the record's stamp
+ */
+#ifndef KV_DATA_EXPIRY_H
+#define KV_DATA_EXPIRY_H
+
+#include "kv/base/bytes.h"
+#include "kv/data/stamp.h"
+
+#define EXPIRY_VALUE_BYTES 16u
+
+/* The expiry that counts for a key. All zeros = it has none. */
+struct expiry {
+    uint64_t expires_ms; /* Unix ms; 0 = never */
+    uint64_t since, stamp, origin; /* of the record that has it */
+    uint64_t begun; /* no element of the key that the writer knew had begun before this stamp */
+    bool is_part;
+    bool is_hidden; /* the sweep has found the key expired */
+    bool is_left_over; /* the key has neither a value nor an element */
+};
+
+/* Sets expires_ms and begun from the value of the part. */
+static inline void expiry_read(struct expiry *x, struct bytes value)
+{
+    x->expires_ms = get_u64(value.data);
+    x->begun = get_u64(value.data + sizeof x->expires_ms);
+}
+
+/* Writes the value of the part to `at`, and returns it. */
+static inline struct bytes expiry_write(const struct expiry *x, uint8_t at[EXPIRY_VALUE_BYTES])
+{
+    put_u64(at, x->expires_ms);
+    put_u64(at + sizeof x->expires_ms, x->begun);
+    return bytes_of(at, EXPIRY_VALUE_BYTES);
+}
+
+/* Returns the least `since` of a part that outlives an expiry. stamp: of the record with the expiry. Stamps can be
+ * ahead of the clock by which the key expires. */
+static inline uint64_t expiry_end(uint64_t expires_ms, uint64_t stamp)
+{
+    uint64_t end = stamp_of_wall(expires_ms);
+    return stamp < end ? end : stamp + 1;
+}
+
+/* Returns a time of expiry that a clock has made while it was ahead, corrected. */
+static inline uint64_t expiry_shifted(uint64_t expires_ms, const struct stamp_shift *shift)
+{
+    uint64_t by_ms = stamp_wall_ms(shift->by);
+    return expires_ms == 0 ? 0 : expires_ms > by_ms ? expires_ms - by_ms : 1;
+}
+
+#endif

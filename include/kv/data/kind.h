@@ -1,0 +1,50 @@
+/* The kinds of records, and a table of what is special about each. Code asks the table, and never compares the
+ * numbers of kinds by size. */
+#ifndef KV_DATA_KIND_H
+#define KV_DATA_KIND_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* What a record is about. Files and links contain these numbers. */
+enum record_kind {
+    RECORD_KEY = 0, /* the key itself */
+    RECORD_COUNT = 1, /* what has been added to the value of the key; the part has no name */
+    RECORD_FIELD = 2, /* of a hash */
+    RECORD_MEMBER = 3, /* of a set; it has no value */
+    RECORD_ITEM = 4, /* of a list; its name is its position: position.h */
+    RECORD_SCORE = 5, /* a member of a sorted set; its value is its score: score.h */
+    RECORD_EXPIRY = 6, /* of a key with parts: expiry.h. The part has no name */
+    RECORD_RANK = 14 /* only inside the store: a member once more, in the order of the scores */
+};
+#define RECORD_KIND_MAX RECORD_EXPIRY
+
+/* A cell of the store has four bits for its kind. */
+#define KINDS 16u
+
+/* How the writes of several nodes to one part are merged. */
+enum kind_merge {
+    KIND_NEWEST_WINS,
+    KIND_INTEGERS_ADD, /* the newest value wins, and each node can add a share: tally.h */
+    KIND_DOUBLES_ADD
+};
+
+struct kind {
+    const char *type; /* the reply of TYPE for a key that holds this kind */
+    /* The oldest file format that has such records. 0 = the kind never leaves the store. */
+    uint8_t format;
+    /* The order of the kinds among the parts of a key, which is the same on all nodes. If two nodes have created a key
+     * at once, the key holds what its last part says. Kinds without a format come last. */
+    uint8_t place;
+    uint8_t holds; /* what a key holds whose last part has this kind: enum record_kind */
+    uint8_t merge; /* enum kind_merge */
+    bool is_element; /* a key that holds this kind is a collection, and not a string */
+    bool name_order; /* the parts are in the order of their names, and not of their hashes */
+    bool is_sorted; /* the parts belong to a sorted set */
+    bool wakes; /* clients can wait for such a part: awaited.h */
+};
+
+/* By enum record_kind. The row of an unknown kind is all zeros. */
+extern const struct kind record_kinds[KINDS];
+
+#endif

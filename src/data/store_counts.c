@@ -1,0 +1,119 @@
+/* The store's counts and digests. */
+#include "store_internal.h"
+
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
+
+uint64_t store_live_count(const struct store *s)
+{
+    uint64_t live = 0;
+    for (uint32_t i = 0; i < STORE_DATABASES; i++)
+        live += store_counted(s->databases[i].live);
+    return live;
+}
+
+bool store_is_empty(const struct store *s)
+{
+    return store_live_count(s) == 0 && !store_is_removing(s);
+}
+
+uint64_t store_tombstone_count(const struct store *s)
+{
+    return s->tombstones;
+}
+
+uint64_t store_part_count(const struct store *s)
+{
+    return s->parts;
+}
+
+uint64_t store_parts_added(const struct store *s)
+{
+    return s->parts_added;
+}
+
+unsigned store_format(const struct store *s)
+{
+    return s->format;
+}
+
+struct store_database store_database(const struct store *s, uint8_t database)
+{
+    const struct store_database *d = &s->databases[database];
+    return (struct store_database){.live = store_counted(d->live),
+                                   .expiring = store_counted(d->expiring)};
+}
+
+uint64_t store_memory_bytes(const struct store *s)
+{
+    return s->forest.memory.bytes;
+}
+
+uint64_t store_tombstone_bytes(const struct store *s)
+{
+    return s->tombstone_memory;
+}
+
+uint64_t store_live_bytes(const struct store *s)
+{
+    return s->live_bytes;
+}
+
+uint64_t store_partition_digest(const struct store *s, uint32_t partition)
+{
+    CHECK(partition < STORE_PARTITIONS);
+    return s->partitions[partition].digest;
+}
+
+uint64_t store_group_digest(const struct store *s, uint32_t group)
+{
+    CHECK(group < STORE_GROUPS);
+    uint64_t digest = 0;
+    for (uint32_t i = 0; i < STORE_GROUP_PARTITIONS; i++)
+        digest = hash_mix(digest, s->partitions[group * STORE_GROUP_PARTITIONS + i].digest);
+    return digest;
+}
+
+uint64_t store_digest(const struct store *s)
+{
+    uint64_t digest = 0;
+    for (uint32_t g = 0; g < STORE_GROUPS; g++)
+        digest = hash_mix(digest, store_group_digest(s, g));
+    return digest;
+}
+
+uint64_t store_partition_stamp_max(const struct store *s, uint32_t partition)
+{
+    CHECK(partition < STORE_PARTITIONS);
+    return s->partitions[partition].stamp_max;
+}
+
+uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition)
+{
+    CHECK(partition < STORE_PARTITIONS);
+    return s->partitions[partition].tombstone_min;
+}
+
+uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below)
+{
+    uint64_t least = UINT64_MAX;
+    if (s->tombstone_min >= below)
+        return STORE_PARTITIONS - first;
+    for (uint32_t p = first; p < STORE_PARTITIONS; p++) {
+        uint64_t stamp = s->partitions[p].tombstone_min;
+        if (stamp < below)
+            return p - first;
+        least = stamp < least ? stamp : least;
+    }
+    if (first == 0) /* the next ticks need not look again */
+        s->tombstone_min = least;
+    return STORE_PARTITIONS - first;
+}
+
+void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min)
+{
+    CHECK(partition < STORE_PARTITIONS);
+    s->partitions[partition].tombstone_min = tombstone_min;
+    if (tombstone_min < s->tombstone_min)
+        s->tombstone_min = tombstone_min;
+}

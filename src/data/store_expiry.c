@@ -1,0 +1,125 @@
+/* Finds the expiry that counts for a key, and sweeps the keys that have expired. */
+#include "store_merge.h"
+
+#include "kv/base/check.h"
+
+bool store_find_expiry(struct store *s, const struct record *key, struct expiry *x)
+{
+    struct merge m;
+    struct entry *e = store_find_entry(s, key->database, key->key);
+    if (e == NULL || ((e->size_and_flags & ENTRY_EXPIRES) == 0 && !entry_has_expiry_part(e))) {
+        *x = (struct expiry){0};
+        return false;
+    }
+    merge_look(&m, s, e);
+    return merge_expiry(&m, x);
+}
+
+/* --- the sweep ----------------------------------------------------------------------------- */
+
+static void sweep_keeps(struct store *s, uint64_t expires_ms)
+{
+    if (expires_ms != 0 && expires_ms < s->sweep_min)
+        s->sweep_min = expires_ms;
+}
+
+/* The tombstone keeps the time of expiry. So parts that were written before it, and arrive late, are hidden, too. If out
+ * of memory, the record stays. Clients do not see it, and the next sweep tries again. */
+static void sweep_string(struct store *s, const struct entry *e, uint64_t wall_ms)
+{
+    struct record rec;
+    entry_record(e, s->forest.origins, &rec);
+    if (rec.tombstone)
+        return;
+    rec.tombstone = true;
+    rec.value = bytes_of(NULL, 0);
+    if (!record_expired(&rec, wall_ms) || store_merge(s, &rec, false) != STORE_MERGED)
+        sweep_keeps(s, rec.expires_ms);
+}
+
+/* No part is removed yet: an EXPIRE that another node has accepted in time brings the whole key back. */
+static void sweep_parts(struct store *s, struct entry *e, uint64_t wall_ms)
+{
+    struct merge m;
+    struct expiry x;
+    merge_look(&m, s, e);
+    merge_expiry(&m, &x);
+    bool hides = !x.is_hidden && x.expires_ms != 0 && x.expires_ms <= wall_ms;
+    bool value_ends = !m.base.tombstone && record_expired(&m.base, wall_ms);
+    if (hides || value_ends) {
+        merge_begin_entry(&m, s, e);
+        if (value_ends)
+            (void)merge_end_value(&m);
+        merge_hide(&m, m.hidden || hides);
+        merge_end(&m);
+    }
+    sweep_keeps(s, m.hidden ? 0 : x.expires_ms);
+    sweep_keeps(s, m.base.tombstone ? 0 : m.base.expires_ms);
+}
+
+static void sweep_begin(struct store *s)
+{
+    store_cursor_open(&s->sweep, s, s->expire_next);
+    s->sweeping = true;
+    s->sweep_min = UINT64_MAX;
+    s->partitions[s->expire_next].expires_min = UINT64_MAX; /* new records lower it */
+}
+
+static void sweep_end(struct store *s)
+{
+    struct partition *p = &s->partitions[s->expire_next];
+    store_cursor_close(&s->sweep);
+    s->sweeping = false;
+    s->expire_next = (s->expire_next + 1) % STORE_PARTITIONS;
+    if (s->sweep_min < p->expires_min)
+        p->expires_min = s->sweep_min;
+}
+
+/* Visits up to `budget` entries of the current partition. Returns how many it has visited. */
+static uint64_t sweep_step(struct store *s, uint64_t wall_ms, uint64_t budget)
+{
+    CHECK(s->sweeping);
+    for (uint64_t seen = 0; seen < budget; seen++) {
+        struct entry *e = store_cursor_next_entry(&s->sweep);
+        if (e == NULL) {
+            sweep_end(s);
+            return seen;
+        }
+        if ((e->size_and_flags & ENTRY_PARTS) != 0)
+            sweep_parts(s, e, wall_ms);
+        else
+            sweep_string(s, e, wall_ms);
+    }
+    return budget;
+}
+
+/* Lets store_expire() return at once until the next record expires. */
+static void sweep_note_earliest(struct store *s)
+{
+    s->expires_min = UINT64_MAX;
+    for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
+        if (s->partitions[p].expires_min < s->expires_min)
+            s->expires_min = s->partitions[p].expires_min;
+    }
+}
+
+bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
+{
+    uint64_t seen = 0;
+    if (!s->sweeping && s->expires_min > wall_ms)
+        return false;
+    /* One round more than there are partitions: the first may cover only the rest of one. */
+    for (uint32_t i = 0; i <= STORE_PARTITIONS && seen < budget; i++) {
+        if (!s->sweeping && (s->partitions[s->expire_next].expires_min > wall_ms ||
+                             store_is_unpurged(s, s->expire_next))) {
+            s->expire_next = (s->expire_next + 1) % STORE_PARTITIONS;
+            continue;
+        }
+        if (!s->sweeping)
+            sweep_begin(s);
+        seen += sweep_step(s, wall_ms, budget - seen);
+    }
+    if (seen < budget)
+        sweep_note_earliest(s);
+    return seen >= budget;
+}
