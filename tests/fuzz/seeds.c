@@ -73,6 +73,7 @@ static void live_and_meet_again(struct pair *p)
     pair_run(p, 1500);
     pair_command(p, 1, "SET a 1");
     pair_command(p, 1, "SETEX b 100 2");
+    pair_command(p, 1, "HSET h f 1\nEXPIRE h 100\nINCR \"\"\nEXPIRE \"\" 2");
     pair_command(p, 1, "PUBLISH news hi");
     pair_run(p, 1200);
     pair_cut(p, 0, 1);
@@ -196,12 +197,28 @@ static void seed_disk(const struct stored *t)
     buffer_close(&files);
 }
 
+/* A flush, the empty key, an expiry part, and the drop of a tombstone. */
+static void write_other_forms(struct stored *t)
+{
+    struct replica *r = &t->node->replica;
+    struct record flush = {.database = 1, .tombstone = true, .flush = true};
+    struct record field = {.part = bytes_text("f"), .value = bytes_text("v"), .kind = RECORD_FIELD};
+    struct record gone = {.key = bytes_text("gone"), .tombstone = true};
+    CHECK(replica_write(r, t->now, &flush) == 0);
+    CHECK(replica_write_part(r, t->now, &field) == 0);
+    CHECK(replica_set_expiry(r, t->now, &(struct record){.expires_ms = t->now.wall_ms + 100000}) ==
+          0);
+    CHECK(replica_write(r, t->now, &gone) == 0);
+    CHECK(replica_drop(r, &gone) == 0);
+}
+
 /* As of a few writes, of two segments, and of a snapshot with what came after. */
 static void seed_disks(void)
 {
     struct stored t;
     stored_open(&t, STORAGE_SYNC_ALWAYS);
     CHECK(stored_start(&t) == 0);
+    write_other_forms(&t);
     for (uint32_t i = 0; i < 60; i++) {
         CHECK((i % 5 == 4 ? stored_delete(&t, i % 6) : stored_write(&t, i % 6)) == 0);
         if (i % 3 == 0)

@@ -9,6 +9,7 @@
 #include "kv/commands/backup.h"
 #include "kv/data/parts.h"
 #include "kv/data/score.h"
+#include "kv/tools/exchange.h"
 
 #include <math.h>
 
@@ -542,5 +543,62 @@ TEST(backup_and_restore_survive_a_failure_at_every_allocation)
             break;
         }
     }
+    release(data);
+}
+
+/* --- expiry parts -------------------------------------------------------------------------- */
+
+/* Only "", h, n and kept still exist. The value of n has a record of its own, before the expiry part. */
+static struct bytes backup_with_expiries(void)
+{
+    struct pair p;
+    uint32_t turns;
+    struct session *s = start(&p);
+    p.nodes[0].node->replica.has_peers = true;
+    pair_command(&p, 0,
+                 "HSET h f 1\nEXPIREAT h 9000000100\nSETEX n 50 5\nINCR n\nEXPIREAT n "
+                 "9000000200\nSET \"\" v\n"
+                 "SADD kept m\nEXPIRE kept 9\nPERSIST kept\nSADD left m\nEXPIREAT left "
+                 "9000000000\nSREM left m\n"
+                 "SET over 5\nINCR over\nPEXPIREAT over 1700000001000\nSADD gone m\nPEXPIREAT gone "
+                 "1700000001000");
+    struct bytes data = pull(&p, s, &turns);
+    pair_close(&p);
+    return data;
+}
+
+TEST(restore_keeps_expiry_parts_and_skips_expired_and_empty_keys)
+{
+    struct pair p;
+    struct bytes data = backup_with_expiries();
+    start(&p);
+    p.now.wall_ms += 60000;
+    assert_string_equal(push_backup(&p, data, 65536, false), "OK 4 keys");
+    p.nodes[0].session.closing = false;
+    assert_string_equal(
+        pair_command(&p, 0, "EXPIRETIME h\nEXPIRETIME n\nGET n\nTTL kept\nGET \"\"\nDBSIZE"),
+        "9000000100\n9000000200\n6\n-1\nv\n4");
+    release(data);
+    pair_close(&p);
+}
+
+TEST(export_keeps_expiry_parts_and_skips_expired_and_empty_keys)
+{
+    char *text = NULL;
+    size_t size, lines = 0;
+    struct bytes data = backup_with_expiries();
+    FILE *in = tmpfile(), *out = open_memstream(&text, &size);
+    assert_int_equal(fwrite(data.data, 1, data.size, in), data.size);
+    rewind(in);
+    assert_int_equal(exchange_export(in, out, stderr), 0);
+    fclose(in);
+    fclose(out);
+    for (size_t i = 0; i < size; i++)
+        lines += text[i] == '\n';
+    assert_non_null(
+        strstr(text, "{\"key\":\"h\",\"hash\":{\"f\":\"1\"},\"expires_ms\":9000000100000}"));
+    assert_non_null(strstr(text, "{\"key\":\"n\",\"value\":\"6\",\"expires_ms\":9000000200000}"));
+    assert_int_equal(lines, 4);
+    free(text);
     release(data);
 }

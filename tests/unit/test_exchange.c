@@ -122,6 +122,19 @@ static struct bytes there_and_back(struct bytes lines, char **back)
     return bytes_of(*back, back_bytes);
 }
 
+TEST(exchange_returns_the_empty_key)
+{
+    static const char *const LINES[] = {
+        "{\"key\":\"\",\"value\":\"v\"}\n",
+        "{\"key\":\"\",\"hash\":{\"f\":\"v\"},\"expires_ms\":9999999999999}\n",
+        "{\"key\":\"a\",\"set\":[\"m\"]}\n{\"key\":\"\",\"list\":[\"1\",\"2\"]}\n"};
+    for (size_t i = 0; i < sizeof LINES / sizeof LINES[0]; i++) {
+        char *back = NULL;
+        assert_bytes_are(there_and_back(bytes_text(LINES[i]), &back), LINES[i]);
+        free(back);
+    }
+}
+
 TEST(exchange_returns_hashes)
 {
     static const char lines[] =

@@ -359,3 +359,16 @@ TEST(link_ends_when_its_answers_are_not_read)
     vector_close(&vector);
     situation_close(&f);
 }
+
+/* Only a node's own journal has drops. */
+TEST(link_ends_at_a_record_that_is_a_drop)
+{
+    struct fixture f;
+    struct record rec = {
+        .key = bytes_text("k"), .stamp = 5, .origin = PEER_ORIGIN, .tombstone = true, .drop = true};
+    situation_open(&f, RECEIVER_DELTA);
+    peer_delta_begin(&f.x, 0, NULL);
+    peer_delta_records(&f.x, &rec, 1);
+    situation_assert_ended(&f, "a record arrived damaged");
+    situation_close(&f);
+}

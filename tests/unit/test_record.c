@@ -188,6 +188,79 @@ TEST(record_decode_refuses_what_no_record_can_be)
     free(bytes);
 }
 
+TEST(record_decode_tells_a_flush_from_the_empty_key_and_a_drop_from_a_tombstone)
+{
+    static const struct {
+        struct record rec;
+        uint8_t flags;
+    } FORMS[] = {{{.tombstone = true, .flush = true}, 1},
+                 {{.tombstone = false}, 16},
+                 {{.tombstone = true}, 1 + 16},
+                 {{.kind = RECORD_FIELD}, 8 + 16},
+                 {{.tombstone = true, .drop = true, .expires_ms = 5}, 1 + 2 + 16 + 32},
+                 {{.key = {(const uint8_t *)"k", 1}, .tombstone = true, .drop = true}, 1 + 32}};
+    for (size_t i = 0; i < sizeof FORMS / sizeof FORMS[0]; i++) {
+        struct record rec = FORMS[i].rec, back;
+        size_t size;
+        rec.stamp = rec.origin = 1;
+        uint8_t *bytes = encode(&rec, &size);
+        assert_int_equal(bytes[10], FORMS[i].flags);
+        assert_int_equal(record_decode(&back, bytes_of(bytes, size)), size);
+        assert_true(records_equal(&rec, &back) && back.flush == rec.flush && back.drop == rec.drop);
+        free(bytes);
+        check_flips(&rec);
+    }
+}
+
+TEST(record_decode_refuses_flags_that_contradict_the_record)
+{
+    static const uint8_t OF_A_VALUE[] = {RECORD_EMPTY_KEY, RECORD_DROP, 64};
+    static const uint8_t OF_A_FLUSH[] = {0, RECORD_TOMBSTONE | RECORD_DROP,
+                                         RECORD_EMPTY_KEY | RECORD_DROP};
+    size_t size, flush_size;
+    uint8_t *value = encode(&PLAIN, &size);
+    uint8_t *flush = encode(
+        &(struct record){.stamp = 1, .origin = 1, .tombstone = true, .flush = true}, &flush_size);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(decode_patched(value, size, 10, &OF_A_VALUE[i], 1), -EBADMSG);
+        assert_int_equal(decode_patched(flush, flush_size, 10, &OF_A_FLUSH[i], 1), -EBADMSG);
+    }
+    free(value);
+    free(flush);
+}
+
+static bool decodes(const struct record *rec)
+{
+    struct record back;
+    size_t size;
+    uint8_t *bytes = encode(rec, &size);
+    int64_t result = record_decode(&back, bytes_of(bytes, size));
+    free(bytes);
+    return result > 0;
+}
+
+TEST(record_decode_refuses_what_no_expiry_can_be)
+{
+    uint8_t value[EXPIRY_VALUE_BYTES];
+    struct record rec = PLAIN, bad[4];
+    rec.kind = RECORD_EXPIRY;
+    rec.value =
+        expiry_write(&(struct expiry){.expires_ms = RECORD_EXPIRES_MAX, .begun = rec.stamp}, value);
+    assert_true(decodes(&rec));
+    for (size_t i = 0; i < 4; i++)
+        bad[i] = rec;
+    bad[0].stamp--;
+    bad[1].value.size--;
+    bad[2].part = bytes_text("name");
+    bad[3].share = 1;
+    bad[3].tombstone = true;
+    bad[3].value.size = 0;
+    for (size_t i = 0; i < 4; i++)
+        assert_false(decodes(&bad[i]));
+    put_u64(value, (uint64_t)RECORD_EXPIRES_MAX + 1);
+    assert_false(decodes(&rec));
+}
+
 /* --- the order ----------------------------------------------------------------------------- */
 
 TEST(record_compare_goes_by_since_stamp_origin_kind_expiry_and_value)

@@ -72,3 +72,32 @@ TEST(stamp_shifted_moves_what_is_above_and_nothing_below_the_floor)
     assert_int_equal(stamp_shifted(&shift, 1000), 950);
     assert_int_equal(stamp_shifted(&(struct stamp_shift){0}, 5), 5);
 }
+
+TEST(stamp_next_begins_at_the_fraction_of_the_millisecond)
+{
+    struct stamp_clock early = {0}, late = {0};
+    uint64_t first = 0;
+    for (int i = 0; i < 50; i++)
+        first = stamp_next(&early, 1000, 998);
+    uint64_t second = stamp_next(&late, 1000, 999);
+    assert_true(first < second);
+    assert_int_equal(stamp_wall_ms(second), 1000);
+}
+
+TEST(stamp_next_keeps_nodes_apart_that_go_on_from_the_same_stamp)
+{
+    struct stamp_clock a = {0}, b = {0};
+    stamp_observe(&a, stamp_of_wall(5000));
+    stamp_observe(&b, stamp_of_wall(5000));
+    stamp_next(&a, 1000, 100);
+    assert_true(stamp_next(&a, 1000, 100) < stamp_next(&b, 1000, 200));
+}
+
+TEST(stamp_next_does_not_run_away_from_a_clock_that_is_behind)
+{
+    struct stamp_clock clock = {0};
+    stamp_observe(&clock, stamp_of_wall(1100));
+    for (uint32_t us = 0; us < 1000000; us += 5)
+        stamp_next(&clock, 1000 + us / 1000, us % 1000);
+    assert_int_equal(stamp_wall_ms(clock.last), 1999);
+}

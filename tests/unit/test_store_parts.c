@@ -17,7 +17,7 @@ struct fixture {
     uint32_t keys, names; /* how many there are */
     uint8_t kind; /* of most parts */
     struct record records[RECORDS];
-    uint8_t sums[RECORDS][8];
+    uint8_t sums[RECORDS][EXPIRY_VALUE_BYTES];
     uint8_t positions[RECORDS][POSITION_BYTES];
 };
 
@@ -55,6 +55,18 @@ static void make_item(struct fixture *f, uint32_t i)
         rec->part = f->records[of].part;
 }
 
+/* Makes the record an expiry part: one that ends, "never", or a tombstone. */
+static void make_expiry(struct fixture *f, uint32_t i)
+{
+    struct record *rec = &f->records[i];
+    struct expiry x = {.expires_ms = below(f, 4) == 0 ? 0 : 1 + below(f, 3000),
+                       .begun = below(f, rec->stamp)};
+    rec->kind = RECORD_EXPIRY;
+    rec->tombstone = below(f, 4) == 0;
+    if (!rec->tombstone)
+        rec->value = expiry_write(&x, f->sums[i]);
+}
+
 /* Stamps are unique, as on real nodes. */
 static void make_record(struct fixture *f, uint32_t i)
 {
@@ -65,6 +77,10 @@ static void make_record(struct fixture *f, uint32_t i)
                            .origin = 1 + below(f, 5)};
     if (below(f, 4) == 0)
         rec->since = 1 + below(f, rec->stamp);
+    if (below(f, 10) == 0) {
+        make_expiry(f, i);
+        return;
+    }
     rec->kind = (uint8_t)(below(f, 6) == 0   ? 0
                           : below(f, 4) == 0 ? RECORD_COUNT
                           : below(f, 9) == 0 ? RECORD_FIELD + below(f, 4)
@@ -134,7 +150,7 @@ static uint64_t seen(struct store *s, const char *key, uint64_t wall_ms)
     if (!store_get(s, bytes_text(key), wall_ms, &rec))
         return 0;
     uint64_t hash = hash_mix(hash_key(rec.value), rec.expires_ms);
-    if (rec.holds <= RECORD_COUNT)
+    if (!record_is_collection(&rec))
         return hash_mix(hash, rec.holds);
     parts_of(s, &rec, rec.holds, &parts);
     uint64_t rank = 0, last = 0;
@@ -221,6 +237,112 @@ TEST(store_parts_are_the_same_whenever_keys_expire)
     assert_int_equal(f.allocator.live, 0);
 }
 
+/* Returns how many keys clients see, and adds those with an expiry to *expiring. */
+static uint64_t count_seen(struct store *s, uint64_t wall_ms, uint64_t *expiring)
+{
+    static const char *const KEYS[] = {"k", "key", "other"};
+    struct record rec;
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < 3; i++) {
+        bool found = store_get(s, bytes_text(KEYS[i]), wall_ms, &rec);
+        count += found;
+        *expiring += found && rec.expires_ms != 0;
+    }
+    return count;
+}
+
+/* A store that is built anew from the records has added up its counts and digests in another way. */
+static void assert_counted_right(struct fixture *f, struct store *s, uint64_t wall_ms, bool shifted)
+{
+    struct store *copy = new_store(f);
+    uint64_t expiring = 0;
+    store_free_removed(s, UINT64_MAX);
+    store_expire(s, wall_ms, UINT64_MAX);
+    assert_int_equal(store_live_count(s), count_seen(s, wall_ms, &expiring));
+    assert_int_equal(store_expiring_count(s), expiring);
+    records_copy_store(copy, s);
+    store_free_removed(copy, UINT64_MAX);
+    store_expire(copy, wall_ms, UINT64_MAX);
+    assert_int_equal(store_digest(s), store_digest(copy));
+    /* A shift can make `since` equal to the stamp. A copy then leaves it out. */
+    assert_true(shifted || store_live_bytes(s) == store_live_bytes(copy));
+    store_free(copy);
+}
+
+/* Drops all that tombstone_gc() could, each time with a failing allocation first. */
+static void drop_remains(struct fixture *f, struct store *s, const char *key)
+{
+    struct store_cursor c;
+    struct record rec;
+    store_cursor_open(&c, s, store_partition(bytes_text(key)));
+    for (enum store_remains found;
+         (found = store_cursor_next_remains(&c, &rec)) != STORE_NO_MORE;) {
+        if (found != STORE_TOMBSTONE)
+            continue;
+        failing_allocator_arm(&f->allocator, 1);
+        int error = store_drop(s, &rec);
+        failing_allocator_disarm(&f->allocator);
+        if (error != 0)
+            assert_int_equal(store_drop(s, &rec), 0);
+    }
+    store_cursor_close(&c);
+}
+
+TEST(store_parts_are_counted_right_after_sweeps_drops_and_shifts)
+{
+    struct fixture f;
+    open_fixture(&f, __func__);
+    for (uint64_t round = unit_rounds(ROUNDS); round > 0; round--) {
+        struct store *s = new_store(&f);
+        uint64_t now_ms = 1 + below(&f, 3000);
+        /* So small a shift keeps the order of the records. */
+        uint64_t after = stamp_of_wall(2000) + RECORDS;
+        struct stamp_shift shift = {.after = after, .by = 30000, .floor = after + 1, .origin = 999};
+        make_records(&f);
+        records_merge_all(s, f.records, 1 + (uint32_t)below(&f, RECORDS));
+        assert_counted_right(&f, s, now_ms, false);
+        drop_remains(&f, s, "k");
+        assert_counted_right(&f, s, now_ms, false);
+        assert_int_equal(store_reserve_origin(s, shift.origin), 0);
+        store_shift(s, &shift);
+        assert_counted_right(&f, s, now_ms, true);
+        struct record flush = {
+            .stamp = stamp_of_wall(9000), .origin = 1, .tombstone = true, .flush = true};
+        assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
+        store_free_removed(s, UINT64_MAX);
+        assert_int_equal(store_live_count(s) + store_part_count(s) + store_live_bytes(s), 0);
+        assert_int_equal(store_tombstone_count(s) + store_tombstone_bytes(s), 0);
+        store_free(s);
+    }
+    assert_int_equal(f.allocator.live, 0);
+}
+
+TEST(store_shift_moves_the_time_in_an_expiry_part_unless_it_was_only_repeated)
+{
+    struct stamp_shift shift = {
+        .after = stamp_of_wall(2000), .by = stamp_of_wall(5000), .floor = 1, .origin = 9};
+    struct fixture f;
+    uint8_t value[EXPIRY_VALUE_BYTES];
+    open_fixture(&f, __func__);
+    for (int repeated = 0; repeated < 2; repeated++) {
+        struct store *s = new_store(&f);
+        struct expiry x = {.expires_ms = 9000, .begun = stamp_of_wall(repeated ? 1000 : 7000)};
+        struct record rec = {.key = bytes_text("k"),
+                             .value = expiry_write(&x, value),
+                             .stamp = stamp_of_wall(7000),
+                             .since = repeated ? x.begun : 0,
+                             .origin = 1,
+                             .kind = RECORD_EXPIRY};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+        assert_int_equal(store_reserve_origin(s, shift.origin), 0);
+        assert_int_equal(store_shift(s, &shift), 1);
+        assert_true(store_find_expiry(s, &rec, &x));
+        assert_int_equal(x.expires_ms, repeated ? 9000 : 4000);
+        assert_true(x.begun <= x.stamp);
+        store_free(s);
+    }
+}
+
 TEST(store_parts_survive_a_lack_of_memory)
 {
     struct fixture f;
@@ -268,7 +390,7 @@ TEST(store_cursor_finds_its_place_among_parts_again)
         }
         store_cursor_open(&c, s, store_partition(bytes_text("k")));
         while (store_cursor_next(&c, &rec)) {
-            assert_true(store_merge(copy, &rec, false) > 0);
+            assert_true(store_cursor_pauses(&rec) || store_merge(copy, &rec, false) > 0);
             make_record(&f, 0);
             f.records[0].stamp += below(&f, 4000) << STAMP_COUNTER_BITS;
             if (below(&f, 2) == 0) {

@@ -16,7 +16,7 @@ enum ending { BY_DELETE, BY_FLUSH, BY_EXPIRY, ENDINGS };
 
 struct written {
     struct record rec;
-    uint8_t name[300], value[8];
+    uint8_t name[300], value[EXPIRY_VALUE_BYTES];
 };
 
 struct fixture {
@@ -25,6 +25,7 @@ struct fixture {
     uint8_t kind; /* of most parts */
     uint32_t names, name_bytes, count;
     uint32_t shares; /* of four parts, so many are increments */
+    bool has_expiries; /* some parts are expiries that have not passed */
     struct written *parts; /* owned */
     struct record end; /* the delete, or one that does the same as the flush or the expiry */
 };
@@ -72,12 +73,18 @@ static const struct record *next_part(struct fixture *f)
                            .kind = below(f, 50) == 0 ? RECORD_FIELD : f->kind};
     memset(w->name, 0, sizeof w->name);
     put_u16(w->name, (uint16_t)below(f, f->names));
-    if ((rec->kind == RECORD_FIELD || rec->kind == RECORD_SCORE) && below(f, 4) < f->shares) {
+    if (f->has_expiries && below(f, 300) == 0) {
+        rec->kind = RECORD_EXPIRY;
+        rec->part.size = 0;
+        rec->value =
+            expiry_write(&(struct expiry){.expires_ms = 10 * TIME_MS + f->count}, w->value);
+    } else if ((rec->kind == RECORD_FIELD || rec->kind == RECORD_SCORE) &&
+               below(f, 4) < f->shares) {
         double score = (double)below(f, 3) / 10;
         put_u64(w->value, 1 + below(f, 9));
         if (rec->kind == RECORD_SCORE)
             memcpy(w->value, &score, sizeof score);
-        rec->value = bytes_of(w->value, sizeof w->value);
+        rec->value = bytes_of(w->value, RECORD_SHARE_BYTES);
         rec->share = 100 + below(f, 3);
         rec->since = 1 + below(f, rec->stamp);
     } else if (below(f, 8) == 0) {
@@ -167,7 +174,7 @@ static uint64_t listed(struct store *s)
     if (!store_get(s, bytes_text(KEY), 1, &key))
         return 0;
     assert_true(parts_of(s, &key, key.holds, &parts));
-    uint64_t hash = hash_mix(key.holds, parts.count);
+    uint64_t hash = hash_mix(hash_mix(key.holds, parts.count), key.expires_ms);
     if (key.holds == RECORD_SCORE)
         parts = parts_by_score(&parts);
     for (struct parts_walk w = parts_walk(&parts, 0); parts_next(&w, &part);)
@@ -205,8 +212,10 @@ static bool check_round(struct fixture *f, enum ending ending)
     }
     struct store *model = new_model(f);
     assert_true(visited(s) == visited(model));
-    for (uint32_t i = 0; i < f->count; i += 3)
-        assert_same_part((struct store *[]){s, model}, &f->parts[i].rec);
+    for (uint32_t i = 0; i < f->count; i += 3) {
+        if (f->parts[i].rec.kind != RECORD_EXPIRY)
+            assert_same_part((struct store *[]){s, model}, &f->parts[i].rec);
+    }
     bool trimmed = store_is_trimming(s);
     assert_true(!trimmed || store_digest(s) != store_digest(model));
     for (bool more = below(f, 2) == 0; more;)
@@ -216,6 +225,7 @@ static bool check_round(struct fixture *f, enum ending ending)
     assert_true(store_digest(s) == store_digest(model));
     assert_int_equal(store_part_count(s), store_part_count(model));
     assert_int_equal(store_live_count(s), store_live_count(model));
+    assert_int_equal(store_expiring_count(s), store_expiring_count(model));
     assert_int_equal(store_live_bytes(s), store_live_bytes(model));
     store_free(s);
     store_free(model);
@@ -233,6 +243,7 @@ FIXTURE_TEST(store_trim_shows_what_an_early_delete_would_leave)
         f->names = 1 + (uint32_t)below(f, 1u << (3 + below(f, 9)));
         f->name_bytes = below(f, 2) == 0 ? 8 : sizeof f->parts->name;
         f->shares = (uint32_t)below(f, 5);
+        f->has_expiries = round % ENDINGS != BY_EXPIRY;
         f->count = 0;
         f->end.stamp = 0;
         trimmed += check_round(f, (enum ending)(round % ENDINGS));

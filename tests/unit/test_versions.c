@@ -122,3 +122,32 @@ PAIR_TEST(2, versions_a_link_to_an_older_node_ends_before_it_brings_such_a_recor
         pair_stop(p, 1);
     }
 }
+
+PAIR_TEST(1, versions_an_expiry_has_format_3_while_a_member_is_older)
+{
+    struct pair *p = *state;
+    struct peer x;
+    pair_start(p, 0);
+    link_peer(p, &x, LINK_RECEIVER, true);
+    peer_close(&x);
+    const struct store *s = p->nodes[0].node->replica.store;
+    pair_command(p, 0, "HSET h f 1\nINCR n\nEXPIRE h 100\nEXPIRE n 100\nINCR n");
+    assert_string_equal(pair_command(p, 0, "TTL h\nHGET h f\nTTL n\nGET n"), "100\n1\n100\n2");
+    assert_string_equal(pair_command(p, 0, "HDEL h f\nHSET h g 1\nTTL h"), "1\n1\n-1");
+    assert_int_equal(store_format(s), 3);
+    assert_string_equal(pair_command(p, 0, "FORGET peer\nEXPIRE n 200\nTTL n"), "OK\n1\n200");
+    assert_int_equal(store_format(s), 4);
+}
+
+PAIR_TEST(1, versions_before_0_1_0_are_refused)
+{
+    struct pair *p = *state;
+    struct peer x;
+    pair_start(p, 0);
+    peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
+    x.format = 2;
+    peer_hello(&x, NULL, 0);
+    bool refused = x.link.state == LINK_CLOSED && strstr(x.link.reason, "before 0.1.0") != NULL;
+    peer_close(&x);
+    assert_true(refused);
+}
