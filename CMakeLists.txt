@@ -46,7 +46,7 @@ pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(CARES REQUIRED IMPORTED_TARGET libcares)
-pkg_check_modules(CURL REQUIRED libcurl) # only its headers: see src/server/libcurl.c
+pkg_check_modules(CURL REQUIRED libcurl) # only its headers: see src/server/discover/libcurl.c
 pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
@@ -55,7 +55,7 @@ configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 function(kv_library name)
     list(TRANSFORM ARGN PREPEND src/ OUTPUT_VARIABLE patterns)
     list(TRANSFORM patterns APPEND /*.c)
-    file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${patterns})
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${patterns})
     add_library(${name} STATIC ${sources})
     target_compile_options(${name} PRIVATE ${fuzz_coverage})
 endfunction()
@@ -73,11 +73,11 @@ target_sources(kv_core PRIVATE src/node.c)
 target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL)
 
 # The status page becomes an array in the program.
-file(READ src/server/page.html page_html HEX)
+file(READ src/server/web/page.html page_html HEX)
 string(REGEX REPLACE "(..)" "'\\\\x\\1'," page_html ${page_html})
 file(CONFIGURE OUTPUT generated/page_html.c
      CONTENT "extern const char page_html[];\nconst char page_html[] = {@page_html@ 0};\n" @ONLY)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/page.html)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/web/page.html)
 
 kv_library(kv_server options server tools)
 target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
@@ -89,7 +89,7 @@ target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
 
 if(SANITIZE)
     # With sanitizers, optimizing these takes longer than it saves in the tests.
-    file(GLOB unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/tools/*.c)
+    file(GLOB_RECURSE unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/tools/*.c)
     set_source_files_properties(${unoptimized} PROPERTIES COMPILE_OPTIONS -O0)
 endif()
 

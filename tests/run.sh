@@ -188,7 +188,10 @@ new_files() { # PATTERNS...
         echo "cannot tell which files are new without commit $old; get it with git fetch --unshallow" >&2
         return 1
     fi
-    git diff --name-only --no-renames --diff-filter=A "$old" -- "$@"
+    # A file that has only moved into a subfolder of its folder is not new.
+    git diff --name-only --no-renames --diff-filter=A "$old" -- "$@" | while read -r file; do
+        [[ $file == src/*/*/* ]] && git cat-file -e "$old:${file%/*/*}/${file##*/}" 2>/dev/null || echo "$file"
+    done
 }
 
 tidy() {

@@ -21,11 +21,11 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
-    "client/command": {"qsort"}, "commands/set_algebra": {"qsort"}, "commands/some_parts": {"qsort"},
-    "commands/sort": {"qsort", "__errno_location"},
-    "commands/numbers": {"strtod", "strtold", "__errno_location"},
-    "commands/sorted_set_algebra": {"qsort"}, "commands/geo_search": {"qsort"}, "commands/geo": {"llrint"},
-    "commands/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
+    "client/command": {"qsort"}, "commands/collection/set_algebra": {"qsort"}, "commands/collection/some_parts": {"qsort"},
+    "commands/collection/sort": {"qsort", "__errno_location"},
+    "commands/string/numbers": {"strtod", "strtold", "__errno_location"},
+    "commands/collection/sorted_set_algebra": {"qsort"}, "commands/collection/geo_search": {"qsort"}, "commands/collection/geo": {"llrint"},
+    "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
     "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
@@ -34,7 +34,7 @@ FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_inter
 
 
 def room_of(name):
-    """Of "kv/data/store.h" or "data/store": data. src/node.c and kv/node.h are a room of their own."""
+    """Of "kv/data/store.h" or "data/store/store": data. src/node.c and kv/node.h are a room of their own."""
     return re.sub(r"\.\w$", "", name.removeprefix("kv/")).split("/")[0]
 
 
@@ -56,7 +56,7 @@ def include_faults(root):
             pure = PURE_HEADERS | (LUA_HEADERS if room == "script" else set()) | (
                 FIBER_HEADERS if path.name == "fiber.c" else {"math.h"} if path.name == "geohash.c" else set())
             fits = name in pure or room not in PURE if kind == "<" else (
-                room_of(name) in allowed if "/" in name else True)
+                room_of(name) in allowed if name.startswith("kv/") else not name.startswith("../../"))
             faults += [] if fits else [f"{path.relative_to(root)} includes {name}"]
     return faults
 
@@ -72,7 +72,7 @@ def symbols_of(*paths):
 
 @pytest.fixture(scope="module")
 def commands():
-    """{"data/store": how it was compiled}. Compiles only what tests/run.sh has not."""
+    """{"data/store/store": how it was compiled}. Compiles only what tests/run.sh has not."""
     subprocess.run(["cmake", "-S", ROOT, "-B", BUILD, "-G", "Ninja", "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON"], check=True)
     subprocess.run(["cmake", "--build", BUILD, "--target", "simple-kv"], check=True)
     sources = {str(path): str(path.relative_to(ROOT / "src").with_suffix(""))
@@ -85,7 +85,7 @@ def commands():
 
 @pytest.fixture(scope="module")
 def symbols(commands):
-    """{"data/store": its symbols}"""
+    """{"data/store/store": its symbols}"""
     return dict(zip(commands, symbols_of(*(command[command.index("-o") + 1] for command in commands.values()))))
 
 
@@ -116,7 +116,7 @@ def symbol_faults(symbols):
 
 
 def test_every_room_has_sources_and_uses_only_what_its_readme_says():
-    assert all(list((ROOT / "src" / room).glob("*.c")) for room in ROOMS if room != "node")
+    assert all(list((ROOT / "src" / room).rglob("*.c")) for room in ROOMS if room != "node")
     assert include_faults(ROOT) == []
 
 
@@ -134,7 +134,7 @@ def plant(tmp_path, path, line):
 
 
 @pytest.mark.parametrize("path, line, fault", [
-    ("src/data/store.c", '#include "kv/peer/link.h"', "src/data/store.c includes kv/peer/link.h"),
+    ("src/data/store/store.c", '#include "kv/peer/link.h"', "src/data/store/store.c includes kv/peer/link.h"),
     ("src/disk/journal.c", '#include "kv/peer/mesh.h"', "src/disk/journal.c includes kv/peer/mesh.h"),
     ("include/kv/client/session.h", '#include "kv/node.h"', "include/kv/client/session.h includes kv/node.h"),
     ("src/node.c", '#include "kv/server/log.h"', "src/node.c includes kv/server/log.h"),
@@ -145,7 +145,7 @@ def test_an_include_that_points_the_wrong_way_is_found(tmp_path, path, line, fau
 
 
 @pytest.mark.parametrize("name, line, fault", [
-    ("data/stamp", "long time(long *); long a(void); long a(void) { return time((long *)0); }", "data/stamp calls time"),
+    ("data/record/stamp", "long time(long *); long a(void); long a(void) { return time((long *)0); }", "data/record/stamp calls time"),
     ("client/reply", "int *a(void); int *a(void) { static int kept; return &kept; }", "has the variable kept"),
     ("peer/wire", "void a(struct link *l); void a(struct link *l) { link_read(l, l->now, bytes_text(\"\")); }",
      "these need each other: ["),

@@ -1,0 +1,195 @@
+/* Commands about the members of the cluster and the writes that they have confirmed. */
+#include "../shared/internal.h"
+#include "kv/client/clients.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/disk/storage.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+#include <inttypes.h>
+
+static void cluster_print_peer(struct command_call *call, const char *name, const char *address,
+                               const struct member *m, const struct address *a, struct buffer *out)
+{
+    const struct clients *clients = call->clients;
+    const struct link *sender = m == NULL ? NULL : m->sender;
+    const char *state = sender != NULL ? link_state_name(sender) : "down";
+    const char *reason = a != NULL && sender == NULL && a->reason[0] != 0 ? a->reason : "-";
+    if (sender == NULL && a != NULL && a->state == ADDRESS_LINKED)
+        state = "hello";
+    else if (sender == NULL && (m != NULL ? m->forgotten_ms != 0 : a->forgotten))
+        state = "forgotten";
+    else if (sender == NULL && a != NULL && a->refusal != REFUSED_NOT)
+        state = "refused";
+    else if (sender == NULL && a != NULL && (a->state == ADDRESS_DIALING || a->reason[0] == 0))
+        state = "connecting";
+    buffer_printf(out, "name=%s address=%s state=%s", name, address, state);
+    if (m != NULL) {
+        buffer_printf(out, " run_id=%016" PRIx64 " lag_ms=%" PRIu64, m->origin,
+                      mesh_lag_ms(clients->mesh, m, call->now));
+        bool all;
+        uint64_t records = mesh_lag_records(clients->mesh, m, &all);
+        buffer_printf(out, " lag_records=%" PRIu64 "%s", records, all ? "" : "+");
+        buffer_printf(out, " queued_bytes=%" PRIu64 " clock_offset_ms=%+" PRId64,
+                      sender == NULL ? 0 : link_queued_bytes(sender), m->clock_difference_ms);
+        if (m->contact_mono_ms != 0)
+            buffer_printf(out, " last_seen_ms=%" PRIu64, call->now.mono_ms - m->contact_mono_ms);
+    }
+    buffer_printf(out, " reason=%s\n", reason);
+}
+
+static void peers(struct command_call *call)
+{
+    const struct members *members = &call->clients->mesh->members;
+    char text[ADDRESS_TEXT_BYTES];
+    struct buffer out;
+    buffer_init(&out, call->replica->allocator);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        address_text(m->host[0] == 0 ? "?" : m->host, m->port, text);
+        cluster_print_peer(call, m->name, text, m, members_address_of(members, m), &out);
+    }
+    for (uint32_t i = 0; i < members->address_count; i++) {
+        const struct address *a = members->addresses[i];
+        if (a->member != NULL || a->own)
+            continue;
+        address_text(a->host, a->port, text);
+        cluster_print_peer(call, "?", text, NULL, a, &out);
+    }
+    command_reply_text(call, &out);
+}
+
+/* --- WAIT and WAITAOF ----------------------------------------------------------------------- */
+
+/* Reads a timeout in ms, or replies with an error. people: its text in the line protocol. */
+static bool read_timeout(struct command_call *call, size_t index, const char *people,
+                         uint64_t *timeout_ms)
+{
+    int64_t number;
+    bool parsed = command_parse_integer(call->words[index], &number);
+    if (parsed && number >= 0 && number <= (int64_t)UINT32_MAX) {
+        *timeout_ms = (uint64_t)number;
+        return true;
+    }
+    reply_known_error(call->reply,
+                      parsed && number < 0 ? "ERR timeout is negative"
+                                           : "ERR timeout is not an integer or out of range",
+                      "%s", people);
+    return false;
+}
+
+static void wait_for_peers(struct command_call *call)
+{
+    static const char people[] = "WAIT takes a number of peers and milliseconds up to 4294967295";
+    uint64_t timeout_ms, stamp = call->session->last_write;
+    int64_t peers;
+    if (!command_parse_integer(call->words[1], &peers)) {
+        reply_known_error(call->reply, "ERR value is not an integer or out of range", "%s", people);
+        return;
+    }
+    if (!read_timeout(call, 2, people, &timeout_ms))
+        return;
+    uint32_t confirmed = mesh_confirmations(call->clients->mesh, stamp);
+    if (peers <= (int64_t)confirmed) {
+        reply_number(call->reply, confirmed);
+        return;
+    }
+    call->wait = (struct command_wait){.wanted = true,
+                                       .counts = true,
+                                       .stamp = stamp,
+                                       .peers = (uint64_t)peers,
+                                       .timeout_ms = timeout_ms};
+}
+
+static void wait_for_disks(struct command_call *call)
+{
+    static const char people[] = "WAITAOF takes 0 or 1, a number of peers, and milliseconds up to "
+                                 "4294967295";
+    uint64_t timeout_ms, stamp = call->session->last_write;
+    int64_t here, peers;
+    if (!command_parse_integer(call->words[1], &here) || here < 0 || here > 1) {
+        reply_known_error(call->reply, "ERR value is out of range, must be between 0 and 1", "%s",
+                          people);
+        return;
+    }
+    if (!command_parse_integer(call->words[2], &peers) || peers < 0) {
+        reply_known_error(call->reply, "ERR value is out of range, must be positive", "%s", people);
+        return;
+    }
+    if (!read_timeout(call, 3, people, &timeout_ms))
+        return;
+    if (here == 1 && call->clients->storage == NULL) {
+        reply_known_error(
+            call->reply,
+            "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
+            "this node has no --data-dir: its data is in memory only");
+        return;
+    }
+    uint32_t confirmed = mesh_disk_confirmations(call->clients->mesh, stamp);
+    bool synced = replica_is_on_disk(call->replica, stamp);
+    if (confirmed >= (uint64_t)peers && synced >= here) {
+        reply_list(call->reply, 2);
+        reply_number(call->reply, synced);
+        reply_number(call->reply, confirmed);
+        return;
+    }
+    call->wait = (struct command_wait){.wanted = true,
+                                       .counts_synced = true,
+                                       .stamp = stamp,
+                                       .peers = (uint64_t)peers,
+                                       .timeout_ms = timeout_ms,
+                                       .synced = here == 1};
+}
+
+static void cluster_forget(struct command_call *call)
+{
+    struct clients *clients = call->clients;
+    struct bytes name = call->words[1];
+    int shown = (int)(name.size < MEMBER_NAME_BYTES ? name.size : MEMBER_NAME_BYTES);
+    struct member *m = members_find(&clients->mesh->members, name);
+    struct address *unmet = m == NULL ? members_find_unmet(&clients->mesh->members, name) : NULL;
+    if (m == NULL && unmet == NULL) {
+        reply_error(call->reply, "no member '%.*s'; PEERS lists them", shown,
+                    (const char *)name.data);
+        return;
+    }
+    if (m != NULL && mesh_hears(m)) {
+        reply_error(call->reply, "member '%.*s' is linked; only one that is gone can be forgotten",
+                    shown, (const char *)name.data);
+        return;
+    }
+    if (unmet != NULL)
+        unmet->forgotten = true;
+    else if (m->forgotten_ms == 0)
+        mesh_forget(clients->mesh, m, call->now.wall_ms);
+    reply_ok(call->reply);
+}
+
+static void refuse_cluster(struct command_call *call)
+{
+    reply_error(call->reply, "This instance has cluster support disabled");
+}
+
+const struct command commands_cluster[] = {
+    {"ASKING", refuse_cluster, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_FAST, 0, "cluster", "",
+     "refused, as CLUSTER is"},
+    {"CLUSTER", refuse_cluster, ACCESS_MONITOR, -2, 0, 0, 0, COMMAND_LOADING, 0, "cluster",
+     "subcommand [argument ...]",
+     "refused: there are no slots, every node holds every key; PEERS shows the members"},
+    {"FORGET", cluster_forget, ACCESS_ADMIN, 2, 0, 0, 0, COMMAND_ADMIN | COMMAND_LOADING, 0,
+     "server", "member", "keep no deletes for a member that is gone for good"},
+    {"PEERS", peers, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_LOADING, 0, "server", "",
+     "the other members, as this node sees them"},
+    {"READONLY", refuse_cluster, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_LOADING | COMMAND_FAST, 0,
+     "cluster", "", "refused, as CLUSTER is"},
+    {"READWRITE", refuse_cluster, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_LOADING | COMMAND_FAST, 0,
+     "cluster", "", "refused, as CLUSTER is"},
+    {"WAIT", wait_for_peers, ACCESS_MONITOR, 3, 0, 0, 0, COMMAND_NO_SCRIPT, 0, "generic",
+     "peers milliseconds",
+     "wait until so many peers have this connection's last write; answers how many do"},
+    {"WAITAOF", wait_for_disks, ACCESS_MONITOR, 4, 0, 0, 0, COMMAND_NO_SCRIPT, 0, "generic",
+     "0|1 peers milliseconds",
+     "likewise until it is on this node's disk (1) and on so many peers' disks; answers both"},
+    {0},
+};

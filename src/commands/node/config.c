@@ -1,0 +1,349 @@
+/* CONFIG: the node's settings under Redis' names. Changes last until the node stops. */
+#include "../shared/internal.h"
+#include "kv/base/glob.h"
+#include "kv/client/clients.h"
+#include "kv/client/command.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/disk/storage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define VALUE_BYTES    64u
+#define SETTABLE_MAX   8u
+#define SET_FAILED     "CONFIG SET failed (possibly related to argument '%s') - "
+#define NO_MEMORY_TEXT "argument must be a memory value"
+
+struct setting {
+    const char *name;
+    const char *text; /* fixed value; NULL = call read or read_text */
+    int64_t (*read)(const struct clients *clients);
+    const char *(*read_text)(const struct clients *clients);
+    void (*write)(struct clients *clients, int64_t value); /* NULL = read-only */
+    int64_t least, most;
+    bool memory; /* accepts units: kb, mb, gb */
+};
+
+static int64_t config_databases(const struct clients *clients)
+{
+    return clients->replica->config.databases;
+}
+
+static int64_t max_memory(const struct clients *clients)
+{
+    return (int64_t)clients->replica->config.max_memory_bytes;
+}
+
+static void set_max_memory(struct clients *clients, int64_t value)
+{
+    clients->replica->config.max_memory_bytes = (uint64_t)value;
+}
+
+static int64_t slower_than(const struct clients *clients)
+{
+    return clients->slowlog->threshold_us;
+}
+
+static void set_slower_than(struct clients *clients, int64_t value)
+{
+    clients->slowlog->threshold_us = value;
+}
+
+static int64_t slow_length(const struct clients *clients)
+{
+    return (int64_t)clients->slowlog->length_max;
+}
+
+static void set_slow_length(struct clients *clients, int64_t value)
+{
+    clients->slowlog->length_max = (uint64_t)value;
+}
+
+static int64_t latency_threshold(const struct clients *clients)
+{
+    return (int64_t)clients->slowlog->latency_threshold_ms;
+}
+
+static void set_latency_threshold(struct clients *clients, int64_t value)
+{
+    clients->slowlog->latency_threshold_ms = (uint64_t)value;
+}
+
+static int64_t max_clients(const struct clients *clients)
+{
+    return clients->replica->config.max_clients;
+}
+
+static int64_t max_value(const struct clients *clients)
+{
+    return (int64_t)clients->replica->config.max_value_bytes;
+}
+
+static int64_t max_query(const struct clients *clients)
+{
+    return (int64_t)clients->replica->config.max_query_bytes;
+}
+
+static int64_t port(const struct clients *clients)
+{
+    struct node_process process = {.port = clients->replica->config.advertise_port};
+    if (clients->host.process != NULL)
+        clients->host.process(clients->host.owner, &process);
+    return process.port;
+}
+
+static const char *append_only(const struct clients *clients)
+{
+    return clients->storage != NULL ? "yes" : "no";
+}
+
+const char *command_sync_name(const struct clients *clients)
+{
+    static const char *const modes[] = {[STORAGE_SYNC_ALWAYS] = "always",
+                                        [STORAGE_SYNC_EVERYSEC] = "everysec",
+                                        [STORAGE_SYNC_NO] = "no"};
+    return clients->storage == NULL ? "no" : modes[clients->storage->config.sync];
+}
+
+static const struct setting settings[] = {
+    {.name = "appendfsync", .read_text = command_sync_name},
+    {.name = "appendonly", .read_text = append_only},
+    {.name = "client-query-buffer-limit", .read = max_query},
+    {.name = "cluster-enabled", .text = "no"},
+    {.name = "daemonize", .text = "no"},
+    {.name = "databases", .read = config_databases},
+    {.name = "latency-monitor-threshold",
+     .read = latency_threshold,
+     .write = set_latency_threshold,
+     .most = INT64_MAX},
+    {.name = "maxclients", .read = max_clients},
+    {.name = "maxmemory",
+     .read = max_memory,
+     .write = set_max_memory,
+     .most = INT64_MAX,
+     .memory = true},
+    {.name = "maxmemory-policy", .text = "noeviction"},
+    {.name = "notify-keyspace-events", .text = ""},
+    {.name = "port", .read = port},
+    {.name = "proto-max-bulk-len", .read = max_value},
+    {.name = "replicaof", .text = ""},
+    {.name = "requirepass", .text = ""},
+    {.name = "save", .text = ""},
+    {.name = "slowlog-log-slower-than",
+     .read = slower_than,
+     .write = set_slower_than,
+     .least = -1,
+     .most = INT64_MAX},
+    {.name = "slowlog-max-len",
+     .read = slow_length,
+     .write = set_slow_length,
+     .most = SLOWLOG_LENGTH_MAX},
+    {.name = "timeout", .text = "0"},
+};
+#define SETTING_COUNT (sizeof settings / sizeof settings[0])
+
+static void config_value_of(const struct clients *clients, const struct setting *s, char *text)
+{
+    if (s->read != NULL)
+        snprintf(text, VALUE_BYTES, "%" PRId64, s->read(clients));
+    else
+        snprintf(text, VALUE_BYTES, "%s", s->text != NULL ? s->text : s->read_text(clients));
+}
+
+/* --- GET ------------------------------------------------------------------------------------ */
+
+/* Finds the settings that match one of the patterns, in any case. False when out of memory. */
+static bool find_asked(const struct command_call *call, bool asked[SETTING_COUNT])
+{
+    for (size_t i = 2; i < call->word_count; i++) {
+        struct glob glob;
+        bool read = glob_init(&glob, call->words[i], true, call->replica->allocator);
+        for (size_t s = 0; s < SETTING_COUNT && read; s++)
+            asked[s] = asked[s] || glob_matches(&glob, bytes_text(settings[s].name));
+        glob_close(&glob);
+        if (!read)
+            return false;
+    }
+    return true;
+}
+
+static void config_get(struct command_call *call)
+{
+    bool asked[SETTING_COUNT] = {false};
+    char text[VALUE_BYTES];
+    uint64_t count = 0;
+    if (!find_asked(call, asked)) {
+        reply_error(call->reply, "out of memory");
+        return;
+    }
+    for (size_t i = 0; i < SETTING_COUNT; i++)
+        count += asked[i];
+    reply_map(call->reply, count);
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        if (!asked[i])
+            continue;
+        config_value_of(call->clients, &settings[i], text);
+        reply_value_text(call->reply, settings[i].name);
+        reply_value_text(call->reply, text);
+    }
+}
+
+/* --- SET ------------------------------------------------------------------------------------ */
+
+struct change {
+    const struct setting *setting;
+    int64_t value;
+};
+
+static const struct setting *find_setting(struct bytes name)
+{
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        if (bytes_equal_ignoring_case(name, bytes_text(settings[i].name)))
+            return &settings[i];
+    }
+    return NULL;
+}
+
+/* Parses a number of bytes with an optional unit, such as "100mb". */
+static bool parse_memory(struct bytes text, int64_t *value)
+{
+    static const struct {
+        const char *name;
+        int64_t bytes;
+    } units[] = {{"", 1},        {"b", 1},        {"k", 1000},       {"kb", 1 << 10},
+                 {"m", 1000000}, {"mb", 1 << 20}, {"g", 1000000000}, {"gb", 1 << 30}};
+    size_t digits = 0;
+    while (digits < text.size && text.data[digits] >= '0' && text.data[digits] <= '9')
+        digits++;
+    if (!bytes_parse_i64(bytes_of(text.data, digits), value))
+        return false;
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+        if (bytes_equal_ignoring_case(bytes_after(text, digits), bytes_text(units[i].name)))
+            return !__builtin_mul_overflow(*value, units[i].bytes, value);
+    }
+    return false;
+}
+
+/* Parses the new value of change->setting, or replies with an error. */
+static bool parse_value(struct command_call *call, struct bytes word, struct change *change)
+{
+    const struct setting *s = change->setting;
+    if (s->memory && !parse_memory(word, &change->value)) {
+        reply_error(call->reply, SET_FAILED NO_MEMORY_TEXT, s->name);
+        return false;
+    }
+    if (!s->memory && !command_parse_integer(word, &change->value)) {
+        reply_error(call->reply, SET_FAILED "argument couldn't be parsed into an integer", s->name);
+        return false;
+    }
+    if (change->value >= s->least && change->value <= s->most)
+        return true;
+    reply_error(call->reply,
+                SET_FAILED "argument must be between %" PRId64 " and %" PRId64 " inclusive",
+                s->name, s->least, s->most);
+    return false;
+}
+
+/* Checks that `s` can be set, or replies with an error. Read-only ones accept their own value. */
+static bool may_be_set(struct command_call *call, const struct setting *s, size_t index,
+                       const struct change *changes, size_t count)
+{
+    char text[VALUE_BYTES];
+    struct bytes name = call->words[index];
+    if (s == NULL) {
+        reply_error(call->reply, "Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                    (int)(name.size < 128 ? name.size : 128), (const char *)name.data);
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (changes[i].setting == s) {
+            reply_error(call->reply, SET_FAILED "duplicate parameter", s->name);
+            return false;
+        }
+    }
+    if (s->write != NULL)
+        return true;
+    config_value_of(call->clients, s, text);
+    if (bytes_equal(call->words[index + 1], bytes_text(text)))
+        return true;
+    reply_error(call->reply, SET_FAILED "can't set immutable config", s->name);
+    return false;
+}
+
+/* Checks all changes before it makes any. */
+static void config_set(struct command_call *call)
+{
+    struct change changes[SETTABLE_MAX];
+    size_t count = 0;
+    if (call->word_count % 2 != 0) {
+        reply_error_syntax(call->reply);
+        return;
+    }
+    for (size_t i = 2; i < call->word_count; i += 2) {
+        const struct setting *s = find_setting(call->words[i]);
+        if (!may_be_set(call, s, i, changes, count))
+            return;
+        if (s->write == NULL)
+            continue;
+        changes[count].setting = s;
+        if (!parse_value(call, call->words[i + 1], &changes[count++]))
+            return;
+    }
+    for (size_t i = 0; i < count; i++)
+        changes[i].setting->write(call->clients, changes[i].value);
+    reply_ok(call->reply);
+}
+
+/* --- other subcommands ---------------------------------------------------------------------- */
+
+/* Keeps the replication counters: they count since the start of the node. */
+static void config_reset_statistics(struct command_call *call)
+{
+    struct clients *clients = call->clients;
+    struct counters *c = &call->replica->counters;
+    c->commands = c->sessions = c->sessions_refused = 0;
+    c->client_bytes_received = c->client_bytes_sent = 0;
+    c->hits = c->misses = c->expired = 0;
+    statistics_reset(&clients->statistics);
+    clients->errors = (struct error_counts){.used = 0};
+    if (clients->host.reset_statistics != NULL)
+        clients->host.reset_statistics(clients->host.owner);
+    reply_ok(call->reply);
+}
+
+static void rewrite(struct command_call *call)
+{
+    reply_error(call->reply, "The server is running without a config file");
+}
+
+static void config_help(struct command_call *call)
+{
+    static const char *const lines[] = {
+        "GET <pattern>",
+        "    Return parameters matching the glob-like <pattern> and their values.",
+        "SET <directive> <value>",
+        "    Set the configuration <directive> to <value>.",
+        "RESETSTAT",
+        "    Reset statistics reported by the INFO command.",
+        "REWRITE",
+        "    Refused: what CONFIG SET changes lasts until the node ends.",
+    };
+    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
+}
+
+static const struct subcommand subcommands_config[] = {
+    {"GET", config_get, -3, ACCESS_MONITOR},
+    {"HELP", config_help, 2, ACCESS_MONITOR},
+    {"RESETSTAT", config_reset_statistics, 2, ACCESS_ADMIN},
+    {"REWRITE", rewrite, 2, ACCESS_ADMIN},
+    {"SET", config_set, -4, ACCESS_ADMIN},
+    {.name = NULL},
+};
+
+const struct command commands_config[] = {
+    {"CONFIG", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0,
+     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_NO_SCRIPT, 0, "server", "subcommand [argument ...]",
+     "what is set, under Redis' names; CONFIG HELP", .subcommands = subcommands_config},
+    {0},
+};

@@ -1,0 +1,449 @@
+/* INFO: Redis' sections, with the fields that apply to this node, and one of simple-kv. Many facts are
+ * metrics, too: see facts.h. */
+#include "../shared/internal.h"
+#include "facts.h"
+#include "kv/client/clients.h"
+#include "kv/client/statistics.h"
+#include "kv/data/replica.h"
+#include "kv/disk/storage.h"
+#include "kv/peer/mesh.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* --- Redis' sections ------------------------------------------------------------------------ */
+
+/* Prints a size with its unit, such as "1.50M". */
+static void tell_human(const struct facts *f, const char *field, uint64_t bytes)
+{
+    static const char units[] = "BKMGTP";
+    double number = (double)bytes;
+    size_t unit = 0;
+    for (; number >= 1024 && unit + 2 < sizeof units; unit++)
+        number /= 1024;
+    if (unit == 0)
+        fact_text(f, field, "%" PRIu64 "B", bytes);
+    else
+        fact_text(f, field, "%.2f%c", number, units[unit]);
+}
+
+static void tell_server(const struct facts *f)
+{
+    const struct replica *r = f->clients->replica;
+    const struct node_process *p = &f->process;
+    uint64_t uptime_s = (f->now.mono_ms - r->started.mono_ms) / 1000;
+    fact_text(f, "redis_version", "%s", REDIS_VERSION);
+    fact_text(f, "simplekv_version", "%s", r->config.version);
+    fact_text(f, "redis_mode", "standalone");
+    fact_text(f, "os", "%s", p->system);
+    fact_info(f, "arch_bits", 8 * sizeof(void *));
+    fact_info(f, "process_id", p->pid);
+    fact_text(f, "run_id", "%016" PRIx64 "%024d", r->origin, 0);
+    fact_info(f, "tcp_port", p->port);
+    fact_info(f, "server_time_usec", f->now.wall_ms * 1000);
+    fact_info(f, "uptime_in_seconds", uptime_s);
+    fact_info(f, "uptime_in_days", uptime_s / (24 * 3600));
+    fact_info(f, "hz", 1000 / NODE_TICK_MS);
+    fact_info(f, "configured_hz", 1000 / NODE_TICK_MS);
+    fact_text(f, "executable", "%s", p->executable);
+    fact_info(f, "io_threads_active", p->io_threads > 0);
+}
+
+static void tell_clients(const struct facts *f)
+{
+    const struct clients *clients = f->clients;
+    uint64_t waiting = 0;
+    list_for_each (item, &clients->waiting) {
+        waiting++;
+    }
+    list_for_each (item, &clients->blocked) {
+        waiting++;
+    }
+    fact_number(f, "connected_clients", clients->session_count, "clients", "Connected clients");
+    fact_info(f, "cluster_connections", 0);
+    fact_number(f, "maxclients", clients->replica->config.max_clients, "clients_limit",
+                "Maximum number of clients (--max-clients)");
+    fact_number(f, "blocked_clients", waiting, "clients_waiting",
+                "Clients whose replies wait for peers, for the disk, or for an item of a list");
+    fact_info(f, "tracking_clients", 0);
+    fact_info(f, "clients_in_timeout_table", 0);
+}
+
+static void tell_memory(const struct facts *f)
+{
+    const struct replica *r = f->clients->replica;
+    uint64_t used = store_memory_bytes(r->store), resident = f->process.resident_bytes;
+    fact_number(f, "used_memory", used, "memory_bytes", "Memory of keys, values and their tables");
+    tell_human(f, "used_memory_human", used);
+    fact_info(f, "used_memory_rss", resident);
+    tell_human(f, "used_memory_rss_human", resident);
+    fact_info(f, "used_memory_dataset", used);
+    fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
+                "Maximum of memory_bytes (--max-memory), 0 = no limit");
+    tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
+    fact_number(f, NULL, r->counters.memory_refusals, "memory_refusals_total",
+                "Writes refused because the memory is full");
+    fact_text(f, "maxmemory_policy", "noeviction");
+    if (used > 0)
+        fact_text(f, "mem_fragmentation_ratio", "%.2f", (double)resident / (double)used);
+}
+
+static const char *yes_or_no(bool value)
+{
+    return value ? "yes" : "no";
+}
+
+static bool snapshot_is_running(const struct storage_snapshot *p)
+{
+    return p->wanted || p->dump.stage != DUMP_FILE_NONE;
+}
+
+/* Redis' AOF fields describe the journal, its RDB fields the snapshots. */
+static void tell_persistence(const struct facts *f)
+{
+    const struct clients *clients = f->clients;
+    const struct storage *storage = clients->storage;
+    fact_info(f, "loading", clients->replica->joining);
+    fact_info(f, "async_loading", 0);
+    if (clients->replica->loading && storage != NULL)
+        fact_text(f, "loading_loaded_perc", "%u.00", clients->replica->loading_percent);
+    fact_info(f, "rdb_bgsave_in_progress",
+              storage != NULL && snapshot_is_running(&storage->snapshot));
+    fact_info(f, "rdb_last_save_time",
+              storage == NULL ? 0 : storage->snapshot.last_saved_ms / 1000);
+    fact_info(f, "rdb_saves", storage == NULL ? 0 : storage->snapshots);
+    fact_info(f, "aof_enabled", storage != NULL);
+    fact_info(f, "aof_rewrite_in_progress", 0);
+    fact_info(f, "aof_rewrite_scheduled", 0);
+    fact_text(f, "aof_last_write_status", "%s", clients_disk_error(clients) == NULL ? "ok" : "err");
+}
+
+static void tell_stats(const struct facts *f)
+{
+    const struct counters *c = &f->clients->replica->counters;
+    fact_number(f, "total_connections_received", c->sessions, "connections_total",
+                "Accepted connections, including those of peers");
+    fact_info(f, "total_commands_processed", c->commands);
+    fact_info(f, "instantaneous_ops_per_sec", f->process.commands_per_s);
+    fact_number(f, "total_net_input_bytes", c->client_bytes_received, "client_received_bytes_total",
+                "Bytes received from clients");
+    fact_number(f, "total_net_output_bytes", c->client_bytes_sent, "client_sent_bytes_total",
+                "Bytes sent to clients");
+    fact_info(f, "total_net_repl_input_bytes", c->peer_bytes_received);
+    fact_info(f, "total_net_repl_output_bytes", c->peer_bytes_sent);
+    fact_number(f, "rejected_connections", c->sessions_refused, "connections_refused_total",
+                "Connections refused because of --max-clients, a password or TLS");
+    fact_number(f, "expired_keys", c->expired, "keys_expired_total", "Keys that have expired");
+    fact_info(f, "evicted_keys", 0);
+    fact_number(f, "keyspace_hits", c->hits, "key_hits_total", "Keys that reads have found");
+    fact_number(f, "keyspace_misses", c->misses, "key_misses_total",
+                "Keys that reads have not found");
+    const struct topics *topics = &f->clients->mesh->topics;
+    fact_info(f, "pubsub_channels", topics_count(topics, TOPIC_CHANNEL));
+    fact_info(f, "pubsub_patterns", topics_count(topics, TOPIC_PATTERN));
+    fact_info(f, "pubsubshard_channels", topics_count(topics, TOPIC_SHARD));
+    fact_info(f, "latest_fork_usec", 0);
+    fact_info(f, "total_forks", 0);
+    fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
+}
+
+/* Every node accepts writes, so each is a master. The id names this run of the node, and the offset
+ * counts the bytes of the records that it has written. */
+static void tell_replication(const struct facts *f)
+{
+    fact_text(f, "role", "master");
+    fact_info(f, "connected_slaves", 0);
+    fact_text(f, "master_replid", "%016" PRIx64 "%024d", f->clients->replica->origin, 0);
+    fact_info(f, "master_repl_offset", f->clients->replica->written_bytes);
+}
+
+static void tell_cpu(const struct facts *f)
+{
+    const struct node_process *p = &f->process;
+    fact_text(f, "used_cpu_sys", "%" PRIu64 ".%06" PRIu64, p->cpu_system_us / 1000000,
+              p->cpu_system_us % 1000000);
+    fact_text(f, "used_cpu_user", "%" PRIu64 ".%06" PRIu64, p->cpu_user_us / 1000000,
+              p->cpu_user_us % 1000000);
+}
+
+static void tell_command(void *context, const char *name, const struct call_statistics *s)
+{
+    const struct facts *f = context;
+    uint64_t took_us = s->durations.sum_us;
+    buffer_printf(f->out, "cmdstat_%s:calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f", name,
+                  s->calls, took_us, s->calls == 0 ? 0 : (double)took_us / (double)s->calls);
+    buffer_printf(f->out, ",rejected_calls=%" PRIu64 ",failed_calls=%" PRIu64 "\n", s->rejected,
+                  s->failed);
+}
+
+static void tell_commands(const struct facts *f)
+{
+    struct facts copy = *f;
+    if (!f->metrics)
+        statistics_visit(f->clients, tell_command, &copy);
+}
+
+static void tell_errors(const struct facts *f)
+{
+    const struct error_counts *errors = &f->clients->errors;
+    for (size_t i = 0; i < errors->used && !f->metrics; i++)
+        buffer_printf(f->out, "errorstat_%s:count=%" PRIu64 "\n", errors->list[i].code,
+                      errors->list[i].count);
+}
+
+static void tell_cluster(const struct facts *f)
+{
+    fact_info(f, "cluster_enabled", 0);
+}
+
+static void tell_keyspace(const struct facts *f)
+{
+    for (unsigned i = 0; i < STORE_DATABASES && !f->metrics; i++) {
+        struct store_database d = store_database(f->clients->replica->store, (uint8_t)i);
+        if (d.live > 0)
+            buffer_printf(f->out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\n", i,
+                          d.live, d.expiring);
+    }
+}
+
+/* --- simple-kv's section -------------------------------------------------------------------- */
+
+static uint64_t lag_max_ms(const struct clients *clients, struct moment now)
+{
+    uint64_t lag = 0;
+    for (uint32_t i = 0; i < clients->mesh->members.count; i++) {
+        const struct member *m = clients->mesh->members.list[i];
+        uint64_t one = mesh_hears(m) ? mesh_lag_ms(clients->mesh, m, now) : 0;
+        lag = one > lag ? one : lag;
+    }
+    return lag;
+}
+
+static uint32_t forgotten_count(const struct clients *clients)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < clients->mesh->members.count; i++)
+        count += clients->mesh->members.list[i]->forgotten_ms != 0;
+    return count;
+}
+
+static void tell_state(const struct facts *f)
+{
+    char reason[NODE_REASON_BYTES];
+    bool full = (replica_refusals(f->clients->replica, f->now) & REPLICA_MEMORY_FULL) != 0;
+    clients_state_reason(f->clients, reason);
+    fact_text(f, "state", "%s", clients_state_name(clients_state(f->clients)));
+    fact_text(f, "state_reason", "%s",
+              full && clients_are_welcome(f->clients)
+                  ? "the memory is full: writes that add data are refused (--max-memory)"
+                  : reason);
+    fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
+}
+
+static void tell_peers(const struct facts *f)
+{
+    const struct clients *clients = f->clients;
+    const struct counters *c = &clients->replica->counters;
+    fact_info(f, "members", clients->mesh->members.count);
+    fact_info(f, "members_forgotten", forgotten_count(clients));
+    fact_number(f, "peers_linked", mesh_linked_count(clients->mesh), "peers_linked",
+                "Peers that are linked in both directions");
+    fact_number(f, "peers_expected", members_expected(&clients->mesh->members), "peers_expected",
+                "Peers that should be linked");
+    fact_number(f, "look_ups_failing", clients->mesh->look_ups_failing, "look_ups_failing",
+                "Look-ups of peers in DNS or etcd whose last attempt has failed");
+    fact_number(f, NULL, clients->replica->config.min_acks, "min_acks",
+                "Peers that must confirm each write (--min-acks)");
+    fact_info(f, "lag_ms", lag_max_ms(clients, f->now));
+    fact_number(f, "peer_bytes_sent", c->peer_bytes_sent, "peer_sent_bytes_total",
+                "Bytes sent to peers");
+    fact_number(f, "peer_bytes_received", c->peer_bytes_received, "peer_received_bytes_total",
+                "Bytes received from peers");
+    fact_number(f, "records_received", c->records_received, "records_received_total",
+                "Records received from peers, including those that changed nothing");
+    fact_number(f, "deltas_received", c->deltas_received, "deltas_received_total",
+                "Times that this node has caught up from the data of a peer");
+    fact_number(f, "deltas_served", c->deltas_served, "deltas_served_total",
+                "Times that a peer has caught up from the data of this node");
+    fact_info(f, "comparisons_received", c->comparisons_received);
+    fact_number(f, "scrubs", c->scrubs, "scrubs_total",
+                "Parts of the data that were compared with a peer because digests differed");
+    fact_number(f, "divergence_repaired", c->divergence_repaired, "divergence_repaired_total",
+                "Records that differed from those of a peer for no known reason");
+}
+
+/* --- disk ----------------------------------------------------------------------------------- */
+
+static unsigned snapshot_percent(const struct storage_snapshot *p)
+{
+    switch (p->dump.stage) {
+    case DUMP_FILE_WRITING:
+    case DUMP_FILE_SYNCING:
+        return dump_percent(&p->dump.dump);
+    case DUMP_FILE_WRITTEN:
+    case DUMP_FILE_PUBLISHING:
+        return 100;
+    default:
+        return 0;
+    }
+}
+
+static void tell_backups(const struct facts *f)
+{
+    const struct node_periodic *p = &f->clients->periodic;
+    fact_info(f, "backups_running", f->clients->backups);
+    if (!p->wanted)
+        return;
+    fact_time(f, NULL, p->interval_ms, "backup_interval_seconds",
+              "Time between two periodic backups (--backup-interval)");
+    fact_number(f, "last_backup", p->last_ms / 1000, "backup_last_timestamp_seconds",
+                "Unix time of the last periodic backup, 0 = none yet");
+    fact_info(f, "last_backup_bytes", p->last_bytes);
+    fact_text(f, "last_backup_error", "%s", p->error[0] == 0 ? "none" : p->error);
+    fact_number(f, "backups_failed", p->failed, "backups_failed_total",
+                "Periodic backups that have failed");
+}
+
+static void tell_snapshots(const struct facts *f, const struct storage *s)
+{
+    const struct storage_snapshot *p = &s->snapshot;
+    fact_number(f, "snapshot_bytes", storage_snapshot_bytes(s), "snapshot_bytes",
+                "Size of the snapshots on disk");
+    fact_text(f, "snapshot_running", "%s", yes_or_no(snapshot_is_running(p)));
+    fact_info(f, "snapshot_percent", snapshot_percent(p));
+    fact_number(f, "snapshot_last_save", p->last_saved_ms / 1000, "snapshot_last_timestamp_seconds",
+                "Unix time of the last snapshot, 0 = none yet");
+    fact_info(f, "snapshot_last_ms", p->last_ms);
+    fact_number(f, "snapshots", s->snapshots, "snapshots_total", "Snapshots written");
+    fact_number(f, "snapshots_failed", s->snapshots_failed, "snapshots_failed_total",
+                "Snapshots that have failed");
+}
+
+static void tell_storage(const struct facts *f)
+{
+    const struct storage *s = f->clients->storage;
+    const char *error = clients_disk_error(f->clients);
+    fact_text(f, "data_dir", "%s", yes_or_no(s != NULL));
+    fact_text(f, "refilling", "%s", yes_or_no(f->clients->replica->refilling));
+    tell_backups(f);
+    fact_number(f, NULL, error == NULL, "disk_writable", "0 if the disk refuses writes");
+    if (s == NULL)
+        return;
+    uint64_t end = s->current.start + s->current.bytes;
+    fact_text(f, "fsync", "%s", command_sync_name(f->clients));
+    fact_info(f, "loading_percent",
+              f->clients->replica->loading ? storage_recover_percent(s) : 100);
+    fact_number(f, "journal_bytes_on_disk", storage_journal_bytes(s), "journal_bytes",
+                "Size of the journal on disk");
+    tell_snapshots(f, s);
+    fact_text(f, "disk_error", "%s", error == NULL ? "none" : error);
+    fact_number(f, "disk_write_errors", s->write_errors, "disk_write_errors_total",
+                "Writes to the journal that have failed");
+    fact_number(f, "disk_bytes_written", s->bytes_written, "disk_written_bytes_total",
+                "Bytes written to the journal");
+    fact_number(f, "disk_syncs", s->syncs, "disk_syncs_total", "Syncs of the journal");
+    fact_time(f, "disk_syncs_ms", s->syncs_ms, "disk_sync_seconds_total",
+              "Time that syncs of the journal have taken");
+    fact_number(f, "disk_unsynced_bytes", end > s->synced ? end - s->synced : 0,
+                "disk_unsynced_bytes", "Bytes that are written to the journal but not synced");
+}
+
+static void tell_tombstones(const struct facts *f)
+{
+    const struct replica *r = f->clients->replica;
+    fact_number(f, "tombstones", store_tombstone_count(r->store), "tombstones",
+                "Deleted keys that the node still remembers");
+    fact_number(f, "tombstone_bytes", store_tombstone_bytes(r->store), "tombstone_bytes",
+                "Memory of the tombstones, a part of memory_bytes");
+    fact_number(f, "tombstones_dropped", r->counters.tombstones_dropped, "tombstones_dropped_total",
+                "Tombstones that are no longer needed, or no longer kept");
+    fact_number(f, "tombstones_dropped_unconfirmed", r->counters.tombstones_unconfirmed,
+                "tombstones_dropped_unconfirmed_total",
+                "Tombstones dropped although a member had not confirmed them");
+}
+
+static void tell_own(const struct facts *f)
+{
+    const struct clients *clients = f->clients;
+    const struct replica *r = clients->replica;
+    fact_text(f, "version", "%s", r->config.version);
+    fact_text(f, "name", "%s", r->config.name);
+    fact_text(f, "cluster", "%s", r->config.cluster);
+    fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
+    fact_info(f, "clients", clients->session_count);
+    fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");
+    fact_number(f, NULL, store_expiring_count(r->store), "keys_expiring",
+                "Keys that have an expiry");
+    tell_tombstones(f);
+    fact_info(f, "memory_bytes", store_memory_bytes(r->store));
+    fact_text(f, "digest", "%016" PRIx64, store_digest(r->store));
+    tell_state(f);
+    if (f->process.certificate_expires_s != 0)
+        fact_number(f, "certificate_expires", f->process.certificate_expires_s,
+                    "certificate_expiry_timestamp_seconds",
+                    "Unix time at which the certificate expires (--tls-cert)");
+    fact_number(f, "backlog_bytes", backlog_bytes(&r->backlog), "backlog_bytes",
+                "Size of the replication backlog in memory");
+    fact_number(f, "output_bytes", clients->replies.bytes + store_overwritten_bytes(r->store),
+                "output_bytes", "Memory of replies that clients have not taken yet");
+    fact_info(f, "commands", r->counters.commands);
+    fact_info(f, "loop_turn_max_us", f->process.loop_turn_max_us);
+    fact_info(f, "request_p50_us", f->process.p50_us);
+    fact_info(f, "request_p99_us", f->process.p99_us);
+    tell_peers(f);
+    tell_storage(f);
+}
+
+/* --- the command ---------------------------------------------------------------------------- */
+
+static const struct section {
+    const char *name;
+    void (*tell)(const struct facts *f);
+    bool is_extra; /* not part of a plain INFO, as in Redis */
+} SECTIONS[] = {
+    {"Server", tell_server, false},     {"Clients", tell_clients, false},
+    {"Memory", tell_memory, false},     {"Persistence", tell_persistence, false},
+    {"Stats", tell_stats, false},       {"Replication", tell_replication, false},
+    {"CPU", tell_cpu, false},           {"Commandstats", tell_commands, true},
+    {"Errorstats", tell_errors, false}, {"Cluster", tell_cluster, false},
+    {"Keyspace", tell_keyspace, false}, {"simple-kv", tell_own, false},
+};
+
+#define SECTION_COUNT (sizeof SECTIONS / sizeof SECTIONS[0])
+
+void info_print_metrics(const struct facts *f)
+{
+    for (size_t i = 0; i < SECTION_COUNT; i++)
+        SECTIONS[i].tell(f);
+}
+
+static bool is_asked_for(const struct command_call *call, const struct section *section)
+{
+    if (call->word_count == 1)
+        return !section->is_extra;
+    for (size_t i = 1; i < call->word_count; i++) {
+        if (command_word_is(call, i, section->name) || command_word_is(call, i, "all") ||
+            command_word_is(call, i, "everything") ||
+            (command_word_is(call, i, "default") && !section->is_extra))
+            return true;
+    }
+    return false;
+}
+
+void command_info(struct command_call *call)
+{
+    struct buffer text;
+    buffer_init(&text, call->replica->allocator);
+    struct facts f = facts_of(call->clients, call->now, &text, false);
+    for (size_t i = 0; i < SECTION_COUNT; i++) {
+        if (!is_asked_for(call, &SECTIONS[i]))
+            continue;
+        buffer_printf(&text, "%s# %s\n", buffer_size(&text) == 0 ? "" : "\n", SECTIONS[i].name);
+        SECTIONS[i].tell(&f);
+    }
+    if (buffer_failed(&text))
+        reply_error(call->reply, "out of memory");
+    else
+        reply_info(call->reply, buffer_bytes(&text));
+    buffer_close(&text);
+}

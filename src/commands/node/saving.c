@@ -1,0 +1,71 @@
+/* Commands for snapshots and backups. */
+#include "../shared/internal.h"
+#include "kv/client/clients.h"
+#include "kv/commands/backup.h"
+#include "kv/commands/table.h"
+#include "kv/disk/storage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static void snapshot(struct command_call *call)
+{
+    struct storage *s = call->clients->storage;
+    if (s == NULL)
+        reply_error(call->reply, "this node has no --data-dir: its data is in memory only");
+    else if (command_refuse_unwritable(call))
+        return;
+    else if (storage_snapshot(s) != 0)
+        reply_known_error(call->reply, "ERR Background save already in progress",
+                          "a snapshot is under way (INFO: snapshot_percent)");
+    else
+        reply_known_status(call->reply, "Background saving started", "OK");
+}
+
+static void background_save(struct command_call *call)
+{
+    bool plain =
+        call->word_count == 1 || (call->word_count == 2 && command_word_is(call, 1, "SCHEDULE"));
+    if (plain)
+        snapshot(call);
+    else
+        reply_error_syntax(call->reply);
+}
+
+static void last_save(struct command_call *call)
+{
+    const struct storage *s = call->clients->storage;
+    reply_number(call->reply, s == NULL ? 0 : (int64_t)(s->snapshot.last_saved_ms / 1000));
+}
+
+/* BACKUP and RESTORE reply here only if their job cannot start. A started job replies itself. */
+static void backup(struct command_call *call)
+{
+    if (!backup_begin_job(call->session, call->now))
+        reply_error(call->reply, "out of memory");
+}
+
+static void saving_restore(struct command_call *call)
+{
+    if (restore_begin_job(call->session, call->now))
+        return;
+    reply_error(call->reply, "out of memory");
+    call->quit = true;
+}
+
+const struct command commands_saving[] = {
+    {"BACKUP", backup, ACCESS_ADMIN, 1, 0, 0, 0,
+     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0, "server", "",
+     "take this connection over and send a backup; it ends with that"},
+    {"BGSAVE", background_save, ACCESS_ADMIN, -1, 0, 0, 0, COMMAND_ADMIN | COMMAND_NO_SCRIPT, 0,
+     "server", "[SCHEDULE]", "the same as SNAPSHOT"},
+    {"LASTSAVE", last_save, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_FAST, 0, "server", "",
+     "when the last snapshot was begun, in Unix seconds; 0 = none by this run"},
+    {"RESTORE", saving_restore, ACCESS_ADMIN, 1, 0, 0, 0,
+     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_TAKES_OVER | COMMAND_WRITE | COMMAND_NO_MULTI |
+         COMMAND_NO_SCRIPT,
+     0, "server", "", "take this connection over and write what a backup sent on it holds"},
+    {"SNAPSHOT", snapshot, ACCESS_ADMIN, 1, 0, 0, 0, COMMAND_ADMIN, 0, "server", "",
+     "write all data to a new file in --data-dir, while all goes on"},
+    {0},
+};

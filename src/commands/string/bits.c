@@ -1,0 +1,359 @@
+/* Commands on the bits of values. */
+#include "../shared/internal.h"
+#include "kv/commands/table.h"
+#include "kv/commands/values.h"
+#include "kv/data/replica.h"
+
+#include <inttypes.h>
+
+/* Maximum bytes read by one BITOP: two values of the largest size, some tenths of a second. A value
+ * counts as often as its key is named. */
+#define BITOP_BYTES_MAX (UINT64_C(1) << 30)
+
+/* --- one bit -------------------------------------------------------------------------------- */
+
+bool command_bit_offset(struct command_call *call, size_t index, unsigned field_bits,
+                        uint64_t *offset)
+{
+    struct bytes word = call->words[index];
+    uint64_t size_max = call->replica->config.max_value_bytes;
+    bool counts_fields = field_bits > 0 && word.size > 0 && word.data[0] == '#';
+    int64_t number;
+    if (command_parse_integer(bytes_after(word, counts_fields), &number) && number >= 0 &&
+        !__builtin_mul_overflow(number, counts_fields ? (int64_t)field_bits : 1, &number) &&
+        (uint64_t)number / 8 < size_max) {
+        *offset = (uint64_t)number;
+        return true;
+    }
+    reply_known_error(call->reply, "ERR bit offset is not an integer or out of range",
+                      "an offset in bits is a whole number from 0 to %" PRIu64 " (--max-value)",
+                      size_max * 8 - 1);
+    return false;
+}
+
+static bool bit_at(struct bytes value, uint64_t offset)
+{
+    return offset / 8 < value.size && (value.data[offset / 8] & 0x80u >> offset % 8) != 0;
+}
+
+static void get_bit(struct command_call *call)
+{
+    struct record rec;
+    uint64_t offset;
+    if (!command_bit_offset(call, 2, 0, &offset))
+        return;
+    if (!command_read(call, call->words[1], &rec))
+        reply_number(call->reply, 0);
+    else if (command_is_string(call, &rec))
+        reply_number(call->reply, bit_at(rec.value, offset));
+}
+
+/* Writes nothing if the bit does not change. */
+static void set_one_bit(struct command_call *call)
+{
+    struct record old;
+    struct buffer value;
+    uint64_t offset;
+    int64_t bit;
+    if (!command_bit_offset(call, 2, 0, &offset))
+        return;
+    if (!command_parse_integer(call->words[3], &bit) || bit < 0 || bit > 1) {
+        reply_error(call->reply, "bit is not an integer or out of range");
+        return;
+    }
+    if (!command_look_old(call, &old))
+        return;
+    bool was = bit_at(old.value, offset), grows = offset / 8 >= old.value.size;
+    if (!grows && was == bit) {
+        reply_number(call->reply, was);
+        return;
+    }
+    if (command_copy_to_change(call, &old, grows ? offset / 8 + 1 : old.value.size, &value)) {
+        set_bit(value.data, offset, bit);
+        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old.expires_ms))
+            reply_number(call->reply, was);
+    }
+    buffer_close(&value);
+}
+
+/* --- ranges --------------------------------------------------------------------------------- */
+
+/* The range of BITCOUNT and BITPOS. */
+struct range {
+    int64_t first, last; /* both included; < 0 = from the end */
+    bool bits; /* positions are in bits, not bytes */
+};
+
+/* Reads the unit of a range (BYTE, BIT), or replies with an error. */
+static bool read_unit(struct command_call *call, size_t index, struct range *r)
+{
+    r->bits = command_word_is(call, index, "BIT");
+    if (r->bits || command_word_is(call, index, "BYTE"))
+        return true;
+    reply_error_syntax(call->reply);
+    return false;
+}
+
+/* Converts the range to bit positions within the value. False if the range is empty. */
+static bool clip(struct range *r, struct bytes value)
+{
+    int64_t size = (int64_t)value.size * (r->bits ? 8 : 1);
+    int64_t first = r->first < 0 ? r->first + size : r->first;
+    int64_t last = r->last < 0 ? r->last + size : r->last;
+    first = first < 0 ? 0 : first;
+    last = last < 0 ? 0 : last;
+    last = last >= size ? size - 1 : last;
+    if (first > last)
+        return false;
+    r->first = r->bits ? first : first * 8;
+    r->last = r->bits ? last : last * 8 + 7;
+    r->bits = true;
+    return true;
+}
+
+/* Sums bits in pairs, then pairs in groups of four, and so on. Not __builtin_popcountll: on some
+ * processors it calls libgcc, which the core must not. */
+static int64_t count_ones(uint64_t bits)
+{
+    bits -= bits >> 1 & UINT64_C(0x5555555555555555);
+    bits = (bits & UINT64_C(0x3333333333333333)) + (bits >> 2 & UINT64_C(0x3333333333333333));
+    bits = (bits + (bits >> 4)) & UINT64_C(0x0f0f0f0f0f0f0f0f);
+    return (int64_t)(bits * UINT64_C(0x0101010101010101) >> 56);
+}
+
+static int64_t count_bits(struct bytes value, const struct range *r)
+{
+    const uint8_t *at = value.data + r->first / 8, *last = value.data + r->last / 8;
+    /* Subtract the bits of the first and the last byte that are outside the range. */
+    int64_t count =
+        -count_ones(*at & ~(0xffu >> r->first % 8)) - count_ones(*last & 0x7fu >> r->last % 8);
+    for (; last - at >= 8; at += 8)
+        count += count_ones(get_u64(at));
+    for (; at <= last; at++)
+        count += count_ones(*at);
+    return count;
+}
+
+/* Like Redis, checks the other words only if the key exists. */
+static void count_set_bits(struct command_call *call)
+{
+    struct range r = {.last = -1};
+    struct record rec;
+    size_t words = call->word_count;
+    if (!command_read(call, call->words[1], &rec)) {
+        reply_number(call->reply, 0);
+        return;
+    }
+    if (!command_is_string(call, &rec))
+        return;
+    if (words == 3 || words > 5) {
+        reply_error_syntax(call->reply);
+        return;
+    }
+    if (words > 3 && (!command_integer(call, 2, &r.first) || !command_integer(call, 3, &r.last)))
+        return;
+    bool reversed = r.first < 0 && r.last < 0 && r.first > r.last;
+    if (words == 5 && !reversed && !read_unit(call, 4, &r))
+        return;
+    reply_number(call->reply, !reversed && clip(&r, rec.value) ? count_bits(rec.value, &r) : 0);
+}
+
+/* Returns the position of the first bit in the range that equals `bit`, or -1. */
+static int64_t find_bit(struct bytes value, const struct range *r, bool bit)
+{
+    const uint8_t other = bit ? 0 : 0xff; /* a byte without `bit` */
+    const uint64_t others = bit ? 0 : UINT64_MAX;
+    int64_t at = r->first / 8, end = r->last / 8;
+    unsigned found = (value.data[at] ^ other) & 0xffu >> r->first % 8;
+    if (found == 0) {
+        at++;
+        while (end - at >= 8 && get_u64(value.data + at) == others)
+            at += 8;
+        while (at < end && value.data[at] == other)
+            at++;
+        found = at <= end ? value.data[at] ^ other : 0;
+    }
+    if (found == 0)
+        return -1;
+    int64_t position = at * 8 + __builtin_clz(found) - (int)(8 * sizeof found - 8);
+    return position <= r->last ? position : -1;
+}
+
+static bool read_search(struct command_call *call, struct range *r)
+{
+    size_t words = call->word_count;
+    if (words > 6) {
+        reply_error_syntax(call->reply);
+        return false;
+    }
+    return (words < 4 || command_integer(call, 3, &r->first)) &&
+           (words < 6 || read_unit(call, 5, r)) &&
+           (words < 5 || command_integer(call, 4, &r->last));
+}
+
+static void find_first_bit(struct command_call *call)
+{
+    struct range r = {.last = -1};
+    struct record rec;
+    int64_t bit;
+    if (!command_integer(call, 2, &bit))
+        return;
+    if (bit != 0 && bit != 1) {
+        reply_error(call->reply, "The bit argument must be 1 or 0.");
+        return;
+    }
+    if (!command_read(call, call->words[1], &rec)) {
+        reply_number(call->reply, bit == 1 ? -1 : 0);
+        return;
+    }
+    if (!command_is_string(call, &rec) || !read_search(call, &r))
+        return;
+    bool any = clip(&r, rec.value);
+    int64_t position = any ? find_bit(rec.value, &r, bit) : -1;
+    /* Without an end, the range continues after the value, where all bits are 0. */
+    if (any && position < 0 && bit == 0 && call->word_count < 5)
+        position = (int64_t)rec.value.size * 8;
+    reply_number(call->reply, position);
+}
+
+/* --- BITOP ---------------------------------------------------------------------------------- */
+
+enum operation { AND, OR, XOR, NOT, OPERATIONS };
+
+static const char *const OPERATION_NAMES[OPERATIONS] = {"AND", "OR", "XOR", "NOT"};
+
+/* Sizes of the values that BITOP reads. A missing key has an empty value. */
+struct sources {
+    size_t longest, shortest;
+    uint64_t bytes; /* in total */
+};
+
+static uint64_t apply(enum operation operation, uint64_t a, uint64_t b)
+{
+    switch (operation) {
+    case AND:
+        return a & b;
+    case OR:
+        return a | b;
+    case XOR:
+        return a ^ b;
+    case NOT:
+    case OPERATIONS:
+        break;
+    }
+    return ~b;
+}
+
+static void combine(enum operation operation, uint8_t *data, struct bytes with)
+{
+    size_t i = 0;
+    for (; with.size - i >= 8; i += 8)
+        put_u64(data + i, apply(operation, get_u64(data + i), get_u64(with.data + i)));
+    for (; i < with.size; i++)
+        data[i] = (uint8_t)apply(operation, data[i], with.data[i]);
+}
+
+/* False after replying with an error, because a key holds no string. */
+static bool bits_measure(struct command_call *call, struct sources *s)
+{
+    struct record rec;
+    *s = (struct sources){.shortest = SIZE_MAX};
+    for (size_t i = 3; i < call->word_count; i++) {
+        command_look_ahead(call, i);
+        bool found = command_read(call, call->words[i], &rec);
+        if (found && !command_is_string(call, &rec))
+            return false;
+        size_t size = found ? rec.value.size : 0;
+        s->longest = size > s->longest ? size : s->longest;
+        s->shortest = size < s->shortest ? size : s->shortest;
+        s->bytes += size;
+    }
+    return true;
+}
+
+/* Writes the result to `data`, which has room for s->longest bytes. */
+static void operate(const struct command_call *call, enum operation operation,
+                    const struct sources *s, uint8_t *data)
+{
+    /* AND starts from ones; after the end of the shortest value, its result is 0. */
+    size_t common = operation == AND ? s->shortest : 0;
+    memset(data, 0xff, common);
+    memset(data + common, 0, s->longest - common);
+    for (size_t i = 3; i < call->word_count; i++) {
+        struct record rec;
+        command_look_ahead(call, i);
+        if (command_look(call, call->words[i], &rec))
+            combine(operation, data,
+                    bytes_of(rec.value.data, operation == AND ? common : rec.value.size));
+    }
+}
+
+/* Reads the operation and checks the number of keys, or replies with an error. */
+static bool bits_read_operation(struct command_call *call, enum operation *operation)
+{
+    for (int i = 0; i < OPERATIONS; i++) {
+        if (!command_word_is(call, 1, OPERATION_NAMES[i]))
+            continue;
+        *operation = (enum operation)i;
+        if (*operation != NOT || call->word_count == 4)
+            return true;
+        reply_error(call->reply, "BITOP NOT must be called with a single source key.");
+        return false;
+    }
+    reply_error_syntax(call->reply);
+    return false;
+}
+
+static void combine_values(struct command_call *call)
+{
+    enum operation operation;
+    struct buffer result;
+    struct bytes key = call->words[2];
+    struct sources s;
+    if (!bits_read_operation(call, &operation) || !bits_measure(call, &s))
+        return;
+    if (s.bytes > BITOP_BYTES_MAX) {
+        reply_error(call->reply, "values of %" PRIu64 " bytes; BITOP takes at most %" PRIu64,
+                    s.bytes, BITOP_BYTES_MAX);
+        return;
+    }
+    if (s.longest == 0) {
+        if (command_delete(call, key) >= 0)
+            reply_number(call->reply, 0);
+        return;
+    }
+    if (!command_admits(call, key, s.longest, 0))
+        return;
+    buffer_init(&result, call->replica->allocator);
+    uint8_t *data = buffer_reserve(&result, s.longest);
+    if (data != NULL) {
+        operate(call, operation, &s, data);
+        buffer_added(&result, s.longest);
+        if (command_put_or_answer(call, key, buffer_bytes(&result), 0))
+            reply_number(call->reply, (int64_t)s.longest);
+    } else {
+        reply_error(call->reply, "out of memory; nothing was written");
+    }
+    buffer_close(&result);
+}
+
+#define READ  COMMAND_READONLY
+#define SLOW  (COMMAND_READONLY | COMMAND_SLOW)
+#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
+#define GROWS COMMAND_GROWS
+
+const struct command commands_bits[] = {
+    {"GETBIT", get_bit, ACCESS_READ, 3, 1, 1, 1, READ | COMMAND_FAST, 0, "bitmap", "key offset",
+     "a bit of the value; bit 0 is the highest of the first byte"},
+    {"SETBIT", set_one_bit, ACCESS_WRITE, 4, 1, 1, 1, MIX | GROWS, 0, "bitmap", "key offset 0|1",
+     "set a bit of the value; answers the old one"},
+    {"BITCOUNT", count_set_bits, ACCESS_READ, -2, 1, 1, 1, SLOW, 0, "bitmap",
+     "key [first last [BYTE|BIT]]", "the number of bits that are 1"},
+    {"BITPOS", find_first_bit, ACCESS_READ, -3, 1, 1, 1, SLOW, 0, "bitmap",
+     "key 0|1 [first [last [BYTE|BIT]]]",
+     "the position of the first bit that is 0, or 1; -1 if none is"},
+    {"BITOP", combine_values, ACCESS_WRITE, -4, 2, -1, 1, MIX | COMMAND_SLOW | GROWS, 0, "bitmap",
+     "AND|OR|XOR|NOT new-key key [key ...]",
+     "combine values bit by bit into a new one; answers its size"},
+    {0},
+};

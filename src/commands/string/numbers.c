@@ -1,0 +1,245 @@
+/* Commands that change a number or a part of a value. They keep the key's expiry. */
+#include "../shared/internal.h"
+#include "kv/client/clients.h"
+#include "kv/client/command.h"
+#include "kv/commands/parts.h"
+#include "kv/commands/table.h"
+#include "kv/commands/values.h"
+#include "kv/data/replica.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* --- whole numbers ------------------------------------------------------------------------- */
+
+static bool write_number(struct command_call *call, int64_t number, uint64_t expires_ms)
+{
+    uint8_t text[1 + BYTES_DIGITS_MAX] = "-";
+    bool negative = number < 0;
+    size_t size = negative + bytes_print_u64(negative ? 0 - (uint64_t)number : (uint64_t)number,
+                                             text + negative);
+    return command_write(call, call->words[1], bytes_of(text, size), expires_ms);
+}
+
+/* A node with peers writes only what it has added itself. So no increment on another node is lost. */
+static void numbers_add(struct command_call *call, int64_t delta)
+{
+    struct record old;
+    int64_t number = 0;
+    if (!command_look_old(call, &old))
+        return;
+    if (old.value.data != NULL && !command_parse_integer(old.value, &number)) {
+        reply_error_not_integer(call->reply);
+        return;
+    }
+    if ((delta < 0 && number < INT64_MIN - delta) || (delta > 0 && number > INT64_MAX - delta)) {
+        reply_error(call->reply, "increment or decrement would overflow");
+        return;
+    }
+    number += delta;
+    if (call->replica->has_peers
+            ? command_add_to_part(call, call->words[1], RECORD_COUNT, bytes_of(NULL, 0), delta)
+            : write_number(call, number, old.expires_ms))
+        reply_number(call->reply, number);
+}
+
+static void increment(struct command_call *call)
+{
+    numbers_add(call, 1);
+}
+
+static void decrement(struct command_call *call)
+{
+    numbers_add(call, -1);
+}
+
+static void increment_by(struct command_call *call)
+{
+    int64_t delta;
+    if (command_integer(call, 2, &delta))
+        numbers_add(call, delta);
+}
+
+static void decrement_by(struct command_call *call)
+{
+    int64_t delta;
+    if (!command_integer(call, 2, &delta))
+        return;
+    if (delta == INT64_MIN)
+        reply_error(call->reply, "decrement would overflow");
+    else
+        numbers_add(call, -delta);
+}
+
+/* --- floating point ------------------------------------------------------------------------ */
+
+static bool numbers_is_space(char c)
+{
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+bool command_parse_float(struct bytes text, long double *number)
+{
+    char copy[FLOAT_BYTES_MAX];
+    char *end;
+    if (text.size == 0 || text.size >= sizeof copy)
+        return false;
+    memcpy(copy, text.data, text.size);
+    copy[text.size] = 0;
+    errno = 0;
+    long double value = strtold(copy, &end);
+    bool extreme = value == 0 || __builtin_isinf(value);
+    if (numbers_is_space(copy[0]) || end != copy + text.size || (errno == ERANGE && extreme) ||
+        __builtin_isnan(value))
+        return false;
+    *number = value;
+    return true;
+}
+
+/* Reads a double at the beginning of the text. *rest: what follows it. False if the text is too long. */
+static bool read_double(struct bytes text, double *number, size_t *rest)
+{
+    char copy[FLOAT_BYTES_MAX];
+    char *end;
+    if (text.size >= sizeof copy)
+        return false;
+    if (text.size > 0)
+        memcpy(copy, text.data, text.size);
+    copy[text.size] = 0;
+    errno = 0;
+    *number = strtod(copy, &end);
+    *rest = strlen(end);
+    return !__builtin_isnan(*number);
+}
+
+bool command_parse_double(struct bytes text, double *number)
+{
+    size_t rest;
+    double value;
+    if (text.size == 0 || numbers_is_space((char)text.data[0]) || memchr(text.data, 0, text.size) ||
+        !read_double(text, &value, &rest) || rest > 0 ||
+        (errno == ERANGE && (value == 0 || __builtin_isinf(value))))
+        return false;
+    *number = value;
+    return true;
+}
+
+bool command_double(struct command_call *call, size_t index, double *number)
+{
+    bool valid = command_parse_double(call->words[index], number);
+    if (!valid)
+        reply_error(call->reply, "value is not a valid float");
+    return valid;
+}
+
+bool command_parse_bound(struct bytes text, double *number)
+{
+    size_t rest;
+    return read_double(text, number, &rest) && rest == 0;
+}
+
+size_t command_print_float(char *text, long double number)
+{
+    size_t size = (size_t)snprintf(text, FLOAT_BYTES_MAX, "%.17Lf", number);
+    while (text[size - 1] == '0')
+        size--;
+    if (text[size - 1] == '.')
+        size--;
+    if (size == 2 && memcmp(text, "-0", 2) == 0) {
+        text[0] = '0';
+        size = 1;
+    }
+    return size;
+}
+
+size_t command_add_floats(struct command_call *call, long double number, long double delta,
+                          char *text)
+{
+    number += delta;
+    if (!__builtin_isnan(number) && !__builtin_isinf(number))
+        return command_print_float(text, number);
+    reply_error(call->reply, "increment would produce NaN or Infinity");
+    return 0;
+}
+
+static void increment_by_float(struct command_call *call)
+{
+    struct record old;
+    char text[FLOAT_BYTES_MAX];
+    long double number = 0, delta;
+    if (!command_look_old(call, &old))
+        return;
+    if ((old.value.data != NULL && !command_parse_float(old.value, &number)) ||
+        !command_parse_float(call->words[2], &delta)) {
+        reply_error(call->reply, "value is not a valid float");
+        return;
+    }
+    struct bytes value = bytes_of(text, command_add_floats(call, number, delta, text));
+    if (value.size > 0 && command_write(call, call->words[1], value, old.expires_ms))
+        reply_value(call->reply, value);
+}
+
+/* --- parts of values ----------------------------------------------------------------------- */
+
+/* Writes the old value with `part` at `offset`. Fills a gap with zeros. Replies with the size. */
+static void write_part(struct command_call *call, const struct record *old, uint64_t offset,
+                       struct bytes part)
+{
+    struct buffer value;
+    uint64_t end = offset + part.size, size = end > old->value.size ? end : old->value.size;
+    if (command_copy_to_change(call, old, size, &value)) {
+        if (part.size > 0)
+            memcpy(value.data + offset, part.data, part.size);
+        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old->expires_ms))
+            reply_number(call->reply, (int64_t)size);
+    }
+    buffer_close(&value);
+}
+
+static void append(struct command_call *call)
+{
+    struct record old;
+    if (command_look_old(call, &old))
+        write_part(call, &old, old.value.size, call->words[2]);
+}
+
+static void set_range(struct command_call *call)
+{
+    struct record old;
+    int64_t offset;
+    struct bytes part = call->words[3];
+    if (!command_integer(call, 2, &offset))
+        return;
+    if (offset < 0)
+        reply_error(call->reply, "offset is out of range");
+    else if (!command_look_old(call, &old))
+        return;
+    else if (part.size == 0)
+        reply_number(call->reply, (int64_t)old.value.size);
+    else
+        write_part(call, &old, (uint64_t)offset, part);
+}
+
+#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
+#define GROWS COMMAND_GROWS
+#define FAST  (MIX | COMMAND_FAST)
+
+const struct command commands_numbers[] = {
+    {"INCR", increment, ACCESS_WRITE, 2, 1, 1, 1, FAST | GROWS, 0, "string", "key",
+     "add 1 to a whole number; a missing one is 0"},
+    {"DECR", decrement, ACCESS_WRITE, 2, 1, 1, 1, FAST | GROWS, 0, "string", "key",
+     "subtract 1 from a whole number"},
+    {"INCRBY", increment_by, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string", "key number",
+     "add to a whole number; answers the sum"},
+    {"DECRBY", decrement_by, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string", "key number",
+     "subtract from a whole number; answers the difference"},
+    {"INCRBYFLOAT", increment_by_float, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string",
+     "key number", "add to a number; answers the sum"},
+    {"APPEND", append, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 2, "string", "key value",
+     "add to the end of a value; answers its new size"},
+    {"SETRANGE", set_range, ACCESS_WRITE, 4, 1, 1, 1, MIX | GROWS, 3, "string", "key offset value",
+     "overwrite a part of a value; answers its new size"},
+    {0},
+};

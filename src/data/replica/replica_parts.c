@@ -1,0 +1,176 @@
+/* Writes parts of keys and their expiry, so that a key expires on all nodes whatever these do at the same time. The
+ * numbers of the rules are those of docs/convergence.md ("Expiry"). */
+#include "kv/data/replica.h"
+
+#include "../tree/tally.h"
+
+#include "kv/base/check.h"
+
+/* --- the expiry ---------------------------------------------------------------------------- */
+
+static struct record about_key(const struct record *of, enum record_kind kind)
+{
+    return (struct record){.key = of->key, .database = of->database, .kind = (uint8_t)kind};
+}
+
+/* x->since: 0 = the expiry is a new one. */
+static int write_expiry(struct replica *r, struct moment now, const struct record *key,
+                        const struct expiry *x)
+{
+    uint8_t value[EXPIRY_VALUE_BYTES];
+    struct record rec = about_key(key, RECORD_EXPIRY);
+    rec.since = x->since;
+    rec.value = expiry_write(x, value);
+    return replica_write(r, now, &rec);
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+int replica_set_expiry(struct replica *r, struct moment now, const struct record *key)
+{
+    struct record own;
+    struct expiry old, x = {.expires_ms = key->expires_ms};
+    CHECK(store_find_in(r->store, key->database, key->key, &own));
+    x.begun = store_parts_oldest(r->store, key);
+    if (!own.tombstone)
+        x.begun = least(x.begun, record_since(&own));
+    if (store_find_expiry(r->store, key, &old))
+        x.begun = least(x.begun, old.begun);
+    return write_expiry(r, now, key, &x);
+}
+
+/* The tombstones keep their `since`, so they delete nothing that another node has written. */
+int replica_clear_expiry(struct replica *r, struct moment now, const struct record *key)
+{
+    struct expiry x;
+    int error = 0;
+    while (error == 0 && store_find_expiry(r->store, key, &x) && x.is_left_over) {
+        struct record gone = about_key(key, x.is_part ? RECORD_EXPIRY : RECORD_KEY);
+        gone.since = x.since;
+        gone.tombstone = true;
+        error = replica_write(r, now, &gone);
+    }
+    return error;
+}
+
+static bool has_passed(const struct expiry *x, struct moment now)
+{
+    return x->is_hidden || (x->expires_ms != 0 && x->expires_ms <= now.wall_ms);
+}
+
+/* Deletes what has expired, so that new parts are not hidden with it. All nodes that do this write the same `since`. So
+ * none of them deletes what another one has written since the expiry. */
+static int end_life(struct replica *r, struct moment now, const struct record *key,
+                    const struct expiry *x)
+{
+    struct record gone = about_key(key, RECORD_KEY);
+    gone.since = expiry_end(x->expires_ms, x->stamp);
+    gone.tombstone = true;
+    return replica_write(r, now, &gone);
+}
+
+/* Rule 6. The stamp of the new expiry would not do: a node that was away gets only the last of many extensions. */
+int replica_expiry_arrives(struct replica *r, struct moment now, const struct record *rec)
+{
+    struct expiry here, arriving;
+    if (rec->tombstone || !store_find_expiry(r->store, rec, &here) || !has_passed(&here, now))
+        return 0;
+    expiry_read(&arriving, rec->value);
+    return arriving.begun < expiry_end(here.expires_ms, here.stamp) ? 0
+                                                                    : end_life(r, now, rec, &here);
+}
+
+/* --- parts --------------------------------------------------------------------------------- */
+
+/* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes. */
+static int prepare_key(struct replica *r, struct moment now, const struct record *part,
+                       struct expiry *x)
+{
+    if (!store_find_expiry(r->store, part, x) || !(has_passed(x, now) || x->is_left_over))
+        return 0;
+    int error = has_passed(x, now) ? end_life(r, now, part, x)
+                                   : replica_clear_expiry(r, now, part); /* rule 5 */
+    *x = (struct expiry){0};
+    return error;
+}
+
+/* Rule 2: returns `since` for a part, so that a delete which ends the expiry also ends the part. Other nodes can still
+ * have a tombstone that this node has dropped, and the part must win against that, too. */
+static uint64_t since_under(struct replica *r, const struct record *part, const struct expiry *x)
+{
+    if (x->expires_ms == 0)
+        return 0;
+    uint64_t dropped =
+        least(vector_greatest(&r->dropped, UINT64_MAX), expiry_end(x->expires_ms, x->stamp) - 1);
+    uint64_t replaced = store_part_since(r->store, part);
+    uint64_t since = x->since > dropped ? x->since : dropped;
+    return since > replaced ? since : replaced;
+}
+
+/* If stamps lead the clock, the part can need a `since` that would outlive the expiry. Then the expiry gets a newer
+ * stamp, which moves its end. */
+static int move_end(struct replica *r, struct moment now, const struct record *part,
+                    const struct expiry *x)
+{
+    struct record own = about_key(part, RECORD_KEY);
+    if (x->is_part)
+        return write_expiry(r, now, part, x);
+    if (!store_find_in(r->store, own.database, own.key, &own) || !own.tombstone)
+        return 0;
+    own.key = part->key;
+    own.since = x->since;
+    return replica_write(r, now, &own);
+}
+
+int replica_write_part(struct replica *r, struct moment now, struct record *rec)
+{
+    struct expiry x;
+    CHECK(rec->kind != RECORD_KEY);
+    int error = prepare_key(r, now, rec, &x);
+    if (error != 0)
+        return error;
+    rec->since = since_under(r, rec, &x);
+    if (rec->since >= expiry_end(x.expires_ms, x.stamp) && !rec->tombstone)
+        error = move_end(r, now, rec, &x);
+    return error != 0 ? error : replica_write(r, now, rec);
+}
+
+int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
+{
+    struct expiry x;
+    if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))
+        rec->since = since_under(r, rec, &x);
+    return replica_write(r, now, rec);
+}
+
+/* Rule 3: a node that gets this node's share gets the expiry, too. The new stamp must not move expiry_end(). If memory
+ * runs out, the increment counts all the same. */
+static void repeat_expiry(struct replica *r, struct moment now, const struct record *key,
+                          const struct expiry *x)
+{
+    if (x->is_part && x->origin != r->origin && stamp_wall_ms(r->last_write + 1) < x->expires_ms)
+        (void)write_expiry(r, now, key, x);
+}
+
+int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta)
+{
+    uint8_t sum[RECORD_SHARE_BYTES];
+    struct record old;
+    struct expiry x;
+    rec->share = r->share;
+    int error = prepare_key(r, now, rec, &x);
+    if (error != 0)
+        return error;
+    bool goes_on = store_find_share(r->store, rec, &old);
+    rec->since = goes_on ? record_since(&old) : since_under(r, rec, &x);
+    put_u64(sum, tally_add(rec->kind, goes_on ? get_u64(old.value.data) : 0, (uint64_t)delta));
+    rec->value = bytes_of(sum, sizeof sum);
+    error = replica_write(r, now, rec);
+    rec->value = bytes_of(NULL, 0);
+    if (error == 0 && !goes_on)
+        repeat_expiry(r, now, rec, &x);
+    return error;
+}
