@@ -2,7 +2,13 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format3
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format4
+
+Two directories are from 0.1.0, and have other contents:
+
+    format3        all types in four databases. expected.json has what Redis 7.0 held after the same commands, with one
+                   character for each byte (Latin-1)
+    future-stamp   a dropped vector with the time of a future expiry. The command above writes it, if it gets this name
 """
 
 import shutil
@@ -12,10 +18,12 @@ from pathlib import Path
 
 from disktest import ready
 from kvtest import Lab, eventually
+from relay import Pair
 from resp import Resp
 
 DATA = Path(__file__).parent / "data"
 IN_2100_MS = 4102444800000
+LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))
 
 # Written by two nodes in turn, before a snapshot of the first one. Then, some are deleted and overwritten.
@@ -64,27 +72,54 @@ def write_late(node):
             conn.value("SET", key, "v", "PX", 1)
 
 
+def backup_of(node):
+    with node.connect() as conn:
+        conn.send(b"BACKUP\n")
+        return conn.rest()
+
+
+def write_all(lab, data):
+    """Returns the running node whose directory is `data`."""
+    nodes = lab.cluster(2, linked=False)
+    wait_linked(nodes)
+    nodes[0].stop().options["data_dir"] = data
+    nodes[0].start()
+    wait_linked(nodes)
+    write_early(nodes)
+    assert nodes[0].cmd("SNAPSHOT") == "OK"
+    eventually(lambda: list(data.glob("snapshot-????????????????")), 10, "the snapshot is made")
+    nodes[0].stop().start()  # another run is another origin
+    wait_linked(nodes)
+    write_late(nodes[0])
+    return nodes[0]
+
+
+def drop_set_with_future_expiry(pair):
+    """Two nodes empty a set. Then b stops, and a drops all that it can. Needs --tombstone-memory 1KiB."""
+    a, b = pair.nodes
+    pair.a("SET greeting hello", f"SADD online{LONG} ann bob", f"PEXPIREAT online{LONG} {IN_2100_MS}")
+    with pair.held():
+        pair.a(f"SREM online{LONG} ann")
+        pair.b(f"SREM online{LONG} bob")
+    b.stop()
+    pair.a(f"SET other{LONG} v", f"DEL other{LONG}")
+    eventually(lambda: a.number("tombstone_bytes") <= len(LONG), 20, "the large tombstones are dropped")
+
+
+def write_future_stamp(lab):
+    with Pair(lab, max_clock_drift="300ms", tombstone_memory="1KiB") as pair:
+        drop_set_with_future_expiry(pair)
+        return pair.nodes[0]
+
+
 def main(target):
     with tempfile.TemporaryDirectory() as directory:
         lab = Lab(Path(directory))
-        data = Path(directory) / "node1"
         target.mkdir(parents=True)
         try:
-            nodes = lab.cluster(2, linked=False)
-            wait_linked(nodes)
-            nodes[0].stop().options["data_dir"] = data
-            nodes[0].start()
-            wait_linked(nodes)
-            write_early(nodes)
-            assert nodes[0].cmd("SNAPSHOT") == "OK"
-            eventually(lambda: list(data.glob("snapshot-????????????????")), 10, "the snapshot is made")
-            nodes[0].stop().start()  # another run is another origin
-            wait_linked(nodes)
-            write_late(nodes[0])
-            with nodes[0].connect() as conn:
-                conn.send(b"BACKUP\n")
-                (target / "backup").write_bytes(conn.rest())
-            nodes[0].stop()
+            node = write_future_stamp(lab) if target.name == "future-stamp" else write_all(lab, lab.directory / "node1")
+            (target / "backup").write_bytes(backup_of(node))
+            data = node.stop().options["data_dir"]
         finally:
             lab.close()
         for path in data.glob("snapshot-*"):

@@ -1,0 +1,77 @@
+"""An expiry on one node meets a delete or a write on another one: docs/convergence.md ("Expiry")."""
+
+import pytest
+
+from kvtest import eventually
+from relay import Pair
+
+WRITES = {"counter": "INCR counter", "hash": "HSET hash seen 1", "set": "SADD set m", "zset": "ZADD zset 1 m",
+          "list": "RPUSH list m"}
+
+
+@pytest.fixture
+def pair(kv):
+    with Pair(kv, max_clock_drift="500ms") as made:
+        yield made
+
+
+@pytest.mark.parametrize("delete", ["DEL " + " ".join(WRITES), "FLUSHDB"], ids=["DEL", "FLUSHDB"])
+def test_a_key_that_is_deleted_and_renewed_at_once_is_gone_or_expires(pair, delete):
+    renew = ["MULTI", *WRITES.values(), *(f"EXPIRE {key} 1000" for key in WRITES), "EXEC"]
+    pair.a(*renew)
+    with pair.held():
+        pair.a(delete)
+        pair.b(*renew)
+    assert [key for key in WRITES if pair.both(f"PEXPIRETIME {key}") == -1] == []
+
+
+def test_a_delete_wins_over_writes_under_the_old_expiry(pair):
+    pair.a(*WRITES.values(), *(f"EXPIRE {key} 1000" for key in WRITES))
+    with pair.held():
+        pair.a("DEL " + " ".join(WRITES))
+        pair.b(*WRITES.values())
+    assert pair.both("EXISTS " + " ".join(WRITES)) == 0
+
+
+def test_a_limit_still_expires_after_its_nodes_were_cut_off_for_two_windows(pair):
+    def request(node, window_ms):
+        if node("INCR limit") == 1:
+            node(f"PEXPIRE limit {window_ms}")
+        node("HSET session seen 1", f"PEXPIRE session {window_ms}")
+
+    with pair.held():
+        for _ in range(2):
+            request(pair.a, 200)
+            eventually(lambda: pair.a("EXISTS limit session") == 0, 5, "the window is over")
+        request(pair.b, 1000)
+    # An expired key can hide a later one until its tombstone is dropped.
+    eventually(lambda: all((node.number("keys"), node.number("tombstones")) == (1, 0) for node in pair.nodes), 15,
+               "only the key of settle() is left")
+    assert pair.both("EXISTS limit session") == 0
+
+
+def test_a_new_key_does_not_inherit_the_expiry_of_a_set_that_two_nodes_have_emptied(pair):
+    pair.a("SADD k x y", "EXPIRE k 1000")
+    with pair.held():
+        pair.a("SREM k x")
+        pair.b("SREM k y")
+    assert pair.both("TTL k") == -2
+    pair.a("HSET k keep always")
+    pair.settle()
+    assert (pair.both("TTL k"), pair.both("HGETALL k")) == (-1, [b"keep", b"always"])
+
+
+def test_a_set_that_one_node_empties_keeps_its_expiry_for_what_another_one_adds(pair):
+    expires_ms = pair.a("SADD k x", "EXPIRE k 1000", "PEXPIRETIME k")
+    with pair.held():
+        pair.a("SREM k x")
+        pair.b("SADD k y")
+    assert (pair.both("SMEMBERS k"), pair.both("PEXPIRETIME k")) == ([b"y"], expires_ms)
+
+
+def test_a_list_that_two_nodes_fill_at_once_has_its_items_once(pair):
+    with pair.held():
+        for node in pair.a, pair.b:
+            node("MULTI", "DEL menu", "RPUSH menu a b c", "EXPIRE menu 1000", "EXEC")
+    assert pair.both("LRANGE menu 0 -1") == [b"a", b"b", b"c"]
+    assert pair.both("PEXPIRETIME menu") > 0
