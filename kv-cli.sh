@@ -262,7 +262,7 @@ login() { # prints the line that logs in, if there is a password
     while IFS= read -r line || [[ -n $line ]]; do
         line=${line%$'\r'}
         [[ -n $line && $line != none ]] || continue
-        printf 'AUTH %s %s\n' "$(wire_key "${KV_USER:-default}")" "$(wire_key "$line")"
+        printf 'AUTH %s %s\n' "$(wire_word "${KV_USER:-default}")" "$(wire_word "$line")"
         return
     done <"$KV_PASSWORD_FILE"
 }
@@ -389,12 +389,7 @@ request() { # LINE…: to the chosen node; ends the script unless every answer i
     done
 }
 
-wire_key() { # KEY: as the protocol wants to see it
-    [[ -n $1 ]] || misused "a key cannot be empty"
-    wire_word "$1"
-}
-
-wire_word() { # WORD: the same for any other word
+wire_word() { # WORD: a key or another word, as the protocol wants to see it
     local word=$1 out='' char i
     [[ -z $word || $word == *[[:space:][:cntrl:]\"]* ]] || { printf '%s' "$word"; return; }
     for ((i = 0; i < ${#word}; i++)); do
@@ -418,7 +413,6 @@ cmd_set() {
     local key command=SET
     (($# > 0)) || misused "set takes a key and a value"
     (($# > 1)) || misused "set takes a value too; '' stores an empty one, - reads it from stdin"
-    [[ -n $1 ]] || misused "a key cannot be empty"
     key=$1
     [[ -z $TTL ]] || command=SETEX
     shift
@@ -431,7 +425,7 @@ cmd_set() {
     fi
     if fits_into_a_line; then
         exchange "$NODE" "$WORK/reply" < <(
-            printf '%s %s ' "$command" "$(wire_key "$key")${TTL:+ $TTL}" && cat "$WORK/value" &&
+            printf '%s %s ' "$command" "$(wire_word "$key")${TTL:+ $TTL}" && cat "$WORK/value" &&
                 printf '\nQUIT\n'
         )
     else
@@ -476,7 +470,7 @@ fits_into_a_line() { # the value: it holds no newline, nor what would be taken f
 cmd_get() {
     local key found
     one_key get "$@"
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     # TYPE first: it tells a missing key from a value that reads NOT_FOUND.
     exchange "$NODE" "$WORK/reply" < <(printf 'TYPE %s\nGET %s\nQUIT\n' "$key" "$key") ||
         complain "$NODE" $?
@@ -501,7 +495,7 @@ missing() { # KEY
 cmd_ttl() {
     local key
     one_key ttl "$@"
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     request "TTL $key"
     [[ ${ANSWER[0]} != -2 ]] || missing "$key"
     printf '%s\n' "${ANSWER[0]}"
@@ -515,7 +509,7 @@ cmd_expire() {
     local key
     (($# == 2)) || misused "expire takes a key and the seconds until it expires"
     require_seconds expire "$2"
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     request "EXPIRE $key $2"
     ((ANSWER[0] == 1)) || missing "$key"
     echo OK
@@ -524,7 +518,7 @@ cmd_expire() {
 cmd_persist() {
     local key
     one_key persist "$@"
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     request "EXISTS $key" "PERSIST $key" # which answers 0 too where there is nothing to change
     ((ANSWER[0] == 1)) || missing "$key"
     echo OK
@@ -534,7 +528,7 @@ cmd_incr() {
     local key
     (($# == 1 || $# == 2)) || misused "incr takes a key, and a number if it is not to add 1"
     [[ ${2-1} =~ ^-?[0-9]+$ ]] || misused "incr takes a whole number, not \"$2\""
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     request "INCRBY $key ${2-1}"
     printf '%s\n' "${ANSWER[0]}"
 }
@@ -545,7 +539,7 @@ without_quotes() { sed '/^"/ { /\\x/! { s/^"//; s/"$//; s/\\\(["\\]\)/\1/g } }';
 cmd_keys() {
     local pattern
     (($# < 2)) || misused "keys takes one pattern; quote it, so that the shell leaves it as it is"
-    pattern=$(wire_key "${1-*}") || exit
+    pattern=$(wire_word "${1-*}")
     exchange "$NODE" "$WORK/reply" < <(printf 'KEYS %s\nQUIT\n' "$pattern") || complain "$NODE" $?
     REASON=$(head -n 1 "$WORK/reply")
     [[ $REASON != ERROR* ]] || complain "$NODE" "$EXIT_SERVER"
@@ -604,7 +598,7 @@ each_key() { # COMMAND KEY…
     shift
     (($# > 0)) || misused "${command,,} takes one key or more"
     for key in "$@"; do
-        if [[ $command == *' '* ]]; then key=$(wire_word "$key"); else key=$(wire_key "$key") || exit; fi
+        key=$(wire_word "$key")
         keys+=("$key") lines+=("$command $key")
     done
     request "${lines[@]}"

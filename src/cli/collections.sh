@@ -5,8 +5,8 @@
 
 request_with() { # COMMAND KEY WORD…
     local line word
-    line="$1 $(wire_key "$2")" || exit
-    for word in "${@:3}"; do line+=" $(wire_word "$word")"; done
+    line=$1
+    for word in "${@:2}"; do line+=" $(wire_word "$word")"; done
     request "$line"
 }
 
@@ -19,13 +19,13 @@ add_elements() { # WHAT COMMAND [KEY ELEMENT…]: prints the number with which t
 remove_elements() { # WHAT COMMAND [KEY ELEMENT…]
     local key
     (($# > 3)) || misused "${2,,} takes a key and one $1 or more"
-    key=$(wire_key "$3") || exit
+    key=$(wire_word "$3")
     each_key "$2 $key" "${@:4}"
 }
 
 fetch_elements() { # KEY COMMAND [WORD…]: keeps the answer, for elements; ends the script if there is no such key
     local key found
-    key=$(wire_key "$1") || exit
+    key=$(wire_word "$1")
     exchange "$NODE" "$WORK/reply" < <(printf 'EXISTS %s\n%s\nQUIT\n' "$key" "$2 $key ${*:3}") ||
         complain "$NODE" $?
     { read -r found && read -r REASON; } <"$WORK/reply"
@@ -52,8 +52,7 @@ cmd_hset() {
 cmd_hget() {
     local words found
     (($# == 2)) || misused "hget takes a key and a field; hgetall prints all fields"
-    words=$(wire_key "$1") || exit
-    words+=" $(wire_word "$2")"
+    words="$(wire_word "$1") $(wire_word "$2")"
     exchange "$NODE" "$WORK/reply" < <(printf 'HEXISTS %s\nHGET %s\nQUIT\n' "$words" "$words") ||
         complain "$NODE" $?
     read -r found <"$WORK/reply"
@@ -83,7 +82,7 @@ cmd_rpop() { one_key rpop "$@" && pop_item RPOP "$1"; }
 
 pop_item() { # COMMAND KEY
     local key
-    key=$(wire_key "$2") || exit
+    key=$(wire_word "$2")
     # With a count, the answer begins with a number. So an item can read NOT_FOUND.
     exchange "$NODE" "$WORK/reply" < <(printf '%s %s 1\nQUIT\n' "$1" "$key") || complain "$NODE" $?
     read -r REASON <"$WORK/reply"

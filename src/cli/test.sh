@@ -41,7 +41,7 @@ everywhere() { # EXPECTED LINE: every node comes to answer so
 }
 
 test_key() { # NAME: sets KEY, as it goes over the wire, and notes it for the clean-up
-    KEY=$(wire_key "$TEST_PREFIX$1")
+    KEY=$(wire_word "$TEST_PREFIX$1")
     TEST_KEYS+=("$KEY")
 }
 

@@ -17,8 +17,8 @@ import redissortedsets
 NEAR_S = 10  # what two servers may differ in a time: they are asked one after the other
 
 KEYS = [b"k1", b"k2", b"k3", b"K1", b"num", b"float", b"a b", b"\x00\xff\r\n", b"q\"'\\", b"h[a]*?",
-        b"long" * 90, b"h1", b"h 3", b"s1", b"z1", b"l1"]
-HASHES = [b"h1", b"h1", b"h2", b"h 3", b"k1"]  # string commands use some of them, too
+        b"long" * 90, b"h1", b"h 3", b"s1", b"z1", b"l1", b""]
+HASHES = [b"h1", b"h1", b"h2", b"h 3", b"k1", b""]  # string commands use some of them, too
 VALUES = [b"", b"0", b"1", b"-1", b"10", b"007", b"3.25", b"-0.5", b"1e3", b"9223372036854775806",
           b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808", b" 1", b"1 ",
           b"hello", b"hello world", b"\x00\x01\xfe\xff", b"two\r\nlines", b"OK", b"$-1\r\n", b"x" * 45,
@@ -59,7 +59,7 @@ TTLS = [b"100", b"1000", b"100000", b"5000", *ODD_TTLS]
 MS_TTLS = [b"100000", b"200000", b"1000000", *ODD_TTLS]
 WHENS = [b"NX", b"XX", b"GT", b"LT"]
 PATTERNS = [b"*", b"k?", b"k*", b"[kK]1", b"[^k]*", b"k[1-2]", b"\\k1", b"h\\[a\\]*", b"h[a]*", b"", b"k",
-            b"*1", b"**", b"?", b"k[", b"k[1", b"k\\", b"[a-", b"*b", b"a b", b"*[0-9]", b"[3-1]*", b"nu?"]
+            b"*1", b"?**", b"?", b"k[", b"k[1", b"k\\", b"[a-", b"*b", b"a b", b"*[0-9]", b"[3-1]*", b"nu?"]
 SCRIPTS = [b"return 1", b"return {KEYS[1], ARGV[1], #KEYS}", b"return redis.call('GET', KEYS[1])", b"x", b"",
            b"return redis.pcall('INCR', KEYS[1])", b"redis.call('SET', KEYS[1], ARGV[1]) error('x')"]
 SHAS = [*(hashlib.sha1(script).hexdigest().encode() for script in SCRIPTS), b"x", b"0" * 40]
@@ -427,8 +427,6 @@ class Story:
                 words = crossed(words, rng)
             if name not in UNCHANGED and rng.random() < 0.06:
                 words = changed(words, rng)
-                if b"" in words:
-                    continue  # it may have become a key, and here an empty key is none: docs/commands.md
             words[0] = in_random_case(words[0], rng)
             return words
 

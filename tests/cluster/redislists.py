@@ -3,7 +3,7 @@
 A command that waits gets a short timeout. What clients that really wait get is in test_blocking.py.
 """
 
-LISTS = [b"l1", b"l1", b"l1", b"l2", b"l2", b"l 3", b"l4", b"k2", b"h1"]  # other commands use some of them, too
+LISTS = [b"l1", b"l1", b"l1", b"l2", b"l2", b"l 3", b"l4", b"k2", b"h1", b""]  # other commands use some, too
 ITEMS = [b"a", b"a", b"b", b"b", b"c", b"0", b"-1", b"007", b"3.25", b"", b"a b", b"\x00\xff\r\n", b"A", b"x" * 70,
          b"9223372036854775807", b"long" * 900]
 INDEXES = [b"0", b"1", b"2", b"5", b"-1", b"-2", b"-3", b"100", b"-100", b"9223372036854775807",

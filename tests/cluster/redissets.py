@@ -3,7 +3,7 @@
 Both servers must hold the same members. So SPOP gets only counts that take all of them.
 """
 
-SETS = [b"s1", b"s1", b"s2", b"s2", b"s 3", b"s4", b"k2", b"h1"]  # string and hash commands use some of them, too
+SETS = [b"s1", b"s1", b"s2", b"s2", b"s 3", b"s4", b"k2", b"h1", b""]  # other commands use some, too
 MEMBERS = [b"a", b"b", b"c", b"d", b"0", b"1", b"-1", b"007", b"3.25", b"", b"a b", b"\x00\xff\r\n", b"A", b"x" * 70,
            b"9223372036854775807", b"long" * 90]
 COUNTS = [b"0", b"100", b"9223372036854775807"]

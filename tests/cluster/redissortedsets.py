@@ -5,7 +5,7 @@ The members of the keys in NAMES all have the same score: for others, ranges of 
 
 from redislists import ODD_TIMEOUTS, TIMEOUTS
 
-SORTED = [b"z1", b"z1", b"z2", b"z2", b"z 3", b"geo", b"s1", b"k2"]  # other commands use some of them, too
+SORTED = [b"z1", b"z1", b"z2", b"z2", b"z 3", b"geo", b"s1", b"k2", b""]  # other commands use some, too
 NAMES = [b"names", b"more names"]
 PLACES = [b"geo", b"geo", b"geo2", b"z1", b"k2"]
 MEMBERS = [b"a", b"b", b"c", b"d", b"0", b"1", b"-1", b"007", b"", b"a b", b"\x00\xff\r\n", b"A", b"x" * 70]
