@@ -10,12 +10,14 @@ from base64 import b64decode
 import pytest
 
 import olddata
+from applications import Application, content, wait_for_visits
+from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
-from documentpeer import FORMAT_3, Peer
+from documentpeer import FORMAT_3, Peer, checksum
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
-from resp import Resp
+from resp import RedisServer, Resp
 
-RELEASED = "53dbfabdd5c3"  # the version before this one
+RELEASED = "8cf296392d94"  # 0.1.0
 
 
 # --- files ----------------------------------------------------------------------------------------
@@ -62,6 +64,50 @@ def test_backups_of_older_versions_can_be_read(kv, tmp_path, version):
     assert values_of(node) == olddata.live()
 
 
+OF_0_1_0 = olddata.DATA / "format3"
+
+
+def content_of(node):
+    with Resp(node.host, node.port) as conn:
+        return content(conn)
+
+
+def test_the_data_directory_of_0_1_0_opens_whole(kv, tmp_path):
+    data = tmp_path / "data"
+    shutil.copytree(OF_0_1_0, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    assert check(data).returncode == 0
+    expected = json.loads((OF_0_1_0 / "expected.json").read_text())
+    node = kv.node(data_dir=data)
+    assert content_of(node) == expected
+    assert content_of(node.stop().start().wait_ready()) == expected  # from files of both formats
+    assert node.cmd("SNAPSHOT") == "OK"
+    eventually(lambda: node.number("snapshots") == 1, 10, "the snapshot is made")
+    assert content_of(node.stop().start().wait_ready()) == expected
+    assert content_of(kv.node(peers=node.address)) == expected
+    assert "damaged" not in node.log() and "torn" not in node.log()
+
+
+@pytest.mark.parametrize("words", [("restore", "--yes", OF_0_1_0 / "backup"), ("import", OF_0_1_0 / "export.jsonl")],
+                         ids=["backup", "export"])
+def test_the_backup_and_the_export_of_0_1_0_open_whole(kv, words):
+    node = kv.node()
+    assert Cli([node], KV_BINARY=BINARY).out(*words) == b"OK 39 keys\n"
+    assert content_of(node) == json.loads((OF_0_1_0 / "expected.json").read_text())
+
+
+def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
+    """Its lines have no format."""
+    other, data = kv.prepare("other"), tmp_path / "data"
+    shutil.copytree(OF_0_1_0, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    line = f"other {other.host} {other.port}\n".encode()
+    (data / "members").write_bytes(line + b"checksum=%08x\n" % checksum(line))
+    node = kv.node(data_dir=data, join_timeout="100ms")
+    assert "other may run simple-kv 0.1.0" in node.cmd('SET "" v')
+    Cluster([node, other.start()]).wait_linked()
+    assert node.cmd('SET "" v') == "OK"
+    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 4\n"), 10, "the format is noted")
+
+
 # --- one cluster ------------------------------------------------------------------------------------
 
 def test_the_empty_key_is_not_written_while_a_member_cannot_store_it(kv):
@@ -83,7 +129,7 @@ def released():
     """The program of the version before this one. KV_OLD_BINARY names one that is built already."""
     if "KV_OLD_BINARY" in os.environ:
         return os.environ["KV_OLD_BINARY"]
-    directory = REPOSITORY / "build-test" / "released"
+    directory = REPOSITORY / "build-test" / f"released-{RELEASED}"
     source = directory / "source"
     if not (directory / "simple-kv").exists():
         source.mkdir(parents=True, exist_ok=True)
@@ -98,24 +144,9 @@ needs_released = pytest.mark.skipif(not (os.environ.get("KV_LONG") or os.environ
                                     reason="builds the version before this one: tests/run.sh --long")
 
 
-class Counter(Writer):
-    """A Writer that also increments a key of its node. No other node does, because older versions lose increments
-    that two nodes make at once."""
-
-    def batch(self, conn, depth):
-        super().batch(conn, depth)
-        key = b"count%d" % self.number
-        before = conn.ask(b"GET " + key)
-        assert before in self.ledger.possible.get(key, [Ledger.ABSENT])
-        value = b"%d" % (1 if before == Ledger.ABSENT else int(before) + 1)
-        self.ledger.issue(key, value)
-        assert conn.ask(b"INCR " + key) == value
-        self.ledger.acknowledge(key, value)
-
-
 class Upgrade:
     """Three nodes of the released version, which become this version one after the other. A client of each node
-    sets and deletes keys meanwhile."""
+    sets and deletes keys meanwhile. Applications move between the nodes, and compare every reply with Redis."""
 
     # So that snapshots are made, and tombstones are dropped, all the time.
     OPTIONS = {**TINY, "max_clock_drift": "200ms"}
@@ -123,7 +154,7 @@ class Upgrade:
     STOPPED = re.compile(r"(link (to|from) node\d at \S+ ended: (it closed the connection|connection reset by peer|"
                          r"broken pipe)|cannot reach peer \S+: connection refused; )")
 
-    def __init__(self, kv, tmp_path, released):
+    def __init__(self, kv, tmp_path, released, redis):
         ports = free_ports(3)
         peers = ",".join(f"127.0.0.1:{port}" for port in ports)
         self.nodes = Cluster([kv.prepare(f"node{i + 1}", port=port, peers=peers, data_dir=tmp_path / f"data{i + 1}",
@@ -134,9 +165,12 @@ class Upgrade:
         self.nodes.wait_linked()
         for number in range(3):
             self.write(number)
+        self.applications = [Application(database, self.nodes, redis) for database in (1, 2, 3)]
+        for application in self.applications:
+            application.start()
 
     def write(self, number):
-        writer = Counter(number, self.nodes[number], self.ledger, seed=len(self.writers))
+        writer = Writer(number, self.nodes[number], self.ledger, seed=len(self.writers))
         self.writers.append(writer)
         writer.start()
 
@@ -144,12 +178,24 @@ class Upgrade:
         """Waits until the clients have written for a while."""
         goal = self.ledger.counts["acknowledged"] + 4000
         eventually(lambda: self.ledger.counts["acknowledged"] >= goal, 60, "the clients write")
+        dropped = [node.number("tombstones_dropped") for node in self.nodes]
+        wait_for_visits(self.applications, 30)
+        eventually(lambda: all(node.number("tombstones_dropped") > before for node, before in zip(self.nodes, dropped)),
+                   60, "all nodes drop tombstones")
+
+    def avoid(self, node):
+        for application in self.applications:
+            application.avoided = node
+        wait_for_visits(self.applications, 2)
 
     def replace(self, number):
-        node = self.nodes[number].stop()
-        node.binary = BINARY
+        node = self.nodes[number]
+        self.avoid(node)
+        node.stop().binary = BINARY
+        wait_for_visits(self.applications, 10)  # so the node has to catch up
         node.start()
         self.nodes.wait_linked()
+        self.avoid(None)
         self.write(number)
 
     def end(self):
@@ -157,7 +203,23 @@ class Upgrade:
             writer.ended.set()
             writer.join()
             assert writer.failure is None
+        for application in self.applications:
+            application.end()
         self.nodes.wait_equal()
+
+    def check_data(self):
+        total = sum(application.increments for application in self.applications)
+        for node in self.nodes:
+            assert node.cmd("GET", Application.SHARED) == str(total)
+        for application in self.applications:
+            application.compare_all()
+        with Resp(self.nodes[0].host, self.nodes[0].port) as conn:  # only the keys of the ledger stay
+            conn.value("DEL", Application.SHARED)
+            for application in self.applications:
+                conn.value("SELECT", application.database)
+                conn.value("FLUSHDB")
+        eventually(lambda: len({(node.number("keys"), int(node.cmd("COUNT"))) for node in self.nodes}) == 1 and
+                   self.nodes[0].number("keys") == int(self.nodes[0].cmd("COUNT")), 20, "the other keys are gone")
         assert {self.ledger.settle(node) for node in self.nodes} != {0}
         assert self.ledger.counts["acknowledged"] > 10_000
 
@@ -168,33 +230,26 @@ class Upgrade:
             assert not strange, strange
 
 
-def newer_commands(node):
-    """The replies to what older versions cannot store."""
-    with node.connect() as conn:
-        assert conn.cmd("SELECT", 1) == "OK"
-        replies = [conn.cmd("SET", "k", "v"), conn.cmd("HSET", "h", "f", "v"), conn.cmd("FLUSHDB")]
-        conn.cmd("DEL", "k", "h")
-        return replies
+@pytest.fixture
+def redis(tmp_path):
+    server = RedisServer(tmp_path)
+    yield server
+    server.close()
 
 
 @needs_released
-def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released):
-    cluster = Upgrade(kv, tmp_path, released)
+def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, redis):
+    cluster = Upgrade(kv, tmp_path, released, redis)
     for number in range(3):
         cluster.go_on()
         cluster.replace(number)
-        older = tuple(f"ERROR node{i + 1} runs an older version" for i in range(number + 1, 3))
-        replies = newer_commands(cluster.nodes[0])
-        assert all(reply.startswith(older) for reply in replies) if older else replies == ["OK", "1", "OK"]
+        older = tuple(f"ERROR node{i + 1} runs simple-kv 0.1.0" for i in range(number + 1, 3))
+        assert cluster.nodes[0].cmd('SET "" v').startswith(older or "OK")
+    assert cluster.nodes[0].cmd('DEL ""') == "1"
     cluster.go_on()
     cluster.end()
+    cluster.check_data()
     cluster.check_logs()
-    # What the older version has counted is the start of what all nodes add up.
-    start = int(cluster.nodes[0].cmd("GET count0"))
-    for node in cluster.nodes:
-        assert node.cmd("INCR count0").isdigit()
-    cluster.nodes.wait_equal()
-    assert {node.cmd("GET count0") for node in cluster.nodes} == {str(start + 3)}
 
 
 @needs_released
