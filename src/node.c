@@ -139,7 +139,8 @@ static void send_heartbeats(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
     n->heartbeat_mono_ms = now.mono_ms;
-    CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
+    if (!replica_is_paused(r))
+        CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
     list_for_each (item, &n->mesh.links) {
         struct link *l = container_of(item, struct link, all);
         if (l->state == LINK_HOLD || l->state == LINK_LIVE)
@@ -193,12 +194,16 @@ static void sweep(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
     uint64_t live = store_live_count(r->store);
+    n->sweep_mono_ms = 0;
+    if (replica_is_paused(r))
+        return;
     bool more =
         store_expire(r->store, clock_expiry_ms(&r->clock, now, r->has_peers), EXPIRE_ENTRIES);
     r->counters.expired += live - store_live_count(r->store);
     more = tombstone_gc(&n->mesh, now) || more;
     more = node_free_some(n) || more;
-    n->sweep_mono_ms = more ? now.mono_ms + NODE_SWEEP_MS : 0;
+    if (more)
+        n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
 }
 
 static void tick(struct node *n, struct moment now)
@@ -210,6 +215,9 @@ static void tick(struct node *n, struct moment now)
     list_for_each (item, &n->mesh.links) {
         link_tick(container_of(item, struct link, all), now);
     }
+    if (replica_is_paused(&n->replica))
+        return;
+    link_end_overflow(&n->mesh);
     catch_up_tick(&n->mesh, now);
     if (clocks_check(&n->mesh, now))
         move_stamps(n, now);
@@ -246,6 +254,11 @@ uint64_t node_tick(struct node *n, struct moment now)
     if (n->storage != NULL)
         storage_tick(n->storage, now);
     return next_due(n);
+}
+
+void node_abandon_script(struct node *n)
+{
+    scripts_abandon(&n->clients);
 }
 
 bool node_is_busy(const struct node *n)

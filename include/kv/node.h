@@ -73,4 +73,7 @@ bool node_free_some(struct node *n);
 /* True if the node has more work right now, so that the event loop must not sleep. */
 bool node_is_busy(const struct node *n);
 
+/* For a node that stops: discards a script that has not ended, with all its writes. */
+void node_abandon_script(struct node *n);
+
 #endif

@@ -46,10 +46,11 @@ static void blocked_run_again(struct blocked *b, struct reply *reply)
                                 .database = b->database,
                                 .served = b->served,
                                 .reply = reply};
+    replica_begin(call.replica);
     /* The node's state, or the rights of the user, may have changed. */
     if (command_may_run(&call))
         call.command->run(&call);
-    b->job.written = call.written;
+    b->job.written = replica_commit(call.replica);
 }
 
 static void blocked_answer(const struct job *j, struct reply *reply)

@@ -43,15 +43,26 @@ static void end_if_done(struct session *s, struct moment now)
     session_note_failure(s);
 }
 
+/* Jobs that take over their connection send or write data. */
+static bool must_wait(struct session *s)
+{
+    if (!replica_is_paused(s->clients->replica) || s->job->kind->read == NULL)
+        return false;
+    s->job->reads = false;
+    return true;
+}
+
 void job_step(struct session *s, struct moment now)
 {
+    if (must_wait(s))
+        return;
     s->job->kind->step(s->job, s, now);
     end_if_done(s, now);
 }
 
 size_t job_read(struct session *s, struct moment now, struct bytes from)
 {
-    if (s->job->kind->read == NULL)
+    if (s->job->kind->read == NULL || must_wait(s))
         return 0;
     size_t taken = s->job->kind->read(s->job, s, now, from);
     end_if_done(s, now);
@@ -66,11 +77,8 @@ void job_answer(struct session *s, struct moment now)
     struct reply reply = {.out = out, .form = j->form, .counts = &s->clients->errors};
     struct command_wait wait = {.wanted = false};
     j->kind->answer(j, &reply);
-    if (j->written != 0) {
-        s->last_write = j->written;
-        s->owed_bytes = session_unsent_bytes(s);
+    if (j->written != 0)
         session_promise(s, j->written, &wait);
-    }
     if (j->silent) {
         buffer_truncate(out, before);
         wait.wanted = false;

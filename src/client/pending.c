@@ -149,11 +149,13 @@ void session_close_pending(struct session *s)
 
 /* --- new replies ----------------------------------------------------------------------------- */
 
-void session_promise(const struct session *s, uint64_t written, struct command_wait *wait)
+void session_promise(struct session *s, uint64_t written, struct command_wait *wait)
 {
     const struct replica *r = s->clients->replica;
     uint32_t peers = r->config.min_acks;
     bool synced = !replica_is_durable(r, written);
+    s->last_write = written;
+    s->owed_bytes = session_unsent_bytes(s);
     if (peers > 0 || synced)
         *wait = (struct command_wait){.wanted = true,
                                       .stamp = written,

@@ -76,15 +76,14 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     reply.returns = s->line_returns;
     begin_reply(s);
     s->last_command = command;
+    replica_begin(call.replica);
     if (s->transaction != NULL && transaction_takes(&call))
         queue_call(&call);
     else
         command_run(&call);
-    if (call.written != 0) {
-        s->last_write = call.written;
-        s->owed_bytes = session_unsent_bytes(s);
-        session_promise(s, call.written, &call.wait);
-    }
+    uint64_t written = replica_commit(call.replica);
+    if (written != 0)
+        session_promise(s, written, &call.wait);
     s->closing = s->closing || call.quit;
     bool silent = end_reply(s);
     if (silent) {

@@ -74,8 +74,8 @@ static inline struct buffer *session_reply_buffer(struct session *s)
 {
     return session_has_pending(s) ? &s->pending_text : &s->out;
 }
-/* Makes the reply to a write with this stamp wait for what the options demand. */
-void session_promise(const struct session *s, uint64_t written, struct command_wait *wait);
+/* Notes a request's last write, and makes its reply wait for what the options demand. */
+void session_promise(struct session *s, uint64_t written, struct command_wait *wait);
 /* Call this after adding a reply to session_reply_buffer. Keeps the reply pending if `wait` or the
  * order requires it. before: the size of the buffer before the reply. */
 void session_settle(struct session *s, struct moment now, size_t before,

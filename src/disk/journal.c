@@ -1,4 +1,5 @@
-/* Appends records and marks to the segments of the journal, and syncs them. */
+/* Appends records and marks to the segments of the journal, and syncs them. A batch consists of whole requests, and ends
+ * with a mark. */
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
@@ -147,6 +148,12 @@ struct changes {
     struct vector vector, dropped;
 };
 
+/* Returns the size of the records that are to be written, if the batch has no mark yet. */
+static size_t ready_bytes(const struct storage *s)
+{
+    return buffer_size(&s->outbox->batch) - s->outbox->withheld_bytes;
+}
+
 /* The mark of a shift contains the vectors from after the shift. */
 static int shift_changes(const struct storage *s, struct changes *c)
 {
@@ -165,7 +172,7 @@ static int append_mark(struct storage *s, struct changes *c)
     const struct replica *replica = s->replica;
     struct stamp_shift shift = s->shift.by != 0 ? s->shift : replica->clock.due;
     struct mark mark = {.type = shift.by != 0 ? MARK_SHIFT : MARK_VECTOR,
-                        .position = storage_end_of(&s->current) + buffer_size(&s->outbox->batch),
+                        .position = storage_end_of(&s->current) + ready_bytes(s),
                         .synced = s->synced,
                         .unconfirmed_stamp = stamp_shifted(&s->shift, replica->unconfirmed_stamp),
                         .shift = shift,
@@ -192,17 +199,14 @@ static int append_mark(struct storage *s, struct changes *c)
 
 static void batch_written(struct storage *s, const struct changes *c, struct moment now)
 {
-    s->current.bytes += buffer_size(&s->outbox->batch);
     if (s->outbox->records > 0)
         s->records_end = storage_end_of(&s->current);
     else if (s->synced >= s->records_end)
         s->records_end = 0;
     s->records += s->outbox->records;
     s->outbox->records = 0;
-    if (s->outbox->batch.capacity > BATCH_BYTES_KEPT)
+    if (buffer_size(&s->outbox->batch) == 0 && s->outbox->batch.capacity > BATCH_BYTES_KEPT)
         buffer_close(&s->outbox->batch);
-    else
-        buffer_truncate(&s->outbox->batch, 0);
     CHECK(vector_merge(&s->marked, &c->vector) == 0); /* append_mark() reserved memory */
     CHECK(vector_merge(&s->marked_dropped, &c->dropped) == 0);
     s->stamp_written = s->replica->last_write;
@@ -210,17 +214,28 @@ static void batch_written(struct storage *s, const struct changes *c, struct mom
     s->marked_due = s->replica->clock.due.by != 0;
 }
 
-/* For lost.c. offset: of the mark in the batch that was just written. */
-static void note_mark(struct storage *s, size_t offset)
+/* For lost.c. mark: was just written, and ends the segment. */
+static void note_mark(struct storage *s, struct bytes mark)
 {
-    struct bytes batch = buffer_bytes(&s->outbox->batch);
     struct storage_sample *m = &s->lost.written;
     *m = (struct storage_sample){.number = s->current.number,
-                                 .offset = s->current.bytes + offset,
-                                 .end = s->current.bytes + batch.size};
-    memcpy(&m->bytes, batch.data + offset, sizeof m->bytes);
+                                 .offset = s->current.bytes - mark.size,
+                                 .end = s->current.bytes};
+    memcpy(&m->bytes, mark.data, sizeof m->bytes);
     if (s->lost.first.number != m->number)
         s->lost.first = *m;
+}
+
+/* Writes the ready records, and the mark at the end of the batch. Withheld records may lie between them. */
+static int write_marked(struct storage *s, size_t ready, struct bytes mark)
+{
+    struct bytes batch = buffer_bytes(&s->outbox->batch);
+    if (s->outbox->withheld_bytes == 0)
+        return storage_write_all(s, s->current.file, s->current.bytes, batch);
+    int error =
+        storage_write_all(s, s->current.file, s->current.bytes, bytes_of(batch.data, ready));
+    return error != 0 ? error
+                      : storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
 }
 
 static int write_batch(struct storage *s, struct moment now)
@@ -232,19 +247,23 @@ static int write_batch(struct storage *s, struct moment now)
     }
     CHECK(s->current.file != NULL);
     struct changes c;
-    size_t records_bytes = buffer_size(&s->outbox->batch);
+    struct buffer *batch = &s->outbox->batch;
+    size_t records_bytes = buffer_size(batch), ready = ready_bytes(s);
     vector_init(&c.vector, s->allocator);
     vector_init(&c.dropped, s->allocator);
     int error = append_mark(s, &c);
+    struct bytes mark = bytes_after(buffer_bytes(batch), records_bytes);
     if (error == 0)
-        error = storage_write_all(s, s->current.file, s->current.bytes,
-                                  buffer_bytes(&s->outbox->batch));
+        error = write_marked(s, ready, mark);
     if (error == 0) {
-        note_mark(s, records_bytes);
+        s->current.bytes += ready + mark.size;
+        note_mark(s, mark);
+    }
+    buffer_truncate(batch, records_bytes); /* the next try makes a new mark */
+    if (error == 0) {
+        buffer_consume(batch, ready);
         batch_written(s, &c, now);
-    } else {
-        /* The next try makes a new mark. If truncating fails, it overwrites the old part. */
-        buffer_truncate(&s->outbox->batch, records_bytes);
+    } else { /* if this fails, the next try overwrites the old part */
         (void)s->disk->truncate(s->disk, s->current.file, s->current.bytes);
     }
     vector_close(&c.vector);

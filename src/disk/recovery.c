@@ -2,7 +2,8 @@
  *
  * The newest snapshot and the segments after it are merged in order, up to the first damage. The
  * rest is only searched for marks, which say how far the journal was synced. Damage at or after
- * this position is a torn tail, which the node was writing when the machine stopped. It is cut off.
+ * this position is a torn tail, which the node was writing when the machine stopped. It is cut off
+ * at the last mark, so that no half of a request stays.
  * Other damage means that synced data is missing, and it is unknown which. Then all intact records
  * are merged, but the vector starts empty, so that peers send everything and compare. Unless
  * --salvage is set, the node serves no clients until a peer has done this: it could return deleted
@@ -29,7 +30,7 @@ void storage_recover_init(struct storage *s)
     vector_init(&r->scratch_vector, s->allocator);
     vector_init(&r->scratch_dropped, s->allocator);
     vector_init(&r->dropped_all, s->allocator);
-    vector_init(&r->unmarked, s->allocator);
+    buffer_init(&r->batch, s->allocator);
 }
 
 void storage_recover_close(struct storage *s)
@@ -41,7 +42,6 @@ void storage_recover_close(struct storage *s)
     vector_close(&r->scratch_vector);
     vector_close(&r->scratch_dropped);
     vector_close(&r->dropped_all);
-    vector_close(&r->unmarked);
 }
 
 /* --- which files, in which order ----------------------------------------------------------- */
@@ -218,14 +218,12 @@ static int restore_node(struct storage *s)
                    s->outbox->unlisted_stamp > r->stamp_max ? s->outbox->unlisted_stamp
                                                             : r->stamp_max,
                    &r->due);
-    uint64_t unmarked = vector_greatest(&r->unmarked, UINT64_MAX);
-    replica->unconfirmed_stamp = r->unconfirmed_stamp > unmarked ? r->unconfirmed_stamp : unmarked;
+    replica->unconfirmed_stamp = r->unconfirmed_stamp;
     bool healed = format3_heal_dropped(s);
     if (trusted && r->share_run != 0)
         replica_continue(replica, r->share_run);
     if (replica_restore(replica, trusted ? &r->vector : &none,
-                        trusted ? &r->dropped : &r->dropped_all) != 0 ||
-        vector_merge(&replica->dropped, &r->unmarked) != 0)
+                        trusted ? &r->dropped : &r->dropped_all) != 0)
         return recovery_out_of_memory(s);
     replica->refilling = !trusted && !s->config.salvage;
     s->snapshot.wanted = !trusted || healed;
@@ -274,6 +272,8 @@ static int recovery_judge(struct storage *s)
         r->torn = r->damaged_position >= r->synced;
         if (!r->torn)
             return distrust(s);
+        r->damaged_offset -= r->damaged_batch_bytes;
+        r->damaged_position -= r->damaged_batch_bytes;
     }
     if (r->torn && (!s->config.read_only || s->config.repair_tail))
         tell_torn(s);

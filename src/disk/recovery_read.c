@@ -8,6 +8,8 @@
 
 #include <errno.h>
 
+#define CUT_SHORT "an entry that is cut short, or missing"
+
 /* --- files --------------------------------------------------------------------------------- */
 
 void recovery_close_file(struct storage *s)
@@ -15,6 +17,7 @@ void recovery_close_file(struct storage *s)
     struct recovery *r = &s->recovery;
     storage_close_file(s, &r->file);
     buffer_close(&r->in);
+    buffer_close(&r->batch);
 }
 
 static void next_file(struct storage *s)
@@ -43,6 +46,8 @@ void recovery_note_damage(struct storage *s, uint64_t offset, uint64_t position,
         r->damaged_index = r->index;
         r->damaged_offset = offset;
         r->damaged_position = position;
+        r->damaged_batch_bytes = buffer_size(&r->batch);
+        buffer_close(&r->batch);
         r->damage = what;
         r->pass = RECOVERY_SURVEY;
         if (f->kind == STORAGE_SNAPSHOT)
@@ -116,22 +121,45 @@ static int64_t next_entry(struct storage *s, struct segment_entry *e)
 
 /* --- entries ------------------------------------------------------------------------------- */
 
-static int recovery_read_take_record(struct storage *s, const struct record *rec)
+static int merge_record(struct storage *s, const struct record *rec)
 {
     struct recovery *r = &s->recovery;
-    r->file_records++;
-    if (r->pass == RECOVERY_SURVEY)
-        return 0;
     r->records++;
     outbox_note(s->outbox, rec->stamp);
     r->version = r->header.version;
     int error = r->version == 3 ? format3_make_way(s, rec) : 0;
-    if (error == 0)
-        error = replica_restore_record(s->replica, rec);
-    /* The mark that notes the drop in the dropped vector may be cut off. */
-    if (error == 0 && rec->drop && vector_covers(&r->vector, rec->origin, rec->stamp))
-        error = vector_advance(&r->unmarked, rec->origin, rec->stamp);
-    return error == 0 ? 0 : recovery_out_of_memory(s);
+    return error != 0 ? error : replica_restore_record(s->replica, rec);
+}
+
+static int merge_batch(struct storage *s)
+{
+    struct buffer *batch = &s->recovery.batch;
+    struct bytes keys[STORE_PREFETCH_MAX];
+    struct record rec;
+    int error = 0;
+    for (size_t ahead = 0; buffer_size(batch) > 0 && error == 0; ahead--) {
+        if (ahead == 0) {
+            ahead = record_keys(buffer_bytes(batch), keys, STORE_PREFETCH_MAX);
+            store_prefetch(s->replica->store, 0, keys, NULL, ahead);
+        }
+        int64_t size = record_read(&rec, buffer_bytes(batch));
+        error = merge_record(s, &rec);
+        buffer_consume(batch, (size_t)size);
+    }
+    return error;
+}
+
+/* A record of the journal waits for the mark that ends its batch. */
+static int recovery_read_take_record(struct storage *s, const struct record *rec, size_t size)
+{
+    struct recovery *r = &s->recovery;
+    int error = 0;
+    r->file_records++;
+    if (r->pass == RECOVERY_LOAD && r->header.kind == SEGMENT_JOURNAL)
+        buffer_append(&r->batch, bytes_of(buffer_bytes(&r->in).data, size));
+    else if (r->pass != RECOVERY_SURVEY)
+        error = merge_record(s, rec);
+    return error == 0 && !buffer_failed(&r->batch) ? 0 : recovery_out_of_memory(s);
 }
 
 static int take_vectors(struct storage *s, const struct mark *m)
@@ -141,8 +169,6 @@ static int take_vectors(struct storage *s, const struct mark *m)
     if (error == 0)
         error = vector_merge(&r->dropped_all, &r->scratch_dropped);
     bool trusted = r->pass == RECOVERY_LOAD;
-    if (trusted && !mark_ends(m->type))
-        vector_lower(&r->unmarked, 0, 0);
     if (error == 0 && trusted)
         error = vector_merge(&r->vector, &r->scratch_vector);
     if (error == 0 && trusted)
@@ -219,7 +245,9 @@ static int recovery_read_take_mark(struct storage *s, const struct mark *m, size
         search_on(s, "records are missing");
         return 0;
     }
-    int error = fits ? recovery_read_take_shift(s, m) : 0;
+    int error = merge_batch(s);
+    if (error == 0 && fits)
+        error = recovery_read_take_shift(s, m);
     if (error == 0 && fits)
         error = take_vectors(s, m);
     if (error == -EBADMSG) {
@@ -240,18 +268,14 @@ static int recovery_read_take_mark(struct storage *s, const struct mark *m, size
 static int at_end(struct storage *s)
 {
     struct recovery *r = &s->recovery;
-    if (r->header.kind != SEGMENT_JOURNAL)
+    if (r->header.kind != SEGMENT_JOURNAL) {
         search_on(s, "the file ends before its end mark");
-    else
-        recovery_expect_zeros(r);
+        return 0;
+    }
+    if (buffer_size(&r->batch) > 0)
+        recovery_note_damage(s, r->offset, position_at(r, r->offset), CUT_SHORT);
+    recovery_expect_zeros(r);
     return 0;
-}
-
-static void recovery_read_look_ahead(struct storage *s)
-{
-    struct bytes keys[STORE_PREFETCH_MAX];
-    size_t count = segment_keys(buffer_bytes(&s->recovery.in), keys, STORE_PREFETCH_MAX);
-    store_prefetch(s->replica->store, 0, keys, NULL, count);
 }
 
 int recovery_read_entries(struct storage *s)
@@ -262,9 +286,6 @@ int recovery_read_entries(struct storage *s)
     while (r->stage == RECOVERY_ENTRIES && r->offset < until && r->file_records < records_until) {
         struct segment_entry e;
         int error = 0;
-        /* Snapshots are sorted by partition, so the caches already contain what merging reads. */
-        if (r->header.kind == SEGMENT_JOURNAL && r->file_records % STORE_PREFETCH_MAX == 0)
-            recovery_read_look_ahead(s);
         int64_t size = next_entry(s, &e);
         if (size == -EBADMSG) {
             search_on(s, "a damaged entry");
@@ -277,7 +298,7 @@ int recovery_read_entries(struct storage *s)
         } else if (e.kind == ENTRY_MARK) {
             error = recovery_read_take_mark(s, &e.mark, (size_t)size);
         } else {
-            error = recovery_read_take_record(s, &e.record);
+            error = recovery_read_take_record(s, &e.record, (size_t)size);
             recovery_consume(r, (size_t)size);
         }
         if (error != 0)
@@ -290,7 +311,7 @@ static void something_follows(struct storage *s, uint64_t end)
 {
     struct recovery *r = &s->recovery;
     if (r->suspected == NULL)
-        recovery_note_damage(s, end, position_at(r, end), "an entry that is cut short, or missing");
+        recovery_note_damage(s, end, position_at(r, end), CUT_SHORT);
     else
         recovery_note_damage(s, 0, r->expected, r->suspected);
     r->suspected = NULL; /* the segment was used */

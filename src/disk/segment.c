@@ -147,21 +147,6 @@ int64_t segment_entry_claims(struct bytes from)
     return from.size < RECORD_HEADER_BYTES ? 0 : (int64_t)record_size_at(at);
 }
 
-size_t segment_keys(struct bytes from, struct bytes *keys, size_t max)
-{
-    size_t count = 0;
-    while (count < max) {
-        int64_t size = segment_entry_claims(from);
-        if (size <= 0 || (uint64_t)size > from.size)
-            break;
-        /* Neither zeros nor a mark: this is a record with a valid header. */
-        if (size > (int64_t)SEGMENT_PREFIX_BYTES && from.data[MARK_AT_FLAGS] != MARK_FLAGS)
-            keys[count++] = record_key_at(from.data);
-        from = bytes_after(from, (size_t)size);
-    }
-    return count;
-}
-
 /* Decodes the shift and removes it from m->vectors. False if it is malformed. */
 static bool segment_take_shift(struct mark *m)
 {

@@ -72,7 +72,6 @@ static void snapshot_create(struct storage *s)
     storage_file_name(STORAGE_SNAPSHOT, p->number, name);
     snprintf(temporary_name, sizeof temporary_name, "%.100s.tmp", name);
     p->commands = s->replica->counters.commands;
-    p->tombstones_dropped = s->replica->counters.tombstones_dropped;
     p->journal_end = storage_end_of(&s->current);
     dump_file_create(&p->dump, s->replica, &header, name, temporary_name);
 }
@@ -112,18 +111,15 @@ static void snapshot_begin(struct storage *s, struct moment now)
     snapshot_create(s);
 }
 
-/* If a tombstone was dropped during the walk, perhaps only the journal has the tombstone and the
- * record that it had beaten. So the journal must be synced before the snapshot counts. */
+/* The walk has found halves of requests, and only the journal has the rest. So the journal must be synced before the
+ * snapshot counts. */
 static void await_journal(struct storage *s, struct moment now)
 {
-    struct storage_snapshot *p = &s->snapshot;
-    bool needed = s->replica->counters.tombstones_dropped != p->tombstones_dropped;
-    int error = needed ? storage_write(s, now) : 0;
-    if (error != 0) {
+    int error = storage_write(s, now);
+    if (error != 0)
         snapshot_abandon(s, error, now);
-        return;
-    }
-    p->journal_needed = needed ? storage_end_of(&s->current) : 0;
+    else
+        s->snapshot.journal_needed = storage_end_of(&s->current);
 }
 
 static void publish_when_synced(struct storage *s, struct moment now)
@@ -286,10 +282,21 @@ void storage_snapshot_tick(struct storage *s, struct moment now)
         p->wanted = true;
 }
 
+/* The walk waits for a paused request. A node that stops does not. */
+static void snapshot_wait(struct storage *s)
+{
+    struct storage_snapshot *p = &s->snapshot;
+    p->wanted = p->wanted && !s->stopping;
+    if (s->stopping && p->dump.stage == DUMP_FILE_WRITING)
+        dump_file_abandon(&p->dump);
+}
+
 void storage_snapshot_step(struct storage *s, struct moment now)
 {
     struct storage_snapshot *p = &s->snapshot;
-    if (p->dump.stage == DUMP_FILE_WRITING) {
+    if (replica_is_paused(s->replica) && p->dump.stage != DUMP_FILE_WRITTEN && !p->cleaning) {
+        snapshot_wait(s);
+    } else if (p->dump.stage == DUMP_FILE_WRITING) {
         write_slice(s, now);
     } else if (p->dump.stage == DUMP_FILE_WRITTEN) {
         publish_when_synced(s, now);

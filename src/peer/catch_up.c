@@ -6,18 +6,6 @@
 
 #include "kv/base/check.h"
 
-/* Returns the link that brings this origin's own stream, without a gap before it, or NULL. */
-static const struct link *stream_of(const struct mesh *mesh, uint64_t origin)
-{
-    list_for_each (item, &mesh->links) {
-        const struct link *l = container_of(item, struct link, all);
-        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
-            !l->gap_open)
-            return l;
-    }
-    return NULL;
-}
-
 /* Returns true if the sender's backlog closes the whole gap. It does not if the sender has records
  * of other origins that are missing here: one of them may have deleted a record that is in the
  * backlog. After damage to this node's disk, everything must be compared. */
@@ -29,7 +17,7 @@ static bool stream_suffices(const struct link *l)
     for (uint32_t i = 0; i < l->vector.count; i++) {
         const struct vector_entry *e = &l->vector.entries[i];
         if (e->origin != l->origin && !vector_covers(&l->replica->vector, e->origin, e->stamp) &&
-            stream_of(mesh, e->origin) == NULL)
+            link_stream_of(mesh, e->origin) == NULL)
             return false;
     }
     return true;
@@ -75,10 +63,11 @@ static bool still_ahead(const struct link *l)
     for (uint32_t i = 0; i < l->ahead_theirs.count; i++) {
         const struct vector_entry *e = &l->ahead_theirs.entries[i];
         uint64_t now_here = vector_get(&l->replica->vector, e->origin);
-        const struct link *stream = stream_of(mesh, e->origin);
+        const struct link *stream = link_stream_of(mesh, e->origin);
         /* An incomplete frame counts, too: on a slow link, a large one takes long. */
-        bool moves = stream != NULL && (now_here > vector_get(&l->ahead_ours, e->origin) ||
-                                        buffer_size(&stream->in) > 0);
+        bool moves =
+            stream != NULL && (now_here > vector_get(&l->ahead_ours, e->origin) ||
+                               buffer_size(&stream->in) + buffer_size(&stream->unfinished) > 0);
         if (now_here < e->stamp && !moves)
             return true;
     }
@@ -135,6 +124,8 @@ static bool receives(const struct link *l)
 
 void catch_up(struct mesh *mesh, struct moment now)
 {
+    if (replica_is_paused(mesh->replica))
+        return;
     list_for_each (item, &mesh->links) {
         struct link *l = container_of(item, struct link, all);
         if (receives(l))

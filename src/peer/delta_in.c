@@ -264,6 +264,9 @@ void link_on_delta_mark(struct link *l, struct moment now, struct frame_reader *
     d->partitions = l->replica->claim.end = partitions;
     if (buffer_failed(&d->seen)) {
         link_fail(l, "out of memory");
+    } else if (from < d->skipped_end) {
+        l->replica->claim.first = partitions;
+        delta_in_end_partition(d);
     } else if (d->checked || listed != 0) {
         d->compare_next = from;
         d->compare_until = partitions;
@@ -308,7 +311,7 @@ void link_on_delta_parts(struct link *l, struct moment now, struct frame_reader 
         payload->failed = true;
     } else if (buffer_failed(&d->seen) || buffer_failed(&d->done)) {
         link_fail(l, "out of memory");
-    } else if (from < to && (d->checked || listed != 0)) {
+    } else if (from < to && partition >= d->skipped_end && (d->checked || listed != 0)) {
         compare_sort(l, d->kept);
         store_cursor_open_parts(&d->compare_cursor, l->replica->store, (uint8_t)database, key,
                                 from);

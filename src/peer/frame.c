@@ -22,7 +22,8 @@ static size_t guarded_bytes(enum frame_type type, size_t payload_bytes)
 {
     if (type == FRAME_DELTA_RECORDS)
         return 0;
-    if (type == FRAME_RECORDS && payload_bytes > FRAME_RECORDS_PREFIX_BYTES)
+    if ((type == FRAME_RECORDS || type == FRAME_RECORDS_UNFINISHED) &&
+        payload_bytes > FRAME_RECORDS_PREFIX_BYTES)
         return FRAME_RECORDS_PREFIX_BYTES;
     return payload_bytes;
 }

@@ -11,8 +11,15 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define IN(state)        (1u << (state))
-#define VECTOR_BYTES_MAX (4u + 16u * VECTOR_ORIGINS_MAX)
+#define IN(state)         (1u << (state))
+#define VECTOR_BYTES_MAX  (4u + 16u * VECTOR_ORIGINS_MAX)
+#define RECORDS_BYTES_MAX (FRAME_RECORDS_PREFIX_BYTES + LINK_FRAME_BYTES + RECORD_BYTES_MAX)
+
+/* The frames that change the store, or ask for what is in it. They wait while a request is paused. */
+#define NEED_STORE                                                                                 \
+    (IN(FRAME_RECORDS) | IN(FRAME_DELTA_REQUEST) | IN(FRAME_DELTA_RECORDS) |                       \
+     IN(FRAME_DELTA_MARK) | IN(FRAME_DELTA_PARTS) | IN(FRAME_DELTA_END) |                          \
+     IN(FRAME_DIGESTS_WANTED))
 
 /* Which end accepts which frame, in which states, and how large. Any other frame ends the link. */
 struct rule {
@@ -37,8 +44,11 @@ static const struct rule rules[] = {
     {FRAME_MEMBERS, BOTH, LINKED, 2, 64u << 10, link_on_members},
     {FRAME_STREAM, TO_SENDER, IN(LINK_HOLD), 8, 8, link_on_stream},
     {FRAME_GAP, TO_RECEIVER, IN(LINK_LIVE), 8, 8, link_on_gap},
-    {FRAME_RECORDS, TO_RECEIVER, IN(LINK_LIVE), FRAME_RECORDS_PREFIX_BYTES,
-     FRAME_RECORDS_PREFIX_BYTES + LINK_FRAME_BYTES + RECORD_BYTES_MAX, link_on_records},
+    {FRAME_RECORDS, TO_RECEIVER, IN(LINK_LIVE), FRAME_RECORDS_PREFIX_BYTES, RECORDS_BYTES_MAX,
+     link_on_records},
+    {FRAME_RECORDS_UNFINISHED, TO_RECEIVER, IN(LINK_LIVE),
+     FRAME_RECORDS_PREFIX_BYTES + RECORD_HEADER_BYTES, RECORDS_BYTES_MAX,
+     link_on_records_unfinished},
     {FRAME_ACK_WANTED, TO_RECEIVER, LINKED, 0, 0, link_on_ack_wanted},
     {FRAME_DELTA_REQUEST, TO_SENDER, LINKED, 10, 6 + VECTOR_BYTES_MAX + 8 * STORE_PARTITIONS,
      link_on_delta_request},
@@ -99,6 +109,7 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     vector_init(&l->ahead_theirs, allocator);
     vector_init(&l->ahead_ours, allocator);
     buffer_init(&l->messages, allocator);
+    buffer_init(&l->unfinished, allocator);
     topics_init(&l->topics, allocator, mesh->topics.seed);
     list_push_back(&mesh->links, &l->all);
     mesh->replica->has_peers = true;
@@ -203,6 +214,7 @@ void link_close(struct link *l, struct moment now)
     vector_close(&l->ahead_theirs);
     vector_close(&l->ahead_ours);
     buffer_close(&l->messages);
+    buffer_close(&l->unfinished);
     topics_close(&l->topics);
 }
 
@@ -252,7 +264,7 @@ static void handle_frame(struct link *l, struct moment now, const struct rule *r
         link_fail(l, "malformed frame of type %u", (unsigned)rule->type);
 }
 
-/* Handles the first frame. Returns its size, or 0 if it is incomplete or the link has failed. */
+/* Handles the first frame. Returns its size, or 0 if it is incomplete, must wait, or the link has failed. */
 static size_t read_frame(struct link *l, struct moment now, struct bytes from)
 {
     struct frame frame;
@@ -267,6 +279,8 @@ static size_t read_frame(struct link *l, struct moment now, struct bytes from)
     } else if (frame.payload_bytes < rule->payload_min || frame.payload_bytes > rule->payload_max) {
         link_fail(l, "it sent a frame of type %u with %zu bytes; %zu to %zu are allowed",
                   (unsigned)frame.type, frame.payload_bytes, rule->payload_min, rule->payload_max);
+    } else if (replica_is_paused(l->replica) && (IN(frame.type) & NEED_STORE) != 0) {
+        l->waits = true;
     } else {
         size_t size = FRAME_HEADER_BYTES + frame.payload_bytes;
         if (from.size < size)
@@ -315,17 +329,21 @@ void link_read(struct link *l, struct moment now, struct bytes bytes)
 bool link_wants_input(const struct link *l)
 {
     return buffer_size(&l->mesh->arrived) < MESSAGES_ARRIVED_BYTES &&
-           (!delta_in_has_work(l) || buffer_size(&l->in) < LINK_INPUT_BYTES);
+           (!(l->waits || delta_in_has_work(l)) || buffer_size(&l->in) < LINK_INPUT_BYTES);
 }
 
-/* Continues the checks, and then handles the frames that waited for them. */
+/* Continues the checks, and then handles the frames that have waited. */
 static void link_resume(struct link *l)
 {
     l->delta_in.looked_at = 0;
-    if (!delta_in_has_work(l))
+    if (!l->waits && !delta_in_has_work(l))
         return;
     l->heard_mono_ms = l->delta_in.mono_ms = l->now.mono_ms;
-    delta_in_work(l);
+    if (replica_is_paused(l->replica))
+        return;
+    l->waits = false;
+    if (delta_in_has_work(l))
+        delta_in_work(l);
     if (!delta_in_has_work(l) && buffer_size(&l->in) > 0)
         read_frames(l, bytes_of(NULL, 0));
 }
@@ -418,10 +436,9 @@ struct buffer *link_output(struct link *l, struct moment now)
 {
     l->now = now;
     link_check_version(l); /* before any record is sent */
+    link_resume(l);
     if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE))
         link_sender_fill(l);
-    else if (l->role == LINK_RECEIVER)
-        link_resume(l);
     if (buffer_failed(&l->out)) {
         link_fail(l, "out of memory");
         buffer_close(&l->out); /* never send half a frame */
@@ -432,9 +449,9 @@ struct buffer *link_output(struct link *l, struct moment now)
 bool link_is_busy(const struct link *l)
 {
     if (l->role == LINK_RECEIVER)
-        return l->unsent == 0 && delta_in_has_work(l);
+        return l->unsent == 0 && (l->waits || delta_in_has_work(l));
     return l->unsent == 0 &&
-           (l->delta_out.active || link_stream_has_more(l) || buffer_size(&l->messages) > 0);
+           (l->waits || l->delta_out.active || link_stream_has_more(l) || messages_can_step(l));
 }
 
 uint64_t link_queued_bytes(const struct link *l)

@@ -70,13 +70,12 @@ void delta_out_step(struct link *l, uint32_t *entries);
 void delta_out_end(struct link *l);
 
 /* receiver.c */
-link_handler link_on_gap, link_on_records, link_on_ack_wanted, link_on_digest;
+link_handler link_on_gap, link_on_records, link_on_records_unfinished, link_on_ack_wanted,
+    link_on_digest;
+/* Returns the link that brings this origin's own stream, without a gap before it, or NULL. */
+const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin);
 /* Notes that records before the live stream are missing. */
 void link_open_gap(struct link *l);
-/* A part of the sender's stream: all of its writes with after < stamp <= through. */
-struct link_run {
-    uint64_t after, through;
-};
 /* Merges records, which must be in `run` unless it is NULL. Returns false if the link failed. */
 bool link_merge_records(struct link *l, struct moment now, struct bytes from,
                         const struct link_run *run);
@@ -89,8 +88,10 @@ void link_close_gap(struct link *l);
 link_handler link_on_subscribers, link_on_message;
 /* Tells a new link's other end all topics of this node's clients. */
 void messages_begin(struct link *l);
-/* Moves about one frame's worth of waiting messages to the output. Returns false if there are none. */
+/* Moves about one frame's worth of waiting messages to the output, but none before the writes that this node has made
+ * before it. Returns false if there are none. */
 bool messages_step(struct link *l);
+bool messages_can_step(const struct link *l);
 
 /* delta_in.c */
 link_handler link_on_delta_begin, link_on_delta_records, link_on_delta_list, link_on_delta_mark,

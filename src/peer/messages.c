@@ -80,17 +80,36 @@ uint64_t messages_send(struct mesh *mesh, struct moment now, const struct messag
     return clients;
 }
 
+/* True if the peer has got the writes that this node has made before the due messages. */
+static bool messages_may_follow(const struct link *l)
+{
+    if (l->state == LINK_LIVE)
+        return l->reader.after >= l->messages_after && !l->in_request;
+    return vector_get(&l->vector, l->replica->origin) >= l->messages_after;
+}
+
+bool messages_can_step(const struct link *l)
+{
+    return l->messages_due > 0 ? messages_may_follow(l)
+                               : buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica);
+}
+
 bool messages_step(struct link *l)
 {
-    struct bytes from = buffer_bytes(&l->messages);
+    if (l->messages_due == 0 && messages_can_step(l)) {
+        l->messages_due = buffer_size(&l->messages);
+        l->messages_after = l->replica->last_write;
+    }
+    if (!messages_can_step(l))
+        return false;
+    struct bytes from = bytes_of(buffer_bytes(&l->messages).data, l->messages_due);
     struct frame frame;
     size_t size = 0;
     while (size < LINK_FRAME_BYTES && frame_header(bytes_after(from, size), &frame) > 0)
         size += FRAME_HEADER_BYTES + frame.payload_bytes;
-    if (size == 0)
-        return false;
     buffer_append(&l->out, bytes_of(from.data, size));
     buffer_consume(&l->messages, size);
+    l->messages_due -= size;
     if (buffer_size(&l->messages) == 0)
         buffer_close(&l->messages);
     return true;

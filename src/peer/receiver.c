@@ -6,6 +6,17 @@
 
 #include <errno.h>
 
+const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin)
+{
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
+            !l->gap_open)
+            return l;
+    }
+    return NULL;
+}
+
 void link_open_gap(struct link *l)
 {
     CHECK(l->role == LINK_RECEIVER && l->state == LINK_LIVE);
@@ -17,6 +28,7 @@ void link_on_gap(struct link *l, struct moment now, struct frame_reader *payload
 {
     (void)now;
     l->floor = frame_read_u64(payload);
+    buffer_close(&l->unfinished);
     link_open_gap(l);
     /* A delta that was requested, but has not begun, will close this gap, too. One that has begun
      * will not: its vector is older than the gap. */
@@ -43,24 +55,52 @@ void link_fail_merge(struct link *l, int error)
         link_fail(l, "out of memory while merging its records");
 }
 
+/* A scrub brings single records. If a stream is about to bring one with the rest of its request, the scrub leaves it
+ * out, and does not compare its partition. */
+static bool is_left_to_stream(struct link *l, const struct record *rec)
+{
+    struct delta_in *d = &l->delta_in;
+    if (!d->scrub || vector_covers(&l->replica->vector, rec->origin, rec->stamp) ||
+        link_stream_of(l->mesh, rec->origin) == NULL)
+        return false;
+    uint32_t end = rec->flush ? STORE_PARTITIONS : store_partition_in(rec->database, rec->key) + 1;
+    d->skipped_end = end > d->skipped_end ? end : d->skipped_end;
+    return true;
+}
+
+static int merge_record(struct link *l, struct moment now, const struct record *rec, bool of_delta)
+{
+    if (of_delta && is_left_to_stream(l, rec))
+        return 0;
+    int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
+    if (error == 0)
+        error = of_delta && l->delta_in.whole ? replica_repair(l->replica, rec)
+                                              : replica_receive(l->replica, rec);
+    /* Other tombstones are not compared. A queue has millions of them in one partition. */
+    if (error == 0 && of_delta && (!rec->tombstone || rec->expires_ms != 0))
+        note_seen(l, rec);
+    return error;
+}
+
 bool link_merge_records(struct link *l, struct moment now, struct bytes from,
                         const struct link_run *run)
 {
     struct bytes keys[STORE_PREFETCH_MAX];
+    struct outbox *outbox = &l->replica->outbox;
     struct record rec;
-    bool repair = run == NULL && l->delta_in.whole;
     CHECK(run != NULL || l->mesh->delta_source == l); /* a record is of the stream or of a delta */
-    size_t ahead = 0;
-    while (from.size > 0) {
-        if (ahead == 0) {
-            ahead = record_keys(from, keys, STORE_PREFETCH_MAX);
-            store_prefetch(l->replica->store, 0, keys, NULL, ahead);
-        }
-        ahead -= ahead > 0;
-        int64_t size = record_decode(&rec, from);
+    /* Damage or a full disk must not end a request in its middle. */
+    bool intact = record_all_intact(from);
+    int error = outbox->open && from.size > 0 ? outbox_reserve(outbox, from.size) : 0;
+    for (size_t ahead = 0; from.size > 0 && error == 0; ahead--) {
+        int64_t size = intact ? record_read(&rec, from) : -EBADMSG;
         if (size <= 0 || rec.drop) {
             link_fail(l, "a record arrived damaged");
             return false;
+        }
+        if (ahead == 0) {
+            ahead = record_keys(from, keys, STORE_PREFETCH_MAX);
+            store_prefetch(l->replica->store, 0, keys, NULL, ahead);
         }
         if (run != NULL &&
             (rec.origin != l->origin || rec.stamp <= run->after || rec.stamp > run->through)) {
@@ -69,30 +109,53 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
         }
         if (!link_stamp_fits(l, now, rec.stamp))
             return false;
-        int error = rec.kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, &rec) : 0;
-        if (error == 0)
-            error = repair ? replica_repair(l->replica, &rec) : replica_receive(l->replica, &rec);
-        if (error != 0) {
-            link_fail_merge(l, error);
-            return false;
-        }
-        /* Other tombstones are not compared. A queue has millions of them in one partition. */
-        if (run == NULL && (!rec.tombstone || rec.expires_ms != 0))
-            note_seen(l, &rec);
-        from = bytes_of(from.data + size, from.size - (size_t)size);
+        error = merge_record(l, now, &rec, run == NULL);
+        from = bytes_after(from, (size_t)size);
     }
-    return true;
+    if (error != 0)
+        link_fail_merge(l, error);
+    return error == 0;
+}
+
+/* Reads the range of a frame of the stream, and joins it to that of the unfinished records. */
+static bool read_run(struct link *l, struct moment now, struct frame_reader *payload,
+                     struct link_run *run)
+{
+    run->after = frame_read_u64(payload);
+    run->through = frame_read_u64(payload);
+    if (run->through < run->after || run->through > STAMP_MAX)
+        payload->failed = true;
+    if (buffer_size(&l->unfinished) > 0) {
+        payload->failed = payload->failed || run->after != l->unfinished_run.through;
+        run->after = l->unfinished_run.after;
+    }
+    return !payload->failed && link_stamp_fits(l, now, run->through);
+}
+
+static bool keep_unfinished(struct link *l, struct bytes records)
+{
+    buffer_append(&l->unfinished, records);
+    if (buffer_failed(&l->unfinished))
+        link_fail(l, "out of memory");
+    return l->state != LINK_CLOSED;
+}
+
+void link_on_records_unfinished(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct link_run run;
+    if (read_run(l, now, payload, &run) && keep_unfinished(l, payload->rest))
+        l->unfinished_run = run;
 }
 
 void link_on_records(struct link *l, struct moment now, struct frame_reader *payload)
 {
-    struct link_run run = {.after = frame_read_u64(payload), .through = 0};
-    run.through = frame_read_u64(payload);
-    if (run.through < run.after || run.through > STAMP_MAX)
-        payload->failed = true;
-    if (payload->failed || !link_stamp_fits(l, now, run.through) ||
-        !link_merge_records(l, now, payload->rest, &run))
+    struct link_run run;
+    bool finishes = buffer_size(&l->unfinished) > 0;
+    if (!read_run(l, now, payload, &run) || (finishes && !keep_unfinished(l, payload->rest)) ||
+        !link_merge_records(l, now, finishes ? buffer_bytes(&l->unfinished) : payload->rest, &run))
         return;
+    if (finishes)
+        buffer_close(&l->unfinished);
     uint64_t after = run.after, through = run.through;
     if (vector_get(&l->replica->vector, l->origin) >= after) {
         if (vector_advance(&l->replica->vector, l->origin, through) != 0)

@@ -15,6 +15,7 @@ static void send_gap(struct link *l)
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
     frame_end(&l->out, begun, FRAME_GAP);
     l->state = LINK_HOLD;
+    l->in_request = false;
 }
 
 void link_on_stream(struct link *l, struct moment now, struct frame_reader *payload)
@@ -32,24 +33,38 @@ bool link_stream_has_more(const struct link *l)
            l->reader.after < vector_get(&l->replica->vector, l->replica->origin);
 }
 
-/* Sends one RECORDS frame, with the next writes of this node's clients. */
+/* Sends one frame with the next writes of this node's clients. */
 static void send_records(struct link *l)
 {
-    const struct backlog *backlog = &l->replica->backlog;
+    const struct replica *r = l->replica;
+    uint64_t until = vector_get(&r->vector, r->origin);
     size_t begun = frame_begin(&l->out);
-    uint64_t after = l->reader.after;
-    frame_put_u64(&l->out, after);
+    frame_put_u64(&l->out, l->reader.after);
     size_t through_at = buffer_size(&l->out);
     frame_put_u64(&l->out, 0);
-    backlog_read(backlog, &l->reader, LINK_STREAM_FRAME_BYTES, &l->out);
-    /* At the end of the backlog, use this node's own entry in its vector. It is later than the last
-     * record, and says that there are no other writes up to now. */
-    if (!backlog_has_more(backlog, &l->reader))
-        l->reader.after = vector_get(&l->replica->vector, l->replica->origin);
+    enum backlog_stop stop =
+        backlog_read(&r->backlog, &l->reader, until, LINK_STREAM_FRAME_BYTES, &l->out);
+    /* This node's own entry in its vector is later than the last record, and says that there are no
+     * other writes up to now. */
+    if (stop == BACKLOG_ALL_READ)
+        l->reader.after = until;
     if (buffer_failed(&l->out))
         return;
     put_u64(l->out.data + l->out.start + through_at, l->reader.after);
-    frame_end(&l->out, begun, FRAME_RECORDS);
+    l->in_request = stop == BACKLOG_IN_REQUEST && l->member->format > 3;
+    frame_end(&l->out, begun, l->in_request ? FRAME_RECORDS_UNFINISHED : FRAME_RECORDS);
+}
+
+void link_end_overflow(struct mesh *mesh)
+{
+    struct backlog *backlog = &mesh->replica->backlog;
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_SENDER && l->state == LINK_LIVE &&
+            l->reader.after < backlog->overflow.last)
+            return;
+    }
+    backlog_end_overflow(backlog);
 }
 
 /* Asks for a confirmation if a client waits for it. Asks for the other writes, too, because the lag
@@ -97,7 +112,7 @@ void link_sender_tick(struct link *l, struct moment now)
     bool due = l->digest_mono_ms == 0 || now.mono_ms - l->digest_mono_ms >= LINK_DIGEST_MS;
     /* During a delta the digests would differ anyway; send_end() makes them due. */
     if (due && l->state == LINK_LIVE && !l->delta_out.active &&
-        !store_is_removing(l->replica->store))
+        !store_is_removing(l->replica->store) && !replica_is_paused(l->replica))
         send_digest(l, now);
 }
 
@@ -112,7 +127,8 @@ void link_sender_fill(struct link *l)
     while (more && has_room(l) && l->state != LINK_CLOSED) {
         more = stream_step(l);
         more = messages_step(l) || more;
-        if (l->delta_out.active && entries < LINK_TURN_ENTRIES && has_room(l)) {
+        if (l->delta_out.active && entries < LINK_TURN_ENTRIES && has_room(l) &&
+            !replica_is_paused(l->replica)) {
             delta_out_step(l, &entries);
             more = true;
         }

@@ -108,7 +108,6 @@ static void redis_run(struct scripts *s, struct command_call *call)
     command_run(call);
     run->read_bytes += buffer_size(&s->reply);
     memory_set_limit(s);
-    run->written = call->written != 0 ? call->written : run->written;
 }
 
 /* Runs the command in the arguments, and pushes its reply. True if this is an error. */

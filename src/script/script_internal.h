@@ -44,7 +44,7 @@ struct script_run {
     size_t read_bytes; /* of the replies that it has got */
     size_t data_bytes; /* memory of the data when it began */
     bool wrote; /* it has called a command that writes */
-    uint64_t written; /* stamp of its last write; 0 = none */
+    bool abandoned; /* it never goes on, so that its writes are never committed */
     const char *ended_by; /* why it must end; NULL = it may go on */
     uint32_t calls; /* of commands */
     uint64_t begin_us; /* when the time was first checked; 0 = not yet */

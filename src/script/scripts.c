@@ -171,6 +171,15 @@ static bool scripts_arguments_fit(struct command_call *call, unsigned how)
     return false;
 }
 
+/* Once a script has called a command, the data stands still for it. */
+static void scripts_paused(struct scripts *s)
+{
+    if (s->run.calls > 0 || s->run.wrote)
+        replica_pause(s->clients->replica);
+    else
+        replica_commit(s->clients->replica);
+}
+
 void scripts_run(struct command_call *call, unsigned how)
 {
     struct scripts *s;
@@ -197,8 +206,8 @@ void scripts_run(struct command_call *call, unsigned how)
         bytes_lower(call->words[1], run->sha);
     else
         cache_digest(call->words[1], run->sha);
-    if (fiber_run(s->fiber, scripts_run_all, s))
-        call->written = run->written;
+    if (!fiber_run(s->fiber, scripts_run_all, s))
+        scripts_paused(s);
 }
 
 /* --- after the timeout ----------------------------------------------------------------------- */
@@ -206,20 +215,39 @@ void scripts_run(struct command_call *call, unsigned how)
 void scripts_turn(struct clients *clients, struct moment now)
 {
     struct scripts *s = clients->scripts;
-    if (clients->script_session == NULL)
+    if (clients->script_session == NULL || s->run.abandoned)
         return;
     /* The script's time stands still, but must fit the clock, which may have been set meanwhile. */
     s->run.now.mono_ms = s->run.now.wall_ms - (now.wall_ms - now.mono_ms);
-    if (!fiber_continue(s->fiber))
+    replica_resume(clients->replica);
+    replica_begin(clients->replica);
+    if (!fiber_continue(s->fiber)) {
+        scripts_paused(s);
         return;
+    }
     clients->script_session = NULL;
     struct script_job *j = s->run.job;
     j->scripts = NULL;
-    j->job.written = s->run.written;
+    j->job.written = replica_commit(clients->replica);
     if (j->session == NULL)
         pause_free_job(j);
     else
         session_wake(j->session);
+}
+
+void scripts_abandon(struct clients *clients)
+{
+    if (clients->script_session == NULL)
+        return;
+    struct script_run *run = &clients->scripts->run;
+    if (!run->abandoned)
+        notice_add(&clients->replica->notices, NOTICE_WARN,
+                   "the script %s has not ended; what it has written is discarded", run->sha);
+    run->abandoned = true;
+    if (run->job->session != NULL) {
+        run->job->session->killed = true;
+        session_wake(run->job->session);
+    }
 }
 
 void scripts_kill(struct command_call *call)

@@ -63,6 +63,7 @@ static void server_keep_awake(uv_idle_t *busy)
     (void)busy;
 }
 
+static void begin_stop(struct server *s, const char *cause);
 static void stop_step(struct server *s);
 static void end_loop(struct server *s, int status);
 
@@ -130,6 +131,8 @@ static void server_on_turn(uv_prepare_t *turn)
         uv_idle_start(&s->busy, server_keep_awake);
     else
         uv_idle_stop(&s->busy);
+    if (s->loop.node->clients.shutdown_wanted && !s->loop.stopping)
+        begin_stop(s, "SHUTDOWN");
     if (s->loop.stopping)
         stop_step(s);
     io_send(&s->loop.io); /* what has been added after the replies */
@@ -202,6 +205,7 @@ static void close_handles(struct server *s)
 static void end_loop(struct server *s, int status)
 {
     s->status = status;
+    loop_log_notices(&s->loop);
     close_handles(s);
     /* Do not wait for lookups of host names: they can take long and cannot be cancelled. */
     uv_stop(&s->loop.uv);
@@ -232,8 +236,10 @@ static void stop_step(struct server *s)
         waiting += !c->socket.closing && c->kind == CONN_CLIENT;
     }
     bool owed = waiting > 0 || !drained;
-    if (!owed || overdue)
+    if (!owed || overdue) {
         leave_peers(s);
+        node_abandon_script(s->loop.node);
+    }
     bool stopped = (overdue || !owed) && persistence_stop(&s->persistence);
     if ((!overdue && (owed || !stopped)) || (!stopped && persistence_must_finish(&s->persistence)))
         return;
@@ -246,16 +252,10 @@ static void stop_step(struct server *s)
     end_loop(s, s->persistence.incomplete ? 1 : 0);
 }
 
-static void on_signal(uv_signal_t *handle, int number)
+static void begin_stop(struct server *s, const char *cause)
 {
-    struct server *s = container_of(handle, struct server, signals[number == SIGINT]);
-    if (s->loop.stopping) {
-        log_write(&s->loop.log, LOG_LEVEL_WARN, "second signal: exiting at once");
-        _exit(1);
-    }
     log_write(&s->loop.log, LOG_LEVEL_INFO,
-              "%s: no new connections; stopping once everything owed was sent",
-              number == SIGINT ? "SIGINT" : "SIGTERM");
+              "%s: no new connections; stopping once everything owed was sent", cause);
     systemd_stopping();
     s->loop.stopping = true;
     s->stop_mono_ms = uv_now(&s->loop.uv) + s->loop.options->shutdown_timeout_ms;
@@ -263,6 +263,16 @@ static void on_signal(uv_signal_t *handle, int number)
     list_for_each (dialing, &s->loop.dials) {
         dial_cancel(container_of(dialing, struct dial, all));
     }
+}
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    struct server *s = container_of(handle, struct server, signals[number == SIGINT]);
+    if (s->loop.stopping) {
+        log_write(&s->loop.log, LOG_LEVEL_WARN, "second signal: exiting at once");
+        _exit(1);
+    }
+    begin_stop(s, number == SIGINT ? "SIGINT" : "SIGTERM");
 }
 
 static void on_hangup(uv_signal_t *handle, int number)

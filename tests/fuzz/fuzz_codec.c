@@ -66,7 +66,7 @@ static void decode_entries(struct bytes from, struct allocator *allocator)
     struct bytes keys[16];
     struct segment_entry e;
     int64_t size;
-    size_t count = segment_keys(from, keys, 16);
+    size_t count = record_all_intact(from) ? record_keys(from, keys, 16) : 0;
     for (size_t i = 0; i < count; i++)
         CHECK(keys[i].data >= from.data && keys[i].data + keys[i].size <= from.data + from.size);
     while ((size = segment_entry_decode(&e, from)) > 0) {

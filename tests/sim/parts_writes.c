@@ -121,7 +121,7 @@ void part_writes_read_new(struct sim *s, struct sim_node *n, struct part_writes 
     if (backlog_overtaken(backlog, &n->noted))
         CHECK(backlog_seek(backlog, backlog_floor(backlog), &n->noted));
     buffer_init(&written, &s->plain);
-    backlog_read(backlog, &n->noted, SIZE_MAX, &written);
+    backlog_read(backlog, &n->noted, UINT64_MAX, SIZE_MAX, &written);
     for (struct bytes rest = buffer_bytes(&written); rest.size > 0;) {
         rest = bytes_after(rest, (size_t)record_decode(&rec, rest));
         if (key_of(&rec) <= KEY_ALL)

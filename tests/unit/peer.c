@@ -108,14 +108,27 @@ void peer_hello(struct peer *x, const struct vector *vector, uint64_t floor)
     peer_send(x, FRAME_HELLO);
 }
 
-void peer_records(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
-                  size_t count)
+static void put_run(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
+                    size_t count)
 {
     struct buffer *out = peer_begin(x);
     frame_put_u64(out, after);
     frame_put_u64(out, through);
     put_records(out, records, count);
+}
+
+void peer_records(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
+                  size_t count)
+{
+    put_run(x, after, through, records, count);
     peer_send(x, FRAME_RECORDS);
+}
+
+void peer_unfinished(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
+                     size_t count)
+{
+    put_run(x, after, through, records, count);
+    peer_send(x, FRAME_RECORDS_UNFINISHED);
 }
 
 void peer_delta_records(struct peer *x, const struct record *records, size_t count)

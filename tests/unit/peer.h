@@ -51,6 +51,8 @@ void peer_feed(struct peer *x, struct bytes bytes);
 void peer_hello(struct peer *x, const struct vector *vector, uint64_t floor);
 void peer_records(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
                   size_t count);
+void peer_unfinished(struct peer *x, uint64_t after, uint64_t through, const struct record *records,
+                     size_t count);
 void peer_delta_records(struct peer *x, const struct record *records, size_t count);
 void peer_number(struct peer *x, enum frame_type type, uint64_t number); /* STREAM, GAP */
 /* Asks for everything that the vector does not cover. */

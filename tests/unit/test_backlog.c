@@ -45,7 +45,7 @@ static struct record make(uint64_t stamp, size_t value_bytes)
 static void append(struct fixture *f, uint64_t stamp, size_t value_bytes)
 {
     struct record rec = make(stamp, value_bytes);
-    backlog_append(&f->backlog, &rec);
+    backlog_append(&f->backlog, &rec, 0);
 }
 
 /* Reads all there is; checks that it is the records with stamps first … last, step apart. */
@@ -54,7 +54,7 @@ static void assert_reads(struct fixture *f, struct backlog_reader *reader, uint6
 {
     struct record rec;
     buffer_truncate(&f->out, 0);
-    backlog_read(&f->backlog, reader, SIZE_MAX, &f->out);
+    backlog_read(&f->backlog, reader, UINT64_MAX, SIZE_MAX, &f->out);
     struct bytes rest = buffer_bytes(&f->out);
     for (uint64_t stamp = first; stamp <= last; stamp += step) {
         int64_t size = record_decode(&rec, rest);
@@ -85,10 +85,10 @@ FIXTURE_TEST(backlog_read_stops_after_the_bytes_wanted)
     struct backlog_reader reader = backlog_end(&f->backlog);
     for (uint64_t i = 1; i <= 10; i++)
         append(f, i, 69); /* 100 bytes each */
-    backlog_read(&f->backlog, &reader, 250, &f->out);
+    backlog_read(&f->backlog, &reader, UINT64_MAX, 250, &f->out);
     assert_int_equal(buffer_size(&f->out), 300);
     assert_int_equal(reader.after, 3);
-    backlog_read(&f->backlog, &reader, 1, &f->out);
+    backlog_read(&f->backlog, &reader, UINT64_MAX, 1, &f->out);
     assert_int_equal(buffer_size(&f->out), 400);
     assert_reads(f, &reader, 5, 10, 1);
 }
@@ -99,7 +99,7 @@ FIXTURE_TEST(backlog_read_moves_nothing_without_memory)
     struct backlog_reader reader = backlog_end(&f->backlog), before = reader;
     append(f, 1, 100);
     failing_allocator_arm(&f->allocator, 1);
-    backlog_read(&f->backlog, &reader, SIZE_MAX, &f->out);
+    backlog_read(&f->backlog, &reader, UINT64_MAX, SIZE_MAX, &f->out);
     assert_true(failing_allocator_disarm(&f->allocator));
     assert_true(buffer_failed(&f->out));
     assert_memory_equal(&reader, &before, sizeof reader);
@@ -170,35 +170,34 @@ FIXTURE_TEST(backlog_holds_all_but_a_block_of_its_capacity)
     }
 }
 
-FIXTURE_TEST(backlog_append_of_a_record_larger_than_the_ring_overtakes_everybody)
+FIXTURE_TEST(backlog_keeps_a_record_larger_than_the_ring_until_the_overflow_ends)
 {
     struct fixture *f = *state;
     append(f, 1, 10);
-    struct backlog_reader reader = backlog_end(&f->backlog), fresh;
+    struct backlog_reader reader = backlog_end(&f->backlog), late = reader, fresh;
     append(f, 2, BACKLOG_BYTES_MIN);
-    assert_true(backlog_overtaken(&f->backlog, &reader));
-    assert_int_equal(backlog_floor(&f->backlog), 2);
-    assert_int_equal(backlog_bytes(&f->backlog), 0);
+    append(f, 3, 10);
+    assert_reads(f, &reader, 2, 3, 1);
+    assert_false(backlog_overtaken(&f->backlog, &late));
+    backlog_end_overflow(&f->backlog);
+    assert_true(backlog_overtaken(&f->backlog, &late));
+    assert_false(backlog_overtaken(&f->backlog, &reader));
     assert_false(backlog_seek(&f->backlog, 1, &fresh));
     assert_true(backlog_seek(&f->backlog, 2, &fresh));
-    append(f, 3, 10);
     assert_reads(f, &fresh, 3, 3, 1);
 }
 
-FIXTURE_TEST(backlog_append_takes_a_record_that_just_fills_the_ring)
+FIXTURE_TEST(backlog_without_memory_for_the_overflow_overtakes_everybody)
 {
     struct fixture *f = *state;
-    struct record rec = make(0, 0);
-    size_t whole = BACKLOG_BYTES_MIN - record_bytes(&rec);
-    for (uint64_t stamp = 1; stamp < 10; stamp += 2) {
-        struct backlog_reader reader = backlog_end(&f->backlog);
-        append(f, stamp, whole);
-        assert_int_equal(backlog_bytes(&f->backlog), BACKLOG_BYTES_MIN);
-        assert_true(backlog_seek(&f->backlog, stamp - 1, &reader));
-        assert_reads(f, &reader, stamp, stamp, 1);
-        append(f, stamp + 1, 1);
-        assert_reads(f, &reader, stamp + 1, stamp + 1, 1);
-    }
+    struct backlog_reader reader = backlog_end(&f->backlog);
+    failing_allocator_arm(&f->allocator, 1);
+    append(f, 2, BACKLOG_BYTES_MIN);
+    assert_true(backlog_overtaken(&f->backlog, &reader));
+    assert_int_equal(backlog_floor(&f->backlog), 2);
+    reader = backlog_end(&f->backlog);
+    append(f, 3, BACKLOG_BYTES_MIN);
+    assert_reads(f, &reader, 3, 3, 1);
 }
 
 FIXTURE_TEST(backlog_skip_overtakes_readers_and_moves_the_floor)

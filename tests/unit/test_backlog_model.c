@@ -1,5 +1,5 @@
 /* Compares the backlog with a simple model, a list of all appended records. There are random record
- * sizes, laps, skips and several readers. A reader that is not overtaken must get every record. */
+ * sizes, requests, laps, skips and several readers. A reader that is not overtaken must get every record. */
 #include "failing_allocator.h"
 #include "unit.h"
 
@@ -21,6 +21,9 @@ struct model {
     struct buffer out;
     uint64_t stamps[RECORDS_MAX + 1]; /* ascending, from index 1; stamps[0] is 0 */
     size_t sizes[RECORDS_MAX + 1]; /* of the value; SIZE_MAX for one that was skipped */
+    bool continues[RECORDS_MAX + 1]; /* it belongs to the request of the one before */
+    uint64_t request_bytes; /* of the last request */
+    uint32_t overflows; /* the index of the last record that went to the overflow */
     uint32_t count;
     struct backlog_reader readers[READERS];
     uint32_t seen[READERS]; /* the index of the last record each has read */
@@ -48,6 +51,9 @@ static void append(struct model *m)
     uint32_t i = ++m->count;
     m->stamps[i] = m->stamps[i - 1] + 1 + random_below(&m->random, 3);
     m->sizes[i] = random_size(m);
+    if (random_below(&m->random, 4) == 0)
+        m->request_bytes = 0;
+    m->continues[i] = m->request_bytes > 0;
     if (random_below(&m->random, 300) == 0) {
         m->sizes[i] = SIZE_MAX;
         backlog_skip(&m->backlog, m->stamps[i]);
@@ -57,7 +63,9 @@ static void append(struct model *m)
                          .value = bytes_of(filler + m->stamps[i] % 251, m->sizes[i]),
                          .stamp = m->stamps[i],
                          .origin = 9};
-    backlog_append(&m->backlog, &rec);
+    backlog_append(&m->backlog, &rec, m->request_bytes);
+    m->request_bytes += record_bytes(&rec);
+    m->overflows = m->request_bytes > m->capacity / 2 ? i : m->overflows;
 }
 
 /* The records in `out` are those that follow index `seen`. Returns the index of the last. */
@@ -98,8 +106,13 @@ static void read_some(struct model *m, uint32_t i)
         return;
     }
     assert_int_equal(backlog_has_more(&m->backlog, r), m->seen[i] < m->count);
-    backlog_read(&m->backlog, r, 1 + random_below(&m->random, 300000), &m->out);
+    enum backlog_stop stop =
+        backlog_read(&m->backlog, r, UINT64_MAX, 1 + random_below(&m->random, 300000), &m->out);
+    assert_true(stop != BACKLOG_IN_REQUEST || buffer_size(&m->out) >= BACKLOG_BLOCK_BYTES);
     uint32_t seen = check_output(m, m->seen[i]);
+    assert_int_equal(stop, seen == m->count         ? BACKLOG_ALL_READ
+                           : m->continues[seen + 1] ? BACKLOG_IN_REQUEST
+                                                    : BACKLOG_AFTER_REQUEST);
     assert_true(seen > m->seen[i] || m->seen[i] == m->count);
     m->seen[i] = seen;
     assert_int_equal(r->after, m->stamps[seen]);
@@ -116,7 +129,7 @@ static void seek_everywhere(struct model *m)
         if (!found)
             continue;
         assert_false(backlog_overtaken(&m->backlog, &r));
-        backlog_read(&m->backlog, &r, 1, &m->out);
+        backlog_read(&m->backlog, &r, m->stamps[i < m->count ? i + 1 : i], SIZE_MAX, &m->out);
         assert_int_equal(check_output(m, i), i < m->count ? i + 1 : i);
     }
 }
@@ -127,7 +140,7 @@ static void check_floor(const struct model *m)
 {
     uint64_t pending_text = 0, largest = 0;
     uint32_t i = m->count;
-    for (; i > 0 && m->sizes[i] != SIZE_MAX && m->sizes[i] + 31 <= m->capacity; i--) {
+    for (; i > 0 && m->sizes[i] != SIZE_MAX && i != m->overflows; i--) {
         uint64_t size = m->sizes[i] + 31;
         largest = size > largest ? size : largest;
         if (pending_text + size + 2 * largest + 2 * BACKLOG_BLOCK_BYTES > m->capacity)
@@ -135,7 +148,8 @@ static void check_floor(const struct model *m)
         pending_text += size;
     }
     assert_true(backlog_floor(&m->backlog) <= m->stamps[i]);
-    assert_true(backlog_bytes(&m->backlog) <= m->capacity);
+    assert_true(backlog_bytes(&m->backlog) <=
+                m->capacity + buffer_size(&m->backlog.overflow.records));
 }
 
 static void run(struct model *m)
@@ -170,7 +184,8 @@ TEST(backlog_readers_miss_nothing_unless_they_are_told)
     for (uint64_t round = unit_in_valgrind() ? 1 : unit_rounds(ROUNDS); round > 0; round--) {
         m->capacity = BACKLOG_BYTES_MIN + random_below(&m->random, 3) * 77777;
         assert_int_equal(backlog_init(&m->backlog, &m->allocator.allocator, m->capacity), 0);
-        m->count = 0;
+        m->count = m->overflows = 0;
+        m->request_bytes = 0;
         memset(m->seen, 0, sizeof m->seen);
         run(m);
         backlog_close(&m->backlog);

@@ -51,6 +51,9 @@ static void send_frame(struct peer *x, enum frame_type type)
     case FRAME_RECORDS:
         peer_records(x, 0, 10, &rec, 1);
         break;
+    case FRAME_RECORDS_UNFINISHED:
+        peer_unfinished(x, 0, 10, &rec, 1);
+        break;
     case FRAME_ACK_WANTED:
     case FRAME_DIGESTS_WANTED:
         peer_begin(x);
@@ -106,6 +109,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
         return s == SENDER_HOLD;
     case FRAME_GAP:
     case FRAME_RECORDS:
+    case FRAME_RECORDS_UNFINISHED:
         return receiver && situation_state(s) == LINK_LIVE;
     case FRAME_ACK_WANTED:
     case FRAME_DIGEST:
@@ -168,6 +172,7 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {SENDER_HOLD, FRAME_STREAM, 9},
                  {RECEIVER_LIVE, FRAME_GAP, 9},
                  {RECEIVER_LIVE, FRAME_RECORDS, 600u << 20},
+                 {RECEIVER_LIVE, FRAME_RECORDS_UNFINISHED, 600u << 20},
                  {RECEIVER_LIVE, FRAME_ACK_WANTED, 1},
                  {SENDER_LIVE, FRAME_DELTA_REQUEST, UINT32_MAX},
                  {RECEIVER_DELTA, FRAME_DELTA_BEGIN, UINT32_MAX},

@@ -124,8 +124,9 @@ static uint64_t end_of_drop(const struct memory_file *f)
     return offset;
 }
 
-/* Otherwise no peer would compare, and one that has missed the delete would keep the key. */
-FIXTURE_TEST(journal_notes_a_drop_whose_mark_is_torn_in_the_dropped_vector)
+/* The mark has the dropped vector. Without it, no peer would compare, and one that has missed the delete would keep
+ * the key. */
+FIXTURE_TEST(journal_keeps_the_tombstone_if_the_mark_of_its_drop_is_torn)
 {
     struct stored *t = *state;
     struct record gone = receive_delete(t);
@@ -136,9 +137,7 @@ FIXTURE_TEST(journal_notes_a_drop_whose_mark_is_torn_in_the_dropped_vector)
     struct memory_file *f = stored_file(t, "journal", 1);
     memory_file_cut(f, end_of_drop(f) + SEGMENT_PREFIX_BYTES + 1);
     assert_int_equal(stored_start(t), 0);
-    assert_int_equal(store_tombstone_count(t->node->replica.store), 0);
-    assert_true(vector_covers(&t->node->replica.dropped, gone.origin, gone.stamp));
-    assert_int_equal(t->node->replica.unconfirmed_stamp, gone.stamp);
+    assert_int_equal(store_tombstone_count(t->node->replica.store), 1);
 }
 
 FIXTURE_TEST(journal_gets_no_drop_that_fails_for_lack_of_memory)

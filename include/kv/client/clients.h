@@ -36,6 +36,7 @@ struct clients {
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */
+    bool shutdown_wanted; /* SHUTDOWN: the server stops as after SIGTERM */
     bool reply_waits; /* such a command waits */
     uint64_t largest_bytes; /* of `replies`: the most of one client, if over REPLY_LARGE_BYTES */
     uint64_t spared_bytes; /* of `replies`: no client is disconnected at once for them */

@@ -43,7 +43,6 @@ struct command_call {
     bool whole_reply; /* no --max-reply: its transaction or script may delete what it returns */
     const struct bytes *served; /* a command that has waited runs again: this key has an item */
     struct reply *reply;
-    uint64_t written; /* out: stamp of the last record written, 0 = none */
     struct command_wait wait; /* out: for WAIT and WAITAOF */
     bool quit; /* out: close the connection after all replies are sent */
     bool refused; /* out: a limit or option forbids it: counts as rejected, not as failed */

@@ -1,7 +1,10 @@
 /* The replication backlog: a ring in memory with this node's own recent writes, ordered by stamp.
  *
  * Each link reads from its own position. The ring never waits for a reader: it overwrites its
- * oldest records, and a reader that is overtaken catches up from the store. */
+ * oldest records, and a reader that is overtaken catches up from the store.
+ *
+ * Readers learn where requests end. So that no request overwrites itself, what exceeds half of the ring goes to the
+ * overflow. There is one at a time. */
 #ifndef KV_DATA_BACKLOG_H
 #define KV_DATA_BACKLOG_H
 
@@ -19,6 +22,14 @@ struct backlog_mark {
     uint64_t records; /* number of records appended before the block */
 };
 
+/* The end of a large request. It lies between two positions of the ring. */
+struct backlog_overflow {
+    struct buffer records;
+    uint64_t position; /* of the ring's next record */
+    uint64_t last; /* stamp of its last record; 0 = there is no overflow */
+    uint64_t earlier_bytes; /* of all overflows before it */
+};
+
 struct backlog {
     struct allocator *allocator;
     uint8_t *ring; /* owned, `capacity` bytes; takes physical memory only as it fills */
@@ -32,12 +43,14 @@ struct backlog {
     uint32_t mark_capacity;
     uint32_t mark_first;
     uint32_t mark_count;
+    struct backlog_overflow overflow;
 };
 
 /* The position of a reader that has read all records up to the stamp `after`. */
 struct backlog_reader {
     uint64_t position;
     uint64_t after;
+    uint64_t overflow_bytes; /* counts as backlog_overflow.earlier_bytes does */
 };
 
 /* Returns 0 or -ENOMEM. capacity_bytes: at least BACKLOG_BYTES_MIN. */
@@ -50,12 +63,16 @@ uint64_t backlog_floor(const struct backlog *j);
 /* Returns how many bytes are in use. */
 uint64_t backlog_bytes(const struct backlog *j);
 
-/* Appends a copy of a record. Its stamp must be greater than all earlier ones. If the record is
- * larger than the ring, empties the ring. */
-void backlog_append(struct backlog *j, const struct record *rec);
+/* Appends a copy of a record. Its stamp must be greater than all earlier ones. request_bytes: of the earlier records of
+ * its request. If there is no memory for the overflow, empties the ring. */
+void backlog_append(struct backlog *j, const struct record *rec, uint64_t request_bytes);
 
 /* Appends a copy of a record that is already encoded. */
-void backlog_append_encoded(struct backlog *j, uint64_t stamp, struct bytes encoded);
+void backlog_append_encoded(struct backlog *j, uint64_t stamp, struct bytes encoded,
+                            uint64_t request_bytes);
+
+/* Frees the overflow. Readers that have not read it are overtaken. */
+void backlog_end_overflow(struct backlog *j);
 
 /* Empties the ring, and sets the floor to `stamp`. Every reader is overtaken. */
 void backlog_skip(struct backlog *j, uint64_t stamp);
@@ -77,12 +94,18 @@ bool backlog_overtaken(const struct backlog *j, const struct backlog_reader *rea
 
 static inline bool backlog_has_more(const struct backlog *j, const struct backlog_reader *reader)
 {
-    return reader->position < j->head;
+    return reader->position < j->head || reader->after < j->overflow.last;
 }
 
-/* Copies whole records to `out` until at least bytes_wanted are copied or none are left, and
- * advances the reader. The reader must not be overtaken. */
-void backlog_read(const struct backlog *j, struct backlog_reader *reader, size_t bytes_wanted,
-                  struct buffer *out);
+enum backlog_stop {
+    BACKLOG_ALL_READ, /* up to `until` */
+    BACKLOG_AFTER_REQUEST,
+    BACKLOG_IN_REQUEST
+};
+
+/* Copies records up to the stamp `until` to `out`, and advances the reader, which must not be overtaken. Once it has
+ * copied bytes_wanted, it stops after a request. From BACKLOG_BLOCK_BYTES on, it also stops within one. */
+enum backlog_stop backlog_read(const struct backlog *j, struct backlog_reader *reader,
+                               uint64_t until, size_t bytes_wanted, struct buffer *out);
 
 #endif

@@ -14,7 +14,8 @@ struct outbox {
     bool open; /* the node has a disk */
     bool blocked; /* the disk accepts no writes */
     struct buffer batch; /* encoded records */
-    uint64_t records; /* number of records in the batch */
+    uint64_t records; /* number of records in the batch, without the withheld ones */
+    uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */
 };
@@ -31,6 +32,14 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec);
 
 /* Removes the record that outbox_append() has just returned. */
 void outbox_take_back(struct outbox *o, struct bytes last);
+
+/* Keeps the last records from the journal, instead of those that were withheld so far. */
+static inline void outbox_withhold(struct outbox *o, uint64_t records, uint64_t bytes)
+{
+    o->records = o->records + o->withheld_records - records;
+    o->withheld_records = records;
+    o->withheld_bytes = bytes;
+}
 
 /* Notes a record on the disk that `appended` lacks: from an earlier run, or for lack of memory. */
 static inline void outbox_note(struct outbox *o, uint64_t stamp)

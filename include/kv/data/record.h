@@ -36,6 +36,7 @@
 #define RECORD_KEY_BYTES_MAX   65535u
 #define RECORD_VALUE_BYTES_MAX (512u << 20)
 #define RECORD_HEADER_BYTES    28u
+#define RECORD_AT_FLAGS        10u
 #define RECORD_EXPIRY_BYTES    8u
 #define RECORD_SINCE_BYTES     8u
 #define RECORD_BYTES_MAX                                                                           \
@@ -160,6 +161,12 @@ void record_encode(const struct record *rec, uint8_t *at);
  * size in bytes, 0 if `from` does not contain all of it yet, or -EBADMSG if it is damaged. */
 int64_t record_decode(struct record *rec, struct bytes from);
 
+/* Returns true if `from` consists of whole records whose checksums are right. */
+bool record_all_intact(struct bytes from);
+
+/* Like record_decode(), for records that were checked already: does not verify the checksum again. */
+int64_t record_read(struct record *rec, struct bytes from);
+
 /* Returns the size of an encoded record. Reads only its header, which must be valid. */
 size_t record_size_at(const uint8_t *from);
 
@@ -169,8 +176,8 @@ struct bytes record_key_at(const uint8_t *from);
 /* Returns the stamp of an encoded record. */
 uint64_t record_stamp_at(const uint8_t *from);
 
-/* Finds the keys of up to `max` whole records at the front of `from`, without verifying checksums.
- * The keys are borrowed. Returns how many it has found. */
+/* Finds the keys of up to `max` records at the front of `from`, which were checked already. The keys are borrowed.
+ * Returns how many it has found. */
 size_t record_keys(struct bytes from, struct bytes *keys, size_t max);
 
 #endif

@@ -2,7 +2,10 @@
  *
  * Records enter through replica_write() from clients, replica_receive() from peers, and
  * replica_restore_record() from the disk. Records of clients and peers that win go to the outbox,
- * for the disk. Writes of clients also go to the backlog, for the peers. */
+ * for the disk. Writes of clients also go to the backlog, for the peers.
+ *
+ * The writes between replica_begin() and replica_commit() are one request. The disk and the peers get all of them or
+ * none. Any other write is a request by itself. */
 #ifndef KV_DATA_REPLICA_H
 #define KV_DATA_REPLICA_H
 
@@ -50,6 +53,16 @@ struct claim {
     uint32_t first, end; /* partitions first..end - 1 are complete */
 };
 
+/* The request that runs: a command, a transaction or a script. */
+struct replica_request {
+    bool open;
+    bool paused; /* see replica_pause() */
+    uint64_t written; /* stamp of its last write; 0 = none */
+    uint64_t records, bytes; /* what it has written, encoded */
+    uint64_t first; /* stamp of its first write */
+    uint64_t write_before; /* `last_write` before that */
+};
+
 struct replica {
     struct node_config config;
     uint64_t origin; /* of this run; all its writes get it */
@@ -71,6 +84,7 @@ struct replica {
     uint64_t unconfirmed_stamp; /* greatest stamp of a tombstone dropped unconfirmed */
     struct clock clock; /* makes this node's stamps */
     struct claim claim;
+    struct replica_request request;
     struct list walks; /* of struct walk: snapshots and backups in progress */
     struct awaited awaited; /* keys for which clients wait */
 
@@ -111,6 +125,34 @@ void replica_continue(struct replica *r, uint64_t share_run);
 
 /* Notes that all records covered by `vector` are synced. Returns 0, -ENOMEM or -E2BIG. */
 int replica_synced(struct replica *r, const struct vector *vector);
+
+/* Begins a request. Does nothing while one is paused: no other can write then. */
+static inline void replica_begin(struct replica *r)
+{
+    r->request.open = true;
+}
+
+/* Ends the request, unless it is paused. Returns the stamp of its last write; 0 = none. */
+static inline uint64_t replica_commit(struct replica *r)
+{
+    uint64_t written = r->request.written;
+    if (r->request.paused)
+        return 0;
+    r->request.open = false;
+    r->request.written = r->request.records = r->request.bytes = 0;
+    return written;
+}
+
+/* Lets the event loop run in the middle of a request. Until replica_resume(), the vector, the journal and the stream
+ * end before the request. Nothing else may change the store or pass on what is in it: see replica_is_paused(). */
+void replica_pause(struct replica *r);
+void replica_resume(struct replica *r);
+
+/* True if the store may have half of a request. */
+static inline bool replica_is_paused(const struct replica *r)
+{
+    return r->request.paused;
+}
 
 /* Stamps and merges a client's record, and adds it to the outbox and the backlog. Its bytes must
  * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged. */

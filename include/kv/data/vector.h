@@ -57,6 +57,9 @@ int vector_reserve_merge(struct vector *v, const struct vector *other);
 /* Copies `other` to v. Returns 0, or -ENOMEM with v unchanged. */
 int vector_copy(struct vector *v, const struct vector *other);
 
+/* Lowers the stamp of an origin that the vector contains. */
+void vector_take_back(struct vector *v, uint64_t origin, uint64_t stamp);
+
 /* Replaces stamps above `above` by `to`, which must not be greater. If `to` is 0, removes them. */
 void vector_lower(struct vector *v, uint64_t above, uint64_t to);
 

@@ -36,6 +36,8 @@
  * A *position* counts the bytes of the journal since the data directory was created, headers
  * included, across all segments. In a snapshot or backup, it is the offset in the file.
  *
+ * In a segment, records count only if an intact mark follows them. No mark stands within a request.
+ *
  * The vector of a mark says what the node had merged when it wrote the mark. Recovery takes vectors
  * only from marks, never from records. An end mark completes a file: later bytes do not count.
  *
@@ -120,9 +122,5 @@ int64_t segment_entry_decode(struct segment_entry *e, struct bytes from);
  * caller can read all of it. Returns 0 if `from` is too short (RECORD_HEADER_BYTES always suffice),
  * or -EBADMSG if this cannot be an entry. */
 int64_t segment_entry_claims(struct bytes from);
-
-/* Finds the keys of up to `max` records at the front of `from`, for prefetching. Does not verify
- * checksums, so the keys can be wrong. They are borrowed. Returns how many it has found. */
-size_t segment_keys(struct bytes from, struct bytes *keys, size_t max);
 
 #endif

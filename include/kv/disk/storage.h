@@ -136,7 +136,7 @@ struct recovery {
     struct vector vector, dropped; /* from the marks before any damage */
     struct vector scratch_vector, scratch_dropped;
     struct vector dropped_all; /* from all marks */
-    struct vector unmarked; /* the drops after the last mark */
+    struct buffer batch; /* the records since the last mark: they count only with the next one */
     uint32_t version; /* of the last file that has records */
     uint32_t partition; /* the next one of RECOVERY_DROP */
     uint64_t share_run; /* of the last run, if it has ended in order; else 0 */
@@ -146,7 +146,8 @@ struct recovery {
     /* The first damage. */
     bool damaged, torn; /* torn: it is after everything that was synced */
     uint32_t damaged_index;
-    uint64_t damaged_offset, damaged_position;
+    uint64_t damaged_offset, damaged_position; /* if torn: of the batch in which it is */
+    uint64_t damaged_batch_bytes; /* of this batch, before the damage */
     const char *damage; /* description for messages */
     /* For storage_resume(). */
     bool tidied; /* leftovers of earlier runs were removed */
@@ -170,7 +171,6 @@ struct storage_snapshot {
     /* To see if the node is idle: values at the last step, and when one of them last changed. */
     uint64_t commands, journal_end;
     uint64_t served_mono_ms;
-    uint64_t tombstones_dropped; /* the node's counter when the walk began */
     uint64_t journal_needed; /* publish only after the journal is synced up to this position */
     uint64_t retry_mono_ms; /* no snapshot begins before this time; 0 = no failure */
     struct moment begun;

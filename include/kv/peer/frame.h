@@ -42,9 +42,10 @@ enum frame_type {
     FRAME_DIGEST,
     FRAME_SUBSCRIBERS,
     FRAME_MESSAGE,
-    FRAME_DELTA_PARTS
+    FRAME_DELTA_PARTS,
+    FRAME_RECORDS_UNFINISHED
 };
-#define FRAME_TYPE_LAST FRAME_DELTA_PARTS
+#define FRAME_TYPE_LAST FRAME_RECORDS_UNFINISHED
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

@@ -13,6 +13,7 @@
  *       | DELTA_BEGIN, DELTA_RECORDS…, DELTA_MARK…, |   state LIVE
  *       | DELTA_END                                 |
  *       | RECORDS… -------------------------------> |
+ *       | RECORDS_UNFINISHED…, RECORDS -----------> |   a large request: merged at its end
  *       | GAP ------------------------------------> |   the backlog was too short: back to HOLD
  *       | DIGEST ---------------------------------> |   every 10 s: is the data equal?
  *       | <------------- DELTA_REQUEST for one group |   if not: a scrub
@@ -51,7 +52,7 @@
 /* A RECORDS or DELTA_RECORDS frame takes no further record once it has this size. */
 #define LINK_FRAME_BYTES (64u << 10)
 
-/* This node ends its RECORDS frames sooner, because the receiver merges a whole frame while its clients wait. */
+/* If a request ends, this node ends its RECORDS frames sooner, because the receiver merges a whole frame while its clients wait. */
 #define LINK_STREAM_FRAME_BYTES (4u << 10)
 
 /* Maximum entries that deltas, or checks, read in one turn of the event loop. In a large store,
@@ -141,6 +142,7 @@ struct delta_in {
     uint64_t unconfirmed_stamp; /* the sender's at the end */
     uint64_t covered_stamp; /* partitions without a greater stamp are checked only if listed */
     uint32_t partitions; /* those below this one are complete */
+    uint32_t skipped_end; /* of a scrub: in partitions below, it has left records to the streams */
     uint32_t first, end; /* the requested partitions; `end` is exclusive */
     struct buffer names; /* of the record being deleted: its key, and its part */
     struct buffer
@@ -172,6 +174,11 @@ struct link_scrub {
     uint64_t told[STORE_GROUPS]; /* the sender's digests */
 };
 
+/* A part of the sender's stream: all of its writes with after < stamp <= through. */
+struct link_run {
+    uint64_t after, through;
+};
+
 struct link {
     struct mesh *mesh; /* borrowed, like the replica */
     struct replica *replica;
@@ -192,6 +199,7 @@ struct link {
     struct buffer in; /* an incomplete frame, or frames that wait for checks */
     struct buffer out;
     size_t unsent; /* bytes that the caller took from `out` and has not sent yet */
+    bool waits; /* the next frame needs the store, and a request is paused */
     uint64_t heard_mono_ms;
     uint64_t members_told; /* members.generation last sent */
     bool searches_told; /* whether this node searches, as last sent: join.h */
@@ -202,14 +210,19 @@ struct link {
 
     /* sender */
     struct backlog_reader reader;
+    bool in_request; /* the last frame of the stream was RECORDS_UNFINISHED */
     uint64_t acks_asked; /* the stamp of the last ACK_WANTED */
     uint64_t asked_mono_ms; /* when it was sent; 0 = never */
     struct delta_out delta_out;
     uint64_t digest_mono_ms; /* when digests were last sent; 0 = due now */
     struct buffer messages; /* frames of messages.h that wait for room in `out` */
+    size_t messages_due; /* so many of its bytes may be sent once the stream has reached … */
+    uint64_t messages_after; /* … this stamp */
 
     /* receiver */
     uint64_t floor; /* the sender can stream its writes after this stamp */
+    struct buffer unfinished; /* the records of RECORDS_UNFINISHED frames */
+    struct link_run unfinished_run;
     bool gap_open; /* live, but a delta still has to bring older records */
     uint64_t pending_after, pending_through; /* the streamed range after that gap; 0, 0 = none */
     struct delta_in delta_in; /* valid while mesh->delta_source is this link */
@@ -245,6 +258,9 @@ struct buffer *link_output(struct link *l, struct moment now);
  * does not exist. link_dial_failed(): a node may run there, but this one cannot reach it. */
 void link_dial_failed(struct mesh *mesh, struct address *a, struct moment now, const char *reason);
 void link_dial_refused(struct mesh *mesh, struct address *a, struct moment now, const char *reason);
+
+/* Frees the overflow of the backlog if no link is going to read it. */
+void link_end_overflow(struct mesh *mesh);
 
 /* Ends all links without logging it. The nodes then link again. */
 void link_end_all(struct mesh *mesh);

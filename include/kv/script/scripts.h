@@ -2,8 +2,8 @@
  *
  * Each node has one Lua interpreter, and runs one script at a time. Commands of other clients wait
  * until the script ends. After --script-timeout, the script pauses once per turn of the event loop:
- * peers are served, other clients get BUSY, the node is not ready, and SCRIPT KILL can end the
- * script. */
+ * links stay open, other clients get BUSY, the node is not ready, and SCRIPT KILL or SHUTDOWN NOSAVE
+ * can end the script. Its writes reach the journal and the peers only at its end: replica_pause(). */
 #ifndef KV_SCRIPT_SCRIPTS_H
 #define KV_SCRIPT_SCRIPTS_H
 
@@ -32,6 +32,9 @@ void scripts_flush(struct command_call *call);
 
 /* Ends the script that runs longer than --script-timeout, if it has written nothing. */
 void scripts_kill(struct command_call *call);
+
+/* Never continues the script that has paused, and closes the connection of its client. For a node that stops. */
+void scripts_abandon(struct clients *clients);
 
 /* Continues a script that has paused. Called once per turn. */
 void scripts_turn(struct clients *clients, struct moment now);

@@ -67,10 +67,7 @@ bool copying_next(struct bytes *copy, struct record *rec)
 
 int copying_write(struct command_call *call, struct record *rec)
 {
-    int error = replica_write_copy(call->replica, call->now, rec);
-    if (error == 0)
-        call->written = rec->stamp;
-    return error;
+    return replica_write_copy(call->replica, call->now, rec);
 }
 
 /* --- a key with parts, in steps ------------------------------------------------------------ */
@@ -279,7 +276,6 @@ static void copy_parts(struct command_call *call, const struct destination *to)
         job_begin(call->session, &c->job, &KIND);
         return;
     }
-    call->written = c->job.written;
     copying_reply(&c->job, call->reply);
     copying_free(c);
 }

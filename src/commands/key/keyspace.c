@@ -218,8 +218,6 @@ static bool flush_one(struct command_call *call, uint8_t database)
     if (error != 0)
         reply_error(call->reply, "%s; not everything was deleted",
                     error == -ENOMEM ? "out of memory" : "the disk takes no writes");
-    else
-        call->written = rec.stamp;
     return error == 0;
 }
 

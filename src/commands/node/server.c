@@ -4,6 +4,7 @@
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
+#include "kv/script/scripts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,6 +21,22 @@ static void tell_time(struct command_call *call)
     reply_list(call->reply, 2);
     reply_value_text(call->reply, seconds);
     reply_value_text(call->reply, rest);
+}
+
+/* The journal has all writes anyway. So NOSAVE only matters to a script that does not end. There is no reply. */
+static void shut_down(struct command_call *call)
+{
+    bool discards = call->word_count == 2 && command_word_is(call, 1, "NOSAVE");
+    bool saves =
+        call->word_count == 1 || (call->word_count == 2 && command_word_is(call, 1, "SAVE"));
+    if (!discards && !saves) {
+        reply_error_syntax(call->reply);
+    } else if (saves && call->clients->script_session != NULL) {
+        command_refuse_busy(call);
+    } else {
+        scripts_abandon(call->clients);
+        call->clients->shutdown_wanted = call->quit = true;
+    }
 }
 
 /* There are no functions, but tools that empty a server send this with FLUSHALL. */
@@ -43,6 +60,11 @@ const struct command commands_server[] = {
      .subcommands = subcommands_function},
     {"INFO", command_info, ACCESS_MONITOR, -1, 0, 0, 0, COMMAND_LOADING, 0, "server",
      "[section ...]", "facts and counters of this node, name:value"},
+    {"SHUTDOWN", shut_down, ACCESS_ADMIN, -1, 0, 0, 0,
+     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_BUSY | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0,
+     "server", "[NOSAVE|SAVE]",
+     "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
+     "discarded"},
     {"TIME", tell_time, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_LOADING | COMMAND_FAST, 0, "server", "",
      "this node's clock: Unix seconds, and microseconds"},
     {0},

@@ -136,7 +136,6 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
         reply_error(exec->reply, "out of memory");
         return;
     }
-    call.written = 0;
     call.in_exec = true;
     call.wait = (struct command_wait){.wanted = false};
     struct reply_mark before = reply_mark(exec->reply);
@@ -149,7 +148,6 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
         command_refuse_reply(exec);
         exec->reply->errors_counted = exec->reply->errors;
     }
-    exec->written = call.written != 0 ? call.written : exec->written;
     exec->quit = exec->quit || call.quit;
 }
 

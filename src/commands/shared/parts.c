@@ -11,9 +11,7 @@
 
 static bool parts_written(struct command_call *call, int error)
 {
-    if (error == 0)
-        call->written = call->replica->last_write;
-    else
+    if (error != 0)
         reply_error(call->reply, "out of memory; not everything was written");
     return error == 0;
 }

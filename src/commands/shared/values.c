@@ -174,10 +174,7 @@ static int delete_key(struct command_call *call, struct bytes key)
         return 0;
     rec = (struct record){.key = key, .database = call->database, .tombstone = true};
     int error = replica_write(call->replica, call->now, &rec);
-    if (error != 0)
-        return error;
-    call->written = rec.stamp;
-    return found;
+    return error != 0 ? error : found;
 }
 
 static int put_record(struct command_call *call, struct record *rec)
@@ -185,10 +182,7 @@ static int put_record(struct command_call *call, struct record *rec)
     /* An expired record would take memory and count as a key until it is swept. */
     if (record_expired(rec, call->now.wall_ms))
         return delete_key(call, rec->key) < 0 ? -ENOMEM : 0;
-    int error = replica_write(call->replica, call->now, rec);
-    if (error == 0)
-        call->written = rec->stamp;
-    return error;
+    return replica_write(call->replica, call->now, rec);
 }
 
 int command_put(struct command_call *call, struct bytes key, struct bytes value,
@@ -285,7 +279,6 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
             reply_error(call->reply, OUT_OF_MEMORY_TEXT);
             return false;
         }
-        call->written = r->last_write;
         CHECK(store_find_in(r->store, call->database, key.key, &own));
         /* The value to which a counter adds would still expire by its own record. */
         return own.tombstone || own.expires_ms == 0 || change_own_expiry(call, &own, 0);

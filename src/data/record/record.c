@@ -13,7 +13,7 @@ enum {
     AT_CHECKSUM = 0,
     AT_VALUE_BYTES = 4,
     AT_KEY_BYTES = 8,
-    AT_FLAGS = 10,
+    AT_FLAGS = RECORD_AT_FLAGS,
     AT_DATABASE = 11,
     AT_STAMP = 12,
     AT_ORIGIN = 20,
@@ -168,7 +168,12 @@ static bool flags_are_valid(uint8_t flags, size_t key_bytes)
            (flags & (RECORD_DROP | RECORD_TOMBSTONE)) != RECORD_DROP;
 }
 
-int64_t record_decode(struct record *rec, struct bytes from)
+static bool checksum_is_right(const uint8_t *at, size_t size)
+{
+    return hash_checksum(bytes_of(at + AT_VALUE_BYTES, size - AT_VALUE_BYTES)) == get_u32(at);
+}
+
+int64_t record_read(struct record *rec, struct bytes from)
 {
     if (from.size < RECORD_HEADER_BYTES)
         return 0;
@@ -190,8 +195,6 @@ int64_t record_decode(struct record *rec, struct bytes from)
     size_t size = record_size_at(at);
     if (from.size < size)
         return 0;
-    if (hash_checksum(bytes_of(at + AT_VALUE_BYTES, size - AT_VALUE_BYTES)) != get_u32(at))
-        return -EBADMSG;
     const uint8_t *body = at + RECORD_HEADER_BYTES;
     if (flags & RECORD_EXPIRES) {
         rec->expires_ms = get_u64(body);
@@ -212,16 +215,27 @@ int64_t record_decode(struct record *rec, struct bytes from)
     return (int64_t)size;
 }
 
+int64_t record_decode(struct record *rec, struct bytes from)
+{
+    int64_t size = record_read(rec, from);
+    return size <= 0 || checksum_is_right(from.data, (size_t)size) ? size : -EBADMSG;
+}
+
+bool record_all_intact(struct bytes from)
+{
+    while (from.size >= RECORD_HEADER_BYTES) {
+        size_t size = record_size_at(from.data);
+        if (size > from.size || !checksum_is_right(from.data, size))
+            return false;
+        from = bytes_after(from, size);
+    }
+    return from.size == 0;
+}
+
 size_t record_keys(struct bytes from, struct bytes *keys, size_t max)
 {
-    struct record rec;
     size_t count = 0;
-    /* Given only the header, record_decode() checks the header and returns 0. */
-    while (count < max && from.size > RECORD_HEADER_BYTES &&
-           record_decode(&rec, bytes_of(from.data, RECORD_HEADER_BYTES)) == 0 &&
-           record_size_at(from.data) <= from.size) {
+    for (; count < max && from.size > 0; from = bytes_after(from, record_size_at(from.data)))
         keys[count++] = record_key_at(from.data);
-        from = bytes_after(from, record_size_at(from.data));
-    }
     return count;
 }

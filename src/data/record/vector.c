@@ -117,6 +117,14 @@ int vector_copy(struct vector *v, const struct vector *other)
     return 0;
 }
 
+void vector_take_back(struct vector *v, uint64_t origin, uint64_t stamp)
+{
+    for (uint32_t i = 0; i < v->count; i++) {
+        if (v->entries[i].origin == origin)
+            v->entries[i].stamp = stamp;
+    }
+}
+
 void vector_lower(struct vector *v, uint64_t above, uint64_t to)
 {
     CHECK(to <= above);

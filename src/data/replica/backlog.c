@@ -7,11 +7,15 @@
 
 #include <errno.h>
 
+/* Set in the flags of a record, but only here: it belongs to the same request as the one before. */
+#define SAME_REQUEST (2u * RECORD_DROP)
+
 int backlog_init(struct backlog *j, struct allocator *allocator, uint64_t capacity_bytes)
 {
     CHECK(capacity_bytes >= BACKLOG_BYTES_MIN);
     *j = (struct backlog){.allocator = allocator, .capacity = capacity_bytes};
-    j->mark_capacity = (uint32_t)(capacity_bytes / BACKLOG_BLOCK_BYTES) + 2;
+    j->mark_capacity = (uint32_t)(capacity_bytes / BACKLOG_BLOCK_BYTES) + 3;
+    buffer_init(&j->overflow.records, allocator);
     j->ring = allocator_alloc(allocator, capacity_bytes);
     j->marks = allocator_alloc(allocator, j->mark_capacity * sizeof *j->marks);
     if (j->ring == NULL || j->marks == NULL) {
@@ -25,6 +29,8 @@ void backlog_close(struct backlog *j)
 {
     allocator_free(j->allocator, j->ring);
     allocator_free(j->allocator, j->marks);
+    if (j->overflow.last != 0)
+        buffer_close(&j->overflow.records);
     *j = (struct backlog){.allocator = j->allocator};
 }
 
@@ -45,11 +51,28 @@ static uint64_t oldest_position(const struct backlog *j)
 
 uint64_t backlog_bytes(const struct backlog *j)
 {
-    return j->head - oldest_position(j);
+    return j->head - oldest_position(j) + buffer_size(&j->overflow.records);
+}
+
+static void drop_block(struct backlog *j)
+{
+    j->mark_first = (j->mark_first + 1) % j->mark_capacity;
+    j->mark_count--;
+}
+
+void backlog_end_overflow(struct backlog *j)
+{
+    while (j->mark_count > 0 && mark_at(j, 0)->after < j->overflow.last)
+        drop_block(j);
+    j->overflow.earlier_bytes += buffer_size(&j->overflow.records);
+    buffer_close(&j->overflow.records);
+    j->overflow.last = 0;
 }
 
 void backlog_skip(struct backlog *j, uint64_t stamp)
 {
+    if (j->overflow.last != 0)
+        backlog_end_overflow(j);
     j->mark_count = 0;
     j->last = stamp;
     /* The position moves, too, so that all existing readers count as overtaken. */
@@ -67,15 +90,14 @@ static void backlog_make_room(struct backlog *j, uint64_t size)
         j->lap_start = j->head + left;
         j->head = j->lap_start;
     }
-    while (j->mark_count > 0 && j->head + size - mark_at(j, 0)->position > j->capacity) {
-        j->mark_first = (j->mark_first + 1) % j->mark_capacity;
-        j->mark_count--;
-    }
+    while (j->mark_count > 0 && j->head + size - mark_at(j, 0)->position > j->capacity)
+        drop_block(j);
 }
 
+/* A new block begins after the overflow, too, so that the blocks before it can go with it. */
 static void mark_block(struct backlog *j)
 {
-    if (j->mark_count > 0 &&
+    if (j->mark_count > 0 && j->last != j->overflow.last &&
         j->head - mark_at(j, j->mark_count - 1)->position < BACKLOG_BLOCK_BYTES)
         return;
     CHECK(j->mark_count < j->mark_capacity);
@@ -84,42 +106,96 @@ static void mark_block(struct backlog *j)
     j->mark_count++;
 }
 
-/* Makes room for a record. Returns where to write it at once, or NULL if it exceeds the ring. */
-static uint8_t *place_next(struct backlog *j, uint64_t stamp, size_t size)
+/* Returns NULL if out of memory. */
+static uint8_t *place_in_overflow(struct backlog *j, size_t size, bool begins)
 {
-    CHECK(stamp > j->last);
-    if (size > j->capacity) {
-        backlog_skip(j, stamp);
-        return NULL;
+    if (begins) {
+        backlog_end_overflow(j);
+        mark_block(j);
+        j->overflow.position = j->head;
     }
-    backlog_make_room(j, size);
-    mark_block(j);
-    uint8_t *at = j->ring + j->head % j->capacity;
-    j->head += size;
+    uint8_t *at = buffer_reserve(&j->overflow.records, size);
+    if (at != NULL)
+        buffer_added(&j->overflow.records, size);
+    return at;
+}
+
+/* Makes room for a record. Returns where to write it at once, or NULL if it is left out. */
+static uint8_t *place_next(struct backlog *j, uint64_t stamp, size_t size, uint64_t request_bytes)
+{
+    uint8_t *at;
+    CHECK(stamp > j->last);
+    if (request_bytes + size <= j->capacity / 2) {
+        backlog_make_room(j, size);
+        mark_block(j);
+        at = j->ring + j->head % j->capacity;
+        j->head += size;
+    } else {
+        at = place_in_overflow(j, size,
+                               request_bytes <= j->capacity / 2 || j->overflow.last != j->last);
+        j->overflow.last = stamp;
+        if (at == NULL) {
+            backlog_skip(j, stamp);
+            return NULL;
+        }
+    }
     j->records++;
     j->last = stamp;
     return at;
 }
 
-void backlog_append(struct backlog *j, const struct record *rec)
+void backlog_append(struct backlog *j, const struct record *rec, uint64_t request_bytes)
 {
-    uint8_t *at = place_next(j, rec->stamp, record_bytes(rec));
-    if (at != NULL)
-        record_encode(rec, at);
+    uint8_t *at = place_next(j, rec->stamp, record_bytes(rec), request_bytes);
+    if (at == NULL)
+        return;
+    record_encode(rec, at);
+    if (request_bytes > 0)
+        at[RECORD_AT_FLAGS] |= SAME_REQUEST;
 }
 
-void backlog_append_encoded(struct backlog *j, uint64_t stamp, struct bytes encoded)
+void backlog_append_encoded(struct backlog *j, uint64_t stamp, struct bytes encoded,
+                            uint64_t request_bytes)
 {
-    uint8_t *at = place_next(j, stamp, encoded.size);
-    if (at != NULL)
-        memcpy(at, encoded.data, encoded.size);
+    uint8_t *at = place_next(j, stamp, encoded.size, request_bytes);
+    if (at == NULL)
+        return;
+    memcpy(at, encoded.data, encoded.size);
+    if (request_bytes > 0)
+        at[RECORD_AT_FLAGS] |= SAME_REQUEST;
 }
 
-/* If the reader is at the end of a lap, moves it to the start of the next one. */
-static void step_over_seam(const struct backlog *j, struct backlog_reader *reader)
+/* --- reading ------------------------------------------------------------------------------- */
+
+static bool is_in_overflow(const struct backlog *j, const struct backlog_reader *reader)
 {
+    return reader->after < j->overflow.last && reader->position >= j->overflow.position;
+}
+
+/* Returns the reader's next record, which must exist. */
+static const uint8_t *next_record(const struct backlog *j, struct backlog_reader *reader)
+{
+    const struct backlog_overflow *o = &j->overflow;
+    if (is_in_overflow(j, reader)) {
+        if (reader->overflow_bytes < o->earlier_bytes)
+            reader->overflow_bytes = o->earlier_bytes;
+        return buffer_bytes(&o->records).data + (reader->overflow_bytes - o->earlier_bytes);
+    }
     if (reader->position == j->lap_end && j->lap_start > j->lap_end)
         reader->position = j->lap_start;
+    CHECK(reader->position < j->head);
+    return j->ring + reader->position % j->capacity;
+}
+
+/* at: from next_record(). */
+static void pass_record(const struct backlog *j, struct backlog_reader *reader, const uint8_t *at,
+                        size_t size)
+{
+    if (is_in_overflow(j, reader))
+        reader->overflow_bytes += size;
+    else
+        reader->position += size;
+    reader->after = record_stamp_at(at);
 }
 
 /* Returns the last mark with mark->after <= after. The first mark must match. */
@@ -137,31 +213,28 @@ static const struct backlog_mark *find_block(const struct backlog *j, uint64_t a
     return mark_at(j, low);
 }
 
-/* Moves a reader from the start of a block to the first record after a stamp. This record must
- * exist. Returns how many records the reader has skipped. */
-static uint64_t pass_records(const struct backlog *j, struct backlog_reader *reader, uint64_t after)
+/* Places a reader at the first record after a stamp. This record must exist. Returns how many records were appended
+ * before it. */
+static uint64_t find_record(const struct backlog *j, uint64_t after, struct backlog_reader *reader)
 {
-    for (uint64_t passed = 0;; passed++) {
-        step_over_seam(j, reader);
-        CHECK(reader->position < j->head); /* a record after the stamp exists */
-        const uint8_t *at = j->ring + reader->position % j->capacity;
-        if (record_stamp_at(at) > after)
-            return passed;
-        reader->position += record_size_at(at);
-    }
+    const struct backlog_mark *block = find_block(j, after);
+    uint64_t records = block->records;
+    const uint8_t *at;
+    *reader = (struct backlog_reader){.position = block->position, .after = block->after};
+    for (; record_stamp_at(at = next_record(j, reader)) <= after; records++)
+        pass_record(j, reader, at, record_size_at(at));
+    return records;
 }
 
 bool backlog_seek(const struct backlog *j, uint64_t after, struct backlog_reader *reader)
 {
     if (after < backlog_floor(j))
         return false;
-    if (after >= j->last) {
-        *reader = (struct backlog_reader){.position = j->head, .after = after};
-        return true;
-    }
-    const struct backlog_mark *block = find_block(j, after);
-    *reader = (struct backlog_reader){.position = block->position, .after = after};
-    pass_records(j, reader, after);
+    if (after >= j->last)
+        *reader = backlog_end(j);
+    else
+        find_record(j, after, reader);
+    reader->after = after;
     return true;
 }
 
@@ -170,7 +243,7 @@ uint64_t backlog_next_stamp(const struct backlog *j, uint64_t after)
     struct backlog_reader reader;
     if (after >= j->last || !backlog_seek(j, after, &reader))
         return 0;
-    return record_stamp_at(j->ring + reader.position % j->capacity);
+    return record_stamp_at(next_record(j, &reader));
 }
 
 uint64_t backlog_count_after(const struct backlog *j, uint64_t after, bool *all)
@@ -180,38 +253,42 @@ uint64_t backlog_count_after(const struct backlog *j, uint64_t after, bool *all)
         return 0;
     if (!*all)
         return j->records - mark_at(j, 0)->records;
-    const struct backlog_mark *block = find_block(j, after);
-    struct backlog_reader reader = {.position = block->position, .after = after};
-    return j->records - block->records - pass_records(j, &reader, after);
+    struct backlog_reader reader;
+    return j->records - find_record(j, after, &reader);
 }
 
 struct backlog_reader backlog_end(const struct backlog *j)
 {
-    return (struct backlog_reader){.position = j->head, .after = j->last};
+    return (struct backlog_reader){.position = j->head,
+                                   .after = j->last,
+                                   .overflow_bytes = j->overflow.earlier_bytes +
+                                                     buffer_size(&j->overflow.records)};
 }
 
 bool backlog_overtaken(const struct backlog *j, const struct backlog_reader *reader)
 {
-    return reader->position < oldest_position(j);
+    return reader->position < oldest_position(j) || reader->after < backlog_floor(j);
 }
 
-void backlog_read(const struct backlog *j, struct backlog_reader *reader, size_t bytes_wanted,
-                  struct buffer *out)
+enum backlog_stop backlog_read(const struct backlog *j, struct backlog_reader *reader,
+                               uint64_t until, size_t bytes_wanted, struct buffer *out)
 {
     CHECK(!backlog_overtaken(j, reader));
-    size_t copied = 0;
-    while (reader->position < j->head && copied < bytes_wanted) {
-        step_over_seam(j, reader);
-        const uint8_t *at = j->ring + reader->position % j->capacity;
+    for (size_t copied = 0; backlog_has_more(j, reader);) {
+        const uint8_t *at = next_record(j, reader);
+        bool same = (at[RECORD_AT_FLAGS] & SAME_REQUEST) != 0;
         size_t size = record_size_at(at);
-        CHECK(reader->position % j->capacity + size <= j->capacity); /* no record wraps around */
-        uint8_t *into = buffer_reserve(out, size);
+        if (record_stamp_at(at) > until)
+            break;
+        bool enough = copied >= bytes_wanted && (!same || copied >= BACKLOG_BLOCK_BYTES);
+        uint8_t *into = enough ? NULL : buffer_reserve(out, size);
         if (into == NULL)
-            return;
+            return same ? BACKLOG_IN_REQUEST : BACKLOG_AFTER_REQUEST;
         memcpy(into, at, size);
+        into[RECORD_AT_FLAGS] &= (uint8_t)~SAME_REQUEST;
         buffer_added(out, size);
-        reader->position += size;
-        reader->after = record_stamp_at(at);
+        pass_record(j, reader, at, size);
         copied += size;
     }
+    return BACKLOG_ALL_READ;
 }

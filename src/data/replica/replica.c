@@ -109,6 +109,32 @@ bool replica_is_on_disk(const struct replica *r, uint64_t stamp)
     return r->outbox.open && vector_covers(&r->durable, r->origin, stamp);
 }
 
+/* --- a request that pauses ----------------------------------------------------------------- */
+
+void replica_pause(struct replica *r)
+{
+    struct replica_request *q = &r->request;
+    CHECK(q->open && !q->paused);
+    q->paused = true;
+    if (q->written == 0)
+        return;
+    r->last_write = q->write_before;
+    vector_take_back(&r->vector, r->origin, q->first - 1);
+    if (r->outbox.open)
+        outbox_withhold(&r->outbox, q->records, q->bytes);
+}
+
+void replica_resume(struct replica *r)
+{
+    struct replica_request *q = &r->request;
+    q->paused = false;
+    if (q->written == 0)
+        return;
+    r->last_write = q->written;
+    CHECK(vector_advance(&r->vector, r->origin, q->written) == 0);
+    outbox_withhold(&r->outbox, 0, 0);
+}
+
 /* --- merging ------------------------------------------------------------------------------- */
 
 /* *encoded: the record as it goes to the disk; empty without a disk, or if the record loses. */
@@ -168,7 +194,7 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
 
 int replica_write(struct replica *r, struct moment now, struct record *rec)
 {
-    CHECK(!r->loading); /* the disk may have a newer record of the key */
+    CHECK(!r->loading && !r->request.paused); /* the disk may have a newer record of the key */
     rec->origin = r->origin;
     rec->stamp = clock_stamp(&r->clock, now);
     if (rec->kind == RECORD_ITEM && rec->part.size < POSITION_BYTES)
@@ -183,16 +209,25 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
     if (outcome < 0)
         return outcome;
     CHECK(outcome == STORE_MERGED); /* the stamp is greater than all that were merged */
+    size_t size = record_bytes(rec);
     if (!r->has_peers)
         backlog_skip(&r->backlog, rec->stamp);
     else if (encoded.size > 0)
-        backlog_append_encoded(&r->backlog, rec->stamp, encoded);
+        backlog_append_encoded(&r->backlog, rec->stamp, encoded, r->request.bytes);
     else
-        backlog_append(&r->backlog, rec);
+        backlog_append(&r->backlog, rec, r->request.bytes);
+    if (r->request.open) {
+        if (r->request.records++ == 0) {
+            r->request.write_before = r->last_write;
+            r->request.first = rec->stamp;
+        }
+        r->request.written = rec->stamp;
+        r->request.bytes += size;
+    }
     /* The vector already contains this node's origin, so this needs no memory. */
     CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);
     r->last_write = rec->stamp;
-    r->written_bytes += record_bytes(rec);
+    r->written_bytes += size;
     return 0;
 }
 

@@ -279,7 +279,7 @@ static void backups_on_done(struct file_disk *disk, struct disk_request *r, int 
 
 void periodic_step(struct periodic *p)
 {
-    if (!p->open)
+    if (!p->open || replica_is_paused(&p->loop->node->replica))
         return;
     if (p->dump.stage == DUMP_FILE_NONE && !p->removal.busy && !p->look.busy)
         backups_begin(p, loop_now(p->loop));
