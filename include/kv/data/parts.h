@@ -9,12 +9,12 @@
 
 #include "kv/data/store.h"
 
-struct node;
+struct tree_node;
 
 /* The living parts of one kind. */
 struct parts {
     struct store *store;
-    struct node *root; /* of all parts of the key; NULL = it has none */
+    struct tree_node *root; /* of all parts of the key; NULL = it has none */
     enum record_kind kind;
     /* The caller only uses parts_find(), so the store need not finish a trim first: see store_key_waits(). */
     bool by_name;

@@ -129,7 +129,7 @@ static void parts_go_to(struct parts_walk *w, uint64_t rank)
 
 static bool parts_previous(struct parts_walk *w, struct part *part)
 {
-    struct page *p = w->page;
+    struct tree_page *p = w->page;
     if (w->rank == 0)
         return false;
     w->rank--;
@@ -147,7 +147,7 @@ bool parts_next(struct parts_walk *w, struct part *part)
         return parts_previous(w, part);
     if (w->rank >= w->parts->count)
         return false;
-    if (w->page == NULL || w->offset == ((struct page *)w->page)->used)
+    if (w->page == NULL || w->offset == ((struct tree_page *)w->page)->used)
         parts_go_to(w, w->rank);
     struct bytes cell = page_cell(w->page, w->offset);
     view(w->parts, cell, part);

@@ -22,7 +22,7 @@ static void prefetch_chunk(const struct chunk *c)
 /* entries: NULL = none; perhaps of another key, which does no harm. */
 static void prefetch_parts(struct entry *const *entries, const struct bytes *parts, size_t count)
 {
-    struct node *roots[STORE_PREFETCH_MAX];
+    struct tree_node *roots[STORE_PREFETCH_MAX];
     bool hidden;
     for (size_t i = 0; i < count; i++)
         roots[i] = entries[i] == NULL ? NULL : entry_root(entries[i], &hidden);
@@ -275,7 +275,7 @@ static bool find_part_again(struct store_cursor *c, struct entry *e)
 /* Goes to the next part. False if it is in another page. */
 static bool pass_part(struct store_cursor *c)
 {
-    struct page *p = c->page;
+    struct tree_page *p = c->page;
     c->offset += (uint32_t)cell_size(p->cells + c->offset);
     c->share = 0;
     if (c->offset == p->used) {
@@ -299,7 +299,7 @@ static bool next_part(struct store_cursor *c, struct record *rec)
     uint64_t ended = entry_trim_since(e);
     bool known = c->page != NULL && c->changes == c->store->changes;
     while (e != NULL && (known || find_part_again(c, e))) {
-        struct page *p = c->page;
+        struct tree_page *p = c->page;
         cell_read(page_cell(p, c->offset), &cell);
         if (record_kinds[cell.kind].format ==
             0) /* this cell is no record, nor are those that follow */

@@ -74,7 +74,7 @@ struct purge {
 struct trim {
     struct list all; /* in store.trims */
     struct entry *entry; /* points to this, instead of the root */
-    struct node *root;
+    struct tree_node *root;
     uint64_t since; /* what began before has ended; 0 = nothing has */
 };
 
@@ -439,7 +439,7 @@ static inline uint64_t entry_trim_since(struct entry *e)
 }
 
 /* Returns the root of the key's parts, or NULL. *hidden: the key has expired; see merge_hide(). */
-static inline struct node *entry_root(struct entry *e, bool *hidden)
+static inline struct tree_node *entry_root(struct entry *e, bool *hidden)
 {
     uint64_t slot = entry_slot(e);
     void *to = (void *)(uintptr_t)(slot & ~PARTS_FLAGS);

@@ -96,7 +96,7 @@ int store_merge_over_parts(struct store *s, struct place *at, const struct recor
 void store_note_parts(struct entry *e, struct record *rec)
 {
     bool hidden;
-    struct node *root = entry_root(e, &hidden);
+    struct tree_node *root = entry_root(e, &hidden);
     rec->holds = root == NULL || hidden ? 0 : record_kinds[tree_greatest_kind(root)].holds;
 }
 

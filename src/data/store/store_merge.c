@@ -137,7 +137,7 @@ void merge_count_parts(struct merge *m, const struct sum *before, const struct s
     m->at.partition->digest += after->digest - before->digest;
 }
 
-bool store_find_count(struct node *root, struct tree_place *at, struct cell *c)
+bool store_find_count(struct tree_node *root, struct tree_place *at, struct cell *c)
 {
     if (!tree_from(&(struct tree){.root = root}, part_order_of(RECORD_COUNT, 0), at))
         return false;

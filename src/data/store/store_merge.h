@@ -47,7 +47,7 @@ void merge_count_parts(struct merge *m, const struct sum *before, const struct s
 void merge_count_again(struct merge *m);
 
 /* Finds what was added to the value of a key. */
-bool store_find_count(struct node *root, struct tree_place *at, struct cell *c);
+bool store_find_count(struct tree_node *root, struct tree_place *at, struct cell *c);
 
 /* Sets m->trim->since. With 0, merge_end() frees the trim. */
 void merge_set_trim(struct merge *m, uint64_t since);

@@ -12,7 +12,7 @@
 #define PAGE_SPARE       8u
 #define PAGE_SMALL_BYTES (PAGE_BYTES / 2)
 
-uint32_t page_offset(const struct page *p, unsigned i)
+uint32_t page_offset(const struct tree_page *p, unsigned i)
 {
     uint32_t offset = 0;
     while (i-- > 0)
@@ -20,29 +20,29 @@ uint32_t page_offset(const struct page *p, unsigned i)
     return offset;
 }
 
-size_t page_total(const struct page *p)
+size_t page_total(const struct tree_page *p)
 {
     return sizeof *p + p->size;
 }
 
-struct page *page_new(struct memory *m, size_t bytes)
+struct tree_page *page_new(struct memory *m, size_t bytes)
 {
-    size_t size = (sizeof(struct page) + bytes + PAGE_GRAIN_SPARE + PAGE_GRAIN - 1) / PAGE_GRAIN *
-                      PAGE_GRAIN -
+    size_t size = (sizeof(struct tree_page) + bytes + PAGE_GRAIN_SPARE + PAGE_GRAIN - 1) /
+                      PAGE_GRAIN * PAGE_GRAIN -
                   PAGE_GRAIN_SPARE;
     CHECK(size <= UINT32_MAX);
-    struct page *p = memory_alloc(m, size);
+    struct tree_page *p = memory_alloc(m, size);
     if (p != NULL)
-        *p = (struct page){.size = (uint32_t)(size - sizeof *p)};
+        *p = (struct tree_page){.size = (uint32_t)(size - sizeof *p)};
     return p;
 }
 
-void page_free(struct memory *m, struct page *p)
+void page_free(struct memory *m, struct tree_page *p)
 {
     memory_free(m, p, page_total(p));
 }
 
-void page_append(struct page *p, const struct page *from, uint32_t first, uint32_t end,
+void page_append(struct tree_page *p, const struct tree_page *from, uint32_t first, uint32_t end,
                  unsigned count)
 {
     CHECK(p->used + end - first <= p->size);
@@ -53,12 +53,12 @@ void page_append(struct page *p, const struct page *from, uint32_t first, uint32
     p->used += end - first;
 }
 
-void page_note_last(struct page *p)
+void page_note_last(struct tree_page *p)
 {
     p->last = p->node.count == 0 ? 0 : (uint16_t)page_offset(p, p->node.count - 1u);
 }
 
-void page_splice(struct page *p, uint32_t offset, bool old, size_t bytes)
+void page_splice(struct tree_page *p, uint32_t offset, bool old, size_t bytes)
 {
     uint8_t *at = p->cells + offset;
     size_t before = old ? cell_size(at) : 0;
@@ -75,7 +75,7 @@ void page_splice(struct page *p, uint32_t offset, bool old, size_t bytes)
 }
 
 /* Returns an empty page for cells like those of `p`, perhaps with a little more room than needed. */
-static struct page *page_roomy(struct memory *m, const struct page *p, size_t bytes)
+static struct tree_page *page_roomy(struct memory *m, const struct tree_page *p, size_t bytes)
 {
     size_t more = bytes + (bytes > PAGE_SMALL_BYTES && !page_is_sorted(p) ? bytes / PAGE_SPARE : 0);
     if (more > PAGE_BYTES)
@@ -83,10 +83,10 @@ static struct page *page_roomy(struct memory *m, const struct page *p, size_t by
     return page_new(m, more);
 }
 
-struct page *page_part(struct memory *m, const struct page *p, uint32_t first, uint32_t end,
-                       unsigned count)
+struct tree_page *page_part(struct memory *m, const struct tree_page *p, uint32_t first,
+                            uint32_t end, unsigned count)
 {
-    struct page *part = page_roomy(m, p, end - first);
+    struct tree_page *part = page_roomy(m, p, end - first);
     if (part == NULL)
         return NULL;
     page_append(part, p, first, end, count);
@@ -94,11 +94,11 @@ struct page *page_part(struct memory *m, const struct page *p, uint32_t first, u
     return part;
 }
 
-struct page *page_copy(struct memory *m, const struct page *p, uint32_t offset, bool old,
-                       size_t bytes)
+struct tree_page *page_copy(struct memory *m, const struct tree_page *p, uint32_t offset, bool old,
+                            size_t bytes)
 {
     size_t before = old ? cell_size(p->cells + offset) : 0;
-    struct page *copy = page_roomy(m, p, p->used + bytes - before);
+    struct tree_page *copy = page_roomy(m, p, p->used + bytes - before);
     if (copy == NULL)
         return NULL;
     memcpy(copy->cells, p->cells, offset);

@@ -18,7 +18,7 @@
 #define PAGE_BYTES        1024u
 #define PAGE_SORTED_BYTES 2048u
 #define PAGE_CELLS_MAX    (PAGE_SORTED_BYTES / 12u)
-_Static_assert(PAGE_CELLS_MAX <= UINT8_MAX, "see struct node");
+_Static_assert(PAGE_CELLS_MAX <= UINT8_MAX, "see struct tree_node");
 
 /* Counts what it allocates. */
 struct memory {
@@ -42,64 +42,64 @@ static inline void memory_free(struct memory *m, void *pointer, size_t size)
 }
 
 /* What pages and the nodes above them begin with. */
-struct node {
+struct tree_node {
     uint8_t level; /* 0 = a page */
     uint8_t count; /* cells, or children */
 };
 
-struct page {
-    struct node node;
+struct tree_page {
+    struct tree_node node;
     uint16_t last; /* offset of the last cell */
     uint32_t used, size; /* bytes of cells, and bytes for them */
     uint8_t cells[];
 };
 
-static inline struct bytes page_cell(struct page *p, uint32_t offset)
+static inline struct bytes page_cell(struct tree_page *p, uint32_t offset)
 {
     return bytes_of(p->cells + offset, cell_size(p->cells + offset));
 }
 
 /* True if the last cell belongs to a sorted set. */
-static inline bool page_is_sorted(const struct page *p)
+static inline bool page_is_sorted(const struct tree_page *p)
 {
     return p->used > 0 && record_kinds[p->cells[p->last] >> CELL_KIND_SHIFT].is_sorted;
 }
 
-static inline size_t page_bytes_max(const struct page *p)
+static inline size_t page_bytes_max(const struct tree_page *p)
 {
     return page_is_sorted(p) ? PAGE_SORTED_BYTES : PAGE_BYTES;
 }
 
 /* Returns the offset of the i-th cell. */
-uint32_t page_offset(const struct page *p, unsigned i);
+uint32_t page_offset(const struct tree_page *p, unsigned i);
 
 /* Returns an empty page, or NULL if out of memory. */
-struct page *page_new(struct memory *m, size_t bytes);
-void page_free(struct memory *m, struct page *p);
-size_t page_total(const struct page *p); /* its size in memory */
+struct tree_page *page_new(struct memory *m, size_t bytes);
+void page_free(struct memory *m, struct tree_page *p);
+size_t page_total(const struct tree_page *p); /* its size in memory */
 
 /* Appends the cells between two offsets of another page. They must fit. */
-void page_append(struct page *p, const struct page *from, uint32_t first, uint32_t end,
+void page_append(struct tree_page *p, const struct tree_page *from, uint32_t first, uint32_t end,
                  unsigned count);
 
 /* Replaces the cell at `offset` by one of `bytes` bytes. Without `old`, adds one there; with 0 bytes, removes it.
  * This must fit. The caller must write the new cell. */
-void page_splice(struct page *p, uint32_t offset, bool old, size_t bytes);
+void page_splice(struct tree_page *p, uint32_t offset, bool old, size_t bytes);
 
 /* Notes which cell is the last, after the caller has changed the cells. */
-void page_note_last(struct page *p);
+void page_note_last(struct tree_page *p);
 
 /* True if the page is much too large for so many bytes of cells. */
-static inline bool page_wastes(const struct page *p, size_t used)
+static inline bool page_wastes(const struct tree_page *p, size_t used)
 {
     return used < p->size / 2 && p->size > 128;
 }
 
 /* These return a new page with a little room to grow, or NULL if out of memory. page_copy() leaves room for
  * a cell at `offset`, in addition to the one that is there or instead of it. The caller must write it. */
-struct page *page_part(struct memory *m, const struct page *p, uint32_t first, uint32_t end,
-                       unsigned count);
-struct page *page_copy(struct memory *m, const struct page *p, uint32_t offset, bool old,
-                       size_t bytes);
+struct tree_page *page_part(struct memory *m, const struct tree_page *p, uint32_t first,
+                            uint32_t end, unsigned count);
+struct tree_page *page_copy(struct memory *m, const struct tree_page *p, uint32_t offset, bool old,
+                            size_t bytes);
 
 #endif

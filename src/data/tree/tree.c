@@ -3,7 +3,7 @@
 
 #include "kv/base/check.h"
 
-struct sum tree_node_sum(const struct forest *f, struct node *n)
+struct sum tree_node_sum(const struct forest *f, struct tree_node *n)
 {
     struct sum total = SUM_EMPTY;
     for (unsigned i = 0; n->level > 0 && i < n->count; i++)
@@ -42,7 +42,7 @@ static int tree_compare(const struct forest *f, const struct target *target, str
     return bytes_compare(target->name, bytes_after(name, sizeof score));
 }
 
-static bool begins_after(const struct forest *f, struct node *n, const struct target *target)
+static bool begins_after(const struct forest *f, struct tree_node *n, const struct target *target)
 {
     while (n->level > 0)
         n = as_inner(n)->children[0].node;
@@ -80,7 +80,7 @@ static unsigned child_at(const struct inner *n, uint64_t order)
 }
 
 /* Goes down to a child, and returns it. */
-static struct node *descend(struct tree_place *at, struct node *n, unsigned i)
+static struct tree_node *descend(struct tree_place *at, struct tree_node *n, unsigned i)
 {
     CHECK(at->height < TREE_HEIGHT_MAX);
     at->above[at->height].node = as_inner(n);
@@ -99,7 +99,7 @@ static inline bool is_target(const struct target *target, uint8_t last, const ui
 }
 
 /* The same as find_cell() for parts in the order of their names. Many are added and removed at an end. */
-static void find_in_order(const struct forest *f, struct page *p, const struct target *target,
+static void find_in_order(const struct forest *f, struct tree_page *p, const struct target *target,
                           struct tree_place *at)
 {
     int last = tree_compare(f, target, page_cell(p, p->last));
@@ -123,7 +123,7 @@ static void find_in_order(const struct forest *f, struct page *p, const struct t
 
 /* Finds the target among the cells of a page, or the first cell after it. Most searches find their cell by its
  * name. Only the others have to hash names. */
-static void find_cell(const struct forest *f, struct page *p, const struct target *target,
+static void find_cell(const struct forest *f, struct tree_page *p, const struct target *target,
                       struct tree_place *at)
 {
     uint32_t offsets[PAGE_CELLS_MAX + 1], offset = 0;
@@ -153,7 +153,7 @@ static void find_cell(const struct forest *f, struct page *p, const struct targe
 
 void tree_find(const struct tree *t, const struct target *target, struct tree_place *at)
 {
-    struct node *n = t->root;
+    struct tree_node *n = t->root;
     at->height = at->slot = at->offset = 0;
     at->found = false;
     at->page = NULL;
@@ -166,7 +166,7 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
     /* The cells of these large pages are read one after the other, and each could miss the cache. */
     if (kind->is_sorted && at->height > 0) {
         prefetch_node(n);
-        prefetch_node((const struct node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
+        prefetch_node((const struct tree_node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
     }
     if (kind->name_order)
         find_in_order(t->forest, at->page, target, at);
@@ -174,7 +174,7 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
         find_cell(t->forest, at->page, target, at);
 }
 
-void tree_prefetch(struct node **nodes, const struct bytes *names, size_t count)
+void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t count)
 {
     uint64_t orders[TREE_PREFETCH_MAX];
     unsigned level = 0;
@@ -235,7 +235,7 @@ uint64_t tree_rank(const struct tree *t, const struct target *target)
 
 bool tree_find_old(const struct tree *t, uint64_t since, struct tree_place *at)
 {
-    struct node *n = t->root;
+    struct tree_node *n = t->root;
     if (tree_sum(t).oldest >= since)
         return false;
     *at = (struct tree_place){.found = true};
@@ -268,7 +268,7 @@ bool tree_next_page(struct tree_place *at)
             at->height--;
             continue;
         }
-        struct node *n = parent->children[i].node;
+        struct tree_node *n = parent->children[i].node;
         while (n->level > 0)
             n = descend(at, n, 0);
         at->page = as_page(n);
@@ -280,7 +280,7 @@ bool tree_next_page(struct tree_place *at)
 
 bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
 {
-    struct node *n = t->root;
+    struct tree_node *n = t->root;
     at->height = 0;
     at->found = true;
     at->page = NULL;
@@ -302,7 +302,7 @@ bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
 /* Subtrees of a node that tree_bytes() looks at. Reading all pages of a large tree would take many ms. */
 #define SAMPLES 8u
 
-uint64_t tree_bytes(struct node *root)
+uint64_t tree_bytes(struct tree_node *root)
 {
     if (root == NULL || root->level == 0)
         return root == NULL ? 0 : page_total(as_page(root));
@@ -315,14 +315,14 @@ uint64_t tree_bytes(struct node *root)
     return inner_bytes(n->room) + bytes * n->node.count / seen;
 }
 
-struct bytes tree_first_cell(struct node *n)
+struct bytes tree_first_cell(struct tree_node *n)
 {
     while (n->level > 0)
         n = as_inner(n)->children[0].node;
     return page_cell(as_page(n), 0);
 }
 
-uint64_t tree_count(struct node *root)
+uint64_t tree_count(struct tree_node *root)
 {
     uint64_t count = root->level == 0 ? root->count : 0;
     for (unsigned i = 0; root->level > 0 && i < root->count; i++)
@@ -330,7 +330,7 @@ uint64_t tree_count(struct node *root)
     return count;
 }
 
-uint8_t tree_greatest_kind(struct node *n)
+uint8_t tree_greatest_kind(struct tree_node *n)
 {
     while (n->level > 0)
         n = as_inner(n)->children[n->count - 1].node;

@@ -14,12 +14,12 @@
 
 struct child {
     uint64_t order; /* of its first cell; not valid for the first child */
-    struct node *node;
+    struct tree_node *node;
 };
 
 /* `room` children, and then as many sums. */
 struct inner {
-    struct node node;
+    struct tree_node node;
     uint8_t room;
     struct inner *next; /* once removed: the next node to be freed */
     struct child children[];
@@ -37,7 +37,7 @@ struct forest {
 
 struct tree {
     struct forest *forest;
-    struct node *root; /* NULL without cells */
+    struct tree_node *root; /* NULL without cells */
 };
 
 struct target {
@@ -61,7 +61,7 @@ static inline struct target target_of_rank(uint64_t score, struct bytes member)
 
 /* A place in a tree. Valid until the tree changes. */
 struct tree_place {
-    struct page *page; /* NULL only without cells */
+    struct tree_page *page; /* NULL only without cells */
     unsigned slot; /* may be the page's count */
     uint32_t offset; /* of the cell in the page */
     bool found;
@@ -78,7 +78,7 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
 /* Prefetches a part of each tree, so that the cache misses overlap. nodes: the roots; NULL = no tree. They are
  * changed. */
 #define TREE_PREFETCH_MAX 64u
-void tree_prefetch(struct node **nodes, const struct bytes *names, size_t count);
+void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t count);
 
 /* Finds the first cell whose order is not smaller. False if there is none. */
 bool tree_from(const struct tree *t, uint64_t order, struct tree_place *at);
@@ -118,18 +118,18 @@ struct sum tree_sum(const struct tree *t);
 bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at);
 
 /* Returns the memory that a tree takes, estimated if the tree is large. root: perhaps NULL. */
-uint64_t tree_bytes(struct node *root);
+uint64_t tree_bytes(struct tree_node *root);
 
-struct bytes tree_first_cell(struct node *root);
+struct bytes tree_first_cell(struct tree_node *root);
 
 /* Return the kinds of the first cell and of the last one. */
-static inline uint8_t tree_least_kind(struct node *root)
+static inline uint8_t tree_least_kind(struct tree_node *root)
 {
     return tree_first_cell(root).data[0] >> CELL_KIND_SHIFT;
 }
-uint8_t tree_greatest_kind(struct node *root);
+uint8_t tree_greatest_kind(struct tree_node *root);
 
-uint64_t tree_count(struct node *root);
+uint64_t tree_count(struct tree_node *root);
 
 /* Goes to the first cell of the next page. False at the end. */
 bool tree_next_page(struct tree_place *at);

@@ -60,8 +60,8 @@ static unsigned room_for(unsigned children)
 }
 
 /* Replaces a child by two. The parent must have room. */
-static void put_halves(struct tree *t, struct inner *parent, unsigned i, struct node *left,
-                       struct node *right)
+static void put_halves(struct tree *t, struct inner *parent, unsigned i, struct tree_node *left,
+                       struct tree_node *right)
 {
     uint64_t order = right->level > 0 ? as_inner(right)->children[0].order
                                       : cell_order(page_cell(as_page(right), 0));
@@ -116,8 +116,8 @@ static int split_page(struct tree *t, struct tree_place *at, unsigned i)
         return outcome;
     struct memory *m = &t->forest->memory;
     uint32_t middle = page_offset(at->page, i);
-    struct page *old = at->page, *left = page_part(m, old, 0, middle, i);
-    struct page *right = page_part(m, old, middle, old->used, old->node.count - i);
+    struct tree_page *old = at->page, *left = page_part(m, old, 0, middle, i);
+    struct tree_page *right = page_part(m, old, middle, old->used, old->node.count - i);
     if (left == NULL || right == NULL) {
         if (left != NULL)
             page_free(m, left);
@@ -134,9 +134,9 @@ static int split_page(struct tree *t, struct tree_place *at, unsigned i)
 /* --- writing ------------------------------------------------------------------------------- */
 
 /* Returns a page with one cell, which is not written yet. */
-static struct page *page_with(struct tree *t, size_t size)
+static struct tree_page *page_with(struct tree *t, size_t size)
 {
-    struct page *p = page_new(&t->forest->memory, size);
+    struct tree_page *p = page_new(&t->forest->memory, size);
     if (p != NULL)
         page_splice(p, 0, false, size);
     return p;
@@ -145,11 +145,11 @@ static struct page *page_with(struct tree *t, size_t size)
 /* Makes room in the page of the place. */
 static int put_here(struct tree *t, struct tree_place *at, size_t size)
 {
-    struct page *p = at->page;
+    struct tree_page *p = at->page;
     size_t used = p->used + size - (at->found ? tree_cell(at).size : 0);
     bool fits = used <= p->size;
     if (!fits || page_wastes(p, used)) {
-        struct page *copy = page_copy(&t->forest->memory, p, at->offset, at->found, size);
+        struct tree_page *copy = page_copy(&t->forest->memory, p, at->offset, at->found, size);
         if (copy == NULL && !fits)
             return -ENOMEM;
         if (copy != NULL) {
@@ -170,7 +170,7 @@ static int put_beside(struct tree *t, struct tree_place *at, const struct target
     int outcome = tree_make_room(t, at);
     if (outcome != 0)
         return outcome;
-    struct page *p = page_with(t, size);
+    struct tree_page *p = page_with(t, size);
     if (p == NULL)
         return -ENOMEM;
     struct inner *parent = at->above[at->height - 1].node;
@@ -201,7 +201,7 @@ static bool is_outermost(const struct tree_place *at)
 /* Returns 0 if there is room for the cell, AGAIN if the place must be found again, or -ENOMEM. */
 static int put_step(struct tree *t, const struct target *target, struct tree_place *at, size_t size)
 {
-    struct page *p = at->page;
+    struct tree_page *p = at->page;
     if (p == NULL) {
         at->page = page_with(t, size);
         if (at->page == NULL)
@@ -255,23 +255,23 @@ static void remove_page(struct tree *t, struct tree_place *at)
 }
 
 /* Returns the page after that of the place if the two can be joined, or NULL. */
-static struct page *page_to_join(struct tree_place *at)
+static struct tree_page *page_to_join(struct tree_place *at)
 {
     struct inner *parent = at->height == 0 ? NULL : at->above[at->height - 1].node;
     if (parent == NULL || at->above[at->height - 1].index + 1u == parent->node.count)
         return NULL;
-    struct page *next = as_page(parent->children[at->above[at->height - 1].index + 1].node);
+    struct tree_page *next = as_page(parent->children[at->above[at->height - 1].index + 1].node);
     return at->page->used + next->used > page_bytes_max(next) / 2 ? NULL : next;
 }
 
 void tree_shrink_page(struct tree *t, struct tree_place *at)
 {
     struct memory *m = &t->forest->memory;
-    struct page *p = at->page;
+    struct tree_page *p = at->page;
     if (!page_wastes(p, p->used))
         return;
-    struct page *next = page_to_join(at);
-    struct page *joined = page_new(m, p->used + (next == NULL ? 0u : next->used));
+    struct tree_page *next = page_to_join(at);
+    struct tree_page *joined = page_new(m, p->used + (next == NULL ? 0u : next->used));
     if (joined == NULL)
         return;
     page_append(joined, p, 0, p->used, p->node.count);

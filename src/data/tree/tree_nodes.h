@@ -6,14 +6,14 @@
 
 #include "kv/base/check.h"
 
-static inline struct inner *as_inner(struct node *n)
+static inline struct inner *as_inner(struct tree_node *n)
 {
     return (struct inner *)(void *)n;
 }
 
-static inline struct page *as_page(struct node *n)
+static inline struct tree_page *as_page(struct tree_node *n)
 {
-    return (struct page *)(void *)n;
+    return (struct tree_page *)(void *)n;
 }
 
 static inline struct sum *sums(struct inner *n)
@@ -31,7 +31,7 @@ static inline struct inner *inner_new(struct forest *f, unsigned level, unsigned
     struct inner *n = memory_alloc(&f->memory, inner_bytes(room));
     if (n == NULL)
         return NULL;
-    n->node = (struct node){.level = (uint8_t)level};
+    n->node = (struct tree_node){.level = (uint8_t)level};
     n->room = (uint8_t)room;
     return n;
 }
@@ -60,7 +60,8 @@ static inline void inner_remove(struct inner *n, unsigned i)
 }
 
 /* Replaces the node at this depth of the path. The caller frees the old one. */
-static inline void link_node(struct tree *t, struct tree_place *at, unsigned depth, struct node *n)
+static inline void link_node(struct tree *t, struct tree_place *at, unsigned depth,
+                             struct tree_node *n)
 {
     if (depth == 0)
         t->root = n;
@@ -71,14 +72,14 @@ static inline void link_node(struct tree *t, struct tree_place *at, unsigned dep
 /* What searches read first: a page, or the children of an inner node. */
 #define PREFETCH_NODE_BYTES 1024u
 
-static inline void prefetch_node(const struct node *n)
+static inline void prefetch_node(const struct tree_node *n)
 {
     for (size_t i = 0; i < PREFETCH_NODE_BYTES; i += 64)
         __builtin_prefetch((const uint8_t *)n + i);
 }
 
 /* Returns the sum of the cells below a node. */
-struct sum tree_node_sum(const struct forest *f, struct node *n);
+struct sum tree_node_sum(const struct forest *f, struct tree_node *n);
 
 /* Gives memory back after a removal: joins the page with the next one, or makes it smaller. If out of
  * memory, the page stays as it is. */

@@ -1,7 +1,7 @@
 /* Changing many cells of a tree at once. */
 #include "tree_nodes.h"
 
-static void put_aside(struct forest *f, struct node *n)
+static void put_aside(struct forest *f, struct tree_node *n)
 {
     if (n->level == 0) {
         page_free(&f->memory, as_page(n));
@@ -17,7 +17,7 @@ bool forest_free_removed(struct forest *f, uint64_t budget)
         struct inner *n = f->removed;
         if (n->node.count > 0) {
             n->node.count--;
-            struct node *child = n->children[n->node.count].node;
+            struct tree_node *child = n->children[n->node.count].node;
             if (child != NULL)
                 put_aside(f, child);
         } else {
@@ -36,7 +36,7 @@ void tree_clear(struct tree *t)
 }
 
 /* Moves the cells that stay together, in one pass. */
-static void trim_page(struct page *p, uint64_t since)
+static void trim_page(struct tree_page *p, uint64_t since)
 {
     uint32_t used = 0;
     uint8_t count = 0;
@@ -54,7 +54,7 @@ static void trim_page(struct page *p, uint64_t since)
 
 /* Puts the children aside that have nothing newer. Returns the node with the others, or NULL if there are none. Many
  * pages stay in the old node, and go with it: freeing them here could take long. */
-static struct node *keep_newer(struct forest *f, struct inner *n, uint64_t since)
+static struct tree_node *keep_newer(struct forest *f, struct inner *n, uint64_t since)
 {
     unsigned stay = 0;
     for (unsigned i = 0; i < n->node.count; i++)
@@ -81,7 +81,7 @@ static struct node *keep_newer(struct forest *f, struct inner *n, uint64_t since
 }
 
 /* Corrects the sum of the node at this depth of the path. n: NULL = it is gone. */
-static void add_up(const struct tree *t, struct tree_place *at, unsigned depth, struct node *n)
+static void add_up(const struct tree *t, struct tree_place *at, unsigned depth, struct tree_node *n)
 {
     if (depth > 0)
         sums(at->above[depth - 1].node)[at->above[depth - 1].index] =
@@ -97,7 +97,7 @@ void tree_trim(struct tree *t, struct tree_place *at, uint64_t since)
     else if (at->height == 0)
         tree_clear(t);
     for (unsigned depth = at->height; depth-- > 0;) {
-        struct node *n = keep_newer(t->forest, at->above[depth].node, since);
+        struct tree_node *n = keep_newer(t->forest, at->above[depth].node, since);
         link_node(t, at, depth, n);
         add_up(t, at, depth, n);
     }
@@ -106,7 +106,7 @@ void tree_trim(struct tree *t, struct tree_place *at, uint64_t since)
 
 struct sum tree_trim_cell(struct tree *t, struct tree_place *at, uint64_t since)
 {
-    struct page *p = at->page;
+    struct tree_page *p = at->page;
     struct bytes old = tree_cell(at);
     struct cell c;
     cell_read(old, &c);
@@ -123,7 +123,7 @@ struct sum tree_trim_cell(struct tree *t, struct tree_place *at, uint64_t since)
     return tree_written(t, at, cell_order(tree_cell(at)), &before);
 }
 
-static void change_node(struct forest *f, struct node *n,
+static void change_node(struct forest *f, struct tree_node *n,
                         void (*change)(void *context, uint8_t *cell, size_t size), void *context)
 {
     for (uint32_t at = 0; n->level == 0 && at < as_page(n)->used;) {
