@@ -519,4 +519,8 @@ struct entry *store_cursor_next_entry(struct store_cursor *c);
 /* After the keys: finds the next tombstone of a part. False at the end. */
 bool store_cursor_next_dead(struct store_cursor *c, struct record *rec);
 
+/* --- store_prefetch.c --- */
+
+void store_prefetch_entries(struct chunk *c);
+
 #endif
