@@ -1,4 +1,16 @@
-/* The table of a partition: adds keys, removes them, and splits its chunks. */
+/* The table of a partition: adds keys, removes them, and splits its chunks.
+ *
+ * uthash's documented macros add and delete the chunks. But the store also uses fields of UT_hash_table and
+ * UT_hash_bucket, which uthash does not document. The hash of a chunk is its number, and each number has its own
+ * bucket. This allows two things for which uthash has no macro:
+ *
+ * - chunk_double_buckets() and chunk_split() grow the array of buckets themselves. They write `buckets`, `num_buckets`
+ *   and `log2_num_buckets`; no other code writes a field of uthash. uthash grows a table only when a bucket has 10
+ *   items, and then reads every item. That takes 15 ms for the million tombstones of a queue.
+ * - chunk_at() and store_prefetch() read `hh_head` of a bucket, through the pointer that chunk_note_table() copies.
+ *   This saves two cache misses per lookup.
+ *
+ * After an upgrade of uthash, compare these functions with its HASH_EXPAND_BUCKETS(), and run test_store_chunks.c. */
 #include "store_internal.h"
 
 #include <errno.h>
@@ -100,8 +112,7 @@ static uint64_t chunk_hash(const struct store *s, const struct entry *e)
     return hash_seeded(bytes_of(entry_key(e), entry_key_bytes(e)), s->hash_seed);
 }
 
-/* Doubles the buckets. HASH_EXPAND_BUCKETS() would read every chunk, which takes 15 ms for the million tombstones of
- * a queue. But a chunk's hash is its number, so each one stays in its bucket. Returns false if out of memory. */
+/* Doubles the buckets; each chunk stays in its bucket. Returns false if out of memory. */
 static bool chunk_double_buckets(struct store *s, struct partition *p)
 {
     UT_hash_table *table = p->chunks->hh.tbl;
