@@ -23,7 +23,7 @@ SYMBOLS_OF = {  # … but for these files
     "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
     "client/command": {"qsort"}, "commands/collection/set_algebra": {"qsort"}, "commands/collection/some_parts": {"qsort"},
     "commands/collection/sort": {"qsort", "__errno_location"},
-    "commands/string/numbers": {"strtod", "strtold", "__errno_location"},
+    "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/collection/sorted_set_algebra": {"qsort"}, "commands/collection/geo_search": {"qsort"}, "commands/collection/geo": {"llrint"},
     "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},

@@ -14,9 +14,6 @@
 
 _Static_assert(GLOB_TEXT_BYTES_MAX >= RECORD_KEY_BYTES_MAX, "a glob can match every key");
 
-/* Default COUNT of SCAN. */
-#define SCAN_COUNT_USUAL 10
-
 static bool keyspace_is_live(const struct command_call *call, const struct record *rec)
 {
     return rec->database == call->database && !rec->tombstone &&
@@ -86,63 +83,6 @@ static void list_keys(struct command_call *call)
 }
 
 /* --- SCAN ---------------------------------------------------------------------------------- */
-
-/* Returns which kinds have the type that a word names. */
-static unsigned kinds_of_type(const struct command_call *call, size_t index)
-{
-    unsigned kinds = 0;
-    for (uint8_t kind = 0; kind <= RECORD_KIND_MAX; kind++) {
-        if (command_word_is(call, index, command_type(&(struct record){.holds = kind})))
-            kinds |= 1u << kind;
-    }
-    return kinds;
-}
-
-bool command_scan_options(struct command_call *call, size_t index, struct scan_options *o)
-{
-    bool of_keys = call->command->key_first == 0; /* SCAN */
-    o->count = SCAN_COUNT_USUAL;
-    o->pattern = bytes_text("*");
-    o->kinds = ~0u;
-    for (size_t i = index; i < call->word_count; i += 2) {
-        bool followed = i + 1 < call->word_count;
-        if (followed && command_word_is(call, i, "COUNT")) {
-            if (!command_integer(call, i + 1, &o->count))
-                return false;
-            if (o->count >= 1)
-                continue;
-        } else if (followed && command_word_is(call, i, "MATCH")) {
-            o->pattern = call->words[i + 1];
-            continue;
-        } else if (followed && of_keys && command_word_is(call, i, "TYPE")) {
-            o->kinds = kinds_of_type(call, i + 1);
-            continue;
-        }
-        reply_error_syntax(call->reply);
-        return false;
-    }
-    return true;
-}
-
-/* Like Redis, accepts a sign, and reads an empty word as 0. */
-static bool parse_cursor(struct bytes word, uint64_t *cursor)
-{
-    bool negative = word.size > 0 && word.data[0] == '-';
-    bool is_signed = negative || (word.size > 0 && word.data[0] == '+');
-    *cursor = 0;
-    if (word.size > 0 && !bytes_parse_u64(bytes_after(word, is_signed), cursor))
-        return false;
-    *cursor = negative ? 0 - *cursor : *cursor;
-    return true;
-}
-
-bool command_scan_cursor(struct command_call *call, size_t index, struct scan_options *o)
-{
-    bool valid = parse_cursor(call->words[index], &o->cursor);
-    if (!valid)
-        reply_error(call->reply, "invalid cursor");
-    return valid;
-}
 
 static void scan(struct command_call *call)
 {

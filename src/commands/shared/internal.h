@@ -10,7 +10,7 @@ void command_info(struct command_call *call);
 /* config.c: how the journal is synced, as --fsync names it. "no" without a data directory. */
 const char *command_sync_name(const struct clients *clients);
 
-/* --- numbers.c ----------------------------------------------------------------------------- */
+/* --- floats.c ------------------------------------------------------------------------------ */
 
 /* Fits every long double without exponent: 4,933 digits before the point, 17 after it. */
 #define FLOAT_BYTES_MAX (5 * 1024)
@@ -36,7 +36,7 @@ size_t command_print_float(char *text, long double number);
 size_t command_add_floats(struct command_call *call, long double number, long double delta,
                           char *text);
 
-/* --- keyspace.c ---------------------------------------------------------------------------- */
+/* --- scan_options.c ------------------------------------------------------------------------ */
 
 /* The options of SCAN, HSCAN and similar commands. */
 struct scan_options {
