@@ -54,25 +54,17 @@ static void put_end(struct dump *d, uint64_t position, struct buffer *out)
     mark_encode(&mark, &none, &replica->dropped, out);
 }
 
-/* Reads the next record of the partition. Returns false at its end, and if the cursor pauses.
- * entries: counts the work. */
+/* Reads the next record. Returns false at the end of the store or of the slice. entries: counts the work. */
 static bool next_record(struct dump *d, struct record *rec, uint64_t *entries)
 {
-    struct store *store = d->replica->store;
-    if (!d->cursor_open) {
-        store_prefetch_partition(store, d->walk.partition);
-        store_cursor_open(&d->cursor, store, d->walk.partition);
-        d->cursor_open = true;
-        *entries += store_flushed_keys(store, d->walk.partition);
-    }
-    if (store_cursor_next(&d->cursor, rec)) {
-        (*entries)++;
-        return !store_cursor_pauses(rec);
-    }
-    store_cursor_close(&d->cursor);
-    d->cursor_open = false;
-    d->walk.partition++;
-    return false;
+    uint32_t work = (uint32_t)*entries;
+    if (!d->cursor_open)
+        store_pass_begin(&d->cursor, d->replica->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    bool found = store_pass_next(&d->cursor, &work, DUMP_SLICE_ENTRIES, rec);
+    d->cursor_open = d->cursor.open;
+    d->walk.partition = d->cursor.partition;
+    *entries = work;
+    return found;
 }
 
 static void put_record(struct dump *d, const struct record *rec, struct buffer *out)

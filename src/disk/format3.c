@@ -21,11 +21,12 @@ int format3_make_way(struct storage *s, const struct record *rec)
 uint64_t format3_drop_again(struct storage *s, uint32_t partition)
 {
     struct replica *r = s->replica;
-    uint64_t settled = vector_greatest(&r->dropped, UINT64_MAX), keys = 0;
+    uint64_t settled = vector_greatest(&r->dropped, UINT64_MAX);
+    uint32_t keys = 0;
     struct store_cursor c;
     struct record rec;
-    store_cursor_open(&c, r->store, partition);
-    for (; store_part_count(r->store) > 0 && store_cursor_next_key(&c, &rec); keys++) {
+    store_pass_begin(&c, r->store, STORE_KEYS, partition, partition + 1);
+    while (store_part_count(r->store) > 0 && store_pass_next(&c, &keys, UINT32_MAX, &rec)) {
         if (rec.holds == 0 || rec.expires_ms == 0 || record_ended(&rec) > settled ||
             !vector_covers(&r->dropped, rec.origin, rec.stamp) ||
             store_parts_newest(r->store, &rec) < record_end(&rec))

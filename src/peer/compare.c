@@ -197,6 +197,11 @@ static uint64_t compare_done(struct link *l, const struct record *part, uint64_t
     return 0;
 }
 
+static bool compare_next(struct delta_in *d, struct record *rec)
+{
+    return store_pass_next(&d->compare_cursor, &d->looked_at, LINK_TURN_ENTRIES, rec);
+}
+
 bool compare_parts(struct link *l)
 {
     struct delta_in *d = &l->delta_in;
@@ -205,16 +210,12 @@ bool compare_parts(struct link *l)
     struct parts_done done;
     struct record rec;
     memcpy(&done, d->done.data + d->done.end - sizeof done, sizeof done);
-    while (d->looked_at < LINK_TURN_ENTRIES && l->state != LINK_CLOSED) {
-        if (!store_cursor_next_part(&d->compare_cursor, &rec) ||
-            d->compare_cursor.order >= done.to) {
-            compare_end(l);
-            return true;
-        }
-        d->looked_at++;
+    while (l->state != LINK_CLOSED && compare_next(d, &rec) && d->compare_cursor.order < done.to)
         compare_record(l, &rec, d->compare_listed, entries, seen.size / sizeof *entries);
-    }
-    return false;
+    if (l->state == LINK_CLOSED || (d->compare_cursor.open && d->compare_cursor.order < done.to))
+        return false;
+    compare_end(l);
+    return true;
 }
 
 bool compare_partition(struct link *l, uint32_t partition, bool listed)
@@ -225,18 +226,11 @@ bool compare_partition(struct link *l, uint32_t partition, bool listed)
     size_t count = seen.size / sizeof *entries;
     struct record rec;
     CHECK(partition < l->delta_in.partitions); /* all of it was sent or listed */
-    if (!d->compare_cursor_open) {
-        store_cursor_open(&d->compare_cursor, l->replica->store, partition);
-        d->looked_at += (uint32_t)store_flushed_keys(l->replica->store, partition);
-    }
+    if (!d->compare_cursor_open)
+        store_pass_begin(&d->compare_cursor, l->replica->store, STORE_RECORDS, partition,
+                         partition + 1);
     d->compare_cursor_open = true;
-    while (d->looked_at < LINK_TURN_ENTRIES && l->state != LINK_CLOSED) {
-        if (!store_cursor_next(&d->compare_cursor, &rec)) {
-            compare_end(l);
-            delete_expiries(l);
-            return true;
-        }
-        d->looked_at++;
+    while (l->state != LINK_CLOSED && compare_next(d, &rec)) {
         uint64_t end = store_cursor_in_parts(&d->compare_cursor)
                            ? compare_done(l, &rec, d->compare_cursor.order)
                            : 0;
@@ -245,13 +239,15 @@ bool compare_partition(struct link *l, uint32_t partition, bool listed)
         else
             compare_record(l, &rec, listed, entries, count);
     }
-    return false;
+    if (d->compare_cursor.open || l->state == LINK_CLOSED)
+        return false;
+    compare_end(l);
+    delete_expiries(l);
+    return true;
 }
 
 void compare_end(struct link *l)
 {
-    struct delta_in *d = &l->delta_in;
-    if (d->compare_cursor_open)
-        store_cursor_close(&d->compare_cursor);
-    d->compare_cursor_open = false;
+    store_cursor_close(&l->delta_in.compare_cursor);
+    l->delta_in.compare_cursor_open = false;
 }

@@ -13,12 +13,11 @@
 void delta_out_end(struct link *l)
 {
     struct delta_out *scan = &l->delta_out;
-    CHECK(!scan->cursor_open || scan->active);
-    if (scan->cursor_open)
-        store_cursor_close(&scan->cursor);
+    CHECK(!scan->cursor.open || scan->active);
+    store_cursor_close(&scan->cursor);
     if (scan->active)
         l->mesh->deltas_out--;
-    scan->cursor_open = scan->active = false;
+    scan->active = false;
     buffer_close(&scan->list);
     buffer_close(&scan->digests);
 }
@@ -75,7 +74,7 @@ static void begin_scan(struct link *l, const struct request *r, bool behind)
     struct delta_out *scan = &l->delta_out;
     bool scrub = (r->flags & LINK_REQUEST_SCRUB) != 0;
     bool checked = scrub || behind;
-    CHECK(!scan->active && !scan->cursor_open);
+    CHECK(!scan->active && !scan->cursor.open);
     if (vector_copy(&scan->promised, &l->replica->vector) != 0) {
         link_fail(l, LINK_VECTOR_FULL);
         return;
@@ -187,8 +186,8 @@ static void next_partition(struct link *l)
     }
     if (scan->partition < scan->end && skipped < MARK_PARTITIONS_MAX) {
         scan->listing = digests_differ(l, scan->partition);
-        store_cursor_open(&scan->cursor, l->replica->store, scan->partition);
-        scan->cursor_open = true;
+        store_pass_begin(&scan->cursor, l->replica->store, STORE_RECORDS, scan->partition,
+                         scan->partition + 1);
     } else {
         send_mark(l, scan->partition, false);
     }
@@ -224,13 +223,10 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
     struct record rec;
     /* One partition can have a million records that the receiver has. Then one of them shows that the scan goes on. */
     bool silent = l->now.mono_ms - scan->sent_mono_ms >= LINK_HEARTBEAT_MS;
-    CHECK(scan->cursor_open);
-    while (*entries < LINK_TURN_ENTRIES && buffer_size(&l->out) - begun < LINK_FRAME_BYTES &&
-           !buffer_failed(&l->out)) {
-        if (!store_cursor_next(&scan->cursor, &rec))
-            return false;
-        (*entries)++;
-        if (rec.flush || store_cursor_pauses(&rec)) /* send_flushes() sends the flushes */
+    CHECK(scan->cursor.open);
+    while (buffer_size(&l->out) - begun < LINK_FRAME_BYTES && !buffer_failed(&l->out) &&
+           store_pass_next(&scan->cursor, entries, LINK_TURN_ENTRIES, &rec)) {
+        if (rec.flush) /* send_flushes() sends the flushes */
             continue;
         *last = rec;
         if (!silent && vector_covers(&scan->wanted, rec.origin, rec.stamp) &&
@@ -246,7 +242,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         record_encode(&rec, at);
         buffer_added(&l->out, record_bytes(&rec));
     }
-    return true;
+    return scan->cursor.open;
 }
 
 static void send_list(struct link *l)
@@ -314,15 +310,13 @@ void delta_out_step(struct link *l, uint32_t *entries)
     CHECK(scan->active && scan->partition <= scan->end);
     if (scan->flushes != store_flushes(l->replica->store))
         send_flushes(l);
-    if (!scan->cursor_open) {
+    if (!scan->cursor.open) {
         if (scan->partition == scan->end)
             send_end(l);
         else
             next_partition(l);
         /* Skipping counts, too: the receiver may have to check the skipped partitions. */
         *entries += MARK_PARTITIONS_MAX;
-        if (scan->cursor_open)
-            *entries += (uint32_t)store_flushed_keys(l->replica->store, scan->partition);
         return;
     }
     size_t begun = frame_begin(&l->out);
@@ -333,8 +327,6 @@ void delta_out_step(struct link *l, uint32_t *entries)
         send_parts(l, &last);
     if (more)
         return;
-    store_cursor_close(&scan->cursor);
-    scan->cursor_open = false;
     scan->partition++;
     send_list(l);
     /* Without its list, a mark would make the receiver delete records. */

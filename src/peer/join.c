@@ -333,16 +333,14 @@ static void log_progress(struct mesh *mesh, struct moment now)
  * it is new, or it ended while it fetched its first data. */
 static bool has_data(const struct replica *r)
 {
-    uint32_t left = DATA_RECORDS;
+    struct store_cursor cursor;
+    struct record rec;
+    uint32_t work = 0;
     bool found = false;
-    for (uint32_t i = 0; i < STORE_PARTITIONS && left > 0 && !found; i++) {
-        struct store_cursor cursor;
-        struct record rec;
-        store_cursor_open(&cursor, r->store, i);
-        for (; left > 0 && !found && store_cursor_next(&cursor, &rec); left--)
-            found = !store_cursor_pauses(&rec) && vector_covers(&r->vector, rec.origin, rec.stamp);
-        store_cursor_close(&cursor);
-    }
+    store_pass_begin(&cursor, r->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (!found && store_pass_next(&cursor, &work, DATA_RECORDS, &rec))
+        found = vector_covers(&r->vector, rec.origin, rec.stamp);
+    store_cursor_close(&cursor);
     return found;
 }
 

@@ -19,8 +19,7 @@ void mesh_init(struct mesh *mesh, struct replica *r)
 void mesh_close(struct mesh *mesh)
 {
     CHECK(list_is_empty(&mesh->links) && mesh->delta_source == NULL && mesh->deltas_out == 0);
-    if (mesh->pass.open)
-        store_cursor_close(&mesh->pass.cursor);
+    store_cursor_close(&mesh->pass.cursor);
     members_close(&mesh->members);
     topics_close(&mesh->topics);
     buffer_close(&mesh->arrived);

@@ -181,9 +181,9 @@ static bool clear_left_over(struct mesh *mesh, const struct record *rec, struct 
 
 static void pass_begin(struct mesh *mesh)
 {
-    CHECK(!mesh->pass.open);
-    store_cursor_open(&mesh->pass.cursor, mesh->replica->store, mesh->pass.partition);
-    mesh->pass.open = true;
+    CHECK(!mesh->pass.cursor.open);
+    store_pass_begin(&mesh->pass.cursor, mesh->replica->store, STORE_RECORDS, mesh->pass.partition,
+                     mesh->pass.partition + 1);
     mesh->pass.least = UINT64_MAX;
     store_partition_swept(mesh->replica->store, mesh->pass.partition,
                           UINT64_MAX); /* tombstones that arrive meanwhile lower it */
@@ -193,7 +193,6 @@ static void pass_end(struct mesh *mesh)
 {
     uint64_t come = store_partition_tombstone_min(mesh->replica->store, mesh->pass.partition);
     store_cursor_close(&mesh->pass.cursor);
-    mesh->pass.open = false;
     store_partition_swept(mesh->replica->store, mesh->pass.partition,
                           mesh->pass.least < come ? mesh->pass.least : come);
     mesh->pass.partition = (mesh->pass.partition + 1) % STORE_PARTITIONS;
@@ -203,7 +202,7 @@ static void pass_end(struct mesh *mesh)
 static uint64_t pass_step(struct mesh *mesh, struct collection *c, uint64_t budget)
 {
     struct record rec;
-    CHECK(mesh->pass.open);
+    CHECK(mesh->pass.cursor.open);
     for (uint64_t seen = 0; seen < budget; seen++) {
         enum store_remains found = store_cursor_next_remains(&mesh->pass.cursor, &rec);
         if (found == STORE_NO_MORE) {
@@ -260,11 +259,11 @@ static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
     below = c->forced > below ? c->forced : below;
     uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);
-    if (skipped == 0 && store_flushed_keys(store, mesh->pass.partition) == 0) {
+    if (skipped == 0) {
         pass_begin(mesh);
         return 0;
     }
-    skipped = skipped == 0 ? 1 : skipped < most ? skipped : most;
+    skipped = skipped < most ? skipped : most;
     mesh->pass.partition = (mesh->pass.partition + skipped) % STORE_PARTITIONS;
     return skipped;
 }
@@ -279,7 +278,7 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
     uint64_t seen = 0;
     /* One more than there are partitions: the first visit may cover only the rest of one. */
     for (uint32_t left = STORE_PARTITIONS + 1; left > 0 && seen < GC_ENTRIES;) {
-        uint32_t skipped = mesh->pass.open ? 0 : pass_skip(mesh, &c, left);
+        uint32_t skipped = mesh->pass.cursor.open ? 0 : pass_skip(mesh, &c, left);
         left -= skipped == 0 ? 1 : skipped;
         if (skipped > 0)
             continue;

@@ -345,7 +345,7 @@ static void hold_much(struct comparing *c)
 static void fill_until_in(struct comparing *c)
 {
     const struct delta_out *scan = &c->f.x.link.delta_out;
-    while (!(scan->cursor_open && scan->partition == c->partition)) {
+    while (!(scan->cursor.open && scan->partition == c->partition)) {
         assert_int_equal(c->f.node->mesh.deltas_out, 1);
         link_output(&c->f.x.link, c->f.x.now);
     }

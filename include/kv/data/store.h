@@ -173,10 +173,6 @@ bool store_is_removing(const struct store *s);
  * by_name: the reader needs neither the number of the parts nor their order. */
 bool store_key_waits(struct store *s, uint8_t database, struct bytes key, bool by_name);
 
-/* Returns how many keys a cursor may pass in the partition without showing them, because of a FLUSHDB. Work that goes
- * in steps counts them, or leaves such partitions to store_free_removed(). */
-uint64_t store_flushed_keys(const struct store *s, uint32_t partition);
-
 /* Minimum size of a value that can be pinned. Smaller values are copied faster than pinned. */
 #define STORE_PIN_BYTES_MIN (256u << 10)
 
@@ -236,7 +232,8 @@ uint64_t store_partition_stamp_max(const struct store *s, uint32_t partition);
  * tombstone_gc() is visiting it. */
 uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition);
 
-/* Returns how many partitions, from `first` to the last one, come before one that may have a tombstone below this stamp. */
+/* Returns how many partitions, from `first` to the last one, come before one that may have a tombstone below this stamp.
+ * If `first` has keys that a flush has ended, it counts too: store_free_removed() must remove these keys first. */
 uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below);
 
 /* Sets a lower bound for the partition's tombstone stamps. New tombstones lower it. */
@@ -244,12 +241,24 @@ void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombsto
 
 #define STORE_CURSOR_NAME_BYTES 64u
 
-/* A cursor over one partition, which stays valid while the store changes. It visits every record
+/* What a pass shows. */
+enum store_view {
+    STORE_RECORDS, /* all records. A key comes before its parts */
+    /* Keys as store_get() shows them, but also tombstones and expired keys. During a trim, a key can seem to hold
+     * parts that were just deleted. */
+    STORE_KEYS,
+    STORE_PARTS /* the living parts of one key: see store_cursor_open_parts() */
+};
+
+/* The place of a pass over the store. A cursor stays valid while the store changes. It visits every record
  * that is present throughout, and perhaps some that are added or changed meanwhile. If keys are
  * added or removed meanwhile, it may visit some records twice. */
 struct store_cursor {
     struct store *store;
-    uint32_t partition;
+    enum store_view view;
+    bool open; /* false once the pass is complete */
+    bool counted; /* the flushed keys of this partition were added to the work */
+    uint32_t partition, end; /* the partition that it visits, and the one after its last */
     uint32_t number, left; /* how many keys of this chunk it has not visited yet */
     bool past_keys; /* it visits the tombstones of parts */
     bool in_parts; /* … the parts of this key: */
@@ -272,19 +281,21 @@ struct store_cursor {
     uint8_t position[POSITION_BYTES]; /* of the item that is visited */
 };
 
-/* c: the caller's memory. Close the cursor before freeing the store. */
-void store_cursor_open(struct store_cursor *c, struct store *s, uint32_t partition);
+/* Begins a pass over the partitions from `first` to `end` - 1. c: the caller's memory. */
+void store_pass_begin(struct store_cursor *c, struct store *s, enum store_view view, uint32_t first,
+                      uint32_t end);
+
+/* Finds the next record of a pass. *rec points into the store until its next change.
+ *
+ * work     grows by 1 for each record, and for what the pass skips: each key that a flush has ended, and each page
+ *          that a trim has not reached. The flushed keys of a partition count all at once.
+ * budget   the pass stops when *work has reached this number
+ * Returns  false if the budget is used up, or if the pass is complete. A complete pass closes its cursor: c->open
+ *          is false. */
+bool store_pass_next(struct store_cursor *c, uint32_t *work, uint32_t budget, struct record *rec);
+
+/* Closes the cursor if it is open. All cursors must be closed before store_free(). */
 void store_cursor_close(struct store_cursor *c);
-
-/* False at the end. *rec points into the store until its next change. A key comes before its parts. */
-bool store_cursor_next(struct store_cursor *c, struct record *rec);
-
-/* A cursor that passes the parts which a trim has not removed yet pauses after each page, so that its caller can count
- * the work. Returns true if *rec only stands for such a pause. It is a tombstone without a key. */
-static inline bool store_cursor_pauses(const struct record *rec)
-{
-    return rec->stamp == 0;
-}
 
 /* Returns true if the last record is of a living part. Then c->order is its place among the parts of the key, which
  * is the same on all nodes. Other parts can have the same one. */
@@ -307,16 +318,9 @@ static inline void store_cursor_skip_parts(struct store_cursor *c)
     c->in_parts = false;
 }
 
-/* Opens a cursor over the living parts of a key, from this order on. */
+/* Begins a pass over the living parts of a key, from this order on. */
 void store_cursor_open_parts(struct store_cursor *c, struct store *s, uint8_t database,
                              struct bytes key, uint64_t order);
-
-/* False if the key has no further living parts. */
-bool store_cursor_next_part(struct store_cursor *c, struct record *rec);
-
-/* The same for keys only, as clients see them: see store_get(). Also visits tombstones and expired keys.
- * During a trim, a key can seem to hold what has just ended. */
-bool store_cursor_next_key(struct store_cursor *c, struct record *rec);
 
 /* What store_cursor_next_remains() has found. */
 enum store_remains {
@@ -328,5 +332,24 @@ enum store_remains {
 
 /* Visits the next key, or the next tombstone of a part. *rec points into the store until its next change. */
 enum store_remains store_cursor_next_remains(struct store_cursor *c, struct record *rec);
+
+/* --- the steps of a pass: only for the store and for tests, as test_layering.py checks --- */
+
+/* Opens a cursor over the records of one partition. */
+void store_cursor_open(struct store_cursor *c, struct store *s, uint32_t partition);
+
+/* One function for each enum store_view. They return false at the end of the partition, or of the key's parts. */
+bool store_cursor_next(struct store_cursor *c, struct record *rec);
+bool store_cursor_next_key(struct store_cursor *c, struct record *rec);
+bool store_cursor_next_part(struct store_cursor *c, struct record *rec);
+
+/* Returns true if *rec is no record: the cursor has skipped a page that a trim has not reached. */
+static inline bool store_cursor_pauses(const struct record *rec)
+{
+    return rec->stamp == 0;
+}
+
+/* Returns how many keys a cursor may skip in the partition, because of a FLUSHDB. */
+uint64_t store_flushed_keys(const struct store *s, uint32_t partition);
 
 #endif

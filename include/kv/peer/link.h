@@ -107,7 +107,6 @@ struct delta_out {
     bool scrub;
     bool checked; /* the receiver must look for records that were deleted here */
     bool listing; /* the partition being scanned is listed */
-    bool cursor_open;
     bool digests_wanted; /* asked the receiver for its digests, and has not got them yet */
     uint32_t partition; /* being scanned, or next */
     uint32_t end; /* exclusive */

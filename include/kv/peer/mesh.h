@@ -11,8 +11,7 @@
 /* Progress of the search for tombstones to drop: tombstone_gc.h. */
 struct tombstone_pass {
     uint32_t partition; /* being searched, or next */
-    bool open; /* `partition` is being searched */
-    struct store_cursor cursor;
+    struct store_cursor cursor; /* open while `partition` is being searched */
     uint64_t least; /* the least stamp of the tombstones kept in it so far */
 };
 

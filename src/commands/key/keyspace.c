@@ -41,15 +41,14 @@ static void keyspace_find_matches(const struct command_call *call, const struct 
 {
     struct record rec;
     uint64_t most = command_reply_bytes_max(call);
-    for (uint32_t p = 0; p < STORE_PARTITIONS && keys->bytes <= most; p++) {
-        struct store_cursor cursor;
-        store_cursor_open(&cursor, call->replica->store, p);
-        while (store_cursor_next_key(&cursor, &rec)) {
-            if (keyspace_is_live(call, &rec) && glob_matches(glob, rec.key))
-                scan_keys_add(keys, rec.key);
-        }
-        store_cursor_close(&cursor);
+    struct store_cursor cursor;
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, 0, STORE_PARTITIONS);
+    while (keys->bytes <= most && store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+        if (keyspace_is_live(call, &rec) && glob_matches(glob, rec.key))
+            scan_keys_add(keys, rec.key);
     }
+    store_cursor_close(&cursor);
 }
 
 static void list_keys(struct command_call *call)
@@ -119,12 +118,12 @@ static void draw_key(struct command_call *call, uint32_t partition, uint64_t *se
 {
     struct record rec;
     struct store_cursor cursor;
-    store_cursor_open(&cursor, call->replica->store, partition);
-    while (store_cursor_next_key(&cursor, &rec)) {
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, partition, partition + 1);
+    while (store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
         if (keyspace_is_live(call, &rec) && random_below(&call->replica->random, ++*seen) == 0)
             *key = rec.key;
     }
-    store_cursor_close(&cursor);
 }
 
 static void random_key(struct command_call *call)

@@ -11,18 +11,15 @@ static void swapdb_copy(struct command_call *call, uint8_t database, struct buff
 {
     struct store_cursor cursor;
     struct record rec;
-    for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
-        store_cursor_open(&cursor, call->replica->store, p);
-        while (store_cursor_next_key(&cursor, &rec)) {
-            if (rec.database != database || rec.tombstone ||
-                record_expired(&rec, call->now.wall_ms))
-                continue;
-            /* During a trim, the cursor does not know exactly what the key holds. */
-            if (rec.holds == 0 ||
-                store_get_in(call->replica->store, database, rec.key, call->now.wall_ms, &rec))
-                copying_add_key(copy, call->replica->store, &rec);
-        }
-        store_cursor_close(&cursor);
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+        if (rec.database != database || rec.tombstone || record_expired(&rec, call->now.wall_ms))
+            continue;
+        /* During a trim, the cursor does not know exactly what the key holds. */
+        if (rec.holds == 0 ||
+            store_get_in(call->replica->store, database, rec.key, call->now.wall_ms, &rec))
+            copying_add_key(copy, call->replica->store, &rec);
     }
 }
 

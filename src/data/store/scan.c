@@ -63,7 +63,8 @@ struct window {
     uint64_t from, to;
     uint8_t database;
     const struct scan_filter *filter;
-    uint64_t visited, looked_at; /* out: added to what is there */
+    uint64_t visited; /* out: added to what is there, like … */
+    uint32_t looked_at;
 };
 
 static bool scan_wants(const struct scan_filter *f, const struct record *rec)
@@ -75,12 +76,11 @@ static void visit(struct window *w, struct scan_keys *keys)
 {
     struct record rec;
     struct store_cursor cursor;
+    uint32_t partition = (uint32_t)(w->from / SPAN);
     bool whole = w->to - w->from == SPAN;
     CHECK(w->from < w->to && w->from / SPAN == (w->to - 1) / SPAN); /* in one partition */
-    w->looked_at += store_flushed_keys(w->store, (uint32_t)(w->from / SPAN));
-    store_cursor_open(&cursor, w->store, (uint32_t)(w->from / SPAN));
-    while (store_cursor_next_key(&cursor, &rec)) {
-        w->looked_at++;
+    store_pass_begin(&cursor, w->store, STORE_KEYS, partition, partition + 1);
+    while (store_pass_next(&cursor, &w->looked_at, UINT32_MAX, &rec)) {
         if (rec.database != w->database || rec.tombstone || record_expired(&rec, w->wall_ms))
             continue;
         uint64_t position = whole ? w->from : position_of(&rec);
@@ -90,7 +90,6 @@ static void visit(struct window *w, struct scan_keys *keys)
         if (w->filter == NULL || scan_wants(w->filter, &rec))
             scan_keys_add(keys, rec.key);
     }
-    store_cursor_close(&cursor);
 }
 
 uint64_t scan_step(struct store *s, uint8_t database, uint64_t wall_ms, uint64_t from,

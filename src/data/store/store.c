@@ -188,8 +188,7 @@ static void free_table(struct store *s, struct partition *p)
 
 void store_free(struct store *s)
 {
-    if (s->sweeping)
-        store_cursor_close(&s->sweep);
+    store_cursor_close(&s->sweep);
     CHECK(s->cursors == 0 && list_is_empty(&s->pins));
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
         free_table(s, &s->partitions[p]);

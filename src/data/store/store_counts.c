@@ -102,7 +102,7 @@ uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, ui
     for (uint32_t p = first; p < STORE_PARTITIONS; p++) {
         uint64_t stamp = s->partitions[p].tombstone_min;
         if (stamp < below)
-            return p - first;
+            return p == first && store_flushed_keys(s, p) > 0 ? 1 : p - first;
         least = stamp < least ? stamp : least;
     }
     if (first == 0) /* the next ticks need not look again */

@@ -9,13 +9,17 @@
 void store_cursor_open(struct store_cursor *c, struct store *s, uint32_t partition)
 {
     CHECK(partition < STORE_PARTITIONS);
-    *c = (struct store_cursor){.store = s, .partition = partition, .left = UINT32_MAX};
+    *c = (struct store_cursor){
+        .store = s, .open = true, .partition = partition, .end = partition + 1, .left = UINT32_MAX};
     s->cursors++;
 }
 
 void store_cursor_close(struct store_cursor *c)
 {
+    if (!c->open)
+        return;
     CHECK(c->store->cursors > 0);
+    c->open = false;
     c->store->cursors--;
 }
 
@@ -247,6 +251,7 @@ void store_cursor_open_parts(struct store_cursor *c, struct store *s, uint8_t da
 {
     struct entry *e = store_find_entry(s, database, key);
     store_cursor_open(c, s, store_partition_in(database, key));
+    c->view = STORE_PARTS;
     if (e != NULL)
         enter_parts(c, e);
     store_cursor_seek(c, order);

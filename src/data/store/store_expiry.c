@@ -60,7 +60,6 @@ static void sweep_parts(struct store *s, struct entry *e, uint64_t wall_ms)
 static void sweep_begin(struct store *s)
 {
     store_cursor_open(&s->sweep, s, s->expire_next);
-    s->sweeping = true;
     s->sweep_min = UINT64_MAX;
     s->partitions[s->expire_next].expires_min = UINT64_MAX; /* new records lower it */
 }
@@ -69,7 +68,6 @@ static void sweep_end(struct store *s)
 {
     struct partition *p = &s->partitions[s->expire_next];
     store_cursor_close(&s->sweep);
-    s->sweeping = false;
     s->expire_next = (s->expire_next + 1) % STORE_PARTITIONS;
     if (s->sweep_min < p->expires_min)
         p->expires_min = s->sweep_min;
@@ -78,7 +76,7 @@ static void sweep_end(struct store *s)
 /* Visits up to `budget` entries of the current partition. Returns how many it has visited. */
 static uint64_t sweep_step(struct store *s, uint64_t wall_ms, uint64_t budget)
 {
-    CHECK(s->sweeping);
+    CHECK(s->sweep.open);
     for (uint64_t seen = 0; seen < budget; seen++) {
         struct entry *e = store_cursor_next_entry(&s->sweep);
         if (e == NULL) {
@@ -106,16 +104,16 @@ static void sweep_note_earliest(struct store *s)
 bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
 {
     uint64_t seen = 0;
-    if (!s->sweeping && s->expires_min > wall_ms)
+    if (!s->sweep.open && s->expires_min > wall_ms)
         return false;
     /* One round more than there are partitions: the first may cover only the rest of one. */
     for (uint32_t i = 0; i <= STORE_PARTITIONS && seen < budget; i++) {
-        if (!s->sweeping && (s->partitions[s->expire_next].expires_min > wall_ms ||
-                             store_is_unpurged(s, s->expire_next))) {
+        if (!s->sweep.open && (s->partitions[s->expire_next].expires_min > wall_ms ||
+                               store_is_unpurged(s, s->expire_next))) {
             s->expire_next = (s->expire_next + 1) % STORE_PARTITIONS;
             continue;
         }
-        if (!s->sweeping)
+        if (!s->sweep.open)
             sweep_begin(s);
         seen += sweep_step(s, wall_ms, budget - seen);
     }

@@ -107,7 +107,6 @@ struct store {
     uint32_t origin_count, origin_capacity;
     uint64_t expires_min, tombstone_min; /* lower bounds for those of the partitions */
     uint32_t expire_next; /* the partition that the expiry sweep visits now or next */
-    bool sweeping; /* the sweep is in the middle of this partition */
     struct store_cursor sweep;
     uint64_t sweep_min; /* the earliest expiry that the sweep has seen and kept there */
     uint32_t cursors; /* how many are open */
