@@ -1,8 +1,9 @@
-"""The rooms: each folder of src uses only those that its README names, no two files need each other, and only
-options, server and tools touch the system. Every rule is also shown to find a fault that is planted."""
+"""The rooms: each folder of src and each subfolder uses only those that the README names, no two files need each
+other, and only options, server and tools touch the system. Every rule is also shown to find a fault that is planted."""
 
 import json
 import pathlib
+import posixpath
 import re
 import shlex
 import shutil
@@ -31,6 +32,9 @@ SYMBOLS_OF = {  # … but for these files
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
 FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",
                  "sanitizer/tsan_interface.h"}
+# Outside the store, store_pass_next() takes their place.
+CURSOR_STEPS = {"store_cursor_open", "store_cursor_next", "store_cursor_next_key", "store_cursor_next_part",
+                "store_flushed_keys"}
 
 
 def room_of(name):
@@ -46,8 +50,22 @@ def may_use(root, room):
     return set(re.search(r"^May use: (.*)$", readme, re.M).group(1).split(", ")) | {room}
 
 
+def subfolders(root):
+    """What the tables in the READMEs say, in their order: {"data/tree": {"data/record"}}."""
+    return {f"{room}/{name}": {f"{room}/{used}" for used in re.findall(r"\w+", uses)}
+            for room in ROOMS if room != "node"
+            for name, uses in re.findall(r"^\| `(\w+)` \|.*\| (.*) \|$", (root / "src" / room / "README.md").read_text(),
+                                         re.M)}
+
+
+def subfolder_fits(table, user, used):
+    """Whether a file, such as "data/tree/cell", may use another one. Files at the top of a room may use all of it."""
+    folder, other = posixpath.dirname(user), posixpath.dirname(used)
+    return "/" not in folder or room_of(user) != room_of(used) or other in table.get(folder, set()) | {folder}
+
+
 def include_faults(root):
-    faults = []
+    faults, table = [], subfolders(root)
     files = [*(root / "include/kv").rglob("*.h"), *(root / "src").rglob("*.c")]
     for path in sorted(set(files) - {root / "src/main.c"}):
         room = room_of(str(path.relative_to(root / ("src" if path.suffix == ".c" else "include"))))
@@ -57,6 +75,9 @@ def include_faults(root):
                 FIBER_HEADERS if path.name == "fiber.c" else {"math.h"} if path.name == "geohash.c" else set())
             fits = name in pure or room not in PURE if kind == "<" else (
                 room_of(name) in allowed if name.startswith("kv/") else not name.startswith("../../"))
+            if name.startswith("../") and path.suffix == ".c":
+                user = path.relative_to(root / "src")
+                fits = fits and subfolder_fits(table, str(user), posixpath.normpath(user.parent / name))
             faults += [] if fits else [f"{path.relative_to(root)} includes {name}"]
     return faults
 
@@ -105,6 +126,11 @@ def symbol_faults(symbols):
         if room_of(name) in PURE:
             wants = {symbol for symbol in wants if room_of(name) != "script" or not symbol.startswith("lua")}
             faults += [f"{name} calls {symbol}" for symbol in sorted(wants - PURE_SYMBOLS - SYMBOLS_OF.get(name, set()))]
+    folders = subfolders(ROOT)
+    faults += [f"{name} uses {other}" for name, called in sorted(graph.items()) for other in sorted(called)
+               if not subfolder_fits(folders, name, other)]
+    faults += [f"{name} calls {symbol} instead of a pass" for name, table in sorted(symbols.items())
+               for symbol, _ in table if symbol in CURSOR_STEPS and not name.startswith("data/store/")]
     while leaves := [name for name, called in graph.items() if not called & graph.keys()]:
         for name in leaves:
             del graph[name]
@@ -118,6 +144,13 @@ def symbol_faults(symbols):
 def test_every_room_has_sources_and_uses_only_what_its_readme_says():
     assert all(list((ROOT / "src" / room).rglob("*.c")) for room in ROOMS if room != "node")
     assert include_faults(ROOT) == []
+
+
+def test_every_subfolder_has_a_row_and_may_use_only_the_rows_above_it():
+    table = subfolders(ROOT)
+    assert set(table) == {str(path.parent.relative_to(ROOT / "src")) for path in (ROOT / "src").glob("*/*/*.c")}
+    for index, (folder, uses) in enumerate(table.items()):
+        assert uses <= set(list(table)[:index]), folder
 
 
 def test_files_need_each_other_in_one_direction_and_call_nothing_outside(symbols):
@@ -137,6 +170,7 @@ def plant(tmp_path, path, line):
     ("src/data/store/store.c", '#include "kv/peer/link.h"', "src/data/store/store.c includes kv/peer/link.h"),
     ("src/disk/journal.c", '#include "kv/peer/mesh.h"', "src/disk/journal.c includes kv/peer/mesh.h"),
     ("include/kv/client/session.h", '#include "kv/node.h"', "include/kv/client/session.h includes kv/node.h"),
+    ("src/data/tree/cell.c", '#include "../store/store_entry.h"', "src/data/tree/cell.c includes ../store/store_entry.h"),
     ("src/node.c", '#include "kv/server/log.h"', "src/node.c includes kv/server/log.h"),
     ("src/peer/link.c", "#include <sys/socket.h>", "src/peer/link.c includes sys/socket.h"),
 ])
@@ -146,6 +180,10 @@ def test_an_include_that_points_the_wrong_way_is_found(tmp_path, path, line, fau
 
 @pytest.mark.parametrize("name, line, fault", [
     ("data/record/stamp", "long time(long *); long a(void); long a(void) { return time((long *)0); }", "data/record/stamp calls time"),
+    ("server/os/systemd", "int tls_expiry_s(void); int a(void); int a(void) { return tls_expiry_s(); }",
+     "server/os/systemd uses server/net/tls"),
+    ("peer/wire", "void a(struct store *s); void a(struct store *s) { store_flushed_keys(s, 0); }",
+     "peer/wire calls store_flushed_keys instead of a pass"),
     ("client/reply", "int *a(void); int *a(void) { static int kept; return &kept; }", "has the variable kept"),
     ("peer/wire", "void a(struct link *l); void a(struct link *l) { link_read(l, l->now, bytes_text(\"\")); }",
      "these need each other: ["),
