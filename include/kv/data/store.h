@@ -195,6 +195,8 @@ struct store_database store_database(const struct store *s, uint8_t database);
 uint64_t store_tombstone_count(const struct store *s);
 uint64_t store_part_count(const struct store *s); /* living parts of all keys */
 uint64_t store_parts_added(const struct store *s); /* how many have ever begun to live */
+uint64_t store_steps(
+    const struct store *s); /* entries and parts that passes, walks and trims have ever visited */
 uint64_t store_memory_bytes(const struct store *s); /* entries and tables */
 uint64_t store_tombstone_bytes(const struct store *s); /* entries of tombstones only */
 uint64_t store_live_bytes(const struct store *s); /* encoded size of live records */

@@ -143,6 +143,7 @@ static bool parts_previous(struct parts_walk *w, struct part *part)
 
 bool parts_next(struct parts_walk *w, struct part *part)
 {
+    w->parts->store->steps++;
     if (w->back)
         return parts_previous(w, part);
     if (w->rank >= w->parts->count)

@@ -32,6 +32,11 @@ uint64_t store_parts_added(const struct store *s)
     return s->parts_added;
 }
 
+uint64_t store_steps(const struct store *s)
+{
+    return s->steps;
+}
+
 unsigned store_format(const struct store *s)
 {
     return s->format;

@@ -34,8 +34,10 @@ static struct entry **next_slot(struct store_cursor *c, const struct partition *
             store_prefetch_entries(chunk);
         if (c->left > chunk->count)
             c->left = chunk->count;
-        if (c->left > 0)
+        if (c->left > 0) {
+            c->store->steps++;
             return &chunk_entries(chunk)[--c->left];
+        }
     }
     return NULL;
 }
@@ -184,6 +186,7 @@ static bool find_part_again(struct store_cursor *c, struct entry *e)
 static bool pass_part(struct store_cursor *c)
 {
     struct tree_page *p = c->page;
+    c->store->steps++;
     c->offset += (uint32_t)cell_size(p->cells + c->offset);
     c->share = 0;
     if (c->offset == p->used) {

@@ -97,6 +97,7 @@ struct store {
     uint64_t hash_seed;
     uint64_t tombstones, parts;
     uint64_t parts_added; /* ever */
+    uint64_t steps; /* see store_steps() */
     unsigned format; /* see store_format() */
     struct store_database databases[STORE_DATABASES];
     struct forest forest; /* parts, origins by index, and the memory of all but the origins */

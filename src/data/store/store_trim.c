@@ -36,6 +36,7 @@ static bool trim_place(struct merge *m, struct tree_place *at, uint64_t *budget)
     int ranks = page_is_sorted(at->page) ? rank_page(m, at) : 0;
     if (ranks < 0)
         return false;
+    m->store->steps += at->page->node.count;
     tree_trim(&m->tree, at, m->trim->since);
     *budget -= (uint64_t)ranks < *budget ? (uint64_t)ranks + 1 : *budget;
     return true;
