@@ -12,7 +12,7 @@ set -u
 export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
-readonly DATA=(set get del exists ttl expire persist incr keys subscribe backup restore export import)
+readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
 readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test up down restart logs secret help)
 readonly JOIN_WAIT_S=30
@@ -75,6 +75,8 @@ Data (on node1 unless -n names another node):
   zrem KEY MEMBER…    remove members; prints how many there were
   zrange KEY [FIRST LAST]  print members by their scores: each one, and its score in the next line
   keys [PATTERN]      print all keys, or those that match, such as 'user:*'
+  call COMMAND WORD…  run any command of Redis, such as: call ZRANK scores Ann. Prints each value
+                      of the reply on a line
   subscribe CHANNEL…  print the messages of PUBLISH as they come: the channel, then the message
 
 All data (from node1 unless -n names another node; of the whole cluster, since all have it):
@@ -128,7 +130,7 @@ Environment:
   KV_BINARY         the program simple-kv, which verifies and converts backups
   NO_COLOR          if set, no colours
 
-The protocol has more commands than this script: printf 'KEYS *\n' | nc -N localhost 8081
+To list the commands that `call` can run: ./kv-cli.sh call HELP
 TEXT
 }
 
@@ -301,14 +303,19 @@ find_fault() { # FILE with what talk() wrote to stderr: sets REASON, to '' if th
 }
 
 cut_last_reply() { # FILE: removes the reply to QUIT from its end; false if it is not there
-    local text
+    local text last=+OK${RESP:+$'\r'}$'\n'
     if IFS= read -rd '' -n 4096 text <"$1"; then # it is long, or holds NUL
-        tail -c 4 "$1" | cmp -s - <(printf '+OK\n') && truncate -s -4 "$1"
+        tail -c ${#last} "$1" | cmp -s - <(printf '%s' "$last") && truncate -s -${#last} "$1"
     else # starting those programs would take a third of the time of a request
-        [[ $text == *$'+OK\n' ]] && printf '%s' "${text%????}" >"$1"
+        [[ $text == *"$last" ]] && printf '%s' "${text%"$last"}" >"$1"
     fi
 }
 
+take_reason() { # LINE of the protocol of Redis: sets REASON to it; an error reads as in the line protocol
+    REASON=${1%$'\r'} REASON=${REASON/#-/ERROR } REASON=${REASON/#ERROR ERR /ERROR }
+}
+
+# Set RESP if the request is in the protocol of Redis.
 exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     local node=$1 reply=$2 status
     # In the background, so that Ctrl-C need not wait for a node that does not answer.
@@ -316,10 +323,9 @@ exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
         <&0 4< <(login) >"$reply" 2>"$reply.err" &
     wait $!
     status=$?
-    # Makes lines of the replies of the protocol of Redis.
-    [[ -z ${RESP-} ]] || sed -i 's/\r$//; s/^-\(ERR \)\?/ERROR /' "$reply"
     ((status == 0)) && cut_last_reply "$reply" && return
     REASON=$(head -c 1000 "$reply" | tr -d '\0' | head -n 1)
+    [[ -z ${RESP-} ]] || take_reason "$REASON"
     [[ $REASON == ERROR* ]] && return "$EXIT_SERVER"
     can_grow "$reply" || cannot_copy "the answer of $node"
     find_fault "$reply.err"
@@ -403,6 +409,50 @@ wire_word() { # WORD: a key or another word, as the protocol wants to see it
     printf '"%s"' "$out"
 }
 
+# --- any command ----------------------------------------------------------------------------------
+
+# Speaks the protocol of Redis: there a word can hold any byte, and a reply says of which kind it is.
+cmd_call() {
+    (($# > 0)) || misused "call takes a command and its words, such as: call ZRANK scores Ann"
+    RESP=yes exchange "$NODE" "$WORK/reply" < <(resp_words $# "$@" && printf 'QUIT\r\n') ||
+        complain "$NODE" $?
+    print_reply <"$WORK/reply"
+}
+
+resp_words() { # COUNT WORD…: prints a request of COUNT words, or its beginning
+    local word
+    printf '*%s\r\n' "$1"
+    for word in "${@:2}"; do printf '$%s\r\n%s\r\n' "${#word}" "$word"; done
+}
+
+# Prints each value of the reply on stdin on a line; within a list, a missing value is an empty line.
+# Ends the script if the reply is an error, or a missing value.
+print_reply() {
+    local line in_list=''
+    while IFS= read -r line; do
+        line=${line%$'\r'}
+        case $line in
+            -*) take_reason "$line" && complain "$NODE" "$EXIT_SERVER" ;;
+            [\$\*]-1 | _)
+                [[ -n $in_list ]] || { say "no value"; exit "$EXIT_MISSING"; }
+                echo
+                ;;
+            [\*%~\>]*) in_list=yes ;;
+            [\$=]*) copy_bytes "${line:1}" && read -r line && echo ;;
+            *) printf '%s\n' "${line:1}" ;;
+        esac
+    done
+}
+
+copy_bytes() { # COUNT: from stdin to stdout. No variable of bash can hold NUL, so `read` stops there
+    local left=$1 text
+    while ((left > 0)) && IFS= read -rd '' -n "$left" text; do
+        printf '%s' "$text"
+        (((left -= ${#text}) == 0)) || { printf '\0' && ((left -= 1)); }
+    done
+    return 0
+}
+
 # --- commands on data -----------------------------------------------------------------------------
 
 one_key() { # COMMAND [ARGUMENT…]
@@ -431,7 +481,7 @@ cmd_set() {
     else
         RESP=yes exchange "$NODE" "$WORK/reply" < <(resp_request "$command" "$key" ${TTL:+"$TTL"})
     fi || complain "$NODE" $?
-    REASON=$(<"$WORK/reply")
+    take_reason "$(<"$WORK/reply")"
     [[ ${REASON#+} == OK ]] || complain "$NODE" "$EXIT_SERVER"
     echo OK
     (($# < 2)) || explain_options "$*"
@@ -444,9 +494,7 @@ explain_options() { # VALUE of several words: says so if they look like options 
 
 # Prints the request in the protocol of Redis, for a value that does not fit into a line.
 resp_request() { # WORD…: those before the value
-    local word
-    printf '*%s\r\n' $(($# + 1))
-    for word in "$@"; do printf '$%s\r\n%s\r\n' "${#word}" "$word"; done
+    resp_words $(($# + 1)) "$@"
     printf '$%s\r\n' "$(wc -c <"$WORK/value")"
     cat "$WORK/value"
     printf '\r\nQUIT\r\n'
@@ -548,12 +596,10 @@ cmd_keys() {
 
 # Speaks the protocol of Redis, because a message can have several lines.
 cmd_subscribe() {
-    local word
     (($# > 0)) || misused "subscribe takes a channel, or several"
     exec 5< <(
         exec timeout 0 bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" 4< <(login) 2>"$WORK/reply.err" < <(
-            printf '*%s\r\n' $(($# + 1))
-            for word in SUBSCRIBE "$@"; do printf '$%s\r\n%s\r\n' "${#word}" "$word"; done
+            resp_words $(($# + 1)) SUBSCRIBE "$@"
         )
     )
     SUBSCRIPTION=$! AT_END=end_subscription
@@ -569,7 +615,7 @@ end_subscription() { kill "$SUBSCRIPTION" 2>/dev/null; }
 hear_messages() { # prints messages until the connection ends; 1, with REASON, if the node refuses
     local BULK kind channel
     while IFS= read -r REASON; do
-        REASON=${REASON%$'\r'} REASON=${REASON/#-/ERROR } REASON=${REASON/#ERROR ERR /ERROR }
+        take_reason "$REASON"
         [[ $REASON != ERROR* ]] || return 1
         [[ $REASON == '*3' ]] || continue # the number after "subscribe"
         read_bulk || break

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Commands on hashes, sets, lists and sorted sets.
+# Short forms for hashes, sets, lists and sorted sets. Add none: `kv-cli.sh call` runs any command.
 #
 # Sourced by kv-cli.sh, whose line protocol it uses.
 

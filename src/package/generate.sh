@@ -16,7 +16,6 @@ installed() { # FILE of the source tree: as it works without the tree
         s|^(readonly START)=.*|\1='systemctl start simple-kv or simple-kv --data-dir DIRECTORY'|
         s|^(readonly PARTS)=.*|\1=../share/simple-kv|
         s|^(readonly VERSION)=.*|\1=${version#simple-kv }|
-        s|localhost 8081|localhost 8080|
         s|(\./)?kv-cli\.sh|kv-cli|g" "$root/$1"
 }
 

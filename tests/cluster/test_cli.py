@@ -162,6 +162,32 @@ def test_sorted_sets(cli):
     fails(cli("zadd", "scores", "much", "Eve"), SERVER, "not a valid float")
 
 
+def test_call_passes_any_command_on(cli):
+    assert cli.out("call", "SET", "a key", 'a "b"\n', "EX", "100") == b"OK\n"
+    assert cli.out("call", "get", "a key") == b'a "b"\n\n'
+    assert 0 < int(cli.out("call", "TTL", "a key")) <= 100
+    assert cli.out("call", "ZADD", "z", "1.5", "-ERR no", "2", "$-1", "3", "") == b"3\n"
+    assert cli.out("call", "ZSCAN", "z", "0", "MATCH", "-*") == b"0\n-ERR no\n1.5\n"
+    assert cli.out("call", "ZRANGE", "z", "1", "-1") == b"$-1\n\n"
+    assert cli.out("call", "ZMSCORE", "z", "none", "$-1") == b"\n2\n"
+    assert cli.out("call", "SMEMBERS", "none") == b""
+    assert cli.out("call", "--", "ECHO", "-n") == b"-n\n"
+    assert b"ZRANK" in cli.out("call", "HELP")
+
+
+def test_call_prints_every_byte(cli):
+    value = b"\0" + bytes(range(256)) * 40 + b"\r\n+OK\r\n\0\0"
+    cli.out("set", "binary", "-", stdin=value)
+    assert cli.out("call", "MGET", "binary", "binary") == (value + b"\n") * 2
+
+
+def test_call_has_the_exit_statuses_of_the_other_commands(cli):
+    fails(cli("call", "GET", "none"), MISSING, "no value")
+    fails(cli("call", "BLPOP", "none", "0.01"), MISSING, "no value")
+    fails(cli("call", "FROB"), SERVER, "answered: ERROR unknown command 'FROB'")
+    fails(cli("call"), USAGE, "takes a command")
+
+
 def test_keys_are_printed_as_they_are_given(cli):
     keys = ["user:1", "user:2", "a key", "caf\u00e9 'x'", '"quoted"', "back\\slash", 'b\\ "s']
     for key in keys:
