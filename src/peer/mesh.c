@@ -93,8 +93,10 @@ bool mesh_is_drained(const struct mesh *mesh)
             continue;
         if (!vector_covers(&l->member->confirmed, mesh->replica->origin, mesh->replica->last_write))
             return false;
-        /* Messages of PUBLISH are not confirmed. */
-        if (buffer_size(&l->messages) + buffer_size(&l->out) + l->unsent > 0)
+        /* Messages of PUBLISH are not confirmed. Those of a paused script may never be due. */
+        size_t messages =
+            replica_is_paused(mesh->replica) ? l->messages_due : buffer_size(&l->messages);
+        if (messages + buffer_size(&l->out) + l->unsent > 0)
             return false;
     }
     return true;

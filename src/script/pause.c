@@ -117,9 +117,10 @@ void pause_check(lua_State *lua)
     struct scripts *s = scripts_of(lua);
     struct script_run *run = &s->run;
     if (run->ended_by == NULL && (run->job != NULL || pause_is_late(s))) {
-        if (run->in_exec)
+        /* EXEC cannot pause. If the script has written, it must not end either: half of it would stay. */
+        if (run->in_exec && !run->wrote)
             run->ended_by = "Script ended: within MULTI, it must end before --script-timeout";
-        else if (run->job != NULL || pause_begin_job(s))
+        else if (!run->in_exec && (run->job != NULL || pause_begin_job(s)))
             fiber_pause(s->fiber);
     }
     if (run->ended_by == NULL)

@@ -116,6 +116,8 @@ static void server_on_turn(uv_prepare_t *turn)
         end_loop(s, 1);
         return;
     }
+    if (s->loop.node->clients.shutdown_wanted && !s->loop.stopping)
+        begin_stop(s, "SHUTDOWN");
     if (is_trimming(s))
         free_removed(s, TRIM_NS);
     node_turn(s->loop.node, now);
@@ -131,8 +133,6 @@ static void server_on_turn(uv_prepare_t *turn)
         uv_idle_start(&s->busy, server_keep_awake);
     else
         uv_idle_stop(&s->busy);
-    if (s->loop.node->clients.shutdown_wanted && !s->loop.stopping)
-        begin_stop(s, "SHUTDOWN");
     if (s->loop.stopping)
         stop_step(s);
     io_send(&s->loop.io); /* what has been added after the replies */

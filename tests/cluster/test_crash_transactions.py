@@ -1,5 +1,5 @@
 """kill -9 of a node that runs transactions, with --fsync always: of an answered EXEC, all is there after the
-restart; of one that was not answered, its first writes are, or none.
+restart; of one that was not answered, all is there, or nothing.
 
 KV_CRASH_ROUNDS, KV_CRASH_SEED   as in test_crash.py
 """
@@ -45,23 +45,11 @@ class Group:
         self.answered = self.issued
 
     def settle(self, conn):
-        """Whether a part of a transaction is there; then all of the next one is."""
         *values, parity = conn.pipeline(b"GET " + key for key in (*self.keys, self.parity))
-        found = [0 if value == b"NOT_FOUND" else int(value.split(b"|")[0]) for value in values]
-        assert set(found) <= {self.answered, self.issued}, (found, self.answered, self.issued)
-        assert found == sorted(found, reverse=True), f"not in their order: {found}"
-        # The last write of a transaction is there only if the others are.
-        written = {b"NOT_FOUND": 0, b"1": 1}[parity]
-        assert written == found[-1] % 2 or (written == self.answered % 2 and found[-1] == self.issued)
-        in_part = len(set(found)) > 1 or written != found[-1] % 2
-        self.issued = self.answered = found[0]
-        if in_part:
-            # Its DEL may find the key gone.
-            conn.send(b"SET %s 1\n" % self.parity)
-            assert conn.line() == b"OK"
-            conn.send(self.request(random.Random(0)))
-            self.read_answer(conn)
-        return in_part
+        found = {0 if value == b"NOT_FOUND" else int(value.split(b"|")[0]) for value in values}
+        assert found in ({self.answered}, {self.issued}), (found, self.answered, self.issued)
+        self.issued = self.answered = found.pop()
+        assert parity == (b"1" if self.answered % 2 else b"NOT_FOUND")
 
 
 class Writer(threading.Thread):
@@ -91,10 +79,10 @@ class Writer(threading.Thread):
 
 def settle(node, groups):
     with node.connect(timeout_s=60) as conn:
-        in_part = sum(group.settle(conn) for group in groups)
+        for group in groups:
+            group.settle(conn)
     written = [group for group in groups if group.answered]
     assert node.number("keys") == sum(KEYS + group.answered % 2 for group in written)
-    return in_part
 
 
 def test_kill_at_random_moments_loses_no_answered_transaction(kv, tmp_path):
@@ -102,11 +90,11 @@ def test_kill_at_random_moments_loses_no_answered_transaction(kv, tmp_path):
     node = kv.prepare(data_dir=tmp_path / "data", fsync="always", **TINY)
     parts = [[Group(b"%d:%d" % (writer, i)) for i in range(GROUPS)] for writer in range(WRITERS)]
     groups = [group for part in parts for group in part]
-    answered = in_part = 0
+    answered = 0
     print(f"seed {SEED}")
     for _ in range(ROUNDS):
         ready(node.start())
-        in_part += settle(node, groups)
+        settle(node, groups)
         writers = [Writer(node, part, source.random()) for part in parts]
         for writer in writers:
             writer.start()
@@ -118,19 +106,19 @@ def test_kill_at_random_moments_loses_no_answered_transaction(kv, tmp_path):
         assert all(writer.failure is None for writer in writers)
         answered += sum(writer.answered for writer in writers)
     ready(node.start())
-    in_part += settle(node, groups)
-    print(f"{ROUNDS} kills, {answered} transactions answered, none lost; of {in_part} unanswered ones a part was there")
+    settle(node, groups)
+    print(f"{ROUNDS} kills, {answered} transactions answered, none lost")
     assert answered > 5 * ROUNDS / SLOWNESS
 
 
 @pytest.mark.parametrize("call, when", [("pwrite", "before"), ("pwrite", "after"), ("fdatasync", "before"),
                                         ("fdatasync", "after")])
 def test_kill_at_every_write_and_sync_loses_no_answered_transaction(kv, tmp_path, call, when):
-    """ "after" a write is halfway through it: then a transaction is there in part."""
+    """ "after" a write is halfway through it."""
     faults = Faults(tmp_path / "faults")
     directory = tmp_path / "data"
     node = kv.prepare(data_dir=directory, fsync="always")
-    kills = in_part = 0
+    kills = 0
     for number in range(1, 100):
         shutil.rmtree(directory, ignore_errors=True)
         group = Group(b"group")
@@ -148,7 +136,6 @@ def test_kill_at_every_write_and_sync_loses_no_answered_transaction(kv, tmp_path
             break
         kills += 1
         restarted(node)
-        in_part += settle(node, [group])
+        settle(node, [group])
         node.kill()
-    print(f"killed {when} each of {kills} calls of {call}; {in_part} times a part of a transaction was there")
-    assert kills >= 10 and (in_part > 0) == ((call, when) == ("pwrite", "after"))
+    assert kills >= 10

@@ -141,6 +141,15 @@ CLIENT_TEST(a_script_within_exec_ends_at_the_timeout)
     assert_non_null(strstr(client_send(p, "EXEC"), "-ERR Script ended: within MULTI"));
 }
 
+CLIENT_TEST(a_script_within_exec_that_has_written_goes_on_after_the_timeout)
+{
+    uint64_t us = 0;
+    struct pair *p = start_with_clock(state, &us);
+    assert_resp(p, "MULTI", "+OK");
+    eval(p, "redis.call('SET', 'a', 1) for i = 1, 1e6 do end return redis.call('SET', 'b', 1)");
+    assert_resp(p, "EXEC", "*1\r\n+OK");
+}
+
 CLIENT_TEST(too_much_memory_ends_a_script)
 {
     struct pair *p = *state;
