@@ -8,7 +8,8 @@ void dump_begin(struct dump *d, struct replica *replica, const struct segment_he
 {
     CHECK(header->kind != SEGMENT_JOURNAL); /* a snapshot or a backup */
     *d = (struct dump){.replica = replica, .header = *header};
-    walk_init(&d->walk);
+    d->header.may_have_changes = header->kind == SEGMENT_BACKUP;
+    walk_init(&d->walk, replica->allocator);
 }
 
 void dump_end(struct dump *d)
@@ -36,7 +37,7 @@ static void put_beginning(struct dump *d, struct buffer *out)
     buffer_added(out, SEGMENT_HEADER_BYTES);
     mark_encode(&mark, &replica->vector, &replica->dropped, out);
     d->begun = true;
-    walk_begin(&d->walk, replica);
+    walk_begin(&d->walk, replica, d->header.may_have_changes);
 }
 
 /* The last mark contains the current dropped vector, because the walk misses tombstones that were
@@ -80,29 +81,50 @@ static void put_record(struct dump *d, const struct record *rec, struct buffer *
 
 /* The expiry part of a key comes before all its values, so that a reader can skip an expired key. The cursor brings it
  * only after the key's own record. */
-static void put_expiry(struct dump *d, const struct record *key, struct buffer *out)
+bool dump_expiry_before(const struct store_cursor *c, const struct record *rec, uint8_t *value,
+                        struct record *part)
 {
-    uint8_t value[EXPIRY_VALUE_BYTES];
     struct expiry x;
-    if (!store_find_expiry(d->replica->store, key, &x) || !x.is_part)
-        return;
-    put_record(d,
-               &(struct record){.key = key->key,
-                                .value = expiry_write(&x, value),
-                                .stamp = x.stamp,
-                                .origin = x.origin,
-                                .since = x.since == x.stamp ? 0 : x.since,
-                                .database = key->database,
-                                .kind = RECORD_EXPIRY},
-               out);
+    if (rec->kind != RECORD_KEY || rec->tombstone || !c->in_parts ||
+        !store_find_expiry(c->store, rec, &x) || !x.is_part)
+        return false;
+    *part = (struct record){.key = rec->key,
+                            .value = expiry_write(&x, value),
+                            .stamp = x.stamp,
+                            .origin = x.origin,
+                            .since = x.since == x.stamp ? 0 : x.since,
+                            .database = rec->database,
+                            .kind = RECORD_EXPIRY};
+    return true;
 }
 
-bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
+static void put_changes_mark(const struct dump *d, uint64_t position, struct buffer *out)
+{
+    struct vector none;
+    struct mark mark = {.type = MARK_CHANGES, .position = position, .records = d->records};
+    vector_init(&none, d->replica->allocator);
+    mark_encode(&mark, &none, &none, out);
+}
+
+/* The changes come before the next records of the walk, because the order counts for drops. */
+static void put_changes(struct dump *d, struct buffer *out)
+{
+    size_t before = buffer_size(out);
+    put_changes_mark(d, d->bytes, out);
+    buffer_append(out, buffer_bytes(&d->walk.changes));
+    d->records += d->walk.change_count;
+    put_changes_mark(d, d->bytes + buffer_size(out) - before, out);
+    d->bytes += buffer_size(out) - before;
+    d->walk.change_count = 0;
+    buffer_close(&d->walk.changes);
+}
+
+static void put_slice(struct dump *d, size_t bytes, struct buffer *out)
 {
     size_t before = buffer_size(out);
     uint64_t entries = 0;
-    struct record rec;
-    CHECK(!d->ended);
+    uint8_t value[EXPIRY_VALUE_BYTES];
+    struct record rec, expiry;
     if (!d->begun)
         put_beginning(d, out);
     while (!buffer_failed(out) && buffer_size(out) - before < bytes &&
@@ -114,10 +136,24 @@ bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
         }
         if (!next_record(d, &rec, &entries))
             continue;
-        if (rec.kind == RECORD_KEY && !rec.tombstone && d->cursor.in_parts)
-            put_expiry(d, &rec, out);
+        if (dump_expiry_before(&d->cursor, &rec, value, &expiry))
+            put_record(d, &expiry, out);
         put_record(d, &rec, out);
     }
     d->bytes += buffer_size(out) - before;
+}
+
+bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
+{
+    size_t changed = buffer_size(&d->walk.changes);
+    CHECK(!d->ended);
+    if (d->walk.error != 0) {
+        dump_end(d);
+        return false;
+    }
+    if (changed > 0)
+        put_changes(d, out);
+    /* The walk keeps pace with the changes, so that they do not make up most of the file. */
+    put_slice(d, changed > bytes ? changed : bytes, out);
     return !d->ended;
 }

@@ -35,9 +35,9 @@ int dump_file_write(struct dump_file *f, uint64_t bytes)
         if (store_is_removing(f->dump.replica->store))
             break; /* the next record may come after millions of deleted keys or parts */
     }
-    int error = buffer_failed(&f->out)
-                    ? -ENOMEM
-                    : disk_write_all(f->disk, f->file, f->bytes, buffer_bytes(&f->out));
+    int error = buffer_failed(&f->out) ? -ENOMEM : f->dump.walk.error;
+    if (error == 0)
+        error = disk_write_all(f->disk, f->file, f->bytes, buffer_bytes(&f->out));
     if (error != 0)
         return error;
     f->bytes += buffer_size(&f->out);

@@ -15,7 +15,7 @@ enum {
     AT_CREATED = 32,
     AT_ORIGIN = 40,
     AT_SHARE = 48,
-    AT_ZEROS = 56,
+    AT_FLAGS = 56,
     AT_HEADER_CHECKSUM = 60
 };
 _Static_assert(AT_HEADER_CHECKSUM + 4 == SEGMENT_HEADER_BYTES, "the checksum ends the header");
@@ -47,7 +47,7 @@ void segment_header_encode(const struct segment_header *h, uint8_t at[SEGMENT_HE
     put_u64(at + AT_CREATED, h->created_ms);
     put_u64(at + AT_ORIGIN, h->origin);
     put_u64(at + AT_SHARE, h->share_run);
-    memset(at + AT_ZEROS, 0, AT_HEADER_CHECKSUM - AT_ZEROS);
+    put_u32(at + AT_FLAGS, h->may_have_changes);
     put_u32(at + AT_HEADER_CHECKSUM, hash_checksum(bytes_of(at, AT_HEADER_CHECKSUM)));
 }
 
@@ -68,7 +68,9 @@ int segment_header_decode(struct segment_header *h, struct bytes from)
                                  .position = get_u64(at + AT_POSITION),
                                  .created_ms = get_u64(at + AT_CREATED),
                                  .origin = get_u64(at + AT_ORIGIN),
-                                 .share_run = get_u64(at + AT_SHARE)};
+                                 .share_run = get_u64(at + AT_SHARE),
+                                 .may_have_changes =
+                                     kind == SEGMENT_BACKUP && (at[AT_FLAGS] & 1) != 0};
     return kind < SEGMENT_JOURNAL || kind > SEGMENT_BACKUP ? -EBADMSG : (int)SEGMENT_HEADER_BYTES;
 }
 
@@ -173,7 +175,8 @@ static int64_t decode_mark(struct mark *m, struct bytes from, size_t size)
                        .unconfirmed_stamp = get_u64(at + MARK_AT_UNCONFIRMED),
                        .records = get_u64(at + MARK_AT_RECORDS),
                        .vectors = bytes_of(at + MARK_AT_VECTORS, size - MARK_AT_VECTORS)};
-    bool known = at[MARK_AT_TYPE] == MARK_VECTOR || mark_ends((enum mark_type)at[MARK_AT_TYPE]) ||
+    bool known = at[MARK_AT_TYPE] == MARK_VECTOR || at[MARK_AT_TYPE] == MARK_CHANGES ||
+                 mark_ends((enum mark_type)at[MARK_AT_TYPE]) ||
                  (at[MARK_AT_TYPE] == MARK_SHIFT && segment_take_shift(m));
     return known && m->unconfirmed_stamp <= STAMP_MAX ? (int64_t)size : -EBADMSG;
 }

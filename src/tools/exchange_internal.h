@@ -2,10 +2,11 @@
 #ifndef KV_TOOLS_EXCHANGE_INTERNAL_H
 #define KV_TOOLS_EXCHANGE_INTERNAL_H
 
+#include "flat_file.h"
+
 #include "kv/data/position.h"
 #include "kv/data/shown.h"
 #include "kv/data/stamp.h"
-#include "kv/server/segment_file.h"
 #include "kv/tools/exchange.h"
 
 #include <jansson.h>
@@ -27,7 +28,7 @@ struct exchange {
     uint8_t kind; /* … and what the line holds: enum record_kind */
 
     /* For export: */
-    struct segment_file file; /* reads `in` */
+    struct flat_file backup; /* reads `in` */
     struct shown shown;
     uint64_t expires_ms; /* of the key */
     json_t *line; /* of the key, not written yet; NULL = there is none */

@@ -22,7 +22,7 @@
 static int damaged(struct exchange *x, const char *what)
 {
     fprintf(x->messages, "simple-kv: the backup %s at offset %" PRIu64 "\n", what,
-            x->file.reader.offset);
+            x->backup.file.reader.offset);
     return -EBADMSG;
 }
 
@@ -33,14 +33,19 @@ static int unreadable(struct exchange *x, int error)
         return exchange_out_of_memory(x);
     if (error == -EPROTONOSUPPORT)
         return damaged(x, "is of another format version");
-    if (error != -EBADMSG)
+    if (x->backup.copy_failed)
+        fprintf(x->messages,
+                "simple-kv: cannot copy the backup to a temporary file: %s; set TMPDIR to a "
+                "directory with room for it\n",
+                strerror(errno));
+    else if (error != -EBADMSG)
         fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
-    else if (x->file.plain.damage != NULL)
-        fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->file.plain.damage);
-    else if (x->file.reader.offset == 0)
+    else if (x->backup.file.plain.damage != NULL)
+        fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->backup.file.plain.damage);
+    else if (x->backup.file.reader.offset == 0)
         fprintf(x->messages, "simple-kv: this is not a backup, or its beginning is damaged\n");
     else
-        return damaged(x, x->file.ended ? "is cut off" : "is damaged");
+        return damaged(x, x->backup.file.ended ? "is cut off" : "is damaged");
     return error;
 }
 
@@ -220,14 +225,14 @@ static int export_record(struct exchange *x, const struct record *rec)
 
 static int export_records(struct exchange *x)
 {
-    struct segment_entry e;
-    int more = segment_file_header(&x->file);
-    if (more == 0 && x->file.reader.header.kind == SEGMENT_JOURNAL) {
+    struct record rec;
+    int more = segment_file_header(&x->backup.file);
+    if (more == 0 && x->backup.file.reader.header.kind == SEGMENT_JOURNAL) {
         fprintf(x->messages, "simple-kv: this is a part of a journal; expected a backup\n");
         return -EINVAL;
     }
-    while (more >= 0 && (more = segment_file_next(&x->file, &e)) > 0) {
-        int error = e.kind == ENTRY_RECORD ? export_record(x, &e.record) : 0;
+    while (more >= 0 && (more = flat_file_next(&x->backup, &rec)) > 0) {
+        int error = export_record(x, &rec);
         if (error != 0)
             return error;
     }
@@ -238,8 +243,8 @@ int exchange_export(FILE *in, FILE *out, FILE *messages)
 {
     struct exchange x;
     exchange_begin(&x, in, out, messages);
-    int result = segment_file_open(&x.file, in, &x.allocator) == 0 ? export_records(&x)
-                                                                   : exchange_out_of_memory(&x);
-    segment_file_close(&x.file);
+    int result = flat_file_open(&x.backup, in, &x.allocator) == 0 ? export_records(&x)
+                                                                  : exchange_out_of_memory(&x);
+    flat_file_close(&x.backup);
     return exchange_end(&x, result);
 }

@@ -1,7 +1,7 @@
 /* Verifies one file, compressed by zstd or not. */
 #include "kv/tools/verify.h"
 
-#include "kv/server/segment_file.h"
+#include "flat_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -27,7 +27,7 @@ void verify_print_vector(const char *title, const struct vector *v)
 
 struct verification {
     const char *path;
-    struct segment_file file;
+    struct flat_file flat;
     uint64_t keys, tombstones;
     uint64_t counted; /* hash of the key that was counted last; its parts follow it */
     struct vector vector, dropped;
@@ -57,7 +57,7 @@ static int verify_file_report(const struct verification *v)
     static const char *const kinds[] = {[SEGMENT_JOURNAL] = "segment",
                                         [SEGMENT_SNAPSHOT] = "snapshot",
                                         [SEGMENT_BACKUP] = "backup"};
-    const struct segment_reader *r = &v->file.reader;
+    const struct segment_reader *r = &v->flat.file.reader;
     printf("%-11s%s  %" PRIu64 " bytes of data\n", kinds[r->header.kind], v->path, r->offset);
     printf("records    %" PRIu64 "\n", r->records);
     printf("keys       %" PRIu64 "%s\n", v->keys,
@@ -69,21 +69,22 @@ static int verify_file_report(const struct verification *v)
         return VERIFY_CLEAN;
     }
     printf("damage     %s at offset %" PRIu64 "%s: %s\n", v->path, r->offset,
-           v->file.plain.zstd != NULL ? " of what was compressed" : "", v->damage);
+           v->flat.file.plain.zstd != NULL ? " of what was compressed" : "", v->damage);
     return VERIFY_DAMAGED;
 }
 
 /* Says what a file without a valid header is, as far as its beginning tells. */
 static int verify_file_refuse(struct verification *v)
 {
-    struct bytes in = buffer_bytes(&v->file.in);
-    if (v->file.damage == NULL && in.size >= SEGMENT_MAGIC_BYTES &&
+    struct bytes in = buffer_bytes(&v->flat.file.in);
+    if (v->flat.file.damage == NULL && in.size >= SEGMENT_MAGIC_BYTES &&
         memcmp(in.data, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0) {
-        v->file.reader.header.kind = SEGMENT_BACKUP;
+        v->flat.file.reader.header.kind = SEGMENT_BACKUP;
         v->damage = "a damaged header";
         return verify_file_report(v);
     }
-    return say(v, v->file.damage != NULL ? v->file.damage : "this is no file of simple-kv");
+    return say(v,
+               v->flat.file.damage != NULL ? v->flat.file.damage : "this is no file of simple-kv");
 }
 
 static int verify_file_fail(struct verification *v, int error)
@@ -103,22 +104,35 @@ static void count_record(struct verification *v, const struct record *rec)
     v->counted = hash;
 }
 
+/* Counts what is left after the changes of a backup. Returns 0 or an error. */
+static int count_again(struct verification *v)
+{
+    struct record rec;
+    int more;
+    v->keys = v->tombstones = v->counted = 0;
+    while ((more = flat_file_next(&v->flat, &rec)) > 0)
+        count_record(v, &rec);
+    return more;
+}
+
 static int verify(struct verification *v)
 {
     struct segment_entry e;
-    int more = segment_file_header(&v->file);
+    int more = segment_file_header(&v->flat.file);
     if (more == -EBADMSG)
         return verify_file_refuse(v);
-    while (more >= 0 && v->damage == NULL && (more = segment_file_next(&v->file, &e)) > 0) {
+    while (more >= 0 && v->damage == NULL && (more = flat_file_survey(&v->flat, &e)) > 0) {
         if (e.kind == ENTRY_MARK)
             verify_file_take_mark(v, &e.mark);
         if (e.kind == ENTRY_RECORD)
             count_record(v, &e.record);
     }
+    if ((more == 0 || more == -EBADMSG) && !flatten_is_needless(&v->flat.flatten))
+        more = count_again(v);
     if (more < 0 && more != -EBADMSG)
         return verify_file_fail(v, more);
     if (more < 0)
-        v->damage = v->file.damage;
+        v->damage = v->flat.outcome < 0 ? v->flat.file.damage : "the file has changed meanwhile";
     return verify_file_report(v);
 }
 
@@ -131,9 +145,9 @@ int verify_file(const char *path)
         return say(&v, strerror(errno));
     vector_init(&v.vector, &allocator);
     vector_init(&v.dropped, &allocator);
-    int error = segment_file_open(&v.file, file, &allocator);
+    int error = flat_file_open(&v.flat, file, &allocator);
     int status = error == 0 ? verify(&v) : verify_file_fail(&v, error);
-    segment_file_close(&v.file);
+    flat_file_close(&v.flat);
     vector_close(&v.vector);
     vector_close(&v.dropped);
     fclose(file);

@@ -8,7 +8,7 @@ import struct
 import xxhash
 
 SEGMENT, SNAPSHOT, BACKUP = 1, 2, 3
-VECTOR_MARK, END_MARK, SHIFT_MARK, STOP_MARK = 1, 2, 3, 4
+VECTOR_MARK, END_MARK, SHIFT_MARK, STOP_MARK, CHANGES_MARK = 1, 2, 3, 4, 5
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
 COUNT, FIELD, MEMBER, ITEM, SCORE, EXPIRY, SHARE = 1, 2, 3, 4, 5, 6, 128
 HEADER_BYTES, MARK_FLAGS = 64, 0x80
@@ -99,7 +99,7 @@ class Mark:
 
 class File:
     """A backup, a snapshot or a segment that has ended, verified: .kind, .number, .created_ms, .origin, .share_run,
-    .records, .marks."""
+    .records, .marks, and .changes: the records that stand between marks of changes."""
 
     def __init__(self, data):
         data = memoryview(data)
@@ -109,9 +109,11 @@ class File:
         require(version in (1, 2, 3, 4) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
         self.share_run = struct.unpack_from("<Q", data, 48)[0]
         require((self.share_run != 0) == (self.kind == SEGMENT and version >= 3), "share_run")
-        require(bytes(data[56:60]) == bytes(4), "zeros")
+        self.flags = struct.unpack_from("<I", data, 56)[0]
+        require(self.flags == 0 or (self.flags, self.kind, version) == (1, BACKUP, 4), "flags")
         require(struct.unpack_from("<I", data, 60)[0] == checksum(data[:60]), "checksum")
         self.records, self.marks, at = [], [], HEADER_BYTES
+        self.changes, in_changes = [], False
         first = self.position if self.kind == SEGMENT else 0
         while not self.marks or self.marks[-1].type not in (END_MARK, STOP_MARK):
             require(at + 28 <= len(data), "no end mark")
@@ -119,6 +121,9 @@ class File:
             entry = (Mark if is_mark else Record)(data[at:])
             if is_mark:
                 require(entry.position == first + at and entry.records == len(self.records), "a mark")
+                in_changes ^= entry.type == CHANGES_MARK
+            elif in_changes:
+                self.changes.append(entry)
             (self.marks if is_mark else self.records).append(entry)
             at += entry.size
         self.size = at

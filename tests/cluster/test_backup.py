@@ -42,6 +42,13 @@ def restore(node, data, timeout_s=60):
         return reply
 
 
+def imported(data):
+    """The same keys in a backup that cannot have changes, so that RESTORE writes them as they arrive."""
+    for option in "--export", "--import":
+        data = subprocess.run([BINARY, option], input=data, capture_output=True, check=True).stdout
+    return data
+
+
 def entries(data):
     """Where each record begins in a backup."""
     at, found = 64, []
@@ -224,18 +231,19 @@ def test_the_answer_of_a_restore_waits_for_min_acks(kv):
     assert node.cmd("COUNT") == "100"
 
 
+@pytest.mark.parametrize("streams", [False, True])
 @pytest.mark.parametrize("part", ["first", "middle", "last"])
-def test_a_damaged_backup_is_refused_with_its_offset_and_how_much_was_written(kv, part):
+def test_a_damaged_backup_is_refused_with_its_offset_and_how_much_was_written(kv, part, streams):
     node = kv.node()
     fill(node, 3000)
-    data = bytearray(backup_of(node))
+    data = bytearray(imported(backup_of(node)) if streams else backup_of(node))
     starts = entries(data)
     index = {"first": 0, "middle": len(starts) // 2, "last": len(starts) - 1}[part]
     data[starts[index] + 30] ^= 1
-    fresh = kv.node()
+    fresh, written = kv.node(), index if streams else 0
     assert restore(fresh, bytes(data)) == \
-        f"ERROR the backup is damaged at offset {starts[index]}; {index} keys were written"
-    assert fresh.cmd("COUNT") == str(index)
+        f"ERROR the backup is damaged at offset {starts[index]}; {written} keys were written"
+    assert fresh.cmd("COUNT") == str(written)
 
 
 def test_what_is_missing_in_the_middle_is_noticed(kv):
@@ -244,7 +252,7 @@ def test_what_is_missing_in_the_middle_is_noticed(kv):
     data = backup_of(node)
     first, second = entries(data)[:2]
     reply = restore(kv.node(), data[:first] + data[second:])
-    assert "something is missing before offset" in reply and "99 keys were written" in reply
+    assert "something is missing before offset" in reply and "; 0 keys were written" in reply
 
 
 @pytest.mark.parametrize("size", [0, 10, 63, 64, 100, -1, -30])
@@ -268,9 +276,10 @@ def test_the_limits_of_a_node_hold_in_a_restore(kv):
     source.cmd("SET", "long", "v" * 5000)
     data = backup_of(source)
     assert "longer than 1024 bytes (--max-value)" in restore(kv.node(max_value="1KiB"), data)
-    fill(source, 5000)
     small = kv.node(max_memory="300KiB")
-    reply = restore(small, backup_of(source))
+    fill(source, 10000)
+    assert "the backup is larger than 307200 bytes (--max-memory)" in restore(small, backup_of(source))
+    reply = restore(small, imported(backup_of(source)))
     assert "memory is full at 307200 bytes (--max-memory)" in reply
     assert int(re.search(r"; (\d+) keys", reply).group(1)) == small.number("keys") > 100
 
@@ -290,7 +299,7 @@ def test_a_restore_does_not_hold_up_others(kv):
 def test_a_node_killed_during_a_restore_has_what_it_had_written(kv, tmp_path):
     source = kv.node()
     fill(source, 50000)
-    data = backup_of(source)
+    data = imported(backup_of(source))
     node = ready(kv.node(data_dir=tmp_path / "data"))
     with node.connect() as conn:
         conn.send(b"RESTORE\n" + data[:len(data) // 2])

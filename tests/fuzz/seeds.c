@@ -9,7 +9,7 @@
 #include "unit.h"
 
 #include "kv/base/check.h"
-#include "kv/disk/segment.h"
+#include "kv/disk/dump.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -235,6 +235,31 @@ static void seed_disks(void)
     stored_close(&t);
 }
 
+/* A backup with changes. */
+static void seed_backup(void)
+{
+    struct stored t;
+    struct dump dump;
+    struct buffer out;
+    stored_open(&t, STORAGE_SYNC_ALWAYS);
+    CHECK(stored_start(&t) == 0);
+    buffer_init(&out, &t.allocator.allocator);
+    for (uint32_t i = 0; i < STORED_KEYS; i++)
+        CHECK(stored_write(&t, i) == 0);
+    dump_begin(&dump, &t.node->replica,
+               &(struct segment_header){.kind = SEGMENT_BACKUP, .origin = 1});
+    for (uint32_t i = 0; i < STORED_KEYS; i++)
+        CHECK(dump_read(&dump, 1, &out));
+    CHECK(stored_write(&t, 1) == 0 && stored_delete(&t, 2) == 0);
+    write_other_forms(&t);
+    while (dump_read(&dump, 1, &out))
+        ;
+    seeds_write("backup", 2, buffer_bytes(&out));
+    seeds_write("backup", 6, buffer_bytes(&out));
+    buffer_close(&out);
+    stored_close(&t);
+}
+
 static void seed_vector(void)
 {
     struct allocator allocator = allocator_of_c_library();
@@ -279,5 +304,6 @@ int main(int argc, char **argv)
     seed_situation(SENDER_LIVE);
     seed_disks();
     seed_vector();
+    seed_backup();
     return 0;
 }

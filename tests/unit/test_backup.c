@@ -279,6 +279,10 @@ TEST(backup_and_restore_share_out_a_turn)
     s->closing = false;
     session_read(s, p.now, bytes_text("RESTORE\n"));
     session_read(s, p.now, data);
+    for (size_t read = RESTORE_TURN_BYTES; read < data.size; read += RESTORE_TURN_BYTES) {
+        assert_int_equal(restored(s), 0); /* the first pass */
+        session_resume(s, p.now);
+    }
     assert_int_equal(restored(s), RESTORE_TURN_RECORDS);
     assert_true(session_is_waiting(s));
     session_resume(s, p.now);

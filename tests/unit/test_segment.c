@@ -381,7 +381,7 @@ static int64_t decode_patched_mark(const struct fixture *f, size_t offset, const
 TEST(mark_of_no_known_type_or_with_malformed_vectors_is_none)
 {
     struct fixture f;
-    static const uint8_t END = MARK_END, NONE = 0, UNKNOWN = 5, FLAGS = 0x81;
+    static const uint8_t END = MARK_END, NONE = 0, UNKNOWN = 6, FLAGS = 0x81;
     static const uint64_t FAR = STAMP_MAX + 1, ZERO = 0;
     static const uint32_t ONE = 1, FIVE = 5, MANY = VECTOR_ORIGINS_MAX + 1;
     open_fixture(&f);

@@ -2,13 +2,18 @@
  *
  * BACKUP sends all records in the format of segment.h. RESTORE reads this format, and writes each
  * live record as a new write of this node. So the backup's value replaces any value written before.
- * RESTORE ignores tombstones. */
+ * RESTORE ignores tombstones.
+ *
+ * If the backup may have changes (dump.h), no key is final before the end mark. Then RESTORE keeps all entries in memory
+ * until the end mark, and writes the keys in a second pass (flatten.h). */
 #ifndef KV_COMMANDS_BACKUP_H
 #define KV_COMMANDS_BACKUP_H
 
+#include "kv/base/byte_queue.h"
 #include "kv/client/job.h"
 #include "kv/data/shown.h"
 #include "kv/disk/dump.h"
+#include "kv/disk/flatten.h"
 #include "kv/disk/segment_reader.h"
 
 /* Approximate bytes per turn, for all running backups together. */
@@ -24,7 +29,9 @@ struct clients;
 
 enum restore_state {
     RESTORE_READING,
-    RESTORE_COMPLETE, /* the end mark was read */
+    RESTORE_UNCHANGED_KEYS, /* the second pass over the entries that were kept */
+    RESTORE_CHANGED_KEYS,
+    RESTORE_COMPLETE,
     RESTORE_FAILED /* see `reason` */
 };
 
@@ -35,6 +42,8 @@ struct backup {
     /* RESTORE only: */
     enum restore_state state;
     struct segment_reader reader; /* offset 0 = the header comes first */
+    struct byte_queue kept; /* entries for the second pass */
+    struct flatten flatten;
     bool begun; /* something of the current key was written */
     struct shown shown;
     uint64_t written; /* keys */

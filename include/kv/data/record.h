@@ -8,7 +8,7 @@
  *          4      4  value_bytes  0 … RECORD_VALUE_BYTES_MAX; 0 for a tombstone
  *          8      2  key_bytes    0 … RECORD_KEY_BYTES_MAX
  *         10      1  flags        1 = tombstone; 2 = has an expiry; 4 = says when its value began; 8 = a part;
- *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in a journal
+ *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in files
  *         11      1  database
  *         12      8  stamp        > 0, at most STAMP_MAX
  *         20      8  origin       > 0

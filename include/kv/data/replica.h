@@ -86,6 +86,7 @@ struct replica {
     struct claim claim;
     struct replica_request request;
     struct list walks; /* of struct walk: snapshots and backups in progress */
+    struct list collectors; /* the walks of backups, which collect changes */
     struct awaited awaited; /* keys for which clients wait */
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
@@ -117,6 +118,9 @@ void replica_close(struct replica *r);
  * rec: borrowed, may be a tombstone or a drop. Return 0, -ENOMEM or -E2BIG. */
 int replica_restore_record(struct replica *r, const struct record *rec);
 int replica_restore(struct replica *r, const struct vector *vector, const struct vector *dropped);
+
+/* Merges a record of a file into a store, or repeats its drop. Returns >= 0, or -ENOMEM. */
+int replica_replay(struct store *s, const struct record *rec);
 
 /* Chooses the shares of counters that this run writes: those that the run `share_run` has begun. Call it before the first
  * write of a client. An earlier run is safe only if the last one has ended in order, and this one has caught up with all peers.

@@ -3,7 +3,11 @@
  * The first mark contains the node's vector from the beginning. The dump contains every record that
  * this vector covers, or one that beats it, and some that were written meanwhile. The last mark
  * contains the dropped vector from the end. Some tombstones must stay in the store until the walk
- * has passed them; see walk.h. */
+ * has passed them; see walk.h.
+ *
+ * A backup also contains the changes of its walk (walk.h), each run of them between two marks of type MARK_CHANGES.
+ * Merged in the order of the file, its records give the state at the last dump_read(). So the caller must call
+ * dump_read() only between requests. flatten.h serves readers that do not merge. */
 #ifndef KV_DISK_DUMP_H
 #define KV_DISK_DUMP_H
 
@@ -31,9 +35,16 @@ struct dump {
 void dump_begin(struct dump *d, struct replica *replica, const struct segment_header *header);
 void dump_end(struct dump *d);
 
-/* Appends at least `bytes` bytes to `out`, but stops after about DUMP_SLICE_ENTRIES entries. False when the
- * dump is complete. If out of memory, buffer_failed(out) is true. */
+/* Appends all changes to `out`, and then at least `bytes` bytes of the walk, but stops after about DUMP_SLICE_ENTRIES
+ * entries. False when the dump is complete, or has failed with d->walk.error. If out of memory, buffer_failed(out) is
+ * true. */
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out);
+
+/* Returns true if an expiry part must come before `rec`, which the cursor has just visited.
+ *
+ * *part  out: the expiry part. It points into the store, and into `value`, which has EXPIRY_VALUE_BYTES */
+bool dump_expiry_before(const struct store_cursor *c, const struct record *rec, uint8_t *value,
+                        struct record *part);
 
 /* Returns the progress, 0 to 100. */
 static inline unsigned dump_percent(const struct dump *d)

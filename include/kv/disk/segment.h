@@ -14,7 +14,7 @@
  *         32      8  created, Unix ms
  *         40      8  origin of the run that wrote the file
  *         48      8  share_run (replica.h), only in a segment
- *         56      4  0
+ *         56      4  flags: 1 = a backup that may have changes (dump.h)
  *         60      4  checksum: hash_checksum() of the 60 bytes before it
  *
  * Mark:
@@ -24,7 +24,8 @@
  *          4      4  payload_bytes: how many follow the first 12 bytes
  *          8      2  0
  *         10      1  0x80
- *         11      1  type: 1 vector, 2 end, 3 vector and shift, 4 end of a run that stopped in order
+ *         11      1  type: 1 vector, 2 end, 3 vector and shift, 4 end of a run that stopped in order,
+ *                          5 changes of a backup begin or end
  *         12      8  position of the mark's first byte
  *         20      8  synced: everything before this position was synced when the mark was written
  *         28      8  unconfirmed_stamp: greatest stamp of a tombstone dropped unconfirmed
@@ -72,9 +73,10 @@ struct segment_header {
     uint64_t created_ms;
     uint64_t origin;
     uint64_t share_run;
+    bool may_have_changes;
 };
 
-enum mark_type { MARK_VECTOR = 1, MARK_END = 2, MARK_SHIFT = 3, MARK_STOP = 4 };
+enum mark_type { MARK_VECTOR = 1, MARK_END = 2, MARK_SHIFT = 3, MARK_STOP = 4, MARK_CHANGES = 5 };
 
 /* True if the mark completes its file. */
 static inline bool mark_ends(enum mark_type type)

@@ -24,6 +24,8 @@ static void backup_close_job(struct job *j, struct session *s)
         b->clients->backups--;
     }
     shown_close(&b->shown);
+    byte_queue_close(&b->kept);
+    flatten_close(&b->flatten);
     allocator_free(s->clients->replica->allocator, b);
 }
 
@@ -34,6 +36,8 @@ static struct backup *backup_begin(struct session *s, const struct job_kind *kin
         return NULL;
     b->clients = s->clients;
     shown_init(&b->shown, s->clients->replica->allocator);
+    byte_queue_init(&b->kept, s->clients->replica->allocator);
+    flatten_init(&b->flatten, s->clients->replica->allocator);
     job_begin(s, &b->job, kind);
     return b;
 }
@@ -161,6 +165,26 @@ static void take_record(struct backup *b, struct moment now, const struct record
         write_record(b, now, read);
 }
 
+/* The first pass over a backup that may have changes. */
+static void keep_entry(struct backup *b, const struct segment_entry *entry, struct bytes encoded)
+{
+    uint64_t limit = b->clients->replica->config.max_memory_bytes;
+    if (limit != 0 && b->reader.offset > limit) {
+        fail(b,
+             "the backup is larger than %" PRIu64
+             " bytes (--max-memory), and RESTORE must keep it in memory; convert it with simple-kv "
+             "--export, and use ./kv-cli.sh import",
+             limit);
+    } else if (flatten_survey(&b->flatten, entry) != 0 ||
+               byte_queue_append(&b->kept, encoded) != 0) {
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    } else if (b->reader.complete) {
+        b->reader =
+            (struct segment_reader){.header = b->reader.header, .offset = SEGMENT_HEADER_BYTES};
+        b->state = RESTORE_UNCHANGED_KEYS;
+    }
+}
+
 /* Refuses a value over --max-value before the session buffers all of it. */
 static bool fits_limits(struct backup *b, int64_t claims)
 {
@@ -194,6 +218,8 @@ static size_t take_entry(struct backup *b, struct moment now, struct bytes from)
     } else if (entry.kind == ENTRY_RECORD && entry.record.value.size > value_max) {
         fail(b, "a value at offset %" PRIu64 " is longer than %" PRIu64 " bytes (--max-value)",
              b->reader.offset - (uint64_t)size, value_max);
+    } else if (b->reader.header.may_have_changes) {
+        keep_entry(b, &entry, bytes_of(from.data, (size_t)size));
     } else if (b->reader.complete) {
         b->state = RESTORE_COMPLETE;
     } else if (entry.kind == ENTRY_RECORD) {
@@ -208,6 +234,11 @@ static bool has_turn_left(const struct backup *b)
     return b->turn_records > 0 && b->turn_bytes > 0;
 }
 
+static void count_bytes(struct backup *b, size_t size)
+{
+    b->turn_bytes -= size < b->turn_bytes ? size : b->turn_bytes;
+}
+
 /* Reads complete entries until the turn's limits, the end of the backup, or an error. */
 static size_t read_entries(struct backup *b, struct moment now, struct bytes from)
 {
@@ -216,9 +247,45 @@ static size_t read_entries(struct backup *b, struct moment now, struct bytes fro
         struct bytes rest = bytes_after(from, taken);
         size = b->reader.offset > 0 ? take_entry(b, now, rest) : backup_read_header(b, rest);
         taken += size;
-        b->turn_bytes -= size < b->turn_bytes ? size : b->turn_bytes;
+        count_bytes(b, size);
     }
     return taken;
+}
+
+static void write_kept_entry(struct backup *b, struct moment now)
+{
+    struct segment_entry entry;
+    int64_t size = segment_reader_next(&b->reader, byte_queue_front(&b->kept), true, &entry);
+    CHECK(size > 0); /* the first pass has verified the entry */
+    int step =
+        entry.kind == ENTRY_RECORD ? flatten_filter(&b->flatten, &entry.record) : FLATTEN_NONE;
+    if (step < 0)
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    else if (step == FLATTEN_RECORD)
+        take_record(b, now, &entry.record);
+    else if (b->reader.complete)
+        b->state = RESTORE_CHANGED_KEYS;
+    b->turn_records -= entry.kind == ENTRY_RECORD;
+    count_bytes(b, (size_t)size);
+    byte_queue_consume(&b->kept, (size_t)size);
+}
+
+static void write_changed_record(struct backup *b, struct moment now)
+{
+    struct record rec;
+    enum flatten_step step = flatten_next(&b->flatten, &rec);
+    b->turn_records--;
+    if (step == FLATTEN_END)
+        b->state = RESTORE_COMPLETE;
+    if (step != FLATTEN_RECORD)
+        return;
+    take_record(b, now, &rec);
+    count_bytes(b, record_bytes(&rec));
+}
+
+static bool is_in_second_pass(const struct backup *b)
+{
+    return b->state == RESTORE_UNCHANGED_KEYS || b->state == RESTORE_CHANGED_KEYS;
 }
 
 static size_t backup_restore(struct job *j, struct session *s, struct moment now, struct bytes from)
@@ -228,22 +295,26 @@ static size_t backup_restore(struct job *j, struct session *s, struct moment now
     if (b->state == RESTORE_READING && has_turn_left(b) && s->input_ended)
         fail(b, "the backup is cut off after %" PRIu64 " bytes",
              b->reader.offset + (from.size - taken));
-    j->done = b->state != RESTORE_READING;
+    while (b->state == RESTORE_UNCHANGED_KEYS && has_turn_left(b))
+        write_kept_entry(b, now);
+    while (b->state == RESTORE_CHANGED_KEYS && has_turn_left(b))
+        write_changed_record(b, now);
+    j->done = b->state == RESTORE_COMPLETE || b->state == RESTORE_FAILED;
     j->reads = has_turn_left(b); /* false = continue in the next turn */
     if (j->done)
         job_answer(s, now);
     s->closing = s->closing || j->done;
-    return taken;
+    return is_in_second_pass(b) ? from.size : taken; /* bytes after the end mark do not count */
 }
 
 static void begin_turn(struct job *j, struct session *s, struct moment now)
 {
     struct backup *b = backup_of_job(j);
-    (void)s;
-    (void)now;
     b->turn_records = RESTORE_TURN_RECORDS;
     b->turn_bytes = RESTORE_TURN_BYTES;
     j->reads = true;
+    if (is_in_second_pass(b))
+        backup_restore(j, s, now, bytes_of(NULL, 0));
 }
 
 static void backup_answer(const struct job *j, struct reply *reply)

@@ -2,6 +2,7 @@
 #include "kv/data/replica.h"
 
 #include "kv/base/check.h"
+#include "kv/data/walk.h"
 
 #include <errno.h>
 
@@ -22,6 +23,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     outbox_init(&r->outbox, allocator);
     buffer_init(&r->members_text, allocator);
     list_init(&r->walks);
+    list_init(&r->collectors);
     r->backlog.allocator = allocator;
     clock_begin(&r->clock, &r->notices, config->max_clock_drift_ms, now);
     awaited_init(&r->awaited, allocator, hash_mix(config->random_seed, config->origin));
@@ -56,13 +58,17 @@ unsigned replica_refusals(const struct replica *r, struct moment now)
 
 /* --- the disk ------------------------------------------------------------------------------ */
 
+int replica_replay(struct store *s, const struct record *rec)
+{
+    /* A node without peers drops the tombstone of a part as it writes it: see merge_own(). */
+    int outcome = rec->drop && rec->kind == RECORD_KEY ? 0 : store_merge(s, rec, false);
+    return outcome >= 0 && rec->drop ? store_drop(s, rec) : outcome;
+}
+
 int replica_restore_record(struct replica *r, const struct record *rec)
 {
     CHECK(r->last_write == 0); /* this run has not written yet */
-    /* A node without peers drops the tombstone of a part as it writes it: see merge_own(). */
-    int outcome = rec->drop && rec->kind == RECORD_KEY ? 0 : store_merge(r->store, rec, false);
-    if (outcome >= 0 && rec->drop)
-        outcome = store_drop(r->store, rec);
+    int outcome = replica_replay(r->store, rec);
     if (outcome < 0)
         return outcome;
     stamp_observe(&r->clock.stamps, rec->stamp);
@@ -148,6 +154,8 @@ static inline int merge(struct replica *r, const struct record *rec, bool covere
     int outcome = store_merge(r->store, rec, covered);
     if (outcome == STORE_MERGED && r->outbox.open)
         *encoded = outbox_append(&r->outbox, rec);
+    if (!list_is_empty(&r->collectors) && outcome == STORE_MERGED)
+        walks_note(r, rec);
     if (r->awaited.count > 0 && record_kinds[rec->kind].wakes && !rec->tombstone)
         awaited_note(&r->awaited, rec->database, rec->key);
     return outcome;
@@ -232,7 +240,7 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
 }
 
 /* The record is encoded first, because the drop frees its key. */
-int replica_drop(struct replica *r, const struct record *tombstone)
+static int drop_with_journal(struct replica *r, const struct record *tombstone)
 {
     struct record dropped = *tombstone;
     dropped.drop = true;
@@ -245,6 +253,17 @@ int replica_drop(struct replica *r, const struct record *tombstone)
     error = store_drop(r->store, tombstone);
     if (error != 0)
         outbox_take_back(&r->outbox, encoded);
+    return error;
+}
+
+int replica_drop(struct replica *r, const struct record *tombstone)
+{
+    struct record dropped = *tombstone;
+    dropped.drop = true;
+    walks_note(r, &dropped);
+    int error = drop_with_journal(r, tombstone);
+    if (error != 0)
+        walks_take_back(r);
     return error;
 }
 

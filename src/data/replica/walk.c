@@ -1,25 +1,33 @@
-/* Which tombstones a walk still needs. */
+/* Which tombstones and changes a walk needs. */
 #include "kv/data/walk.h"
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
 
-void walk_init(struct walk *w)
+#include <errno.h>
+
+void walk_init(struct walk *w, struct allocator *allocator)
 {
     *w = (struct walk){.partition = 0};
     list_init(&w->all);
+    list_init(&w->collecting);
+    buffer_init(&w->changes, allocator);
 }
 
-void walk_begin(struct walk *w, struct replica *r)
+void walk_begin(struct walk *w, struct replica *r, bool collects)
 {
     CHECK(list_is_empty(&w->all) && w->partition == 0); /* a walk begins once */
     w->stamp_begun = r->clock.stamps.last;
     list_push_back(&r->walks, &w->all);
+    if (collects)
+        list_push_back(&r->collectors, &w->collecting);
 }
 
 void walk_end(struct walk *w)
 {
     list_remove(&w->all);
+    list_remove(&w->collecting);
+    buffer_close(&w->changes);
 }
 
 /* Newer tombstones are in a journal segment that stays. Older ones count even if the file's vector
@@ -27,4 +35,57 @@ void walk_end(struct walk *w)
 bool walk_awaits(const struct walk *w, uint32_t partition, uint64_t stamp)
 {
     return stamp <= w->stamp_begun && partition >= w->partition;
+}
+
+/* --- changes ------------------------------------------------------------------------------- */
+
+static void walk_fail(struct walk *w, struct replica *r, int error)
+{
+    if (error == -ENOMEM)
+        notice_add(&r->notices, NOTICE_WARN,
+                   "a backup failed: out of memory for the writes that it must contain; its file "
+                   "is incomplete; make a new backup");
+    else
+        notice_add(&r->notices, NOTICE_WARN,
+                   "a backup failed: it fell %zu MiB behind the writes; its file is incomplete; "
+                   "read the backup faster, or make it when clients write less",
+                   buffer_size(&w->changes) >> 20);
+    w->error = error;
+    buffer_close(&w->changes);
+}
+
+static void walk_note(struct walk *w, struct replica *r, const struct record *rec)
+{
+    size_t size = record_bytes(rec);
+    bool full = buffer_size(&w->changes) > WALK_SPARE_BYTES + store_live_bytes(r->store);
+    uint8_t *at = full ? NULL : buffer_reserve(&w->changes, size);
+    if (at == NULL) {
+        walk_fail(w, r, full ? -ENOBUFS : -ENOMEM);
+        return;
+    }
+    record_encode(rec, at);
+    buffer_added(&w->changes, size);
+    w->change_count++;
+    w->noted_bytes = size;
+}
+
+/* In a partition that it has not reached, the walk will find the result of the change. */
+void walks_note(struct replica *r, const struct record *rec)
+{
+    list_for_each (item, &r->collectors) {
+        struct walk *w = container_of(item, struct walk, collecting);
+        w->noted_bytes = 0;
+        if (w->error == 0 &&
+            (rec->flush || store_partition_in(rec->database, rec->key) <= w->partition))
+            walk_note(w, r, rec);
+    }
+}
+
+void walks_take_back(struct replica *r)
+{
+    list_for_each (item, &r->collectors) {
+        struct walk *w = container_of(item, struct walk, collecting);
+        buffer_truncate(&w->changes, buffer_size(&w->changes) - w->noted_bytes);
+        w->change_count -= w->noted_bytes > 0;
+    }
 }
