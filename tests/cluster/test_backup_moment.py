@@ -113,9 +113,9 @@ def test_a_backup_under_load_has_the_right_sums(kv, tmp_path, size):
     fill(node, KEYS, "v" * 400)
     with Transfers(node) as load:
         backups = [slow_backup_of(node, load), backup_of(node)]
-    assert File(backups[0]).changes
     for i, data in enumerate(backups):
         assert_whole(kv, tmp_path / f"from{i}", data)
+    assert File(backups[0]).changes
 
 
 def test_a_periodic_backup_under_load_has_the_right_sums(kv, tmp_path):
