@@ -32,7 +32,6 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->sessions);
     list_init(&clients->waiting);
     list_init(&clients->blocked);
-    list_init(&clients->holding);
     list_init(&clients->ready);
     command_index_init(&clients->commands, commands);
     counting_allocator_init(&clients->replies, r->allocator);

@@ -20,19 +20,14 @@ void job_begin(struct session *s, struct job *j, const struct job_kind *kind)
     j->form = s->form;
     j->session = s;
     s->job = j;
-    if (j->held[0].size > 0)
-        list_push_back(&s->clients->holding, &j->holding);
 }
 
 void job_end(struct session *s)
 {
     struct job *j = s->job;
     s->job = NULL;
-    if (j == NULL)
-        return;
-    if (j->held[0].size > 0)
-        list_remove(&j->holding);
-    j->kind->close(j, s);
+    if (j != NULL)
+        j->kind->close(j, s);
 }
 
 static void end_if_done(struct session *s, struct moment now)

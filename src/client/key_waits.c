@@ -15,40 +15,6 @@ static bool may_be_key(const struct command *c, size_t position, size_t count)
            (position - (size_t)c->key_first) % (size_t)c->key_step == 0;
 }
 
-/* --- keys that a job holds ----------------------------------------------------------------- */
-
-/* Returns true if the command may use one of the keys, in any database. Transactions and scripts may use all. */
-static bool may_use(const struct command *c, const struct bytes *words, size_t count,
-                    const struct bytes held[2])
-{
-    const unsigned any = COMMAND_WRITE | COMMAND_READS_FIRST | COMMAND_EXECABORT;
-    if (c->key_first == 0 || c->key_number != 0)
-        return (c->flags & any) != 0;
-    for (size_t i = 1; i < count; i++) {
-        if (may_be_key(c, i, count) &&
-            (bytes_equal(words[i], held[0]) || bytes_equal(words[i], held[1])))
-            return true;
-    }
-    return false;
-}
-
-bool session_waits_for_job(const struct session *s, struct moment now,
-                           const struct command *command, const struct bytes *words, size_t count)
-{
-    list_for_each (item, &s->clients->holding) {
-        struct job *j = container_of(item, struct job, holding);
-        struct session *owner = j->session;
-        if (owner == s || command == NULL || !may_use(command, words, count, j->held))
-            continue;
-        if (session_has_pending(owner) || session_output_is_full(owner)) {
-            job_step(owner, now); /* it would wait until its own client reads */
-            session_wake(owner);
-        }
-        return true;
-    }
-    return false;
-}
-
 /* --- keys that the store trims ------------------------------------------------------------- */
 
 static bool word_waits(struct store *store, uint8_t database, const struct command *c,

@@ -54,9 +54,6 @@ bool session_run(struct session *s, struct moment now, const struct command *com
 {
     if (s->clients->replies.bytes >= s->clients->replies_stop_bytes && waits_for_memory(s, command))
         return false;
-    if (!list_is_empty(&s->clients->holding) &&
-        session_waits_for_job(s, now, command, words, count))
-        return false;
     if (s->clients->store_removes && session_waits_for_trim(s, command, words, count))
         return false;
     struct buffer *out = session_reply_buffer(s);

@@ -40,10 +40,7 @@ static inline bool session_input_is_long(const struct session *s)
     return buffer_size(&s->in) >= s->clients->replica->config.max_output_bytes;
 }
 
-/* key_waits.c: true if the command must wait, because a job of another client holds one of its keys (job.h), or
- * because the store is trimming one. command: NULL = unknown. */
-bool session_waits_for_job(const struct session *s, struct moment now,
-                           const struct command *command, const struct bytes *words, size_t count);
+/* key_waits.c: true if the command must wait, because the store is trimming one of its keys. */
 bool session_waits_for_trim(const struct session *s, const struct command *command,
                             const struct bytes *words, size_t count);
 

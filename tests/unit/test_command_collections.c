@@ -153,19 +153,6 @@ CLIENT_TEST(a_copied_list_keeps_its_order_and_both_ends)
     assert_resp(p, "DBSIZE", ":1");
 }
 
-CLIENT_TEST(items_that_are_pushed_while_a_list_is_renamed_stay)
-{
-    struct pair *p = *state;
-    pair_start(p, 0);
-    push_numbers(p, "l", 0, 20000);
-    assert_resp(p, "RENAME l m", "");
-    push_numbers(p, "l", 0, 3);
-    push(p, "l", POSITION_LEFT, "first");
-    assert_string_equal(client_finish(p, 0), "+OK\r");
-    assert_list(p, 0, "m", (struct wanted){NULL, 0, 20000, NULL});
-    assert_list(p, 0, "l", (struct wanted){"first", 0, 3, NULL});
-}
-
 /* Runs lines as another client. Returns whether it has this output; "" = it waits. */
 static bool other_gets(struct pair *p, struct session *other, const char *lines, const char *output)
 {
@@ -175,32 +162,35 @@ static bool other_gets(struct pair *p, struct session *other, const char *lines,
     return same;
 }
 
-CLIENT_TEST(commands_wait_for_a_key_that_is_being_renamed)
+CLIENT_TEST(a_waiting_client_sees_a_renamed_key_whole)
 {
     struct pair *p = *state;
     struct session other;
+    char name[16];
     pair_start(p, 0);
     session_init(&other, &p->nodes[0].node->clients);
-    push_numbers(p, "l", 0, 20000);
-    assert_resp(p, "RENAME l m", "");
-    assert_true(other_gets(p, &other, "PUBLISH c m\nSET x y\nGET x\nRENAME l n\n", "0\nOK\ny\n"));
-    assert_true(other_gets(p, &other, "LLEN m\n", ""));
-    assert_string_equal(client_finish(p, 0), "+OK\r");
-    assert_true(other_gets(p, &other, "EXISTS n\n", "ERROR no such key\n20000\n0\n"));
+    for (int i = 0; i < 5000; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        add_score(p, "y", name, i);
+    }
+    assert_true(other_gets(p, &other, "BZPOPMIN z 0\n", ""));
+    assert_resp(p, "RENAME y z", "+OK");
+    assert_resp(p, "ZCARD z", ":4999");
+    assert_true(other_gets(p, &other, "", "3\nz\n0\n0\n"));
     session_close(&other);
 }
 
-CLIENT_TEST(a_rename_ends_with_its_client)
+CLIENT_TEST(a_large_list_is_renamed_without_a_third_copy)
 {
     struct pair *p = *state;
-    struct session other;
     pair_start(p, 0);
-    session_init(&other, &p->nodes[0].node->clients);
-    push_numbers(p, "l", 0, 20000);
-    assert_true(other_gets(p, &other, "RENAME l m\n", ""));
-    session_close(&other);
-    assert_list(p, 0, "l", (struct wanted){NULL, 0, 20000, NULL});
-    assert_resp(p, "EXISTS m", ":0");
+    uint64_t before = p->allocator.live_bytes;
+    push_numbers(p, "l", 0, 50000);
+    p->allocator.limit_bytes = p->allocator.live_bytes + (p->allocator.live_bytes - before) * 3 / 2;
+    assert_resp(p, "RENAME l m", "+OK");
+    p->allocator.limit_bytes = 0;
+    assert_list(p, 0, "m", (struct wanted){NULL, 0, 50000, NULL});
+    assert_resp(p, "EXISTS l", ":0");
 }
 
 CLIENT_TEST(sets_and_sorted_sets_are_copied_whole)
@@ -219,8 +209,7 @@ CLIENT_TEST(sets_and_sorted_sets_are_copied_whole)
         struct parts parts = {.store = s, .kind = **key == 's' ? RECORD_MEMBER : RECORD_SCORE};
         struct part part;
         snprintf(name, sizeof name, "COPY %s c", *key);
-        assert_resp(p, name, "");
-        assert_string_equal(client_finish(p, 0), ":1\r");
+        assert_resp(p, name, ":1");
         assert_true(parts_use(&parts, 0, bytes_text("c"), pair_now(p, 0).wall_ms));
         assert_int_equal(parts_count(&parts), 5000);
         assert_true(parts_find(&parts, bytes_text("4999"), &part));

@@ -356,31 +356,6 @@ CLIENT_TEST(all_fields_go_along_with_a_key)
     assert_resp(p, "DBSIZE", ":2");
 }
 
-CLIENT_TEST(a_large_hash_is_copied_in_steps)
-{
-    struct pair *p = *state;
-    pair_start(p, 0);
-    put_fields(p, "h", 10000);
-    assert_resp(p, "RENAME h i", "");
-    assert_in_range(count_fields(p, 0, "i"), 1, 1000);
-    put_field(p, "h", "new", "v");
-    assert_string_equal(client_finish(p, 0), "+OK\r");
-    assert_int_equal(count_fields(p, 0, "h"), 1); /* what was written meanwhile */
-    assert_true(count_fields(p, 0, "i") >= 10000);
-    assert_resp(p, "COPY i h REPLACE", "");
-    pair_command(p, 0, "");
-    struct record gone = {.key = bytes_text("i"), .tombstone = true};
-    assert_int_equal(replica_write(&p->nodes[0].node->replica, pair_now(p, 0), &gone), 0);
-    assert_non_null(strstr(client_finish(p, 0), "-ERR the key was deleted or replaced meanwhile"));
-    assert_resp(p, "EXISTS h", ":0");
-    put_fields(p, "i", 1000);
-    assert_resp(p, "MULTI", "+OK");
-    assert_resp(p, "RENAME i h", "+QUEUED");
-    assert_resp(p, "EXEC", "*1\r\n+OK");
-    assert_int_equal(count_fields(p, 0, "h"), 1000);
-    assert_resp(p, "EXISTS i", ":0");
-}
-
 CLIENT_TEST(lines_say_what_the_key_holds)
 {
     struct pair *p = *state;
@@ -390,19 +365,17 @@ CLIENT_TEST(lines_say_what_the_key_holds)
     assert_true(client_is_refused(p, "INCR h", "the key holds a hash"));
 }
 
-CLIENT_TEST(a_hash_is_not_copied_without_room_for_two)
+CLIENT_TEST(a_full_node_renames_and_moves_a_hash_but_does_not_copy_it)
 {
     struct pair *p = *state;
     pair_start(p, 0);
     struct replica *r = &p->nodes[0].node->replica;
     put_fields(p, "h", 5000);
     r->config.max_memory_bytes = store_memory_bytes(r->store) + 10000;
-    assert_true(client_is_refused(p, "RENAME h i", "--max-memory"));
     assert_true(client_is_refused(p, "COPY h i", "--max-memory"));
-    assert_int_equal(count_fields(p, 0, "h"), 5000);
-    r->config.max_memory_bytes *= 3;
-    assert_string_equal(pair_command(p, 0, "RENAME h i"), "");
-    assert_string_equal(client_finish(p, 0), "OK");
+    r->config.max_memory_bytes = 1;
+    assert_answer(p, "RENAME h i\nMOVE i 1", "OK\n1");
+    assert_int_equal(count_fields(p, 1, "i"), 5000);
 }
 
 /* --- two nodes ----------------------------------------------------------------------------- */

@@ -90,18 +90,12 @@ PAIR_TEST(2, key_waits_for_a_trim_in_a_transaction_that_selects_the_database)
     assert_string_equal(finish(p), "2\nOK\n1000");
 }
 
-PAIR_TEST(2, key_waits_for_a_trim_in_a_copy_that_then_begins_again)
+PAIR_TEST(2, key_waits_for_a_trim_in_a_copy)
 {
     struct pair *p = *state;
-    write_apart(p);
-    assert_string_equal(pair_command(p, 1, "COPY h copy"), "");
-    pair_heal(p, 0, 1);
-    pair_settle(p);
-    for (const char *reply = finish(p); strcmp(reply, "1") != 0; reply = pair_replies(p, 1)) {
-        assert_string_equal(reply, "");
-        session_resume(&p->nodes[1].session, pair_now(p, 1));
-    }
-    assert_string_equal(pair_command(p, 1, "HLEN copy"), "1000");
+    delete_late(p);
+    assert_string_equal(pair_command(p, 1, "COPY h copy\nHLEN copy"), "");
+    assert_string_equal(finish(p), "1\n1000");
 }
 
 /* The first write shows the fields that another node has written after the expiry. */

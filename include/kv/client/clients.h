@@ -31,7 +31,6 @@ struct clients {
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list blocked; /* commands that wait for an item: blocking.c */
-    struct list holding; /* jobs that hold keys: job.c */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct counting_allocator replies; /* the memory of all unsent replies */

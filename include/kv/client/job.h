@@ -41,9 +41,6 @@ struct job {
     bool silent; /* CLIENT REPLY suppresses the reply */
     bool done;
     uint64_t written; /* stamp of its last write, 0 = none: the reply waits for its confirmation */
-    /* Set before job_begin(): two keys that it changes, borrowed. Commands of other clients on them wait. */
-    struct bytes held[2];
-    struct list holding; /* item of the clients' list, if it holds keys */
     struct session *session;
 };
 

@@ -15,9 +15,6 @@ void copying_add_key(struct buffer *copy, struct store *s, const struct record *
 /* Takes the next record of a copy. Its bytes are borrowed. False at the end. */
 bool copying_next(struct bytes *copy, struct record *rec);
 
-/* Writes a record of a copy. Returns 0, or an error of replica_write(). */
-int copying_write(struct command_call *call, struct record *rec);
-
 /* Where a key goes. */
 struct destination {
     struct bytes key;
@@ -26,8 +23,7 @@ struct destination {
     bool says_ok; /* the reply is OK, not 1 */
 };
 
-/* Copies words[1], and replies: 1, OK, or an error. Checks --max-memory only for a key with parts. A large one takes
- * several turns, except within EXEC and scripts; other clients' commands on the two keys wait for it. rec: just found. */
+/* Copies words[1], and replies: 1, OK, or an error. Does not check --max-memory. rec: just found. */
 void command_copy_key(struct command_call *call, const struct record *rec,
                       const struct destination *to);
 

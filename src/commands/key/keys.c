@@ -244,6 +244,15 @@ static bool is_taken(struct command_call *call, size_t index, uint8_t database)
     return found;
 }
 
+/* Only COPY needs room. RENAME and MOVE free as much memory as they take. */
+static bool admits_copy(struct command_call *call, const struct record *rec, struct bytes key)
+{
+    if (!record_is_collection(rec))
+        return command_admits(call, key, rec->value.size, rec->expires_ms);
+    return command_admits_memory(call, key, store_key_bytes(call->replica->store, rec),
+                                 rec->expires_ms);
+}
+
 static void keys_copy(struct command_call *call)
 {
     struct record rec;
@@ -256,8 +265,7 @@ static void keys_copy(struct command_call *call)
     else if (!command_read(call, call->words[1], &rec) ||
              (!replace && is_taken(call, 2, to.database)))
         reply_number(call->reply, 0);
-    else if (record_is_collection(&rec) ||
-             command_admits(call, to.key, rec.value.size, rec.expires_ms))
+    else if (admits_copy(call, &rec, to.key))
         command_copy_key(call, &rec, &to);
 }
 

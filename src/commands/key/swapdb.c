@@ -43,7 +43,7 @@ static bool swapdb_write(struct command_call *call, struct bytes copy, uint8_t o
     int error = 0;
     while (error == 0 && copying_next(&copy, &rec)) {
         rec.database = other;
-        error = copying_write(call, &rec);
+        error = replica_write_copy(call->replica, call->now, &rec);
     }
     if (error != 0)
         reply_error(call->reply, "out of memory; not everything was written");
