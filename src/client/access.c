@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/keys.h"
 #include "kv/client/line.h"
 #include "kv/data/replica.h"
 
@@ -358,68 +359,43 @@ bool access_has_key(const struct user *u, struct bytes key)
     return u->prefix_count == 0;
 }
 
-static bool has_keys(const struct command_call *call, const struct subcommand *subcommand)
+static bool has_keys(const struct command_call *call)
 {
-    const struct command *c = call->command;
     const struct user *u = call->session->user;
-    size_t first = (size_t)(subcommand == NULL ? c->key_first : subcommand->key);
-    size_t last = command_last_key(c, call->word_count);
     if (u->prefix_count == 0)
         return true;
-    size_t counted = c->key_number == 0 ? 0 : command_counted_keys(call);
-    for (size_t i = 1; i <= counted; i++) {
-        if (!access_has_key(u, call->words[(size_t)c->key_number + i]))
+    struct keys keys = keys_of_call(call);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        if (!access_has_key(u, call->words[at]))
             return false;
     }
-    if (first == 0)
-        return (c->flags & COMMAND_ALL_KEYS) == 0;
-    if (subcommand != NULL)
-        return access_has_key(u, call->words[first]);
-    for (size_t i = first; i <= last && i < call->word_count; i += (size_t)c->key_step) {
-        if (!access_has_key(u, call->words[i]))
-            return false;
-    }
-    return true;
+    return (call->command->flags & COMMAND_ALL_KEYS) == 0;
 }
 
-static void refuse_command(struct command_call *call, const struct subcommand *subcommand,
-                           enum access_class needed)
+static void refuse_command(struct command_call *call)
 {
-    char name[64], known[160];
-    snprintf(name, sizeof name, "%s%s%s", call->command->name, subcommand == NULL ? "" : "|",
-             subcommand == NULL ? "" : subcommand->name);
-    bytes_lower(bytes_text(name), name);
+    const struct command *row = command_row_of(call);
+    char name[COMMAND_FULL_NAME_BYTES], known[160];
     snprintf(known, sizeof known, "NOPERM this user has no permissions to run the '%s' command",
-             name);
+             command_name(row, name));
     reply_known_error(call->reply, known, "user '%.*s' is %s; this command needs %s (--users-file)",
                       (int)call->session->user->name.size,
                       (const char *)call->session->user->name.data,
-                      CLASSES[call->session->user->may], CLASSES[needed]);
-}
-
-/* Returns the subcommand that the call names, or NULL. *needed: the class of the call. */
-static const struct subcommand *access_needed(const struct command_call *call,
-                                              enum access_class *needed)
-{
-    const struct command *c = call->command;
-    const struct subcommand *subcommand =
-        c->subcommands != NULL && call->word_count > 1 ? subcommand_find(call) : NULL;
-    *needed = subcommand == NULL ? c->access : subcommand->access;
-    return subcommand;
+                      CLASSES[call->session->user->may], CLASSES[row->access]);
 }
 
 enum access_refusal access_refusal(const struct command_call *call)
 {
     const struct user *u = call->session->user;
-    enum access_class needed;
-    const struct subcommand *subcommand = access_needed(call, &needed);
+    const struct command *row = command_row_of(call);
+    enum access_class needed = (row != NULL ? row : call->command)->access;
     if (needed == ACCESS_ANYBODY)
         return ACCESS_GRANTED;
     if (u == NULL)
         return ACCESS_REFUSES_STRANGER;
     if (u->may != ACCESS_ADMIN && (needed == ACCESS_ADMIN || needed > u->may))
         return ACCESS_REFUSES_COMMAND;
-    return has_keys(call, subcommand) ? ACCESS_GRANTED : ACCESS_REFUSES_KEY;
+    return has_keys(call) ? ACCESS_GRANTED : ACCESS_REFUSES_KEY;
 }
 
 static void refuse_key(struct command_call *call)
@@ -430,14 +406,6 @@ static void refuse_key(struct command_call *call)
         "NOPERM this user has no permissions to access one of the keys used as arguments",
         "user '%.*s' may only use keys with certain prefixes (--users-file)", (int)u->name.size,
         (const char *)u->name.data);
-}
-
-bool access_allows_key(struct command_call *call, struct bytes key)
-{
-    bool allowed = access_has_key(call->session->user, key);
-    if (!allowed)
-        refuse_key(call);
-    return allowed;
 }
 
 bool access_check(struct command_call *call)
@@ -455,12 +423,9 @@ bool access_check(struct command_call *call)
                           "log in first: AUTH [user] password");
         return false;
     }
-    if (refusal == ACCESS_REFUSES_COMMAND) {
-        enum access_class needed;
-        const struct subcommand *subcommand = access_needed(call, &needed);
-        refuse_command(call, subcommand, needed);
-        return false;
-    }
-    refuse_key(call);
+    if (refusal == ACCESS_REFUSES_COMMAND)
+        refuse_command(call);
+    else
+        refuse_key(call);
     return false;
 }

@@ -51,15 +51,31 @@ const struct command *command_find(const struct command_index *index, struct byt
     }
 }
 
+static struct command *add_row(struct command_index *index, const struct command *c)
+{
+    CHECK(index->row_count < COMMAND_COUNT_MAX);
+    CHECK(c->name == NULL || strlen(c->name) <= COMMAND_NAME_BYTES_MAX);
+    index->rows[index->row_count] = *c;
+    return &index->rows[index->row_count++];
+}
+
 static void command_add(struct command_index *index, const struct command *c)
 {
-    size_t at = index->count++, slot = slot_of(bytes_text(c->name));
-    CHECK(at < COMMAND_COUNT_MAX && strlen(c->name) <= COMMAND_NAME_BYTES_MAX);
-    index->rows[at] = *c;
-    c = index->sorted[at] = &index->rows[at];
+    struct command *row = add_row(index, c);
+    size_t slot = slot_of(bytes_text(c->name));
     while (index->slots[slot] != NULL)
         slot = (slot + 1) % COMMAND_SLOTS;
-    index->slots[slot] = c;
+    index->slots[slot] = index->sorted[index->count++] = row;
+    if (c->subcommands == NULL)
+        return;
+    row->subcommands = row + 1;
+    const struct command *next = c->subcommands;
+    do { /* with the row that ends them */
+        struct command *subcommand = add_row(index, next);
+        subcommand->parent = row;
+        subcommand->group = row->group;
+        subcommand->flags = row->flags;
+    } while (next++->name != NULL);
 }
 
 static int command_compare(const void *a, const void *b)
@@ -76,6 +92,14 @@ void command_index_init(struct command_index *index, const struct command *const
             command_add(index, c);
     }
     qsort(index->sorted, index->count, sizeof(const struct command *), command_compare);
+}
+
+const char *command_name(const struct command *row, char name[COMMAND_FULL_NAME_BYTES])
+{
+    snprintf(name, COMMAND_FULL_NAME_BYTES, "%s%s%s", row->parent == NULL ? "" : row->parent->name,
+             row->parent == NULL ? "" : "|", row->name);
+    bytes_lower(bytes_text(name), name);
+    return name;
 }
 
 int command_line_usage_bytes(const struct command *c)
@@ -98,17 +122,17 @@ void command_help(const struct command_index *index, struct buffer *out, const s
 
 /* --- subcommands ---------------------------------------------------------------------------- */
 
-const struct subcommand *subcommand_find(const struct command_call *call)
+const struct command *subcommand_find(const struct command *c, struct bytes name)
 {
-    const struct subcommand *found = call->command->subcommands;
-    while (found->name != NULL && !command_word_is(call, 1, found->name))
+    const struct command *found = c->subcommands;
+    while (found->name != NULL && !is_named(found, name))
         found++;
     return found->name == NULL ? NULL : found;
 }
 
 void subcommand_run(struct command_call *call)
 {
-    subcommand_find(call)->run(call);
+    command_row_of(call)->run(call);
 }
 
 void subcommand_help(struct command_call *call, const char *const *lines, size_t count)
@@ -145,28 +169,6 @@ bool command_integer(struct command_call *call, size_t index, int64_t *number)
         return true;
     reply_error_not_integer(call->reply);
     return false;
-}
-
-void command_look_ahead(const struct command_call *call, size_t index)
-{
-    struct bytes keys[STORE_PREFETCH_MAX];
-    size_t step = (size_t)call->command->key_step, count = 0;
-    size_t number = (index - (size_t)call->command->key_first) / step;
-    if (number == 0 || number % STORE_PREFETCH_MAX != 0)
-        return;
-    for (size_t i = index; i < call->word_count && count < STORE_PREFETCH_MAX; i += step)
-        keys[count++] = call->words[i];
-    store_prefetch(call->replica->store, call->database, keys, NULL, count);
-}
-
-size_t command_counted_keys(const struct command_call *call)
-{
-    size_t number = (size_t)call->command->key_number;
-    int64_t count;
-    return number < call->word_count && command_parse_integer(call->words[number], &count) &&
-                   count > 0 && (uint64_t)count < call->word_count - number
-               ? (size_t)count
-               : 0;
 }
 
 bool command_look(const struct command_call *call, struct bytes key, struct record *rec)
@@ -273,12 +275,11 @@ static int shown(struct bytes word)
     return (int)(word.size < QUOTED_BYTES_MAX ? word.size : QUOTED_BYTES_MAX);
 }
 
-void subcommand_refuse_arity(struct command_call *call, const struct subcommand *subcommand)
+void subcommand_refuse_arity(struct command_call *call, const struct command *subcommand)
 {
-    char name[64];
-    snprintf(name, sizeof name, "%s|%s", call->command->name, subcommand->name);
-    bytes_lower(bytes_text(name), name);
-    reply_error(call->reply, "wrong number of arguments for '%s' command", name);
+    char name[COMMAND_FULL_NAME_BYTES];
+    reply_error(call->reply, "wrong number of arguments for '%s' command",
+                command_name(subcommand, name));
 }
 
 void subcommand_refuse_unknown(struct command_call *call)
@@ -350,14 +351,9 @@ bool command_refuse_unstorable(struct command_call *call, unsigned format)
 
 void command_refuse_subscriber(struct command_call *call)
 {
-    const struct command *c = call->command;
-    const struct subcommand *subcommand =
-        c->subcommands != NULL && call->word_count > 1 ? subcommand_find(call) : NULL;
-    char name[64];
-    snprintf(name, sizeof name, "%s%s%s", c->name, subcommand == NULL ? "" : "|",
-             subcommand == NULL ? "" : subcommand->name);
-    bytes_lower(bytes_text(name), name);
-    bool aborts = (c->flags & COMMAND_EXECABORT) != 0;
+    char name[COMMAND_FULL_NAME_BYTES];
+    command_name(command_row_of(call), name);
+    bool aborts = (call->command->flags & COMMAND_EXECABORT) != 0;
     reply_coded_error(
         call->reply, aborts ? "EXECABORT" : "ERR",
         "%sCan't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "

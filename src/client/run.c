@@ -2,6 +2,7 @@
 #include "session_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/client/keys.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
 
@@ -54,7 +55,14 @@ bool session_run(struct session *s, struct moment now, const struct command *com
 {
     if (s->clients->replies.bytes >= s->clients->replies_stop_bytes && waits_for_memory(s, command))
         return false;
-    if (s->clients->store_removes && session_waits_for_trim(s, command, words, count))
+    if (s->clients->store_removes &&
+        session_waits_for_trim(&(struct command_call){.clients = s->clients,
+                                                      .replica = s->clients->replica,
+                                                      .session = s,
+                                                      .command = command,
+                                                      .words = words,
+                                                      .word_count = count,
+                                                      .database = s->database}))
         return false;
     struct buffer *out = session_reply_buffer(s);
     size_t before = buffer_size(out);
@@ -131,7 +139,7 @@ void command_reject(struct command_call *call)
 
 static bool subcommand_is_well_formed(struct command_call *call)
 {
-    const struct subcommand *found = subcommand_find(call);
+    const struct command *found = command_row_of(call);
     if (found == NULL)
         subcommand_refuse_unknown(call);
     else if (!command_arity_fits(found->arity, call->word_count))
@@ -155,10 +163,11 @@ static bool is_well_formed(struct command_call *call)
             command_refuse_arity(call);
         return false;
     }
-    return c->subcommands == NULL || call->word_count < 2 || subcommand_is_well_formed(call);
+    return c->subcommands == NULL || subcommand_is_well_formed(call);
 }
 
-bool command_key_is_valid(struct command_call *call, struct bytes key)
+/* Checks the size of a key, and that all members can store it. */
+static bool key_is_valid(struct command_call *call, struct bytes key)
 {
     if (key.size == 0 && (call->command->flags & COMMAND_WRITE) != 0)
         return !command_refuse_unstorable(call, record_format(&(struct record){.key = key}));
@@ -171,18 +180,9 @@ bool command_key_is_valid(struct command_call *call, struct bytes key)
 
 static bool keys_are_valid(struct command_call *call)
 {
-    const struct command *c = call->command;
-    size_t counted = c->key_number == 0 ? 0 : command_counted_keys(call);
-    for (size_t i = 1; i <= counted; i++) {
-        if (!command_key_is_valid(call, call->words[(size_t)c->key_number + i]))
-            return false;
-    }
-    if (c->key_first == 0)
-        return true;
-    size_t last = command_last_key(c, call->word_count);
-    for (size_t i = (size_t)c->key_first; i <= last && i < call->word_count;
-         i += (size_t)c->key_step) {
-        if (!command_key_is_valid(call, call->words[i]))
+    struct keys keys = keys_of_call(call);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        if (!key_is_valid(call, call->words[at]))
             return false;
     }
     return true;
@@ -194,7 +194,7 @@ static bool database_is_selected(const struct command_call *call)
 {
     const struct command *c = call->command;
     if (!call->session->database_refused ||
-        (c->key_first == 0 && (c->flags & (COMMAND_READONLY | COMMAND_WRITE)) == 0))
+        (c->keys[0].search != KEYS_FIXED && (c->flags & (COMMAND_READONLY | COMMAND_WRITE)) == 0))
         return true;
     reply_error(call->reply, "DB index is out of range: the last SELECT failed, so no database is "
                              "selected (--databases)");

@@ -2,6 +2,7 @@
 #include "session_internal.h"
 
 #include "kv/client/blocking.h"
+#include "kv/client/keys.h"
 #include "kv/client/line.h"
 #include "kv/client/resp.h"
 #include "kv/data/store.h"
@@ -254,13 +255,10 @@ static void look_up(struct session *s, struct batch *b)
             found = command_find(&s->clients->commands, name);
         }
         p->command = found;
-        if (p->command == NULL || p->command->key_first == 0)
+        if (found == NULL)
             continue;
-        size_t step = (size_t)p->command->key_step;
-        size_t last = (size_t)p->command->key_last; /* negative = counted from the last word */
-        size_t end = last < p->count ? last + 1 : p->count;
-        for (size_t k = (size_t)p->command->key_first; k < end && key_count < STORE_PREFETCH_MAX;
-             k += step) {
+        struct keys walk = keys_of(found, words + p->first, p->count);
+        for (size_t k; key_count < STORE_PREFETCH_MAX && (k = keys_next(&walk)) != 0;) {
             if (has_parts) /* the next word is often the name of one */
                 parts[key_count] = words[p->first + (k + 1 < p->count ? k + 1 : k)];
             keys[key_count++] = words[p->first + k];
@@ -282,11 +280,12 @@ bool session_array_key(struct session *s, struct bytes input, struct bytes *key)
     }
     const struct bytes *words = resp_words(reader);
     const struct command *command = command_find(&s->clients->commands, words[0]);
-    if (command == NULL || command->key_first == 0 ||
-        (size_t)command->key_first >= resp_word_count(reader))
+    if (command == NULL)
         return false;
-    *key = words[command->key_first];
-    return true;
+    struct keys keys = keys_of(command, words, resp_word_count(reader));
+    size_t at = keys_next(&keys);
+    *key = words[at];
+    return at != 0;
 }
 
 /* Refuses what is not a command, and ends the session: it is unknown where the next one begins. A client

@@ -41,8 +41,7 @@ static inline bool session_input_is_long(const struct session *s)
 }
 
 /* key_waits.c: true if the command must wait, because the store is trimming one of its keys. */
-bool session_waits_for_trim(const struct session *s, const struct command *command,
-                            const struct bytes *words, size_t count);
+bool session_waits_for_trim(const struct command_call *call);
 
 /* session_input.c: run the commands of their kind at the front of `input`. Return the bytes used; 0
  * if the first command is incomplete or must wait. */

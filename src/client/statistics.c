@@ -161,24 +161,6 @@ void slowlog_note(struct slowlog *log, const struct command_call *call, uint64_t
 
 /* --- counting ------------------------------------------------------------------------------- */
 
-struct call_statistics *statistics_of_subcommand(const struct command_call *call)
-{
-    struct statistics *all = &call->clients->statistics;
-    const struct subcommand *subcommand = subcommand_find(call);
-    size_t i = 0;
-    if (subcommand == NULL)
-        return NULL;
-    while (i < all->subcommand_count && all->subcommands[i].subcommand != subcommand)
-        i++;
-    if (i == all->subcommand_count) {
-        CHECK(i < STATISTICS_SUBCOMMANDS_MAX);
-        all->subcommands[i].command = call->command;
-        all->subcommands[i].subcommand = subcommand;
-        all->subcommand_count++;
-    }
-    return &all->subcommands[i].calls;
-}
-
 void statistics_reject(const struct command_call *call)
 {
     struct call_statistics *calls = call->command == NULL ? NULL : statistics_of(call);
@@ -221,10 +203,7 @@ void statistics_fail(struct command_call *call, struct call_statistics *calls)
 
 void statistics_reset(struct statistics *all)
 {
-    /* Keep the list of subcommands: CONFIG RESETSTAT, which calls this, is counted afterwards. */
     memset(all->commands, 0, sizeof all->commands);
-    for (size_t i = 0; i < all->subcommand_count; i++)
-        all->subcommands[i].calls = (struct call_statistics){.calls = 0};
 }
 
 /* --- reading -------------------------------------------------------------------------------- */
@@ -234,17 +213,13 @@ struct visitor {
     void *context;
 };
 
-/* subcommand: NULL = none. */
-static void visit_one(const struct visitor *v, const struct command *c,
-                      const struct subcommand *subcommand, const struct call_statistics *s)
+static void visit_one(const struct visitor *v, const struct clients *clients,
+                      const struct command *row)
 {
-    char name[64];
-    if (s->calls + s->rejected == 0)
-        return;
-    snprintf(name, sizeof name, "%s%s%s", c->name, subcommand == NULL ? "" : "|",
-             subcommand == NULL ? "" : subcommand->name);
-    bytes_lower(bytes_text(name), name);
-    v->visit(v->context, name, s);
+    const struct call_statistics *s = &clients->statistics.commands[row - clients->commands.rows];
+    char name[COMMAND_FULL_NAME_BYTES];
+    if (s->calls + s->rejected > 0)
+        v->visit(v->context, command_name(row, name), s);
 }
 
 void statistics_visit(const struct clients *clients,
@@ -254,10 +229,10 @@ void statistics_visit(const struct clients *clients,
 {
     const struct visitor v = {.visit = visit, .context = context};
     const struct command_index *index = &clients->commands;
-    const struct statistics *all = &clients->statistics;
-    for (size_t i = 0; i < index->count; i++)
-        visit_one(&v, index->sorted[i], NULL, &all->commands[index->sorted[i] - index->rows]);
-    for (size_t i = 0; i < all->subcommand_count; i++)
-        visit_one(&v, all->subcommands[i].command, all->subcommands[i].subcommand,
-                  &all->subcommands[i].calls);
+    for (size_t i = 0; i < index->count; i++) {
+        const struct command *c = index->sorted[i];
+        visit_one(&v, clients, c);
+        for (c = c->subcommands; c != NULL && c->name != NULL; c++)
+            visit_one(&v, clients, c);
+    }
 }

@@ -52,14 +52,14 @@ static void append_size(struct buffer *b, uint64_t size)
     buffer_append(b, bytes_of(&size, sizeof size));
 }
 
-size_t transaction_take_count(struct bytes *queue)
+static size_t transaction_take_count(struct bytes *queue)
 {
     uint64_t count = get_u64(queue->data);
     *queue = bytes_after(*queue, sizeof count);
     return (size_t)count;
 }
 
-struct bytes transaction_take_word(struct bytes *queue)
+static struct bytes transaction_take_word(struct bytes *queue)
 {
     size_t size = transaction_take_count(queue);
     struct bytes word = bytes_of(queue->data, size);
@@ -74,7 +74,7 @@ bool transaction_fits_memory(struct command_call *call)
         return true;
     for (size_t i = 2; i < call->word_count; i++)
         bytes += call->words[i].size;
-    struct record rec = {.key = call->words[call->command->key_first],
+    struct record rec = {.key = call->words[call->command->keys[0].first],
                          .value = bytes_of(NULL, bytes), /* only the sizes are used */
                          .database = call->database};
     if (replica_fits_memory(call->replica, &rec))

@@ -68,13 +68,10 @@ static bool redis_collect(lua_State *lua, struct command_call *call)
 static const char *redis_refusal(struct script_run *run, struct command_call *call)
 {
     const struct command *c = call->command;
-    const struct subcommand *subcommand = NULL;
-    if (c != NULL && c->subcommands != NULL && call->word_count > 1)
-        subcommand = subcommand_find(call);
-    if (c == NULL || (c->subcommands != NULL && call->word_count > 1 && subcommand == NULL))
+    const struct command *row = c == NULL ? NULL : command_row_of(call);
+    if (row == NULL)
         return "Unknown Redis command called from script";
-    if (!command_arity_fits(c->arity, call->word_count) ||
-        (subcommand != NULL && !command_arity_fits(subcommand->arity, call->word_count)))
+    if (!command_arity_fits(row->arity, call->word_count))
         return "Wrong number of args calling Redis command from script";
     if ((c->flags & COMMAND_NO_SCRIPT) != 0)
         return "This Redis command is not allowed from script";

@@ -719,22 +719,25 @@ def test_info_errorstats_counts_as_redis_does(kv, redis):
     assert found[1] == found[0] and len(found[0]) >= 5
 
 
-def test_command_info_agrees_with_redis(kv, redis):
-    """Arity and key positions; and what a person reads in COMMAND DOCS is there."""
+def described(row):
+    """A row of COMMAND INFO, without the tips and the notes for people."""
+    return [*row[:7], [spec[2:] if spec[0] == b"notes" else spec for spec in row[8]]]
+
+
+def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
     node = kv.node()
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
-        names = sorted(FORMS)
-        for name, their, our in zip(names, theirs.value("COMMAND", "INFO", *names),
-                                    ours.value("COMMAND", "INFO", *names)):
-            assert our[:2] == their[:2] and our[3:6] == their[3:6], name
-            assert len(our) == len(their), name
-            if name in SUBCOMMANDS:
-                continue  # Redis has their flags with each subcommand
-            flags = {b"write", b"readonly", b"fast", b"admin", b"denyoom"}
-            their_flags, our_flags = (set(row[2]) & flags for row in (their, our))
-            assert our_flags <= their_flags, (name, their_flags, our_flags)
-            for flag in b"write", b"denyoom":
-                assert (flag in our_flags) == (flag in their_flags), (name, their_flags, our_flags)
+        their, our = ({row[0]: described(row) for command in conn.value("COMMAND") for row in (command, *command[9])}
+                      for conn in (theirs, ours))
+    shared = our.keys() & their.keys() - {b"restore"}  # which is another command here
+    assert len(shared) > 230
+    assert [(our[name], their[name]) for name in sorted(shared) if our[name] != their[name]] == []
+
+
+def test_command_lists_keys_as_redis_does(kv, redis):
+    """COMMAND GETKEYS and COUNT; and what a person reads in COMMAND DOCS is there."""
+    node = kv.node()
+    with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         docs = ours.value("COMMAND", "DOCS", "get", "nosuch")
         assert docs[0] == b"get" and len(docs) == 2
         assert dict(zip(docs[1][::2], docs[1][1::2]))[b"group"] == b"string"

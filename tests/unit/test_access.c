@@ -353,14 +353,13 @@ CLIENT_TEST(a_refused_restore_ends_the_connection)
 /* Every command without a key must say whether it touches all keys: this list is the other ones. */
 CLIENT_TEST(commands_without_keys_are_known)
 {
-    static const char *const harmless[] = {"BGSAVE",  "EVAL",     "EVALSHA",  "EVALSHA_RO",
-                                           "EVAL_RO", "FORGET",   "FUNCTION", "KEYS",
-                                           "SCAN",    "SHUTDOWN", "SNAPSHOT"};
+    static const char *const harmless[] = {"BGSAVE", "FORGET",   "FUNCTION", "KEYS",
+                                           "SCAN",   "SHUTDOWN", "SNAPSHOT"};
     struct pair *p = start(state);
     const struct command_index *index = &p->nodes[0].node->clients.commands;
     for (size_t i = 0; i < index->count; i++) {
         const struct command *c = index->sorted[i];
-        bool known = c->key_first != 0 || c->key_number != 0 || c->subcommands != NULL ||
+        bool known = c->keys[0].search != KEYS_NONE || c->subcommands != NULL ||
                      c->access == ACCESS_ANYBODY || c->access == ACCESS_MONITOR ||
                      (c->flags & COMMAND_ALL_KEYS) != 0;
         known = known || strcmp(c->group, "pubsub") == 0; /* they check the channels */

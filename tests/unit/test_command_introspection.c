@@ -16,7 +16,7 @@ CLIENT_TEST(command_info_has_the_shape_of_redis)
     client_send(p, "HELLO 3");
     assert_resp(p, "COMMAND INFO PING x",
                 "*2\r\n*10\r\n$4\r\nping\r\n:-1\r\n~1\r\n+fast\r\n:0\r\n:0\r\n:0\r\n~2\r\n"
-                "+@connection\r\n+@fast\r\n~0\r\n~0\r\n~0\r\n_");
+                "+@fast\r\n+@connection\r\n~0\r\n~0\r\n~0\r\n_");
 }
 
 CLIENT_TEST(command_docs_cut_the_usage_into_arguments)
@@ -50,7 +50,9 @@ CLIENT_TEST(command_tells_of_every_command)
     for (const char *at = client_send(p, "COMMAND INFO"); (at = strstr(at, "\r\n*10\r\n")) != NULL;
          at++)
         commands++;
-    assert_int_equal(commands, index->count);
+    for (size_t i = 0; i < index->row_count; i++)
+        commands -= index->rows[i].name != NULL;
+    assert_int_equal(commands, 0);
     client_send(p, "HELLO 3");
     snprintf(text, sizeof text, "%%%s\r\n", count);
     assert_int_equal(strncmp(client_send(p, "COMMAND DOCS"), text, strlen(text)), 0);

@@ -35,11 +35,11 @@ CLIENT_TEST(a_command_that_was_called_has_a_line)
     assert_answer(
         p, "INFO commandstats",
         "6\n# Commandstats\n"
+        "cmdstat_client|id:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=0\n"
         "cmdstat_get:calls=2,usec=6,usec_per_call=3.00,rejected_calls=1,failed_calls=0\n"
         "cmdstat_incr:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=1\n"
         "cmdstat_info:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=0\n"
-        "cmdstat_set:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=0\n"
-        "cmdstat_client|id:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=0");
+        "cmdstat_set:calls=1,usec=3,usec_per_call=3.00,rejected_calls=0,failed_calls=0");
 }
 
 CLIENT_TEST(few_of_many_calls_are_timed_and_count_for_all)

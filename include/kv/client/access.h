@@ -120,9 +120,6 @@ bool access_check(struct command_call *call);
 /* True if the user may access the key. */
 bool access_has_key(const struct user *u, struct bytes key);
 
-/* The same for the session's user, but replies with an error. For keys that only the command itself can find. */
-bool access_allows_key(struct command_call *call, struct bytes key);
-
 /* True if the user may see every key, such as those in the slow log. */
 bool access_sees_keys(const struct user *u);
 

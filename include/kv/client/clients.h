@@ -88,10 +88,9 @@ static inline void session_addresses(const struct session *s, char *theirs, char
  * command runs this. */
 static inline struct call_statistics *statistics_of(const struct command_call *call)
 {
-    const struct command *c = call->command;
-    if (c->subcommands != NULL && call->word_count > 1)
-        return statistics_of_subcommand(call);
-    return &call->clients->statistics.commands[c - call->clients->commands.rows];
+    const struct command *row = command_row_of(call);
+    return row == NULL ? NULL
+                       : &call->clients->statistics.commands[row - call->clients->commands.rows];
 }
 
 /* Replies with an error and returns false if the session's user may not run the well-formed call.

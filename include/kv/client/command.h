@@ -73,44 +73,60 @@ enum command_flag {
     COMMAND_BY_NAME = 1 << 23
 };
 
-/* A subcommand, named by the second word. */
-struct subcommand {
-    const char *name; /* in capitals; NULL ends a table */
-    void (*run)(struct command_call *call);
-    int arity; /* number of words with both names; -n = at least n */
-    enum access_class access;
-    int key; /* position of its key among the words; 0 = none */
+enum key_search {
+    KEYS_NONE, /* ends the list */
+    KEYS_FIXED, /* from `first` to `last` */
+    KEYS_COUNTED, /* the word at `first` says how many follow it */
+    KEYS_AFTER_OPTION, /* one, after `option`. The options begin at `first` */
+    KEYS_BY_PATTERN /* no word names them: the command checks the user's rights itself */
 };
 
-/* One row of the table. Arity, key positions and summary are those of Redis' COMMAND. */
+/* Where some keys of a command are among its words, like a key specification of Redis. keys.h finds them. */
+struct key_spec {
+    uint8_t search; /* enum key_search */
+    uint8_t first;
+    int16_t last; /* -1 = the last word, -2 = the one before */
+    uint8_t step;
+    const char *use; /* for COMMAND INFO: what the command does with the keys, in Redis' words */
+    const char *option;
+};
+
+#define COMMAND_KEY_SPECS_MAX 3u
+
+/* One row of the table: a command, or a subcommand, which the second word names. table.h has short forms for rows. */
 struct command {
-    const char *name; /* in capitals, at most COMMAND_NAME_BYTES_MAX */
+    const char *name; /* in capitals, at most COMMAND_NAME_BYTES_MAX. NULL ends a table */
     void (*run)(struct command_call *call);
-    enum access_class access; /* ignored if there are subcommands: they have their own */
-    int arity; /* number of words with the name; -n = at least n */
-    /* Positions of the keys among the words. 0, 0, 0 = no keys; key_last -1 = the last word, -2 = the
-     * one before. */
-    int key_first, key_last, key_step;
+    const char *group; /* for COMMAND: string, bitmap, generic, connection, server … */
+    enum access_class access; /* subcommands have their own */
+    int arity; /* number of words with the names; -n = at least n */
     unsigned flags;
     unsigned rest_index; /* position of the word that takes the rest of a line; 0 = none */
-    const char *group; /* for COMMAND DOCS: string, bitmap, generic, connection, server … */
+    const struct command *subcommands; /* they get the group and flags of this row */
+    struct key_spec keys[COMMAND_KEY_SPECS_MAX + 1];
     const char *usage; /* the words after the name */
     const char *summary;
-    /* The fields below are NULL for most commands. */
-    const struct subcommand *subcommands;
+    /* The flags and categories of COMMAND INFO follow from the other fields. If Redis has more or fewer, this text
+     * names them: "+@dangerous -loading". */
+    const char *info;
     void (*refuse_arity)(struct command_call *call); /* replies to a wrong number of words */
-    int key_number; /* position of the number of further keys, which follow it; 0 = there are none */
+    const struct command *parent; /* of a subcommand; set by the index */
 };
 
 #define COMMAND_NAME_BYTES_MAX 20u
 
-/* An index of all commands. There are about 150; each node has one index. */
-#define COMMAND_COUNT_MAX 256u
+/* Fits "command|subcommand" and a NUL. */
+#define COMMAND_FULL_NAME_BYTES (2 * COMMAND_NAME_BYTES_MAX + 2)
+
+/* An index of all commands; each node has one. The limit is for the rows of commands and subcommands together, and
+ * is checked at the start. */
+#define COMMAND_COUNT_MAX 320u
 #define COMMAND_SLOTS     1024u /* a power of two, well above the number of commands */
 
 struct command_index {
     struct command rows[COMMAND_COUNT_MAX]; /* copies of the tables' rows */
-    const struct command *sorted[COMMAND_COUNT_MAX]; /* by name */
+    size_t row_count;
+    const struct command *sorted[COMMAND_COUNT_MAX]; /* by name, without subcommands */
     size_t count;
     const struct command *slots[COMMAND_SLOTS]; /* hash table of the names, with linear probing */
 };
@@ -140,17 +156,8 @@ static inline bool command_arity_fits(int arity, size_t words)
     return arity >= 0 ? words == (size_t)arity : words >= (size_t)-arity;
 }
 
-/* Returns how many keys follow the word at key_number. 0 if the number is wrong: the command refuses it. */
-size_t command_counted_keys(const struct command_call *call);
-
-/* Returns the position of the last key of a command with key_first. */
-static inline size_t command_last_key(const struct command *c, size_t words)
-{
-    return c->key_last < 0 ? words - (size_t)-c->key_last : (size_t)c->key_last;
-}
-
-/* Checks the size of a key, and that all members can store it, or replies with an error. */
-bool command_key_is_valid(struct command_call *call, struct bytes key);
+/* Writes the name in small letters, such as "get" or "config|get". Returns `name`. */
+const char *command_name(const struct command *row, char name[COMMAND_FULL_NAME_BYTES]);
 
 /* Appends one line with usage and summary for each command, or for `only` if it is not NULL. */
 void command_help(const struct command_index *index, struct buffer *out,
@@ -162,8 +169,20 @@ int command_line_usage_bytes(const struct command *c);
 
 /* --- subcommands: the second word of commands such as CLIENT or CONFIG ------------------------ */
 
-/* Returns the subcommand in words[1], or NULL. call->command must have subcommands. */
-const struct subcommand *subcommand_find(const struct command_call *call);
+/* Finds a subcommand of `c` by its name in any case. NULL if there is none. */
+const struct command *subcommand_find(const struct command *c, struct bytes name);
+
+/* Returns the row that describes a call of `c`: that of its subcommand, if it names one. NULL if that is unknown. */
+static inline const struct command *command_row(const struct command *c, const struct bytes *words,
+                                                size_t count)
+{
+    return c->subcommands == NULL || count < 2 ? c : subcommand_find(c, words[1]);
+}
+
+static inline const struct command *command_row_of(const struct command_call *call)
+{
+    return command_row(call->command, call->words, call->word_count);
+}
 
 /* Runs the subcommand of a well-formed call. */
 void subcommand_run(struct command_call *call);
@@ -172,10 +191,6 @@ void subcommand_run(struct command_call *call);
 void subcommand_help(struct command_call *call, const char *const *lines, size_t count);
 
 /* --- the words of a call ------------------------------------------------------------- */
-
-/* Prefetches keys in batches. Call it before reading words[index], which must be a key. Skips the
- * first batch, which RESP sessions prefetch before the command runs. */
-void command_look_ahead(const struct command_call *call, size_t index);
 
 /* Compares a word of the call, ignoring case. */
 bool command_word_is(const struct command_call *call, size_t index, const char *word);
@@ -198,7 +213,7 @@ void command_reply_text(struct command_call *call, struct buffer *text);
 void command_refuse_unknown(struct command_call *call);
 /* Reply that the number of words is wrong. */
 void command_refuse_arity(struct command_call *call);
-void subcommand_refuse_arity(struct command_call *call, const struct subcommand *subcommand);
+void subcommand_refuse_arity(struct command_call *call, const struct command *subcommand);
 /* Replies that the subcommand in words[1] is unknown. */
 void subcommand_refuse_unknown(struct command_call *call);
 /* The same, for commands that do not say whether the subcommand or its number of words is wrong. */

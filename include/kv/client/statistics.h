@@ -16,11 +16,6 @@
  * is slower. Otherwise, every timed call could be the first of its batch. */
 #define STATISTICS_INTERVAL 127u
 
-/* Maximum subcommands of all commands together. */
-#define STATISTICS_SUBCOMMANDS_MAX 64u
-
-struct subcommand;
-
 /* Statistics of a command or subcommand. */
 struct call_statistics {
     uint64_t calls;
@@ -32,15 +27,7 @@ struct call_statistics {
 
 struct statistics {
     struct call_statistics commands[COMMAND_COUNT_MAX]; /* by index in command_index.rows */
-    struct {
-        const struct command *command;
-        const struct subcommand *subcommand;
-        struct call_statistics calls;
-    } subcommands[STATISTICS_SUBCOMMANDS_MAX]; /* in the order of their first calls */
-    size_t subcommand_count;
 };
-
-struct call_statistics *statistics_of_subcommand(const struct command_call *call);
 
 /* Runs call->command, and times it. Gives its time to the slow log, too. */
 void statistics_time(struct command_call *call, struct call_statistics *calls);

@@ -39,10 +39,6 @@ bool transaction_add(struct command_call *call);
  * them. So this is called before, and refuses a command if its words do not fit. */
 bool transaction_fits_memory(struct command_call *call);
 
-/* Read a queue: each command is the number of its words, and then the words. */
-size_t transaction_take_count(struct bytes *queue);
-struct bytes transaction_take_word(struct bytes *queue);
-
 /* Takes the first command from `queue`, for EXEC; its words go to `words`. False when out of memory. */
 bool transaction_take(const struct command_call *exec, struct bytes *queue,
                       struct resp_reader *words, struct command_call *call);

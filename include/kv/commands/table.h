@@ -4,6 +4,40 @@
 
 #include "kv/client/command.h"
 
+/* For rows: each short name means the flag of that name in command.h. */
+enum {
+    WRITE = COMMAND_WRITE,
+    READONLY = COMMAND_READONLY,
+    READS_FIRST = COMMAND_READS_FIRST,
+    GROWS = COMMAND_GROWS,
+    FAST = COMMAND_FAST,
+    SLOW = COMMAND_SLOW,
+    LONG = COMMAND_LONG,
+    BLOCKS = COMMAND_BLOCKS,
+    BY_NAME = COMMAND_BY_NAME,
+    ADMIN = COMMAND_ADMIN,
+    ALL_KEYS = COMMAND_ALL_KEYS,
+    LOADING = COMMAND_LOADING,
+    HEALTH = COMMAND_HEALTH,
+    BUSY = COMMAND_BUSY,
+    AT_ONCE = COMMAND_AT_ONCE,
+    NO_MULTI = COMMAND_NO_MULTI,
+    NO_SCRIPT = COMMAND_NO_SCRIPT,
+    EXECABORT = COMMAND_EXECABORT,
+    TAKES_OVER = COMMAND_TAKES_OVER,
+    SUBSCRIBED = COMMAND_SUBSCRIBED,
+    PUBLISHES = COMMAND_PUBLISHES,
+};
+
+/* For the field `keys` of rows: see struct key_spec. */
+/* clang-format off */
+#define KEY(at, use)                  {KEYS_FIXED, at, at, 1, use}
+#define KEYS(first, last, step, use)  {KEYS_FIXED, first, last, step, use}
+#define KEYS_AFTER_COUNT(at, use)     {KEYS_COUNTED, at, 0, 1, use}
+#define KEY_AFTER(option, first, use) {KEYS_AFTER_OPTION, first, 0, 1, use, option}
+#define KEYS_OF_PATTERNS(use)         {KEYS_BY_PATTERN, 0, 0, 1, use}
+/* clang-format on */
+
 /* The list ends with NULL, and each table with a row without a name. */
 extern const struct command *const command_tables[];
 

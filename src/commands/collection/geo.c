@@ -140,17 +140,18 @@ static void get_places(struct command_call *call)
     }
 }
 
-#define READ COMMAND_READONLY
-
 const struct command commands_geo[] = {
-    {"GEOADD", add_places, ACCESS_WRITE, -5, 1, 1, 1, COMMAND_WRITE | COMMAND_GROWS, 0, "geo",
-     "key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]",
-     "add places to a sorted set, or move them; answers how many are new"},
-    {"GEODIST", get_distance, ACCESS_READ, -4, 1, 1, 1, READ, 0, "geo",
-     "key member member [M|KM|FT|MI]", "the distance between two places"},
-    {"GEOHASH", get_hashes, ACCESS_READ, -2, 1, 1, 1, READ, 0, "geo", "key [member ...]",
-     "the geohashes of places"},
-    {"GEOPOS", get_places, ACCESS_READ, -2, 1, 1, 1, READ, 0, "geo", "key [member ...]",
-     "longitudes and latitudes of places"},
+    {"GEOADD", add_places, "geo", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | GROWS,
+     .usage = "key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]",
+     .summary = "add places to a sorted set, or move them; answers how many are new"},
+    {"GEODIST", get_distance, "geo", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key member member [M|KM|FT|MI]",
+     .summary = "the distance between two places"},
+    {"GEOHASH", get_hashes, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key [member ...]", .summary = "the geohashes of places"},
+    {"GEOPOS", get_places, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key [member ...]",
+     .summary = "longitudes and latitudes of places"},
     {0},
 };

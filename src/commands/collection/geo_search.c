@@ -189,12 +189,10 @@ static bool options_fit(struct command_call *call, const struct search *s)
     return false;
 }
 
-/* The key after STORE is not among those that are checked before a command runs. */
+/* GEORADIUS reads first only with STORE. */
 static bool may_write(struct command_call *call, const struct search *s)
 {
-    return s->target == 0 || (s->grammar & STORES) != 0 ||
-           (!command_refuse_rmw(call) && command_key_is_valid(call, call->words[s->target]) &&
-            access_allows_key(call, call->words[s->target]));
+    return s->target == 0 || !command_refuse_rmw(call);
 }
 
 /* Reads all words, or replies with an error. */
@@ -379,8 +377,6 @@ static void read_around_member(struct command_call *call)
     run(call, BY_MEMBER);
 }
 
-#define LONG  (COMMAND_LONG | COMMAND_SLOW)
-#define WRITE (LONG | COMMAND_WRITE | COMMAND_GROWS)
 #define ORDER "[COUNT number [ANY]] [ASC|DESC]"
 #define SHOW  ORDER " [WITHCOORD] [WITHDIST] [WITHHASH]"
 #define AREA                                                                                       \
@@ -388,19 +384,33 @@ static void read_around_member(struct command_call *call)
     "unit "
 
 const struct command commands_geo_search[] = {
-    {"GEOSEARCH", search_area, ACCESS_READ, -7, 1, 1, 1, LONG | COMMAND_READONLY, 0, "geo",
-     "key " AREA SHOW, "the places in a circle or a box; units are M, KM, FT and MI"},
-    {"GEOSEARCHSTORE", store_area, ACCESS_WRITE, -8, 1, 2, 1, WRITE | COMMAND_READS_FIRST, 0, "geo",
-     "new-key key " AREA ORDER " [STOREDIST]",
-     "write the result of GEOSEARCH as a sorted set; answers its size"},
-    {"GEORADIUS", search_around_place, ACCESS_WRITE, -6, 1, 1, 1, WRITE, 0, "geo",
-     "key longitude latitude radius unit " SHOW " [STORE|STOREDIST new-key]",
-     "the same as GEOSEARCH or GEOSEARCHSTORE with BYRADIUS"},
-    {"GEORADIUSBYMEMBER", search_around_member, ACCESS_WRITE, -5, 1, 1, 1, WRITE, 0, "geo",
-     "key member radius unit " SHOW " [STORE|STOREDIST new-key]", "the same around a member"},
-    {"GEORADIUS_RO", read_around_place, ACCESS_READ, -6, 1, 1, 1, LONG | COMMAND_READONLY, 0, "geo",
-     "key longitude latitude radius unit " SHOW, "the same as GEORADIUS, without STORE"},
-    {"GEORADIUSBYMEMBER_RO", read_around_member, ACCESS_READ, -5, 1, 1, 1, LONG | COMMAND_READONLY,
-     0, "geo", "key member radius unit " SHOW, "the same as GEORADIUSBYMEMBER, without STORE"},
+    {"GEOSEARCH", search_area, "geo", ACCESS_READ, .arity = -7, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key " AREA SHOW,
+     .summary = "the places in a circle or a box; units are M, KM, FT and MI"},
+    {"GEOSEARCHSTORE", store_area, "geo", ACCESS_WRITE, .arity = -8,
+     .keys = {KEY(1, "OW update"), KEY(2, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW | LONG,
+     .usage = "new-key key " AREA ORDER " [STOREDIST]",
+     .summary = "write the result of GEOSEARCH as a sorted set; answers its size"},
+    {"GEORADIUS", search_around_place, "geo", ACCESS_WRITE, .arity = -6,
+     .keys = {KEY(1, "RO access"), KEY_AFTER("STORE", 6, "OW update"),
+              KEY_AFTER("STOREDIST", 6, "OW update")},
+     .flags = WRITE | GROWS | SLOW | LONG,
+     .usage = "key longitude latitude radius unit " SHOW " [STORE|STOREDIST new-key]",
+     .summary = "the same as GEOSEARCH or GEOSEARCHSTORE with BYRADIUS"},
+    {"GEORADIUSBYMEMBER", search_around_member, "geo", ACCESS_WRITE, .arity = -5,
+     .keys = {KEY(1, "RO access"), KEY_AFTER("STORE", 5, "OW update"),
+              KEY_AFTER("STOREDIST", 5, "OW update")},
+     .flags = WRITE | GROWS | SLOW | LONG,
+     .usage = "key member radius unit " SHOW " [STORE|STOREDIST new-key]",
+     .summary = "the same around a member"},
+    {"GEORADIUS_RO", read_around_place, "geo", ACCESS_READ, .arity = -6,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key longitude latitude radius unit " SHOW,
+     .summary = "the same as GEORADIUS, without STORE"},
+    {"GEORADIUSBYMEMBER_RO", read_around_member, "geo", ACCESS_READ, .arity = -5,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key member radius unit " SHOW,
+     .summary = "the same as GEORADIUSBYMEMBER, without STORE"},
     {0},
 };

@@ -254,24 +254,27 @@ static void move_right_to_left(struct command_call *call)
         reply_missing(call->reply);
 }
 
-#define FAST  COMMAND_FAST
-#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
-#define GROWS (MIX | COMMAND_GROWS)
-
 const struct command commands_list_ends[] = {
-    {"LPOP", pop_left, ACCESS_WRITE, -2, 1, 1, 1, MIX | FAST, 0, "list", "key [count]",
-     "take items away from the left end"},
-    {"RPOP", pop_right, ACCESS_WRITE, -2, 1, 1, 1, MIX | FAST, 0, "list", "key [count]",
-     "take items away from the right end"},
-    {"LMOVE", move, ACCESS_WRITE, 5, 1, 2, 1, GROWS, 0, "list",
-     "key other-key LEFT|RIGHT LEFT|RIGHT",
-     "move an item from an end of a list to an end of another one, or of the same"},
-    {"RPOPLPUSH", move_right_to_left, ACCESS_WRITE, 3, 1, 2, 1, GROWS, 0, "list", "key other-key",
-     "the same as LMOVE key other-key RIGHT LEFT"},
-    {"LREM", remove_values, ACCESS_WRITE, 4, 1, 1, 1, COMMAND_WRITE | COMMAND_SLOW, 0, "list",
-     "key count value",
-     "remove items with this value; with a count below 0, from the right end on, and with 0 all"},
-    {"LTRIM", trim, ACCESS_WRITE, 4, 1, 1, 1, MIX | COMMAND_SLOW, 0, "list", "key first last",
-     "keep only these items: indexes from 0, or from -1 backwards"},
+    {"LPOP", pop_left, "list", ACCESS_WRITE, .arity = -2, .keys = {KEY(1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST, .usage = "key [count]",
+     .summary = "take items away from the left end"},
+    {"RPOP", pop_right, "list", ACCESS_WRITE, .arity = -2, .keys = {KEY(1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST, .usage = "key [count]",
+     .summary = "take items away from the right end"},
+    {"LMOVE", move, "list", ACCESS_WRITE, .arity = 5,
+     .keys = {KEY(1, "RW access delete"), KEY(2, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS, .usage = "key other-key LEFT|RIGHT LEFT|RIGHT",
+     .summary = "move an item from an end of a list to an end of another one, or of the same"},
+    {"RPOPLPUSH", move_right_to_left, "list", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access delete"), KEY(2, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS, .usage = "key other-key",
+     .summary = "the same as LMOVE key other-key RIGHT LEFT"},
+    {"LREM", remove_values, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW delete")},
+     .flags = WRITE | SLOW, .usage = "key count value",
+     .summary = "remove items with this value; with a count below 0, from the right end on, and "
+                "with 0 all"},
+    {"LTRIM", trim, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW delete")},
+     .flags = WRITE | READS_FIRST | SLOW, .usage = "key first last",
+     .summary = "keep only these items: indexes from 0, or from -1 backwards"},
     {0},
 };

@@ -304,34 +304,38 @@ static void insert_item(struct command_call *call)
         reply_number(call->reply, (int64_t)count + 1);
 }
 
-#define READ  COMMAND_READONLY
-#define FAST  COMMAND_FAST
-#define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
-#define GROWS (COMMAND_WRITE | COMMAND_GROWS)
-#define MIX   (GROWS | COMMAND_READS_FIRST)
-
 const struct command commands_lists[] = {
-    {"LPUSH", push_left, ACCESS_WRITE, -3, 1, 1, 1, GROWS | FAST, 0, "list",
-     "key value [value ...]", "add items at the left end; answers how many there are"},
-    {"RPUSH", push_right, ACCESS_WRITE, -3, 1, 1, 1, GROWS | FAST, 0, "list",
-     "key value [value ...]", "add items at the right end; answers how many there are"},
-    {"LPUSHX", push_left_existing, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST, 0, "list",
-     "key value [value ...]", "the same as LPUSH, if there is such a list; otherwise 0"},
-    {"RPUSHX", push_right_existing, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST, 0, "list",
-     "key value [value ...]", "the same as RPUSH, if there is such a list; otherwise 0"},
-    {"LLEN", count_items, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "list", "key",
-     "the number of items"},
-    {"LRANGE", get_range, ACCESS_READ, 4, 1, 1, 1, LONG, 0, "list", "key first last",
-     "some items: indexes from 0, or from -1 backwards"},
-    {"LINDEX", get_item, ACCESS_READ, 3, 1, 1, 1, READ, 0, "list", "key index",
-     "one item: its index from 0, or from -1 backwards"},
-    {"LPOS", find_position, ACCESS_READ, -3, 1, 1, 1, LONG, 0, "list",
-     "key value [RANK number] [COUNT number] [MAXLEN number]",
-     "the index of the first item with this value, or of several; COUNT 0 finds all"},
-    {"LSET", set_item, ACCESS_WRITE, 4, 1, 1, 1, MIX | COMMAND_SLOW, 0, "list", "key index value",
-     "replace an item"},
-    {"LINSERT", insert_item, ACCESS_WRITE, 5, 1, 1, 1, MIX | COMMAND_SLOW, 0, "list",
-     "key BEFORE|AFTER pivot value",
-     "add an item next to the first one with the value `pivot`; answers how many there are, or -1"},
+    {"LPUSH", push_left, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | GROWS | FAST, .usage = "key value [value ...]",
+     .summary = "add items at the left end; answers how many there are"},
+    {"RPUSH", push_right, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | GROWS | FAST, .usage = "key value [value ...]",
+     .summary = "add items at the right end; answers how many there are"},
+    {"LPUSHX", push_left_existing, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key value [value ...]",
+     .summary = "the same as LPUSH, if there is such a list; otherwise 0"},
+    {"RPUSHX", push_right_existing, "list", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW insert")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
+     .usage = "key value [value ...]",
+     .summary = "the same as RPUSH, if there is such a list; otherwise 0"},
+    {"LLEN", count_items, "list", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST, .usage = "key", .summary = "the number of items"},
+    {"LRANGE", get_range, "list", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key first last",
+     .summary = "some items: indexes from 0, or from -1 backwards"},
+    {"LINDEX", get_item, "list", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key index",
+     .summary = "one item: its index from 0, or from -1 backwards"},
+    {"LPOS", find_position, "list", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG,
+     .usage = "key value [RANK number] [COUNT number] [MAXLEN number]",
+     .summary = "the index of the first item with this value, or of several; COUNT 0 finds all"},
+    {"LSET", set_item, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key index value",
+     .summary = "replace an item"},
+    {"LINSERT", insert_item, "list", ACCESS_WRITE, .arity = 5, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key BEFORE|AFTER pivot value",
+     .summary = "add an item next to the first one with the value `pivot`; answers how many there "
+                "are, or -1"},
     {0},
 };

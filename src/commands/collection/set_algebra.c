@@ -142,25 +142,31 @@ static void count_intersection(struct command_call *call)
         combine(call, &(struct combination){INTERSECTION, reply_count, 2, (size_t)keys, limit});
 }
 
-#define READ  (COMMAND_READONLY | COMMAND_SLOW)
-#define LONG  (READ | COMMAND_LONG)
-#define STORE (COMMAND_WRITE | COMMAND_SLOW | COMMAND_READS_FIRST | COMMAND_GROWS)
-
 const struct command commands_set_algebra[] = {
-    {"SINTER", get_intersection, ACCESS_READ, -2, 1, -1, 1, LONG, 0, "set", "key [key ...]",
-     "the members that all of these sets have"},
-    {"SINTERCARD", count_intersection, ACCESS_READ, -3, 0, 0, 0, READ, 0, "set",
-     "numkeys key [key ...] [LIMIT number]",
-     "how many members all of these sets have; stops counting at the limit", .key_number = 1},
-    {"SINTERSTORE", store_intersection, ACCESS_WRITE, -3, 1, -1, 1, STORE, 0, "set",
-     "new-key key [key ...]", "write the result of SINTER as a set; answers its size"},
-    {"SUNION", get_union, ACCESS_READ, -2, 1, -1, 1, LONG, 0, "set", "key [key ...]",
-     "the members that any of these sets has"},
-    {"SUNIONSTORE", store_union, ACCESS_WRITE, -3, 1, -1, 1, STORE, 0, "set",
-     "new-key key [key ...]", "write the result of SUNION as a set; answers its size"},
-    {"SDIFF", get_difference, ACCESS_READ, -2, 1, -1, 1, LONG, 0, "set", "key [key ...]",
-     "the members of the first set that no other one has"},
-    {"SDIFFSTORE", store_difference, ACCESS_WRITE, -3, 1, -1, 1, STORE, 0, "set",
-     "new-key key [key ...]", "write the result of SDIFF as a set; answers its size"},
+    {"SINTER", get_intersection, "set", ACCESS_READ, .arity = -2,
+     .keys = {KEYS(1, -1, 1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key [key ...]", .summary = "the members that all of these sets have"},
+    {"SINTERCARD", count_intersection, "set", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW,
+     .usage = "numkeys key [key ...] [LIMIT number]",
+     .summary = "how many members all of these sets have; stops counting at the limit"},
+    {"SINTERSTORE", store_intersection, "set", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW update"), KEYS(2, -1, 1, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key key [key ...]",
+     .summary = "write the result of SINTER as a set; answers its size"},
+    {"SUNION", get_union, "set", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key [key ...]",
+     .summary = "the members that any of these sets has"},
+    {"SUNIONSTORE", store_union, "set", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "OW update"), KEYS(2, -1, 1, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key key [key ...]",
+     .summary = "write the result of SUNION as a set; answers its size"},
+    {"SDIFF", get_difference, "set", ACCESS_READ, .arity = -2,
+     .keys = {KEYS(1, -1, 1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key [key ...]", .summary = "the members of the first set that no other one has"},
+    {"SDIFFSTORE", store_difference, "set", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "OW update"), KEYS(2, -1, 1, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key key [key ...]",
+     .summary = "write the result of SDIFF as a set; answers its size"},
     {0},
 };

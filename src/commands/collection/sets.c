@@ -225,33 +225,35 @@ static void pop(struct command_call *call)
         pop_members(call, &set, (uint64_t)count);
 }
 
-#define READ  COMMAND_READONLY
-#define FAST  COMMAND_FAST
-#define NAMED COMMAND_BY_NAME
-#define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
-#define WRITE (COMMAND_WRITE | COMMAND_FAST)
-#define MIX   (WRITE | COMMAND_READS_FIRST)
-
 const struct command commands_sets[] = {
-    {"SADD", add_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | COMMAND_GROWS | NAMED, 0, "set",
-     "key member [member ...]", "add members; answers how many are new"},
-    {"SREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | NAMED, 0, "set",
-     "key member [member ...]", "remove members; answers how many there were"},
-    {"SISMEMBER", has_member, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "set", "key member",
-     "1 if there is such a member, or 0"},
-    {"SMISMEMBER", have_members, ACCESS_READ, -3, 1, 1, 1, READ | FAST | NAMED, 0, "set",
-     "key member [member ...]", "the same for several members"},
-    {"SCARD", count_members, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "set", "key",
-     "the number of members"},
-    {"SMEMBERS", get_members, ACCESS_READ, 2, 1, 1, 1, LONG, 0, "set", "key", "all members"},
-    {"SMOVE", move_member, ACCESS_WRITE, 4, 1, 2, 1, MIX, 0, "set", "key new-key member",
-     "move a member to another set; 1, or 0 if there is none"},
-    {"SPOP", pop, ACCESS_WRITE, -2, 1, 1, 1, MIX | COMMAND_LONG, 0, "set", "key [count]",
-     "remove random members, and answer them"},
-    {"SRANDMEMBER", get_random_members, ACCESS_READ, -2, 1, 1, 1, LONG, 0, "set", "key [count]",
-     "random members; with a count below 0, some can repeat"},
-    {"SSCAN", scan_members, ACCESS_READ, -3, 1, 1, 1, LONG, 0, "set",
-     "key cursor [MATCH glob] [COUNT number]",
-     "some members, and the cursor for the next ones; begins and ends with 0"},
+    {"SADD", add_members, "set", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | GROWS | FAST | BY_NAME, .usage = "key member [member ...]",
+     .summary = "add members; answers how many are new"},
+    {"SREM", remove_members, "set", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
+     .flags = WRITE | FAST | BY_NAME, .usage = "key member [member ...]",
+     .summary = "remove members; answers how many there were"},
+    {"SISMEMBER", has_member, "set", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key member",
+     .summary = "1 if there is such a member, or 0"},
+    {"SMISMEMBER", have_members, "set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key member [member ...]",
+     .summary = "the same for several members"},
+    {"SCARD", count_members, "set", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST, .usage = "key", .summary = "the number of members"},
+    {"SMEMBERS", get_members, "set", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key", .summary = "all members"},
+    {"SMOVE", move_member, "set", ACCESS_WRITE, .arity = 4,
+     .keys = {KEY(1, "RW access delete"), KEY(2, "RW insert")}, .flags = WRITE | READS_FIRST | FAST,
+     .usage = "key new-key member",
+     .summary = "move a member to another set; 1, or 0 if there is none"},
+    {"SPOP", pop, "set", ACCESS_WRITE, .arity = -2, .keys = {KEY(1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST | LONG, .usage = "key [count]",
+     .summary = "remove random members, and answer them"},
+    {"SRANDMEMBER", get_random_members, "set", ACCESS_READ, .arity = -2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG, .usage = "key [count]",
+     .summary = "random members; with a count below 0, some can repeat"},
+    {"SSCAN", scan_members, "set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number]",
+     .summary = "some members, and the cursor for the next ones; begins and ends with 0"},
     {0},
 };

@@ -140,9 +140,7 @@ static bool read_options(struct sorting *s)
         reply_error(call->reply, "out of memory");
         return false;
     }
-    return s->new_key.data == NULL ||
-           (command_key_is_valid(call, s->new_key) && access_allows_key(call, s->new_key) &&
-            !command_refuse_rmw(call));
+    return s->new_key.data == NULL || !command_refuse_rmw(call);
 }
 
 /* --- patterns ---------------------------------------------------------------------------------- */
@@ -418,14 +416,19 @@ static void sort(struct command_call *call)
     buffer_close(&s.key);
 }
 
-#define LONG (COMMAND_LONG | COMMAND_SLOW)
-
 const struct command commands_sort[] = {
-    {"SORT", sort, ACCESS_WRITE, -2, 1, 1, 1, LONG | COMMAND_WRITE | COMMAND_GROWS, 0, "generic",
-     "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE new-key]",
-     "the items of a list, a set or a sorted set in order; or write them as a list"},
-    {"SORT_RO", sort, ACCESS_READ, -2, 1, 1, 1, LONG | COMMAND_READONLY, 0, "generic",
-     "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA]",
-     "the same as SORT, but without STORE"},
+    {"SORT", sort, "generic", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RO access"), KEYS_OF_PATTERNS("RO access"),
+              KEY_AFTER("STORE", 2, "OW update")},
+     .flags = WRITE | GROWS | SLOW | LONG,
+     .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE "
+              "new-key]",
+     .summary = "the items of a list, a set or a sorted set in order; or write them as a list",
+     .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
+    {"SORT_RO", sort, "generic", ACCESS_READ, .arity = -2,
+     .keys = {KEY(1, "RO access"), KEYS_OF_PATTERNS("RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA]",
+     .summary = "the same as SORT, but without STORE",
+     .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
     {0},
 };

@@ -180,31 +180,38 @@ static void count_intersection(struct command_call *call)
     run(call, INTERSECTION, COUNTED);
 }
 
-#define READ  (COMMAND_READONLY | COMMAND_SLOW)
-#define LONG  (READ | COMMAND_LONG)
-#define STORE (COMMAND_WRITE | COMMAND_SLOW | COMMAND_READS_FIRST | COMMAND_GROWS)
-
 const struct command commands_sorted_algebra[] = {
-    {"ZUNION", get_union, ACCESS_READ, -3, 0, 0, 0, LONG, 0, "sorted-set",
-     "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
-     "the members that any of these sets has, with the sums of their scores", .key_number = 1},
-    {"ZUNIONSTORE", store_union, ACCESS_WRITE, -4, 1, 1, 1, STORE, 0, "sorted-set",
-     "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
-     "write the result of ZUNION as a sorted set; answers its size", .key_number = 2},
-    {"ZINTER", get_intersection, ACCESS_READ, -3, 0, 0, 0, LONG, 0, "sorted-set",
-     "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
-     "the members that all of these sets have, with the sums of their scores", .key_number = 1},
-    {"ZINTERSTORE", store_intersection, ACCESS_WRITE, -4, 1, 1, 1, STORE, 0, "sorted-set",
-     "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
-     "write the result of ZINTER as a sorted set; answers its size", .key_number = 2},
-    {"ZINTERCARD", count_intersection, ACCESS_READ, -3, 0, 0, 0, READ, 0, "sorted-set",
-     "numkeys key [key ...] [LIMIT number]",
-     "how many members all of these sets have; stops counting at the limit", .key_number = 1},
-    {"ZDIFF", get_difference, ACCESS_READ, -3, 0, 0, 0, LONG, 0, "sorted-set",
-     "numkeys key [key ...] [WITHSCORES]", "the members of the first set that no other one has",
-     .key_number = 1},
-    {"ZDIFFSTORE", store_difference, ACCESS_WRITE, -4, 1, 1, 1, STORE, 0, "sorted-set",
-     "new-key numkeys key [key ...]", "write the result of ZDIFF as a sorted set; answers its size",
-     .key_number = 2},
+    {"ZUNION", get_union, "sorted-set", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage =
+         "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     .summary = "the members that any of these sets has, with the sums of their scores"},
+    {"ZUNIONSTORE", store_union, "sorted-set", ACCESS_WRITE, .arity = -4,
+     .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW,
+     .usage = "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
+     .summary = "write the result of ZUNION as a sorted set; answers its size"},
+    {"ZINTER", get_intersection, "sorted-set", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage =
+         "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     .summary = "the members that all of these sets have, with the sums of their scores"},
+    {"ZINTERSTORE", store_intersection, "sorted-set", ACCESS_WRITE, .arity = -4,
+     .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW,
+     .usage = "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
+     .summary = "write the result of ZINTER as a sorted set; answers its size"},
+    {"ZINTERCARD", count_intersection, "sorted-set", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW,
+     .usage = "numkeys key [key ...] [LIMIT number]",
+     .summary = "how many members all of these sets have; stops counting at the limit"},
+    {"ZDIFF", get_difference, "sorted-set", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "numkeys key [key ...] [WITHSCORES]",
+     .summary = "the members of the first set that no other one has"},
+    {"ZDIFFSTORE", store_difference, "sorted-set", ACCESS_WRITE, .arity = -4,
+     .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key numkeys key [key ...]",
+     .summary = "write the result of ZDIFF as a sorted set; answers its size"},
     {0},
 };

@@ -105,12 +105,14 @@ static void pop_greatest(struct command_call *call)
     pop_from_key(call, true);
 }
 
-#define POP (COMMAND_WRITE | COMMAND_READS_FIRST | COMMAND_LONG)
-
 const struct command commands_sorted_pops[] = {
-    {"ZPOPMIN", pop_smallest, ACCESS_WRITE, -2, 1, 1, 1, POP | COMMAND_FAST, 0, "sorted-set",
-     "key [number]", "remove the members with the smallest scores, and answer them"},
-    {"ZPOPMAX", pop_greatest, ACCESS_WRITE, -2, 1, 1, 1, POP | COMMAND_FAST, 0, "sorted-set",
-     "key [number]", "remove the members with the greatest scores, and answer them"},
+    {"ZPOPMIN", pop_smallest, "sorted-set", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
+     .usage = "key [number]",
+     .summary = "remove the members with the smallest scores, and answer them"},
+    {"ZPOPMAX", pop_greatest, "sorted-set", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
+     .usage = "key [number]",
+     .summary = "remove the members with the greatest scores, and answer them"},
     {0},
 };

@@ -325,35 +325,37 @@ void sorted_set_store(struct command_call *call, struct bytes key, const struct 
         reply_number(call->reply, (int64_t)count);
 }
 
-#define READ  COMMAND_READONLY
-#define FAST  COMMAND_FAST
-#define NAMED COMMAND_BY_NAME
-#define LONG  (COMMAND_READONLY | COMMAND_LONG | COMMAND_SLOW)
-#define WRITE (COMMAND_WRITE | COMMAND_FAST)
-#define GROWS (WRITE | COMMAND_GROWS)
-
 const struct command commands_sorted_sets[] = {
-    {"ZADD", add_members, ACCESS_WRITE, -4, 1, 1, 1, GROWS | NAMED, 0, "sorted-set",
-     "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
-     "add members or change their scores; answers how many are new"},
-    {"ZINCRBY", increment_score, ACCESS_WRITE, 4, 1, 1, 1, GROWS | NAMED, 0, "sorted-set",
-     "key number member", "add to the score of a member; answers the sum"},
-    {"ZREM", remove_members, ACCESS_WRITE, -3, 1, 1, 1, WRITE | NAMED, 0, "sorted-set",
-     "key member [member ...]", "remove members; answers how many there were"},
-    {"ZSCORE", get_score, ACCESS_READ, 3, 1, 1, 1, READ | FAST | NAMED, 0, "sorted-set",
-     "key member", "the score of a member"},
-    {"ZMSCORE", get_scores, ACCESS_READ, -3, 1, 1, 1, READ | FAST | NAMED, 0, "sorted-set",
-     "key member [member ...]", "the scores of several members"},
-    {"ZCARD", count_members, ACCESS_READ, 2, 1, 1, 1, READ | FAST, 0, "sorted-set", "key",
-     "the number of members"},
-    {"ZRANK", get_rank, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "sorted-set", "key member",
-     "how many members have smaller scores"},
-    {"ZREVRANK", get_reverse_rank, ACCESS_READ, 3, 1, 1, 1, READ | FAST, 0, "sorted-set",
-     "key member", "how many members have greater scores"},
-    {"ZRANDMEMBER", get_random, ACCESS_READ, -2, 1, 1, 1, LONG, 0, "sorted-set",
-     "key [count [WITHSCORES]]", "random members; with a count below 0, some can repeat"},
-    {"ZSCAN", scan_members, ACCESS_READ, -3, 1, 1, 1, LONG, 0, "sorted-set",
-     "key cursor [MATCH glob] [COUNT number]",
-     "some members with their scores, and the cursor for the next ones; begins and ends with 0"},
+    {"ZADD", add_members, "sorted-set", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | GROWS | FAST | BY_NAME,
+     .usage = "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
+     .summary = "add members or change their scores; answers how many are new"},
+    {"ZINCRBY", increment_score, "sorted-set", ACCESS_WRITE, .arity = 4,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | GROWS | FAST | BY_NAME,
+     .usage = "key number member", .summary = "add to the score of a member; answers the sum"},
+    {"ZREM", remove_members, "sorted-set", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
+     .flags = WRITE | FAST | BY_NAME, .usage = "key member [member ...]",
+     .summary = "remove members; answers how many there were"},
+    {"ZSCORE", get_score, "sorted-set", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key member", .summary = "the score of a member"},
+    {"ZMSCORE", get_scores, "sorted-set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key member [member ...]",
+     .summary = "the scores of several members"},
+    {"ZCARD", count_members, "sorted-set", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST, .usage = "key", .summary = "the number of members"},
+    {"ZRANK", get_rank, "sorted-set", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST, .usage = "key member",
+     .summary = "how many members have smaller scores"},
+    {"ZREVRANK", get_reverse_rank, "sorted-set", ACCESS_READ, .arity = 3,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key member",
+     .summary = "how many members have greater scores"},
+    {"ZRANDMEMBER", get_random, "sorted-set", ACCESS_READ, .arity = -2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
+     .usage = "key [count [WITHSCORES]]",
+     .summary = "random members; with a count below 0, some can repeat"},
+    {"ZSCAN", scan_members, "sorted-set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number]",
+     .summary = "some members with their scores, and the cursor for the next ones; begins and ends "
+                "with 0"},
     {0},
 };

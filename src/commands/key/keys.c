@@ -1,4 +1,5 @@
 /* Commands on keys: existence, expiry, renaming and copying. */
+#include "kv/client/keys.h"
 #include "kv/client/command.h"
 #include "kv/commands/copying.h"
 #include "kv/commands/table.h"
@@ -11,7 +12,7 @@ static void delete_keys(struct command_call *call)
 {
     int64_t deleted = 0;
     for (size_t i = 1; i < call->word_count; i++) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         int outcome = command_delete(call, call->words[i]);
         if (outcome < 0)
             return;
@@ -26,7 +27,7 @@ static void keys_count_keys(struct command_call *call, bool (*look)(const struct
     struct record rec;
     int64_t found = 0;
     for (size_t i = 1; i < call->word_count; i++) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         found += look(call, call->words[i], &rec);
     }
     reply_number(call->reply, found);
@@ -283,51 +284,68 @@ static void move_to_database(struct command_call *call)
         command_copy_key(call, &rec, &to);
 }
 
-#define READ  (COMMAND_READONLY | COMMAND_FAST)
-#define WRITE COMMAND_WRITE
-#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
-#define GROWS COMMAND_GROWS
-#define FAST  COMMAND_FAST
-#define NAMED COMMAND_BY_NAME
-
 #define CONDITIONS " [NX|XX|GT|LT]"
 
 const struct command commands_keys[] = {
-    {"DEL", delete_keys, ACCESS_WRITE, -2, 1, -1, 1, WRITE | NAMED, 0, "generic", "key [key ...]",
-     "delete keys; answers how many there were"},
-    {"UNLINK", delete_keys, ACCESS_WRITE, -2, 1, -1, 1, WRITE | FAST | NAMED, 0, "generic",
-     "key [key ...]", "the same as DEL"},
-    {"EXISTS", count_present, ACCESS_READ, -2, 1, -1, 1, READ | NAMED, 0, "generic",
-     "key [key ...]", "how many of the keys there are"},
-    {"TOUCH", touch, ACCESS_READ, -2, 1, -1, 1, READ | NAMED, 0, "generic", "key [key ...]",
-     "the same as EXISTS, but counts as a use of the keys (OBJECT IDLETIME)"},
-    {"TYPE", tell_type, ACCESS_READ, 2, 1, 1, 1, READ | NAMED, 0, "generic", "key",
-     "string, hash, set, list, zset, or none"},
-    {"EXPIRE", expire_in_seconds, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST | NAMED, 0, "generic",
-     "key seconds" CONDITIONS, "let a key expire; 1, or 0 if there is no such key"},
-    {"PEXPIRE", expire_in_milliseconds, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST | NAMED, 0, "generic",
-     "key milliseconds" CONDITIONS, "let a key expire; 1, or 0 if there is no such key"},
-    {"EXPIREAT", expire_at_seconds, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST | NAMED, 0, "generic",
-     "key unix-seconds" CONDITIONS, "let a key expire; 1, or 0 if there is no such key"},
-    {"PEXPIREAT", expire_at_milliseconds, ACCESS_WRITE, -3, 1, 1, 1, MIX | FAST | NAMED, 0,
-     "generic", "key unix-ms" CONDITIONS, "let a key expire; 1, or 0 if there is no such key"},
-    {"PERSIST", persist, ACCESS_WRITE, 2, 1, 1, 1, MIX | FAST | NAMED, 0, "generic", "key",
-     "take a key's expiry away; 1, or 0 if it had none"},
-    {"TTL", tell_seconds_left, ACCESS_READ, 2, 1, 1, 1, READ | NAMED, 0, "generic", "key",
-     "seconds until the key expires; -1 never, -2 no such key"},
-    {"PTTL", tell_milliseconds_left, ACCESS_READ, 2, 1, 1, 1, READ | NAMED, 0, "generic", "key",
-     "milliseconds until the key expires; -1 never, -2 no such key"},
-    {"EXPIRETIME", tell_expiry_seconds, ACCESS_READ, 2, 1, 1, 1, READ | NAMED, 0, "generic", "key",
-     "when the key expires, in Unix seconds; -1 never, -2 no such key"},
-    {"PEXPIRETIME", tell_expiry_milliseconds, ACCESS_READ, 2, 1, 1, 1, READ | NAMED, 0, "generic",
-     "key", "when the key expires, in Unix milliseconds; -1 never, -2 no such key"},
-    {"RENAME", rename_key, ACCESS_WRITE, 3, 1, 2, 1, MIX, 0, "generic", "key new-key",
-     "give a value another key"},
-    {"RENAMENX", rename_new, ACCESS_WRITE, 3, 1, 2, 1, MIX | FAST, 0, "generic", "key new-key",
-     "give a value another key, if there is no such key; 1, or 0"},
-    {"MOVE", move_to_database, ACCESS_WRITE, 3, 1, 1, 1, MIX | FAST, 0, "generic", "key database",
-     "move a key to another database; 1, or 0"},
-    {"COPY", keys_copy, ACCESS_WRITE, -3, 1, 2, 1, MIX | GROWS, 0, "generic",
-     "key new-key [DB number] [REPLACE]", "write a value under another key too; 1, or 0"},
+    {"DEL", delete_keys, "generic", ACCESS_WRITE, .arity = -2,
+     .keys = {KEYS(1, -1, 1, "RM delete")}, .flags = WRITE | BY_NAME, .usage = "key [key ...]",
+     .summary = "delete keys; answers how many there were"},
+    {"UNLINK", delete_keys, "generic", ACCESS_WRITE, .arity = -2,
+     .keys = {KEYS(1, -1, 1, "RM delete")}, .flags = WRITE | FAST | BY_NAME,
+     .usage = "key [key ...]", .summary = "the same as DEL"},
+    {"EXISTS", count_present, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key [key ...]",
+     .summary = "how many of the keys there are"},
+    {"TOUCH", touch, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key [key ...]",
+     .summary = "the same as EXISTS, but counts as a use of the keys (OBJECT IDLETIME)"},
+    {"TYPE", tell_type, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key",
+     .summary = "string, hash, set, list, zset, or none"},
+    {"EXPIRE", expire_in_seconds, "generic", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
+     .usage = "key seconds" CONDITIONS,
+     .summary = "let a key expire; 1, or 0 if there is no such key"},
+    {"PEXPIRE", expire_in_milliseconds, "generic", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
+     .usage = "key milliseconds" CONDITIONS,
+     .summary = "let a key expire; 1, or 0 if there is no such key"},
+    {"EXPIREAT", expire_at_seconds, "generic", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
+     .usage = "key unix-seconds" CONDITIONS,
+     .summary = "let a key expire; 1, or 0 if there is no such key"},
+    {"PEXPIREAT", expire_at_milliseconds, "generic", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
+     .usage = "key unix-ms" CONDITIONS,
+     .summary = "let a key expire; 1, or 0 if there is no such key"},
+    {"PERSIST", persist, "generic", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | FAST | BY_NAME, .usage = "key",
+     .summary = "take a key's expiry away; 1, or 0 if it had none"},
+    {"TTL", tell_seconds_left, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key",
+     .summary = "seconds until the key expires; -1 never, -2 no such key"},
+    {"PTTL", tell_milliseconds_left, "generic", ACCESS_READ, .arity = 2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
+     .summary = "milliseconds until the key expires; -1 never, -2 no such key"},
+    {"EXPIRETIME", tell_expiry_seconds, "generic", ACCESS_READ, .arity = 2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
+     .summary = "when the key expires, in Unix seconds; -1 never, -2 no such key"},
+    {"PEXPIRETIME", tell_expiry_milliseconds, "generic", ACCESS_READ, .arity = 2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
+     .summary = "when the key expires, in Unix milliseconds; -1 never, -2 no such key"},
+    {"RENAME", rename_key, "generic", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access delete"), KEY(2, "OW update")}, .flags = WRITE | READS_FIRST,
+     .usage = "key new-key", .summary = "give a value another key"},
+    {"RENAMENX", rename_new, "generic", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access delete"), KEY(2, "OW insert")}, .flags = WRITE | READS_FIRST | FAST,
+     .usage = "key new-key",
+     .summary = "give a value another key, if there is no such key; 1, or 0"},
+    {"MOVE", move_to_database, "generic", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | FAST,
+     .usage = "key database", .summary = "move a key to another database; 1, or 0"},
+    {"COPY", keys_copy, "generic", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RO access"), KEY(2, "OW update")}, .flags = WRITE | READS_FIRST | GROWS,
+     .usage = "key new-key [DB number] [REPLACE]",
+     .summary = "write a value under another key too; 1, or 0"},
     {0},
 };

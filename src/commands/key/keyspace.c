@@ -291,12 +291,12 @@ static void object_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_object[] = {
-    {"ENCODING", object_encoding, 3, ACCESS_READ, 2},
-    {"FREQ", object_frequency, 3, ACCESS_READ, 2},
-    {"IDLETIME", object_idle_time, 3, ACCESS_READ, 2},
-    {"REFCOUNT", object_references, 3, ACCESS_READ, 2},
-    {"HELP", object_help, 2, ACCESS_MONITOR},
+static const struct command subcommands_object[] = {
+    {"ENCODING", object_encoding, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO")}},
+    {"FREQ", object_frequency, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO")}},
+    {"IDLETIME", object_idle_time, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO")}},
+    {"REFCOUNT", object_references, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO")}},
+    {"HELP", object_help, .access = ACCESS_MONITOR, .arity = 2},
     {0},
 };
 
@@ -341,32 +341,36 @@ static void memory_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_memory[] = {
-    {"USAGE", memory_usage, -3, ACCESS_READ, 2}, {"HELP", memory_help, 2, ACCESS_MONITOR}, {0}};
-
-#define SLOW COMMAND_SLOW
+static const struct command subcommands_memory[] = {
+    {"USAGE", memory_usage, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO")}},
+    {"HELP", memory_help, .access = ACCESS_MONITOR, .arity = 2},
+    {0},
+};
 
 const struct command commands_keyspace[] = {
-    {"COUNT", keyspace_count_keys, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_READONLY | COMMAND_FAST, 0,
-     "server", "", "the number of keys in the selected database"},
-    {"DBSIZE", keyspace_count_keys, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_READONLY | COMMAND_FAST, 0,
-     "server", "", "the same as COUNT"},
-    {"KEYS", list_keys, ACCESS_READ, 2, 0, 0, 0, COMMAND_READONLY | SLOW, 0, "generic", "glob",
-     "the keys that match, such as user:*"},
-    {"SCAN", scan, ACCESS_READ, -2, 0, 0, 0, COMMAND_READONLY | SLOW, 0, "generic",
-     "cursor [MATCH glob] [COUNT number] [TYPE type]",
-     "some keys, and the cursor for the next ones; begins and ends with 0"},
-    {"RANDOMKEY", random_key, ACCESS_READ, 1, 0, 0, 0, COMMAND_READONLY | COMMAND_ALL_KEYS | SLOW,
-     0, "generic", "", "one of the keys"},
-    {"FLUSHALL", flush_all, ACCESS_ADMIN, -1, 0, 0, 0, COMMAND_WRITE | COMMAND_ALL_KEYS | SLOW, 0,
-     "server", "[ASYNC|SYNC]", "delete every key on all nodes"},
-    {"FLUSHDB", flush_database, ACCESS_ADMIN, -1, 0, 0, 0, COMMAND_WRITE | COMMAND_ALL_KEYS | SLOW,
-     0, "server", "[ASYNC|SYNC]", "delete every key of the selected database, everywhere"},
-    {"OBJECT", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0, COMMAND_READONLY, 0, "generic",
-     "ENCODING|FREQ|IDLETIME|REFCOUNT key, or HELP", "what is known of a value",
+    {"COUNT", keyspace_count_keys, "server", ACCESS_MONITOR, .arity = 1, .flags = READONLY | FAST,
+     .usage = "", .summary = "the number of keys in the selected database"},
+    {"DBSIZE", keyspace_count_keys, "server", ACCESS_MONITOR, .arity = 1, .flags = READONLY | FAST,
+     .usage = "", .summary = "the same as COUNT", .info = "+@keyspace"},
+    {"KEYS", list_keys, "generic", ACCESS_READ, .arity = 2, .flags = READONLY | SLOW,
+     .usage = "glob", .summary = "the keys that match, such as user:*", .info = "+@dangerous"},
+    {"SCAN", scan, "generic", ACCESS_READ, .arity = -2, .flags = READONLY | SLOW,
+     .usage = "cursor [MATCH glob] [COUNT number] [TYPE type]",
+     .summary = "some keys, and the cursor for the next ones; begins and ends with 0"},
+    {"RANDOMKEY", random_key, "generic", ACCESS_READ, .arity = 1,
+     .flags = READONLY | SLOW | ALL_KEYS, .usage = "", .summary = "one of the keys"},
+    {"FLUSHALL", flush_all, "server", ACCESS_ADMIN, .arity = -1, .flags = WRITE | SLOW | ALL_KEYS,
+     .usage = "[ASYNC|SYNC]", .summary = "delete every key on all nodes",
+     .info = "+@keyspace +@dangerous"},
+    {"FLUSHDB", flush_database, "server", ACCESS_ADMIN, .arity = -1,
+     .flags = WRITE | SLOW | ALL_KEYS, .usage = "[ASYNC|SYNC]",
+     .summary = "delete every key of the selected database, everywhere",
+     .info = "+@keyspace +@dangerous"},
+    {"OBJECT", subcommand_run, "generic", ACCESS_MONITOR, .arity = -2, .flags = READONLY,
+     .usage = "ENCODING|FREQ|IDLETIME|REFCOUNT key, or HELP", .summary = "what is known of a value",
      .subcommands = subcommands_object},
-    {"MEMORY", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0, COMMAND_READONLY, 0, "server",
-     "USAGE key [SAMPLES number], or HELP", "what a key takes in memory, in bytes",
-     .subcommands = subcommands_memory},
+    {"MEMORY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = READONLY,
+     .usage = "USAGE key [SAMPLES number], or HELP",
+     .summary = "what a key takes in memory, in bytes", .subcommands = subcommands_memory},
     {0},
 };

@@ -89,8 +89,8 @@ static void swap_databases(struct command_call *call)
 }
 
 const struct command commands_swapdb[] = {
-    {"SWAPDB", swap_databases, ACCESS_ADMIN, 3, 0, 0, 0,
-     COMMAND_WRITE | COMMAND_ALL_KEYS | COMMAND_SLOW, 0, "server", "database database",
-     "exchange the keys of two databases"},
+    {"SWAPDB", swap_databases, "server", ACCESS_ADMIN, .arity = 3, .flags = WRITE | SLOW | ALL_KEYS,
+     .usage = "database database", .summary = "exchange the keys of two databases",
+     .info = "+fast +@keyspace +@fast +@dangerous -@slow"},
     {0},
 };

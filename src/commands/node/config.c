@@ -332,18 +332,18 @@ static void config_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_config[] = {
-    {"GET", config_get, -3, ACCESS_MONITOR},
-    {"HELP", config_help, 2, ACCESS_MONITOR},
-    {"RESETSTAT", config_reset_statistics, 2, ACCESS_ADMIN},
-    {"REWRITE", rewrite, 2, ACCESS_ADMIN},
-    {"SET", config_set, -4, ACCESS_ADMIN},
-    {.name = NULL},
+static const struct command subcommands_config[] = {
+    {"GET", config_get, .access = ACCESS_MONITOR, .arity = -3},
+    {"HELP", config_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESETSTAT", config_reset_statistics, .access = ACCESS_ADMIN, .arity = 2},
+    {"REWRITE", rewrite, .access = ACCESS_ADMIN, .arity = 2},
+    {"SET", config_set, .access = ACCESS_ADMIN, .arity = -4},
+    {0},
 };
 
 const struct command commands_config[] = {
-    {"CONFIG", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_NO_SCRIPT, 0, "server", "subcommand [argument ...]",
-     "what is set, under Redis' names; CONFIG HELP", .subcommands = subcommands_config},
+    {"CONFIG", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = ADMIN | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
+     .summary = "what is set, under Redis' names; CONFIG HELP", .subcommands = subcommands_config},
     {0},
 };

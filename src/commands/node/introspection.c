@@ -3,6 +3,7 @@
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 
@@ -10,38 +11,11 @@
 
 /* Maximum arguments in the usage of a command. */
 #define ARGUMENTS_MAX 16u
-#define NAME_BYTES    (COMMAND_NAME_BYTES_MAX + 1)
-#define TEXTS_MAX     8u
-
-struct texts {
-    const char *list[TEXTS_MAX];
-    size_t count;
-};
-
-static void introspection_add(struct texts *t, bool wanted, const char *text)
-{
-    if (wanted)
-        t->list[t->count++] = text;
-}
-
-static void reply_texts(struct reply *r, const struct texts *t)
-{
-    reply_set(r, t->count);
-    for (size_t i = 0; i < t->count; i++)
-        reply_status(r, t->list[i]);
-}
 
 static void reply_name(struct reply *r, const struct command *c)
 {
-    char name[NAME_BYTES];
-    size_t size = strlen(c->name);
-    bytes_lower(bytes_of(c->name, size), name);
-    reply_value(r, bytes_of(name, size));
-}
-
-static bool introspection_has(const struct command *c, unsigned flag)
-{
-    return (c->flags & flag) != 0;
+    char name[COMMAND_FULL_NAME_BYTES];
+    reply_value_text(r, command_name(c, name));
 }
 
 static bool is_of_group(const struct command *c, const char *group)
@@ -51,84 +25,209 @@ static bool is_of_group(const struct command *c, const char *group)
 
 /* --- INFO ----------------------------------------------------------------------------------- */
 
-static struct texts flags_of(const struct command *c)
+/* A flag or category of Redis. A command has it if the command has this flag, or is of this group. */
+struct label {
+    const char *name;
+    unsigned flag;
+    const char *group;
+};
+
+/* Flags that no row has: shown_flags() derives them. */
+enum { NOT_FAST = 1 << 27, NO_AUTH = 1 << 28, MOVABLE_KEYS = 1 << 29, RUNS_SCRIPT = 1 << 30 };
+
+/* Both lists have the order of Redis. */
+static const struct label FLAGS[] = {{"write", WRITE},
+                                     {"readonly", READONLY},
+                                     {"denyoom", GROWS},
+                                     {"admin", ADMIN},
+                                     {"pubsub", 0, "pubsub"},
+                                     {"noscript", NO_SCRIPT},
+                                     {"blocking", BLOCKS},
+                                     {"loading", LOADING},
+                                     {"stale", LOADING | RUNS_SCRIPT},
+                                     {"skip_monitor", RUNS_SCRIPT},
+                                     {"skip_slowlog"},
+                                     {"fast", FAST},
+                                     {"no_auth", NO_AUTH},
+                                     {"no_mandatory_keys", RUNS_SCRIPT},
+                                     {"no_async_loading"},
+                                     {"no_multi", NO_MULTI},
+                                     {"movablekeys", MOVABLE_KEYS},
+                                     {"allow_busy", BUSY},
+                                     {NULL}};
+
+static const struct label CATEGORIES[] = {{"@keyspace", 0, "generic"},
+                                          {"@read", READONLY},
+                                          {"@write", WRITE},
+                                          {"@set", 0, "set"},
+                                          {"@sortedset", 0, "sorted-set"},
+                                          {"@list", 0, "list"},
+                                          {"@hash", 0, "hash"},
+                                          {"@string", 0, "string"},
+                                          {"@bitmap", 0, "bitmap"},
+                                          {"@geo", 0, "geo"},
+                                          {"@pubsub", 0, "pubsub"},
+                                          {"@admin", ADMIN},
+                                          {"@fast", FAST},
+                                          {"@slow", NOT_FAST},
+                                          {"@blocking", BLOCKS},
+                                          {"@dangerous", ADMIN},
+                                          {"@connection", 0, "connection"},
+                                          {"@transaction", 0, "transactions"},
+                                          {"@scripting", 0, "scripting"},
+                                          {NULL}};
+
+/* Takes the next word from *text: a text in brackets is one word. Empty at the end. */
+static struct bytes next_word(const char **text)
 {
-    struct texts t = {.count = 0};
-    introspection_add(&t, introspection_has(c, COMMAND_WRITE), "write");
-    introspection_add(&t, introspection_has(c, COMMAND_READONLY), "readonly");
-    introspection_add(&t, introspection_has(c, COMMAND_GROWS), "denyoom");
-    introspection_add(&t, introspection_has(c, COMMAND_ADMIN), "admin");
-    introspection_add(&t, is_of_group(c, "pubsub"), "pubsub");
-    introspection_add(&t, introspection_has(c, COMMAND_LOADING), "loading");
-    introspection_add(&t, introspection_has(c, COMMAND_FAST), "fast");
-    introspection_add(&t, introspection_has(c, COMMAND_NO_MULTI), "no_multi");
-    introspection_add(&t, introspection_has(c, COMMAND_BLOCKS), "blocking");
-    return t;
+    while (**text == ' ')
+        (*text)++;
+    const char *begin = *text;
+    int depth = 0;
+    for (; **text != 0 && (depth > 0 || **text != ' '); (*text)++)
+        depth += **text == '[' ? 1 : **text == ']' ? -1 : 0;
+    return bytes_of(begin, (size_t)(*text - begin));
 }
 
-static struct texts categories_of(const struct command *c)
+static size_t split_words(const char *text, struct bytes words[ARGUMENTS_MAX])
 {
-    struct texts t = {.count = 0};
-    introspection_add(&t, is_of_group(c, "generic") && c->key_first > 0, "@keyspace");
-    introspection_add(&t, introspection_has(c, COMMAND_WRITE), "@write");
-    introspection_add(&t, introspection_has(c, COMMAND_READONLY), "@read");
-    introspection_add(&t, is_of_group(c, "string"), "@string");
-    introspection_add(&t, is_of_group(c, "bitmap"), "@bitmap");
-    introspection_add(&t, introspection_has(c, COMMAND_ADMIN), "@admin");
-    introspection_add(&t, introspection_has(c, COMMAND_ADMIN), "@dangerous");
-    introspection_add(&t, is_of_group(c, "connection"), "@connection");
-    introspection_add(&t, is_of_group(c, "pubsub"), "@pubsub");
-    introspection_add(&t, is_of_group(c, "transactions"), "@transaction");
-    introspection_add(&t, true, introspection_has(c, COMMAND_FAST) ? "@fast" : "@slow");
-    return t;
+    size_t count = 0;
+    while (count < ARGUMENTS_MAX && (words[count] = next_word(&text)).size > 0)
+        count++;
+    return count;
 }
 
-/* Replies with Redis' key specification: the positions of the first and last key. */
-static void introspection_reply_keys(struct reply *r, const struct command *c)
+static bool runs_script(const struct command *c)
 {
-    static const struct texts reads = {{"RO", "access"}, 2}, writes = {{"RW", "update"}, 2};
-    reply_set(r, c->key_first > 0);
-    if (c->key_first == 0)
-        return;
+    return is_of_group(c, "scripting") && c->keys[0].search != KEYS_NONE;
+}
+
+static unsigned shown_flags(const struct command *c)
+{
+    unsigned flags = c->flags | ((c->flags & FAST) == 0 ? NOT_FAST : 0u) |
+                     (c->access == ACCESS_ANYBODY ? NO_AUTH : 0u) |
+                     (runs_script(c) ? RUNS_SCRIPT : 0u);
+    for (const struct key_spec *spec = c->keys; spec->search != KEYS_NONE; spec++)
+        flags |= spec->search != KEYS_FIXED ? MOVABLE_KEYS : 0u;
+    return flags;
+}
+
+static bool has_label(const struct command *c, const struct label *label)
+{
+    const char *info = c->info != NULL ? c->info : "";
+    for (struct bytes word; (word = next_word(&info)).size > 0;) {
+        if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
+            return word.data[0] == '+';
+    }
+    if (c->subcommands != NULL && c->arity == -2) /* only its subcommands can run */
+        return label->flag == NOT_FAST;
+    bool helps = c->parent != NULL && strcmp(c->name, "HELP") == 0;
+    if (label->group != NULL)
+        return is_of_group(c, label->group) && !(helps && is_of_group(c, "pubsub"));
+    return ((helps ? LOADING | NOT_FAST : shown_flags(c)) & label->flag) != 0;
+}
+
+static void reply_labels(struct reply *r, const struct command *c, const struct label *labels)
+{
+    uint64_t count = 0;
+    for (const struct label *label = labels; label->name != NULL; label++)
+        count += has_label(c, label);
+    reply_set(r, count);
+    for (const struct label *label = labels; label->name != NULL; label++) {
+        if (has_label(c, label))
+            reply_status(r, label->name);
+    }
+}
+
+/* Replies with one half of a key specification. names: of the numbers. keyword: NULL = none. */
+static void reply_search(struct reply *r, const char *type, const char *keyword, const char *names,
+                         const int *numbers)
+{
+    struct bytes words[ARGUMENTS_MAX];
+    size_t count = split_words(names, words);
+    reply_map(r, 2);
+    reply_value_text(r, "type");
+    reply_value_text(r, type);
+    reply_value_text(r, "spec");
+    reply_map(r, count + (keyword != NULL));
+    if (keyword != NULL) {
+        reply_value_text(r, "keyword");
+        reply_value_text(r, keyword);
+    }
+    for (size_t i = 0; i < count; i++) {
+        reply_value(r, words[i]);
+        reply_number(r, numbers[i]);
+    }
+}
+
+/* unknown: Redis does not say where the keys are. */
+static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool unknown)
+{
+    struct bytes uses[ARGUMENTS_MAX];
+    size_t count = split_words(spec->use, uses);
+    int first = spec->first, last = spec->last > 0 ? spec->last - first : spec->last;
     reply_map(r, 3);
     reply_value_text(r, "flags");
-    reply_texts(r, introspection_has(c, COMMAND_WRITE) ? &writes : &reads);
+    reply_set(r, count);
+    for (size_t i = 0; i < count; i++) {
+        char use[16];
+        snprintf(use, sizeof use, "%.*s", (int)uses[i].size, (const char *)uses[i].data);
+        reply_status(r, use);
+    }
     reply_value_text(r, "begin_search");
-    reply_map(r, 2);
-    reply_value_text(r, "type");
-    reply_value_text(r, "index");
-    reply_value_text(r, "spec");
-    reply_map(r, 1);
-    reply_value_text(r, "index");
-    reply_number(r, c->key_first);
+    if (unknown)
+        reply_search(r, "unknown", NULL, "", &first);
+    else if (spec->option != NULL)
+        reply_search(r, "keyword", spec->option, "startfrom", &first);
+    else
+        reply_search(r, "index", NULL, "index", &first);
     reply_value_text(r, "find_keys");
-    reply_map(r, 2);
-    reply_value_text(r, "type");
-    reply_value_text(r, "range");
-    reply_value_text(r, "spec");
-    reply_map(r, 3);
-    reply_value_text(r, "lastkey");
-    reply_number(r, c->key_last < 0 ? c->key_last : c->key_last - c->key_first);
-    reply_value_text(r, "keystep");
-    reply_number(r, c->key_step);
-    reply_value_text(r, "limit");
-    reply_number(r, 0);
+    if (unknown)
+        reply_search(r, "unknown", NULL, "", &first);
+    else if (spec->search == KEYS_COUNTED)
+        reply_search(r, "keynum", NULL, "keynumidx firstkey keystep", (int[]){0, 1, 1});
+    else
+        reply_search(r, "range", NULL, "lastkey keystep limit", (int[]){last, spec->step, 0});
+}
+
+/* Replies with all of a row but its subcommands. */
+static void reply_row(struct reply *r, const struct command *c)
+{
+    struct key_spec fixed = {0}; /* the keys that old clients know of */
+    size_t count = 0;
+    bool unknown = false;
+    for (const struct key_spec *spec = c->keys; spec->search != KEYS_NONE; spec++, count++) {
+        if (spec->search == KEYS_FIXED)
+            fixed = (struct key_spec){
+                .first = c->keys[0].first, .last = spec->last, .step = spec->step};
+    }
+    reply_list(r, 10);
+    reply_name(r, c);
+    reply_number(r, c->arity);
+    reply_labels(r, c, FLAGS);
+    reply_number(r, fixed.first);
+    reply_number(r, fixed.last);
+    reply_number(r, fixed.step);
+    reply_labels(r, c, CATEGORIES);
+    reply_set(r, 0); /* tips */
+    reply_set(r, count);
+    for (size_t i = 0; i < count; i++) {
+        unknown = unknown || c->keys[i].search == KEYS_BY_PATTERN;
+        reply_key_spec(r, &c->keys[i], unknown);
+    }
 }
 
 static void reply_command(struct reply *r, const struct command *c)
 {
-    struct texts flags = flags_of(c), categories = categories_of(c);
-    reply_list(r, 10);
-    reply_name(r, c);
-    reply_number(r, c->arity);
-    reply_texts(r, &flags);
-    reply_number(r, c->key_first);
-    reply_number(r, c->key_last);
-    reply_number(r, c->key_step);
-    reply_texts(r, &categories);
-    reply_set(r, 0); /* tips */
-    introspection_reply_keys(r, c);
-    reply_set(r, 0); /* subcommands */
+    size_t count = 0;
+    while (c->subcommands != NULL && c->subcommands[count].name != NULL)
+        count++;
+    reply_row(r, c);
+    (count > 0 ? reply_list : reply_set)(r, count); /* as Redis does */
+    for (size_t i = 0; i < count; i++) {
+        reply_row(r, &c->subcommands[i]);
+        reply_set(r, 0);
+    }
 }
 
 static void reply_all(struct command_call *call)
@@ -157,26 +256,6 @@ static void introspection_info(struct command_call *call)
 
 /* --- DOCS ----------------------------------------------------------------------------------- */
 
-/* Takes the next argument from *usage: a word, or text in brackets. Empty at the end. */
-static struct bytes next_argument(const char **usage)
-{
-    while (**usage == ' ')
-        (*usage)++;
-    const char *begin = *usage;
-    int depth = 0;
-    for (; **usage != 0 && (depth > 0 || **usage != ' '); (*usage)++)
-        depth += **usage == '[' ? 1 : **usage == ']' ? -1 : 0;
-    return bytes_of(begin, (size_t)(*usage - begin));
-}
-
-static size_t split_usage(const char *usage, struct bytes *arguments)
-{
-    size_t count = 0;
-    while (count < ARGUMENTS_MAX && (arguments[count] = next_argument(&usage)).size > 0)
-        count++;
-    return count;
-}
-
 static void reply_argument(struct reply *r, struct bytes argument)
 {
     bool optional = argument.data[0] == '[' && argument.data[argument.size - 1] == ']';
@@ -202,7 +281,7 @@ static void reply_argument(struct reply *r, struct bytes argument)
 static void reply_docs(struct command_call *call, const struct command *c)
 {
     struct bytes arguments[ARGUMENTS_MAX];
-    size_t count = split_usage(c->usage, arguments);
+    size_t count = split_words(c->usage, arguments);
     struct reply *r = call->reply;
     reply_name(r, c);
     reply_map(r, 3u + (count > 0));
@@ -246,20 +325,17 @@ static void count(struct command_call *call)
 
 static bool is_of_category(const struct command *c, struct bytes category)
 {
-    struct texts categories = categories_of(c);
-    for (size_t i = 0; i < categories.count; i++) {
-        if (bytes_equal_ignoring_case(category, bytes_text(categories.list[i] + 1)))
-            return true;
+    for (const struct label *label = CATEGORIES; label->name != NULL; label++) {
+        if (bytes_equal_ignoring_case(category, bytes_text(label->name + 1)))
+            return has_label(c, label);
     }
     return false;
 }
 
 static bool matches(const struct command *c, const struct glob *glob)
 {
-    char name[NAME_BYTES];
-    size_t size = strlen(c->name);
-    bytes_lower(bytes_of(c->name, size), name);
-    return glob_matches(glob, bytes_of(name, size));
+    char name[COMMAND_FULL_NAME_BYTES];
+    return glob_matches(glob, bytes_text(command_name(c, name)));
 }
 
 /* Which commands LIST names. There are no modules, so none is of one. */
@@ -313,131 +389,40 @@ static void introspection_list(struct command_call *call)
 
 /* --- GETKEYS -------------------------------------------------------------------------------- */
 
-/* Positions of keys among the words of a call. */
-struct keys {
-    size_t first, count, step;
-};
-
-/* EVAL and its variants have the number of their keys in the third word. If it is wrong, Redis lists none. */
-static bool is_eval(const struct command *c)
+/* Returns why the keys of a call cannot be listed, or NULL. */
+static const char *keys_refusal(const struct command *c, const struct bytes *words, size_t count)
 {
-    return strncmp(c->name, "EVAL", 4) == 0;
-}
-
-static size_t keys_of_eval(const struct command_call *full)
-{
-    uint64_t count;
-    return bytes_parse_u64(full->words[2], &count) && count <= full->word_count - 3 ? (size_t)count
-                                                                                    : 0;
-}
-
-/* Finds the keys of `full`, a call whose first word names a command. Replies with an error if there
- * are none, or if the number of words is wrong. */
-static bool find_keys(const struct command_call *full, struct keys *keys)
-{
-    const struct command *c = full->command;
-    const struct subcommand *sub = NULL;
-    if (c != NULL && c->subcommands != NULL)
-        sub = subcommand_find(full);
-    if (c == NULL || (c->subcommands != NULL && sub == NULL)) {
-        reply_error(full->reply, "Invalid command specified");
-        return false;
+    const struct command *row = c == NULL ? NULL : command_row(c, words, count);
+    if (row == NULL)
+        return "Invalid command specified";
+    if (row->keys[0].search == KEYS_NONE || is_of_group(row, "pubsub"))
+        return "The command has no key arguments";
+    if (!command_arity_fits(row->arity, count))
+        return "Invalid number of arguments specified for command";
+    for (const struct key_spec *spec = row->keys; spec->search != KEYS_NONE; spec++) {
+        if (spec->search == KEYS_COUNTED && !runs_script(row) &&
+            keys_search(spec, words, count).end == 0)
+            return "Invalid arguments specified for command";
     }
-    int arity = sub != NULL ? sub->arity : c->arity;
-    int first = sub != NULL ? sub->key : c->key_first;
-    if (first == 0 && !is_eval(c) && c->key_number == 0) {
-        reply_error(full->reply, "The command has no key arguments");
-        return false;
-    }
-    if (arity < 0 ? full->word_count < (size_t)-arity : full->word_count != (size_t)arity) {
-        reply_error(full->reply, "Invalid number of arguments specified for command");
-        return false;
-    }
-    if (is_eval(c)) {
-        *keys = (struct keys){.first = 3, .count = keys_of_eval(full), .step = 1};
-        return true;
-    }
-    if (c->key_number > 0) {
-        *keys = (struct keys){
-            .first = (size_t)c->key_number + 1, .count = command_counted_keys(full), .step = 1};
-        if (keys->count == 0)
-            reply_error(full->reply, "Invalid arguments specified for command");
-        return keys->count > 0;
-    }
-    size_t last = sub != NULL       ? (size_t)first
-                  : c->key_last < 0 ? full->word_count - (size_t)-c->key_last
-                                    : (size_t)c->key_last;
-    keys->first = (size_t)first;
-    keys->step = sub != NULL ? 1 : (size_t)c->key_step;
-    keys->count = (last - keys->first) / keys->step + 1;
-    return true;
-}
-
-/* Returns the position of the key that SORT writes; 0 = none. The last STORE counts. */
-static size_t key_of_sort(const struct command_call *full)
-{
-    size_t found = 0;
-    for (size_t i = 2; i + 1 < full->word_count; i++) {
-        if (command_word_is(full, i, "STORE"))
-            found = i + 1;
-        else if (command_word_is(full, i, "BY") || command_word_is(full, i, "GET"))
-            i++;
-        else if (command_word_is(full, i, "LIMIT"))
-            i += 2;
-    }
-    return found;
-}
-
-/* Returns the position of the key after an option of GEORADIUS and GEORADIUSBYMEMBER; 0 = none. The first one counts. */
-static size_t key_of_search(const struct command_call *full, const char *option)
-{
-    for (size_t i = (size_t)-full->command->arity; i + 1 < full->word_count; i++) {
-        if (command_word_is(full, i, option))
-            return i + 1;
-    }
-    return 0;
-}
-
-/* Finds the keys that are written, if they are not among the others. Returns how many there are. */
-static size_t find_written(const struct command_call *full, size_t written[2])
-{
-    const struct command *c = full->command;
-    size_t count = 0;
-    written[0] = written[1] = 0;
-    if (c->key_number > 0) {
-        written[0] = (size_t)c->key_first;
-    } else if (bytes_equal(bytes_text(c->name), bytes_text("SORT"))) {
-        written[0] = key_of_sort(full);
-    } else if (strncmp(c->name, "GEORADIUS", 9) == 0 && introspection_has(c, COMMAND_WRITE)) {
-        written[0] = key_of_search(full, "STORE");
-        written[1] = key_of_search(full, "STOREDIST");
-    }
-    for (size_t i = 0; i < 2; i++) {
-        if (written[i] != 0)
-            written[count++] = written[i];
-    }
-    return count;
+    return NULL;
 }
 
 static void get_keys(struct command_call *call)
 {
-    struct keys keys;
-    struct command_call full = *call;
-    size_t written[2];
-    full.words += 2;
-    full.word_count -= 2;
-    full.command = command_find(&call->clients->commands, full.words[0]);
-    if (!find_keys(&full, &keys))
+    const struct bytes *words = call->words + 2;
+    const struct command *c = command_find(&call->clients->commands, words[0]);
+    const char *refusal = keys_refusal(c, words, call->word_count - 2);
+    if (refusal != NULL) {
+        reply_error(call->reply, "%s", refusal);
         return;
-    size_t count = find_written(&full, written);
-    bool first = full.command->key_number > 0; /* the order of Redis */
-    reply_list(call->reply, keys.count + count);
-    for (size_t i = 0; first && i < count; i++)
-        reply_key(call->reply, full.words[written[i]]);
-    for (size_t i = 0; i < keys.count; i++)
-        reply_key(call->reply, full.words[keys.first + i * keys.step]);
-    for (size_t i = 0; !first && i < count; i++)
-        reply_key(call->reply, full.words[written[i]]);
+    }
+    struct keys keys = keys_of(c, words, call->word_count - 2), counted = keys;
+    uint64_t count = 0;
+    while (keys_next(&counted) != 0)
+        count++;
+    reply_list(call->reply, count);
+    for (size_t at; (at = keys_next(&keys)) != 0;)
+        reply_key(call->reply, words[at]);
 }
 
 static void introspection_help(struct command_call *call)
@@ -462,14 +447,14 @@ static void introspection_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_command[] = {
-    {"COUNT", count, 2, ACCESS_MONITOR},
-    {"DOCS", docs, -2, ACCESS_MONITOR},
-    {"GETKEYS", get_keys, -4, ACCESS_MONITOR},
-    {"HELP", introspection_help, 2, ACCESS_MONITOR},
-    {"INFO", introspection_info, -2, ACCESS_MONITOR},
-    {"LIST", introspection_list, -2, ACCESS_MONITOR},
-    {.name = NULL},
+static const struct command subcommands_command[] = {
+    {"COUNT", count, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
+    {"DOCS", docs, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {"GETKEYS", get_keys, .access = ACCESS_MONITOR, .arity = -4, .info = "+@connection"},
+    {"HELP", introspection_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
+    {"INFO", introspection_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {"LIST", introspection_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {0},
 };
 
 static void command(struct command_call *call)
@@ -481,8 +466,9 @@ static void command(struct command_call *call)
 }
 
 const struct command commands_introspection[] = {
-    {"COMMAND", command, ACCESS_MONITOR, -1, 0, 0, 0, COMMAND_LOADING, 0, "server",
-     "[subcommand [argument ...]]", "the commands, for Redis' clients; COMMAND HELP",
+    {"COMMAND", command, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+     .usage = "[subcommand [argument ...]]",
+     .summary = "the commands, for Redis' clients; COMMAND HELP", .info = "+@connection",
      .subcommands = subcommands_command},
     {0},
 };

@@ -77,12 +77,12 @@ static void slowlog_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_slowlog[] = {
-    {"GET", slowlog_get, -2, ACCESS_MONITOR},
-    {"HELP", slowlog_help, 2, ACCESS_MONITOR},
-    {"LEN", slowlog_length, 2, ACCESS_MONITOR},
-    {"RESET", slowlog_forget, 2, ACCESS_ADMIN},
-    {.name = NULL},
+static const struct command subcommands_slowlog[] = {
+    {"GET", slowlog_get, .access = ACCESS_MONITOR, .arity = -2},
+    {"HELP", slowlog_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"LEN", slowlog_length, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESET", slowlog_forget, .access = ACCESS_ADMIN, .arity = 2},
+    {0},
 };
 
 /* --- LATENCY -------------------------------------------------------------------------------- */
@@ -168,21 +168,22 @@ static void latency_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_latency[] = {
-    {"HELP", latency_help, 2, ACCESS_MONITOR},
-    {"HISTORY", latency_history, 3, ACCESS_MONITOR},
-    {"LATEST", latency_latest, 2, ACCESS_MONITOR},
-    {"RESET", latency_reset, -2, ACCESS_ADMIN},
-    {.name = NULL},
+static const struct command subcommands_latency[] = {
+    {"HELP", latency_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"HISTORY", latency_history, .access = ACCESS_MONITOR, .arity = 3},
+    {"LATEST", latency_latest, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESET", latency_reset, .access = ACCESS_ADMIN, .arity = -2},
+    {0},
 };
 
 const struct command commands_monitoring[] = {
-    {"LATENCY", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_NO_SCRIPT, 0, "server", "subcommand [argument ...]",
-     "how long slow commands took, by the second; LATENCY HELP",
+    {"LATENCY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = ADMIN | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
+     .summary = "how long slow commands took, by the second; LATENCY HELP",
      .subcommands = subcommands_latency},
-    {"SLOWLOG", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_SLOW, 0, "server", "subcommand [argument ...]",
-     "the last commands that took long; SLOWLOG HELP", .subcommands = subcommands_slowlog},
+    {"SLOWLOG", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = SLOW | ADMIN | LOADING, .usage = "subcommand [argument ...]",
+     .summary = "the last commands that took long; SLOWLOG HELP",
+     .subcommands = subcommands_slowlog},
     {0},
 };

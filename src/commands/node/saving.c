@@ -54,18 +54,18 @@ static void saving_restore(struct command_call *call)
 }
 
 const struct command commands_saving[] = {
-    {"BACKUP", backup, ACCESS_ADMIN, 1, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0, "server", "",
-     "take this connection over and send a backup; it ends with that"},
-    {"BGSAVE", background_save, ACCESS_ADMIN, -1, 0, 0, 0, COMMAND_ADMIN | COMMAND_NO_SCRIPT, 0,
-     "server", "[SCHEDULE]", "the same as SNAPSHOT"},
-    {"LASTSAVE", last_save, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_FAST, 0, "server", "",
-     "when the last snapshot was begun, in Unix seconds; 0 = none by this run"},
-    {"RESTORE", saving_restore, ACCESS_ADMIN, 1, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_ALL_KEYS | COMMAND_TAKES_OVER | COMMAND_WRITE | COMMAND_NO_MULTI |
-         COMMAND_NO_SCRIPT,
-     0, "server", "", "take this connection over and write what a backup sent on it holds"},
-    {"SNAPSHOT", snapshot, ACCESS_ADMIN, 1, 0, 0, 0, COMMAND_ADMIN, 0, "server", "",
-     "write all data to a new file in --data-dir, while all goes on"},
+    {"BACKUP", backup, "server", ACCESS_ADMIN, .arity = 1,
+     .flags = ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT, .usage = "",
+     .summary = "take this connection over and send a backup; it ends with that"},
+    {"BGSAVE", background_save, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
+     .usage = "[SCHEDULE]", .summary = "the same as SNAPSHOT", .info = "+no_async_loading"},
+    {"LASTSAVE", last_save, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
+     .summary = "when the last snapshot was begun, in Unix seconds; 0 = none by this run",
+     .info = "+loading +stale +@admin +@dangerous"},
+    {"RESTORE", saving_restore, "server", ACCESS_ADMIN, .arity = 1,
+     .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER, .usage = "",
+     .summary = "take this connection over and write what a backup sent on it holds"},
+    {"SNAPSHOT", snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
+     .summary = "write all data to a new file in --data-dir, while all goes on"},
     {0},
 };

@@ -51,21 +51,24 @@ static void flush_functions(struct command_call *call)
         reply_ok(call->reply);
 }
 
-static const struct subcommand subcommands_function[] = {
-    {"FLUSH", flush_functions, -2, ACCESS_WRITE}, {.name = NULL}};
+static const struct command subcommands_function[] = {
+    {"FLUSH", flush_functions, .access = ACCESS_WRITE, .arity = -2, .info = "+write +@write"},
+    {0},
+};
 
 const struct command commands_server[] = {
-    {"FUNCTION", subcommand_run, ACCESS_WRITE, -2, 0, 0, 0, COMMAND_NO_SCRIPT, 0, "scripting",
-     "FLUSH [ASYNC|SYNC]", "FLUSH: OK, as there are no functions",
+    {"FUNCTION", subcommand_run, "scripting", ACCESS_WRITE, .arity = -2, .flags = NO_SCRIPT,
+     .usage = "FLUSH [ASYNC|SYNC]", .summary = "FLUSH: OK, as there are no functions",
      .subcommands = subcommands_function},
-    {"INFO", command_info, ACCESS_MONITOR, -1, 0, 0, 0, COMMAND_LOADING, 0, "server",
-     "[section ...]", "facts and counters of this node, name:value"},
-    {"SHUTDOWN", shut_down, ACCESS_ADMIN, -1, 0, 0, 0,
-     COMMAND_ADMIN | COMMAND_LOADING | COMMAND_BUSY | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT, 0,
-     "server", "[NOSAVE|SAVE]",
-     "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
-     "discarded"},
-    {"TIME", tell_time, ACCESS_MONITOR, 1, 0, 0, 0, COMMAND_LOADING | COMMAND_FAST, 0, "server", "",
-     "this node's clock: Unix seconds, and microseconds"},
+    {"INFO", command_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+     .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
+     .info = "+@dangerous"},
+    {"SHUTDOWN", shut_down, "server", ACCESS_ADMIN, .arity = -1,
+     .flags = ADMIN | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
+     .summary =
+         "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
+         "discarded"},
+    {"TIME", tell_time, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING, .usage = "",
+     .summary = "this node's clock: Unix seconds, and microseconds"},
     {0},
 };

@@ -441,26 +441,27 @@ static void client_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_client[] = {
-    {"GETNAME", get_name, 2, ACCESS_MONITOR},
-    {"HELP", client_help, 2, ACCESS_MONITOR},
-    {"ID", id, 2, ACCESS_MONITOR},
-    {"INFO", client_info, 2, ACCESS_MONITOR},
-    {"KILL", kill, -3, ACCESS_ADMIN},
-    {"LIST", client_list, -2, ACCESS_MONITOR},
-    {"NO-EVICT", no_evict, 3, ACCESS_MONITOR},
-    {"REPLY", reply, 3, ACCESS_MONITOR},
-    {"SETINFO", set_info, 4, ACCESS_MONITOR},
-    {"SETNAME", set_name, 3, ACCESS_MONITOR},
-    {"UNBLOCK", unblock, -3, ACCESS_WRITE},
-    {.name = NULL},
+static const struct command subcommands_client[] = {
+    {"GETNAME", get_name, .access = ACCESS_MONITOR, .arity = 2},
+    {"HELP", client_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"ID", id, .access = ACCESS_MONITOR, .arity = 2},
+    {"INFO", client_info, .access = ACCESS_MONITOR, .arity = 2},
+    {"KILL", kill, .access = ACCESS_ADMIN, .arity = -3, .info = "+admin +@admin +@dangerous"},
+    {"LIST", client_list, .access = ACCESS_MONITOR, .arity = -2,
+     .info = "+admin +@admin +@dangerous"},
+    {"NO-EVICT", no_evict, .access = ACCESS_MONITOR, .arity = 3,
+     .info = "+admin +@admin +@dangerous"},
+    {"REPLY", reply, .access = ACCESS_MONITOR, .arity = 3},
+    {"SETINFO", set_info, .access = ACCESS_MONITOR, .arity = 4},
+    {"SETNAME", set_name, .access = ACCESS_MONITOR, .arity = 3},
+    {"UNBLOCK", unblock, .access = ACCESS_WRITE, .arity = -3, .info = "+admin +@admin +@dangerous"},
+    {0},
 };
 
 const struct command commands_client[] = {
-    {"CLIENT", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0,
-     COMMAND_LOADING | COMMAND_SLOW | COMMAND_NO_SCRIPT, 0, "connection",
-     "subcommand [argument ...]",
-     "who is connected, and what a connection says of itself; CLIENT HELP",
+    {"CLIENT", subcommand_run, "connection", ACCESS_MONITOR, .arity = -2,
+     .flags = SLOW | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
+     .summary = "who is connected, and what a connection says of itself; CLIENT HELP",
      .subcommands = subcommands_client},
     {0},
 };

@@ -102,10 +102,11 @@ static void acl_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_acl[] = {
-    {"HELP", acl_help, 2, ACCESS_MONITOR},
-    {"USERS", acl_users, 2, ACCESS_ADMIN},
-    {"WHOAMI", acl_whoami, 2, ACCESS_MONITOR},
+static const struct command subcommands_acl[] = {
+    {"HELP", acl_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"USERS", acl_users, .access = ACCESS_ADMIN, .arity = 2,
+     .info = "+admin +@admin +@slow +@dangerous -@fast -fast"},
+    {"WHOAMI", acl_whoami, .access = ACCESS_MONITOR, .arity = 2, .info = "+@slow -@fast -fast"},
     {0},
 };
 
@@ -226,27 +227,32 @@ static void connection_help(struct command_call *call)
     command_reply_text(call, &text);
 }
 
-#define ALWAYS (COMMAND_LOADING | COMMAND_FAST)
-#define LOGIN  (ALWAYS | COMMAND_NO_MULTI | COMMAND_NO_SCRIPT | COMMAND_BUSY)
-#define ENDS   (ALWAYS | COMMAND_AT_ONCE | COMMAND_NO_SCRIPT | COMMAND_BUSY | COMMAND_SUBSCRIBED)
-
 const struct command commands_connection[] = {
-    {"ACL", subcommand_run, ACCESS_MONITOR, -2, 0, 0, 0, ALWAYS | COMMAND_NO_SCRIPT, 0, "server",
-     "USERS|WHOAMI|HELP", "which users there are, and which one this connection is",
+    {"ACL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = FAST | LOADING | NO_SCRIPT, .usage = "USERS|WHOAMI|HELP",
+     .summary = "which users there are, and which one this connection is",
      .subcommands = subcommands_acl},
-    {"AUTH", auth, ACCESS_ANYBODY, -2, 0, 0, 0, LOGIN, 0, "connection", "[username] password",
-     "log in; without a name, as the user \"default\""},
-    {"ECHO", echo, ACCESS_MONITOR, 2, 0, 0, 0, ALWAYS, 1, "connection", "text", "the text"},
-    {"HELLO", hello, ACCESS_ANYBODY, -1, 0, 0, 0, LOGIN, 0, "connection",
-     "[version [AUTH username password] [SETNAME name]]", "choose RESP 2 or 3, and who is there"},
-    {"HELP", connection_help, ACCESS_MONITOR, -1, 0, 0, 0, COMMAND_LOADING, 0, "server",
-     "[command]", "this list, or one command's line of it"},
-    {"PING", ping, ACCESS_ANYBODY, -1, 0, 0, 0, COMMAND_FAST | COMMAND_HEALTH | COMMAND_SUBSCRIBED,
-     1, "connection", "[text]", "+PONG, or the text"},
-    {"QUIT", quit, ACCESS_ANYBODY, -1, 0, 0, 0, ENDS, 0, "connection", "", "end the connection"},
-    {"RESET", reset, ACCESS_ANYBODY, 1, 0, 0, 0, ENDS, 0, "connection", "",
-     "begin anew: RESP 2, no name, no transaction"},
-    {"SELECT", select_database, ACCESS_MONITOR, 2, 0, 0, 0, ALWAYS, 0, "connection", "index",
-     "choose the database for the next commands of this connection; 0 at first"},
+    {"AUTH", auth, "connection", ACCESS_ANYBODY, .arity = -2,
+     .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[username] password",
+     .summary = "log in; without a name, as the user \"default\"", .info = "-no_multi"},
+    {"ECHO", echo, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+     .rest_index = 1, .usage = "text", .summary = "the text"},
+    {"HELLO", hello, "connection", ACCESS_ANYBODY, .arity = -1,
+     .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT,
+     .usage = "[version [AUTH username password] [SETNAME name]]",
+     .summary = "choose RESP 2 or 3, and who is there", .info = "-no_multi"},
+    {"HELP", connection_help, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+     .usage = "[command]", .summary = "this list, or one command's line of it"},
+    {"PING", ping, "connection", ACCESS_ANYBODY, .arity = -1, .flags = FAST | HEALTH | SUBSCRIBED,
+     .rest_index = 1, .usage = "[text]", .summary = "+PONG, or the text", .info = "-no_auth"},
+    {"QUIT", quit, "connection", ACCESS_ANYBODY, .arity = -1,
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
+     .summary = "end the connection"},
+    {"RESET", reset, "connection", ACCESS_ANYBODY, .arity = 1,
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
+     .summary = "begin anew: RESP 2, no name, no transaction"},
+    {"SELECT", select_database, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+     .usage = "index",
+     .summary = "choose the database for the next commands of this connection; 0 at first"},
     {0},
 };

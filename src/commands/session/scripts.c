@@ -47,26 +47,36 @@ static void script_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static const struct subcommand subcommands_script[] = {
-    {"EXISTS", scripts_exist, -3, ACCESS_READ}, {"FLUSH", script_flush, -2, ACCESS_WRITE},
-    {"HELP", script_help, 2, ACCESS_MONITOR},   {"KILL", scripts_kill, 2, ACCESS_WRITE},
-    {"LOAD", scripts_load, 3, ACCESS_READ},     {.name = NULL}};
+static const struct command subcommands_script[] = {
+    {"EXISTS", scripts_exist, .access = ACCESS_READ, .arity = -3, .info = "-allow_busy"},
+    {"FLUSH", script_flush, .access = ACCESS_WRITE, .arity = -2, .info = "-allow_busy"},
+    {"HELP", script_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"KILL", scripts_kill, .access = ACCESS_WRITE, .arity = 2},
+    {"LOAD", scripts_load, .access = ACCESS_READ, .arity = 3, .info = "+stale -allow_busy"},
+    {0},
+};
 
 /* Users may run scripts if they may read: each command of the script is checked by itself. */
-#define RUNS (COMMAND_SLOW | COMMAND_LONG | COMMAND_NO_SCRIPT)
-
 const struct command commands_scripts[] = {
-    {"EVAL", eval, ACCESS_READ, -3, 0, 0, 0, RUNS | COMMAND_READS_FIRST, 0, "scripting",
-     "script numkeys [key ...] [arg ...]", "run a Lua script"},
-    {"EVALSHA", evalsha, ACCESS_READ, -3, 0, 0, 0, RUNS | COMMAND_READS_FIRST, 0, "scripting",
-     "sha1 numkeys [key ...] [arg ...]", "run a script that the node knows, by its SHA-1"},
-    {"EVALSHA_RO", evalsha_ro, ACCESS_READ, -3, 0, 0, 0, RUNS | COMMAND_READONLY, 0, "scripting",
-     "sha1 numkeys [key ...] [arg ...]", "the same as EVALSHA, but the script may not write"},
-    {"EVAL_RO", eval_ro, ACCESS_READ, -3, 0, 0, 0, RUNS | COMMAND_READONLY, 0, "scripting",
-     "script numkeys [key ...] [arg ...]", "the same as EVAL, but the script may not write"},
-    {"SCRIPT", subcommand_run, ACCESS_READ, -2, 0, 0, 0, COMMAND_NO_SCRIPT | COMMAND_BUSY, 0,
-     "scripting", "EXISTS|FLUSH|HELP|KILL|LOAD [word ...]",
-     "keep scripts, find them, forget them, or end the one that runs",
+    {"EVAL", eval, "scripting", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(2, "RW access update")},
+     .flags = READS_FIRST | SLOW | LONG | NO_SCRIPT, .usage = "script numkeys [key ...] [arg ...]",
+     .summary = "run a Lua script"},
+    {"EVALSHA", evalsha, "scripting", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(2, "RW access update")},
+     .flags = READS_FIRST | SLOW | LONG | NO_SCRIPT, .usage = "sha1 numkeys [key ...] [arg ...]",
+     .summary = "run a script that the node knows, by its SHA-1"},
+    {"EVALSHA_RO", evalsha_ro, "scripting", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(2, "RO access")}, .flags = READONLY | SLOW | LONG | NO_SCRIPT,
+     .usage = "sha1 numkeys [key ...] [arg ...]",
+     .summary = "the same as EVALSHA, but the script may not write", .info = "-@read"},
+    {"EVAL_RO", eval_ro, "scripting", ACCESS_READ, .arity = -3,
+     .keys = {KEYS_AFTER_COUNT(2, "RO access")}, .flags = READONLY | SLOW | LONG | NO_SCRIPT,
+     .usage = "script numkeys [key ...] [arg ...]",
+     .summary = "the same as EVAL, but the script may not write", .info = "-@read"},
+    {"SCRIPT", subcommand_run, "scripting", ACCESS_READ, .arity = -2, .flags = BUSY | NO_SCRIPT,
+     .usage = "EXISTS|FLUSH|HELP|KILL|LOAD [word ...]",
+     .summary = "keep scripts, find them, forget them, or end the one that runs",
      .subcommands = subcommands_script},
     {0},
 };

@@ -235,23 +235,21 @@ static void abort_exec(struct command_call *call)
         "Transaction discarded because of: wrong number of arguments for 'exec' command");
 }
 
-#define ANYTIME (COMMAND_FAST | COMMAND_LOADING | COMMAND_NO_SCRIPT | COMMAND_BUSY)
-#define AT_ONCE (COMMAND_AT_ONCE | ANYTIME)
-
 const struct command commands_transactions[] = {
-    {"DISCARD", discard, ACCESS_MONITOR, 1, 0, 0, 0, AT_ONCE, 0, "transactions", "",
-     "forget the commands since MULTI"},
-    {"EXEC", exec, ACCESS_MONITOR, 1, 0, 0, 0,
-     COMMAND_AT_ONCE | COMMAND_LOADING | COMMAND_SLOW | COMMAND_LONG | COMMAND_NO_SCRIPT |
-         COMMAND_BUSY | COMMAND_EXECABORT,
-     0, "transactions", "",
-     "run the commands since MULTI in one go; none if a watched key has changed",
-     .refuse_arity = abort_exec},
-    {"MULTI", multi, ACCESS_MONITOR, 1, 0, 0, 0, AT_ONCE | COMMAND_READS_FIRST, 0, "transactions",
-     "", "queue the commands that follow until EXEC"},
-    {"UNWATCH", unwatch, ACCESS_MONITOR, 1, 0, 0, 0, ANYTIME, 0, "transactions", "",
-     "watch no key any more"},
-    {"WATCH", watch, ACCESS_READ, -2, 1, -1, 1, AT_ONCE, 0, "transactions", "key [key ...]",
-     "let the next EXEC do nothing if one of the keys changes before"},
+    {"DISCARD", discard, "transactions", ACCESS_MONITOR, .arity = 1,
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "",
+     .summary = "forget the commands since MULTI"},
+    {"EXEC", exec, "transactions", ACCESS_MONITOR, .arity = 1,
+     .flags = SLOW | LONG | LOADING | BUSY | AT_ONCE | NO_SCRIPT | EXECABORT, .usage = "",
+     .summary = "run the commands since MULTI in one go; none if a watched key has changed",
+     .info = "+skip_slowlog -allow_busy", .refuse_arity = abort_exec},
+    {"MULTI", multi, "transactions", ACCESS_MONITOR, .arity = 1,
+     .flags = READS_FIRST | FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "",
+     .summary = "queue the commands that follow until EXEC"},
+    {"UNWATCH", unwatch, "transactions", ACCESS_MONITOR, .arity = 1,
+     .flags = FAST | LOADING | BUSY | NO_SCRIPT, .usage = "", .summary = "watch no key any more"},
+    {"WATCH", watch, "transactions", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "key [key ...]",
+     .summary = "let the next EXEC do nothing if one of the keys changes before"},
     {0},
 };

@@ -18,7 +18,7 @@ static unsigned kinds_of_type(const struct command_call *call, size_t index)
 
 bool command_scan_options(struct command_call *call, size_t index, struct scan_options *o)
 {
-    bool of_keys = call->command->key_first == 0; /* SCAN */
+    bool of_keys = call->command->keys[0].search == KEYS_NONE; /* SCAN */
     o->count = SCAN_COUNT_USUAL;
     o->pattern = bytes_text("*");
     o->kinds = ~0u;

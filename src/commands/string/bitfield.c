@@ -236,11 +236,12 @@ static void use_fields_only_to_read(struct command_call *call)
 }
 
 const struct command commands_bitfield[] = {
-    {"BITFIELD", use_fields, ACCESS_WRITE, -2, 1, 1, 1, COMMAND_WRITE | COMMAND_GROWS, 0, "bitmap",
-     "key [GET|SET|INCRBY type offset [number]|OVERFLOW WRAP|SAT|FAIL ...]",
-     "read and change integers of 1 to 64 bits within the value"},
-    {"BITFIELD_RO", use_fields_only_to_read, ACCESS_READ, -2, 1, 1, 1,
-     COMMAND_READONLY | COMMAND_FAST, 0, "bitmap", "key [GET type offset ...]",
-     "the same as BITFIELD, with GET alone"},
+    {"BITFIELD", use_fields, "bitmap", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS,
+     .usage = "key [GET|SET|INCRBY type offset [number]|OVERFLOW WRAP|SAT|FAIL ...]",
+     .summary = "read and change integers of 1 to 64 bits within the value"},
+    {"BITFIELD_RO", use_fields_only_to_read, "bitmap", ACCESS_READ, .arity = -2,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key [GET type offset ...]",
+     .summary = "the same as BITFIELD, with GET alone"},
     {0},
 };

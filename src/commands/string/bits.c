@@ -1,5 +1,6 @@
 /* Commands on the bits of values. */
 #include "../shared/internal.h"
+#include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
@@ -259,7 +260,7 @@ static bool bits_measure(struct command_call *call, struct sources *s)
     struct record rec;
     *s = (struct sources){.shortest = SIZE_MAX};
     for (size_t i = 3; i < call->word_count; i++) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         bool found = command_read(call, call->words[i], &rec);
         if (found && !command_is_string(call, &rec))
             return false;
@@ -281,7 +282,7 @@ static void operate(const struct command_call *call, enum operation operation,
     memset(data + common, 0, s->longest - common);
     for (size_t i = 3; i < call->word_count; i++) {
         struct record rec;
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         if (command_look(call, call->words[i], &rec))
             combine(operation, data,
                     bytes_of(rec.value.data, operation == AND ? common : rec.value.size));
@@ -337,23 +338,22 @@ static void combine_values(struct command_call *call)
     buffer_close(&result);
 }
 
-#define READ  COMMAND_READONLY
-#define SLOW  (COMMAND_READONLY | COMMAND_SLOW)
-#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
-#define GROWS COMMAND_GROWS
-
 const struct command commands_bits[] = {
-    {"GETBIT", get_bit, ACCESS_READ, 3, 1, 1, 1, READ | COMMAND_FAST, 0, "bitmap", "key offset",
-     "a bit of the value; bit 0 is the highest of the first byte"},
-    {"SETBIT", set_one_bit, ACCESS_WRITE, 4, 1, 1, 1, MIX | GROWS, 0, "bitmap", "key offset 0|1",
-     "set a bit of the value; answers the old one"},
-    {"BITCOUNT", count_set_bits, ACCESS_READ, -2, 1, 1, 1, SLOW, 0, "bitmap",
-     "key [first last [BYTE|BIT]]", "the number of bits that are 1"},
-    {"BITPOS", find_first_bit, ACCESS_READ, -3, 1, 1, 1, SLOW, 0, "bitmap",
-     "key 0|1 [first [last [BYTE|BIT]]]",
-     "the position of the first bit that is 0, or 1; -1 if none is"},
-    {"BITOP", combine_values, ACCESS_WRITE, -4, 2, -1, 1, MIX | COMMAND_SLOW | GROWS, 0, "bitmap",
-     "AND|OR|XOR|NOT new-key key [key ...]",
-     "combine values bit by bit into a new one; answers its size"},
+    {"GETBIT", get_bit, "bitmap", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST, .usage = "key offset",
+     .summary = "a bit of the value; bit 0 is the highest of the first byte"},
+    {"SETBIT", set_one_bit, "bitmap", ACCESS_WRITE, .arity = 4,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS,
+     .usage = "key offset 0|1", .summary = "set a bit of the value; answers the old one"},
+    {"BITCOUNT", count_set_bits, "bitmap", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW, .usage = "key [first last [BYTE|BIT]]",
+     .summary = "the number of bits that are 1"},
+    {"BITPOS", find_first_bit, "bitmap", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | SLOW, .usage = "key 0|1 [first [last [BYTE|BIT]]]",
+     .summary = "the position of the first bit that is 0, or 1; -1 if none is"},
+    {"BITOP", combine_values, "bitmap", ACCESS_WRITE, .arity = -4,
+     .keys = {KEY(2, "OW update"), KEYS(3, -1, 1, "RO access")},
+     .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "AND|OR|XOR|NOT new-key key [key ...]",
+     .summary = "combine values bit by bit into a new one; answers its size"},
     {0},
 };

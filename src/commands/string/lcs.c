@@ -258,8 +258,8 @@ static void find_common(struct command_call *call)
 }
 
 const struct command commands_lcs[] = {
-    {"LCS", find_common, ACCESS_READ, -3, 1, 2, 1, COMMAND_READONLY | COMMAND_SLOW, 0, "string",
-     "key key [LEN] [IDX] [MINMATCHLEN size] [WITHMATCHLEN]",
-     "the longest common subsequence of two values"},
+    {"LCS", find_common, "string", ACCESS_READ, .arity = -3, .keys = {KEYS(1, 2, 1, "RO access")},
+     .flags = READONLY | SLOW, .usage = "key key [LEN] [IDX] [MINMATCHLEN size] [WITHMATCHLEN]",
+     .summary = "the longest common subsequence of two values"},
     {0},
 };

@@ -128,24 +128,27 @@ static void set_range(struct command_call *call)
         write_part(call, &old, (uint64_t)offset, part);
 }
 
-#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
-#define GROWS COMMAND_GROWS
-#define FAST  (MIX | COMMAND_FAST)
-
 const struct command commands_numbers[] = {
-    {"INCR", increment, ACCESS_WRITE, 2, 1, 1, 1, FAST | GROWS, 0, "string", "key",
-     "add 1 to a whole number; a missing one is 0"},
-    {"DECR", decrement, ACCESS_WRITE, 2, 1, 1, 1, FAST | GROWS, 0, "string", "key",
-     "subtract 1 from a whole number"},
-    {"INCRBY", increment_by, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string", "key number",
-     "add to a whole number; answers the sum"},
-    {"DECRBY", decrement_by, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string", "key number",
-     "subtract from a whole number; answers the difference"},
-    {"INCRBYFLOAT", increment_by_float, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 0, "string",
-     "key number", "add to a number; answers the sum"},
-    {"APPEND", append, ACCESS_WRITE, 3, 1, 1, 1, FAST | GROWS, 2, "string", "key value",
-     "add to the end of a value; answers its new size"},
-    {"SETRANGE", set_range, ACCESS_WRITE, 4, 1, 1, 1, MIX | GROWS, 3, "string", "key offset value",
-     "overwrite a part of a value; answers its new size"},
+    {"INCR", increment, "string", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW access update")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key",
+     .summary = "add 1 to a whole number; a missing one is 0"},
+    {"DECR", decrement, "string", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW access update")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key",
+     .summary = "subtract 1 from a whole number"},
+    {"INCRBY", increment_by, "string", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
+     .usage = "key number", .summary = "add to a whole number; answers the sum"},
+    {"DECRBY", decrement_by, "string", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
+     .usage = "key number", .summary = "subtract from a whole number; answers the difference"},
+    {"INCRBYFLOAT", increment_by_float, "string", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
+     .usage = "key number", .summary = "add to a number; answers the sum"},
+    {"APPEND", append, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
+     .summary = "add to the end of a value; answers its new size"},
+    {"SETRANGE", set_range, "string", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | GROWS, .rest_index = 3, .usage = "key offset value",
+     .summary = "overwrite a part of a value; answers its new size"},
     {0},
 };

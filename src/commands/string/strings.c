@@ -1,6 +1,7 @@
 /* Commands that read and write values. */
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
@@ -23,7 +24,7 @@ static void get_many(struct command_call *call)
     struct reply_mark before = reply_mark(reply);
     reply_list(reply, call->word_count - 1);
     for (size_t i = 1; i < call->word_count; i++) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         if (command_read(call, call->words[i], &rec) && !record_is_collection(&rec))
             reply_value(reply, rec.value);
         else
@@ -287,7 +288,7 @@ static bool write_pairs(struct command_call *call)
             return false;
     }
     for (size_t i = 1; i < call->word_count; i += 2) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         if (command_put(call, words[i], words[i + 1], 0) == 0)
             continue;
         reply_error(call->reply, "out of memory; %zu of %zu keys were written", i / 2,
@@ -309,7 +310,7 @@ static void set_many_new(struct command_call *call)
     if (!are_pairs(call))
         return;
     for (size_t i = 1; i < call->word_count; i += 2) {
-        command_look_ahead(call, i);
+        keys_look_ahead(call, i);
         if (command_use(call, call->words[i], &old)) {
             reply_number(call->reply, 0);
             return;
@@ -319,43 +320,47 @@ static void set_many_new(struct command_call *call)
         reply_number(call->reply, 1);
 }
 
-#define READ  (COMMAND_READONLY | COMMAND_FAST)
-#define WRITE COMMAND_WRITE
-#define MIX   (COMMAND_WRITE | COMMAND_READS_FIRST)
-#define GROWS COMMAND_GROWS
-#define FAST  COMMAND_FAST
-
 const struct command commands_strings[] = {
-    /* name, run, access, arity, key_first, key_last, key_step, flags, rest_index, group, usage, summary */
-    {"GET", strings_get, ACCESS_READ, 2, 1, 1, 1, READ, 0, "string", "key",
-     "the key's value, or NOT_FOUND"},
-    {"GETEX", get_with_options, ACCESS_WRITE, -2, 1, 1, 1, WRITE | FAST, 0, "string",
-     "key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST]",
-     "the key's value; and when it expires, or that it does not"},
-    {"GETDEL", get_and_delete, ACCESS_WRITE, 2, 1, 1, 1, MIX | FAST, 0, "string", "key",
-     "the key's value; and delete it"},
-    {"GETSET", get_and_set, ACCESS_WRITE, 3, 1, 1, 1, MIX | FAST | GROWS, 2, "string", "key value",
-     "store a value; answers the one before"},
-    {"GETRANGE", range, ACCESS_READ, 4, 1, 1, 1, COMMAND_READONLY, 0, "string", "key first last",
-     "a part of the value: positions from 0, or from -1 backwards"},
-    {"SUBSTR", range, ACCESS_READ, 4, 1, 1, 1, COMMAND_READONLY, 0, "string", "key first last",
-     "the same as GETRANGE"},
-    {"MGET", get_many, ACCESS_READ, -2, 1, -1, 1, READ | COMMAND_LONG, 0, "string", "key [key ...]",
-     "the keys' values"},
-    {"STRLEN", strings_measure, ACCESS_READ, 2, 1, 1, 1, READ, 0, "string", "key",
-     "the size of the value in bytes"},
-    {"SET", strings_set, ACCESS_WRITE, -3, 1, 1, 1, WRITE | GROWS, 2, "string",
-     "key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
-     "store a value: on a line, all the rest of it"},
-    {"SETNX", set_new, ACCESS_WRITE, 3, 1, 1, 1, MIX | FAST | GROWS, 2, "string", "key value",
-     "store a value if there is no such key; 1, or 0"},
-    {"SETEX", set_for_seconds, ACCESS_WRITE, 4, 1, 1, 1, WRITE | GROWS, 3, "string",
-     "key seconds value", "store a value that expires"},
-    {"PSETEX", set_for_milliseconds, ACCESS_WRITE, 4, 1, 1, 1, WRITE | GROWS, 3, "string",
-     "key milliseconds value", "store a value that expires"},
-    {"MSET", set_many, ACCESS_WRITE, -3, 1, -1, 2, WRITE | GROWS, 0, "string",
-     "key value [key value ...]", "store several values"},
-    {"MSETNX", set_many_new, ACCESS_WRITE, -3, 1, -1, 2, MIX | GROWS, 0, "string",
-     "key value [key value ...]", "store several values if there is none of the keys; 1, or 0"},
+    {"GET", strings_get, "string", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST, .usage = "key", .summary = "the key's value, or NOT_FOUND"},
+    {"GETEX", get_with_options, "string", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | FAST,
+     .usage = "key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST]",
+     .summary = "the key's value; and when it expires, or that it does not"},
+    {"GETDEL", get_and_delete, "string", ACCESS_WRITE, .arity = 2,
+     .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST, .usage = "key",
+     .summary = "the key's value; and delete it"},
+    {"GETSET", get_and_set, "string", ACCESS_WRITE, .arity = 3,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
+     .rest_index = 2, .usage = "key value", .summary = "store a value; answers the one before"},
+    {"GETRANGE", range, "string", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key first last",
+     .summary = "a part of the value: positions from 0, or from -1 backwards"},
+    {"SUBSTR", range, "string", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
+     .flags = READONLY, .usage = "key first last", .summary = "the same as GETRANGE"},
+    {"MGET", get_many, "string", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO access")},
+     .flags = READONLY | FAST | LONG, .usage = "key [key ...]", .summary = "the keys' values"},
+    {"STRLEN", strings_measure, "string", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+     .flags = READONLY | FAST, .usage = "key", .summary = "the size of the value in bytes"},
+    {"SET", strings_set, "string", ACCESS_WRITE, .arity = -3,
+     .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS, .rest_index = 2,
+     .usage = "key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
+     .summary = "store a value: on a line, all the rest of it"},
+    {"SETNX", set_new, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "OW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
+     .summary = "store a value if there is no such key; 1, or 0"},
+    {"SETEX", set_for_seconds, "string", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "OW update")},
+     .flags = WRITE | GROWS, .rest_index = 3, .usage = "key seconds value",
+     .summary = "store a value that expires"},
+    {"PSETEX", set_for_milliseconds, "string", ACCESS_WRITE, .arity = 4,
+     .keys = {KEY(1, "OW update")}, .flags = WRITE | GROWS, .rest_index = 3,
+     .usage = "key milliseconds value", .summary = "store a value that expires"},
+    {"MSET", set_many, "string", ACCESS_WRITE, .arity = -3, .keys = {KEYS(1, -1, 2, "OW update")},
+     .flags = WRITE | GROWS, .usage = "key value [key value ...]",
+     .summary = "store several values"},
+    {"MSETNX", set_many_new, "string", ACCESS_WRITE, .arity = -3,
+     .keys = {KEYS(1, -1, 2, "OW insert")}, .flags = WRITE | READS_FIRST | GROWS,
+     .usage = "key value [key value ...]",
+     .summary = "store several values if there is none of the keys; 1, or 0"},
     {0},
 };

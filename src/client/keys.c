@@ -1,0 +1,54 @@
+/* Finds the keys whose positions depend on other words of the call. */
+#include "kv/client/keys.h"
+
+#include "kv/data/replica.h"
+
+static struct key_range counted(size_t at, const struct bytes *words, size_t count)
+{
+    int64_t number;
+    if (at >= count || !command_parse_integer(words[at], &number) || number <= 0 ||
+        (uint64_t)number >= count - at)
+        return (struct key_range){0, 0};
+    return (struct key_range){at + 1, at + 1 + (size_t)number};
+}
+
+/* Returns how many words belong to an option of SORT or GEORADIUS. Such a word is no option, even if it is "STORE". */
+static size_t arguments_of(struct bytes option)
+{
+    static const char *const with_one[] = {"BY", "GET", "STORE", "STOREDIST"};
+    for (size_t i = 0; i < sizeof with_one / sizeof with_one[0]; i++) {
+        if (bytes_equal_ignoring_case(option, bytes_text(with_one[i])))
+            return 1;
+    }
+    return bytes_equal_ignoring_case(option, bytes_text("LIMIT")) ? 2 : 0;
+}
+
+struct key_range keys_search(const struct key_spec *spec, const struct bytes *words, size_t count)
+{
+    struct key_range found = {0, 0};
+    if (spec->search == KEYS_COUNTED)
+        return counted(spec->first, words, count);
+    if (spec->search == KEYS_BY_PATTERN)
+        return found;
+    /* If an option is repeated, the commands use the last one. */
+    for (size_t i = spec->first; i + 1 < count; i += 1 + arguments_of(words[i])) {
+        if (bytes_equal_ignoring_case(words[i], bytes_text(spec->option)))
+            found = (struct key_range){i + 1, i + 2};
+    }
+    return found;
+}
+
+void keys_look_ahead(const struct command_call *call, size_t index)
+{
+    const struct key_spec *spec = call->command->keys;
+    size_t number = (index - spec->first) / spec->step, count = 0;
+    if (number == 0 || number % STORE_PREFETCH_MAX != 0)
+        return;
+    struct bytes batch[STORE_PREFETCH_MAX];
+    struct keys keys = keys_of_call(call);
+    keys_next(&keys);
+    keys.left.first = index;
+    while (count < STORE_PREFETCH_MAX && (index = keys_next(&keys)) != 0)
+        batch[count++] = call->words[index];
+    store_prefetch(call->replica->store, call->database, batch, NULL, count);
+}
