@@ -2,6 +2,7 @@
 #include "kv/client/blocking.h"
 
 #include "kv/base/check.h"
+#include "kv/client/gate.h"
 #include "kv/client/job.h"
 #include "kv/client/pubsub.h"
 #include "session_internal.h"
@@ -16,7 +17,10 @@ struct blocked {
     uint64_t deadline_mono_ms;
     struct moment now;
     const struct bytes *served; /* the key that has an item; NULL = the wait ends without one */
+    bool stays; /* it was woken, but has not replied */
+    bool gated; /* the gate has let it wait, although a key has an item */
     enum blocking_end end;
+    const struct bytes *keys; /* among the words */
     struct bytes *words;
     size_t word_count;
     size_t wait_count;
@@ -46,10 +50,12 @@ static void blocked_run_again(struct blocked *b, struct reply *reply)
                                 .database = b->database,
                                 .served = b->served,
                                 .reply = reply};
+    enum gate_verdict verdict = gate_check(&call);
     replica_begin(call.replica);
-    /* The node's state, or the rights of the user, may have changed. */
-    if (command_may_run(&call))
-        call.command->run(&call);
+    if (gate_waits(verdict))
+        b->stays = b->gated = s->clients->woken_waits = true;
+    else if (verdict == GATE_RUN)
+        call.command->run(&call); /* its first run was counted */
     b->job.written = replica_commit(call.replica);
 }
 
@@ -72,9 +78,18 @@ static void blocked_step(struct job *j, struct session *s, struct moment now)
     (void)now;
 }
 
+/* If the gate has held the command back, has its keys served again: other commands may wait after it. */
+static void blocked_retry(struct blocked *b)
+{
+    for (size_t i = 0; b->gated && i < b->wait_count; i++)
+        awaited_note(&b->session->clients->replica->awaited, b->database, b->keys[i]);
+    b->gated = false;
+}
+
 static void blocked_close(struct job *j, struct session *s)
 {
     struct blocked *b = blocked_of_job(j);
+    blocked_retry(b);
     list_remove(&b->all);
     while (b->wait_count > 0)
         awaited_remove(&s->clients->replica->awaited, &b->waits[--b->wait_count].wait);
@@ -131,6 +146,10 @@ static bool blocked_wait_for(struct blocked *b, struct awaited *awaited, enum re
 void blocking_begin(struct command_call *call, enum record_kind kind, const struct bytes *keys,
                     size_t key_count, uint64_t timeout_ms)
 {
+    if (call->served != NULL) { /* it keeps its place and its deadline */
+        blocked_of_job(call->session->job)->stays = true;
+        return;
+    }
     if (call->session->input_ended) { /* see session_stop_waiting() */
         call->quit = true;
         return;
@@ -145,6 +164,7 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
         reply_error(call->reply, "out of memory");
         return;
     }
+    b->keys = b->words + (keys - call->words);
     b->deadline_mono_ms = timeout_ms == 0 ? MOMENT_NEVER : call->now.mono_ms + timeout_ms;
     list_push_back(&call->clients->blocked, &b->all);
     b->job.waits = true;
@@ -153,12 +173,18 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
 
 /* --- the end ------------------------------------------------------------------------------- */
 
-/* Replies to the command, and lets the session go on. */
+/* Replies to the command and lets the session go on, unless the command goes on waiting. */
 static void blocked_finish(struct blocked *b, struct moment now)
 {
     struct session *s = b->session;
     b->now = now;
     job_answer(s, now);
+    if (b->stays) {
+        b->stays = false;
+        b->served = NULL;
+        awaited_settle(&s->clients->replica->awaited);
+        return;
+    }
     job_end(s);
     pubsub_send_late(s, now);
     session_note_failure(s);
@@ -190,6 +216,7 @@ void blocking_serve_all(struct clients *clients, struct moment now)
     struct record rec;
     struct bytes key;
     uint8_t database;
+    clients->store_removes = store_is_removing(r->store);
     while (clients->script_session == NULL && awaited_ready(awaited, &database, &key)) {
         bool found = store_get_in(r->store, database, key, now.wall_ms, &rec);
         struct awaited_wait *wait = found ? awaited_first(awaited, rec.holds) : NULL;
@@ -198,6 +225,13 @@ void blocking_serve_all(struct clients *clients, struct moment now)
         else
             awaited_settle(awaited);
     }
+}
+
+void blocking_retry(struct clients *clients)
+{
+    clients->woken_waits = false;
+    list_for_each (item, &clients->blocked)
+        blocked_retry(container_of(item, struct blocked, all));
 }
 
 void blocking_tick(struct clients *clients, struct moment now)

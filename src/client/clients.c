@@ -2,6 +2,7 @@
 #include "kv/client/clients.h"
 
 #include "kv/base/check.h"
+#include "kv/client/blocking.h"
 #include "kv/client/job.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -135,13 +136,16 @@ static void disconnect(struct session *s, struct moment now, size_t unsent_bytes
 
 bool clients_have_turn(const struct clients *clients)
 {
-    return clients->reply_waits &&
-           clients->replies.bytes < replies_full_bytes(clients) + clients->largest_bytes;
+    if (!clients->reply_waits)
+        return clients->woken_waits;
+    return clients->replies.bytes < replies_full_bytes(clients) + clients->largest_bytes;
 }
 
 static void resume_waiting(struct clients *clients)
 {
     clients->reply_waits = false;
+    if (clients->woken_waits)
+        blocking_retry(clients);
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (!s->waits_for_memory)

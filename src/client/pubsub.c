@@ -247,7 +247,7 @@ uint64_t pubsub_publish(struct clients *clients, struct moment now, struct sessi
             sent += deliver(&d, topic);
     }
     if (pubsub_waits(clients->pushed_bytes))
-        clients->replies_stop_bytes = 0; /* session_run() then looks whether commands must wait */
+        clients->replies_stop_bytes = 0; /* the gate then looks whether commands must wait */
     return sent;
 }
 

@@ -1,21 +1,12 @@
 /* Splits the input of both protocols into commands, and runs them. */
 #include "session_internal.h"
 
-#include "kv/client/blocking.h"
 #include "kv/client/keys.h"
 #include "kv/client/line.h"
 #include "kv/client/resp.h"
 #include "kv/data/store.h"
 
 #include <errno.h>
-
-/* Runs a command, but first those that have waited for what the command before it has written. */
-static inline bool run_next(struct session *s, struct moment now, const struct command *command,
-                            const struct bytes *words, size_t count)
-{
-    blocking_serve(s->clients, now);
-    return session_run(s, now, command, words, count);
-}
 
 /* --- lines ----------------------------------------------------------------------------------- */
 
@@ -82,7 +73,7 @@ static bool run_line(struct session *s, struct moment now, struct bytes line)
     else if (count < 0)
         session_refuse(s, NULL, "out of memory");
     else
-        done = run_next(s, now, command, words, (size_t)count);
+        done = session_run(s, now, command, words, (size_t)count);
     if (s->clients->scratch.capacity > SCRATCH_KEPT_BYTES || buffer_failed(&s->clients->scratch))
         buffer_close(&s->clients->scratch);
     return done;
@@ -313,7 +304,7 @@ size_t session_run_arrays(struct session *s, struct moment now, struct bytes inp
     size_t end = 0; /* offset after the last command that ran */
     for (size_t i = 0; i < b.count && session_may_run(s); i++) {
         const struct parsed *p = &b.commands[i];
-        if (p->count > 0 && !run_next(s, now, p->command, words + p->first, p->count))
+        if (p->count > 0 && !session_run(s, now, p->command, words + p->first, p->count))
             break;
         end = p->end;
     }
@@ -354,7 +345,7 @@ static bool run_inline(struct session *s, struct moment now, struct bytes line)
         s->failed = true;
     } else if (count > 0) {
         const struct bytes *words = resp_words(reader);
-        done = run_next(s, now, command_find(&s->clients->commands, words[0]), words, count);
+        done = session_run(s, now, command_find(&s->clients->commands, words[0]), words, count);
     }
     if (scratch->capacity > SCRATCH_KEPT_BYTES || buffer_failed(scratch))
         buffer_close(scratch);

@@ -18,7 +18,7 @@
 
 /* run.c */
 /* Runs a command, or queues it within MULTI, and replies in order. command: NULL = unknown. False,
- * with nothing done, if it must wait for memory or a key: the command then stays in the input. */
+ * with nothing done, if the gate lets it wait: the command then stays in the input. */
 bool session_run(struct session *s, struct moment now, const struct command *command,
                  const struct bytes *words, size_t count);
 /* Replies in order with an error to input that is not a command. known: for RESP; NULL = reason. */
@@ -39,9 +39,6 @@ static inline bool session_input_is_long(const struct session *s)
 {
     return buffer_size(&s->in) >= s->clients->replica->config.max_output_bytes;
 }
-
-/* key_waits.c: true if the command must wait, because the store is trimming one of its keys. */
-bool session_waits_for_trim(const struct command_call *call);
 
 /* session_input.c: run the commands of their kind at the front of `input`. Return the bytes used; 0
  * if the first command is incomplete or must wait. */

@@ -2,6 +2,8 @@
 #include "pair.h"
 #include "unit.h"
 
+#include "kv/client/blocking.h"
+
 #define FIELDS 2000u
 
 /* Node 1 has a hash whose even fields are older than a DEL on node 0. */
@@ -96,6 +98,44 @@ PAIR_TEST(2, key_waits_for_a_trim_in_a_copy)
     delete_late(p);
     assert_string_equal(pair_command(p, 1, "COPY h copy\nHLEN copy"), "");
     assert_string_equal(finish(p), "1\n1000");
+}
+
+/* Blocks two clients before the trim begins. Then their key gets an item, but the first one needs the hash, too. */
+static void wake_during_trim(struct pair *p, struct session *second)
+{
+    write_apart(p);
+    assert_string_equal(pair_command(p, 1, "BLMOVE q h LEFT LEFT 1000"), "");
+    session_init(second, &p->nodes[1].node->clients);
+    session_read(second, pair_now(p, 1), bytes_text("BLPOP q 0\n"));
+    pair_command(p, 0, "RPUSH q item");
+    pair_heal(p, 0, 1);
+    for (int turns = 0; turns < 100; turns++)
+        pair_turn(p);
+    assert_string_equal(pair_replies(p, 1), "");
+    assert_int_equal(buffer_size(session_output(second)), 0);
+}
+
+PAIR_TEST(2, key_waits_for_a_trim_in_a_woken_command)
+{
+    struct pair *p = *state;
+    struct session second;
+    wake_during_trim(p, &second);
+    assert_string_equal(finish(p), "");
+    pair_turn(p);
+    assert_string_equal(pair_replies(p, 1), "ERROR the key holds a hash");
+    assert_bytes_are(buffer_bytes(session_output(&second)), "2\nq\nitem\n");
+    session_close(&second);
+}
+
+PAIR_TEST(2, key_waits_not_after_a_woken_command_that_has_timed_out)
+{
+    struct pair *p = *state;
+    struct session second;
+    wake_during_trim(p, &second);
+    blocking_end(&p->nodes[1].session, pair_now(p, 1), BLOCKING_TIMEOUT);
+    pair_turn(p);
+    assert_bytes_are(buffer_bytes(session_output(&second)), "2\nq\nitem\n");
+    session_close(&second);
 }
 
 /* The first write shows the fields that another node has written after the expiry. */

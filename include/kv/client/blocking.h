@@ -1,6 +1,7 @@
 /* Commands that wait until one of their keys gets an item: BLPOP and similar ones.
  *
- * Such a command runs a second time when it can be served, with call->served. A key serves the commands in the order
+ * Such a command passes the gate again when a key has an item, and runs with call->served. It may go on waiting.
+ * A key serves the commands in the order
  * in which they came, between two commands of other clients: never within a transaction or a script. */
 #ifndef KV_CLIENT_BLOCKING_H
 #define KV_CLIENT_BLOCKING_H
@@ -31,6 +32,9 @@ static inline void blocking_serve(struct clients *clients, struct moment now)
     if (blocking_is_due(clients))
         blocking_serve_all(clients, now);
 }
+
+/* Has blocking_serve() try the woken commands again that the gate has let wait. */
+void blocking_retry(struct clients *clients);
 
 /* Ends the commands that have waited for too long. */
 void blocking_tick(struct clients *clients, struct moment now);

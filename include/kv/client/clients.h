@@ -31,6 +31,7 @@ struct clients {
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list blocked; /* commands that wait for an item: blocking.c */
+    bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct counting_allocator replies; /* the memory of all unsent replies */
@@ -68,7 +69,7 @@ void clients_limit_replies(struct clients *clients, struct moment now);
 
 #define REPLIES_WAIT_MS 5000u
 
-/* True if a command that waited for memory may run in the next turn. */
+/* True if a command that waited for memory, or a woken one, may run in the next turn. */
 bool clients_have_turn(const struct clients *clients);
 
 /* All sessions must be closed before. */

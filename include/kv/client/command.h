@@ -137,14 +137,8 @@ void command_index_init(struct command_index *index, const struct command *const
 /* Finds a command by its name in any case. NULL if there is none. */
 const struct command *command_find(const struct command_index *index, struct bytes name);
 
-/* Runs and counts the call, or replies with an error. */
+/* For EXEC and scripts: passes the gate, and runs and counts the call, or replies with an error. call->in_exec is set. */
 void command_run(struct command_call *call);
-
-/* Checks everything that can prevent the command from running, or replies with an error. */
-bool command_may_run(struct command_call *call);
-
-/* Checks whether the node's state allows commands with these flags now, or replies with an error. */
-bool command_state_allows(struct command_call *call, unsigned flags);
 
 /* Counts a call that was refused. If the client may go on to send data, closes the connection:
  * the data must not run as commands. */
@@ -247,7 +241,7 @@ bool command_refuse_unwritable(struct command_call *call);
 bool command_refuse_unstorable(struct command_call *call, unsigned format);
 
 /* With --rmw reject: replies with an error and returns true. For commands that read first only with
- * some options. For COMMAND_READS_FIRST, command_run checks this itself. */
+ * some options. For COMMAND_READS_FIRST, the gate checks this. */
 bool command_refuse_rmw(struct command_call *call);
 
 /* Counts a write that --max-memory refuses, and replies with an error. wanted_bytes: memory that its

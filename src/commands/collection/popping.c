@@ -105,7 +105,7 @@ static void pop_or_wait(struct command_call *call, const struct popping *p, size
     uint64_t timeout_ms;
     if (!read_timeout(call, timeout_index, &timeout_ms) || pop_from_first(call, p))
         return;
-    if (call->in_exec || call->served != NULL)
+    if (call->in_exec)
         reply_missing_list(call->reply);
     else
         blocking_begin(call, p->kind, p->keys, p->key_count, timeout_ms);
@@ -164,7 +164,7 @@ static void move_or_wait(struct command_call *call, const struct item_popping *h
     uint64_t timeout_ms;
     if (!read_timeout(call, call->word_count - 1, &timeout_ms) || command_move_item(call, how))
         return;
-    if (call->in_exec || call->served != NULL)
+    if (call->in_exec)
         reply_missing(call->reply);
     else
         blocking_begin(call, RECORD_ITEM, call->words + 1, 1, timeout_ms);

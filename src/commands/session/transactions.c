@@ -1,5 +1,6 @@
 /* MULTI, EXEC and WATCH. */
 #include "kv/client/clients.h"
+#include "kv/client/gate.h"
 #include "kv/client/resp.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
@@ -161,7 +162,7 @@ static bool state_allows(struct command_call *call, const struct transaction *t)
         return false;
     }
     /* A node never begins to join again. */
-    if (!command_state_allows(call, t->flags | COMMAND_LOADING))
+    if (!gate_state_allows(call, t->flags | COMMAND_LOADING))
         return false;
     if ((t->flags & COMMAND_GROWS) == 0 || limit == 0 || store_memory_bytes(r->store) <= limit)
         return true;

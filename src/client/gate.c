@@ -1,0 +1,186 @@
+/* Everything that can keep a call from running. gate_check(), at the end, has the order. */
+#include "kv/client/gate.h"
+
+#include "kv/client/clients.h"
+#include "kv/client/keys.h"
+#include "kv/client/pubsub.h"
+#include "kv/client/transaction.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+
+/* --- waits ----------------------------------------------------------------------------------- */
+
+/* Memory for replies is short: a command waits if its reply may be long. At the limit, all commands wait for the next
+ * turn, which begins by disconnecting clients. */
+static enum gate_verdict judge_reply(const struct command_call *call)
+{
+    struct clients *clients = call->clients;
+    unsigned flags = call->command == NULL ? 0 : call->command->flags;
+    uint64_t most = call->replica->config.max_output_total_bytes + clients->spared_bytes;
+    if ((flags & COMMAND_LONG) != 0)
+        call->session->waits_for_memory = clients->reply_waits = true;
+    if (call->session->waits_for_memory || clients->replies.bytes >= most)
+        return GATE_WAITS_FOR_MEMORY;
+    if ((flags & COMMAND_PUBLISHES) != 0 && pubsub_waits(clients->pushed_bytes))
+        return GATE_WAITS_FOR_SUBSCRIBERS;
+    return GATE_RUN;
+}
+
+static bool a_key_is_trimmed(const struct command_call *call)
+{
+    bool by_name = (call->command->flags & COMMAND_BY_NAME) != 0;
+    struct keys keys = keys_of_call(call);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        struct bytes key = call->words[at];
+        if (key.size <= RECORD_KEY_BYTES_MAX &&
+            store_key_waits(call->replica->store, call->database, key, by_name))
+            return true;
+    }
+    return false;
+}
+
+static bool a_queued_key_is_trimmed(const struct command_call *exec)
+{
+    const struct command *select = command_find(&exec->clients->commands, bytes_text("SELECT"));
+    struct bytes queue = buffer_bytes(&exec->session->transaction->queue);
+    struct resp_reader words = {0};
+    struct command_call call;
+    int64_t database = exec->database;
+    bool trimmed = false;
+    buffer_init(&words.words, exec->replica->allocator);
+    while (!trimmed && queue.size > 0 && transaction_take(exec, &queue, &words, &call)) {
+        if (call.command == select)
+            (void)bytes_parse_i64(call.words[1], &database);
+        call.database = (uint8_t)database;
+        trimmed = a_key_is_trimmed(&call);
+    }
+    buffer_close(&words.words);
+    return trimmed;
+}
+
+/* A key that this misses, such as one that a script has not declared, is trimmed in one step when it is used. */
+static bool waits_for_trim(const struct command_call *call)
+{
+    if (call->command == NULL || call->session->user == NULL)
+        return false;
+    if ((call->command->flags & COMMAND_EXECABORT) != 0)
+        return call->session->transaction != NULL && a_queued_key_is_trimmed(call);
+    return a_key_is_trimmed(call);
+}
+
+/* --- refusals -------------------------------------------------------------------------------- */
+
+static bool subcommand_is_well_formed(struct command_call *call)
+{
+    const struct command *found = command_row_of(call);
+    if (found == NULL)
+        subcommand_refuse_unknown(call);
+    else if (!command_arity_fits(found->arity, call->word_count))
+        subcommand_refuse_arity(call, found);
+    else
+        return true;
+    return false;
+}
+
+static bool is_well_formed(struct command_call *call)
+{
+    const struct command *c = call->command;
+    if (c == NULL) {
+        command_refuse_unknown(call);
+        return false;
+    }
+    if (!command_arity_fits(c->arity, call->word_count)) {
+        if (c->refuse_arity != NULL)
+            c->refuse_arity(call);
+        else
+            command_refuse_arity(call);
+        return false;
+    }
+    return c->subcommands == NULL || subcommand_is_well_formed(call);
+}
+
+/* Checks the size of a key, and that all members can store it. */
+static bool key_is_valid(struct command_call *call, struct bytes key)
+{
+    if (key.size == 0 && (call->command->flags & COMMAND_WRITE) != 0)
+        return !command_refuse_unstorable(call, record_format(&(struct record){.key = key}));
+    if (key.size <= RECORD_KEY_BYTES_MAX)
+        return true;
+    reply_error(call->reply, "key of %zu bytes; a key takes at most %u", key.size,
+                RECORD_KEY_BYTES_MAX);
+    return false;
+}
+
+static bool keys_are_valid(struct command_call *call)
+{
+    struct keys keys = keys_of_call(call);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        if (!key_is_valid(call, call->words[at]))
+            return false;
+    }
+    return true;
+}
+
+/* After a failed SELECT, some clients go on as if it had worked. Their commands must not change
+ * another database. */
+static bool database_is_selected(const struct command_call *call)
+{
+    const struct command *c = call->command;
+    if (!call->session->database_refused ||
+        (c->keys[0].search != KEYS_FIXED && (c->flags & (COMMAND_READONLY | COMMAND_WRITE)) == 0))
+        return true;
+    reply_error(call->reply, "DB index is out of range: the last SELECT failed, so no database is "
+                             "selected (--databases)");
+    return false;
+}
+
+/* RESP2 and the line protocol have no mark that tells messages from replies. So their subscribers
+ * may run only few commands, as in Redis. */
+static bool subscriber_may_run(struct command_call *call)
+{
+    const struct session *s = call->session;
+    if (s->subscriber == NULL || s->form == REPLY_RESP3 || call->in_exec ||
+        (call->command->flags & COMMAND_SUBSCRIBED) != 0 || !pubsub_is_subscribed(s))
+        return true;
+    command_refuse_subscriber(call);
+    return false;
+}
+
+bool gate_state_allows(struct command_call *call, unsigned flags)
+{
+    bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
+    const struct session *script = call->clients->script_session;
+    if (script != NULL && script != call->session && (flags & COMMAND_BUSY) == 0) {
+        command_refuse_busy(call);
+        return false;
+    }
+    if (call->replica->joining && (flags & COMMAND_LOADING) == 0)
+        command_refuse_loading(call);
+    else if (writes && command_refuse_unwritable(call))
+        return false;
+    else if (writes && call->clients->mesh->clock_disagrees)
+        command_refuse_over_clock(call);
+    else
+        return true;
+    return false;
+}
+
+/* --- the verdict ----------------------------------------------------------------------------- */
+
+enum gate_verdict gate_check(struct command_call *call)
+{
+    const struct clients *clients = call->clients;
+    if (clients->replies.bytes >= clients->replies_stop_bytes && !call->in_exec) {
+        enum gate_verdict verdict = judge_reply(call);
+        if (verdict != GATE_RUN)
+            return verdict;
+    }
+    if (clients->store_removes && !call->in_exec && waits_for_trim(call))
+        return GATE_WAITS_FOR_TRIM;
+    if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
+        !gate_state_allows(call, call->command->flags))
+        return GATE_REFUSED;
+    if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
+        return GATE_REFUSED;
+    return keys_are_valid(call) && database_is_selected(call) ? GATE_RUN : GATE_REFUSED;
+}
