@@ -11,40 +11,17 @@ import time
 
 import pytest
 
-from kvtest import BINARY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually, free_ports
+from kvtest import BINARY, REPOSITORY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually, free_ports
 from load import Load
 from resp import RedisServer, Resp, encode
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
 
-# The least class that may run a command. All commands that are not here belong to admin. Subcommands
+# The least class that may run each command, as the sample calls have it. Subcommands
 # are written as in the errors of Redis.
-MAY_RUN = {
-    "anybody": "auth hello ping quit reset",
-    "monitor": """acl|help acl|whoami asking client|getname client|help client|id client|info client|list
-        client|no-evict client|reply client|setinfo client|setname cluster command command|count command|docs
-        command|getkeys command|help command|info command|list config|get config|help count dbsize discard echo
-        exec help info lastsave latency|help latency|history latency|latest memory|help multi object|help peers
-        pubsub|help readonly readwrite script|help select slowlog|get slowlog|help slowlog|len time unwatch wait
-        waitaof""",
-    "read": """bitcount bitfield_ro bitpos eval eval_ro evalsha evalsha_ro exists expiretime geodist geohash
-        geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hget hgetall hkeys
-        hlen hmget hrandfield hscan hstrlen hvals keys lcs lindex llen lpos lrange memory|usage mget
-        object|encoding object|freq object|idletime object|refcount pexpiretime psubscribe pttl
-        pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub punsubscribe
-        randomkey scan scard script|exists script|load sdiff sinter sintercard sismember smembers smismember
-        sort_ro srandmember sscan ssubscribe strlen subscribe substr sunion sunsubscribe touch ttl type
-        unsubscribe watch zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember zrange
-        zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
-        zunion""",
-    "write": """append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin
-        client|unblock copy decr decrby del expire expireat function|flush geoadd georadius
-        georadiusbymember geosearchstore getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx
-        incr incrby incrbyfloat linsert lmove lmpop lpop lpush lpushx lrem lset ltrim move mset msetnx
-        persist pexpire pexpireat psetex publish rename renamenx rpop rpoplpush rpush rpushx sadd
-        script|flush script|kill sdiffstore set setbit setex setnx setrange sinterstore smove sort spop
-        spublish srem sunionstore unlink zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin
-        zrangestore zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore""",
-}
+SAMPLES = re.findall(r'ACCESS_(\w+),\s+"([A-Z_]+) ?([A-Z-]*)', (REPOSITORY / "tests/unit/samples.c").read_text())
+WITH_SUBCOMMANDS = {"FUNCTION", *(name for _, name, second in SAMPLES if second == "HELP")}
+EXPECTED = {(f"{name}|{second}" if name in WITH_SUBCOMMANDS and second else name).lower(): who.lower()
+            for who, name, second in SAMPLES}
 NEW_PASSWORD = "another-horse-battery"
 USERS = ["monitor", "read", "write", "admin"]  # each is named like its class
 CLASSES = ["anybody", *USERS]
@@ -144,12 +121,9 @@ def classes_by(answers, calls):
 
 
 def differences(found, expected):
-    return [f"{name}: {found.get(name, 'no such command')} may run it; the table MAY_RUN in this test says "
+    return [f"{name}: {found.get(name, 'no such command')} may run it; tests/unit/samples.c says "
             f"{expected.get(name, 'admin')}" for name in sorted({*found, *expected})
             if found.get(name) != expected.get(name, "admin")]
-
-
-EXPECTED = {name: who for who, names in MAY_RUN.items() for name in names.split()}
 
 
 def test_every_command_runs_for_its_class_and_those_above(node, calls):
@@ -198,7 +172,7 @@ def with_keys(name, arity, first, last, step):
 def test_a_user_with_key_prefixes_is_refused_every_foreign_key(node, commands):
     calls = [list(with_keys(name, *row)) for name, row in commands.items() if row[1] > 0]
     calls += [[[*name.split("|"), "app:x"], [*name.split("|"), "other:x"]]
-              for name in MAY_RUN["read"].split() if re.match(r"(memory|object)\|", name)]
+              for name in EXPECTED if re.match(r"(memory|object)\|(?!help)", name)]
     assert len(calls) > 50
     for permitted, *foreign in calls:
         assert foreign and b"NOPERM" not in replies(node, "app", permitted), permitted

@@ -76,39 +76,6 @@ const char *client_finish(struct pair *p, uint32_t node)
     return pair_replies(p, node);
 }
 
-/* Returns whether the n-th allocation has failed, because there were so many. */
-static bool client_fail_at(const char *before, const char *words, const char *probe,
-                           const char *answer, uint64_t n)
-{
-    struct pair p;
-    char array[256];
-    pair_open(&p, 1);
-    p.nodes[0].peers = 0;
-    pair_start(&p, 0);
-    client_send(&p, before);
-    buffer_reserve(session_output(&p.nodes[0].session), 4096);
-    snprintf(array, sizeof array, "%s\r\n", words); /* inline: client_send itself needs memory */
-    failing_allocator_arm(&p.allocator, n);
-    session_read(&p.nodes[0].session, p.now, bytes_text(array));
-    bool failed = failing_allocator_disarm(&p.allocator);
-    bool refused = strstr(pair_replies(&p, 0), "out of memory") != NULL;
-    if (!p.nodes[0].session.failed) {
-        assert_true(!failed || refused);
-        assert_resp(&p, probe, answer);
-    }
-    pair_close(&p);
-    return failed;
-}
-
-void client_try_without_memory(const char *before, const char *words, const char *probe,
-                               const char *answer)
-{
-    uint64_t n = 1;
-    while (client_fail_at(before, words, probe, answer, n))
-        n++;
-    assert_true(n > 1);
-}
-
 void client_write_both(struct pair *p, const char *first, const char *second)
 {
     pair_cut(p, 0, 1);

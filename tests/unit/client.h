@@ -22,14 +22,6 @@ const char *client_finish(struct pair *p, uint32_t node);
 /* Whether a line is answered with an error of one line that holds `part`. */
 bool client_is_refused(struct pair *p, const char *line, const char *part);
 
-/* Runs a command again and again on a new node, and lets each of its allocations fail once. Then it must either have
- * done nothing, or say that memory was missing.
- *
- * before  has run on the node
- * probe   must get this answer afterwards */
-void client_try_without_memory(const char *before, const char *words, const char *probe,
-                               const char *answer);
-
 /* Writes on two nodes while they have no link, and then lets them meet. */
 void client_write_both(struct pair *p, const char *first, const char *second);
 

@@ -73,23 +73,6 @@ CLIENT_TEST(rmw_reject_refuses_only_what_could_be_lost)
     assert_true(client_is_refused(p, "HINCRBYFLOAT h a 1", "--rmw reject"));
 }
 
-/* --- memory -------------------------------------------------------------------------------- */
-
-CLIENT_TEST(without_memory_a_command_says_so)
-{
-    static const char *const commands[] = {
-        "HSET h c a-value-that-needs-more-memory-than-there-was",
-        "HSET h c 3 d a-value-that-needs-more-memory-than-there-was",
-        "HSET other a 1",
-        "HDEL h a",
-        "HINCRBYFLOAT h a 1e100",
-        "HRANDFIELD h 2",
-        "HSCAN h 0 MATCH a*",
-    };
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        client_try_without_memory("HSET h a 1 b 2", commands[i], "HGET h b", "$1\r\n2");
-}
-
 /* --- some of the fields -------------------------------------------------------------------- */
 
 #define FIELDS 3000u

@@ -46,24 +46,6 @@ CLIENT_TEST(a_refused_reply_removes_nothing)
     assert_resp(p, "LLEN l", ":3");
 }
 
-CLIENT_TEST(without_memory_a_command_says_so)
-{
-    static const char *const commands[] = {
-        "LPUSH l c an-item-that-needs-more-memory-than-there-was",
-        "LPOP l",
-        "LPOP l 2",
-        "LSET l 0 c",
-        "LINSERT l AFTER a c",
-        "LREM l 0 a",
-        "LTRIM l 1 -1",
-        "LMOVE l m LEFT LEFT",
-        "LPOS l b COUNT 0",
-        "BLMOVE l m LEFT LEFT 0",
-    };
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        client_try_without_memory("RPUSH l a b d", commands[i], "LINDEX l -1", "$1\r\nd");
-}
-
 /* Lets the n-th allocation of a command that is to wait fail. Returns false if it needs fewer. */
 static bool fail_to_wait(uint64_t n)
 {

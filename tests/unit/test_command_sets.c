@@ -48,22 +48,6 @@ CLIENT_TEST(a_refused_reply_removes_nothing)
     assert_resp(p, "SCARD s", ":3");
 }
 
-CLIENT_TEST(without_memory_a_command_says_so)
-{
-    static const char *const commands[] = {
-        "SADD s c a-member-that-needs-more-memory-than-there-was",
-        "SMOVE s u a",
-        "SPOP t",
-        "SPOP t 2",
-        "SINTER s t",
-        "SUNION s t",
-        "SUNIONSTORE u s t",
-        "SDIFFSTORE t t u",
-    };
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        client_try_without_memory("SADD s a b", commands[i], "SISMEMBER s b", ":1");
-}
-
 /* --- random members ------------------------------------------------------------------------ */
 
 /* A few of many members are drawn in another way than some of a few. */

@@ -27,15 +27,6 @@ CLIENT_TEST(rmw_reject_refuses_only_what_writes)
     assert_true(client_is_refused(p, "SORT s STORE t", "--rmw reject"));
 }
 
-CLIENT_TEST(without_memory_a_command_says_so)
-{
-    static const char *const commands[] = {"SORT s BY w* GET w*", "SORT s ALPHA",
-                                           "SORT s GET w* GET # STORE t"};
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        client_try_without_memory("SADD s 3 1 2", commands[i], "SORT s",
-                                  "*3\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n3");
-}
-
 PAIR_TEST(2, a_sorted_list_has_the_same_order_on_all_nodes)
 {
     struct pair *p = *state;

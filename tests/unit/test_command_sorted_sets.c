@@ -65,23 +65,6 @@ CLIENT_TEST(rmw_reject_refuses_only_what_could_be_lost)
     assert_true(client_is_refused(p, "GEORADIUS z 1 1 1 m STORE y", "--rmw reject"));
 }
 
-CLIENT_TEST(without_memory_a_command_says_so)
-{
-    static const char *const commands[] = {
-        "ZADD z 1 c 2 a-member-that-needs-more-memory-than-there-was",
-        "ZINCRBY z 1 c",
-        "ZPOPMIN z",
-        "ZREMRANGEBYRANK z 0 0",
-        "ZUNION 2 z y",
-        "ZUNIONSTORE y 1 z",
-        "ZRANGESTORE y z 0 -1",
-        "GEOSEARCH z FROMMEMBER a BYRADIUS 1 m",
-        "GEOSEARCHSTORE y z FROMMEMBER a BYRADIUS 1 m",
-    };
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        client_try_without_memory("ZADD z 1 a 2 b", commands[i], "ZSCORE z b", "$1\r\n2");
-}
-
 /* --- two nodes ----------------------------------------------------------------------------- */
 
 PAIR_TEST(2, two_nodes_merge_a_sorted_set_member_by_member)

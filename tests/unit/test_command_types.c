@@ -22,37 +22,12 @@ static void add(struct pair *p, const char *key, int64_t delta)
 
 #define WRONG_TYPE "-WRONGTYPE Operation against a key holding the wrong kind of value"
 
+/* test_samples.c has the usual forms. */
 CLIENT_TEST(string_commands_refuse_a_hash)
 {
-    static const char *const refused[] = {"GET h",
-                                          "GETEX h",
-                                          "GETEX h EX 10",
-                                          "GETEX h EX 0",
-                                          "GETDEL h",
-                                          "GETSET h v",
-                                          "GETRANGE h 0 1",
-                                          "SUBSTR h 0 1",
-                                          "STRLEN h",
-                                          "SET h v GET",
-                                          "SET h v NX GET",
-                                          "INCR h",
-                                          "DECR h",
-                                          "INCRBY h 2",
-                                          "DECRBY h 2",
-                                          "INCRBYFLOAT h x",
-                                          "APPEND h v",
-                                          "SETRANGE h 1 v",
-                                          "SETRANGE h 1 ~",
-                                          "GETBIT h 1",
-                                          "SETBIT h 1 1",
-                                          "BITCOUNT h",
-                                          "BITCOUNT h x",
-                                          "BITPOS h 1",
-                                          "BITOP OR k h",
-                                          "BITOP AND h s h",
-                                          "BITFIELD h SET u8 0 1",
-                                          "BITFIELD h GET u8 0",
-                                          "BITFIELD_RO h GET u8 0"};
+    static const char *const refused[] = {"GETEX h",         "GETEX h EX 0",       "SET h v NX GET",
+                                          "INCRBYFLOAT h x", "SETRANGE h 1 ~",     "BITCOUNT h x",
+                                          "BITOP AND h s h", "BITFIELD h GET u8 0"};
     struct pair *p = *state;
     pair_start(p, 0);
     put_field(p, "h", "f", "v");

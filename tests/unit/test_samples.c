@@ -1,0 +1,240 @@
+/* The checks that every command needs, on the calls of samples.c. Each call gets a new node. */
+#include "samples.h"
+
+#include "kv/client/keys.h"
+
+#define WORDS_MAX 16u
+#define REPLY_MAX 256u
+#define NO_KEY    "-NOPERM this user has no permissions to access one of the keys"
+
+/* A script allocates thousands of times; test_script.c goes on from here. */
+#define FAILURES_MAX 40u
+
+static size_t split(const struct sample *s, struct bytes words[WORDS_MAX])
+{
+    size_t count = 0;
+    for (const char *at = s->call; *at != 0; at += *at == ' ') {
+        assert_true(count < WORDS_MAX);
+        words[count] = bytes_of(at, strcspn(at, " "));
+        at += words[count++].size;
+    }
+    return count;
+}
+
+static bool is_key(struct bytes word)
+{
+    return word.size > 2 && memcmp(word.data, "k:", 2) == 0;
+}
+
+/* Sends the sample with another word in place of `word`, which points into its call. */
+static const char *send_with(struct pair *p, const struct sample *s, struct bytes word,
+                             const char *other)
+{
+    static char call[RECORD_KEY_BYTES_MAX + 256];
+    const char *at = (const char *)word.data;
+    snprintf(call, sizeof call, "%.*s%s%s", (int)(at - s->call), s->call, other, at + word.size);
+    return client_send(p, call);
+}
+
+static void expect(bool holds, const struct sample *s, const char *reply)
+{
+    if (!holds)
+        fail_msg("%s: %.200s", s->call, reply);
+}
+
+static uint64_t last_write(const struct pair *p)
+{
+    return p->nodes[0].node->replica.last_write;
+}
+
+/* Opens a node whose client is a user of this class, with these key prefixes. */
+static void open_as(struct pair *p, const char *class, const char *prefixes)
+{
+    char line[128], error[ACCESS_ERROR_BYTES];
+    struct users users;
+    samples_open(p);
+    snprintf(line, sizeof line, "bob %s %s %s\n", class, CLIENT_DIGEST, prefixes);
+    assert_true(users_read(&users, &p->allocator.allocator, &(struct passwords){0},
+                           bytes_text(line), error));
+    access_replace(&p->nodes[0].node->clients, &users);
+    p->nodes[0].session.user = users_find(&p->nodes[0].node->clients.users, bytes_text("bob"));
+}
+
+TEST(sample_calls_exist_for_every_command_and_subcommand)
+{
+    struct pair p;
+    bool seen[COMMAND_COUNT_MAX] = {false};
+    samples_open(&p);
+    const struct command_index *index = &p.nodes[0].node->clients.commands;
+    for_each_sample (s)
+        seen[sample_row(&p, s) - index->rows] = true;
+    for (size_t i = 0; i < index->row_count; i++) {
+        const struct command *c = &index->rows[i];
+        char name[COMMAND_FULL_NAME_BYTES];
+        if (c->name != NULL && c->subcommands == NULL && !seen[i])
+            fail_msg("samples.c has no call of %s", command_name(c, name));
+    }
+    pair_close(&p);
+}
+
+TEST(sample_calls_succeed_and_write_as_their_rows_say)
+{
+    for_each_sample (s) {
+        struct pair p;
+        samples_open(&p);
+        uint64_t before = last_write(&p);
+        const char *reply = pair_command(&p, 0, s->call);
+        expect((reply[0] == '-') == ((s->flags & SAMPLE_FAILS) != 0), s, reply);
+        expect((last_write(&p) != before) == sample_writes(&p, s), s, "writes, or does not");
+        pair_close(&p);
+    }
+}
+
+TEST(sample_calls_that_write_wait_for_peers)
+{
+    for_each_sample (s) {
+        struct pair p;
+        samples_open(&p);
+        p.nodes[0].node->replica.config.min_acks = 1;
+        p.nodes[0].node->replica.config.ack_timeout_ms = 2 * PAIR_STEP_MS;
+        if (sample_writes(&p, s)) {
+            expect(pair_command(&p, 0, s->call)[0] == 0, s, "does not wait");
+            pair_run(&p, 4 * PAIR_STEP_MS);
+            expect(strstr(pair_replies(&p, 0), "0 of 1 peers confirmed") != NULL, s, "no timeout");
+        }
+        pair_close(&p);
+    }
+}
+
+TEST(sample_calls_run_for_their_class_and_those_above)
+{
+    static const char *const names[] = {"monitor", "monitor", "read", "write", "admin"};
+    static const enum access_class classes[] = {ACCESS_ANYBODY, ACCESS_MONITOR, ACCESS_READ,
+                                                ACCESS_WRITE, ACCESS_ADMIN};
+    for_each_sample (s) {
+        bool may = false;
+        for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++) {
+            struct pair p;
+            open_as(&p, names[i], "");
+            if (classes[i] == ACCESS_ANYBODY)
+                p.nodes[0].session.user = NULL;
+            may = may || classes[i] == s->needs;
+            const char *reply = pair_command(&p, 0, s->call);
+            bool refused =
+                strncmp(reply, "-NOPERM", 7) == 0 || strstr(reply, "NOAUTH Auth") != NULL;
+            expect(refused != may || strstr(reply, "-NOAUTH HELLO") != NULL, s, names[i]);
+            pair_close(&p);
+        }
+    }
+}
+
+TEST(sample_calls_have_the_keys_that_their_rows_list)
+{
+    struct pair p;
+    samples_open(&p);
+    for_each_sample (s) {
+        struct bytes words[WORDS_MAX];
+        bool listed[WORDS_MAX] = {false};
+        size_t count = split(s, words);
+        struct keys keys =
+            keys_of(command_find(&p.nodes[0].node->clients.commands, words[0]), words, count);
+        for (size_t at; (at = keys_next(&keys)) != 0;)
+            listed[at] = true;
+        for (size_t i = 0; i < count; i++)
+            expect(listed[i] == is_key(words[i]), s, "other keys are listed");
+    }
+    pair_close(&p);
+}
+
+TEST(sample_calls_refuse_a_foreign_key_and_one_that_is_too_long)
+{
+    static char long_key[RECORD_KEY_BYTES_MAX + 2] = "k:";
+    struct pair p;
+    memset(long_key + 2, 'x', RECORD_KEY_BYTES_MAX - 1);
+    open_as(&p, "admin", "k:");
+    for_each_sample (s) {
+        struct bytes words[WORDS_MAX];
+        for (size_t i = split(s, words); i-- > 0;) {
+            if (!is_key(words[i]))
+                continue;
+            const char *reply = send_with(&p, s, words[i], "foreign");
+            expect(strncmp(reply, NO_KEY, strlen(NO_KEY)) == 0, s, reply);
+            reply = send_with(&p, s, words[i], long_key);
+            expect(strcmp(reply, "-ERR key of 65536 bytes; a key takes at most 65535") == 0, s,
+                   reply);
+        }
+    }
+    pair_close(&p);
+}
+
+TEST(sample_calls_refuse_a_key_of_another_type)
+{
+    struct pair p;
+    samples_open(&p);
+    uint64_t before = last_write(&p);
+    for_each_sample (s) {
+        struct bytes words[WORDS_MAX];
+        for (size_t i = split(s, words); i-- > 0 && (s->flags & SAMPLE_ANY_TYPE) == 0;) {
+            if (!is_key(words[i]) || words[i].size > strlen("k:h"))
+                continue; /* k:new stands for any key that is overwritten */
+            const char *reply = send_with(&p, s, words[i], words[i].data[2] == 'h' ? "k:n" : "k:h");
+            expect(strncmp(reply, "-WRONGTYPE", 10) == 0 ||
+                       strstr(reply, "must contain string") != NULL,
+                   s, reply);
+            expect(last_write(&p) == before, s, "has written");
+        }
+    }
+    pair_close(&p);
+}
+
+/* --- failed allocations ------------------------------------------------------------------------ */
+
+static const char *const PROBES[] = {"GET k:n", "HGET k:h c", "SISMEMBER k:s 3", "LINDEX k:l -1",
+                                     "ZSCORE k:z c"};
+#define PROBE_COUNT (sizeof PROBES / sizeof PROBES[0])
+
+struct outcome {
+    bool failed; /* an allocation */
+    bool told; /* the reply says so, or the connection ends */
+    char probes[PROBE_COUNT][REPLY_MAX];
+};
+
+/* Runs a call, and lets its n-th allocation fail; 0 = none. */
+static struct outcome run_failing(const char *call, uint64_t n)
+{
+    struct outcome o;
+    struct pair p;
+    char line[REPLY_MAX];
+    samples_open(&p);
+    struct session *session = &p.nodes[0].session;
+    snprintf(line, sizeof line, "%s\r\n", call);
+    buffer_reserve(session_output(session), 4096);
+    failing_allocator_arm(&p.allocator, n);
+    session_read(session, p.now, bytes_text(line));
+    o.failed = failing_allocator_disarm(&p.allocator);
+    const char *reply = pair_replies(&p, 0);
+    o.told = session->failed || (strstr(reply, "-ERR") != NULL && strstr(reply, "memory") != NULL);
+    session_close(session);
+    session_init(session, &p.nodes[0].node->clients);
+    for (size_t i = 0; i < PROBE_COUNT; i++)
+        snprintf(o.probes[i], REPLY_MAX, "%s", pair_command(&p, 0, PROBES[i]));
+    pair_close(&p);
+    return o;
+}
+
+/* No call leaks memory. It reports the failure, and leaves no value that is neither the old nor the new one. */
+TEST(sample_calls_report_a_failed_allocation)
+{
+    unit_skip_in_valgrind();
+    struct outcome before = run_failing("PING", 0);
+    for_each_sample (s) {
+        struct outcome after = run_failing(s->call, 0), o;
+        for (uint64_t n = 1; n <= FAILURES_MAX && (o = run_failing(s->call, n)).failed; n++) {
+            expect(o.told, s, "does not report the failure");
+            for (size_t i = 0; i < PROBE_COUNT; i++)
+                expect(strcmp(o.probes[i], after.probes[i]) == 0 ||
+                           strcmp(o.probes[i], before.probes[i]) == 0,
+                       s, PROBES[i]);
+        }
+    }
+}
