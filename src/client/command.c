@@ -66,6 +66,8 @@ static void command_add(struct command_index *index, const struct command *c)
     while (index->slots[slot] != NULL)
         slot = (slot + 1) % COMMAND_SLOTS;
     index->slots[slot] = index->sorted[index->count++] = row;
+    row->one_key =
+        c->keys[0].search == KEYS_FIXED && c->keys[0].last == 1 && c->keys[1].search == KEYS_NONE;
     if (c->subcommands == NULL)
         return;
     row->subcommands = row + 1;

@@ -100,7 +100,7 @@ static bool is_well_formed(struct command_call *call)
 }
 
 /* Checks the size of a key, and that all members can store it. */
-static bool key_is_valid(struct command_call *call, struct bytes key)
+static inline bool key_is_valid(struct command_call *call, struct bytes key)
 {
     if (key.size == 0 && (call->command->flags & COMMAND_WRITE) != 0)
         return !command_refuse_unstorable(call, record_format(&(struct record){.key = key}));
@@ -113,6 +113,8 @@ static bool key_is_valid(struct command_call *call, struct bytes key)
 
 static bool keys_are_valid(struct command_call *call)
 {
+    if (call->command->one_key)
+        return key_is_valid(call, call->words[1]);
     struct keys keys = keys_of_call(call);
     for (size_t at; (at = keys_next(&keys)) != 0;) {
         if (!key_is_valid(call, call->words[at]))
@@ -146,7 +148,7 @@ static bool subscriber_may_run(struct command_call *call)
     return false;
 }
 
-bool gate_state_allows(struct command_call *call, unsigned flags)
+static inline bool state_allows(struct command_call *call, unsigned flags)
 {
     bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
     const struct session *script = call->clients->script_session;
@@ -165,6 +167,11 @@ bool gate_state_allows(struct command_call *call, unsigned flags)
     return false;
 }
 
+bool gate_state_allows(struct command_call *call, unsigned flags)
+{
+    return state_allows(call, flags);
+}
+
 /* --- the verdict ----------------------------------------------------------------------------- */
 
 enum gate_verdict gate_check(struct command_call *call)
@@ -178,7 +185,7 @@ enum gate_verdict gate_check(struct command_call *call)
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))
         return GATE_WAITS_FOR_TRIM;
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
-        !gate_state_allows(call, call->command->flags))
+        !state_allows(call, call->command->flags))
         return GATE_REFUSED;
     if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
         return GATE_REFUSED;

@@ -226,37 +226,58 @@ static void read_batch(struct session *s, struct bytes input, struct batch *b)
     }
 }
 
+/* Keys to prefetch together. */
+struct prefetch {
+    struct bytes keys[STORE_PREFETCH_MAX], parts[STORE_PREFETCH_MAX];
+    size_t count;
+    bool has_parts; /* the store has any */
+};
+
+/* Adds the key at words[at]. The next word is often the name of one of its parts. */
+static inline void prefetch_add(struct prefetch *p, const struct bytes *words, size_t count,
+                                size_t at)
+{
+    if (p->count == STORE_PREFETCH_MAX)
+        return;
+    if (p->has_parts)
+        p->parts[p->count] = words[at + 1 < count ? at + 1 : at];
+    p->keys[p->count++] = words[at];
+}
+
 /* Finds the commands of the batch, and prefetches their keys. */
 static void look_up(struct session *s, struct batch *b)
 {
-    struct bytes keys[STORE_PREFETCH_MAX], parts[STORE_PREFETCH_MAX];
-    const struct bytes *words = resp_words(b->reader);
     struct bytes name = bytes_of(NULL, 0);
     const struct command *found = NULL;
     const struct store *store = s->clients->replica->store;
-    bool has_parts = store_part_count(store) > 0;
-    size_t key_count = 0;
+    const struct bytes *all = resp_words(b->reader);
+    struct prefetch ahead;
+    ahead.count = 0;
+    ahead.has_parts = store_part_count(store) > 0;
     for (size_t i = 0; i < b->count; i++) {
         struct parsed *p = &b->commands[i];
         if (p->count == 0)
             continue;
+        const struct bytes *words = all + p->first;
         /* Pipelines often repeat the same command. */
-        if (!bytes_equal(name, words[p->first])) {
-            name = words[p->first];
+        if (!bytes_equal(name, words[0])) {
+            name = words[0];
             found = command_find(&s->clients->commands, name);
         }
         p->command = found;
-        if (found == NULL)
+        if (found == NULL || p->count == 1)
             continue;
-        struct keys walk = keys_of(found, words + p->first, p->count);
-        for (size_t k; key_count < STORE_PREFETCH_MAX && (k = keys_next(&walk)) != 0;) {
-            if (has_parts) /* the next word is often the name of one */
-                parts[key_count] = words[p->first + (k + 1 < p->count ? k + 1 : k)];
-            keys[key_count++] = words[p->first + k];
+        if (found->one_key) {
+            prefetch_add(&ahead, words, p->count, 1);
+            continue;
         }
+        struct keys keys = keys_of(found, words, p->count);
+        for (size_t at; ahead.count < STORE_PREFETCH_MAX && (at = keys_next(&keys)) != 0;)
+            prefetch_add(&ahead, words, p->count, at);
     }
-    if (key_count > 1)
-        store_prefetch(store, s->database, keys, has_parts ? parts : NULL, key_count);
+    if (ahead.count > 1)
+        store_prefetch(store, s->database, ahead.keys, ahead.has_parts ? ahead.parts : NULL,
+                       ahead.count);
 }
 
 bool session_array_key(struct session *s, struct bytes input, struct bytes *key)

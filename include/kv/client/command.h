@@ -110,7 +110,10 @@ struct command {
      * names them: "+@dangerous -loading". */
     const char *info;
     void (*refuse_arity)(struct command_call *call); /* replies to a wrong number of words */
-    const struct command *parent; /* of a subcommand; set by the index */
+    /* The index sets the fields below. */
+    const struct command *parent; /* of a subcommand */
+    bool
+        one_key; /* words[1] is its only key, as with most commands: hot paths then skip the walk of keys.h */
 };
 
 #define COMMAND_NAME_BYTES_MAX 20u
