@@ -111,6 +111,7 @@ def calls(node, commands):
             if name != "command":  # the only one that may stand alone
                 found.pop(name, None)
     found["auth"] = [["auth", "more", "words", "than", "allowed"]]  # a wrong password would take a second
+    found["shutdown"] = [["shutdown", "x"]]  # the node must go on
     return found
 
 
