@@ -21,13 +21,14 @@
  *  17 the same seed gives the same run
  *  18 after a crash, the disk has all durable data, and intact files do not count as damaged
  *  19 a node that has started answers clients only once it has the data of all peers that it could reach
- *  20 a subscriber gets each message once, in the order in which it was published
+ *  20 a subscriber gets each message once, in the order in which it was published, and after the writes before it
  *  21 a change of the expiry never undoes a SET or DEL: the value from before it does not come back
  *  22 no increment and no field is lost
  *  23 no part of a key comes back after it was deleted
  *  24 loading a node's own disk gives the data that the node has
  *  25 no vector is ahead of all clocks
- *  26 a key expires if every writer has set an expiry; a new key has no old expiry; a replaced list is no mix */
+ *  26 a key expires if every writer has set an expiry; a new key has no old expiry; a replaced list is no mix
+ *  27 no node, disk or backup has half of a request, unless the node catches up by a delta */
 #ifndef CHECKER_H
 #define CHECKER_H
 

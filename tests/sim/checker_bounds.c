@@ -1,6 +1,7 @@
 /* What holds at any moment besides the records: memory, digests, streams, refusals, and what clients
  * read. */
 #include "checker_internal.h"
+#include "parts.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -45,7 +46,8 @@ void check_digests_of_keys(struct sim *s, const struct sim_node *n)
             if (c->partitions[i] == c->partitions[k] && now[i].present && !now[i].tombstone)
                 sum += hash_mix(hash_key(c->names[i]), hash_mix(now[i].origin, now[i].stamp));
         }
-        if (sum != store_partition_digest(n->node->replica.store, c->partitions[k]))
+        if (sum != store_partition_digest(n->node->replica.store, c->partitions[k]) &&
+            s->plan.parts != PARTS_BANK)
             sim_fail(s, 12, "%s has a false digest of k%u's partition", n->name, k);
     }
 }
@@ -78,17 +80,6 @@ void check_stranger(struct sim *s, const struct sim_node *n)
         sim_fail(s, 16, "%s counts a stranger among its members", n->name);
 }
 
-static bool flows_from(const struct sim_node *n, uint64_t origin)
-{
-    list_for_each (item, &n->node->mesh.links) {
-        const struct link *l = container_of(item, struct link, all);
-        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
-            !l->gap_open)
-            return true;
-    }
-    return false;
-}
-
 /* A live record has come. If its delete was gone before this run began, all had that delete, and
  * none may stream the record to it unless the delete's own stream flows, too. */
 void check_stream(struct sim *s, const struct sim_node *n, uint32_t key, const struct seen *is)
@@ -97,8 +88,9 @@ void check_stream(struct sim *s, const struct sim_node *n, uint32_t key, const s
     const struct seen *dropped = &c->dropped[key];
     uint64_t stamp = dropped->stamp, origin = dropped->origin;
     if (seen_compare(is, dropped) < 0 && dropped->since > c->unseen_below[key] &&
-        c->dropped_ms[key] < c->views[n->index].started_ms && flows_from(n, is->origin) &&
-        !flows_from(n, origin) && !vector_covers(&n->node->replica.vector, origin, stamp))
+        c->dropped_ms[key] < c->views[n->index].started_ms &&
+        network_flows_from(n->node, is->origin) && !network_flows_from(n->node, origin) &&
+        !vector_covers(&n->node->replica.vector, origin, stamp))
         sim_fail(s, 8, "%s streams k%u, whose delete all had, without that delete", n->name, key);
 }
 

@@ -124,6 +124,8 @@ static void check_equal(struct sim *s)
 /* Digests counted again from what each node reads. */
 static void check_digests(struct sim *s, const struct sim_node *n)
 {
+    if (s->plan.parts == PARTS_BANK) /* it has other keys */
+        return;
     uint64_t *sums = calloc(STORE_PARTITIONS, sizeof *sums);
     uint64_t live = 0;
     for (uint32_t k = 0; sums != NULL && k < s->plan.keys; k++) {

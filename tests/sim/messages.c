@@ -2,14 +2,14 @@
 #include "sim.h"
 
 #include "checker.h"
+#include "parts.h"
 
 #include <stdlib.h>
 
-/* Only some seeds have messages, none of them in the file of regressions. So those stories stay as they
- * were. */
 static bool has_messages(const struct sim *s, const struct sim_node *n)
 {
-    return (s->plan.seed % 16 == 6 || s->plan.seed % 16 == 8) && !n->stranger;
+    return (s->plan.seed % 16 == 6 || s->plan.seed % 16 == 8 || s->plan.parts == PARTS_BANK) &&
+           !n->stranger;
 }
 
 static void listen_to_news(struct sim *s, struct sim_node *n)
@@ -38,11 +38,12 @@ void messages_close(struct sim_node *n)
 
 void messages_publish(struct sim *s, struct sim_node *n)
 {
-    char line[64];
+    char line[96];
     if (n->node == NULL || !n->talks)
         return;
-    snprintf(line, sizeof line, "PUBLISH news %u %llu\n", (unsigned)n->index,
-             (unsigned long long)++n->published);
+    snprintf(line, sizeof line, "PUBLISH news %u %llu %llu %llu\n", (unsigned)n->index,
+             (unsigned long long)++n->published, (unsigned long long)n->node->replica.origin,
+             (unsigned long long)n->node->replica.last_write);
     session_read(&n->speaker, sim_now(s, n), bytes_text(line));
     buffer_consume(session_output(&n->speaker), buffer_size(session_output(&n->speaker)));
     if (session_finished(&n->speaker)) { /* out of memory */
@@ -51,12 +52,16 @@ void messages_publish(struct sim *s, struct sim_node *n)
     }
 }
 
-/* A line with a publisher and its number. Those of each publisher only grow. */
+/* A line with a publisher, its number, and its last write. The numbers of each publisher only grow. */
 static void hear(struct sim *s, struct sim_node *n, const char *text)
 {
     char *end;
     unsigned long from = strtoul(text, &end, 10);
-    unsigned long long number = strtoull(end, NULL, 10);
+    unsigned long long number = strtoull(end, &end, 10);
+    uint64_t origin = strtoull(end, &end, 10), written = strtoull(end, NULL, 10);
+    if (network_flows_from(n->node, origin) &&
+        vector_get(&n->node->replica.vector, origin) < written)
+        sim_fail(s, 20, "%s got a message of node%lu before an earlier write", n->name, from + 1);
     if (from >= SIM_NODES_MAX || number <= n->heard[from])
         sim_fail(s, 20, "%s got message %llu of node%lu after message %llu", n->name, number,
                  from + 1, from < SIM_NODES_MAX ? (unsigned long long)n->heard[from] : 0);

@@ -334,3 +334,14 @@ void network_heal(struct sim *s)
             s->delay_ms[i][k] = 3;
     }
 }
+
+bool network_flows_from(const struct node *node, uint64_t origin)
+{
+    list_for_each (item, &node->mesh.links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
+            !l->gap_open)
+            return true;
+    }
+    return false;
+}

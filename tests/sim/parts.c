@@ -20,7 +20,9 @@
 
 uint32_t parts_drawn(uint64_t seed)
 {
-    return seed < PARTS_FROM ? PARTS_NONE : (uint32_t)(hash_mix(seed, 10) % PARTS_KINDS);
+    if (seed < PARTS_FROM)
+        return PARTS_NONE;
+    return hash_mix(seed, 11) % 8 == 0 ? PARTS_BANK : (uint32_t)(hash_mix(seed, 10) % PARTS_BANK);
 }
 
 /* Where members are forgotten, disks harmed or clocks wrong, the rules make exceptions. */
@@ -43,6 +45,9 @@ bool parts_have_wrong_clocks(const struct sim *s)
 
 void parts_plan(struct sim_plan *plan)
 {
+    /* As in Redis, a transaction goes on if one of its commands fails. */
+    if (plan->parts == PARTS_BANK)
+        plan->faults &= ~(EXCUSES | 1u << FAULT_ALLOCATION | 1u << FAULT_MEMORY);
     if (plan->story >= STORY_SHARE ||
         (plan->parts != PARTS_NONE && hash_mix(plan->seed, 8) % 2 != 0))
         plan->faults &= ~EXCUSES;
@@ -50,7 +55,7 @@ void parts_plan(struct sim_plan *plan)
 
 void parts_open(struct sim *s, struct sim_node *n)
 {
-    n->counts = s->plan.parts != PARTS_NONE && !n->stranger;
+    n->counts = s->plan.parts != PARTS_NONE && s->plan.parts != PARTS_BANK && !n->stranger;
     n->noted = backlog_end(&n->node->replica.backlog);
     if (n->counts && s->parts == NULL)
         s->parts = calloc(1, sizeof *s->parts);
@@ -265,7 +270,7 @@ void parts_turn(struct sim *s, struct sim_node *n)
     if (n->node == NULL)
         return;
     note_own_writes(s, n);
-    if (store_is_trimming(n->node->replica.store))
+    if (n->counts && store_is_trimming(n->node->replica.store))
         read_by_name(s, n);
 }
 

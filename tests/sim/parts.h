@@ -9,6 +9,7 @@ enum parts_kinds {
     PARTS_HASHES, /* and counters */
     PARTS_SETS, /* sorted sets and lists */
     PARTS_APPLICATIONS, /* parts_applications.c */
+    PARTS_BANK, /* bank.h, instead of all other requests */
     PARTS_KINDS
 };
 

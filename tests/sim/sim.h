@@ -161,6 +161,19 @@ struct sim_clock {
     uint64_t frozen_ms; /* wall time at which it stands; 0 = it runs */
 };
 
+/* What the checker knows of a node's bank: bank_audit.c. */
+struct sim_bank {
+    bool in_delta; /* one has begun, and none has been completed since */
+    bool mixed, disk_mixed;
+    uint64_t deltas; /* completed so far */
+    uint64_t digest; /* of the store at the last check */
+    uint64_t whole_position; /* of the journal, since which the node has not been mixed; 0 = none */
+    uint64_t clock_us; /* that scripts read */
+    bool backs_up;
+    struct dump dump;
+    struct buffer backup;
+};
+
 struct sim_node {
     struct node *node; /* NULL while it is down */
     struct node_config config;
@@ -177,6 +190,7 @@ struct sim_node {
     uint64_t failing_until_ms; /* allocations fail now and then */
     struct sim_clock clock;
     struct sim_disk disk;
+    struct sim_bank bank;
     struct sim_client clients[SIM_CLIENTS_MAX];
     struct sim_client lazy; /* sends, and does not read what is answered */
     bool talks; /* has the next two clients: messages.c */
@@ -290,6 +304,8 @@ void network_drop_node(struct sim *s, struct sim_node *n);
 void network_reset(struct sim *s, uint32_t a, uint32_t b);
 void network_half_open(struct sim *s, uint32_t a, uint32_t b);
 void network_heal(struct sim *s);
+/* True if the node gets the stream of this run, and no gap is open before it. */
+bool network_flows_from(const struct node *node, uint64_t origin);
 /* What one node sends on the connections it has dialled, or with `back` what is answered there,
  * stands still from now on, or goes on. */
 void network_stand(struct sim *s, uint32_t dialer, uint32_t acceptor, bool back, bool stands);

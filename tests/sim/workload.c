@@ -1,6 +1,7 @@
 /* The clients: each sends a command, waits for its reply, thinks, and sends the next. */
 #include "sim.h"
 
+#include "bank.h"
 #include "checker.h"
 #include "parts.h"
 #include "stories.h"
@@ -33,12 +34,14 @@ void workload_open(struct sim *s, struct sim_node *n)
     }
     messages_open(s, n);
     parts_open(s, n);
+    bank_open(s, n);
 }
 
 void workload_close(struct sim_node *n)
 {
     messages_close(n);
     parts_close(n);
+    bank_close(n);
     for (uint32_t i = 0; i < SIM_CLIENTS_MAX; i++) {
         if (n->clients[i].open)
             session_close(&n->clients[i].session);
@@ -209,6 +212,12 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     c->value_bytes = 0;
     bool reads = random_below(&s->work, 100) >= s->plan.write_percent;
     messages_publish(s, n);
+    if (s->plan.parts == PARTS_BANK) {
+        bank_step(s, n);
+        messages_publish(s, n);
+        c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);
+        return;
+    }
     parts_step(s, n);
     if (reads)
         size = (size_t)sprintf(line, "GET %s", key);

@@ -1,6 +1,7 @@
 /* The world: nodes and their clocks, and what happens next. */
 #include "sim.h"
 
+#include "bank.h"
 #include "checker.h"
 #include "parts.h"
 
@@ -186,6 +187,7 @@ void sim_turn(struct sim *s, struct sim_node *n)
         n->tick_ms = s->now_ms + 1;
     tell_notices(s, n);
     checker_look(s, n);
+    bank_audit(s, n);
 }
 
 /* --- what happens next --------------------------------------------------------------------- */
