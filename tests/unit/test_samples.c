@@ -238,3 +238,29 @@ TEST(sample_calls_report_a_failed_allocation)
         }
     }
 }
+
+/* The journal and the links keep together what the backlog has as one request. Nothing may follow in a later turn. */
+TEST(sample_calls_are_whole_or_absent)
+{
+    for_each_sample (s) {
+        struct pair p;
+        struct buffer records;
+        samples_open(&p);
+        struct replica *r = &p.nodes[0].node->replica;
+        struct backlog_reader reader = backlog_end(&r->backlog);
+        uint64_t before = r->last_write;
+        r->has_peers = true;
+        if (sample_writes(&p, s))
+            pair_command(&p, 0, s->call);
+        uint64_t written = r->last_write;
+        pair_settle(&p);
+        expect(r->last_write == written, s, "writes in a later turn");
+        expect(written == before || p.nodes[0].session.last_write == written, s,
+               "does not wait for its last write");
+        buffer_init(&records, &p.allocator.allocator);
+        expect(backlog_read(&r->backlog, &reader, UINT64_MAX, 1, &records) == BACKLOG_ALL_READ, s,
+               "is several requests");
+        buffer_close(&records);
+        pair_close(&p);
+    }
+}

@@ -1,4 +1,4 @@
-/* Commands that change a number or a part of a value. They keep the key's expiry. */
+/* Commands that change a number. They keep the key's expiry. */
 #include "../shared/internal.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
@@ -87,47 +87,6 @@ static void increment_by_float(struct command_call *call)
         reply_value(call->reply, value);
 }
 
-/* --- parts of values ----------------------------------------------------------------------- */
-
-/* Writes the old value with `part` at `offset`. Fills a gap with zeros. Replies with the size. */
-static void write_part(struct command_call *call, const struct record *old, uint64_t offset,
-                       struct bytes part)
-{
-    struct buffer value;
-    uint64_t end = offset + part.size, size = end > old->value.size ? end : old->value.size;
-    if (command_copy_to_change(call, old, size, &value)) {
-        if (part.size > 0)
-            memcpy(value.data + offset, part.data, part.size);
-        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old->expires_ms))
-            reply_number(call->reply, (int64_t)size);
-    }
-    buffer_close(&value);
-}
-
-static void append(struct command_call *call)
-{
-    struct record old;
-    if (command_look_old(call, &old))
-        write_part(call, &old, old.value.size, call->words[2]);
-}
-
-static void set_range(struct command_call *call)
-{
-    struct record old;
-    int64_t offset;
-    struct bytes part = call->words[3];
-    if (!command_integer(call, 2, &offset))
-        return;
-    if (offset < 0)
-        reply_error(call->reply, "offset is out of range");
-    else if (!command_look_old(call, &old))
-        return;
-    else if (part.size == 0)
-        reply_number(call->reply, (int64_t)old.value.size);
-    else
-        write_part(call, &old, (uint64_t)offset, part);
-}
-
 const struct command commands_numbers[] = {
     {"INCR", increment, "string", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW access update")},
      .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key",
@@ -144,11 +103,5 @@ const struct command commands_numbers[] = {
     {"INCRBYFLOAT", increment_by_float, "string", ACCESS_WRITE, .arity = 3,
      .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
      .usage = "key number", .summary = "add to a number; answers the sum"},
-    {"APPEND", append, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RW insert")},
-     .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
-     .summary = "add to the end of a value; answers its new size"},
-    {"SETRANGE", set_range, "string", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
-     .flags = WRITE | READS_FIRST | GROWS, .rest_index = 3, .usage = "key offset value",
-     .summary = "overwrite a part of a value; answers its new size"},
     {0},
 };

@@ -320,6 +320,47 @@ static void set_many_new(struct command_call *call)
         reply_number(call->reply, 1);
 }
 
+/* --- parts of values ----------------------------------------------------------------------- */
+
+/* Writes the old value with `part` at `offset`. Fills a gap with zeros. Replies with the size. */
+static void write_part(struct command_call *call, const struct record *old, uint64_t offset,
+                       struct bytes part)
+{
+    struct buffer value;
+    uint64_t end = offset + part.size, size = end > old->value.size ? end : old->value.size;
+    if (command_copy_to_change(call, old, size, &value)) {
+        if (part.size > 0)
+            memcpy(value.data + offset, part.data, part.size);
+        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old->expires_ms))
+            reply_number(call->reply, (int64_t)size);
+    }
+    buffer_close(&value);
+}
+
+static void append(struct command_call *call)
+{
+    struct record old;
+    if (command_look_old(call, &old))
+        write_part(call, &old, old.value.size, call->words[2]);
+}
+
+static void set_range(struct command_call *call)
+{
+    struct record old;
+    int64_t offset;
+    struct bytes part = call->words[3];
+    if (!command_integer(call, 2, &offset))
+        return;
+    if (offset < 0)
+        reply_error(call->reply, "offset is out of range");
+    else if (!command_look_old(call, &old))
+        return;
+    else if (part.size == 0)
+        reply_number(call->reply, (int64_t)old.value.size);
+    else
+        write_part(call, &old, (uint64_t)offset, part);
+}
+
 const struct command commands_strings[] = {
     {"GET", strings_get, "string", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
      .flags = READONLY | FAST, .usage = "key", .summary = "the key's value, or NOT_FOUND"},
@@ -362,5 +403,11 @@ const struct command commands_strings[] = {
      .keys = {KEYS(1, -1, 2, "OW insert")}, .flags = WRITE | READS_FIRST | GROWS,
      .usage = "key value [key value ...]",
      .summary = "store several values if there is none of the keys; 1, or 0"},
+    {"APPEND", append, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
+     .summary = "add to the end of a value; answers its new size"},
+    {"SETRANGE", set_range, "string", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | GROWS, .rest_index = 3, .usage = "key offset value",
+     .summary = "overwrite a part of a value; answers its new size"},
     {0},
 };
