@@ -75,3 +75,21 @@ def test_a_list_that_two_nodes_fill_at_once_has_its_items_once(pair):
             node("MULTI", "DEL menu", "RPUSH menu a b c", "EXPIRE menu 1000", "EXEC")
     assert pair.both("LRANGE menu 0 -1") == [b"a", b"b", b"c"]
     assert pair.both("PEXPIRETIME menu") > 0
+
+
+@pytest.mark.parametrize("begin", ["SET k 10", "SET k 10 EX 500"])
+@pytest.mark.parametrize("newer", ["counter", "string"])
+def test_the_newer_expiry_counts_for_a_whole_counter_that_one_node_knows_as_a_string(pair, begin, newer):
+    pair.a(begin)
+    with pair.held():
+        if newer == "string":
+            pair.a("INCR k", "EXPIRE k 500")
+        pair.b("PEXPIRE k 50", "SET probe 1 PX 50")
+        if newer == "counter":
+            pair.a("INCR k", "EXPIRE k 500")
+    eventually(lambda: all(node.number("keys") == 1 + (newer == "counter") for node in pair.nodes), 15, "it is swept")
+    wanted = b"11" if newer == "counter" else None
+    assert pair.both("GET k") == wanted
+    pair.nodes[0].stop().start()
+    pair.settle()
+    assert pair.both("GET k") == wanted

@@ -13,6 +13,7 @@ struct shown {
     bool is_number;
     struct buffer key; /* whose records are being read: database and key; empty = none yet */
     uint64_t expires_ms; /* of this key; 0 = never */
+    uint64_t expiry_stamp; /* of its own record, if that has an expiry; else 0 */
     bool after_expiry; /* the last record was an expiry part */
 };
 

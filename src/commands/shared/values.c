@@ -280,8 +280,8 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
             return false;
         }
         CHECK(store_find_in(r->store, call->database, key.key, &own));
-        /* The value to which a counter adds would still expire by its own record. */
-        return own.tombstone || own.expires_ms == 0 || change_own_expiry(call, &own, 0);
+        /* The value to which a counter adds must not expire by its own record, here or on another node. */
+        return own.tombstone || change_own_expiry(call, &own, 0);
     }
     CHECK(store_find_in(r->store, call->database, key.key, &own));
     return change_own_expiry(call, &own, expires_ms);

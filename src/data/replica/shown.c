@@ -40,8 +40,9 @@ int shown_follow(struct shown *s, const struct record *rec)
         buffer_append(&s->key, bytes_of(&rec->database, 1));
         buffer_append(&s->key, rec->key);
         s->expires_ms = rec->expires_ms;
+        s->expiry_stamp = rec->expires_ms != 0 ? rec->stamp : 0;
     }
-    if (rec->kind == RECORD_EXPIRY) {
+    if (rec->kind == RECORD_EXPIRY && record_since(rec) >= s->expiry_stamp) {
         expiry_read(&x, rec->value);
         s->expires_ms = x.expires_ms;
     }

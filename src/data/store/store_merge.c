@@ -19,10 +19,17 @@ static bool is_empty(const struct merge *m)
             (m->has_expiry_part && tree_greatest_kind(m->tree.root) == RECORD_EXPIRY));
 }
 
+/* A node that has not heard of a counter's parts yet puts an expiry into the key's own record. The newer one counts. */
+static bool part_counts(const struct merge *m, const struct cell *c)
+{
+    return (m->trim == NULL || c->since >= m->trim->since) &&
+           (m->base.expires_ms == 0 || c->since >= m->base.stamp);
+}
+
 bool merge_expiry(const struct merge *m, struct expiry *x)
 {
     struct cell c;
-    if (find_expiry_cell(m, &c) && (m->trim == NULL || c.since >= m->trim->since)) {
+    if (find_expiry_cell(m, &c) && part_counts(m, &c)) {
         *x = (struct expiry){.since = c.since,
                              .stamp = c.stamp,
                              .origin = m->store->forest.origins[c.origin],
