@@ -213,7 +213,7 @@ const char *clients_state_name(enum node_state state)
 
 bool clients_are_welcome(const struct clients *clients)
 {
-    return clients_state(clients) == NODE_UP && clients->script_session == NULL &&
+    return clients_state(clients) == NODE_UP && !clients->script_is_late &&
            mesh_refused_by(clients->mesh) == NULL;
 }
 
@@ -231,7 +231,7 @@ const char *clients_state_reason(const struct clients *clients, char text[NODE_R
     } else if (clients->mesh->clock_disagrees) {
         snprintf(text, NODE_REASON_BYTES,
                  "this node's clock differs from most peers' by more than --max-clock-drift");
-    } else if (clients->script_session != NULL) {
+    } else if (clients->script_is_late) {
         snprintf(text, NODE_REASON_BYTES, "a script runs for longer than --script-timeout");
     } else if (refused_by != NULL) {
         snprintf(text, NODE_REASON_BYTES,

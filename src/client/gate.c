@@ -182,6 +182,8 @@ enum gate_verdict gate_check(struct command_call *call)
         if (verdict != GATE_RUN)
             return verdict;
     }
+    if (clients->script_session != NULL && !clients->script_is_late && !call->in_exec)
+        return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))
         return GATE_WAITS_FOR_TRIM;
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||

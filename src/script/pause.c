@@ -1,4 +1,4 @@
-/* Pauses a script that runs for too long, and lets its client wait. */
+/* Pauses a script that runs long, and lets its client wait. */
 #include "script_internal.h"
 
 #include "kv/base/check.h"
@@ -7,6 +7,9 @@
 
 /* Instructions between two looks at the clock: less than a millisecond. */
 #define INSTRUCTIONS_PER_CHECK 100000
+
+/* Before --script-timeout, a script pauses this often, so that the links stay open. */
+#define SLICE_US 250000u
 
 /* --- the client ------------------------------------------------------------------------------ */
 
@@ -59,7 +62,6 @@ static bool pause_begin_job(struct scripts *s)
     struct script_run *run = &s->run;
     struct session *session = run->call->session;
     struct script_job *j = allocator_zalloc(s->allocator, sizeof *j);
-    char theirs[64], ours[64];
     if (j == NULL)
         return false;
     j->session = session;
@@ -68,12 +70,6 @@ static bool pause_begin_job(struct scripts *s)
     reply_init(&j->reply, &j->text, run->reply->form);
     j->reply.counts = run->reply->counts;
     job_begin(session, &j->job, &PAUSE_JOB);
-    session_addresses(session, theirs, ours, sizeof ours);
-    notice_add(
-        &s->clients->replica->notices, NOTICE_WARN,
-        "the script %s of the client %s runs for longer than %llu ms (--script-timeout); "
-        "other clients get BUSY until it ends. SCRIPT KILL ends it if it has written nothing",
-        run->sha, theirs, (unsigned long long)s->clients->replica->config.script_timeout_ms);
     run->job = j;
     run->reply = &j->reply;
     run->call = NULL;
@@ -82,16 +78,41 @@ static bool pause_begin_job(struct scripts *s)
     return true;
 }
 
-static bool pause_is_late(struct scripts *s)
+/* From now on, other clients get BUSY instead of waiting. */
+static void pause_note_late(struct scripts *s)
 {
+    char theirs[64] = "", ours[64];
+    if (s->run.job->session != NULL)
+        session_addresses(s->run.job->session, theirs, ours, sizeof ours);
+    notice_add(
+        &s->clients->replica->notices, NOTICE_WARN,
+        "the script %s of the client %s runs for longer than %llu ms (--script-timeout); "
+        "other clients get BUSY until it ends. SCRIPT KILL ends it if it has written nothing",
+        s->run.sha, theirs, (unsigned long long)s->clients->replica->config.script_timeout_ms);
+    s->clients->script_is_late = true;
+}
+
+static void pause_if_due(struct scripts *s)
+{
+    struct script_run *run = &s->run;
     const struct node_host *host = &s->clients->host;
     uint64_t limit_us = s->clients->replica->config.script_timeout_ms * 1000;
     if (host->monotonic_us == NULL || limit_us == 0)
-        return false;
+        return;
     uint64_t now_us = host->monotonic_us(host->owner);
-    if (s->run.begin_us == 0)
-        s->run.begin_us = now_us;
-    return now_us - s->run.begin_us >= limit_us;
+    if (run->begin_us == 0)
+        run->begin_us = run->slice_us = now_us;
+    bool late = now_us - run->begin_us >= limit_us;
+    /* EXEC cannot pause. If the script has written, it must not end either: half of it would stay. */
+    if (run->in_exec && late && !run->wrote)
+        run->ended_by = "Script ended: within MULTI, it must end before --script-timeout";
+    if (run->in_exec || (!late && now_us - run->slice_us < SLICE_US) ||
+        (run->job == NULL && !pause_begin_job(s)))
+        return;
+    if (late && !s->clients->script_is_late)
+        pause_note_late(s);
+    run->slice_us = now_us;
+    fiber_pause(s->fiber);
 }
 
 static void pause_on_count(lua_State *lua, lua_Debug *unused)
@@ -116,13 +137,8 @@ void pause_check(lua_State *lua)
 {
     struct scripts *s = scripts_of(lua);
     struct script_run *run = &s->run;
-    if (run->ended_by == NULL && (run->job != NULL || pause_is_late(s))) {
-        /* EXEC cannot pause. If the script has written, it must not end either: half of it would stay. */
-        if (run->in_exec && !run->wrote)
-            run->ended_by = "Script ended: within MULTI, it must end before --script-timeout";
-        else if (!run->in_exec && (run->job != NULL || pause_begin_job(s)))
-            fiber_pause(s->fiber);
-    }
+    if (run->ended_by == NULL)
+        pause_if_due(s);
     if (run->ended_by == NULL)
         return;
     /* From now on, each line raises the error again: the script cannot catch it and go on. */

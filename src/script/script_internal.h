@@ -17,7 +17,7 @@ struct scripts;
 /* If a buffer is larger after a command, it is freed. */
 #define SCRIPT_BUFFER_KEPT_BYTES (64u << 10)
 
-/* The client that waits for a script which runs longer than --script-timeout. */
+/* The client that waits for a script which has paused. */
 struct script_job {
     struct job job;
     struct session *session; /* NULL = the client has gone */
@@ -48,6 +48,7 @@ struct script_run {
     const char *ended_by; /* why it must end; NULL = it may go on */
     uint32_t calls; /* of commands */
     uint64_t begin_us; /* when the time was first checked; 0 = not yet */
+    uint64_t slice_us; /* the same, or when it last paused */
     bool seeded; /* the script has called math.randomseed … */
     uint64_t random; /* … and gets its own numbers */
     struct script_job *job; /* after the first pause */

@@ -210,7 +210,7 @@ void scripts_run(struct command_call *call, unsigned how)
         scripts_paused(s);
 }
 
-/* --- after the timeout ----------------------------------------------------------------------- */
+/* --- after a pause --------------------------------------------------------------------------- */
 
 void scripts_turn(struct clients *clients, struct moment now)
 {
@@ -226,6 +226,7 @@ void scripts_turn(struct clients *clients, struct moment now)
         return;
     }
     clients->script_session = NULL;
+    clients->script_is_late = false;
     struct script_job *j = s->run.job;
     j->scripts = NULL;
     j->job.written = replica_commit(clients->replica);

@@ -93,3 +93,19 @@ def test_shutdown_stops_the_node_and_keeps_its_data(kv, tmp_path):
         conn.send(encode(["SET", "a", 1]) + encode(["SHUTDOWN", "NOSAVE"]))
         assert conn.rest() == b"+OK\r\n" and node.wait() == 0
     assert run(ready(node.start()), "GET a") == b"1"
+
+
+def test_a_script_that_runs_longer_than_a_link_may_be_silent_keeps_the_link(kv):
+    nodes = kv.cluster(2, script_timeout="1m")
+    script = """local function now() return redis.call('TIME')[1] + 0 end
+    local begin = now()
+    redis.call('SET', 'x', 1)
+    while now() < begin + 7 do end
+    return redis.call('SET', 'y', 1)"""
+    before = nodes[1].log()
+    with Resp(nodes[0].host, nodes[0].port, timeout_s=30) as slow, Resp(nodes[0].host, nodes[0].port, timeout_s=30) as other:
+        slow.send(encode(["PING"]) + encode(["EVAL", script, 0]))
+        slow.reply()
+        assert other.value("MGET", "x", "y") == [b"1", b"1"]  # it waits, and gets no BUSY
+    nodes.wait_equal()
+    assert "ended" not in nodes[1].log().removeprefix(before)

@@ -91,8 +91,14 @@ CLIENT_TEST(a_long_script_pauses_and_others_get_busy)
     session_init(&other, clients_of(p));
     assert_string_equal(eval(p, "while true do end"), "");
     assert_true(node_is_busy(p->nodes[0].node));
-    node_turn(p->nodes[0].node, pair_now(p, 0));
     send_words(p, &other, get, 2);
+    assert_true(clients_are_welcome(clients_of(p)));
+    while (clients_are_welcome(clients_of(p))) { /* until the timeout, it waits */
+        assert_true(us < 8000000);
+        session_resume(&other, pair_now(p, 0));
+        assert_int_equal(buffer_size(session_output(&other)), 0);
+        node_turn(p->nodes[0].node, pair_now(p, 0));
+    }
     send_words(p, &other, ping, 1);
     send_words(p, &other, kill, 2);
     buffer_append(session_output(&other), bytes_of("", 1));

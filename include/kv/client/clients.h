@@ -27,6 +27,7 @@ struct clients {
     struct slowlog *slowlog; /* owned */
     struct scripts *scripts; /* owned by scripts.h; NULL = no script has run */
     struct session *script_session; /* of a script that has paused (scripts.h); NULL = none */
+    bool script_is_late; /* … for longer than --script-timeout */
     struct node_host host; /* set by the server before the first session; zero in unit tests */
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */

@@ -1,8 +1,8 @@
 /* Lua scripts, as in Redis 7.0: EVAL, EVALSHA and SCRIPT.
  *
  * Each node has one Lua interpreter, and runs one script at a time. Commands of other clients wait
- * until the script ends. After --script-timeout, the script pauses once per turn of the event loop:
- * links stay open, other clients get BUSY, the node is not ready, and SCRIPT KILL or SHUTDOWN NOSAVE
+ * until the script ends. A long script pauses now and then, so that the links stay open. After
+ * --script-timeout, other clients get BUSY, the node is not ready, and SCRIPT KILL or SHUTDOWN NOSAVE
  * can end the script. Its writes reach the journal and the peers only at its end: replica_pause(). */
 #ifndef KV_SCRIPT_SCRIPTS_H
 #define KV_SCRIPT_SCRIPTS_H

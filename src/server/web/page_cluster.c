@@ -72,7 +72,7 @@ static bool takes_writes(const struct page *p, const struct view_node *n)
     if (n->refusals != 0)
         return false;
     return !n->self || (clients_state(&node->clients) == NODE_UP && !p->loop->stopping &&
-                        node->clients.script_session == NULL &&
+                        !node->clients.script_is_late &&
                         node->replica.config.min_acks <= mesh_linked_count(&node->mesh));
 }
 
@@ -181,7 +181,7 @@ static void describe_self(struct page *p, const struct view_node *n)
         buffer_append_text(p->out, "refuses writes");
         break;
     case NODE_UP:
-        if (node->clients.script_session != NULL)
+        if (node->clients.script_is_late)
             buffer_append_text(p->out, "busy with a script");
         else if (p->view.count > 1 && mesh_linked_count(&node->mesh) == 0)
             buffer_append_text(p->out, "not connected to any other node");

@@ -275,7 +275,7 @@ static void check_state(struct page *p)
 
 static void check_script(struct page *p)
 {
-    if (p->loop->node->clients.script_session != NULL)
+    if (p->loop->node->clients.script_is_late)
         report(p, true, "This node refuses clients because of a script",
                "The script runs for longer than `--script-timeout`; the log names its client. "
                "`SCRIPT KILL` ends it if it has written nothing. Otherwise wait, or restart the "
