@@ -17,6 +17,7 @@ readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop
 readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly TOP_SECONDS=2 # between two looks
+readonly ENDED_EARLY="the connection ended before the answer was complete"
 readonly NO_CONNECTION='no connection'
 readonly CONNECTED='CONNECTION ESTABLISHED' # what openssl says on stderr
 readonly SECRET_BYTES=40                    # of letters and digits, which need no escapes in a URL
@@ -334,7 +335,7 @@ exchange() { # NODE REPLY-FILE; the request, which must end with QUIT, on stdin
     elif ((status == 124)); then
         REASON="no answer within $TIMEOUT s; KV_TIMEOUT changes that"
     fi
-    [[ -n $REASON ]] || REASON="the connection ended before the answer was complete"
+    [[ -n $REASON ]] || REASON=$ENDED_EARLY
     return "$EXIT_CONNECT"
 }
 
@@ -414,8 +415,11 @@ wire_word() { # WORD: a key or another word, as the protocol wants to see it
 # Speaks the protocol of Redis: there a word can hold any byte, and a reply says of which kind it is.
 cmd_call() {
     (($# > 0)) || misused "call takes a command and its words, such as: call ZRANK scores Ann"
-    RESP=yes exchange "$NODE" "$WORK/reply" < <(resp_words $# "$@" && printf 'QUIT\r\n') ||
-        complain "$NODE" $?
+    RESP=yes exchange "$NODE" "$WORK/reply" < <(resp_words $# "$@" && printf 'QUIT\r\n') || {
+        local status=$?
+        [[ $1 == [Ss][Hh][Uu][Tt][Dd][Oo][Ww][Nn] && $REASON == "$ENDED_EARLY" ]] && return # it has no reply
+        complain "$NODE" "$status"
+    }
     print_reply <"$WORK/reply"
 }
 

@@ -186,6 +186,7 @@ def test_call_has_the_exit_statuses_of_the_other_commands(cli):
     fails(cli("call", "BLPOP", "none", "0.01"), MISSING, "no value")
     fails(cli("call", "FROB"), SERVER, "answered: ERROR unknown command 'FROB'")
     fails(cli("call"), USAGE, "takes a command")
+    assert cli.out("call", "shutdown") == b"" and cli.node.wait() == 0
 
 
 def test_keys_are_printed_as_they_are_given(cli):
