@@ -41,9 +41,12 @@ void messages_publish(struct sim *s, struct sim_node *n)
     char line[96];
     if (n->node == NULL || !n->talks)
         return;
-    snprintf(line, sizeof line, "PUBLISH news %u %llu %llu %llu\n", (unsigned)n->index,
-             (unsigned long long)++n->published, (unsigned long long)n->node->replica.origin,
-             (unsigned long long)n->node->replica.last_write);
+    int size = sprintf(line, "PUBLISH news %u %llu", (unsigned)n->index,
+                       (unsigned long long)++n->published);
+    if (s->plan.parts == PARTS_BANK) /* its writes are large enough to be overtaken */
+        size += sprintf(line + size, " %llu %llu", (unsigned long long)n->node->replica.origin,
+                        (unsigned long long)n->node->replica.last_write);
+    sprintf(line + size, "\n");
     session_read(&n->speaker, sim_now(s, n), bytes_text(line));
     buffer_consume(session_output(&n->speaker), buffer_size(session_output(&n->speaker)));
     if (session_finished(&n->speaker)) { /* out of memory */
@@ -52,13 +55,13 @@ void messages_publish(struct sim *s, struct sim_node *n)
     }
 }
 
-/* A line with a publisher, its number, and its last write. The numbers of each publisher only grow. */
+/* A line with a publisher, its number, and in a bank its last write. The numbers of each publisher only grow. */
 static void hear(struct sim *s, struct sim_node *n, const char *text)
 {
     char *end;
     unsigned long from = strtoul(text, &end, 10);
     unsigned long long number = strtoull(end, &end, 10);
-    uint64_t origin = strtoull(end, &end, 10), written = strtoull(end, NULL, 10);
+    uint64_t origin = *end == ' ' ? strtoull(end, &end, 10) : 0, written = strtoull(end, NULL, 10);
     if (network_flows_from(n->node, origin) &&
         vector_get(&n->node->replica.vector, origin) < written)
         sim_fail(s, 20, "%s got a message of node%lu before an earlier write", n->name, from + 1);

@@ -14,6 +14,8 @@
 #define PARTS_FROM 1000000u /* so that older stories stay as they were */
 #define LONG_FROM  3000000u
 
+#define BANK_EVENTS 3000u /* fewer than in other runs, because the audits take long */
+
 /* In some runs, the names of fields and members are so much longer. Then a collection has several pages, and a late
  * delete leaves it half trimmed until the next sweep. */
 #define LONGER_BYTES 700
@@ -45,9 +47,11 @@ bool parts_have_wrong_clocks(const struct sim *s)
 
 void parts_plan(struct sim_plan *plan)
 {
-    /* As in Redis, a transaction goes on if one of its commands fails. */
-    if (plan->parts == PARTS_BANK)
+    if (plan->parts == PARTS_BANK) {
+        plan->events = BANK_EVENTS;
+        /* As in Redis, a transaction goes on if one of its commands fails. */
         plan->faults &= ~(EXCUSES | 1u << FAULT_ALLOCATION | 1u << FAULT_MEMORY);
+    }
     if (plan->story >= STORY_SHARE ||
         (plan->parts != PARTS_NONE && hash_mix(plan->seed, 8) % 2 != 0))
         plan->faults &= ~EXCUSES;

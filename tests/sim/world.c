@@ -75,8 +75,10 @@ struct moment sim_now(const struct sim *s, const struct sim_node *n)
         (int64_t)(SIM_START_WALL_MS + s->now_ms) + c->offset_ms + since * c->drift_ppm / 1000000;
     if (c->frozen_ms != 0)
         wall = (int64_t)c->frozen_ms;
-    /* Without parts, the clocks have no microseconds. Then many stamps of different nodes are equal. */
-    uint64_t fraction_us = s->plan.parts == PARTS_NONE ? 0 : hash_mix(s->now_ms, n->index) % 1000;
+    /* In some runs, the clocks have no microseconds. Then many stamps of different nodes are equal. */
+    bool coarse =
+        s->plan.parts == PARTS_NONE || (s->plan.parts == PARTS_SETS && s->plan.seed % 4 == 2);
+    uint64_t fraction_us = coarse ? 0 : hash_mix(s->now_ms, n->index) % 1000;
     return (struct moment){.wall_ms = (uint64_t)wall,
                            .mono_ms = START_MONO_MS + s->now_ms,
                            .fraction_us = (uint32_t)fraction_us};

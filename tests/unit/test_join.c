@@ -1,6 +1,7 @@
 /* A started node answers no client before it has what its peers had; and whom it waits for, and for how
  * long. */
 #include "pair.h"
+#include "peer.h"
 #include "unit.h"
 
 #define TIMEOUT_MS 5000u
@@ -774,4 +775,28 @@ JOIN_TEST(a_new_run_is_taken_for_one_that_is_silent)
     pair_start(p, 2); /* b anew, at another address */
     assert_true(ready_after_ms(p, 2) <= 2000);
     assert_string_equal(pair_command(p, 2, "GET k"), "new");
+}
+
+/* The peer may know a node with data. */
+JOIN_TEST(a_new_node_waits_for_a_peer_that_was_down_and_has_begun_to_link)
+{
+    struct pair *p = *state;
+    struct peer x;
+    p->nodes[0].peers = 1u << 1;
+    pair_start(p, 0);
+    struct mesh *mesh = &p->nodes[0].node->mesh;
+    peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
+    peer_hello(&x, NULL, 0);
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        mesh->members.addresses[i]->member = x.link.member;
+        mesh->members.addresses[i]->absent = true;
+    }
+    x.link.member->receiver = &x.link;
+    x.link.member->had_data = false;
+    join_step(mesh, p->now);
+    p->now.mono_ms += 2 * JOIN_RETRY_MS;
+    join_step(mesh, p->now);
+    bool searches = mesh->searches;
+    peer_close(&x);
+    assert_true(searches && !is_ready(p, 0));
 }

@@ -82,3 +82,11 @@ TEST(position_stays_short_beside_the_same_item)
         buffer_close(&before);
     }
 }
+
+TEST(position_of_two_pushes_with_the_same_stamp_differs_by_their_nodes)
+{
+    uint8_t ours[POSITION_BYTES], theirs[POSITION_BYTES];
+    for (enum position_end end = POSITION_RIGHT; end <= POSITION_LEFT; end++)
+        assert_false(
+            bytes_equal(position_of_push(end, 7, 1, ours), position_of_push(end, 7, 2, theirs)));
+}

@@ -317,6 +317,59 @@ TEST(store_parts_are_counted_right_after_sweeps_drops_and_shifts)
     assert_int_equal(f.allocator.live, 0);
 }
 
+TEST(store_shift_ends_the_keys_that_are_then_older_than_a_flush)
+{
+    struct stamp_shift shift = {.after = 1600, .by = 1000, .floor = 900, .origin = 9};
+    struct record flush = {.stamp = 1002, .origin = 2, .tombstone = true, .flush = true};
+    struct fixture f;
+    open_fixture(&f, __func__);
+    struct store *s = new_store(&f);
+    for (uint32_t i = 1; i < 5; i++) {
+        struct record rec = {.key = bytes_text(NAMES[i]), .stamp = 2000 + i, .origin = 1};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
+    store_free_removed(s, UINT64_MAX);
+    assert_int_equal(store_reserve_origin(s, shift.origin), 0);
+    assert_int_equal(store_shift(s, &shift), 4);
+    assert_int_equal(store_live_count(s), 3);
+    store_free(s);
+}
+
+/* The member's oldest increment is another one after the shift. A delete ends this one, and the score changes. */
+TEST(store_shift_keeps_one_rank_for_each_member)
+{
+    static const uint64_t stamps[] = {1500, 2000};
+    struct stamp_shift shift = {.after = 1600, .by = 1000, .floor = 900, .origin = 9};
+    struct record key = {.key = bytes_text("key"), .stamp = 1200, .origin = 2, .tombstone = true};
+    uint8_t sum[RECORD_SHARE_BYTES];
+    struct parts members;
+    struct fixture f;
+    double one = 1;
+    open_fixture(&f, __func__);
+    struct store *s = new_store(&f);
+    memcpy(sum, &one, sizeof sum);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct record rec = {.key = key.key,
+                             .part = bytes_text("m"),
+                             .value = bytes_of(sum, sizeof sum),
+                             .share = 1 + i,
+                             .stamp = stamps[i],
+                             .origin = 1 + i,
+                             .kind = RECORD_SCORE};
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    assert_int_equal(store_reserve_origin(s, shift.origin), 0);
+    assert_int_equal(store_shift(s, &shift), 1);
+    assert_int_equal(store_merge(s, &key, false), STORE_MERGED);
+    store_free_removed(s, UINT64_MAX);
+    assert_true(store_get(s, key.key, 1, &key) && parts_of(s, &key, RECORD_SCORE, &members));
+    struct parts ranks = parts_by_score(&members);
+    assert_int_equal(parts_count(&members), 1);
+    assert_int_equal(parts_count(&ranks), 1);
+    store_free(s);
+}
+
 TEST(store_shift_moves_the_time_in_an_expiry_part_unless_it_was_only_repeated)
 {
     struct stamp_shift shift = {

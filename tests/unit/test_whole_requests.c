@@ -66,6 +66,7 @@ PAIR_TEST(2, whole_request_comes_before_a_later_message)
     pair_command(p, 1, "SUBSCRIBE news");
     pair_settle(p);
     p->chunk_bytes = 20000;
+    write_many(p, 0, 200);
     write_many(p, 0, 400);
     assert_string_equal(pair_command(p, 0, "PUBLISH news done"), "1");
     while (strstr(pair_replies(p, 1), "done") == NULL)
