@@ -237,7 +237,7 @@ class Ledger:
 
     issued      sent, and no OK came: may be there or not
     there       acknowledged
-    deleting    a DEL was sent, no answer yet or none that tells
+    deleting    a DEL was sent, no answer yet or none that tells. After 0, the clocks decide which write is newer
     gone        deleted by somebody who found it, acknowledged
     """
 
@@ -333,8 +333,6 @@ class Client(threading.Thread):
             if reply == b"1":
                 self.ledger.deleted(key)
                 self.gone_here.append(key)
-            elif reply == b"0":
-                self.ledger.acknowledge(key)  # it had not come here yet
         return b"DEL " + key, done
 
     def look_for_gone(self):

@@ -103,7 +103,8 @@ def test_a_script_that_runs_longer_than_a_link_may_be_silent_keeps_the_link(kv):
     while now() < begin + 7 do end
     return redis.call('SET', 'y', 1)"""
     before = nodes[1].log()
-    with Resp(nodes[0].host, nodes[0].port, timeout_s=30) as slow, Resp(nodes[0].host, nodes[0].port, timeout_s=30) as other:
+    address = nodes[0].host, nodes[0].port
+    with Resp(*address, timeout_s=30) as slow, Resp(*address, timeout_s=30) as other:
         slow.send(encode(["PING"]) + encode(["EVAL", script, 0]))
         slow.reply()
         assert other.value("MGET", "x", "y") == [b"1", b"1"]  # it waits, and gets no BUSY

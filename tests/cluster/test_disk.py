@@ -475,7 +475,7 @@ def test_check_tells_a_torn_tail_and_repairs_it(kv, tmp_path):
         assert conn.cmd("SET", "last", "z" * 1000) == "OK"
         node.kill()
     segment = segments(tmp_path / "data")[-1]
-    os.truncate(segment, data_end(segment) - 1100)
+    os.truncate(segment, data_end(segment) - 1000)
     done = check(kv, tmp_path / "data")
     assert done.returncode == 1 and "torn tail" in done.stdout and "at offset" in done.stdout
     done = check(kv, tmp_path / "data", "--repair-tail")
