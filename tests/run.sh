@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The one test command: installs what is missing, builds, and tests everything.
 #
-#   tests/run.sh            everything, about 12 minutes on a bare machine with two cores
+#   tests/run.sh            everything, 15 to 30 minutes on a bare machine with two cores
 #   tests/run.sh unit       only some parts; any of: lint unit sim fuzz cluster bench docker
 #   tests/run.sh --long     everything, with an hour of the simulator, an hour of chaos, a minute of each
 #                           fuzz target, an upgrade from the last release, a Kubernetes, and the whole benchmark
