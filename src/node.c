@@ -3,11 +3,14 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/guests.h"
 #include "kv/client/pubsub.h"
+#include "kv/commands/sentinel.h"
 #include "kv/commands/table.h"
 #include "kv/data/shift.h"
 #include "kv/peer/catch_up.h"
 #include "kv/peer/clocks.h"
+#include "kv/peer/election.h"
 #include "kv/peer/join.h"
 #include "kv/peer/link.h"
 #include "kv/peer/tombstone_gc.h"
@@ -31,15 +34,18 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
     bool made = replica_init(&n->replica, config, allocator, now) == 0;
     mesh_init(&n->mesh, &n->replica);
     made = clients_init(&n->clients, &n->replica, &n->mesh, command_tables) && made;
-    if (made)
-        return n;
-    node_free(n);
-    return NULL;
+    if (!made) {
+        node_free(n);
+        return NULL;
+    }
+    election_begin(&n->mesh, now);
+    return n;
 }
 
 void node_free(struct node *n)
 {
     struct allocator *allocator = n->replica.allocator;
+    guests_close(&n->clients);
     node_close_storage(n);
     scripts_close(&n->clients);
     clients_close(&n->clients);
@@ -67,6 +73,7 @@ int node_recover(struct node *n, struct moment now)
     int outcome = storage_recover(n->storage, now);
     if (outcome == 0) {
         mesh_restore_members(&n->mesh);
+        election_begin(&n->mesh, now); /* the stamps on the disk may be ahead of the clock */
         join_step(&n->mesh, now);
     }
     return outcome;
@@ -90,19 +97,6 @@ static void write_journal(struct node *n, struct moment now)
         storage_write(n->storage, now);
 }
 
-void node_turn(struct node *n, struct moment now)
-{
-    catch_up(&n->mesh, now);
-    if (n->replica.joining)
-        join_step(&n->mesh, now);
-    clients_limit_replies(&n->clients, now);
-    scripts_turn(&n->clients, now);
-    pubsub_turn(&n->clients, now);
-    blocking_serve(&n->clients, now);
-    release_acknowledged(n, now);
-    write_journal(n, now);
-}
-
 static void refuse_unwritten(struct node *n, struct session *s)
 {
     struct storage *storage = n->storage;
@@ -117,13 +111,41 @@ static void refuse_unwritten(struct node *n, struct session *s)
 struct buffer *node_reply(struct node *n, struct session *s, struct moment now)
 {
     session_resume(s, now);
-    if (n->storage == NULL)
-        return session_output(s);
     if (n->replica.outbox.records > 0)
         write_journal(n, now);
-    if (!storage_has_written(n->storage, s->last_write))
+    if (n->storage != NULL && !storage_has_written(n->storage, s->last_write))
         refuse_unwritten(n, s);
-    return session_output(s);
+    return s->route == NULL ? session_output(s) : route_output(s);
+}
+
+/* Those that become ready meanwhile wait one turn. */
+static void reply_to_guests(struct node *n, struct moment now)
+{
+    struct list ready;
+    list_init(&ready);
+    list_take_all(&ready, &n->clients.guests_ready);
+    while (!list_is_empty(&ready)) {
+        struct session *s = container_of(ready.next, struct session, ready);
+        list_remove(&s->ready);
+        guest_send(s, guest_has_room(s) ? node_reply(n, s, now) : NULL);
+    }
+}
+
+void node_turn(struct node *n, struct moment now)
+{
+    catch_up(&n->mesh, now);
+    if (n->replica.joining)
+        join_step(&n->mesh, now);
+    clients_limit_replies(&n->clients, now);
+    scripts_turn(&n->clients, now);
+    pubsub_turn(&n->clients, now);
+    guests_read(&n->clients, now);
+    blocking_serve(&n->clients, now);
+    release_acknowledged(n, now);
+    write_journal(n, now);
+    routes_turn(&n->clients, now);
+    sentinel_turn(&n->clients, now);
+    reply_to_guests(n, now);
 }
 
 void node_end_turn(struct node *n, struct moment now)
@@ -165,6 +187,7 @@ static void move_stamps(struct node *n, struct moment now)
     link_end_all(&n->mesh);
     join_refused_no_more(&n->mesh);
     uint64_t moved = shift_apply(r, now, &shift);
+    election_begin(&n->mesh, now);
     list_for_each (item, &n->clients.sessions) {
         session_shift(container_of(item, struct session, all), &shift);
     }
@@ -215,6 +238,8 @@ static void tick(struct node *n, struct moment now)
     list_for_each (item, &n->mesh.links) {
         link_tick(container_of(item, struct link, all), now);
     }
+    election_tick(&n->mesh, now);
+    guests_tick(&n->clients, now);
     if (replica_is_paused(&n->replica))
         return;
     link_end_overflow(&n->mesh);
@@ -243,8 +268,10 @@ uint64_t node_tick(struct node *n, struct moment now)
 {
     CHECK(now.mono_ms >= n->tick_mono_ms); /* the monotonic clock never goes back */
     /* No sweep yet: a tombstone may still be needed against an older record on the disk. */
-    if (n->replica.loading)
+    if (n->replica.loading) {
+        n->mesh.election.due = true; /* clients of the leader port must not wait for ever */
         return now.mono_ms + NODE_TICK_MS;
+    }
     release_overdue(n, now);
     if (now.mono_ms - n->tick_mono_ms >= NODE_TICK_MS)
         tick(n, now);
@@ -254,6 +281,16 @@ uint64_t node_tick(struct node *n, struct moment now)
     if (n->storage != NULL)
         storage_tick(n->storage, now);
     return next_due(n);
+}
+
+void node_begin_stop(struct node *n, struct moment now)
+{
+    election_resign(&n->mesh, now);
+}
+
+bool node_has_handed_over(const struct node *n, struct moment now)
+{
+    return election_is_handed_over(&n->mesh, now) && !tunnels_have_guests(&n->mesh);
 }
 
 void node_abandon_script(struct node *n)
@@ -267,6 +304,9 @@ bool node_is_busy(const struct node *n)
         if (link_is_busy(container_of(item, struct link, all)))
             return true;
     }
+    if (!list_is_empty(&n->clients.guests_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
+        n->replica.outbox.mark_wanted || election_is_busy(&n->mesh))
+        return true;
     return n->clients.script_session != NULL || blocking_is_due(&n->clients) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0;
 }

@@ -48,7 +48,7 @@ int node_recover(struct node *n, struct moment now);
  * The server first passes received bytes to link_read() and session_read(). Then it calls:
  *
  *     node_turn        requests missing records, releases confirmed replies, continues a long
- *                      script, writes the journal
+ *                      script, runs the commands of guests, writes the journal, counts votes
  *     link_output      for each link; before the clients, because replies may wait for peers
  *     node_reply       for each session in clients.ready
  *     node_end_turn    continues syncs and snapshots
@@ -72,6 +72,11 @@ bool node_free_some(struct node *n);
 
 /* True if the node has more work right now, so that the event loop must not sleep. */
 bool node_is_busy(const struct node *n);
+
+/* For a node that stops: if it leads, it answers the commands that it has run, and lets another node lead. It must keep
+ * its links until node_has_handed_over(). */
+void node_begin_stop(struct node *n, struct moment now);
+bool node_has_handed_over(const struct node *n, struct moment now);
 
 /* For a node that stops: discards a script that has not ended, with all its writes. */
 void node_abandon_script(struct node *n);

@@ -34,11 +34,24 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->waiting);
     list_init(&clients->blocked);
     list_init(&clients->ready);
+    list_init(&clients->guests_ready);
+    list_init(&clients->routes);
+    list_init(&clients->routes_waiting);
+    buffer_init(&clients->no_output, r->allocator);
     command_index_init(&clients->commands, commands);
     counting_allocator_init(&clients->replies, r->allocator);
     clients->replies_stop_bytes = replies_full_bytes(clients);
     clients->slowlog = slowlog_new(r->allocator);
     return open_to_all(clients) && clients->slowlog != NULL;
+}
+
+struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp)
+{
+    notice_warn_once(&clients->replica->notices, now.mono_ms, "too many clients",
+                     "refused a client: %u are connected (--max-clients)",
+                     (unsigned)clients->replica->config.max_clients);
+    return bytes_text(speaks_resp ? "-ERR max number of clients reached\r\n"
+                                  : "ERROR too many clients (--max-clients); try again later\n");
 }
 
 /* --- unsent replies -------------------------------------------------------------------------- */

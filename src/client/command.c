@@ -301,7 +301,7 @@ void subcommand_refuse(struct command_call *call)
 
 bool command_refuse_rmw(struct command_call *call)
 {
-    if (!call->replica->config.rmw_reject)
+    if (!call->replica->config.rmw_reject || call->session->of_leader_port)
         return false;
     call->refused = true;
     reply_error(call->reply,

@@ -186,6 +186,8 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))
         return GATE_WAITS_FOR_TRIM;
+    if (call->session->route != NULL && !call->in_exec && !route_may_run(call->session, call->now))
+        return GATE_WAITS_FOR_LEADER;
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
         !state_allows(call, call->command->flags))
         return GATE_REFUSED;

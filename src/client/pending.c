@@ -4,7 +4,7 @@
 void session_wake(struct session *s)
 {
     if (list_is_empty(&s->ready))
-        list_push_back(&s->clients->ready, &s->ready);
+        list_push_back(s->is_guest ? &s->clients->guests_ready : &s->clients->ready, &s->ready);
 }
 
 void session_note_failure(struct session *s)
@@ -125,7 +125,7 @@ void session_release(struct session *s, struct moment now)
 
 bool session_is_waiting(const struct session *s)
 {
-    return session_has_pending(s) || (s->job != NULL && !s->job->reads);
+    return session_has_pending(s) || (s->job != NULL && !s->job->reads) || route_is_remote(s);
 }
 
 void session_limit_pending(struct session *s, uint64_t deadline_mono_ms)

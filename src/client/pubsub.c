@@ -221,14 +221,17 @@ static void push(struct delivery *d, struct session *s)
     session_wake(s);
 }
 
-static uint64_t deliver(struct delivery *d, const struct topic *topic)
+/* only: the one session that gets the message; NULL = all. */
+static uint64_t deliver(struct delivery *d, const struct topic *topic, struct session *only)
 {
     d->topic = topic;
     for (uint32_t form = REPLY_LINE; form <= REPLY_RESP3; form++)
         buffer_init(&d->texts[form], d->clients->replica->allocator);
-    list_for_each (item, &topic->subscriptions) {
-        push(d, container_of(item, struct subscription, of_topic)->session);
-    }
+    if (only != NULL)
+        push(d, only);
+    else
+        list_for_each (item, &topic->subscriptions)
+            push(d, container_of(item, struct subscription, of_topic)->session);
     for (uint32_t form = REPLY_LINE; form <= REPLY_RESP3; form++)
         buffer_close(&d->texts[form]);
     return topic->clients;
@@ -240,15 +243,26 @@ uint64_t pubsub_publish(struct clients *clients, struct moment now, struct sessi
     const struct topics *topics = &clients->mesh->topics;
     struct delivery d = {.clients = clients, .now = now, .publisher = publisher, .message = m};
     const struct topic *topic = topics_find(topics, m->kind, m->channel);
-    uint64_t sent = topic == NULL ? 0 : deliver(&d, topic);
+    uint64_t sent = topic == NULL ? 0 : deliver(&d, topic, NULL);
     topic = m->kind == TOPIC_CHANNEL ? topics->all[TOPIC_PATTERN] : NULL;
     for (; topic != NULL; topic = topic->hh.next) {
         if (glob_matches(&topic->glob, m->channel))
-            sent += deliver(&d, topic);
+            sent += deliver(&d, topic, NULL);
     }
     if (pubsub_waits(clients->pushed_bytes))
         clients->replies_stop_bytes = 0; /* the gate then looks whether commands must wait */
     return sent;
+}
+
+void pubsub_tell(struct session *s, struct moment now, const struct message *m)
+{
+    static const enum topic_kind kinds[] = {TOPIC_CHANNEL, TOPIC_PATTERN};
+    struct delivery d = {.clients = s->clients, .now = now, .message = m};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        struct topic *topic = topics_find(&s->clients->mesh->topics, kinds[i], m->channel);
+        if (pubsub_find(s, topic) != NULL)
+            deliver(&d, topic, s);
+    }
 }
 
 void pubsub_turn(struct clients *clients, struct moment now)

@@ -43,6 +43,8 @@ void session_close(struct session *s)
     list_remove(&s->ready);
     s->clients->session_count--;
     job_end(s);
+    if (s->route != NULL)
+        route_close(s);
     transaction_free(s);
     pubsub_end(s);
     session_forget_partial(s);
@@ -59,6 +61,8 @@ void session_refuse_output(struct session *s, const char *reason)
     job_end(s);
     buffer_close(&s->in);
     buffer_truncate(&s->out, 0);
+    if (s->route != NULL)
+        route_discard(s);
     reply_error(&(struct reply){.out = &s->out, .form = s->form}, "%s", reason);
     s->last_write = 0; /* otherwise node_reply would discard this error, too */
     s->closing = true;
@@ -68,7 +72,11 @@ void session_refuse_output(struct session *s, const char *reason)
 
 bool session_wants_input(const struct session *s)
 {
-    if (s->closing || s->input_ended || (s->user == NULL && session_output_is_full(s)))
+    if (s->closing || s->input_ended)
+        return false;
+    if (route_is_remote(s))
+        return route_wants_input(s);
+    if (s->user == NULL && session_output_is_full(s))
         return false;
     /* Only the end of its input shows that a waiting client has gone, and must not get an item. */
     if (s->job != NULL && s->job->waits)
@@ -96,7 +104,7 @@ void session_read(struct session *s, struct moment now, struct bytes bytes)
     s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
     s->clients->replica->counters.client_bytes_received += bytes.size;
     session_wake(s);
-    if (s->closing || s->failed)
+    if (s->closing || s->failed || (s->route != NULL && !route_read(s, now, bytes)))
         return;
     if (s->owed_bytes > 0 && session_unsent_bytes(s) == 0)
         s->owed_bytes = 0;
@@ -118,7 +126,8 @@ void session_read(struct session *s, struct moment now, struct bytes bytes)
 
 bool session_first_key(struct session *s, struct bytes bytes, struct bytes *key)
 {
-    if (bytes.size == 0 || bytes.size > FIRST_KEY_BYTES_MAX || buffer_size(&s->in) > 0)
+    if (bytes.size == 0 || bytes.size > FIRST_KEY_BYTES_MAX || buffer_size(&s->in) > 0 ||
+        route_is_remote(s))
         return false;
     return bytes.data[0] == '*' ? session_array_key(s, bytes, key)
                                 : line_second_words(bytes, key, 1) == 1;
@@ -126,6 +135,8 @@ bool session_first_key(struct session *s, struct bytes bytes, struct bytes *key)
 
 void session_stop_waiting(struct session *s)
 {
+    if (s->route != NULL)
+        route_stop_input(s);
     if (s->job == NULL || !s->job->waits)
         return;
     job_end(s);
@@ -148,7 +159,8 @@ static bool can_resume(const struct session *s)
     size_t pending = buffer_size(&s->in);
     if (pending == 0 && s->job == NULL)
         return false; /* the usual case */
-    if (s->closing || s->failed || s->killed || s->waits_for_memory || session_output_is_full(s))
+    if (s->closing || s->failed || s->killed || s->waits_for_memory || s->waits_for_leader ||
+        session_output_is_full(s) || route_is_remote(s))
         return false;
     if (s->job != NULL)
         return !s->job->reads && !s->job->waits && !session_has_pending(s);
@@ -178,7 +190,7 @@ bool session_finished(const struct session *s)
         return true;
     bool ended = s->closing || (s->input_ended && buffer_size(&s->in) == 0);
     return ended && s->job == NULL && buffer_size(&s->out) == 0 && s->unsent == 0 &&
-           !session_has_pending(s);
+           !session_has_pending(s) && !route_is_remote(s);
 }
 
 void session_shift(struct session *s, const struct stamp_shift *shift)

@@ -392,9 +392,11 @@ static void sync_group(struct storage *s, struct moment now)
 int storage_write(struct storage *s, struct moment now)
 {
     /* After an error, a mark without records is enough to see if the disk accepts writes again. */
+    bool due = s->outbox->records > 0 || s->outbox->mark_wanted || s->write_error != 0;
+    s->outbox->mark_wanted = false;
     if (s->fatal || s->current.file == NULL)
         return s->error;
-    if ((s->outbox->records > 0 || s->write_error != 0) && storage_may_try(s, now))
+    if (due && storage_may_try(s, now))
         storage_note_outcome(s, write_batch(s, now), now);
     return s->write_error;
 }

@@ -430,6 +430,9 @@ static int check_conflicts(struct parser *p)
     if (o->backup_dir[0] != '\0' && strcmp(o->backup_dir, o->data_dir) == 0)
         return fail(p, "--backup-dir \"" SHOWN "\": expected another directory than --data-dir",
                     o->backup_dir);
+    if (o->leader_port != 0 && o->leader_port == o->port)
+        return fail(p, "--leader-port \"%u\": expected another port than --port, or 0 for none",
+                    (unsigned)o->port);
     if (o->export_json && o->import_json)
         return fail(p, "--export with --import: expected one of them");
     if (o->healthcheck && o->port == 0)

@@ -74,6 +74,30 @@ static bool still_ahead(const struct link *l)
     return false;
 }
 
+static bool is_silent(const struct link *l, struct moment now)
+{
+    return now.mono_ms - l->heard_mono_ms >= l->replica->config.leader_timeout_ms;
+}
+
+void catch_up_hurry(struct link *from, const struct vector *wanted, struct moment now)
+{
+    bool lacks = false;
+    if (from == NULL || from->state != LINK_LIVE)
+        return;
+    for (uint32_t i = 0; i < wanted->count && !lacks; i++) {
+        const struct vector_entry *e = &wanted->entries[i];
+        const struct link *stream = link_stream_of(from->mesh, e->origin);
+        lacks = !vector_covers(&from->replica->vector, e->origin, e->stamp) &&
+                (stream == NULL || is_silent(stream, now));
+    }
+    struct link *source = from->mesh->delta_source;
+    if (!lacks || (source == from && !from->delta_in.scrub))
+        return;
+    from->delta_wanted = true;
+    if (source != NULL && is_silent(source, now))
+        link_fail(source, "it fell silent during a delta, and the election needs another one");
+}
+
 /* --- scrubs ----------------------------------------------------------------------------------
  *
  * If a digest differs from the sender's, this node compares that group of partitions. Most

@@ -28,6 +28,8 @@ struct hello {
     uint64_t origin, wall_ms, floor;
     struct bytes cluster, name, host; /* borrowed from the payload */
     uint16_t port;
+    uint16_t leader_port, published_port; /* 0 = none */
+    struct bytes published_host;
 };
 
 void link_send_hello(struct link *l, struct moment now)
@@ -53,6 +55,12 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_text(&l->out, bytes_text(l->replica->config.advertise_host));
     frame_put_u16(&l->out, l->replica->config.advertise_port);
     vector_encode(&l->replica->vector, &l->out);
+    const struct member *self = &l->mesh->election.self;
+    if (self->leader_port != 0) {
+        frame_put_u16(&l->out, self->leader_port);
+        frame_put_text(&l->out, bytes_text(self->published_host));
+        frame_put_u16(&l->out, self->published_port);
+    }
     frame_end(&l->out, begun, FRAME_HELLO);
     if (vector_copy(&l->told, &l->replica->vector) != 0)
         link_fail(l, LINK_VECTOR_FULL);
@@ -86,7 +94,14 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     if (payload->failed || h->origin == 0 || !name_is_valid(h->name) ||
         !name_is_valid(h->cluster) || !address_host_is_valid(h->host))
         return false;
-    return link_read_vector(l, payload, &l->vector);
+    if (!link_read_vector(l, payload, &l->vector))
+        return false;
+    if (payload->rest.size == 0)
+        return true;
+    h->leader_port = frame_read_u16(payload);
+    h->published_host = frame_read_text(payload);
+    h->published_port = frame_read_u16(payload);
+    return !payload->failed && address_host_is_valid(h->published_host);
 }
 
 /* Returns the newest format that the other end's version can store. */
@@ -156,6 +171,10 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
 static void set_address(const struct link *l, struct member *m, const struct hello *h)
 {
     struct members *members = &l->mesh->members;
+    m->leader_port = h->leader_port;
+    m->published_port = h->published_port;
+    snprintf(m->published_host, sizeof m->published_host, "%.*s", (int)h->published_host.size,
+             h->published_host.size == 0 ? "" : (const char *)h->published_host.data);
     if (h->host.size > 0)
         members_set_address(members, m, h->host, h->port);
     else if (l->role == LINK_RECEIVER)

@@ -1,5 +1,5 @@
 /* Frames, states and heartbeats of a link. */
-#include "link_internal.h"
+#include "election_internal.h"
 
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
@@ -65,6 +65,10 @@ static const struct rule rules[] = {
     {FRAME_SUBSCRIBERS, TO_RECEIVER, LINKED, 8, 8 + TOPIC_NAME_BYTES_MAX, link_on_subscribers},
     {FRAME_MESSAGE, TO_RECEIVER, LINKED, 4, 4 + TOPIC_NAME_BYTES_MAX + RECORD_VALUE_BYTES_MAX,
      link_on_message},
+    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 34, 34 + VECTOR_BYTES_MAX, link_on_candidate},
+    {FRAME_VOTE, TO_SENDER, LINKED, 26, 42 + VECTOR_BYTES_MAX, link_on_vote},
+    {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
+    {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -111,6 +115,9 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     buffer_init(&l->messages, allocator);
     buffer_init(&l->unfinished, allocator);
     topics_init(&l->topics, allocator, mesh->topics.seed);
+    list_init(&l->tunnels.sending);
+    vector_init(&l->vote.vector, allocator);
+    vector_init(&l->candidacy.basis, allocator);
     list_push_back(&mesh->links, &l->all);
     mesh->replica->has_peers = true;
     if (address != NULL) {
@@ -191,9 +198,22 @@ void link_dial_refused(struct mesh *mesh, struct address *a, struct moment now, 
     dial_failed(mesh, a, now, reason, true);
 }
 
+/* The votes and the clients that the link has carried end with it. */
+static void leave_election(struct link *l)
+{
+    struct election *e = &l->mesh->election;
+    e->chosen = e->chosen == l ? NULL : e->chosen;
+    e->leader_link = e->leader_link == l ? NULL : e->leader_link;
+    e->due = true;
+    tunnels_cut_all(l);
+    vector_close(&l->vote.vector);
+    vector_close(&l->candidacy.basis);
+}
+
 void link_close(struct link *l, struct moment now)
 {
     say_goodbye(l);
+    leave_election(l);
     join_link_ended(l);
     if (l->address != NULL)
         leave_address(l, now);
@@ -396,6 +416,17 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
         l->address->backoff_ms = 0;
 }
 
+/* Clients must not wait for a leader that has gone, and the leader must not give items to clients that have. This takes
+ * two ticks: if this node itself stood still, it first reads what has come meanwhile. */
+static void end_silent_tunnels(struct link *l, struct moment now)
+{
+    bool silent = l->tunnels.all != NULL && !election_hears(l, now);
+    if (silent && l->tunnels.silent)
+        link_fail(l, "nothing was heard for %" PRIu64 " ms (--leader-timeout)",
+                  l->replica->config.leader_timeout_ms);
+    l->tunnels.silent = silent;
+}
+
 void link_tick(struct link *l, struct moment now)
 {
     l->now = now;
@@ -413,6 +444,7 @@ void link_tick(struct link *l, struct moment now)
     }
     if (l->state == LINK_HELLO)
         return;
+    end_silent_tunnels(l, now);
     if (l->members_told != l->mesh->members.generation)
         link_send_members(l);
     if (l->searches_told != link_searches(l))
@@ -437,8 +469,14 @@ struct buffer *link_output(struct link *l, struct moment now)
     l->now = now;
     link_check_version(l); /* before any record is sent */
     link_resume(l);
-    if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE))
+    if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
         link_sender_fill(l);
+        candidate_ask(l); /* after the records, so that the answer confirms them */
+    } else if (l->role == LINK_RECEIVER) {
+        voter_answer(l);
+        while (l->state != LINK_CLOSED && link_has_room(l) && tunnels_step(l))
+            continue;
+    }
     if (buffer_failed(&l->out)) {
         link_fail(l, "out of memory");
         buffer_close(&l->out); /* never send half a frame */
@@ -448,10 +486,14 @@ struct buffer *link_output(struct link *l, struct moment now)
 
 bool link_is_busy(const struct link *l)
 {
+    if (l->unsent > 0)
+        return false;
+    if (l->waits || (!list_is_empty(&l->tunnels.sending) && l->state != LINK_CLOSED))
+        return true;
     if (l->role == LINK_RECEIVER)
-        return l->unsent == 0 && (l->waits || delta_in_has_work(l));
-    return l->unsent == 0 &&
-           (l->waits || l->delta_out.active || link_stream_has_more(l) || messages_can_step(l));
+        return delta_in_has_work(l);
+    return l->delta_out.active || link_stream_has_more(l) || messages_can_step(l) ||
+           candidate_has_to_ask(l);
 }
 
 uint64_t link_queued_bytes(const struct link *l)

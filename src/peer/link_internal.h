@@ -27,6 +27,12 @@ struct list_entry {
 #define LINK_BEGIN_CHECKED 1u
 #define LINK_BEGIN_BEHIND  2u
 
+/* True if the link's output takes another frame of the stream, of a delta or of a tunnel. */
+static inline bool link_has_room(const struct link *l)
+{
+    return buffer_size(&l->out) + l->unsent < LINK_OUTPUT_BYTES && !buffer_failed(&l->out);
+}
+
 /* wire.c */
 void link_send_members(struct link *l);
 /* True if a new peer should wait for this new node: it searches, or it has not told the peer yet whom it has
@@ -92,6 +98,12 @@ void messages_begin(struct link *l);
  * before it. Returns false if there are none. */
 bool messages_step(struct link *l);
 bool messages_can_step(const struct link *l);
+
+/* tunnel.c */
+link_handler link_on_tunnel_open, link_on_tunnel;
+/* Sends one frame of the tunnel whose turn it is. Returns false if none has anything to send. */
+bool tunnels_step(struct link *l);
+void tunnels_cut_all(struct link *l);
 
 /* delta_in.c */
 link_handler link_on_delta_begin, link_on_delta_records, link_on_delta_list, link_on_delta_mark,

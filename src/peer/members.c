@@ -308,6 +308,28 @@ uint32_t members_expected(const struct members *m)
     return count;
 }
 
+static bool is_listed(const struct address *a)
+{
+    return a->configured || a->look_up != 0;
+}
+
+uint32_t members_known_nodes(const struct members *m)
+{
+    uint32_t members = 0, unmet = 0, unlisted = 0;
+    for (uint32_t i = 0; i < m->address_count; i++) {
+        const struct address *a = m->addresses[i];
+        unmet += a->member == NULL && !a->own && !a->forgotten;
+    }
+    for (uint32_t i = 0; i < m->count; i++) {
+        bool listed = false;
+        for (uint32_t k = 0; unmet > 0 && k < m->address_count && !listed; k++)
+            listed = m->addresses[k]->member == m->list[i] && is_listed(m->addresses[k]);
+        members += m->list[i]->forgotten_ms == 0;
+        unlisted += !listed;
+    }
+    return members + (unmet > unlisted ? unmet - unlisted : 0);
+}
+
 /* --- as text ------------------------------------------------------------------------------- */
 
 void members_print(const struct members *m, struct buffer *out)

@@ -6,6 +6,23 @@
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
 
+#include <stdio.h>
+
+static void init_election(struct election *e, const struct replica *r)
+{
+    const struct node_config *c = &r->config;
+    snprintf(e->self.name, sizeof e->self.name, "%s", c->name);
+    snprintf(e->self.host, sizeof e->self.host, "%s", c->advertise_host);
+    e->self.leader_port = c->leader_port;
+    e->self.published_port = c->published_port;
+    if (c->published_port != 0)
+        snprintf(e->self.published_host, sizeof e->self.published_host, "%s", c->published_host);
+    e->leaderless_mono_ms = r->started.mono_ms;
+    vector_init(&e->given.vector, r->allocator);
+    vector_init(&e->own.vector, r->allocator);
+    vector_init(&e->basis, r->allocator);
+}
+
 void mesh_init(struct mesh *mesh, struct replica *r)
 {
     mesh->replica = r;
@@ -14,6 +31,8 @@ void mesh_init(struct mesh *mesh, struct replica *r)
     list_init(&mesh->links);
     topics_init(&mesh->topics, r->allocator, hash_mix(r->config.random_seed, TOPIC_KINDS));
     buffer_init(&mesh->arrived, r->allocator);
+    list_init(&mesh->tunnels_changed);
+    init_election(&mesh->election, r);
 }
 
 void mesh_close(struct mesh *mesh)
@@ -23,6 +42,8 @@ void mesh_close(struct mesh *mesh)
     members_close(&mesh->members);
     topics_close(&mesh->topics);
     buffer_close(&mesh->arrived);
+    vector_close(&mesh->election.given.vector);
+    vector_close(&mesh->election.basis);
 }
 
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port)
@@ -175,13 +196,15 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
 {
     /* A new node waits for its peers however long they are away: see join.h. */
     uint64_t limit_ms = mesh->is_new ? 0 : mesh->replica->config.forget_after_ms;
+    const struct election *e = &mesh->election;
+    bool in_minority = e->self.leader_port != 0 && !mesh_is_majority(mesh, e->reached);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         struct member *m = mesh->members.list[i];
         if (mesh_hears(m))
             m->absent_mono_ms = 0;
         else if (m->absent_mono_ms == 0)
             m->absent_mono_ms = now.mono_ms;
-        if (m->absent_mono_ms == 0 || m->forgotten_ms != 0)
+        if (m->absent_mono_ms == 0 || m->forgotten_ms != 0 || in_minority)
             continue;
         /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
         if (!mesh->replica->joining && is_forgotten_by_peer(mesh, m))
@@ -189,7 +212,7 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
         else if (limit_ms != 0 && now.mono_ms - m->absent_mono_ms >= limit_ms)
             mesh_forget(mesh, m, now.wall_ms);
     }
-    if (limit_ms == 0)
+    if (limit_ms == 0 || in_minority)
         return;
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         struct address *a = mesh->members.addresses[i];

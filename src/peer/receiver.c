@@ -72,6 +72,9 @@ static int merge_record(struct link *l, struct moment now, const struct record *
 {
     if (of_delta && is_left_to_stream(l, rec))
         return 0;
+    struct election *e = &l->mesh->election;
+    if (rec->stamp < e->began && !vector_covers(&l->replica->vector, rec->origin, rec->stamp))
+        e->basis_grows = true; /* it may be an unanswered write of an earlier leader */
     int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
     if (error == 0)
         error = of_delta && l->delta_in.whole ? replica_repair(l->replica, rec)

@@ -3,11 +3,6 @@
 
 #include "kv/base/check.h"
 
-static bool has_room(const struct link *l)
-{
-    return buffer_size(&l->out) + l->unsent < LINK_OUTPUT_BYTES && !buffer_failed(&l->out);
-}
-
 static void send_gap(struct link *l)
 {
     CHECK(l->role == LINK_SENDER && l->state == LINK_LIVE);
@@ -123,11 +118,12 @@ void link_sender_fill(struct link *l)
     bool more = true;
     if (deltas_out > 1) /* deltas share the entries of a turn */
         entries = LINK_TURN_ENTRIES - LINK_TURN_ENTRIES / deltas_out;
-    /* Alternate, so that neither stream, messages nor delta starve on a full link. */
-    while (more && has_room(l) && l->state != LINK_CLOSED) {
+    /* Alternate, so that neither stream, messages, tunnels nor delta starve on a full link. */
+    while (more && link_has_room(l) && l->state != LINK_CLOSED) {
         more = stream_step(l);
         more = messages_step(l) || more;
-        if (l->delta_out.active && entries < LINK_TURN_ENTRIES && has_room(l) &&
+        more = tunnels_step(l) || more;
+        if (l->delta_out.active && entries < LINK_TURN_ENTRIES && link_has_room(l) &&
             !replica_is_paused(l->replica)) {
             delta_out_step(l, &entries);
             more = true;

@@ -193,6 +193,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                            .user = call->session->user,
                                            .database = call->database,
                                            .database_refused = call->session->database_refused,
+                                           .of_leader_port = call->session->of_leader_port,
                                            .form = REPLY_RESP2},
                                .now = call->now,
                                .reply = call->reply,

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/server/conn.h"
+#include "kv/server/neighbour.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -104,7 +105,7 @@ static void tell_addresses(void *owner, const struct session *s, char *theirs, c
     char host[LINK_WHO_BYTES];
     (void)owner;
     socket_name_peer(&c->socket, theirs, host, size < sizeof host ? size : sizeof host);
-    socket_name_self(&c->socket, ours, size);
+    socket_name_self(&c->socket, ours, host, size < sizeof host ? size : sizeof host);
 }
 
 /* --- turns ---------------------------------------------------------------------------------- */
@@ -118,7 +119,8 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .reset_statistics = process_reset_statistics,
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,
-                                                  .addresses = tell_addresses};
+                                                  .addresses = tell_addresses,
+                                                  .is_neighbour = neighbour_is};
 }
 
 void host_end_turn(struct host *h)

@@ -5,9 +5,9 @@
 #include "kv/base/hash.h"
 #include "kv/server/conn.h"
 #include "kv/server/dial.h"
+#include "kv/server/listeners.h"
 #include "version.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -17,8 +17,6 @@
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <unistd.h>
-
-#define LISTEN_BACKLOG 1024
 
 /* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
 #define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
@@ -166,8 +164,10 @@ static void on_tick(uv_timer_t *timer)
     note_history(s, now);
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
-    if (s->loop.accept_waits)
-        conn_accept(&s->loop);
+    for (size_t i = 0; i < LISTENERS && !s->loop.stopping; i++) {
+        if (s->loop.listeners[i].accept_waits)
+            conn_accept(&s->loop, &s->loop.listeners[i]);
+    }
     list_for_each (item, &s->loop.conns) {
         conn_tick(container_of(item, struct conn, all), now);
     }
@@ -191,8 +191,7 @@ static void close_handles(struct server *s)
         dial_cancel(container_of(dialing, struct dial, all));
     }
     discover_close(&s->discover);
-    if (!uv_is_closing((uv_handle_t *)&s->loop.listener))
-        uv_close((uv_handle_t *)&s->loop.listener, NULL);
+    listeners_close(&s->loop);
     http_close(&s->http);
     uv_close((uv_handle_t *)&s->turn, NULL);
     uv_close((uv_handle_t *)&s->tick, NULL);
@@ -235,7 +234,7 @@ static void stop_step(struct server *s)
         conn_stop(c, drained || overdue);
         waiting += !c->socket.closing && c->kind == CONN_CLIENT;
     }
-    bool owed = waiting > 0 || !drained;
+    bool owed = waiting > 0 || !drained || !node_has_handed_over(s->loop.node, loop_now(&s->loop));
     if (!owed || overdue) {
         leave_peers(s);
         node_abandon_script(s->loop.node);
@@ -258,8 +257,9 @@ static void begin_stop(struct server *s, const char *cause)
               "%s: no new connections; stopping once everything owed was sent", cause);
     systemd_stopping();
     s->loop.stopping = true;
+    node_begin_stop(s->loop.node, loop_now(&s->loop));
     s->stop_mono_ms = uv_now(&s->loop.uv) + s->loop.options->shutdown_timeout_ms;
-    uv_close((uv_handle_t *)&s->loop.listener, NULL);
+    listeners_close(&s->loop);
     list_for_each (dialing, &s->loop.dials) {
         dial_cancel(container_of(dialing, struct dial, all));
     }
@@ -283,16 +283,6 @@ static void on_hangup(uv_signal_t *handle, int number)
 
 /* --- the start ----------------------------------------------------------------------------- */
 
-static void on_connection(uv_stream_t *listener, int status)
-{
-    struct server *s = container_of(listener, struct server, loop.listener);
-    if (status == 0)
-        conn_accept(&s->loop);
-    else
-        log_write(&s->loop.log, LOG_LEVEL_WARN, "cannot accept a connection: %s",
-                  uv_strerror(status));
-}
-
 static void raise_descriptor_limit(struct server *s)
 {
     struct rlimit limit;
@@ -306,32 +296,6 @@ static void raise_descriptor_limit(struct server *s)
                   "(ulimit -n) or lower --max-clients",
                   (unsigned long long)limit.rlim_cur, (unsigned)s->loop.options->max_clients,
                   (unsigned long long)wanted);
-}
-
-/* Returns the listening port, or 0 after logging an error. */
-static uint16_t start_listening(struct server *s)
-{
-    struct sockaddr_storage address;
-    int size = sizeof address;
-    char text[ADDRESS_TEXT_BYTES];
-    const struct options *o = s->loop.options;
-    CHECK(uv_tcp_init(&s->loop.uv, &s->loop.listener) == 0);
-    address_text(o->bind, o->port, text);
-    int error = socket_address(o->bind, o->port, &address);
-    if (error == 0)
-        error = uv_tcp_bind(&s->loop.listener, (struct sockaddr *)&address, 0);
-    if (error == 0)
-        error = uv_listen((uv_stream_t *)&s->loop.listener, LISTEN_BACKLOG, on_connection);
-    if (error == 0)
-        error = uv_tcp_getsockname(&s->loop.listener, (struct sockaddr *)&address, &size);
-    if (error != 0) {
-        log_write(&s->loop.log, LOG_LEVEL_ERROR,
-                  "cannot listen on %s: %s; choose another --port or --bind", text,
-                  uv_strerror(error));
-        return 0;
-    }
-    /* sockaddr_in and sockaddr_in6 have the port at the same offset. */
-    return ntohs(((struct sockaddr_in *)&address)->sin_port);
 }
 
 /* Without --name, a node is called "host:port". A host name that is too long is cut. Its hash then keeps it apart
@@ -363,6 +327,11 @@ static struct node *make_node(struct server *s, uint16_t port)
         .version = VERSION_TEXT,
         .advertise_host = options_advertised_host(o),
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
+        .leader_port = o->leader_port,
+        .published_host = o->leader_publish.host,
+        .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
+        .leader_timeout_ms = o->leader_timeout_ms,
+        .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 ? 1 : random[0],
         .random_seed = random[1],
         .min_acks = o->min_acks,
@@ -426,9 +395,9 @@ static int run_loop(struct server *s)
 {
     if (!persistence_open(&s->persistence, &s->loop))
         return 1;
-    uint16_t port = start_listening(s);
+    uint16_t port = listeners_open(&s->loop);
     if (port == 0) {
-        uv_close((uv_handle_t *)&s->loop.listener, NULL);
+        listeners_close(&s->loop);
         uv_run(&s->loop.uv, UV_RUN_DEFAULT);
         persistence_close(&s->persistence);
         return 1;
@@ -439,7 +408,7 @@ static int run_loop(struct server *s)
         return 1;
     }
     if (!periodic_open(&s->periodic, &s->loop) || !http_open(&s->http, &s->loop)) {
-        uv_close((uv_handle_t *)&s->loop.listener, NULL);
+        listeners_close(&s->loop);
         uv_run(&s->loop.uv, UV_RUN_DEFAULT);
         periodic_close(&s->periodic);
         persistence_close(&s->persistence);
@@ -456,6 +425,9 @@ static int run_loop(struct server *s)
     log_write(&s->loop.log, LOG_LEVEL_INFO,
               "listening on %s as \"%s\" of cluster \"%s\", %zu peers given, simple-kv %s", text,
               s->name, s->loop.options->cluster, s->loop.options->peer_count, VERSION_TEXT);
+    if (s->loop.options->leader_port != 0)
+        log_write(&s->loop.log, LOG_LEVEL_INFO, "the leader port is %u",
+                  (unsigned)s->loop.options->leader_port);
     if (s->loop.options->data_dir[0] == '\0')
         log_write(&s->loop.log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
     uv_run(&s->loop.uv, UV_RUN_DEFAULT);

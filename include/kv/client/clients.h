@@ -7,10 +7,15 @@
 #include "kv/client/command.h"
 #include "kv/client/host.h"
 #include "kv/client/resp.h"
+#include "kv/client/route.h"
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
 #include "kv/peer/join.h"
+#include "kv/peer/tunnel.h"
 
+#include <stdio.h>
+
+struct member;
 struct mesh;
 struct replica;
 struct scripts;
@@ -35,6 +40,11 @@ struct clients {
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
+    struct list guests_ready; /* the same for guests; the node empties it */
+    struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
+    uint64_t routes_began; /* election.began, when routes_turn() last looked */
+    struct buffer no_output; /* always empty: for route_output() */
+    const struct member *announced; /* the leader of which sentinel.h has last told */
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */
     bool shutdown_wanted; /* SHUTDOWN: the server stops as after SIGTERM */
@@ -73,6 +83,9 @@ void clients_limit_replies(struct clients *clients, struct moment now);
 /* True if a command that waited for memory, or a woken one, may run in the next turn. */
 bool clients_have_turn(const struct clients *clients);
 
+/* Logs that a client is refused because of --max-clients, and returns the error for it. */
+struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp);
+
 /* All sessions must be closed before. */
 void clients_close(struct clients *clients);
 
@@ -82,8 +95,12 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 {
     const struct node_host *host = &s->clients->host;
     theirs[0] = ours[0] = 0;
-    if (host->addresses != NULL)
+    if (s->is_guest) {
+        snprintf(theirs, size, "%s", s->route->tunnel->client);
+        snprintf(ours, size, "%s", s->route->tunnel->entrance);
+    } else if (host->addresses != NULL) {
         host->addresses(host->owner, s, theirs, ours, size);
+    }
 }
 
 /* Returns the counts of a call. The command must be known. NULL if its subcommand is not. Inline: every

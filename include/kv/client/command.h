@@ -116,14 +116,14 @@ struct command {
         one_key; /* words[1] is its only key, as with most commands: hot paths then skip the walk of keys.h */
 };
 
-#define COMMAND_NAME_BYTES_MAX 20u
+#define COMMAND_NAME_BYTES_MAX 24u
 
 /* Fits "command|subcommand" and a NUL. */
 #define COMMAND_FULL_NAME_BYTES (2 * COMMAND_NAME_BYTES_MAX + 2)
 
 /* An index of all commands; each node has one. The limit is for the rows of commands and subcommands together, and
  * is checked at the start. */
-#define COMMAND_COUNT_MAX 320u
+#define COMMAND_COUNT_MAX 384u
 #define COMMAND_SLOTS     1024u /* a power of two, well above the number of commands */
 
 struct command_index {

@@ -50,6 +50,10 @@ bool pubsub_is_subscribed(const struct session *s);
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
                         const struct message *m);
 
+/* Passes a message of the node itself to one session, if it has subscribed to the channel by name: as a channel, or as
+ * a pattern. A client that listens to all channels expects only the messages of other clients. */
+void pubsub_tell(struct session *s, struct moment now, const struct message *m);
+
 /* Call it once a turn: passes on the messages that have arrived from peers. */
 void pubsub_turn(struct clients *clients, struct moment now);
 

@@ -20,6 +20,7 @@ struct job;
 struct clients;
 struct record;
 struct resp_reader;
+struct route;
 struct subscriber;
 struct transaction;
 struct user;
@@ -67,6 +68,10 @@ struct session {
     uint64_t last_write; /* stamp of its last write, 0 = none */
     struct job *job; /* the next commands wait for it; owned; NULL = none */
     bool waits_for_memory; /* the reply to its next command may be long, and memory is short */
+    struct route *route; /* of a client of the leader port: route.h; owned; NULL = the other port */
+    bool of_leader_port; /* also true for the session of such a client's script */
+    bool is_guest; /* its client is connected to another node: guests.h */
+    bool waits_for_leader; /* its next command waits for a step of the election */
     size_t unsent; /* bytes that the server has taken but not sent yet */
     size_t unsent_capacity; /* of the buffer that holds them */
     size_t owed_bytes; /* unsent after its last write; 0 = the client has taken that reply */
@@ -91,7 +96,7 @@ bool session_first_key(struct session *s, struct bytes bytes, struct bytes *key)
 void session_read_end(struct session *s, struct moment now);
 
 /* If the client waits for an item (BLPOP), ends the connection. So Redis does when a client closes its side, and when
- * the server stops. */
+ * the server stops. If the session is passed on, the leader does this. */
 void session_stop_waiting(struct session *s);
 
 /* The replies that may be sent now. The server either consumes them here, or moves the buffer away.
@@ -140,7 +145,7 @@ size_t session_overwritten_bytes(const struct session *s);
  * and the caller must copy the value into the reply. rec: just returned by store_get. */
 bool session_begin_value(const struct command_call *call, const struct record *rec);
 
-/* True if a reply is pending, or a job has more to do. */
+/* True if a reply is pending or may come from another node, or if a job has more to do. */
 bool session_is_waiting(const struct session *s);
 
 /* Adjusts the session's stamps after the node has moved stamps. */

@@ -18,6 +18,11 @@ struct node_config {
     const char *version;
     const char *advertise_host; /* "" = as peers see it */
     uint16_t advertise_port; /* where peers reach this node */
+    uint16_t leader_port; /* 0 = none: this node only votes */
+    const char *published_host; /* --leader-publish */
+    uint16_t published_port; /* 0 = it is not set */
+    uint64_t leader_timeout_ms;
+    uint64_t login_timeout_ms; /* for guests; the server closes its own clients */
     uint64_t origin; /* > 0, random, new at every start */
     uint64_t random_seed;
     uint32_t min_acks;
@@ -31,7 +36,7 @@ struct node_config {
     uint64_t max_value_bytes;
     uint64_t backlog_bytes;
     uint64_t keys_limit;
-    uint32_t max_clients; /* only for INFO; the server enforces it */
+    uint32_t max_clients;
     uint32_t databases; /* SELECT takes 0 to this - 1 */
     uint64_t max_output_bytes; /* unsent replies of one client */
     uint64_t max_output_total_bytes; /* unsent replies of all clients */

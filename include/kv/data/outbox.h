@@ -17,6 +17,8 @@ struct outbox {
     uint64_t records; /* number of records in the batch, without the withheld ones */
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
+    const struct vector *marked; /* the vector of the journal's last mark; borrowed while `open` */
+    bool mark_wanted; /* write a mark now, even without records */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */
 };
 

@@ -33,6 +33,9 @@ struct options_address {
 struct options {
     char bind[OPTIONS_TEXT_MAX]; /* a numeric IPv4 or IPv6 address, without brackets */
     uint16_t port; /* 0 = any free port */
+    uint16_t leader_port; /* 0 = none */
+    uint64_t leader_timeout_ms;
+    struct options_address leader_publish; /* host "" = not set */
     char name[OPTIONS_TEXT_MAX]; /* "" = host name and port */
     char cluster[OPTIONS_TEXT_MAX]; /* see value_is_name() */
     struct options_address peers[OPTIONS_PEERS_MAX]; /* without duplicates */

@@ -35,6 +35,12 @@ enum option_kind {
 #define OPTIONS(X)                                                                                 \
     X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
       "TCP port for clients and peers; 0 picks a free port")                                       \
+    X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
+      "TCP port on which the cluster answers as one Redis would; 0 = none")                        \
+    X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
+      "TIME", "time after which another node replaces a silent leader")                            \
+    X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
+      "HOST:PORT", "in a container: where SENTINEL sends clients from outside its network")        \
     X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
       "numeric address to listen on; 0.0.0.0 or :: listens on all")                                \
     X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \

@@ -9,12 +9,18 @@
 
 #include "kv/base/moment.h"
 
+struct link;
 struct mesh;
+struct vector;
 
 /* Chooses for each link how to close its gap, and sends the requests. Runs once per turn. */
 void catch_up(struct mesh *mesh, struct moment now);
 
 /* Runs at every tick. Also notices records that have been missing for too long. */
 void catch_up_tick(struct mesh *mesh, struct moment now);
+
+/* Requests a delta without the usual delay, because the election waits for records that no stream brings. from: the
+ * link from a node that has them; may be NULL. */
+void catch_up_hurry(struct link *from, const struct vector *wanted, struct moment now);
 
 #endif

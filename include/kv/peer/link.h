@@ -18,6 +18,7 @@
  *       | DIGEST ---------------------------------> |   every 10 s: is the data equal?
  *       | <------------- DELTA_REQUEST for one group |   if not: a scrub
  *
+ * The election (election.h) and the clients of the leader port (tunnel.h) use the same link.
  * The table `rules` in link.c says which end accepts which frame, and in which state.
  *
  * If the receiver has missed tombstones that the sender has dropped, or if digests differ, a delta
@@ -36,6 +37,8 @@
 #include "kv/peer/frame.h"
 #include "kv/peer/join.h"
 #include "kv/peer/topics.h"
+#include "kv/peer/tunnel.h"
+#include "kv/peer/votes.h"
 
 #define LINK_HEARTBEAT_MS 1000u
 #define LINK_SILENCE_MS   5000u
@@ -189,6 +192,7 @@ struct link {
     struct member *member; /* NULL before the handshake; borrowed */
     char who[LINK_WHO_BYTES]; /* the other end as "IP:port", for the log */
     char host[LINK_WHO_BYTES]; /* the other end's IP */
+    char own_host[LINK_WHO_BYTES]; /* this end's IP; set by the caller, "" at first */
     char reason[LINK_REASON_BYTES]; /* why it was closed; "" = not logged */
     enum refusal refusal; /* the code of the REFUSED that was sent or received */
     bool finishing; /* close it only when its output has been sent */
@@ -206,6 +210,7 @@ struct link {
     struct join_target target; /* while this node is joining */
     struct vector told; /* this node's vector, as last sent */
     struct vector told_durable; /* this node's durable vector, as last sent */
+    struct tunnels tunnels;
 
     /* sender */
     struct backlog_reader reader;
@@ -217,6 +222,7 @@ struct link {
     struct buffer messages; /* frames of messages.h that wait for room in `out` */
     size_t messages_due; /* so many of its bytes may be sent once the stream has reached … */
     uint64_t messages_after; /* … this stamp */
+    struct vote vote; /* the other end's, for this node */
 
     /* receiver */
     uint64_t floor; /* the sender can stream its writes after this stamp */
@@ -230,6 +236,7 @@ struct link {
     uint64_t ahead_mono_ms; /* when the next two were noted; 0 = not noted */
     struct vector ahead_theirs, ahead_ours;
     struct topics topics; /* of the other end's clients */
+    struct candidacy candidacy; /* of the other end */
 };
 
 /* Begins a link on an established connection. address: the one that was dialled, or NULL if the

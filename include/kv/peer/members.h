@@ -40,6 +40,9 @@ struct member {
     char name[MEMBER_NAME_BYTES + 1];
     char host[ADDRESS_HOST_BYTES + 1]; /* as advertised, or as seen; "" = unknown */
     uint16_t port;
+    uint16_t leader_port; /* as it has last said; 0 = it has none, or has not linked yet */
+    char published_host[ADDRESS_HOST_BYTES + 1]; /* its --leader-publish */
+    uint16_t published_port; /* 0 = it has none */
     uint64_t origin; /* of its run that last linked to this node; 0 = none */
     uint64_t run; /* the origin of its latest run, which perhaps only a peer has met; 0 = unknown */
     uint64_t run_stamp; /* of that run when it was met: a later run has a greater one */
@@ -167,6 +170,9 @@ struct address *members_next_dial(struct members *m, uint64_t mono_ms);
 
 /* Returns the number of expected peers: members, and addresses whose member is unknown. */
 uint32_t members_expected(const struct members *m);
+
+/* Returns how many peers there are at least. An address whose member is unknown may belong to a member that is down. */
+uint32_t members_known_nodes(const struct members *m);
 
 /* Prints a line "name host port" for each member that is not forgotten. */
 void members_print(const struct members *m, struct buffer *out);

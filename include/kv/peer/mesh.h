@@ -7,6 +7,7 @@
 #include "kv/data/store.h"
 #include "kv/peer/members.h"
 #include "kv/peer/topics.h"
+#include "kv/peer/votes.h"
 
 /* Progress of the search for tombstones to drop: tombstone_gc.h. */
 struct tombstone_pass {
@@ -39,6 +40,8 @@ struct mesh {
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
     struct buffer arrived; /* messages from peers for them: messages_read() */
+    struct election election;
+    struct list tunnels_changed; /* struct tunnel: tunnels_next_changed() */
 };
 
 void mesh_init(struct mesh *mesh, struct replica *r);
@@ -81,12 +84,18 @@ uint32_t mesh_linked_count(const struct mesh *mesh);
  * Its clients then read old values, until somebody corrects its settings. */
 const struct address *mesh_refused_by(const struct mesh *mesh);
 
+/* True if so many nodes are more than half of all. Only a node with a leader port counts them. */
+static inline bool mesh_is_majority(const struct mesh *mesh, uint32_t nodes)
+{
+    return nodes > mesh->election.voters / 2;
+}
+
 /* Forgets a member, which must not be linked: tombstones are no longer kept for it. Peers learn of
  * this. The member counts again as soon as it links again. */
 void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms);
 
 /* Forgets members that a peer has forgotten. After --forget-after, forgets members that are absent, and
- * addresses never reached. */
+ * addresses never reached. A node with a leader port does neither while it lacks a majority: it would become one. */
 void mesh_forget_absent(struct mesh *mesh, struct moment now);
 
 #endif

@@ -27,7 +27,7 @@ struct conn {
     uint64_t opened_mono_ms;
 };
 
-void conn_accept(struct loop *l);
+void conn_accept(struct loop *l, struct listener *from);
 
 /* Returns a connection that is not connected yet, or NULL if out of memory. */
 struct conn *conn_new(struct loop *l);

@@ -13,6 +13,13 @@
 
 #include <uv.h>
 
+enum { LISTENER_OWN, LISTENER_LEADER, LISTENERS }; /* --port and --leader-port */
+
+struct listener {
+    uv_tcp_t tcp; /* its `data` is the loop */
+    bool accept_waits; /* out of memory: the next tick accepts the connection */
+};
+
 struct loop {
     uv_loop_t uv;
     const struct options *options; /* borrowed */
@@ -21,8 +28,7 @@ struct loop {
     struct node *node;
     struct moment now; /* see loop_now */
     bool stopping; /* a signal has started the shutdown */
-    uv_tcp_t listener;
-    bool accept_waits; /* out of memory: the next tick accepts the connection */
+    struct listener listeners[LISTENERS];
     struct list conns; /* struct conn */
     struct list dials; /* struct dial */
     struct input input; /* shared by all connections */

@@ -139,6 +139,6 @@ void socket_close(struct socket *s);
 /* Write the address of the other end, or of this one, as "IP:port"; host: only the IP. An unknown
  * address is "?". size: of each text. */
 void socket_name_peer(const struct socket *s, char *address, char *host, size_t size);
-void socket_name_self(const struct socket *s, char *address, size_t size);
+void socket_name_self(const struct socket *s, char *address, char *host, size_t size);
 
 #endif

@@ -113,6 +113,7 @@ static void become_peer(struct conn *c, struct address *address)
     socket_name_peer(&c->socket, who, host, LINK_WHO_BYTES);
     link_open(c->link, &l->node->mesh, loop_now(l), address, who, host);
     c->link->owner = c;
+    socket_name_self(&c->socket, who, c->link->own_host, LINK_WHO_BYTES);
     c->kind = CONN_PEER;
 }
 
@@ -125,11 +126,8 @@ static void conn_refuse(struct conn *c, struct bytes answer)
 
 static void refuse_client(struct conn *c, bool speaks_resp)
 {
-    static const char line[] = "ERROR too many clients (--max-clients); try again later\n";
-    notice_warn_once(&c->loop->node->replica.notices, uv_now(&c->loop->uv), "too many clients",
-                     "refused a client: %u are connected (--max-clients)",
-                     (unsigned)c->loop->options->max_clients);
-    conn_refuse(c, bytes_text(speaks_resp ? "-ERR max number of clients reached\r\n" : line));
+    conn_refuse(c,
+                clients_refuse_one_more(&c->loop->node->clients, loop_now(c->loop), speaks_resp));
 }
 
 /* --- TLS ----------------------------------------------------------------------------------- */
@@ -399,16 +397,16 @@ static void drop_handshake(struct loop *l)
     }
 }
 
-void conn_accept(struct loop *l)
+void conn_accept(struct loop *l, struct listener *from)
 {
     struct conn *c = conn_new(l);
     /* libuv reports no further connection until this one is accepted: the next tick tries again. */
-    l->accept_waits = c == NULL;
+    from->accept_waits = c == NULL;
     if (c == NULL) {
         log_write(&l->log, LOG_LEVEL_ERROR, "out of memory: new connections have to wait");
         return;
     }
-    if (socket_accept(&c->socket, &l->listener) != 0) {
+    if (socket_accept(&c->socket, &from->tcp) != 0) {
         conn_close(c);
         return;
     }
@@ -419,7 +417,9 @@ void conn_accept(struct loop *l)
     c->session.stranger_mono_ms = c->opened_mono_ms;
     c->kind = CONN_CLIENT;
     c->over_limit = l->node->clients.session_count > l->options->max_clients;
-    if (l->node->clients.session_count > l->options->max_clients + UNIDENTIFIED_EXTRA)
+    if (from == &l->listeners[LISTENER_LEADER] && !route_begin(&c->session))
+        conn_close(c);
+    else if (l->node->clients.session_count > l->options->max_clients + UNIDENTIFIED_EXTRA)
         refuse_client(c, false);
     else
         start_reading(c);
@@ -549,7 +549,7 @@ void conn_tick(struct conn *c, struct moment now)
         return;
     if (c->over_limit && !c->identified && now.mono_ms - c->opened_mono_ms >= IDENTIFY_MS)
         refuse_client(c, false);
-    else if (c->session.user == NULL &&
+    else if (c->session.user == NULL && !route_is_remote(&c->session) &&
              now.mono_ms - c->session.stranger_mono_ms >= c->loop->options->login_timeout_ms)
         conn_close(c);
     else if (socket_stalled_ms(&c->socket, now.mono_ms) >= patience_ms)

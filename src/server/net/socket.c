@@ -568,16 +568,14 @@ void socket_name_peer(const struct socket *s, char *address, char *host, size_t 
         write_address(&other, address, host, size);
 }
 
-void socket_name_self(const struct socket *s, char *address, size_t size)
+void socket_name_self(const struct socket *s, char *address, char *host, size_t size)
 {
     struct sockaddr_storage own;
-    char text[ADDRESS_BYTES], host[ADDRESS_BYTES];
     socklen_t bytes = sizeof own;
+    snprintf(host, size, "?");
     snprintf(address, size, "?");
-    if (getsockname(fd_of(s), (struct sockaddr *)&own, &bytes) != 0)
-        return;
-    write_address(&own, text, host, sizeof text);
-    snprintf(address, size, "%s", text);
+    if (getsockname(fd_of(s), (struct sockaddr *)&own, &bytes) == 0)
+        write_address(&own, address, host, size);
 }
 
 bool socket_fd_is_local(int fd)

@@ -1,0 +1,83 @@
+/* Routes: how the commands of a client of the leader port reach the leader, and when its replies may leave.
+ *
+ *                            this node leads
+ *     ROUTE_WAITS ----------------------------------> ROUTE_LED ------+
+ *          |       another node leads                                 |  that node leads no more
+ *          +----------------------------------------> ROUTE_PASSED ---+--> ROUTE_ENDED
+ *          +------ there is no leader: an error -------------------------->
+ *
+ * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *guest* stands for it: a
+ * session without a socket (guests.h).
+ *
+ * The leader holds back all that a session writes, whichever command, job or message has caused it, until the election
+ * has confirmed it. So no command has to know about the leader. */
+#ifndef KV_CLIENT_ROUTE_H
+#define KV_CLIENT_ROUTE_H
+
+#include "kv/client/session.h"
+#include "kv/peer/election.h"
+
+struct tunnel;
+
+enum route_state { ROUTE_WAITS, ROUTE_LED, ROUTE_PASSED, ROUTE_ENDED };
+
+/* Replies that leave together. */
+struct route_batch {
+    struct election_claim claim;
+    size_t bytes; /* for which the claim was made */
+    bool confirmed;
+};
+
+struct route {
+    struct session *session;
+    enum route_state state;
+    struct list all; /* in clients.routes */
+    struct list waiting; /* in clients.routes_waiting: for the next step of the election */
+    struct tunnel *tunnel; /* of a session that is passed on, or of a guest; owned; NULL = none */
+    uint64_t waits_mono_ms; /* since when its first command waits for a leader */
+    bool input_stopped; /* no more input comes */
+    uint64_t began; /* election.began of the leader that runs it */
+    struct buffer held; /* the older replies; they count as session.unsent */
+    struct route_batch older, newer; /* `held`, and session.out */
+};
+
+/* Makes a new session one of the leader port. False if out of memory. */
+bool route_begin(struct session *s);
+void route_close(struct session *s);
+
+/* Lets this node run the session's commands. It must lead. */
+void route_lead(struct session *s);
+
+/* Returns true if this node runs the session's commands. Otherwise the route has taken the bytes. */
+bool route_read(struct session *s, struct moment now, struct bytes bytes);
+
+/* Tells the leader that no more input comes. */
+void route_stop_input(struct session *s);
+
+/* Like session_wants_input(), for a session that this node does not run. */
+bool route_wants_input(const struct session *s);
+
+/* True if the session waits for another node, or for a leader. s->route may be NULL. */
+static inline bool route_is_remote(const struct session *s)
+{
+    const struct route *r = s->route;
+    return r != NULL &&
+           (r->state == ROUTE_PASSED || (r->state == ROUTE_WAITS && buffer_size(&s->in) > 0));
+}
+
+/* For the gate: returns true if a command may run now. If not, the session is woken when it is worth asking again. */
+bool route_may_run(struct session *s, struct moment now);
+
+/* Returns the replies that may be sent now, like session_output(). The caller must take all of them. */
+struct buffer *route_output(struct session *s);
+
+/* Discards the replies that are held back. */
+void route_discard(struct session *s);
+
+/* Moves what the leader has sent to the output of a session that is passed on. */
+void route_receive(struct session *s);
+
+/* Runs a step of the election, and lets the routes act on it. Call it once a turn, after the commands and the journal. */
+void routes_turn(struct clients *clients, struct moment now);
+
+#endif

@@ -1,0 +1,280 @@
+/* SENTINEL and ROLE, and the messages of a sentinel. */
+#include "kv/commands/sentinel.h"
+
+#include "../shared/internal.h"
+#include "kv/base/check.h"
+#include "kv/client/pubsub.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/peer/election.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* --- addresses ------------------------------------------------------------------------------- */
+
+/* A leader port, as one client can reach it. */
+struct place {
+    char host[ADDRESS_HOST_BYTES + 1];
+    char port[8];
+};
+
+/* Turns "IP:port" or "[IPv6]:port" into the IP. */
+static const char *host_of(char *address)
+{
+    static const char mapped[] = "[::ffff:";
+    size_t end = strlen(address);
+    while (end > 0 && address[end] != ':')
+        end--;
+    address[end > 0 && address[end - 1] == ']' ? end - 1 : end] = 0;
+    if (strncmp(address, mapped, sizeof mapped - 1) == 0 && strchr(address, '.') != NULL)
+        return address + sizeof mapped - 1;
+    return address + (address[0] == '[');
+}
+
+static bool is_loopback(const char *host)
+{
+    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 ||
+           strcmp(host, "localhost") == 0;
+}
+
+/* Returns where a node is that has not said so, or that is on this machine. The address that the client has used is
+ * best, but that of a guest belongs to another node. That one knows where this node is. */
+static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
+{
+    const char *known = m->host;
+    if (s->is_guest && known[0] == 0)
+        known = s->route->tunnel->link == NULL ? "" : s->route->tunnel->link->own_host;
+    return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
+}
+
+static struct place place_of(const struct session *s, const struct member *m)
+{
+    const struct node_host *host = &s->clients->host;
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+    struct place p;
+    session_addresses(s, theirs, ours, sizeof ours);
+    bool published = m->published_port != 0 && host->is_neighbour != NULL &&
+                     !host->is_neighbour(host_of(theirs));
+    snprintf(p.host, sizeof p.host, "%s",
+             published ? m->published_host : host_nearby(s, m, host_of(ours)));
+    snprintf(p.port, sizeof p.port, "%u", published ? m->published_port : m->leader_port);
+    return p;
+}
+
+/* --- SENTINEL -------------------------------------------------------------------------------- */
+
+/* Returns the node that has taken the client's connection. */
+static const struct member *entrance_of(const struct session *s)
+{
+    const struct link *l = s->is_guest ? s->route->tunnel->link : NULL;
+    return l != NULL ? l->member : &s->clients->mesh->election.self;
+}
+
+/* Returns the i-th node if it is another sentinel for this client, or NULL. i: up to the number of members. */
+static const struct member *other_sentinel(const struct session *s, uint32_t i)
+{
+    const struct mesh *mesh = s->clients->mesh;
+    const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
+    return m != entrance_of(s) && m->leader_port != 0 && m->forgotten_ms == 0 ? m : NULL;
+}
+
+static uint32_t count_others(const struct session *s)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i <= s->clients->mesh->members.count; i++)
+        count += other_sentinel(s, i) != NULL;
+    return count;
+}
+
+/* Predis reads the fields by their position. */
+static void reply_node(struct command_call *call, const struct member *m, bool as_master)
+{
+    bool is_self = m == &call->clients->mesh->election.self;
+    struct place p = place_of(call->session, m);
+    char run[48], others[16];
+    snprintf(run, sizeof run, "%016" PRIx64 "%024d", is_self ? call->replica->origin : m->origin,
+             0);
+    snprintf(others, sizeof others, "%u", count_others(call->session));
+    const char *const fields[][2] = {{"name", as_master ? call->replica->config.cluster : m->name},
+                                     {"ip", p.host},
+                                     {"port", p.port},
+                                     {"runid", run},
+                                     {"flags", as_master ? "master" : "sentinel"},
+                                     {"num-slaves", "0"},
+                                     {"num-other-sentinels", others}};
+    size_t count = sizeof fields / sizeof fields[0] - (as_master ? 0 : 2);
+    reply_map(call->reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_value_text(call->reply, fields[i][0]);
+        reply_value_text(call->reply, fields[i][1]);
+    }
+}
+
+/* Clients show neither the error nor the nil for a wrong name, so the log says it, too. */
+static bool is_our_name(struct command_call *call)
+{
+    const char *cluster = call->replica->config.cluster;
+    if (bytes_equal(call->words[2], bytes_text(cluster)))
+        return true;
+    notice_warn_once(&call->replica->notices, call->now.mono_ms, NULL,
+                     "a client has asked SENTINEL for an unknown master; set the master's name in "
+                     "that client to '%s' (--cluster)",
+                     cluster);
+    return false;
+}
+
+static bool name_is_known(struct command_call *call)
+{
+    if (is_our_name(call))
+        return true;
+    reply_error(call->reply, "No such master with that name; it is '%s' (--cluster)",
+                call->replica->config.cluster);
+    return false;
+}
+
+/* During an election, this node names itself: its leader port lets the client wait, and then passes it on. Without a
+ * majority it names none, so that the client asks the next node. */
+static const struct member *master_of(const struct command_call *call)
+{
+    const struct election *e = &call->clients->mesh->election;
+    bool stands_in = e->self.leader_port != 0 && e->minority_mono_ms == 0;
+    return e->leader != NULL ? e->leader : stands_in ? &e->self : NULL;
+}
+
+static void sentinel_address(struct command_call *call)
+{
+    const struct member *m = master_of(call);
+    if (!is_our_name(call) || m == NULL) {
+        reply_missing_list(call->reply);
+        return;
+    }
+    struct place p = place_of(call->session, m);
+    reply_list(call->reply, 2);
+    reply_value_text(call->reply, p.host);
+    reply_value_text(call->reply, p.port);
+}
+
+static void sentinel_master(struct command_call *call)
+{
+    const struct member *m = master_of(call);
+    char reason[ELECTION_TEXT_BYTES] = "this node has no --leader-port, and hears none that leads";
+    if (!name_is_known(call))
+        return;
+    if (m != NULL) {
+        reply_node(call, m, true);
+        return;
+    }
+    if (call->clients->mesh->election.self.leader_port != 0)
+        election_describe(call->clients->mesh, call->now, true, reason);
+    reply_coded_error(call->reply, "LOADING", "no leader: %s", reason);
+}
+
+static void sentinel_masters(struct command_call *call)
+{
+    const struct member *m = master_of(call);
+    reply_list(call->reply, m != NULL);
+    if (m != NULL)
+        reply_node(call, m, true);
+}
+
+/* Nodes that are down are listed, too. Some clients replace their list of sentinels by this one. */
+static void sentinel_sentinels(struct command_call *call)
+{
+    if (!name_is_known(call))
+        return;
+    reply_list(call->reply, count_others(call->session));
+    for (uint32_t i = 0; i <= call->clients->mesh->members.count; i++) {
+        const struct member *m = other_sentinel(call->session, i);
+        if (m != NULL)
+            reply_node(call, m, false);
+    }
+}
+
+/* Clients refuse a replica that calls itself a master. */
+static void sentinel_replicas(struct command_call *call)
+{
+    if (name_is_known(call))
+        reply_list(call->reply, 0);
+}
+
+static void sentinel_help(struct command_call *call)
+{
+    static const char *const lines[] = {
+        "GET-MASTER-ADDR-BY-NAME <cluster>",
+        "    Return the host and the leader port of the leader.",
+        "MASTER <cluster>",
+        "    Describe the leader.",
+        "MASTERS",
+        "    The same, as a list.",
+        "SENTINELS <cluster>",
+        "    List the other nodes that have a leader port.",
+        "REPLICAS <cluster>",
+        "    Return an empty list: every node is a master.",
+    };
+    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
+}
+
+static void role(struct command_call *call)
+{
+    reply_list(call->reply, 3);
+    reply_value_text(call->reply, "master");
+    reply_number(call->reply, (int64_t)call->replica->written_bytes);
+    reply_list(call->reply, 0);
+}
+
+/* --- messages -------------------------------------------------------------------------------- */
+
+/* Most clients wait for +switch-master; node-redis only for +slave. */
+static void announce(struct session *s, struct moment now, const struct member *was,
+                     const struct member *is)
+{
+    const char *cluster = s->clients->replica->config.cluster;
+    struct place from = place_of(s, was), to = place_of(s, is);
+    char text[4 * sizeof(struct place) + MEMBER_NAME_BYTES];
+    struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text("+switch-master")};
+    snprintf(text, sizeof text, "%s %s %s %s %s", cluster, from.host, from.port, to.host, to.port);
+    m.text = bytes_text(text);
+    pubsub_tell(s, now, &m);
+    snprintf(text, sizeof text, "slave %s:%s %s %s @ %s %s %s", from.host, from.port, from.host,
+             from.port, cluster, to.host, to.port);
+    m.channel = bytes_text("+slave");
+    m.text = bytes_text(text);
+    pubsub_tell(s, now, &m);
+}
+
+void sentinel_turn(struct clients *clients, struct moment now)
+{
+    const struct member *was = clients->announced, *is = clients->mesh->election.leader;
+    if (is == NULL || is == was)
+        return;
+    clients->announced = is;
+    list_for_each (item, &clients->sessions) {
+        struct session *s = container_of(item, struct session, all);
+        if (was != NULL && s->subscriber != NULL)
+            announce(s, now, was, is);
+    }
+}
+
+static const struct command subcommands_sentinel[] = {
+    {"GET-MASTER-ADDR-BY-NAME", sentinel_address, .access = ACCESS_MONITOR, .arity = 3},
+    {"HELP", sentinel_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"MASTER", sentinel_master, .access = ACCESS_MONITOR, .arity = 3},
+    {"MASTERS", sentinel_masters, .access = ACCESS_MONITOR, .arity = 2},
+    {"REPLICAS", sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
+    {"SENTINELS", sentinel_sentinels, .access = ACCESS_MONITOR, .arity = 3},
+    {"SLAVES", sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
+    {0},
+};
+
+const struct command commands_sentinel[] = {
+    {"ROLE", role, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
+     .usage = "", .summary = "answers master, as every node does", .info = "+@admin +@dangerous"},
+    {"SENTINEL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = LOADING | BUSY | NO_SCRIPT, .usage = "subcommand [argument ...]",
+     .summary = "where the leader is, for clients that know Redis Sentinel; SENTINEL HELP",
+     .subcommands = subcommands_sentinel},
+    {0},
+};
