@@ -97,6 +97,9 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
         n->restart_ms = s->now_ms + 500;
         return false;
     }
+    /* At the first pop, this allocation could draw a random number, and so change the run of a known seed. */
+    n->node->replica.wrong_port.taken =
+        allocator_zalloc(&s->allocator.allocator, WRONG_PORT_SLOTS * sizeof(uint64_t));
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         if ((n->peers & (1u << i)) != 0)
             mesh_add_peer(&n->node->mesh, bytes_text(s->nodes[i].host), SIM_PORT);

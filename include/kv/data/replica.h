@@ -21,6 +21,7 @@
 #include "kv/data/stamp.h"
 #include "kv/data/store.h"
 #include "kv/data/vector.h"
+#include "kv/data/wrong_port.h"
 
 /* Why clients get errors for writes. Peers are told, so the numbers are part of their protocol. */
 enum replica_refusal { REPLICA_DISK_FAILS = 1, REPLICA_MEMORY_FULL = 2 };
@@ -43,6 +44,7 @@ struct counters {
     uint64_t comparisons_received; /* deltas received that contained lists */
     uint64_t scrubs; /* groups compared because digests differed */
     uint64_t divergence_repaired; /* records that differed between two nodes for no valid reason */
+    uint64_t wrong_port_uses; /* see wrong_port.h */
     uint64_t tombstones_dropped; /* including unconfirmed ones */
     uint64_t tombstones_unconfirmed; /* dropped without every member's confirmation */
 };
@@ -88,6 +90,7 @@ struct replica {
     struct list walks; /* of struct walk: snapshots and backups in progress */
     struct list collectors; /* the walks of backups, which collect changes */
     struct awaited awaited; /* keys for which clients wait */
+    struct wrong_port wrong_port;
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */

@@ -103,13 +103,20 @@ static void remove_values(struct command_call *call)
 
 /* --- popping ------------------------------------------------------------------------------- */
 
-/* Replies with `count` items from an end. False after replying with an error since the mark. */
-static bool reply_items(struct command_call *call, struct parts *list, bool right, uint64_t count,
-                        const struct reply_mark *begin)
+/* Every item that a client takes passes here, before it is removed. LREM and LTRIM give no item to a client, so they
+ * may run on several nodes. */
+static void note_taken(struct command_call *call, struct bytes key, const struct part *item)
+{
+    wrong_port_note_taken(call->replica, call->database, key, item->name);
+}
+
+/* Replies with the next `count` items of the walk. False after replying with an error since the mark. */
+static bool reply_items(struct command_call *call, struct bytes key, struct parts_walk *w,
+                        uint64_t count, const struct reply_mark *begin)
 {
     struct part item;
-    struct parts_walk w = right ? parts_walk_back(list, parts_count(list)) : parts_walk(list, 0);
-    for (; count > 0 && parts_next(&w, &item); count--) {
+    for (; count > 0 && parts_next(w, &item); count--) {
+        note_taken(call, key, &item);
         reply_value(call->reply, item.value);
         if (command_refuse_long_reply(call, begin))
             return false;
@@ -118,12 +125,12 @@ static bool reply_items(struct command_call *call, struct parts *list, bool righ
 }
 
 /* The same as the two steps for several items, but finds the item only once. */
-static void pop_one(struct command_call *call, struct bytes key, struct parts *list, bool right,
+static void pop_one(struct command_call *call, struct bytes key, struct parts_walk *w,
                     const struct reply_mark *begin)
 {
     struct part item;
-    struct parts_walk w = right ? parts_walk_back(list, parts_count(list)) : parts_walk(list, 0);
-    CHECK(parts_next(&w, &item));
+    CHECK(parts_next(w, &item));
+    note_taken(call, key, &item);
     reply_value(call->reply, item.value);
     if (!remove_item(call, key, item.name))
         refuse_removal(call, begin);
@@ -145,9 +152,10 @@ bool command_pop_items(struct command_call *call, struct bytes key, const struct
     }
     if (how->count > 0)
         reply_list(call->reply, count);
+    struct parts_walk w = how->right ? parts_walk_back(&list, all) : parts_walk(&list, 0);
     if (count == 1)
-        pop_one(call, key, &list, how->right, &begin);
-    else if (reply_items(call, &list, how->right, count, &begin))
+        pop_one(call, key, &w, &begin);
+    else if (reply_items(call, key, &w, count, &begin))
         remove_items(call, key, how->right ? all - count : 0, count, &begin);
     return true;
 }
@@ -224,6 +232,7 @@ bool command_move_item(struct command_call *call, const struct item_popping *how
         return true;
     struct parts_walk w = parts_walk(&list, how->right ? count - 1 : 0);
     CHECK(parts_next(&w, &item));
+    note_taken(call, key, &item);
     move_item(call, key, &item, how->to_right ? POSITION_RIGHT : POSITION_LEFT);
     return true;
 }

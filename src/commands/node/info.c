@@ -270,6 +270,8 @@ static void tell_peers(const struct facts *f)
                 "Parts of the data that were compared with a peer because digests differed");
     fact_number(f, "divergence_repaired", c->divergence_repaired, "divergence_repaired_total",
                 "Records that differed from those of a peer for no known reason");
+    fact_number(f, "wrong_port_uses", c->wrong_port_uses, "wrong_port_uses_total",
+                "Items of queues that clients took on this node and on another one");
 }
 
 /* --- disk ----------------------------------------------------------------------------------- */

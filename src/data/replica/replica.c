@@ -45,6 +45,7 @@ void replica_close(struct replica *r)
     vector_close(&r->durable);
     vector_close(&r->dropped);
     buffer_close(&r->members_text);
+    wrong_port_close(r);
 }
 
 unsigned replica_refusals(const struct replica *r, struct moment now)
@@ -283,6 +284,8 @@ static bool is_covered(const struct replica *r, const struct record *rec)
 
 static int receive(struct replica *r, const struct record *rec, bool covered)
 {
+    if (rec->kind == RECORD_ITEM && rec->tombstone && r->wrong_port.taken != NULL)
+        wrong_port_check_removal(r, rec);
     int outcome = replica_merge(r, rec, covered);
     if (outcome < 0)
         return outcome;

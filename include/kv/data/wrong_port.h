@@ -1,0 +1,51 @@
+/* Notices clients that need the leader port, but use the port on which every node answers by itself.
+ *
+ * A node remembers the last items that its clients have taken from lists. If a peer sends its own tombstone of such an
+ * item, the peer has removed the item before it knew of this node's pop. So two workers may have got the same job.
+ *
+ * This is a hint for the operator, and no exact count:
+ *  - A later pop can replace an item in the table, and a restart empties the table.
+ *  - A delta has only the newer one of two tombstones, so often only one of the two nodes notices.
+ *  - A tombstone does not name its command. So LREM or LTRIM on the peer counts, too, if it races with a pop here.
+ *
+ * Nothing here changes the data, the clock or what peers get. */
+#ifndef KV_DATA_WRONG_PORT_H
+#define KV_DATA_WRONG_PORT_H
+
+#include "kv/data/record.h"
+
+/* Slots of the table. An item must stay in it for one round trip to the peers. */
+#define WRONG_PORT_SLOTS 4096u
+
+/* How long after the last use wrong_port_is_recent() is true. */
+#define WRONG_PORT_RECENT_MS 600000u
+
+/* The log cuts longer keys, so that the advice fits into the notice. */
+#define WRONG_PORT_KEY_BYTES 100u
+
+struct replica;
+
+struct wrong_port {
+    uint64_t *taken; /* WRONG_PORT_SLOTS hashes of items, 0 = free; NULL before the first pop */
+    uint64_t used_ms, warned_ms; /* the last use and warning, in the time of stamps; 0 = never */
+};
+
+void wrong_port_close(struct replica *r);
+
+/* Remembers that a client takes this item. It does no harm if the command then fails, and the item stays in the list.
+ * Does nothing without peers, or without memory. key, position: borrowed. */
+void wrong_port_note_taken(struct replica *r, uint8_t database, struct bytes key,
+                           struct bytes position);
+
+/* Call before a peer's tombstone of an item is merged, if `taken` is not NULL. Reports the item if a client of this
+ * node has taken it, too. */
+void wrong_port_check_removal(struct replica *r, const struct record *tombstone);
+
+/* Counts a use of the wrong port, and warns at most once in NOTICE_QUIET_MS.
+ * what: what has happened; the key follows it in the message. about: borrowed, has the key and the database. */
+void wrong_port_report(struct replica *r, const char *what, const struct record *about);
+
+/* True if a use was reported in the last WRONG_PORT_RECENT_MS. */
+bool wrong_port_is_recent(const struct replica *r);
+
+#endif

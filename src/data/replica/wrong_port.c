@@ -1,0 +1,86 @@
+/* A direct-mapped table of the items that clients have taken, and the warning if a peer takes one, too. */
+#include "kv/data/wrong_port.h"
+
+#include "kv/data/replica.h"
+
+void wrong_port_close(struct replica *r)
+{
+    allocator_free(r->allocator, r->wrong_port.taken);
+    r->wrong_port.taken = NULL;
+}
+
+/* --- the warning --------------------------------------------------------------------------- */
+
+/* Records are merged without the time. The newest stamp is exact enough: each heartbeat makes one. If stamps are moved
+ * back, all earlier times count as long ago. */
+static uint64_t newest_stamp_ms(const struct replica *r)
+{
+    return stamp_wall_ms(r->clock.stamps.last);
+}
+
+static bool is_within(const struct replica *r, uint64_t then_ms, uint64_t span_ms)
+{
+    return then_ms != 0 && newest_stamp_ms(r) - then_ms < span_ms;
+}
+
+bool wrong_port_is_recent(const struct replica *r)
+{
+    return is_within(r, r->wrong_port.used_ms, WRONG_PORT_RECENT_MS);
+}
+
+void wrong_port_report(struct replica *r, const char *what, const struct record *about)
+{
+    struct wrong_port *w = &r->wrong_port;
+    r->counters.wrong_port_uses++;
+    w->used_ms = newest_stamp_ms(r);
+    if (is_within(r, w->warned_ms, NOTICE_QUIET_MS))
+        return;
+    w->warned_ms = w->used_ms;
+    /* The log escapes every byte but NUL, at which a notice would end. */
+    struct bytes key = about->key;
+    size_t shown = 0;
+    while (shown < key.size && shown < WRONG_PORT_KEY_BYTES && key.data[shown] != 0)
+        shown++;
+    notice_add(&r->notices, NOTICE_WARN,
+               "%s \"%.*s%s\" in database %u: a job may run twice; connect all clients of this "
+               "queue to the leader port (--leader-port)",
+               what, (int)shown, shown > 0 ? (const char *)key.data : "",
+               shown < key.size ? "..." : "", (unsigned)about->database);
+}
+
+/* --- items that clients have taken --------------------------------------------------------- */
+
+/* When stamps are moved back, the node gets a new origin, and its earlier tombstones look like those of a peer. So the
+ * hash contains the origin, and their items no longer match. */
+static uint64_t hash_of(const struct replica *r, const struct record *item)
+{
+    return hash_mix(record_identity(item), r->origin);
+}
+
+void wrong_port_note_taken(struct replica *r, uint8_t database, struct bytes key,
+                           struct bytes position)
+{
+    struct wrong_port *w = &r->wrong_port;
+    if (!r->has_peers)
+        return;
+    if (w->taken == NULL)
+        w->taken = allocator_zalloc(r->allocator, WRONG_PORT_SLOTS * sizeof *w->taken);
+    if (w->taken == NULL)
+        return;
+    struct record item = {.key = key, .part = position, .database = database, .kind = RECORD_ITEM};
+    uint64_t hash = hash_of(r, &item);
+    w->taken[hash % WRONG_PORT_SLOTS] = hash;
+}
+
+void wrong_port_check_removal(struct replica *r, const struct record *tombstone)
+{
+    if (tombstone->origin == r->origin) /* a scrub can bring it back */
+        return;
+    uint64_t hash = hash_of(r, tombstone), *slot = &r->wrong_port.taken[hash % WRONG_PORT_SLOTS];
+    if (*slot != hash)
+        return;
+    *slot = 0; /* the tombstone can arrive again, from another peer */
+    /* If the item is still in the list, the pop on this node has failed. */
+    if (!store_has_live(r->store, tombstone))
+        wrong_port_report(r, "two nodes took the same item from the list", tombstone);
+}
