@@ -31,6 +31,8 @@ tests:
         values: 0+0x19 15 30 45 60 0+0x6 stale stale 0+0x200
       - series: simplekv_divergence_repaired_total{job="simple-kv", instance="node1"}
         values: 0+0x19 stale stale 0+0x200
+      - series: simplekv_wrong_port_uses_total{job="simple-kv", instance="node1"}
+        values: 7+0x19 stale stale 0+0x200
       - series: simplekv_backup_interval_seconds{job="simple-kv", instance="node1"}
         values: 3600x19 stale stale 3600x200
       - series: simplekv_backup_last_timestamp_seconds{job="simple-kv", instance="node1"}
@@ -188,6 +190,22 @@ tests:
             value: 1
       - expr: ALERTS{alertstate="firing"}
         eval_time: 71m
+
+  - name: two nodes took the same item, and the alert ends ten minutes later
+    interval: 1m
+    input_series:
+      - series: simplekv_wrong_port_uses_total{job="simple-kv", instance="node1"}
+        values: 0+0x9 1x100
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="SimpleKvWrongPort", alertstate="firing", severity="warning", job="simple-kv", instance="node1"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 21m
 
   - name: the memory is almost full; node2 has no limit
     interval: 1m

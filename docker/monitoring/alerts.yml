@@ -137,6 +137,15 @@ groups:
           summary: "{{ $labels.instance }} has repaired data that differed for no known reason"
           runbook: docs/operations.md#data-differed-and-was-repaired
 
+      # Each item may be a job that ran twice, so there is nothing to wait for.
+      - alert: SimpleKvWrongPort
+        expr: increase(simplekv_wrong_port_uses_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} and another node took the same item from a queue; its clients need the leader port"
+          runbook: docs/operations.md#two-nodes-took-the-same-item
+
       # A short peak does no harm: writes are refused only at 100 %.
       - alert: SimpleKvMemoryAlmostFull
         expr: simplekv_memory_bytes / (simplekv_memory_limit_bytes > 0) > 0.9

@@ -355,6 +355,18 @@ static void check_data(struct page *p)
                r->counters.divergence_repaired);
 }
 
+/* Only the log names the key: users of the class `monitor` see the page, and must see no keys. */
+static void check_wrong_port(struct page *p)
+{
+    const struct replica *r = &p->loop->node->replica;
+    if (wrong_port_is_recent(r))
+        report(p, false, "Two nodes took the same item from a queue",
+               "A job may have run twice. Connect all clients of the queue to the leader port "
+               "(`--leader-port`). The log of this node names the key: search it for `two nodes "
+               "took`. Items since this node started: %" PRIu64 ".",
+               r->counters.wrong_port_uses);
+}
+
 static void check_backups(struct page *p)
 {
     const struct node_periodic *backups = &p->loop->node->clients.periodic;
@@ -419,6 +431,7 @@ void page_find_problems(struct page *p)
     check_look_ups(p);
     check_limits(p);
     check_data(p);
+    check_wrong_port(p);
     check_backups(p);
     check_certificate(p);
     check_access(p);
