@@ -107,7 +107,8 @@ static void remove_values(struct command_call *call)
  * may run on several nodes. */
 static void note_taken(struct command_call *call, struct bytes key, const struct part *item)
 {
-    wrong_port_note_taken(call->replica, call->database, key, item->name);
+    if (!call->session->of_leader_port)
+        wrong_port_note_taken(call->replica, call->database, key, item->name);
 }
 
 /* Replies with the next `count` items of the walk. False after replying with an error since the mark. */
