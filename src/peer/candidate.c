@@ -121,9 +121,13 @@ void candidate_count_votes(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     uint64_t window = election_window(mesh->replica);
+    uint32_t counting = 1;
     let_count(mesh, now, &e->own);
-    for (uint32_t i = 0; i < mesh->members.count; i++)
-        let_count(mesh, now, candidate_vote_of(mesh->members.list[i], now));
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        struct vote *v = candidate_vote_of(mesh->members.list[i], now);
+        let_count(mesh, now, v);
+        counting += v != NULL && v->counts_since != 0;
+    }
     uint64_t answered = answered_by_most(mesh, now);
     if (answered != 0 && e->began == 0) {
         e->began = clock_stamp(&mesh->replica->clock, now);
@@ -135,7 +139,8 @@ void candidate_count_votes(struct mesh *mesh, struct moment now)
         return;
     }
     confirm_own(mesh);
-    e->flags |= CANDIDATE_LEADS | (e->stage == ELECTION_RESIGNS ? CANDIDATE_RESIGNS : 0);
+    e->flags |= CANDIDATE_LEADS | (e->stage == ELECTION_RESIGNS ? CANDIDATE_RESIGNS : 0) |
+                (counting >= e->reached ? CANDIDATE_SETTLED : 0);
     /* Rule 4. The last fifth is for the stamps of a command that writes millions of records. */
     e->window_end = answered == UINT64_MAX ? UINT64_MAX : answered + window - window / 5;
 }

@@ -242,6 +242,8 @@ bool election_is_handed_over(const struct mesh *mesh, struct moment now)
     const struct election *e = &mesh->election;
     if (e->stage != ELECTION_RETIRED || e->began != 0)
         return false;
-    return !e->hands_over || e->leader != NULL || e->chosen == NULL ||
+    /* It is not enough that the next one leads: that may be so only with this node's vote. */
+    return !e->hands_over || e->chosen == NULL ||
+           (e->chosen->candidacy.flags & CANDIDATE_SETTLED) != 0 ||
            now.mono_ms - e->stage_mono_ms >= mesh->replica->config.leader_timeout_ms / 2;
 }

@@ -127,6 +127,8 @@ static void send_delta(struct fixture *f, struct buffer *frames)
     note_frame(x, frames);
     peer_digest(x, f->node->replica.store);
     note_frame(x, frames);
+    peer_candidate(x, 10, &f->node->replica.vector);
+    note_frame(x, frames);
 }
 
 static void send_requests(struct fixture *f, struct buffer *frames)
@@ -137,6 +139,12 @@ static void send_requests(struct fixture *f, struct buffer *frames)
     peer_heartbeat_durable(x, &f->node->replica.vector, &f->node->replica.vector);
     note_frame(x, frames);
     peer_request(x, PEER_SCRUBS, 2, 1, NULL, f->node->replica.store);
+    note_frame(x, frames);
+    peer_new_vote(x, 0, &f->node->replica.vector);
+    note_frame(x, frames);
+    peer_tunnel_open(x, 1, "10.0.0.9:5000");
+    note_frame(x, frames);
+    peer_tunnel(x, 1, "PING\n");
     note_frame(x, frames);
 }
 

@@ -293,6 +293,46 @@ void peer_message(struct peer *x, uint16_t kind, const char *channel, const char
     peer_send(x, FRAME_MESSAGE);
 }
 
+void peer_candidate(struct peer *x, uint64_t stamp, const struct vector *basis)
+{
+    frame_put_u64(peer_begin(x), stamp);
+    frame_put_u64(&x->frame, stamp + 1);
+    frame_put_u64(&x->frame, 0);
+    frame_put_u64(&x->frame, 0);
+    frame_put_u16(&x->frame, CANDIDATE_ABLE | CANDIDATE_LEADS | CANDIDATE_BASIS);
+    vector_encode(basis, &x->frame);
+    peer_send(x, FRAME_CANDIDATE);
+}
+
+void peer_new_vote(struct peer *x, uint64_t asked, const struct vector *vector)
+{
+    frame_put_u64(peer_begin(x), asked);
+    frame_put_u64(&x->frame, 1);
+    frame_put_u64(&x->frame, 0);
+    frame_put_u16(&x->frame, VOTE_MAY_VOTE);
+    frame_put_u64(&x->frame, 5);
+    frame_put_u64(&x->frame, 5);
+    vector_encode(vector, &x->frame);
+    peer_send(x, FRAME_VOTE);
+}
+
+void peer_tunnel_open(struct peer *x, uint64_t number, const char *client)
+{
+    frame_put_u64(peer_begin(x), number);
+    frame_put_text(&x->frame, bytes_text(client));
+    frame_put_text(&x->frame, bytes_text("10.0.0.2:6379"));
+    peer_send(x, FRAME_TUNNEL_OPEN);
+}
+
+void peer_tunnel(struct peer *x, uint64_t number, const char *text)
+{
+    frame_put_u64(peer_begin(x), number);
+    frame_put_u32(&x->frame, 0);
+    frame_put_u16(&x->frame, 0);
+    buffer_append_text(&x->frame, text);
+    peer_send(x, FRAME_TUNNEL);
+}
+
 enum frame_type peer_take(struct peer *x, struct frame_reader *payload)
 {
     struct frame frame;

@@ -83,6 +83,12 @@ void peer_members_forgotten(struct peer *x, const char *name, uint64_t wall_ms);
 void peer_subscribers(struct peer *x, uint16_t kind, uint32_t clients, const char *name);
 void peer_message(struct peer *x, uint16_t kind, const char *channel, const char *text);
 
+/* The request of a leader, with a basis. */
+void peer_candidate(struct peer *x, uint64_t stamp, const struct vector *basis);
+void peer_new_vote(struct peer *x, uint64_t asked, const struct vector *vector);
+void peer_tunnel_open(struct peer *x, uint64_t number, const char *client);
+void peer_tunnel(struct peer *x, uint64_t number, const char *text);
+
 /* Takes the next frame that the node has sent; 0 when there is none. The payload is borrowed until
  * the next call. */
 enum frame_type peer_take(struct peer *x, struct frame_reader *payload);

@@ -90,6 +90,18 @@ static void send_frame(struct peer *x, enum frame_type type)
     case FRAME_MESSAGE:
         peer_message(x, TOPIC_CHANNEL, "news", "hi");
         break;
+    case FRAME_CANDIDATE:
+        peer_candidate(x, 10, &x->node->replica.vector);
+        break;
+    case FRAME_VOTE:
+        peer_new_vote(x, 0, &x->node->replica.vector);
+        break;
+    case FRAME_TUNNEL_OPEN:
+        peer_tunnel_open(x, 1, "10.0.0.9:5000");
+        break;
+    case FRAME_TUNNEL:
+        peer_tunnel(x, 1, "");
+        break;
     }
 }
 
@@ -104,6 +116,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
         return true; /* it ends the link at any time */
     case FRAME_HEARTBEAT:
     case FRAME_MEMBERS:
+    case FRAME_TUNNEL:
         return situation_state(s) != LINK_HELLO;
     case FRAME_STREAM:
         return s == SENDER_HOLD;
@@ -115,8 +128,11 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_DIGEST:
     case FRAME_SUBSCRIBERS:
     case FRAME_MESSAGE:
+    case FRAME_CANDIDATE:
         return receiver && situation_state(s) != LINK_HELLO;
     case FRAME_DELTA_REQUEST:
+    case FRAME_VOTE:
+    case FRAME_TUNNEL_OPEN:
         return s == SENDER_HOLD || s == SENDER_LIVE;
     case FRAME_DELTA_BEGIN:
     case FRAME_DIGESTS_WANTED:
@@ -184,7 +200,11 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_DELTA, FRAME_DIGESTS_WANTED, 1},
                  {RECEIVER_LIVE, FRAME_DIGEST, 8 * STORE_GROUPS + 1},
                  {RECEIVER_LIVE, FRAME_SUBSCRIBERS, 8 + TOPIC_NAME_BYTES_MAX + 1},
-                 {RECEIVER_LIVE, FRAME_MESSAGE, 600u << 20}};
+                 {RECEIVER_LIVE, FRAME_MESSAGE, 600u << 20},
+                 {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
+                 {SENDER_LIVE, FRAME_VOTE, 2u << 20},
+                 {SENDER_LIVE, FRAME_TUNNEL_OPEN, 1024},
+                 {SENDER_LIVE, FRAME_TUNNEL, 15 + TUNNEL_PIECE_BYTES}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f;
         situation_open(&f, CASES[i].situation);
@@ -235,7 +255,9 @@ TEST(link_ends_at_every_payload_that_is_cut_short)
                  {SENDER_LIVE, FRAME_MEMBERS},         {SENDER_HOLD, FRAME_STREAM},
                  {RECEIVER_LIVE, FRAME_GAP},           {RECEIVER_LIVE, FRAME_RECORDS},
                  {SENDER_LIVE, FRAME_DELTA_REQUEST},   {RECEIVER_DELTA, FRAME_DELTA_BEGIN},
-                 {RECEIVER_LIVE, FRAME_DELTA_RECORDS}, {RECEIVER_LIVE, FRAME_DIGEST}};
+                 {RECEIVER_LIVE, FRAME_DELTA_RECORDS}, {RECEIVER_LIVE, FRAME_DIGEST},
+                 {RECEIVER_LIVE, FRAME_CANDIDATE},     {SENDER_LIVE, FRAME_VOTE},
+                 {SENDER_LIVE, FRAME_TUNNEL_OPEN},     {SENDER_LIVE, FRAME_TUNNEL}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f, full;
         situation_open(&full, CASES[i].situation);

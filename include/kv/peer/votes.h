@@ -10,6 +10,7 @@
 #define CANDIDATE_LEADS   2u
 #define CANDIDATE_RESIGNS 4u /* it still leads, but runs no more commands */
 #define CANDIDATE_BASIS   8u /* only in the frame: a new basis follows */
+#define CANDIDATE_SETTLED 16u /* the votes of all nodes that it reaches count */
 
 /* Flags of VOTE. */
 #define VOTE_MAY_VOTE  1u /* the node takes part in the election */

@@ -1,0 +1,232 @@
+"""The leader port of real nodes: it works like the other port, through every node, and survives the leader."""
+
+import signal
+import socket
+import threading
+
+import pytest
+
+from kvtest import MIB, Closed, eventually, free_ports
+from leadertest import connect, connect_line, followers, leader_port, start_cluster, wait_leader
+from resp import Resp, encode
+from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
+
+NO_MAJORITY = "no leader: a leader needs 2 of the 3 nodes, and this one reaches only itself"
+
+
+def answers(node):
+    with connect(node) as conn:
+        return conn.ask("PING").plain() == b"PONG"
+
+
+def refusal(node):
+    with connect(node) as conn:
+        reply = conn.ask("GET", "k")
+        return reply.is_error and conn.rest() == b"" and reply.plain().decode()
+
+
+def own_address(conn):
+    return "{}:{}".format(*conn.sock.getsockname()[:2])
+
+
+# --- like the other port ----------------------------------------------------------------------------
+
+def test_a_node_without_peers_leads(kv):
+    node = kv.node(leader_port=free_ports(1)[0])
+    with connect(node) as conn:
+        assert [conn.value("INCR", "n"), conn.value("GET", "n")] == [1, b"1"]
+    assert (node.info()["leader"], node.cmd("GET", "n")) == (node.name, "1")
+
+
+@pytest.mark.parametrize("io_threads", [0, 2])
+def test_the_leader_answers_through_every_node(kv, io_threads):
+    cluster = start_cluster(kv, io_threads=io_threads, rmw="reject")
+    leader = wait_leader(cluster)
+    large = bytes(range(256)) * (3 * MIB // 256)
+    for count, node in enumerate(cluster):
+        with connect(node, protocol=3) as conn, connect_line(node) as line, connect(node) as listener:
+            assert [conn.value("INCR", "n"), line.cmd("INCR", "n")] == [2 * count + 1, str(2 * count + 2)]
+            assert f"\nname:{leader.name}\r".encode() in conn.value("INFO")
+            assert f" addr={own_address(conn)} laddr={node.host}:{leader_port(node)} ".encode() in conn.value(
+                "CLIENT", "LIST")
+            assert [conn.value("SET", "large", large), conn.value("GET", "large") == large] == [b"OK", True]
+            assert conn.value("EVAL", "return redis.call('INCRBY', KEYS[1], 0)", 1, "n") == 2 * count + 2
+
+            listener.send(encode(["BLPOP", "jobs", 0]))
+            conn.value("RPUSH", "jobs", "job")
+            assert listener.reply().plain() == [b"jobs", b"job"]
+            listener.value("SUBSCRIBE", "news")
+            conn.value("PUBLISH", "news", "hello")
+            assert listener.reply().plain() == [b"message", b"news", b"hello"]
+
+            line.send(b"SET last word\nGET last\n")
+            line.half_close()
+            assert line.rest() == b"OK\nword\n"
+        assert "--rmw reject" in node.cmd("INCR", "n")
+    eventually(lambda: leader.number("connected_clients") == 1, 10, "the leader has let all clients go")
+
+
+def test_a_client_may_send_a_whole_pipeline_before_it_reads(kv):
+    node = followers(start_cluster(kv))[0]
+    value, count = b"v" * 1000, 12_000
+    with connect(node) as conn:
+        conn.send(encode(["ECHO", value]) * count)
+        conn.sock.shutdown(socket.SHUT_WR)
+        assert conn.rest() == b"$1000\r\n%s\r\n" % value * count
+
+
+def test_limits_apply_to_clients_that_are_passed_on(kv):
+    cluster = start_cluster(kv, max_clients=6, max_value="1KiB", output_timeout="500ms", script_timeout="50ms")
+    one, two = followers(cluster)
+    with connect(one) as conn, connect(two) as other:
+        assert b"exceeds maximum allowed size" in conn.ask("SET", "k", "v" * 2000).raw
+        conn.send(encode(["EVAL", "while true do end", 0]))
+        eventually(lambda: other.ask("GET", "k").raw.startswith(b"-BUSY"), 10, "the script is late")
+        assert other.value("SCRIPT", "KILL") == b"OK" and conn.reply().is_error
+
+        conn.value("SET", "k", "v" * 1000)
+        conn.send(encode(["MGET", *["k"] * 1000]) * 50)
+        one.wait_log("has taken none of its replies")
+    eventually(lambda: wait_leader(cluster).number("connected_clients") == 1, 10, "the clients have gone")
+    conns = [connect(node) for node in (one, two) * 3]
+    assert [conn.ask("PING").raw for conn in conns] == [b"+PONG\r\n"] * 5 + [b"-ERR max number of clients reached\r\n"]
+    for conn in conns:
+        conn.close()
+
+
+def test_passwords_users_and_tls(tmp_path):
+    authority = Authority(tmp_path, "authority")
+    certificate, key = authority.sign("node")
+    with SafeLab(tmp_path) as kv:
+        cluster = start_cluster(kv, bind="0.0.0.0", tls_cert=certificate, tls_key=key, login_timeout="2s",
+                                users=user_line("app", "write", "app:"))
+        node = followers(cluster)[0]
+        far = ("127.0.0.2", leader_port(node))  # for the node, such a client is on another machine
+        with Resp(*far) as plain:
+            assert b"needs TLS" in plain.ask("PING").raw
+        with Client(*far, tls=authority.trust(), login=("app", password_of("app"))) as app, \
+                Client(*far, tls=authority.trust()) as stranger:
+            assert app.value("SET", "app:k", "v") == b"OK"
+            assert app.ask("SET", "other", "v").raw.startswith(b"-NOPERM")
+            assert stranger.ask("GET", "app:k").raw.startswith(b"-NOAUTH")
+            assert stranger.rest() == b""  # --login-timeout
+            assert app.value("GET", "app:k") == b"v"
+        for other in cluster:
+            if other is not node:
+                other.kill()
+        assert eventually(lambda: refusal(node), 10, "it refuses") == f"LOADING {NO_MAJORITY}"  # without names
+        assert PASSWORD not in node.log()
+
+
+# --- who leads --------------------------------------------------------------------------------------
+
+def test_nodes_without_the_port_vote_but_never_lead(kv):
+    cluster = kv.cluster(3, linked=False, leader_port=None)
+    last = cluster[2].stop()
+    last.options["leader_port"] = free_ports(1)[0]
+    last.start()
+    assert wait_leader(cluster) is last
+    cluster[0].kill()
+    eventually(lambda: answers(last), 10, "two nodes are a majority")
+
+
+def test_without_a_majority_only_the_other_port_works(kv):
+    cluster = start_cluster(kv, forget_after="1s")
+    node, *others = cluster
+    for other in others:
+        other.kill()
+    said = eventually(lambda: refusal(node), 10, "it refuses")
+    assert said.startswith(f"LOADING {NO_MAJORITY}; missing: ") and all(other.name in said for other in others)
+    with connect_line(node) as line:
+        assert line.cmd("PING").startswith(f"ERROR {NO_MAJORITY}")
+    assert node.cmd("SET", "k", "v") == "OK"
+    node.wait_log("WARN.*no leader")
+    eventually(lambda: int(node.peers()[0]["last_seen_ms"]) > 2000, 10, "--forget-after is over")
+    assert refusal(node) and node.number("members_forgotten") == 0
+
+    assert [node.cmd("FORGET", other.name) for other in others] == ["OK", "OK"]
+    eventually(lambda: answers(node), 10, "the last node leads")
+
+
+def test_a_new_client_waits_for_the_election(kv):
+    cluster = start_cluster(kv)
+    leader, others = wait_leader(cluster), followers(cluster)
+    with connect(others[0]) as old:
+        assert old.value("INCR", "n") == 1
+        leader.pause()
+        eventually(lambda: int(others[0].peer(name=leader.name)["last_seen_ms"]) > 400, 10, "the leader is silent")
+        with connect(others[0]) as new:
+            assert new.value("INCR", "n") == 2
+        assert old.rest() == b""
+    leader.resume()
+    assert wait_leader(cluster) in others
+    with connect(leader) as conn:
+        assert conn.value("INCR", "n") == 3
+
+
+def test_most_nodes_that_restart_need_not_wait_for_the_last_one(kv):
+    """They know its name from their disks, and another name for its address from --peers."""
+    cluster = start_cluster(kv, max_clock_drift="200ms")
+    for node in cluster:
+        node.stop()
+        node.options["peers"] = node.options["peers"].replace("127.0.0.1", "localhost")
+    for node in cluster[1:]:
+        node.start()
+    eventually(lambda: answers(cluster[2]), 15, "two of three nodes answer")
+
+
+class Counter(threading.Thread):
+    """Increments a key through one node, ten commands at a time, until its connection ends."""
+
+    def __init__(self, node):
+        super().__init__(daemon=True)
+        self.conn, self.replies = connect(node), []
+        self.start()
+
+    def run(self):
+        with self.conn:
+            try:
+                while True:
+                    self.conn.send(encode(["INCR", "n"]) * 10)
+                    for _ in range(10):
+                        self.replies.append(self.conn.reply().plain())
+            except (Closed, ConnectionError):
+                pass
+
+
+def count_through(cluster):
+    counters = [Counter(node) for node in cluster for _ in range(2)]
+    eventually(lambda: all(len(counter.replies) > 100 for counter in counters), 20, "all clients get replies")
+    return counters
+
+
+def replies_of(counters):
+    for counter in counters:
+        counter.join()
+    return sorted(reply for counter in counters for reply in counter.replies)
+
+
+@pytest.mark.parametrize("fsync", ["everysec", "always"])
+def test_a_leader_that_stops_answers_every_command_that_it_has_run(kv, fsync):
+    cluster = start_cluster(kv, fsync=fsync, leader_timeout="10m")  # so only a handover is quick enough
+    leader, others = wait_leader(cluster), followers(cluster)
+    counters = count_through(cluster)
+    leader.stop()
+    replies = replies_of(counters)
+    assert "is the leader" in leader.log().split("SIGTERM")[1] and "WARN" not in leader.log().split("SIGTERM")[1]
+    with connect(others[1]) as conn:
+        assert replies == list(range(1, int(conn.value("GET", "n")) + 1))
+
+
+def test_a_follower_that_stops_delivers_the_replies_to_what_it_has_passed_on(kv):
+    cluster = start_cluster(kv, leader_timeout="10m")
+    leader, (node, _) = wait_leader(cluster), followers(cluster)
+    counters = count_through([node])
+    with connect(leader) as conn, connect(node) as worker:
+        worker.send(encode(["BLPOP", "jobs", 0]))
+        eventually(lambda: b"cmd=blpop" in conn.value("CLIENT", "LIST"), 10, "the worker waits")
+        node.send_signal(signal.SIGTERM)
+        assert worker.rest() == b""
+        worker.close()
+        assert replies_of(counters) == list(range(1, int(conn.value("GET", "n")) + 1))
+        assert node.wait() == 0 and "without waiting any longer" not in node.log()

@@ -1,0 +1,253 @@
+/* Clients of the leader port, and their tunnels. The simulator checks the election under faults. */
+#include "pair.h"
+#include "situation.h"
+#include "unit.h"
+
+#include "kv/client/route.h"
+
+#define LARGE_BYTES (3 * TUNNEL_WINDOW_BYTES)
+
+/* A client of a leader port. */
+struct visitor {
+    struct pair *pair;
+    uint32_t node;
+    struct session session;
+    bool reads;
+    char got[256]; /* the end of what it has read */
+    size_t got_bytes; /* of all of it */
+};
+
+static struct node *node_at(const struct visitor *v)
+{
+    return v->pair->nodes[v->node].node;
+}
+
+static void start_with_leader(struct pair *p)
+{
+    for (uint32_t i = 0; i < p->size; i++) {
+        struct node_config *config = &p->nodes[i].config;
+        config->leader_port = 6379;
+        config->leader_timeout_ms = 2000;
+        config->login_timeout_ms = 60000;
+        config->max_clients = 100;
+        config->max_value_bytes = LARGE_BYTES;
+    }
+    pair_start_all(p);
+    pair_run(p, 1000);
+    assert_int_not_equal(p->nodes[0].node->mesh.election.began, 0);
+}
+
+static bool visitor_open(struct visitor *v, struct pair *p, uint32_t node)
+{
+    *v = (struct visitor){.pair = p, .node = node, .reads = true};
+    session_init(&v->session, &node_at(v)->clients);
+    return route_begin(&v->session);
+}
+
+static bool visitor_take(struct visitor *v)
+{
+    struct buffer *out = node_reply(node_at(v), &v->session, pair_now(v->pair, v->node));
+    struct bytes bytes = buffer_bytes(out);
+    size_t kept = bytes.size < sizeof v->got ? bytes.size : sizeof v->got - 1;
+    if (bytes.size == 0)
+        return false;
+    v->got_bytes += bytes.size;
+    memcpy(v->got, bytes.data + bytes.size - kept, kept);
+    v->got[kept] = 0;
+    buffer_close(out);
+    return true;
+}
+
+/* Turns until nothing moves, and returns the last reply; "" = there was none. */
+static const char *visitor_wait(struct visitor *v)
+{
+    v->got[0] = 0;
+    for (int quiet = 0; quiet < 3; quiet++) {
+        bool moved = pair_turn(v->pair);
+        if ((v->reads && visitor_take(v)) || moved)
+            quiet = 0;
+    }
+    return v->got;
+}
+
+static const char *visitor_ask(struct visitor *v, const char *text)
+{
+    session_read(&v->session, pair_now(v->pair, v->node), bytes_text(text));
+    node_turn(node_at(v), pair_now(v->pair, v->node));
+    return visitor_wait(v);
+}
+
+PAIR_TEST(3, route_holds_a_reply_until_another_node_has_answered)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    start_with_leader(p);
+    assert_true(visitor_open(&v, p, 0));
+    pair_cut(p, 0, 1);
+    pair_cut(p, 0, 2);
+    assert_string_equal(visitor_ask(&v, "GET k\n"), "");
+    pair_heal(p, 0, 2);
+    assert_string_equal(visitor_wait(&v), "NOT_FOUND\n");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, route_ends_without_the_reply_if_the_majority_is_gone)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    start_with_leader(p);
+    assert_true(visitor_open(&v, p, 0));
+    pair_cut(p, 0, 1);
+    pair_cut(p, 0, 2);
+    assert_string_equal(visitor_ask(&v, "INCR n\n"), "");
+    pair_run(p, 2200);
+    assert_string_equal(visitor_wait(&v), "");
+    assert_true(session_finished(&v.session));
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, route_answers_a_client_that_has_waited_through_restarts_of_all_voters)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    start_with_leader(p);
+    assert_true(visitor_open(&v, p, 0));
+    assert_string_equal(visitor_ask(&v, "BLPOP jobs 0\n"), "");
+    for (uint32_t i = 1; i < 3; i++) {
+        pair_stop(p, i);
+        pair_start(p, i);
+        pair_run(p, 1000);
+    }
+    assert_string_equal(pair_command(p, 1, "RPUSH jobs first"), "1");
+    assert_non_null(strstr(visitor_wait(&v), "first"));
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
+{
+    struct pair *p = *state;
+    struct visitor slow, other;
+    char line[64];
+    start_with_leader(p);
+    assert_true(visitor_open(&slow, p, 1) && visitor_open(&other, p, 1));
+    snprintf(line, sizeof line, "SETRANGE large %u x\n", LARGE_BYTES - 1);
+    visitor_ask(&other, line);
+    slow.reads = false;
+    visitor_ask(&slow, "GET large\nGET large\nPING\n");
+    size_t held = buffer_size(&slow.session.out) + buffer_size(&slow.session.route->tunnel->in);
+    assert_in_range(held, TUNNEL_WINDOW_BYTES, 3 * TUNNEL_WINDOW_BYTES);
+    assert_string_equal(visitor_ask(&other, "PING\n"), "+PONG\n");
+    slow.reads = true;
+    assert_non_null(strstr(visitor_wait(&slow) + sizeof slow.got - 6, "PONG"));
+    assert_true(slow.got_bytes > 2 * LARGE_BYTES);
+    session_close(&slow.session);
+    session_close(&other.session);
+}
+
+PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    start_with_leader(p);
+    assert_true(visitor_open(&v, p, 1));
+    visitor_ask(&v, "BLPOP jobs 0\n");
+    assert_int_equal(p->nodes[0].node->clients.session_count, 2);
+    pair_reset(p, 0, 1); /* the leader has not had a turn since */
+    assert_string_equal(pair_command(p, 0, "RPUSH jobs first"), "1");
+    assert_string_equal(pair_command(p, 0, "LLEN jobs"), "1");
+    assert_string_equal(visitor_wait(&v), "");
+    assert_true(session_finished(&v.session));
+    assert_int_equal(p->nodes[0].node->clients.session_count, 1);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)
+{
+    struct pair *p = *state;
+    start_with_leader(p);
+    const struct election *next = &p->nodes[1].node->mesh.election;
+    node_begin_stop(p->nodes[0].node, pair_now(p, 0));
+    p->stalled[0][2] = true; /* so the last node changes its vote late */
+    pair_run(p, 700);
+    assert_int_not_equal(next->began, 0);
+    assert_false(node_has_handed_over(p->nodes[0].node, pair_now(p, 0)));
+    p->stalled[0][2] = false;
+    pair_settle(p);
+    assert_true(node_has_handed_over(p->nodes[0].node, pair_now(p, 0)));
+    pair_stop(p, 0);
+    pair_settle(p);
+    assert_int_not_equal(next->began, 0);
+}
+
+TEST(route_answers_rightly_or_ends_whichever_allocation_fails)
+{
+    bool failed = true;
+    for (uint64_t n = 1; failed; n++) {
+        struct pair p;
+        struct visitor v;
+        pair_open(&p, 2);
+        start_with_leader(&p);
+        failing_allocator_arm(&p.allocator, n);
+        bool opened = visitor_open(&v, &p, 1);
+        const char *reply = opened ? visitor_ask(&v, "INCR n\n") : "";
+        failed = failing_allocator_disarm(&p.allocator);
+        if (opened && reply[0] == 0)
+            assert_true(session_finished(&v.session));
+        else if (opened && strstr(reply, "out of memory") == NULL)
+            assert_string_equal(reply, "1\n");
+        session_close(&v.session);
+        pair_close(&p);
+    }
+}
+
+static void send_piece(struct peer *x, uint32_t taken, size_t size)
+{
+    static const uint8_t piece[TUNNEL_PIECE_BYTES];
+    frame_put_u64(peer_begin(x), 1);
+    frame_put_u32(&x->frame, taken);
+    frame_put_u16(&x->frame, 0);
+    buffer_append(&x->frame, bytes_of(piece, size));
+    peer_send(x, FRAME_TUNNEL);
+}
+
+TEST(link_ends_if_a_tunnel_overruns_its_window)
+{
+    for (int claims_room = 0; claims_room < 2; claims_room++) {
+        struct fixture f;
+        situation_open(&f, SENDER_LIVE);
+        peer_tunnel_open(&f.x, 1, "10.0.0.9:5000");
+        for (size_t sent = 0; sent < TUNNEL_WINDOW_BYTES; sent += TUNNEL_PIECE_BYTES)
+            send_piece(&f.x, 0, TUNNEL_PIECE_BYTES);
+        assert_int_equal(f.x.link.state, LINK_LIVE);
+        send_piece(&f.x, (uint32_t)claims_room, !claims_room);
+        situation_assert_ended(&f, "more of a client than this node has room for");
+        situation_close(&f);
+    }
+}
+
+TEST(link_ends_at_a_client_address_that_would_break_a_line)
+{
+    struct fixture f;
+    situation_open(&f, SENDER_LIVE);
+    peer_tunnel_open(&f.x, 1, "10.0.0.9:5000\nid=7");
+    situation_assert_ended(&f, "malformed frame");
+    situation_close(&f);
+}
+
+TEST(members_known_nodes_counts_a_member_that_is_down_only_once)
+{
+    struct allocator allocator = allocator_of_c_library();
+    struct members *m = malloc(sizeof *m);
+    members_init(m, &allocator);
+    struct address *b = members_add_address(m, bytes_text("b"), 8080, true);
+    members_add_address(m, bytes_text("c"), 8080, true);
+    assert_int_equal(members_known_nodes(m), 2);
+    assert_true(members_parse(m, bytes_text("two 10.0.0.2 8080\n"), "one"));
+    assert_int_equal(members_known_nodes(m), 2);
+    b->member = m->list[0];
+    assert_int_equal(members_known_nodes(m), 2);
+    assert_true(members_parse(m, bytes_text("three 10.0.0.3 8080\nfour 10.0.0.4 8080\n"), "one"));
+    assert_int_equal(members_known_nodes(m), 3);
+    members_close(m);
+    free(m);
+}
