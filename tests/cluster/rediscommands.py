@@ -247,6 +247,7 @@ FORMS = {
                 [b"GETKEYS", [b"object", b"MEMORY", b"config", b"client"],
                  [b"ENCODING", b"usage", b"GET", b"ID", b"HELP", b"FROB"], Some(KEYS, 0, 2)]],
     "time": [[]],
+    "role": [[]],
     "memory": [[b"USAGE", KEYS], [b"USAGE", KEYS, b"SAMPLES", [b"0", b"5", b"-1", b"x"]],
                [b"USAGE"], [b"FROB"], [b"USAGE", KEYS, b"FROB"]],
     "object": [[b"ENCODING", KEYS], [b"FREQ", KEYS], [b"IDLETIME", KEYS], [b"FROB", KEYS],

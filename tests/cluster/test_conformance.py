@@ -14,6 +14,7 @@ import random
 import re
 import socket
 from itertools import product
+from types import SimpleNamespace
 
 import pytest
 
@@ -23,6 +24,7 @@ import redissets
 import redissortedsets
 from disktest import ready
 from kvtest import REPOSITORY, eventually
+from leadertest import followers, leader_port, start_cluster
 from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMANDS, Some, Story, forms_of, name_of,
                            same, same_list)
 from resp import RedisServer, Resp, encode, encode_inline, words_of
@@ -151,6 +153,18 @@ def test_random_commands_get_the_bytes_that_redis_sends(kv, redis, protocol, pip
     print("seeds:", *seeds)
     count = sum(play_and_tell(Story(seed, protocol, pipelined), redis, node) for seed in seeds)
     assert count >= 100 * len(seeds)
+
+
+@pytest.mark.parametrize("protocol, pipelined", [(2, True), (3, False)])
+def test_random_commands_get_the_same_bytes_through_the_leader_port_of_another_node(kv, redis, protocol, pipelined):
+    node = followers(start_cluster(kv, 2, max_value=VALUE_BYTES_MAX, leader_timeout="1m"))[0]
+    entrance = SimpleNamespace(host=node.host, port=leader_port(node))
+    names = [name for name in FORMS if name != "wait"]  # this Redis has no replica
+    first = os.environ.get("KV_SEED")
+    seeds = [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]
+    print("seeds:", *seeds)
+    for seed in seeds:
+        play_and_tell(Story(seed, protocol, pipelined, names=names), redis, entrance)
 
 
 # Some commands for keys of any type, which random commands on keys of one type are mixed with.

@@ -213,6 +213,8 @@ static void sentinel_help(struct command_call *call)
         "    List the other nodes that have a leader port.",
         "REPLICAS <cluster>",
         "    Return an empty list: every node is a master.",
+        "SLAVES <cluster>",
+        "    The same.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -221,7 +223,7 @@ static void role(struct command_call *call)
 {
     reply_list(call->reply, 3);
     reply_value_text(call->reply, "master");
-    reply_number(call->reply, (int64_t)call->replica->written_bytes);
+    reply_number(call->reply, 0);
     reply_list(call->reply, 0);
 }
 
