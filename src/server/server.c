@@ -109,6 +109,8 @@ static void server_on_turn(uv_prepare_t *turn)
     socket_shake_hands(&s->loop.tls);
     conn_run_input(&s->loop);
     input_end_turn(&s->loop.input);
+    if (!list_is_empty(&s->loop.node->mesh.tunnels_changed))
+        loop_read_clock(&s->loop); /* for the commands of guests */
     struct moment now = loop_now(&s->loop);
     if (s->loop.node->replica.loading && !s->loop.stopping && !persistence_load(&s->persistence)) {
         end_loop(s, 1);

@@ -129,7 +129,8 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     struct visitor slow, other;
     char line[64];
     start_with_leader(p);
-    assert_true(visitor_open(&slow, p, 1) && visitor_open(&other, p, 1));
+    assert_true(visitor_open(&slow, p, 1));
+    assert_true(visitor_open(&other, p, 1));
     snprintf(line, sizeof line, "SETRANGE large %u x\n", LARGE_BYTES - 1);
     visitor_ask(&other, line);
     slow.reads = false;
