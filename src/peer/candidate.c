@@ -18,23 +18,45 @@ bool candidate_reaches(const struct member *m, struct moment now)
            (m->receiver != NULL || (v != NULL && v->counts_since != 0));
 }
 
+static void note_hindrance(struct mesh *mesh, struct moment now, bool others_follow)
+{
+    struct election *e = &mesh->election;
+    enum election_hindrance is = !voter_may_vote(mesh)                 ? ELECTION_UNFIT
+                                 : !mesh_is_majority(mesh, e->reached) ? ELECTION_MINORITY
+                                 : others_follow && e->leader == NULL  ? ELECTION_CUT_OFF
+                                                                       : ELECTION_UNHINDERED;
+    if (is != e->hindrance)
+        e->hindrance_mono_ms = now.mono_ms;
+    if (is != e->hindrance && is == ELECTION_UNHINDERED)
+        e->leaderless_mono_ms = now.mono_ms;
+    e->hindrance = is;
+}
+
+/* If all nodes have only the first one or two in their --peers, these do not know the others after they have lost their
+ * data. They must not take themselves for the whole cluster before the others have dialled them again. */
+static bool may_have_unknown_peers(const struct mesh *mesh, struct moment now)
+{
+    return mesh->replica->has_peers && mesh->election.voters <= 2 &&
+           now.mono_ms - mesh->replica->started.mono_ms < 3 * DIAL_BACKOFF_CANDIDATE_MS;
+}
+
 void candidate_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
+    bool others_follow = false;
     e->voters = 1 + members_known_nodes(&mesh->members);
     e->reached = 1;
-    for (uint32_t i = 0; i < mesh->members.count; i++)
-        e->reached += candidate_reaches(mesh->members.list[i], now);
-    bool majority = mesh_is_majority(mesh, e->reached);
-    if (majority || e->minority_mono_ms == 0)
-        e->minority_mono_ms = majority ? 0 : now.mono_ms;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        e->reached += candidate_reaches(m, now);
+        others_follow = others_follow || (candidate_reaches(m, now) && m->sender->vote.follows);
+    }
+    note_hindrance(mesh, now, others_follow);
     /* While a script has paused, the node cannot catch up. */
-    bool able = majority && voter_may_vote(mesh) && e->stage != ELECTION_RETIRED &&
-                (e->began != 0 || !replica_is_paused(mesh->replica));
-    if (!able)
-        e->flags = 0;
-    else
-        e->flags |= CANDIDATE_ABLE;
+    bool may_begin = !replica_is_paused(mesh->replica) && !may_have_unknown_peers(mesh, now);
+    bool able = mesh_is_majority(mesh, e->reached) && voter_may_vote(mesh) &&
+                e->stage != ELECTION_RETIRED && (e->began != 0 || may_begin);
+    e->flags = able ? e->flags | CANDIDATE_ABLE : 0;
 }
 
 /* --- rules 3 and 5: which votes count -------------------------------------------------------- */
@@ -209,4 +231,5 @@ void link_on_vote(struct link *l, struct moment now, struct frame_reader *payloa
     v->confirmed = (a.flags & VOTE_HAS_BASIS) != 0 ? a.asked : v->confirmed;
     v->kept = a.kept;
     v->may_vote = (a.flags & VOTE_MAY_VOTE) != 0;
+    v->follows = (a.flags & VOTE_FOLLOWS) != 0;
 }

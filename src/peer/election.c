@@ -108,8 +108,7 @@ void election_tick(struct mesh *mesh, struct moment now)
     election_describe(mesh, now, true, reason);
     if (e->warned != e->changes + 1)
         notice_add(&mesh->replica->notices, NOTICE_WARN,
-                   "no leader: %s. The leader port refuses clients; the other port works on",
-                   reason);
+                   "no leader: %s. The leader port refuses clients", reason);
     e->warned = e->changes + 1;
 }
 
@@ -172,9 +171,12 @@ bool election_is_hopeless(const struct mesh *mesh, struct moment now, uint64_t w
     const struct node_config *config = &mesh->replica->config;
     /* The longest election: the timeout, and then the floor of a node that has just started. */
     uint64_t longest_ms = 2 * config->leader_timeout_ms + config->max_clock_drift_ms;
-    return now.mono_ms - waits_since_mono_ms >= longest_ms ||
-           (e->leader == NULL && e->minority_mono_ms != 0 &&
-            now.mono_ms - e->minority_mono_ms >= config->leader_timeout_ms / 2);
+    if (e->leader != NULL)
+        return now.mono_ms - waits_since_mono_ms >= longest_ms;
+    return now.mono_ms - e->leaderless_mono_ms >= longest_ms ||
+           now.mono_ms - waits_since_mono_ms >= 2 * longest_ms ||
+           (e->hindrance != ELECTION_UNHINDERED &&
+            now.mono_ms - e->hindrance_mono_ms >= config->leader_timeout_ms / 2);
 }
 
 static void name_missing(const struct mesh *mesh, struct moment now, char *text)
@@ -197,12 +199,12 @@ void election_describe(const struct mesh *mesh, struct moment now, bool names,
                        char text[ELECTION_TEXT_BYTES])
 {
     const struct election *e = &mesh->election;
-    const char *reason = "the election is not over, or this node cannot reach the leader";
+    const char *reason = "the election is not over";
     if (mesh->replica->joining) {
         reason = "this node is starting";
     } else if (e->stage != ELECTION_RUNS) {
         reason = "this node is stopping";
-    } else if (e->minority_mono_ms != 0) {
+    } else if (e->hindrance == ELECTION_MINORITY) {
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a leader needs %u of the %u nodes, and this one reaches only %s%.0u%s",
                  e->voters / 2 + 1, e->voters, e->reached == 1 ? "itself" : "itself and ",
@@ -210,8 +212,11 @@ void election_describe(const struct mesh *mesh, struct moment now, bool names,
         if (names)
             name_missing(mesh, now, text);
         return;
-    } else if (!voter_may_vote(mesh)) {
-        reason = "this node cannot vote, because its disk fails or its clock is wrong";
+    } else if (e->hindrance == ELECTION_UNFIT) {
+        reason = mesh->clock_disagrees ? "this node cannot vote, because its clock is wrong"
+                                       : "this node cannot vote, because its disk takes no writes";
+    } else if (e->hindrance == ELECTION_CUT_OFF) {
+        reason = "this node cannot reach the leader that other nodes have; use one of them";
     }
     snprintf(text, ELECTION_TEXT_BYTES, "%s", reason);
 }

@@ -178,6 +178,9 @@ static void dial_failed(struct mesh *mesh, struct address *a, struct moment now,
         a->awaited_mono_ms = 0; /* from now on, the node may be starting */
     a->was_unreachable = a->was_unreachable || !absent;
     a->absent = absent;
+    if (mesh->election.self.leader_port != 0 && a->member != NULL && a->member->forgotten_ms == 0 &&
+        a->backoff_ms > DIAL_BACKOFF_CANDIDATE_MS / 2)
+        a->backoff_ms = DIAL_BACKOFF_CANDIDATE_MS / 2; /* it is doubled next */
     address_failed(a, now.mono_ms, &mesh->replica->random, reason);
     join_dial_ended(mesh, a, now);
     if (repeated)

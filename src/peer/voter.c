@@ -140,6 +140,7 @@ static struct vote_answer answer_for(struct link *l)
     struct candidacy *c = &l->candidacy;
     struct vote_answer a = {.asked = c->asked,
                             .flags = voter_may_vote(l->mesh) ? VOTE_MAY_VOTE : 0};
+    a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
     if (l != e->chosen)
         return a;
     a.number = e->given.number;

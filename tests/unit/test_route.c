@@ -33,7 +33,7 @@ static void start_with_leader(struct pair *p)
         config->max_value_bytes = LARGE_BYTES;
     }
     pair_start_all(p);
-    pair_run(p, 1000);
+    pair_run(p, 2000);
     assert_int_not_equal(p->nodes[0].node->mesh.election.began, 0);
 }
 
@@ -160,6 +160,36 @@ PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
     assert_true(session_finished(&v.session));
     assert_int_equal(p->nodes[0].node->clients.session_count, 1);
     session_close(&v.session);
+}
+
+PAIR_TEST(3, route_refuses_at_once_on_a_node_that_has_lost_only_the_leader)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    start_with_leader(p);
+    pair_cut(p, 0, 1);
+    pair_run(p, 3300);
+    assert_true(visitor_open(&v, p, 1));
+    assert_non_null(
+        strstr(visitor_ask(&v, "PING\n"), "cannot reach the leader that other nodes have"));
+    assert_string_equal(pair_command(p, 1, "SENTINEL MASTERS"), "0");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, election_lets_no_node_lead_alone_that_has_forgotten_its_peers)
+{
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].peers = 1; /* all list only the first one */
+    start_with_leader(p);
+    pair_stop(p, 0);
+    pair_run(p, 20000);
+    pair_start(p, 0);
+    for (int step = 0; step < 100; step++) {
+        pair_run(p, PAIR_STEP_MS);
+        assert_int_equal(p->nodes[0].node->mesh.election.began, 0);
+    }
+    assert_int_equal(p->nodes[0].node->mesh.election.voters, 3);
 }
 
 PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)

@@ -20,6 +20,8 @@
 
 #define DIAL_BACKOFF_MIN_MS 100u
 #define DIAL_BACKOFF_MAX_MS 5000u
+#define DIAL_BACKOFF_CANDIDATE_MS                                                                  \
+    500u /* the maximum for a node with a leader port, to a member that is down */
 
 /* An address that led to this node is dialled again after this time. It may have changed, or somebody
  * may have redirected the connection. */

@@ -15,6 +15,7 @@
 /* Flags of VOTE. */
 #define VOTE_MAY_VOTE  1u /* the node takes part in the election */
 #define VOTE_HAS_BASIS 2u /* a crash would not take the candidate's basis from it */
+#define VOTE_FOLLOWS   4u /* it hears another node that leads */
 
 /* What a VOTE frame says, except for what comes only with a new vote. */
 struct vote_answer {
@@ -44,7 +45,7 @@ struct vote {
     uint64_t answered; /* the last request that it has answered with this vote, … */
     uint64_t confirmed; /* … and while it had the basis */
     uint64_t kept; /* see struct vote_answer */
-    bool may_vote;
+    bool may_vote, follows;
     uint64_t asked; /* the last request to it */
     uint64_t basis_told; /* election.basis_number that it was last sent */
 };
@@ -55,11 +56,19 @@ enum election_stage {
     ELECTION_RETIRED /* this node stops, and only votes */
 };
 
+/* Why it would be of no use to wait for an election. */
+enum election_hindrance {
+    ELECTION_UNHINDERED,
+    ELECTION_UNFIT, /* this node may not vote */
+    ELECTION_MINORITY,
+    ELECTION_CUT_OFF /* other nodes have a leader that this one does not hear */
+};
+
 struct election {
     struct member self; /* this node: its name and its addresses */
     const struct member *leader; /* `self`, a member, or NULL */
     struct link *leader_link; /* from the leader; NULL = there is none, or this node leads */
-    uint64_t leaderless_mono_ms; /* since when there is no leader */
+    uint64_t leaderless_mono_ms; /* since when there is no leader, or no hindrance */
     uint64_t changes; /* how often this node has seen a new leader */
     bool due; /* something has happened that election_step() must look at */
     uint64_t members_noted; /* members.generation at the last step */
@@ -74,7 +83,8 @@ struct election {
     struct vote own; /* its vote for itself */
     unsigned flags; /* for CANDIDATE */
     uint32_t voters, reached; /* all nodes; those that could vote for this one. Both include it */
-    uint64_t minority_mono_ms; /* since when `reached` is no majority; 0 = it is one */
+    enum election_hindrance hindrance;
+    uint64_t hindrance_mono_ms; /* when it last changed */
     uint64_t warned; /* `changes` + 1 when the log last said that there is no leader */
     uint64_t claimed; /* the last write for whose confirmation a reply waits */
     uint64_t wanted; /* a request with a greater stamp is due */

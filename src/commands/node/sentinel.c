@@ -135,12 +135,12 @@ static bool name_is_known(struct command_call *call)
     return false;
 }
 
-/* During an election, this node names itself: its leader port lets the client wait, and then passes it on. Without a
- * majority it names none, so that the client asks the next node. */
+/* During an election, this node names itself: its leader port lets the client wait, and then passes it on. If it cannot
+ * serve the client, it names none, so that the client asks the next node. */
 static const struct member *master_of(const struct command_call *call)
 {
     const struct election *e = &call->clients->mesh->election;
-    bool stands_in = e->self.leader_port != 0 && e->minority_mono_ms == 0;
+    bool stands_in = e->self.leader_port != 0 && e->hindrance == ELECTION_UNHINDERED;
     return e->leader != NULL ? e->leader : stands_in ? &e->self : NULL;
 }
 
