@@ -23,6 +23,8 @@ tests:
         values: 1x24 stale stale 0 0 0 1x200
       - series: simplekv_ready{job="simple-kv", instance="node3"}
         values: 1x29 stale stale 0 0 0 1x200
+      - series: simplekv_leader_port_ready{job="simple-kv", instance="node2"}
+        values: 1x19 0 1x3 stale stale 0 0 0 0 1x200
       - series: simplekv_peer_up{job="simple-kv", instance="node1", peer="node2"}
         values: 1x19 stale stale 0 1 1 0 0 0 0 1x200
       - series: simplekv_peer_up{job="simple-kv", instance="node3", peer="node1"}
@@ -395,3 +397,27 @@ tests:
             exp_annotations:
               summary: The certificate of node1 has expired
               runbook: docs/operations.md#a-certificate-expires
+
+  - name: node1 loses its leader, node2 has no leader port, and node3 is starting
+    interval: 1m
+    input_series:
+      - series: simplekv_leader_port_ready{job="simple-kv", instance="node1"}
+        values: 1x9 0x20
+      - series: simplekv_leader_port_ready{job="simple-kv", instance="node3"}
+        values: 0x30
+      - series: simplekv_ready{job="simple-kv", instance="node1"}
+        values: 1x30
+      - series: simplekv_ready{job="simple-kv", instance="node2"}
+        values: 1x30
+      - series: simplekv_ready{job="simple-kv", instance="node3"}
+        values: 0x30
+    alert_rule_test:
+      - alertname: SimpleKvNoLeader
+        eval_time: 10m
+      - alertname: SimpleKvNoLeader
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: simple-kv, instance: node1}
+            exp_annotations:
+              summary: node1 has no leader, so its leader port refuses clients
+              runbook: docs/operations.md#there-is-no-leader

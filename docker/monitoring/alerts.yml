@@ -61,6 +61,17 @@ groups:
           summary: "Writes to {{ $labels.instance }} fail, because too few peers are linked for --min-acks"
           runbook: docs/operations.md#writes-fail-with-noreplicas
 
+      # An election takes seconds. Only nodes with a leader port have this metric. Nodes that are not
+      # ready have their own alerts.
+      - alert: SimpleKvNoLeader
+        expr: simplekv_leader_port_ready == 0 and simplekv_ready == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no leader, so its leader port refuses clients"
+          runbook: docs/operations.md#there-is-no-leader
+
       - alert: SimpleKvMemoryFull
         expr: increase(simplekv_memory_refusals_total[5m]) > 0
         for: 1m

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from kvtest import eventually, free_ports
+from leadertest import wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
 from disktest import fill
@@ -52,6 +53,31 @@ def test_a_node_that_serves_is_alive_and_ready(kv):
     web = Web(start(kv))
     assert web.ask("/livez") == web.ask("/readyz") == web.ask("/readyz?verbose") == (200, "ok\n")
     assert web.ask("/livez", method="HEAD") == (200, "")
+
+
+def test_a_node_without_a_leader_port_has_no_metric_that_could_raise_its_alert(kv):
+    web = Web(start(kv))
+    assert web.ask("/readyz/leader?verbose") == (503, "not ready\nthis node has no --leader-port\n")
+    metrics = web.metrics()
+    assert metrics["simplekv_leader_port"] == 0 and "simplekv_leader_port_ready" not in metrics
+
+
+def test_the_leader_port_is_ready_while_there_is_a_leader(kv):
+    port = free_ports(1)[0]
+    node = start(kv, "one", leader_port=port)
+    voter, web = start(kv, "two", peers=node.address), Web(node)
+    wait_leader([node, voter])
+    eventually(lambda: node.info()["leader_nodes_reached"] == "2" and node.info()["is_leader"] == "1", 15, "both vote")
+    assert web.ask("/readyz/leader") == (200, "ok\n") and Web(voter).ask("/readyz/leader")[0] == 503
+    assert [voter.info()[field] for field in ("is_leader", "leader_changes")] == ["0", "1"]
+    wanted = {'leader_info{leader="one"}': 1, "is_leader": 1, "leader_port": port, "leader_port_ready": 1,
+              "leader_nodes_reached": 2, "leader_nodes_needed": 2}
+    assert {name: web.metrics()["simplekv_" + name] for name in wanted} == wanted
+    voter.kill()
+    reason = "a leader needs 2 of the 2 nodes, and this one reaches only itself"
+    eventually(lambda: web.ask("/readyz/leader?verbose") == (503, f"not ready\n{reason}\n"), 10, "no leader")
+    assert node.info()["leader_port_reason"] == reason + "; missing: two"
+    assert web.metrics()["simplekv_leader_port_ready"] == 0 and web.ask("/readyz")[0] == 200
 
 
 def test_a_node_that_is_busy_with_a_script_is_not_ready(kv, tmp_path):

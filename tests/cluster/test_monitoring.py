@@ -87,9 +87,9 @@ def watched(tmp_path_factory):
     """Three nodes with everything that has metrics, and a Prometheus that has found them all."""
     directory = tmp_path_factory.mktemp("watched")
     certificate, key = Authority(directory, "authority").sign("node")
-    ports = free_ports(6)
+    ports = free_ports(9)
     with SafeLab(directory) as lab:
-        nodes = [lab.prepare(f"node{i + 1}", port=ports[i], http_port=ports[i + 3],
+        nodes = [lab.prepare(f"node{i + 1}", port=ports[i], http_port=ports[i + 3], leader_port=ports[i + 6],
                              peers=",".join(f"127.0.0.1:{port}" for port in ports[:3]),
                              users=user_line("metrics", "monitor"), tls_cert=certificate, tls_key=key,
                              data_dir=directory / f"data{i}", backup_dir=directory / "backups",

@@ -75,6 +75,17 @@ def test_the_page_says_that_a_script_blocks_the_node(kv):
         shows(node, "This node works")
 
 
+def test_the_page_marks_the_leader_and_says_why_there_is_none(kv):
+    node = kv.node("one", http_port=free_ports(1)[0], leader_port=free_ports(1)[0])
+    voter = kv.node("two", http_port=free_ports(1)[0], peers=node.address)
+    for one in node, voter:
+        shows(one, "All 2 nodes are connected and up to date")
+        eventually(lambda one=one: re.findall(r"(\w+) +[\d.:]* +leader ,", page_of(one)) == ["one"], 15, "the mark")
+    voter.kill()
+    shows(node, "There is no leader")
+    shows(node, "reaches only itself; missing: two")
+
+
 def test_the_page_shows_backticks_of_a_name(kv):
     nodes = start(kv, "one", "t`w`o")
     nodes[1].kill()

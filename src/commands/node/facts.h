@@ -50,4 +50,7 @@ void metric_histogram(struct buffer *out, const char *metric, const char *label,
 /* info.c: prints those facts of INFO that are metrics. */
 void info_print_metrics(const struct facts *f);
 
+/* leader_port.c: prints the facts about the leader. */
+void leader_port_tell(const struct facts *f);
+
 #endif

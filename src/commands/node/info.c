@@ -393,8 +393,7 @@ static void tell_own(const struct facts *f)
     fact_info(f, "request_p50_us", f->process.p50_us);
     fact_info(f, "request_p99_us", f->process.p99_us);
     tell_peers(f);
-    fact_text(f, "leader", "%s",
-              clients->mesh->election.leader == NULL ? "-" : clients->mesh->election.leader->name);
+    leader_port_tell(f);
     tell_storage(f);
 }
 

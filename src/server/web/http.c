@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/commands/leader_port.h"
 #include "kv/commands/metrics.h"
 #include "kv/server/page.h"
 #include "kv/server/socket.h"
@@ -36,21 +37,36 @@ static void respond_alive(struct loop *l, struct MHD_Connection *c, struct answe
     buffer_append_text(&a->text, "ok\n");
 }
 
+/* Returns true if the node is not ready, and the request asks for the reason. */
+static bool answer_readiness(struct MHD_Connection *c, struct answer *a, bool ready)
+{
+    const char *value;
+    a->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    buffer_append_text(&a->text, ready ? "ok\n" : "not ready\n");
+    return !ready && MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, "verbose",
+                                                   strlen("verbose"), &value, NULL) == MHD_YES;
+}
+
 /* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
  * a load balancer would then have no node for reads and deletes. */
 static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
 {
     const struct clients *clients = &l->node->clients;
-    const char *value;
     char reason[NODE_REASON_BYTES];
-    bool ready = clients_are_welcome(clients) && !l->stopping;
-    a->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    buffer_append_text(&a->text, ready ? "ok\n" : "not ready\n");
-    if (ready || MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, "verbose",
-                                               strlen("verbose"), &value, NULL) != MHD_YES)
+    if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
         return;
     buffer_printf(&a->text, "%s\n",
                   l->stopping ? "this node is stopping" : clients_state_reason(clients, reason));
+}
+
+/* The reason names no nodes, because this path needs no password. */
+static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
+{
+    char reason[ELECTION_TEXT_BYTES];
+    if (!answer_readiness(c, a, leader_port_serves(&l->node->mesh) && !l->stopping))
+        return;
+    leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
+    buffer_printf(&a->text, "%s\n", l->stopping ? "this node is stopping" : reason);
 }
 
 static void respond_metrics(struct loop *l, struct MHD_Connection *c, struct answer *a)
@@ -161,9 +177,8 @@ static void http_resume(struct http *h, uint64_t mono_ms)
 /* --- requests ------------------------------------------------------------------------------- */
 
 static const struct path PATHS[] = {
-    {"/", respond_page, false},
-    {"/livez", respond_alive, true},
-    {"/readyz", respond_ready, true},
+    {"/", respond_page, false},           {"/livez", respond_alive, true},
+    {"/readyz", respond_ready, true},     {"/readyz/leader", respond_leader_ready, true},
     {"/metrics", respond_metrics, false},
 };
 
@@ -196,7 +211,8 @@ static void respond(struct loop *l, struct MHD_Connection *c, const char *name, 
             a, MHD_HTTP_FORBIDDEN,
             "unknown host name: use an IP address, localhost, or the name in --advertise\n");
     else if (path == NULL)
-        http_refuse(a, MHD_HTTP_NOT_FOUND, "not found; try /, /livez, /readyz or /metrics\n");
+        http_refuse(a, MHD_HTTP_NOT_FOUND,
+                    "not found; try /, /livez, /readyz, /readyz/leader or /metrics\n");
     else if (http_admit(l, c, a))
         path->respond(l, c, a);
 }

@@ -27,6 +27,12 @@ void page_address(const struct view_node *n, char *text)
         snprintf(text, ADDRESS_TEXT_BYTES, "an unknown address");
 }
 
+static bool is_leader(const struct page *p, const struct view_node *n)
+{
+    const struct election *e = &p->loop->node->mesh.election;
+    return e->leader != NULL && e->leader == (n->self ? &e->self : n->member);
+}
+
 /* --- the picture ---------------------------------------------------------------------------- */
 
 static struct place place_of(const struct page *p, uint32_t i)
@@ -117,7 +123,10 @@ static void draw_node(struct page *p, uint32_t i)
     buffer_printf(p->out, "<circle r=\"17\"/><path d=\"%s\"/><text y=\"%d\">", mark_of(kind),
                   at.y < 0 ? -25 : 35);
     html_text(p->out, name);
-    buffer_append_text(p->out, "</text></g>");
+    buffer_append_text(p->out, "</text>");
+    if (is_leader(p, n))
+        buffer_append_text(p->out, "<circle class=\"leader\" r=\"21\"/>");
+    buffer_append_text(p->out, "</g>");
 }
 
 void page_picture(struct page *p)
@@ -238,6 +247,8 @@ void page_nodes(struct page *p)
             html_text(p->out, text);
         }
         buffer_append_text(p->out, "</span><p>");
+        if (is_leader(p, n))
+            buffer_append_text(p->out, "<strong>leader</strong>, ");
         if (n->self)
             describe_self(p, n);
         else if (view_is_linked(n))

@@ -2,6 +2,7 @@
 #include "page_internal.h"
 
 #include "kv/data/replica.h"
+#include "kv/peer/election.h"
 #include "kv/server/credentials.h"
 
 #include <inttypes.h>
@@ -154,7 +155,7 @@ static void report_lost(struct page *p, const struct view_node *n)
         p, true, what,
         "Connecting to %s fails: %s. If the node does not run, start it. If it runs but does not "
         "answer, restart it. Otherwise check the network. It then fetches what it has missed. If "
-        "it is gone for good, send `FORGET %s` to any node, so that no node waits for it.",
+        "it is gone for good, send `FORGET %s` to each running node, so that no node waits for it.",
         lost.address, lost.reason, n->name);
 }
 
@@ -271,6 +272,24 @@ static void check_state(struct page *p)
                "broken, repair it. The node "
                "tries again every second, and clients can still read.",
                clients_disk_error(clients), p->loop->options->data_dir);
+}
+
+/* An election is no problem while clients only wait for it. check_state() reports a start and a stop. */
+static void check_leader(struct page *p)
+{
+    const struct mesh *mesh = &p->loop->node->mesh;
+    const struct election *e = &mesh->election;
+    char reason[ELECTION_TEXT_BYTES];
+    if (e->self.leader_port == 0 || e->leader != NULL || mesh->replica->joining ||
+        p->loop->stopping || !election_is_hopeless(mesh, p->now, e->leaderless_mono_ms))
+        return;
+    election_describe(mesh, p->now, true, reason);
+    report(
+        p, true, "There is no leader",
+        "The leader port (%u) refuses clients: %s. The other port is not affected. Start the "
+        "missing nodes, or repair the network. If a node is gone for good, send `FORGET NAME` to "
+        "each running node.",
+        (unsigned)e->self.leader_port, reason);
 }
 
 static void check_script(struct page *p)
@@ -425,6 +444,7 @@ void page_find_problems(struct page *p)
 {
     check_state(p);
     check_script(p);
+    check_leader(p);
     check_nodes(p);
     check_clocks(p);
     check_confirmations(p);

@@ -1,0 +1,15 @@
+/* The state of this node's leader port, for INFO, metrics, the health check and the status page. */
+#ifndef KV_COMMANDS_LEADER_PORT_H
+#define KV_COMMANDS_LEADER_PORT_H
+
+#include "kv/peer/election.h"
+
+/* True if this node has a leader port, and leads or hears the leader. A leader counts as heard until it
+ * has been silent for --leader-timeout: until then, clients wait for it and get no error. */
+bool leader_port_serves(const struct mesh *mesh);
+
+/* Says why the leader port does not serve. names: may name the nodes that are missing. */
+void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,
+                          char text[ELECTION_TEXT_BYTES]);
+
+#endif

@@ -1,0 +1,63 @@
+/* Tells operators who leads, and whether the leader port serves. */
+#include "kv/commands/leader_port.h"
+
+#include "facts.h"
+#include "kv/client/clients.h"
+#include "kv/peer/mesh.h"
+
+#include <stdio.h>
+
+bool leader_port_serves(const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    return e->self.leader_port != 0 && e->leader != NULL && e->stage == ELECTION_RUNS;
+}
+
+void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,
+                          char text[ELECTION_TEXT_BYTES])
+{
+    if (mesh->election.self.leader_port == 0)
+        snprintf(text, ELECTION_TEXT_BYTES, "this node has no --leader-port");
+    else
+        election_describe(mesh, now, names, text);
+}
+
+/* Only a node with a leader port counts the voters. Other nodes have no such metrics, and so no alert. */
+static void tell_own_port(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    const struct election *e = &mesh->election;
+    char reason[ELECTION_TEXT_BYTES] = "-";
+    bool serves = leader_port_serves(mesh) && !f->process.stopping;
+    if (!serves)
+        leader_port_describe(mesh, f->now, true, reason);
+    if (e->self.published_port != 0)
+        fact_info(f, "leader_port_published", e->self.published_port);
+    fact_number(f, "leader_port_ready", serves, "leader_port_ready",
+                "1 if the leader answers the clients of this node's leader port");
+    fact_text(f, "leader_port_reason", "%s", reason);
+    fact_number(f, "leader_nodes_reached", e->reached, "leader_nodes_reached",
+                "Nodes that could vote for this node, including itself");
+    fact_number(f, "leader_nodes_needed", e->voters / 2 + 1, "leader_nodes_needed",
+                "Nodes whose votes a leader needs");
+}
+
+void leader_port_tell(const struct facts *f)
+{
+    const struct election *e = &f->clients->mesh->election;
+    const char *leader = e->leader == NULL ? "-" : e->leader->name;
+    fact_text(f, "leader", "%s", leader);
+    if (f->metrics) {
+        metric_begin(f->out, "leader_info", "The name of the leader, - = none", NULL);
+        buffer_append_text(f->out, "simplekv_leader_info");
+        metric_labels(f->out, "leader", leader, NULL, NULL);
+        buffer_append_text(f->out, " 1\n");
+    }
+    fact_number(f, "is_leader", e->leader == &e->self, "is_leader", "1 if this node leads");
+    fact_number(f, "leader_changes", e->changes, "leader_changes_total",
+                "Times that this node has seen a new leader");
+    fact_number(f, "leader_port", e->self.leader_port, "leader_port",
+                "The leader port of this node (--leader-port), 0 = none");
+    if (e->self.leader_port != 0)
+        tell_own_port(f);
+}
