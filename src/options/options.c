@@ -17,6 +17,10 @@
 
 #define REASON_BYTES 1024 /* of an error line before escaping */
 
+/* --leader-port auto means the port of Redis, for a node on the default --port. */
+#define AUTO_LEADER_PORT "6379"
+#define AUTO_BESIDE_PORT 8080
+
 /* Sources of a value, lowest precedence first. */
 enum source_kind { SOURCE_DEFAULT, SOURCE_FILE, SOURCE_ENVIRONMENT, SOURCE_COMMAND_LINE };
 struct source {
@@ -107,8 +111,12 @@ static int options_set(struct parser *p, const struct option *option, struct sou
 {
     if (option->kind == OPTION_PEERS)
         return set_peers(p, source, text, false);
-    if (option_store(p->o, option, text) != 0)
+    bool is_leader_port = option == &OPTION_TABLE[OPTION_LEADER_PORT_ID];
+    bool is_auto = is_leader_port && strcmp(text, "auto") == 0;
+    if (option_store(p->o, option, is_auto ? AUTO_LEADER_PORT : text) != 0)
         return fail_value(p, option, source, text);
+    if (is_leader_port)
+        p->o->leader_port_is_auto = is_auto;
     p->sources[option - OPTION_TABLE] = source;
     return 0;
 }
@@ -408,6 +416,24 @@ static int check_discover(struct parser *p)
     return 0;
 }
 
+/* The image sets `auto`, which must not stop a node that ran before. A node on another --port may share
+ * its network with a node whose --port is 6379, so it leaves that port alone. */
+static int check_leader_port(struct parser *p)
+{
+    struct options *o = p->o;
+    if (o->leader_port_is_auto && (o->port != AUTO_BESIDE_PORT || o->http_port == o->leader_port))
+        o->leader_port = 0;
+    if (o->leader_port == 0 || o->leader_port != o->port)
+        return 0;
+    int result = fail(p, "--leader-port \"%u\": expected another port than --port, or 0 for none",
+                      (unsigned)o->port);
+    if (p->sources[OPTION_LEADER_PORT_ID].kind != SOURCE_ENVIRONMENT)
+        return result;
+    ignore_variable(p, &OPTION_TABLE[OPTION_LEADER_PORT_ID]);
+    o->leader_port = 0;
+    return 0;
+}
+
 /* Rejects options that contradict each other. */
 static int check_conflicts(struct parser *p)
 {
@@ -430,9 +456,8 @@ static int check_conflicts(struct parser *p)
     if (o->backup_dir[0] != '\0' && strcmp(o->backup_dir, o->data_dir) == 0)
         return fail(p, "--backup-dir \"" SHOWN "\": expected another directory than --data-dir",
                     o->backup_dir);
-    if (o->leader_port != 0 && o->leader_port == o->port)
-        return fail(p, "--leader-port \"%u\": expected another port than --port, or 0 for none",
-                    (unsigned)o->port);
+    if (check_leader_port(p) != 0)
+        return -EINVAL;
     if (o->export_json && o->import_json)
         return fail(p, "--export with --import: expected one of them");
     if (o->healthcheck && o->port == 0)

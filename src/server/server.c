@@ -316,7 +316,7 @@ static void choose_name(struct server *s, uint16_t port)
     snprintf(s->name, sizeof s->name, "%.*s:%u", HOST_BYTES_MAX, host, (unsigned)port);
 }
 
-static struct node *make_node(struct server *s, uint16_t port)
+static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
     uint64_t random[2];
@@ -329,7 +329,7 @@ static struct node *make_node(struct server *s, uint16_t port)
         .version = VERSION_TEXT,
         .advertise_host = options_advertised_host(o),
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
-        .leader_port = o->leader_port,
+        .leader_port = leader_port,
         .published_host = o->leader_publish.host,
         .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
         .leader_timeout_ms = o->leader_timeout_ms,
@@ -397,14 +397,14 @@ static int run_loop(struct server *s)
 {
     if (!persistence_open(&s->persistence, &s->loop))
         return 1;
-    uint16_t port = listeners_open(&s->loop);
+    uint16_t leader_port, port = listeners_open(&s->loop, &leader_port);
     if (port == 0) {
         listeners_close(&s->loop);
         uv_run(&s->loop.uv, UV_RUN_DEFAULT);
         persistence_close(&s->persistence);
         return 1;
     }
-    s->loop.node = make_node(s, port);
+    s->loop.node = make_node(s, port, leader_port);
     if (s->loop.node == NULL || !persistence_begin(&s->persistence)) {
         log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory or of randomness");
         return 1;
@@ -427,9 +427,8 @@ static int run_loop(struct server *s)
     log_write(&s->loop.log, LOG_LEVEL_INFO,
               "listening on %s as \"%s\" of cluster \"%s\", %zu peers given, simple-kv %s", text,
               s->name, s->loop.options->cluster, s->loop.options->peer_count, VERSION_TEXT);
-    if (s->loop.options->leader_port != 0)
-        log_write(&s->loop.log, LOG_LEVEL_INFO, "the leader port is %u",
-                  (unsigned)s->loop.options->leader_port);
+    if (leader_port != 0)
+        log_write(&s->loop.log, LOG_LEVEL_INFO, "the leader port is %u", (unsigned)leader_port);
     if (s->loop.options->data_dir[0] == '\0')
         log_write(&s->loop.log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
     uv_run(&s->loop.uv, UV_RUN_DEFAULT);

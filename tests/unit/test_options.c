@@ -370,6 +370,33 @@ FIXTURE_TEST(options_parse_refuses_values_longer_than_the_memory)
     assert_accepted(f, ARGUMENTS("--max-memory=1MiB"), NULL); /* the default may be longer */
 }
 
+/* The image sets KV_LEADER_PORT=auto, and its users may have set any other port. */
+FIXTURE_TEST(options_parse_gives_an_automatic_leader_port_only_beside_the_default_port)
+{
+    struct fixture *f = *state;
+    assert_accepted(f, ARGUMENTS("--port=8080"), ARGUMENTS("KV_LEADER_PORT=auto"));
+    assert_int_equal(f->o.leader_port, 6379);
+    assert_true(f->o.leader_port_is_auto);
+    const char *others[] = {"--port=6379", "--port=6380", "--http-port=6379"};
+    for (size_t i = 0; i < 3; i++) {
+        assert_accepted(f, ARGUMENTS(others[i]), ARGUMENTS("KV_LEADER_PORT=auto"));
+        assert_int_equal(f->o.leader_port, 0);
+        assert_string_equal(f->o.ignored, "");
+    }
+    assert_accepted(f, ARGUMENTS("--port=1", "--leader-port=2"), ARGUMENTS("KV_LEADER_PORT=auto"));
+    assert_int_equal(f->o.leader_port, 2);
+    assert_false(f->o.leader_port_is_auto);
+}
+
+FIXTURE_TEST(options_parse_refuses_one_number_for_both_ports_but_only_warns_of_the_variable)
+{
+    struct fixture *f = *state;
+    assert_refused(f, ARGUMENTS("--leader-port=8080"), NULL, "another port than --port");
+    assert_accepted(f, ARGUMENTS("--port=6379"), ARGUMENTS("KV_LEADER_PORT=6379"));
+    assert_int_equal(f->o.leader_port, 0);
+    assert_non_null(strstr(f->o.ignored, "KV_LEADER_PORT has no effect"));
+}
+
 /* What the node registers in etcd must lead to it. */
 FIXTURE_TEST(options_parse_refuses_to_register_an_unknown_address)
 {

@@ -34,6 +34,7 @@ struct options {
     char bind[OPTIONS_TEXT_MAX]; /* a numeric IPv4 or IPv6 address, without brackets */
     uint16_t port; /* 0 = any free port */
     uint16_t leader_port; /* 0 = none */
+    bool leader_port_is_auto; /* the node also starts if another program has the port */
     uint64_t leader_timeout_ms;
     struct options_address leader_publish; /* host "" = not set */
     char name[OPTIONS_TEXT_MAX]; /* "" = host name and port */

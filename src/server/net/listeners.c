@@ -17,7 +17,7 @@ static void on_connection(uv_stream_t *stream, int status)
         log_write(&l->log, LOG_LEVEL_WARN, "cannot accept a connection: %s", uv_strerror(status));
 }
 
-/* Returns the port, or 0 after logging an error. */
+/* Returns the port, or 0 after logging why not. option: NULL = the node can do without the port. */
 static uint16_t listen_on(struct loop *l, uv_tcp_t *tcp, uint16_t port, const char *option)
 {
     struct sockaddr_storage address;
@@ -32,23 +32,34 @@ static uint16_t listen_on(struct loop *l, uv_tcp_t *tcp, uint16_t port, const ch
         error = uv_tcp_getsockname(tcp, (struct sockaddr *)&address, &size);
     if (error != 0) {
         address_text(l->options->bind, port, text);
-        log_write(&l->log, LOG_LEVEL_ERROR, "cannot listen on %s: %s; choose another %s or --bind",
-                  text, uv_strerror(error), option);
+        if (option == NULL)
+            log_write(
+                &l->log, LOG_LEVEL_WARN,
+                "this node has no leader port, because it cannot listen on %s: %s; to get one, "
+                "choose another --leader-port",
+                text, uv_strerror(error));
+        else
+            log_write(&l->log, LOG_LEVEL_ERROR,
+                      "cannot listen on %s: %s; choose another %s or --bind", text,
+                      uv_strerror(error), option);
         return 0;
     }
     /* sockaddr_in and sockaddr_in6 have the port at the same offset. */
     return ntohs(((struct sockaddr_in *)&address)->sin_port);
 }
 
-uint16_t listeners_open(struct loop *l)
+uint16_t listeners_open(struct loop *l, uint16_t *leader_port)
 {
     const struct options *o = l->options;
     for (size_t i = 0; i < LISTENERS; i++) {
         CHECK(uv_tcp_init(&l->uv, &l->listeners[i].tcp) == 0);
         l->listeners[i].tcp.data = l;
     }
-    if (o->leader_port != 0 &&
-        listen_on(l, &l->listeners[LISTENER_LEADER].tcp, o->leader_port, "--leader-port") == 0)
+    *leader_port = 0;
+    if (o->leader_port != 0)
+        *leader_port = listen_on(l, &l->listeners[LISTENER_LEADER].tcp, o->leader_port,
+                                 o->leader_port_is_auto ? NULL : "--leader-port");
+    if (*leader_port != o->leader_port && !o->leader_port_is_auto)
         return 0;
     return listen_on(l, &l->listeners[LISTENER_OWN].tcp, o->port, "--port");
 }
