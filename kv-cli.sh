@@ -14,7 +14,7 @@ export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
-readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test up down restart logs secret help)
+readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test forget up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly TOP_SECONDS=2 # between two looks
 readonly ENDED_EARLY="the connection ended before the answer was complete"
@@ -88,12 +88,13 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
 
 Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the
-                      slowest peer is behind it, version;
+                      slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
                       clients, or not this password) or down
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
+  forget NAME         tell every running node that the node with this name is gone for good
 
 Local nodes, with data and logs in .run/; or containers, with --docker:
   up [--docker] [NODE…]        install what is missing, build, start, wait until all are linked
@@ -102,6 +103,8 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
                                the others stop
   logs [--docker] [-f] [NODE…] show the logs; -f goes on as they grow
   KV_ variables reach the nodes that `up` starts: KV_MIN_ACKS=1 ./kv-cli.sh up
+  A node's leader port is 10 below its port. KV_LEADER_PORT=N gives N to the first node, N+1 to
+  the second, and so on; 0 = none
   KV_RUN_DIR names another directory than .run/
   KV_RUN_DIR and the variables below can also be in the file .env, which docker-compose reads, too.
   If KV_NODES is set, this script does not use the file
@@ -688,23 +691,39 @@ is_up() { # NODE: takes reads and writes
     [[ ${INFO[state]} == up ]]
 }
 
+# If the node has another port than the one in KV_NODES, it is in a container.
+find_leader_port() { # NODE, whose fields are in INFO: sets LEADER_PORT; false if it has none
+    LEADER_PORT=${INFO[leader_port]:-0}
+    [[ $LEADER_PORT != 0 ]] || return
+    [[ ${INFO[tcp_port]-} == "${PORT[$1]}" ]] || LEADER_PORT=${INFO[leader_port_published]:-$LEADER_PORT}
+}
+
 status_row() { # NODE: its row, fields parted by tabs
-    local state=down
+    local state=down leader=- reason
     if node_info "$1"; then
+        reason=${INFO[state_reason]:--}
+        if find_leader_port "$1"; then
+            leader=$LEADER_PORT
+            [[ ${INFO[is_leader]-} != 1 ]] || leader+=' (leads)'
+            [[ ${INFO[leader_port_ready]-} != 0 ]] || leader+=' (no leader)'
+            [[ ${INFO[leader_port_ready]-}$reason != 0- ]] || reason="no leader: ${INFO[leader_port_reason]-}"
+        fi
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
             "${INFO[version]}" "${INFO[digest]:--}"
-        printf '%s\n' "${INFO[state_reason]:--}"
+        printf '%s\t%s\n' "$reason" "$leader"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client
-        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
+        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
     fi
 }
 
-print_row() { # NAME_WIDTH COLOUR FIELD…
-    local width=$1 colour=$2
+# Scripts read this table: a new column goes to the end, and names no node.
+print_row() { # NAME_WIDTH COLOUR FIELD…, of which the eighth may be empty
+    local width=$1 colour=$2 last=$9
     shift 2
-    printf '%-*s %-22s %s%-9s%s %10s %6s %9s  %s\n' "$width" "$1" "$2" "$colour" "$3" "$PLAIN" "${@:4}"
+    [[ -z $8 ]] || printf -v last '%-7s  %s' "$7" "$8"
+    printf '%-*s %-22s %s%-9s%s %10s %6s %9s  %s\n' "$width" "$1" "$2" "$colour" "$3" "$PLAIN" "${@:4:3}" "$last"
 }
 
 write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to $WORK/row.NODE
@@ -718,14 +737,15 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
 }
 
 print_status() { # a table of SELECTED; false if one of them is not up
-    local node colour state loose=0 fields width=10
+    local node colour state loose=0 fields width=10 leader=''
     local -A digests=() counts=([up]=0)
     local -a reasons=()
     write_rows status_row
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
+        [[ $(<"$WORK/row.$node") == *$'\t-' ]] || leader='LEADER PORT'
     done
-    print_row "$width" "$BOLD" NODE ADDRESS STATE KEYS PEERS 'PEER LAG' VERSION
+    print_row "$width" "$BOLD" NODE ADDRESS STATE KEYS PEERS 'PEER LAG' VERSION "$leader"
     for node in "${SELECTED[@]}"; do
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
         state=${fields[2]} colour=$GREEN
@@ -738,7 +758,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
             digests[${fields[7]}]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
         fi
-        print_row "$width" "$colour" "${fields[@]:0:7}"
+        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
@@ -756,6 +776,36 @@ print_status() { # a table of SELECTED; false if one of them is not up
 cmd_status() {
     select_nodes "$@"
     print_status
+}
+
+# --- forget ---------------------------------------------------------------------------------------
+
+# Nodes pass FORGET on, but a node that reaches no majority follows only its own clients.
+cmd_forget() {
+    local node status=0
+    local -a running=()
+    [[ $# == 1 && -z $NODE ]] || misused "forget takes the name of one node, and tells all others"
+    for node in "${NAMES[@]}"; do
+        if node_info "$node"; then
+            [[ ${INFO[name]-} != "$1" ]] || die 1 "$1 still runs at ${ADDR[$node]}; stop it first"
+            running+=("$node")
+        elif [[ $REASON == ERROR* ]]; then
+            die "$EXIT_SERVER" "$node (${ADDR[$node]}) answered: $REASON"
+        elif [[ $node != "$1" ]]; then
+            say "cannot reach $node: $REASON; if it returns, run this command again"
+            [[ $REASON == *refused* ]] || status=$EXIT_CONNECT # it may be running
+        fi
+    done
+    ((${#running[@]} > 0)) || die "$EXIT_CONNECT" "no node answers (./kv-cli.sh status shows why)"
+    for node in "${running[@]}"; do
+        if ask "$node" "FORGET $(wire_word "$1")" && REASON=${ANSWER[0]-} && [[ $REASON == OK ]]; then
+            echo "$node has forgotten $1"
+        else
+            say "$node has not forgotten $1: $REASON"
+            status=$EXIT_SERVER
+        fi
+    done
+    return "$status"
 }
 
 # --- top ------------------------------------------------------------------------------------------

@@ -7,10 +7,11 @@
 RUN_DIR=$(readlink -m "${KV_RUN_DIR:-$ROOT/.run}")
 readonly RUN_DIR
 readonly LINK_SECONDS=20 # what `up` gives the nodes to find each other
+readonly ELECTION_SECONDS=3 # what it then waits for a leader
 readonly STOP_SECONDS=10 # what `down` gives a node to end by itself
 # The variables that are for this script and for docker-compose. All others are for the nodes.
 readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_BINARY KV_SUBNET
-    KV_METRICS_PASSWORD_FILE)
+    KV_METRICS_PASSWORD_FILE KV_LEADER_HOST)
 # Settings of one node, which this script chooses for each.
 readonly SINGLE_VARIABLES=(KV_NAME KV_PORT KV_HTTP_PORT KV_PEERS KV_DATA_DIR)
 
@@ -157,6 +158,41 @@ require_ports() { # ends the script unless the selected nodes can start
     done
 }
 
+declare -gA LEADER_PORTS=() # of the selected nodes; 0 = none
+
+find_obstacle() { # PORT: sets OBSTACLE to why this cannot be a leader port; false if it can
+    local node reserved=" ${PORT[*]} "
+    # Unasked, a second cluster must not take what the default one needs.
+    [[ -n ${KV_LEADER_PORT-} ]] || reserved+='8081 8082 8083 8091 8092 8093 '
+    OBSTACLE="port $1 is for another node"
+    [[ $reserved != *" $1 "* ]] || return 0
+    OBSTACLE="port $1 is not between 1024 and 65535"
+    (($1 >= 1024 && $1 <= 65535)) || return 0
+    OBSTACLE="another program uses port $1 (ss -ltnp or lsof -i :$1 shows which)"
+    for node in "${SELECTED[@]}"; do # a restart frees the port
+        ! running "$node" || ! grep -qzxF -- "--leader-port=$1" "/proc/$PID/cmdline" || return 1
+    done
+    is_used "$1"
+}
+
+# A leader port that the user has not asked for must not keep a node from starting.
+choose_leader_ports() { # sets LEADER_PORTS; ends the script if KV_LEADER_PORT cannot be used
+    local i node port first=${KV_LEADER_PORT-}
+    [[ $first =~ ^(0|[1-9][0-9]{0,4})?$ ]] ||
+        misused "KV_LEADER_PORT=$first should be the leader port of the first node, or 0 for none"
+    for i in "${!NAMES[@]}"; do
+        node=${NAMES[i]} port=$((10#${PORT[$node]} - 10))
+        [[ " ${SELECTED[*]} " == *" $node "* ]] || continue
+        [[ -z $first ]] || port=$((first == 0 ? 0 : first + i))
+        if [[ $first != 0 ]] && find_obstacle "$port"; then
+            [[ -z $first ]] || die 1 "$node cannot start with KV_LEADER_PORT=$first: $OBSTACLE"
+            say "$node gets no leader port: $OBSTACLE; KV_LEADER_PORT=N chooses other ports"
+            port=0
+        fi
+        LEADER_PORTS[$node]=$port
+    done
+}
+
 # A node keeps the settings with which it was started.
 compare_settings() { # NODE, which runs: sets ABSENT to what is set only now, and KEPT to what only the node has
     local name entry ignored=" ${OWN_VARIABLES[*]} ${SINGLE_VARIABLES[*]} "
@@ -239,7 +275,7 @@ start_node() { # NODE
     LOG_SIZES[$node]=$(stat -c %s "$log" 2>/dev/null)
     setsid "$ROOT/build/simple-kv" --name "$node" --port "${PORT[$node]}" \
         --data-dir "$(data_dir "$node")" --peers "$(peer_list)" --http-port "$(http_port "$node")" \
-        "${CLUSTER[@]}" >>"$log" 2>&1 </dev/null &
+        --leader-port="${LEADER_PORTS[$node]}" "${CLUSTER[@]}" >>"$log" 2>&1 </dev/null &
     STARTED[$node]=$!
     step "Starting $node on port ${PORT[$node]} (process $!, log $log)"
 }
@@ -273,6 +309,15 @@ require_started() { # [CONSEQUENCE]: ends the script if a node that was started 
     done
 }
 
+elected() { # each selected node has a leader, or cannot expect one soon
+    local node
+    for node in "${SELECTED[@]}"; do
+        node_info "$node" || return 0
+        [[ ${INFO[leader_port_ready]-} != 0 || ${INFO[state]} != up ||
+            ${INFO[peers_linked]} != "${INFO[peers_expected]}" ]] || return
+    done
+}
+
 await_links() { # false if the nodes do not link
     local linked=yes
     step "Waiting for the nodes to link"
@@ -281,7 +326,8 @@ await_links() { # false if the nodes do not link
         linked=''
     }
     require_started
-    [[ -n $linked ]]
+    [[ -n $linked ]] || return
+    eventually "$ELECTION_SECONDS" elected || true # the status says why there is no leader
 }
 
 prepare() { # builds what start_selected starts
@@ -299,6 +345,7 @@ prepare() { # builds what start_selected starts
                 die "$EXIT_USAGE" "up starts nodes on this machine only; $node is ${ADDR[$node]}"
         done
         require_ports
+        choose_leader_ports
         install_packages
         build
     fi

@@ -159,6 +159,40 @@ test_concurrent_writes() {
         arrives agree "${keys[@]/#/GET }"
 }
 
+# The port may not be published, or lead to another program, which must not get the password.
+is_simple_kv() { # NODE
+    KV_PASSWORD_FILE='' node_info "$1" || [[ $REASON == 'ERROR '* ]]
+}
+
+is_led_by() { # NODE CLUSTER: the leader of this cluster answers there
+    node_info "$1" || return
+    REASON="${INFO[name]} of the cluster ${INFO[cluster]} answers there, and does not lead $2"
+    [[ ${INFO[is_leader]-} == 1 && ${INFO[cluster]} == "$2" ]]
+}
+
+test_leader_ports() {
+    local node door cluster failed count=0
+    test_key leader-count
+    local counter=$KEY
+    test_key leader-lock
+    for node in "${NAMES[@]}"; do
+        if ! node_info "$node" || ! find_leader_port "$node"; then continue; fi
+        door="leader port of $node" cluster=${INFO[cluster]} failed=$FAILED
+        # shellcheck disable=SC2034 # kv-cli.sh reads them
+        HOST["$door"]=${HOST[$node]} PORT["$door"]=$LEADER_PORT
+        section "Leader port of $node"
+        if ! is_simple_kv "$door"; then
+            echo "  not tested: port $LEADER_PORT of ${HOST[$node]} does not lead to the node ($REASON)"
+            continue
+        fi
+        check "the leader answers at port $LEADER_PORT" arrives is_led_by "$door" "$cluster"
+        ((FAILED == failed)) || continue
+        check "INCR gives the next number" answers "$door" $((++count)) "INCR $counter"
+        check "only the first SETNX gets the lock" answers "$door" $((count == 1)) "SETNX $KEY $node"
+    done
+    ((count == 0)) || check "all nodes have the last number" everywhere "$count" "GET $counter"
+}
+
 summary() {
     printf '%s%s passed, %s failed%s\n' "$BOLD" "$PASSED" "$FAILED" "$PLAIN"
     ((FAILED == 0))
@@ -201,6 +235,7 @@ test_cluster() {
     section "A value of 1 MB" && test_big_value
     section "Expiry" && test_expiry
     section "Concurrent writes" && test_concurrent_writes
+    test_leader_ports
     section "Clean-up"
     keys="${TEST_KEYS[*]}"
     remove_test_keys

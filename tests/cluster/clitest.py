@@ -4,9 +4,9 @@ import signal
 import socket
 import subprocess
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
-from kvtest import REPOSITORY, SLOWNESS, clean_environment
+from kvtest import REPOSITORY, SLOWNESS, clean_environment, free_ports
 
 MISSING, USAGE, CONNECT, SERVER = 1, 2, 3, 4
 CLI = REPOSITORY / "kv-cli.sh"
@@ -44,6 +44,18 @@ def heed_interrupts():
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
+def ports_for_up(count):
+    """Free ports for the nodes of `up`. Their leader ports, which are 10 below, are free too."""
+    ports = []
+    while len(ports) < count:
+        [port] = free_ports(1)
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind(("127.0.0.1", port - 10))
+            if port % 1000 >= 10 and not {port - 10, port + 10} & set(ports):  # other processes have other thousands
+                ports.append(port)
+    return ports
+
+
 def nodes_list(nodes):
     return nodes if isinstance(nodes, str) else ",".join(
         f"{node.name}={node.host}:{node.port}" for node in nodes)
@@ -60,7 +72,7 @@ def fails(done, status, *words):
 def rows(text):
     """Of `status`: the fields of each node, and the last line."""
     lines = text.decode().splitlines()
-    assert lines[0].split() == "NODE ADDRESS STATE KEYS PEERS PEER LAG VERSION".split()
+    assert lines[0].removesuffix("  LEADER PORT").split() == "NODE ADDRESS STATE KEYS PEERS PEER LAG VERSION".split()
     fields = [line.split() for line in lines[1:-1]]
     return {name: rest for name, *rest in fields if not name.endswith(":")}, lines[-1]
 

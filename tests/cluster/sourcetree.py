@@ -4,8 +4,8 @@ import os
 import shutil
 import subprocess
 
-from clitest import CLI, Cli
-from kvtest import BINARY, REPOSITORY, SLOWNESS, Conn, eventually, free_ports
+from clitest import CLI, Cli, ports_for_up
+from kvtest import BINARY, REPOSITORY, SLOWNESS, Conn, eventually
 
 FAKE_TOOLS = {"cmake": "exit 0", "dpkg-query": "printf installed"}
 
@@ -26,7 +26,7 @@ class Tree(Cli):
         for name, body in FAKE_TOOLS.items():
             (tools / name).write_text(f"#!/bin/sh\n{body}\n")
             (tools / name).chmod(0o755)
-        self.ports = dict(zip(("node1", "node2", "node3"), free_ports(3)))
+        self.ports = dict(zip(("node1", "node2", "node3"), ports_for_up(3)))
         super().__init__(",".join(f"{name}=localhost:{port}" for name, port in self.ports.items()),
                          script=self.root / "kv-cli.sh", PATH=f"{tools}:{os.environ['PATH']}")
 
@@ -39,12 +39,14 @@ class Tree(Cli):
     def type(self, command):
         """What a terminal shows of it: stdout and stderr, whatever the exit status is. The nodes'
         documented ports stand for those of this tree."""
-        for documented, port in zip((8081, 8082, 8083), self.ports.values()):
+        ports = [(documented - below, port - below) for below in (0, 10)
+                 for documented, port in zip((8081, 8082, 8083), self.ports.values())]
+        for documented, port in ports:
             command = command.replace(str(documented), str(port))
         done = subprocess.run(["bash", "-c", command], cwd=self.root, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, timeout=180 * SLOWNESS,
                               env=self.environment({"FAKETTY": "1"}))  # for redis-cli
-        for documented, port in zip((8081, 8082, 8083), self.ports.values()):
+        for documented, port in ports:
             done.stdout = done.stdout.replace(str(port), str(documented))
         return done.stdout
 

@@ -16,6 +16,7 @@ from clitest import CLI, CONNECT, MISSING, SERVER, USAGE, Cli, answering, fails,
     rows
 from disktest import fill
 from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually, free_ports
+from leadertest import leader_port, start_cluster, wait_leader
 
 
 @pytest.fixture
@@ -667,13 +668,36 @@ def test_colours_are_for_terminals_and_for_those_who_want_them(cli):
 
 
 def test_test_passes_on_a_good_cluster_and_leaves_no_key(kv):
-    cluster = kv.cluster(3)
+    cluster = start_cluster(kv)
     cluster[0].cmd("SET", "mine", "stays")
     done = Cli(cluster)("test", deadline_s=120)
     assert (done.returncode, done.stderr) == (0, b""), done.stdout.decode()
     passed, failed = re.search(rb"^(\d+) passed, (\d+) failed$", done.stdout, re.MULTILINE).groups()
     assert (int(passed), int(failed)) == (done.stdout.count(b"  ok  "), 0)
+    assert done.stdout.count(b"ok    only the first SETNX gets the lock") == 3
     assert cluster.wait_equal() == 1
+
+
+def test_status_shows_a_lost_leader_and_forget_brings_one_back(kv):
+    cluster = start_cluster(kv, leader_timeout="1s", max_clock_drift="500ms")
+    cli, leader = Cli(cluster), wait_leader(cluster)
+    table, summary = rows(cli.out("status"))
+    assert summary == "3 of 3 up"
+    for node in cluster:
+        assert table[node.name][7:] == [str(leader_port(node))] + ["(leads)"] * (node is leader)
+    fails(cli("forget", "node3"), 1, "node3 still runs")
+    cluster[2].stop()
+    eventually(lambda: [node.number("peers_linked") for node in cluster.nodes[:2]] == [1, 1], 10, "node3 is gone")
+    assert cli.out("forget", "node3") == b"node1 has forgotten node3\nnode2 has forgotten node3\n"
+    fails(cli("forget", "node9"), SERVER, "node1 has not forgotten node9", "no member")
+    cluster[1].kill()
+    why = {"node1": "no leader: a leader needs 2 of the 2 nodes, and this one reaches only itself; missing: node2"}
+    eventually(lambda: reasons(cli("status", "node1").stdout) == why, 10, "status says why")
+    assert rows(cli.out("status", "node1"))[0]["node1"][8:] == ["(no", "leader)"]
+    done = cli("forget", "node2")
+    assert (done.returncode, done.stdout) == (0, b"node1 has forgotten node2\n")
+    assert b"cannot reach node3" in done.stderr
+    wait_leader([cluster[0]])
 
 
 def test_test_fails_where_nodes_do_not_replicate_and_still_cleans_up(kv):

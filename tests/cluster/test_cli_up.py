@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from clitest import CLI, MISSING, USAGE, Cli, fails, nodes_list, reasons, rows
+from clitest import CLI, MISSING, USAGE, Cli, fails, nodes_list, ports_for_up, reasons, rows
 from disktest import fill
-from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually, free_ports
+from kvtest import BINARY, REPOSITORY, SLOWNESS, Conn, eventually, free_ports
 
 NOBODY = 65534
 FAKE_TOOLS = {
@@ -46,7 +46,7 @@ class Tree(Cli):
             tool.chmod(0o755)
         self.calls_path = directory / "calls"
         self.calls_path.touch()
-        self.ports = free_ports(3)
+        self.ports = ports_for_up(3)
         super().__init__(
             ",".join(f"node{i + 1}=localhost:{port}" for i, port in enumerate(self.ports)),
             script=self.root / "kv-cli.sh", PATH=f"{self.tools}:{os.environ['PATH']}", FAKE_UID="0",
@@ -98,6 +98,11 @@ def test_up_starts_three_linked_nodes_and_down_stops_them(tree):
     table, summary = rows(done.stdout)
     assert summary == "3 of 3 up"
     assert [table[f"node{i}"][3] for i in (1, 2, 3)] == ["2/2"] * 3
+    assert [table[f"node{i + 1}"][7] for i in range(3)] == [str(port - 10) for port in tree.ports]
+    assert done.stdout.count(b"(leads)") == 1
+    for number, port in enumerate(tree.ports, 1):
+        with Conn("127.0.0.1", port - 10) as conn:
+            assert conn.cmd("INCR", "ids") == str(number)
     for word in b"Building", b"Starting node1", b"Waiting":
         assert word in done.stderr
     assert any("--build" in call for call in tree.calls())
@@ -277,6 +282,21 @@ def test_up_reports_a_port_that_a_status_page_needs(tree):
     script.write_text(re.sub("NODES_DEFAULT=.*", nodes, script.read_text(), count=1))
     with socket.create_server(("127.0.0.1", ports[0] + 10)):
         fails(up(tree, status=1, env={"KV_NODES": ""}), 1, f"port {ports[0] + 10}, which its status page needs")
+
+
+def test_a_node_starts_without_its_leader_port_only_if_the_user_has_not_asked_for_it(tree):
+    taken = tree.ports[1] - 10
+    with socket.create_server(("127.0.0.1", taken)):
+        fails(up(tree, "node2", status=1, env={"KV_LEADER_PORT": str(taken - 1)}), 1,
+              "node2 cannot start", f"another program uses port {taken}")
+        fails(up(tree, status=USAGE, env={"KV_LEADER_PORT": "many"}), USAGE, "or 0 for none")
+        done = up(tree)
+    assert f"node2 gets no leader port: another program uses port {taken}" in done.stderr.decode()
+    assert rows(done.stdout)[0]["node2"][7:] == ["-"]
+    done = tree("restart", "node1")  # which has its leader port until then
+    assert rows(done.stdout)[0]["node1"][7] == str(tree.ports[0] - 10)
+    done = tree("restart", "node1", env={"KV_LEADER_PORT": "0"})
+    assert done.returncode == 0 and b"LEADER" not in done.stdout
 
 
 def test_up_reports_a_port_on_which_a_foreign_node_runs(kv, tree):
