@@ -41,12 +41,15 @@ RUN groupadd --gid 10001 kv \
 USER 10001:10001
 WORKDIR /data
 VOLUME /data
-EXPOSE 8080 8090
+EXPOSE 6379 8080 8090
 
 # In a container "this machine" is the container itself, so the server's default of 127.0.0.1 would
 # make it unreachable. The node therefore needs a password, or KV_PUBLISH=127.0.0.1 if its port is
 # published on this machine only.
 ENV KV_BIND=0.0.0.0
+
+# The leader port is 6379. A node that has another KV_PORT, or finds 6379 taken, starts without one.
+ENV KV_LEADER_PORT=auto
 
 # The status page, metrics and health checks.
 ENV KV_HTTP_PORT=8090 KV_HTTP_BIND=0.0.0.0

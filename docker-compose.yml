@@ -1,5 +1,5 @@
-# A cluster of three nodes on this machine, at localhost:8081, 8082 and 8083. Their status pages are at
-# http://localhost:8091, 8092 and 8093.
+# A cluster of three nodes on this machine, at localhost:8081, 8082 and 8083. Their leader ports
+# (docs/leader.md) are 8071, 8072 and 8073, and their status pages are at http://localhost:8091, 8092 and 8093.
 #
 #   docker-compose up -d        builds the image if it is not there, and starts the cluster
 #   ./kv-cli.sh status          shows it
@@ -16,6 +16,10 @@
 # docker-compose and kv-cli.sh read the file .env by themselves. A variable that is only exported is missing in
 # the next terminal, and the nodes would refuse to start. The path must begin with / or ./. If the file
 # holds only the word `none`, anybody may connect.
+#
+# Clients that know Sentinel are sent to 127.0.0.1. If they run on other machines, name this one:
+#
+#   echo KV_LEADER_HOST=10.0.0.1 >>.env
 #
 # If docker-compose says "Pool overlaps with other one on this address space", another project has the
 # addresses of this network. Choose others:
@@ -89,7 +93,9 @@ services:
       <<: *environment
       KV_NAME: node1
       KV_ADVERTISE: simple-kv-node1:8080
+      KV_LEADER_PUBLISH: ${KV_LEADER_HOST:-127.0.0.1}:8071
     ports:
+      - "${KV_PUBLISH:-127.0.0.1}:8071:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8081:8080"
       - "${KV_PUBLISH:-127.0.0.1}:8091:8090"
     volumes:
@@ -104,7 +110,9 @@ services:
       <<: *environment
       KV_NAME: node2
       KV_ADVERTISE: simple-kv-node2:8080
+      KV_LEADER_PUBLISH: ${KV_LEADER_HOST:-127.0.0.1}:8072
     ports:
+      - "${KV_PUBLISH:-127.0.0.1}:8072:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8082:8080"
       - "${KV_PUBLISH:-127.0.0.1}:8092:8090"
     volumes:
@@ -119,7 +127,9 @@ services:
       <<: *environment
       KV_NAME: node3
       KV_ADVERTISE: simple-kv-node3:8080
+      KV_LEADER_PUBLISH: ${KV_LEADER_HOST:-127.0.0.1}:8073
     ports:
+      - "${KV_PUBLISH:-127.0.0.1}:8073:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8083:8080"
       - "${KV_PUBLISH:-127.0.0.1}:8093:8090"
     volumes:
@@ -166,7 +176,7 @@ services:
       - ./docker/monitoring/grafana/datasources:/etc/grafana/provisioning/datasources:ro
       - ./docker/monitoring/grafana/dashboards:/etc/grafana/provisioning/dashboards:ro
 
-  # A load balancer, at localhost:8080: docker-compose --profile balanced up -d
+  # A load balancer, at localhost:8080, and at 8070 for the leader ports: docker-compose --profile balanced up -d
   kv-balancer:
     <<: *node
     profiles: [balanced]
@@ -179,6 +189,7 @@ services:
     healthcheck:
       disable: true
     ports:
+      - "${KV_PUBLISH:-127.0.0.1}:8070:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8080:8080"
 
 networks:

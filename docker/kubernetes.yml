@@ -4,8 +4,8 @@
 #   kubectl create secret generic simple-kv --from-file=password=kv.secret
 #   kubectl apply -f docker/kubernetes.yml
 #
-# Applications connect to simple-kv:8080, which leads to any node that is ready. docs/operations.md explains
-# the rest.
+# Applications connect to simple-kv:6379, where the leader answers, or to simple-kv:8080, where any node that
+# is ready does. docs/operations.md explains the rest.
 
 apiVersion: v1
 kind: Service
@@ -17,6 +17,8 @@ spec:
   ports:
     - name: kv
       port: 8080
+    - name: leader
+      port: 6379
 ---
 # The nodes find each other by this name. It also leads to nodes that are not ready: otherwise nodes that
 # start together would not see each other.
@@ -91,6 +93,8 @@ spec:
           ports:
             - name: kv
               containerPort: 8080
+            - name: leader
+              containerPort: 6379
             - name: http
               containerPort: 8090
           lifecycle:

@@ -9,5 +9,5 @@ RUN apt-get update \
 COPY haproxy.cfg /etc/haproxy/haproxy.cfg
 
 USER haproxy
-EXPOSE 8080
+EXPOSE 6379 8080
 ENTRYPOINT ["haproxy", "-W", "-db", "-f", "/etc/haproxy/haproxy.cfg"]

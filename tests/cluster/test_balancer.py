@@ -1,6 +1,5 @@
 """What clients see behind HAProxy with docker/haproxy/haproxy.cfg while nodes stop, crash or refuse writes."""
 
-import re
 import signal
 import threading
 
@@ -8,6 +7,7 @@ import pytest
 
 from disktest import fill
 from kvtest import REPOSITORY, Closed, Cluster, eventually, free_ports
+from leadertest import leader_port, wait_leader
 from securitytest import Client
 from test_clients import HAProxy
 
@@ -20,10 +20,13 @@ MUCH = 1_000  # keys, for a node to take a while
 class Balancer(HAProxy):
     """HAProxy with the addresses of these nodes."""
 
-    def __init__(self, cluster, directory, more=""):
-        self.cluster, self.port = cluster, free_ports(1)[0]
-        text = CONFIGURATION.replace("bind :8080", f"bind 127.0.0.1:{self.port}") + more
+    def __init__(self, cluster, directory):
+        self.cluster, (self.port, self.leader_port) = cluster, free_ports(2)
+        text = CONFIGURATION.replace("bind :8080", f"bind 127.0.0.1:{self.port}")
+        text = text.replace("bind :6379", f"bind 127.0.0.1:{self.leader_port}")
         for node in cluster:
+            text = text.replace(f"simple-kv-{node.name}:6379",
+                                f"{node.host}:{leader_port(node)} port {node.options['http_port']}")
             text = text.replace(f"simple-kv-{node.name}:8080", f"{node.address} port {node.options['http_port']}")
         assert "simple-kv-" not in text
         super().__init__(directory, text)
@@ -43,27 +46,10 @@ class Balancer(HAProxy):
         return next(node for node in self.cluster if node.port == int(port))
 
 
-class QueueBalancer(Balancer):
-    """With the part for queues that docs/clients.md adds."""
-
-    def __init__(self, cluster, directory):
-        part = re.search(r"^```haproxy\n(.*?)^```", (REPOSITORY / "docs/clients.md").read_text(), re.M | re.S)[1]
-        self.queue_port = free_ports(1)[0]
-        super().__init__(cluster, directory, part.replace("bind :6379", f"bind 127.0.0.1:{self.queue_port}"))
-
-    def queue_nodes(self):
-        """The nodes that clients from different machines reach."""
-        nodes = set()
-        for number in range(CLIENTS):
-            with Client("127.0.0.1", self.queue_port, source=f"127.0.0.{number + 2}") as conn:
-                nodes.add(self.node_of(conn))
-        return nodes
-
-
 def start(kv, directory, **options):
-    ports = free_ports(6)
+    ports = free_ports(9)
     peers = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
-    nodes = [kv.prepare(f"node{i + 1}", port=ports[i], http_port=ports[i + 3], peers=peers,
+    nodes = [kv.prepare(f"node{i + 1}", port=ports[i], http_port=ports[i + 3], leader_port=ports[i + 6], peers=peers,
                         data_dir=directory / f"data{i + 1}", **options) for i in range(3)]
     for node in nodes:
         node.start()
@@ -205,19 +191,23 @@ def test_if_no_node_is_ready_clients_can_still_read(small_disk, kv, tmp_path):
             assert conn.value("SET", "key", "other") == b"OK"
 
 
-def test_all_clients_of_a_queue_use_one_node_while_it_lives(kv, tmp_path):
-    cluster = start(kv, tmp_path)
-    with QueueBalancer(cluster, tmp_path) as balancer:
+def test_the_leader_answers_at_one_address_while_most_nodes_run(kv, tmp_path):
+    cluster, ids = start(kv, tmp_path), []
+
+    def take_id():
+        with Client("127.0.0.1", balancer.leader_port) as conn:
+            reply = conn.ask("INCR", "ids")
+            return reply.raw if reply.is_error else ids.append(reply.plain())
+
+    with Balancer(cluster, tmp_path) as balancer:
         for _ in range(2):
-            [used] = balancer.queue_nodes()
-            with Client("127.0.0.1", balancer.queue_port) as waits:
-                assert balancer.node_of(waits) == used
-                used.kill()
-                assert waits.rest() == b""  # it can connect again, to the next node
-            eventually(lambda: balancer.states()["one-node", used.name][0] == "DOWN", 15, "the node is down")
-            [following] = balancer.queue_nodes()
-            assert following != used
-            used.start()
-            cluster.wait_linked(30)
-            eventually(lambda: balancer.states()["one-node", used.name][0] == "UP", 15, "the node is up")
-            assert balancer.queue_nodes() == {following}
+            leader = wait_leader(cluster)
+            eventually(lambda: all(balancer.states()["leader", node.name][0] == "UP" for node in cluster), 15, "all up")
+            assert [take_id() for _ in range(CLIENTS)] == [None] * CLIENTS
+            leader.kill()
+            eventually(lambda: take_id() is None, 15, "the next leader answers")
+            leader.start()
+        assert ids == sorted(set(ids))
+        cluster[0].kill()
+        cluster[1].kill()
+        eventually(lambda: (take_id() or b"").startswith(b"-LOADING no leader"), 15, "clients get the reason")
