@@ -241,6 +241,7 @@ def test_python3_redis(trio):
     assert one.info()["role"] == "master" and one.info("server")["redis_mode"] == "standalone"
     assert one.config_get("appendonly") and one.dbsize() > 1000 and one.time()[0] > 1600000000
     assert {client["name"] for client in other.client_list()} >= {"other"}
+    assert other.client_info()["name"] == "other"
     assert one.delete("greeting", "nothing") == 1
     eventually(lambda: not other.exists("greeting"), 10, "the other node has deleted it")
     assert one.flushall()

@@ -99,7 +99,7 @@ static void print_client(const struct command_call *call, const struct session *
                   pubsub_count(s, TOPIC_CHANNEL), pubsub_count(s, TOPIC_PATTERN),
                   pubsub_count(s, TOPIC_SHARD));
     buffer_printf(out, " multi=%" PRId64, transaction_queued(s));
-    buffer_printf(out, " qbuf=%zu qbuf-free=%zu", buffer_size(&s->in),
+    buffer_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0", buffer_size(&s->in),
                   s->in.capacity - buffer_size(&s->in));
     buffer_printf(out, " obl=%zu oll=0 omem=%zu tot-mem=%zu events=%s%s", output_bytes(s),
                   output_bytes(s), memory_bytes(s), session_wants_input(s) ? "r" : "",
