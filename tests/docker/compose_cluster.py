@@ -17,6 +17,7 @@ import time
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 NODES = ("node1", "node2", "node3")
 PORTS = {"node1": 8081, "node2": 8082, "node3": 8083}
+LEADER_PORTS = {"node1": 8071, "node2": 8072, "node3": 8073}
 NETWORK = "simple-kv_kv-cluster"
 PROGRAM_IMAGE = "simple-kv-tests/program"
 VOLUMES = tuple(f"simple-kv_{node}-data" for node in NODES)
@@ -240,6 +241,14 @@ def linked(nodes=NODES):
 
 def wait_linked(nodes=NODES):
     until(f"{', '.join(nodes)} linked to each other", lambda: linked(nodes), READY_TIMEOUT_S)
+
+
+def wait_leader():
+    """Wait until all nodes name the same leader, and return it."""
+    def agreed():
+        names = {info(node)["leader"] for node in NODES}
+        return len(names) == 1 and names != {"-"} and names.pop()
+    return until("a leader", agreed, READY_TIMEOUT_S)
 
 
 def wait_healthy():

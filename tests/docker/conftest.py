@@ -20,6 +20,7 @@ import sys
 import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster"))  # for nodepackages
 
 import compose_cluster as kv  # noqa: E402
 
@@ -66,7 +67,7 @@ def pytest_sessionstart(session):
     if kind == "shared" and leftovers():
         pytest.exit(f"these tests would destroy: {', '.join(leftovers())}", returncode=1)
     remove_cluster()
-    for port in kv.PORTS.values():
+    for port in (*kv.PORTS.values(), *kv.LEADER_PORTS.values()):
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:

@@ -7,6 +7,7 @@ import pytest
 import compose_cluster as kv
 
 PORT = 8080
+LEADER_PORT = 8070
 KEYS = 20
 CHANGE_TIMEOUT_S = 10  # until a client has found another node
 
@@ -52,6 +53,13 @@ class Visitor(threading.Thread):
                         self.visit(client)
             except OSError:
                 self.ended.wait(0.01)
+
+
+def test_the_leader_answers_at_the_second_port():
+    leader = kv.wait_leader()
+    for _ in kv.NODES:
+        with kv.Client(LEADER_PORT) as client:
+            assert kv.fields(client.ask_lines("INFO"))["name"] == leader
 
 
 def test_clients_see_nothing_but_broken_connections_while_every_node_restarts():

@@ -78,6 +78,7 @@ def test_status_shows_three_linked_nodes():
 def test_cli_test_passes_and_cleans_up():
     shown = kv.cli("test")
     assert re.search(r"\b[1-9]\d* passed", shown), shown
+    assert all(f"ok    the leader answers at port {port}" in shown for port in kv.LEADER_PORTS.values()), shown
     assert {node: keys(node) for node in kv.NODES} == {node: [] for node in kv.NODES}
 
 

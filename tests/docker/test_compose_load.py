@@ -8,6 +8,7 @@ import contextlib
 import pytest
 
 import compose_cluster as kv
+import sentinel_clients
 
 pytestmark = pytest.mark.usefixtures("cluster")
 
@@ -79,3 +80,40 @@ def test_restart_of_the_whole_cluster_under_load():
         kv.wait_linked()
         more(writers)
     assert_all_kept(writers)
+
+
+# -------------------------------------------------------------------------- the leader ports
+
+
+def redis_cli(prefix, address, *words):
+    host, port = address.split(":")
+    return kv.run(*prefix, "redis-cli", "-h", host, "-p", port, *words).split()
+
+
+def check_addresses(prefix, addresses):
+    """At each address the leader answers, and SENTINEL names these addresses."""
+    leader = kv.wait_leader()
+    for node, address in addresses.items():
+        assert f"name:{leader}" in redis_cli(prefix, address, "INFO", "simple-kv")
+        master = redis_cli(prefix, address, "SENTINEL", "get-master-addr-by-name", "simple-kv")
+        assert ":".join(master) == addresses[leader]
+        words = redis_cli(prefix, address, "SENTINEL", "sentinels", "simple-kv")
+        others = {f"{words[i + 1]}:{words[i + 3]}" for i, word in enumerate(words) if word == "ip"}
+        assert others == {addresses[other] for other in kv.NODES if other != node}
+
+
+def test_sentinel_clients_on_the_host_and_in_the_network_survive_a_kill_of_the_leader():
+    kv.wait_linked()
+    with contextlib.ExitStack() as stack:
+        inside = stack.enter_context(sentinel_clients.in_network())
+        leader, counters = kv.wait_leader(), []
+        nodes = sorted(kv.NODES, key=lambda node: node != leader)  # the first sentinel fails, too
+        for prefix, addresses in (([], {node: f"127.0.0.1:{kv.LEADER_PORTS[node]}" for node in nodes}),
+                                  (inside, {node: f"{kv.container(node)}:6379" for node in nodes})):
+            check_addresses(prefix, addresses)
+            counters += [sentinel_clients.Counter(stack, name, prefix, list(addresses.values()))
+                         for name in sentinel_clients.PROGRAMS]
+        sentinel_clients.count(counters)
+        kv.docker("kill", kv.container(leader))
+        stack.callback(kv.compose, "start", kv.service(leader))
+        sentinel_clients.count(counters)

@@ -61,6 +61,9 @@ def test_a_password_protects_a_cluster_that_others_can_reach(down, secret):
         mount = next(m for m in json.loads(shown)[0]["Mounts"] if m["Source"] == str(secret))
         assert mount["RW"] is False
         assert kv.docker("port", kv.container(node), "8080/tcp").split() == [f"0.0.0.0:{kv.PORTS[node]}"]
+        assert kv.docker("port", kv.container(node), "6379/tcp").split() == [f"0.0.0.0:{kv.LEADER_PORTS[node]}"]
+    host, port = kv.cli("call", "SENTINEL", "get-master-addr-by-name", "simple-kv").split()
+    assert host == "127.0.0.1" and kv.ask(int(port), "GET key") == "ERROR log in first: AUTH [user] password"
 
 
 def test_containers_notice_a_new_password(down, secret, tmp_path):

@@ -93,6 +93,21 @@ def test_options_can_be_given_to_docker_run():
     assert "--peers" in kv.docker("run", "--rm", "simple-kv", "--help")
 
 
+@pytest.mark.parametrize("script, warns", [
+    ("KV_PORT=6379 exec simple-kv", False),
+    ("nc -lk 6379 & until nc -z localhost 6379; do :; done; exec simple-kv", True)], ids=["its own", "taken"])
+def test_the_default_leader_port_keeps_no_node_from_starting(script, warns):
+    """On the host's network, another program or node can have port 6379."""
+    name = "simple-kv-test-beside"
+    kv.docker("run", "-d", "--name", name, "-e", "KV_PUBLISH=127.0.0.1", "--entrypoint", "sh", "simple-kv", "-c",
+              script)
+    try:
+        kv.until("the node to be ready", lambda: "ready: " in log(name))
+        assert ("this node has no leader port" in log(name)) == warns
+    finally:
+        kv.docker("rm", "-f", "-v", name)
+
+
 def test_the_health_check_is_the_documented_one():
     config = json.loads(kv.docker("inspect", kv.container("node1")))[0]["Config"]["Healthcheck"]
     second = 1_000_000_000
@@ -134,6 +149,7 @@ def test_stop_is_soon_with_clients_connected():
 
 def test_port_probes_and_health_checks_are_not_logged():
     kv.wait_linked()
+    kv.wait_leader()
     before = logs()
     probed = last_probe()
     for port in kv.PORTS.values():

@@ -94,6 +94,8 @@ def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path)
     kv.until("a node to answer at localhost", lambda: "1 of 1 up" in kubernetes.run(
         "env", "KV_NODES=localhost:8080", f"KV_PASSWORD_FILE={secret}", "./kv-cli.sh", "status", expect=None))
     service = kubernetes.kubectl("get", "service", "simple-kv", "-o", "jsonpath={.spec.clusterIP}")
+    assert "is_leader:1" in kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
+                                           service, "INFO")
     writer = kubernetes.begin("writer", "/usr/bin/python3", "-c", WRITER, service, secret,
                               tmp_path / "end")
     def count(node):
@@ -113,4 +115,4 @@ def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path)
     kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
     forget = re.search(r"^kubectl (exec .*?)\n```", OPERATIONS, re.MULTILINE | re.DOTALL).group(1)
     forget = forget.replace("\\\n", "").replace("simple-kv-4", "simple-kv-2")
-    assert kubernetes.kubectl(*shlex.split(forget)).endswith("OK\nOK\n")  # of AUTH and FORGET
+    assert kubernetes.kubectl(*shlex.split(forget)).count("OK\nOK\n") == 2  # of AUTH and FORGET, on each node

@@ -63,6 +63,8 @@ def test_the_tour_leads_to_a_complete_cluster():
     assert STATUS in script
     output = DESK.run(script.replace(STATUS, COMPLETE), timeout_s=600)
     assert output.count("a ripe apple") == 2  # from node3, and through HAProxy
+    assert DESK.run(f"cd {TREE} && KV_NODES=localhost:6379 KV_PASSWORD_FILE=secrets/kv.secret KV_CA=secrets/node.crt "
+                    "./kv-cli.sh incr ids") == "1\n"  # a leader port, through HAProxy
     assert "ripe" in DESK.run(f"cd {TREE} && build/simple-kv --export <all.backup.zst")
     kv.until("Prometheus to reach all nodes", lambda: len(healthy_targets()) == 3)
     # Nobody gets in without a password, and nothing is sent in the clear.
