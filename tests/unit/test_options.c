@@ -391,7 +391,7 @@ FIXTURE_TEST(options_parse_gives_an_automatic_leader_port_only_beside_the_defaul
 FIXTURE_TEST(options_parse_refuses_one_number_for_both_ports_but_only_warns_of_the_variable)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--leader-port=8080"), NULL, "another port than --port");
+    assert_refused(f, ARGUMENTS("--leader-port=8080"), NULL, "--leader-port", "another port");
     assert_accepted(f, ARGUMENTS("--port=6379"), ARGUMENTS("KV_LEADER_PORT=6379"));
     assert_int_equal(f->o.leader_port, 0);
     assert_non_null(strstr(f->o.ignored, "KV_LEADER_PORT has no effect"));

@@ -36,7 +36,7 @@ enum option_kind {
     X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
       "TCP port for clients and peers; 0 picks a free port")                                       \
     X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
-      "TCP port on which the cluster answers as one Redis; 0 = none, or auto")                     \
+      "TCP port where the cluster answers as one Redis; 0 = none; or auto")                        \
     X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
       "TIME", "time after which another node replaces a silent leader")                            \
     X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
