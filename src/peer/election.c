@@ -41,7 +41,8 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
     if (e->leader != NULL)
         notice_add(notices, NOTICE_INFO, "%s is the leader",
                    e->began != 0 ? "this node" : e->leader->name);
-    else
+    else if (was == &e->self ||
+             e->stage == ELECTION_RUNS) /* a node that stops loses every leader */
         notice_add(notices, NOTICE_INFO, "%s is no longer the leader",
                    was == &e->self ? "this node" : was->name);
 }
