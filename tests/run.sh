@@ -279,7 +279,7 @@ run_fuzz() {
 
 set_cluster_amounts() {
     [ "$long" = 0 ] || export KV_CHAOS_SECONDS=3600 KV_JOIN_KEYS=5000000 KV_CRASH_ROUNDS=500 \
-        KV_DAMAGE_ROUNDS=300 KV_CONFORMANCE_ROUNDS=300
+        KV_DAMAGE_ROUNDS=300 KV_CONFORMANCE_ROUNDS=300 KV_FAILOVER_ROUNDS=20
 }
 
 # Most cluster tests wait most of the time, so several files run side by side.

@@ -1,0 +1,228 @@
+"""Applications that need one Redis. Each runs on all nodes of a cluster of delayed.py, through their leader ports.
+
+    progress(node)      how many operations have succeeded through this node
+    finish()            starts no further operations
+    check(faults)       fails if the application has seen what one Redis would not do
+"""
+
+import itertools
+import os
+import re
+import subprocess
+import threading
+import time
+from collections import Counter
+from contextlib import ExitStack, suppress
+
+import redis
+
+from delayed import Forwarder, Watcher
+from kvtest import REPOSITORY, eventually
+from leadertest import connect, leader_port
+
+CLIENTS = REPOSITORY / "tests" / "clients"
+JOB = re.compile(r"job-\d+-\d+")
+
+
+def repeated(items):
+    return [item for item, count in Counter(items).items() if count > 1]
+
+
+# --- with redis-py ---------------------------------------------------------------------------------
+
+
+class Loop(ExitStack):
+    """A thread for each node calls step(), which returns a result or None. Results must be unique."""
+
+    def __init__(self, cluster, **_):
+        super().__init__()
+        self.results = {node: [] for node in cluster}
+        self._errors = []
+        self._finished = threading.Event()
+        self._threads = [threading.Thread(target=self._run, args=(node,), daemon=True) for node in cluster]
+
+    def start(self):
+        self.callback(self._finished.set)
+        for thread in self._threads:
+            thread.start()
+
+    def _run(self, node):
+        with node.inside(), redis.Redis(node.host, leader_port(node)) as client:
+            while not self._finished.wait(0.02):
+                try:
+                    if (result := self.step(client)) is not None:
+                        self.results[node].append(result)
+                except (redis.ConnectionError, redis.WatchError):  # LOADING is a ConnectionError
+                    pass
+                except redis.RedisError as error:
+                    self._errors.append(error)
+
+    def progress(self, node):
+        return len(self.results[node])
+
+    def finish(self):
+        self._finished.set()
+        eventually(lambda: not any(thread.is_alive() for thread in self._threads), 30, "all clients finish")
+        assert not self._errors
+
+    def check(self, faults):
+        results = sorted(itertools.chain(*self.results.values()))
+        assert not repeated(results), f"{type(self).__name__}: given twice"
+        assert faults or results == list(range(1, len(results) + 1))
+
+
+class Ids(Loop):
+    def step(self, client):
+        return client.incr("id")
+
+
+class Watch(Loop):
+    def step(self, client):
+        with client.pipeline() as pipe:
+            pipe.watch("watched")
+            value = int(pipe.get("watched") or 0) + 1
+            pipe.multi()
+            pipe.set("watched", value).execute()
+        return value
+
+
+class Claims(Loop):
+    """Locks that are never released, so each one must outlast all later leaders."""
+
+    next_number = 1
+
+    def step(self, client):
+        number = self.next_number
+        granted = client.set(f"claim:{number}", "taken", nx=True)
+        self.next_number = number + 1
+        return number if granted else None
+
+
+class Lock(Loop):
+    """A result is the time span in which a client could rely on redis-py's lock."""
+
+    TIMEOUT_S = 1
+
+    def step(self, client):
+        lock = client.lock("lock", timeout=self.TIMEOUT_S)
+        asked = time.monotonic()
+        if not lock.acquire(blocking=False):
+            return None
+        begin = time.monotonic()
+        time.sleep(0.01)  # the work
+        end = min(time.monotonic(), asked + self.TIMEOUT_S - 0.002)  # expiry times are whole milliseconds
+        with suppress(redis.ConnectionError, redis.exceptions.LockNotOwnedError):
+            lock.release()
+        return (begin, end) if begin < end else None
+
+    def check(self, faults):
+        spans = sorted(itertools.chain(*self.results.values()))
+        assert not [(one, later) for one, later in itertools.pairwise(spans) if later[0] < one[1]], "held twice"
+
+
+# --- queues ----------------------------------------------------------------------------------------
+
+
+class Pops(Watcher):
+    """Notes in a Queue which jobs BRPOP has returned, and how many BRPOPs got no reply."""
+
+    def __init__(self, queue):
+        self.queue, self.waits = queue, False
+
+    def request(self, data):
+        self.waits = self.waits or b"\r\nBRPOP\r\n" in data.upper()
+
+    def reply(self, data):
+        if self.waits:
+            self.queue.delivered.update(JOB.findall(data.decode("latin-1")))
+        self.waits = False
+
+    def closed(self):
+        if self.waits:
+            self.queue.unanswered_pops.append(time.monotonic())
+
+
+class Queue(ExitStack):
+    """A process for each node, with a producer and a worker: see tests/clients/jobs_celery.py."""
+
+    def __init__(self, cluster, directory, env):
+        super().__init__()
+        self.cluster, self.name, self.env = cluster, type(self).__name__, env
+        self.paths = {node: directory / f"{self.name}-{node.name}.out" for node in cluster}
+        self.processes, self.delivered, self.unanswered_pops = [], set(), []
+
+    def address(self, node):
+        return self.enter_context(Forwarder(node.net, leader_port(node), watcher=lambda: Pops(self))).address
+
+    def start(self):
+        for number, (node, path) in enumerate(self.paths.items()):
+            env = {**os.environ, **self.env, "REDIS_URL": f"redis://{self.address(node)}", "PRODUCER": str(number)}
+            with open(path, "ab") as out, node.inside():
+                process = self.enter_context(subprocess.Popen(self.COMMAND, stdin=subprocess.PIPE, stdout=out,
+                                                              bufsize=0, env=env))
+            self.callback(process.kill)
+            self.processes.append(process)
+        self._wait_for("ready")
+        for process in self.processes:
+            process.stdin.write(b"begin\n")
+
+    def _wait_for(self, line):
+        eventually(lambda: all(f"{line}\n" in path.read_text() for path in self.paths.values()), 60,
+                   f"{self.name} is {line}")
+
+    def jobs(self, event, nodes=None):
+        assert all(process.poll() is None for process in self.processes), f"{self.name} has exited"
+        return [job for node in nodes or self.cluster
+                for job in re.findall(rf"^{event} (\S+)\n", self.paths[node].read_text(), re.M)]
+
+    def progress(self, node):
+        return min(len(self.jobs(event, [node])) for event in ("accepted", "ran"))
+
+    def finish(self):
+        for process in self.processes:
+            process.stdin.close()
+        self._wait_for("finished")
+
+    def missing(self):
+        return set(self.jobs("accepted")) - set(self.jobs("ran"))
+
+    def is_drained(self):
+        with connect(self.cluster[0]) as conn:
+            return conn.ask("EXISTS", *self.LISTS).value == 0
+
+    def unexplained(self):
+        """Each BRPOP without a reply can have removed one job. That job was in no reply."""
+        missing = self.missing()
+        return missing if len(missing) > len(self.unanswered_pops) else missing & self.delivered
+
+    def check(self, faults):
+        eventually(self.is_drained, 60, f"{self.name}'s queue is empty")
+        lost = self.unexplained if faults else self.missing
+        with suppress(AssertionError):
+            eventually(lambda: not lost(), 15, "the last jobs run")
+        twice = repeated(self.jobs("ran"))
+        print(f"{self.name}: {len(self.jobs('accepted'))} accepted, {len(self.missing())} never ran, "
+              f"{len(twice)} ran twice, {len(self.unanswered_pops)} BRPOPs without a reply")
+        assert not lost(), f"{self.name}: lost"
+        # After a fault, libraries send a push without a reply again, and repeat a job that they could not confirm.
+        assert faults or not twice, f"{self.name}: ran twice"
+
+
+class Sidekiq(Queue):
+    COMMAND = ["sidekiq", "--concurrency", "2", "--require", CLIENTS / "jobs-sidekiq.rb"]
+    LISTS = ["queue:default"]
+
+
+class Celery(Queue):
+    COMMAND = ["/usr/bin/python3", CLIENTS / "jobs_celery.py"]
+    LISTS = ["celery"]
+
+
+class Bull(Queue):
+    """It sends no BRPOP, so it must lose nothing."""
+
+    COMMAND = ["node", CLIENTS / "jobs-bull.js"]
+    LISTS = ["bull:jobs:wait", "bull:jobs:active"]
+
+    def address(self, node):
+        return f"{node.host}:{leader_port(node)}"
