@@ -27,6 +27,9 @@ IDLE_WINDOW_S = 0.02
 FEATURES = {
     "": ("", ""),
     "2 peers": ("", ""),
+    # The first node by name leads. With this timeout, a busy core causes no election.
+    "leader": ("--leader-port {leader_port} --leader-timeout 20s --name a", ""),
+    "follower": ("--leader-port {leader_port} --leader-timeout 20s --name b{port}", ""),
     "everysec": ("--data-dir {dir} --fsync everysec --snapshot-size 1024GiB",
                  "--appendonly yes --appendfsync everysec --auto-aof-rewrite-percentage 0"),
     "always": ("--data-dir {dir} --fsync always --snapshot-size 1024GiB",
@@ -50,10 +53,10 @@ def find(program: str) -> str:
     return found
 
 
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    return ports
 
 
 def make_certificate(path: Path) -> None:
@@ -81,7 +84,7 @@ class Store:
                  peer_of: Store | None = None) -> None:
         self.directory = Path(tempfile.mkdtemp(dir=directory))
         self.log_path = self.directory.with_suffix(".log")
-        self.port = free_port()
+        self.port, self.leader_port = free_ports(2)
         self.tls = feature == "TLS"
         is_ours = "simple-kv" in Path(program).name
         self.command = [program, "--port", str(self.port)]
@@ -89,7 +92,8 @@ class Store:
             self.command += ["--bind", "127.0.0.1", "--save", "", "--dir", str(self.directory),
                              "--repl-diskless-sync-delay", "0"]
         self.command += FEATURES[feature][0 if is_ours else 1].format(
-            dir=self.directory, port=self.port, certificate=directory / "certificate").split()
+            dir=self.directory, port=self.port, leader_port=self.leader_port,
+            certificate=directory / "certificate").split()
         if peer_of is not None:
             self.command += ["--peers", f"127.0.0.1:{peer_of.port}"] if is_ours else \
                 ["--replicaof", "127.0.0.1", str(peer_of.port)]
@@ -137,10 +141,10 @@ class Store:
         self.client.bgsave()
         until(lambda: not self.client.info()["rdb_bgsave_in_progress"], "a snapshot")
 
-    def load(self, *arguments: str | int) -> float:
-        """Runs the load generator. Returns operations a second."""
+    def load(self, *arguments: str | int, port: int | None = None) -> float:
+        """Runs the load generator, by default against this server's port. Returns operations a second."""
         command = ["taskset", "-c", str(CLIENT_CORE), find("valkey-benchmark"),
-                   "-p", str(self.port), *(["--tls", "--insecure"] if self.tls else []), "--csv",
+                   "-p", str(port or self.port), *(["--tls", "--insecure"] if self.tls else []), "--csv",
                    *map(str, arguments)]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as client:
             def has_ended() -> bool:
