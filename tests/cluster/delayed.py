@@ -1,4 +1,4 @@
-"""Three nodes with leader ports, each on a host of netns.py, whose links take a millisecond longer in each direction."""
+"""Three nodes with leader ports, each on a host of netns.py, whose links take 1 ms longer in each direction."""
 
 import asyncio
 import socket

@@ -18,6 +18,7 @@ import pytest
 import redis
 
 from kvtest import REPOSITORY, SLOWNESS, eventually, free_ports
+from leadertest import leader_port, start_cluster
 from resp import RedisServer, Resp, encode
 from securitytest import PASSWORD, SafeLab
 
@@ -272,15 +273,17 @@ def test_node_packages(trio, node_packages, program):
     trio.wait_equal()
 
 
-def test_the_examples_of_the_document(trio, node_packages, tmp_path):
+def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     """Those of docs/clients.md run as they stand, in their order, but with other ports."""
     text = (REPOSITORY / "docs" / "clients.md").read_text()
     section = re.search(r"^## Redis clients\n(.*?)^## ", text, re.M | re.S).group(1)
-    for port, node in (("8081", trio[0]), ("8082", trio[1])):
-        assert port in section
-        section = section.replace(port, str(node.port))
-    shell, python, script, channel, lock = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", section, re.M | re.S)
-    assert run("bash", "-e", "-c", shell).splitlines()[0] == "OK"
+    trio = start_cluster(kv, leader_timeout="20s")
+    ports = {"8081": trio[0].port, "8082": trio[1].port,
+             **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
+    section = re.sub("|".join(ports), lambda found: str(ports[found[0]]), section)
+    shell, python, script, sentinel, channel, lock = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", section,
+                                                                re.M | re.S)
+    assert run("bash", "-e", "-c", shell) == "OK\na ripe apple\n"
     trio.wait_everywhere("fruit", "a ripe apple")
     run("/usr/bin/python3", "-c", python)
     trio.wait_everywhere("session", "token-1234")
@@ -288,6 +291,7 @@ def test_the_examples_of_the_document(trio, node_packages, tmp_path):
     program = tmp_path / re.match(r"// (\S+\.mjs)\b", script).group(1)
     program.write_text(script)
     assert run("node", program) == "token-1234\n"
+    assert run("/usr/bin/python3", "-c", sentinel) == "1\n"
     subscribe, publish = channel.splitlines()
     with subprocess.Popen(["bash", "-c", f"exec {subscribe}"], stdout=subprocess.PIPE, text=True) as subscriber:
         eventually(lambda: run("bash", "-c", publish) == "1\n", 10, "the message has a subscriber")

@@ -139,7 +139,7 @@ class Pops(Watcher):
 
     def closed(self):
         if self.waits:
-            self.queue.unanswered_pops.append(time.monotonic())
+            self.queue.unanswered_pops.append(self)
 
 
 class Queue(ExitStack):
