@@ -20,7 +20,7 @@ async function produce() {
   for (let number = 1; !process.stdin.readableEnded; number++) {
     const name = `job-${process.env.PRODUCER}-${number}`;
     await queue.add({ name }).then(() => console.log(`accepted ${name}`), (error) => console.error(String(error)));
-    await sleep(50);
+    await sleep(number % 10 ? 0 : 300);
   }
   console.log('finished');
 }

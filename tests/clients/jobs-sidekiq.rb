@@ -12,6 +12,7 @@ class Job
   include Sidekiq::Worker
 
   def perform(name)
+    sleep 0.005
     report "ran #{name}"
   end
 end
@@ -20,7 +21,7 @@ def produce
   report 'ready'
   $stdin.gets
   (1..).each do |number|
-    break if IO.select([$stdin], nil, nil, 0.05)
+    break if IO.select([$stdin], nil, nil, (number % 10).zero? ? 0.3 : 0)
 
     name = "job-#{ENV.fetch('PRODUCER')}-#{number}"
     Job.perform_async(name)

@@ -1,8 +1,10 @@
 """A worker and a producer of Celery in one process. The other jobs* programs here work in the same way.
 
-REDIS_URL is the server, and PRODUCER is a number that goes into the names of the jobs. The program prints "ready". After
-a line on stdin, it adds 20 jobs a second until the end of stdin, and then prints "finished". It prints "accepted NAME"
-when the library has added a job without an error, and "ran NAME" when the worker runs a job of any producer.
+REDIS_URL is the server, and PRODUCER is a number for the names of the jobs. The program prints "ready". After a line on
+stdin, it adds jobs until the end of stdin, and then prints "finished". It prints "accepted NAME" when the library has
+added a job without an error, and "ran NAME" when the worker has run a job of any producer.
+
+Jobs come in bursts, so that the workers compete. A single job would go straight to a waiting worker.
 """
 
 import itertools
@@ -10,6 +12,7 @@ import os
 import select
 import sys
 import threading
+import time
 
 import celery
 import kombu
@@ -24,6 +27,7 @@ def report(line: str) -> None:
 
 
 def run(name: str) -> None:
+    time.sleep(0.005)
     report(f"ran {name}")
 
 
@@ -31,7 +35,7 @@ def produce() -> None:
     report("ready")
     sys.stdin.readline()
     for number in itertools.count(1):
-        if select.select([sys.stdin], [], [], 0.05)[0]:
+        if select.select([sys.stdin], [], [], 0 if number % 10 else 0.3)[0]:
             break
         name = f"job-{os.environ['PRODUCER']}-{number}"
         try:
