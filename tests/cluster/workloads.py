@@ -124,21 +124,26 @@ class Lock(Loop):
 
 
 class Pops(Watcher):
-    """Notes in a Queue which jobs BRPOP has returned, and how many BRPOPs got no reply."""
+    """Notes in a Queue which jobs only a worker has, and which connections have closed during a BRPOP."""
 
     def __init__(self, queue):
-        self.queue, self.waits = queue, False
+        self.queue, self.asked = queue, ""
 
     def request(self, data):
-        self.waits = self.waits or b"\r\nBRPOP\r\n" in data.upper()
+        self.asked += data.decode("latin-1")
+
+    def _has_asked(self, command):
+        return f"\r\n{command}\r\n" in self.asked.upper()
 
     def reply(self, data):
-        if self.waits:
-            self.queue.delivered.update(JOB.findall(data.decode("latin-1")))
-        self.waits = False
+        if self._has_asked("BRPOP"):
+            self.queue.taken.update(JOB.findall(data.decode("latin-1")))
+        elif self._has_asked("HSET") and b"*2\r\n:" in data:  # the reply of EXEC: Celery has stored the job again
+            self.queue.taken.difference_update(JOB.findall(self.asked))
+        self.asked = ""
 
     def closed(self):
-        if self.waits:
+        if self._has_asked("BRPOP"):
             self.queue.unanswered_pops.append(self)
 
 
@@ -149,7 +154,7 @@ class Queue(ExitStack):
         super().__init__()
         self.cluster, self.name, self.env = cluster, type(self).__name__, env
         self.paths = {node: directory / f"{self.name}-{node.name}.out" for node in cluster}
-        self.processes, self.delivered, self.unanswered_pops = [], set(), []
+        self.processes, self.taken, self.unanswered_pops = [], set(), []
 
     def address(self, node):
         return self.enter_context(Forwarder(node.net, leader_port(node), watcher=lambda: Pops(self))).address
@@ -190,10 +195,14 @@ class Queue(ExitStack):
         with connect(self.cluster[0]) as conn:
             return conn.ask("EXISTS", *self.LISTS).value == 0
 
+    def left_by_library(self):
+        """Jobs that the library itself does not run after a connection has closed."""
+        return set()
+
     def unexplained(self):
-        """Each BRPOP without a reply can have removed one job. That job was in no reply."""
-        missing = self.missing()
-        return missing if len(missing) > len(self.unanswered_pops) else missing & self.delivered
+        """Each BRPOP without a reply can have removed one job. No worker has got that job."""
+        missing = self.missing() - self.left_by_library()
+        return missing if len(missing) > len(self.unanswered_pops) else missing & self.taken
 
     def check(self, faults):
         eventually(self.is_drained, 60, f"{self.name}'s queue is empty")
@@ -216,6 +225,12 @@ class Sidekiq(Queue):
 class Celery(Queue):
     COMMAND = ["/usr/bin/python3", CLIENTS / "jobs_celery.py"]
     LISTS = ["celery"]
+
+    def left_by_library(self):
+        """After its BRPOP, Celery stores a job in the hash "unacked". If that fails, Celery drops the job. A job that
+        stays in the hash runs an hour later."""
+        with connect(self.cluster[0]) as conn:
+            return self.taken | set(JOB.findall(conn.ask("HVALS", "unacked").raw.decode("latin-1")))
 
 
 class Bull(Queue):
