@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import socket
+import statistics
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 from store import Failed, Store, until
 
-KEYS = 1_000_000
-SETS = {1: 100_000, 16: 800_000}  # at each P
-SINGLE_REQUESTS = 10_000
+KEYS = 100_000
+SETS = {1: 20_000, 16: 240_000}  # at each P
+SINGLE_REQUESTS = 400
 SET = ["SET", "key:__rand_int__", "v" * 16]
 
 
@@ -36,12 +39,27 @@ def add_peer(store: Store, program: str, directory: Path) -> None:
     until(lambda: bool(store.client.wait(len(store.peers), 100) == len(store.peers)), "a new peer has all data")
 
 
-def send_sets(store: Store, row: Row, count: int, pipeline: int, *options: str | int) -> float:
-    """Returns SETs a second. One WAIT follows each batch in the same packet, which is the cheapest way for Redis."""
+def send_sets(store: Store, row: Row, count: int, pipeline: int, keys: int) -> None:
+    """One WAIT follows each batch in the same packet, which is the cheapest way for Redis."""
     words = [str(pipeline), *SET, *([";", "WAIT", "1", "0"] if row.waits else [])]
     commands = pipeline + row.waits  # of a batch. The load generator counts each WAIT as a request
-    per_second = store.load(*options, "-n", count // pipeline * commands, "--", *words, port=row.port(store))
-    return per_second * pipeline / commands
+    store.load("-r", keys, "-n", count // pipeline * commands, "--", *words, port=row.port(store))
+
+
+def wait_us(port: int, commands: list[str], reply_lines: int, count: int) -> float:
+    """Returns the median time for which a client that is alone waits for the replies."""
+    request = "".join(f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
+                      for words in map(str.split, commands)).encode()
+    times = []
+    with socket.create_connection(("127.0.0.1", port)) as conn, conn.makefile("rb") as replies:
+        for _ in range(count):
+            begin = time.perf_counter()
+            conn.sendall(request)
+            for _ in range(reply_lines):
+                if (line := replies.readline())[:1] in b"-":
+                    raise Failed(f"{commands}: {line!r}")
+            times.append(time.perf_counter() - begin)
+    return statistics.median(times) * 1e6
 
 
 def measure(store: Store, row: Row, scale: int) -> dict[str, float]:
@@ -51,14 +69,14 @@ def measure(store: Store, row: Row, scale: int) -> dict[str, float]:
     for pipeline, count in SETS.items():
         store.settle()
         before = [node.cpu_ns() for node in nodes]
-        send_sets(store, row, count // scale, pipeline, "-r", keys)
+        send_sets(store, row, count // scale, pipeline, keys)
         store.settle()
         used = [(node.cpu_ns() - begin) / 1000 / (count // scale) for node, begin in zip(nodes, before)]
         own[f"leader P={pipeline}"], together[f"all three P={pipeline}"] = used[0], sum(used)
-    count = SINGLE_REQUESTS // scale
+    count, write = SINGLE_REQUESTS // scale, ["SET k v", *(["WAIT 1 0"] if row.waits else [])]
     return {**own, **together,
-            "wait for SET": 1e6 / send_sets(store, row, count, 1, "-r", keys, "-c", 1),
-            "wait for GET": 1e6 / store.load("-c", 1, "-r", keys, "-n", count, "-t", "get", port=row.port(store))}
+            "wait for SET": wait_us(row.port(store), write, len(write), count),
+            "wait for GET": wait_us(row.port(store), ["GET k"], 2, count)}
 
 
 def measure_round(programs: list[str], directory: Path, scale: int) -> list[dict[str, float]]:
