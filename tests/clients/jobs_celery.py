@@ -48,4 +48,6 @@ def produce() -> None:
 
 job = app.task(run, name="job")
 celery.signals.worker_ready.connect(lambda **_: threading.Thread(target=produce).start(), weak=False)
-app.worker_main(["--quiet", "worker", "--pool=solo", "--without-gossip", "--without-mingle", "--without-heartbeat"])
+# With the event loop of kombu before 5.4, a worker can stop for good after a reconnect (celery/kombu#2007).
+app.Worker(pool_cls="solo", use_eventloop=False, quiet=True, without_gossip=True, without_mingle=True,
+           without_heartbeat=True).start()

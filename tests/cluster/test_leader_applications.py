@@ -47,7 +47,7 @@ def test_nothing_happens_twice_and_nothing_is_lost(net, kv, node_packages, tmp_p
     # With this timeout, the leader stays on a busy machine, too.
     with delayed_cluster(kv, net, leader_timeout="20s") as cluster, \
             running(kinds, cluster, tmp_path, NODE_PATH=str(node_packages)) as workloads:
-        wait_progress(workloads, cluster, 30 * ROUNDS)
+        wait_progress(workloads, cluster, (15 if kinds is LOOPS else 30) * ROUNDS)
         check(workloads, faults=False)
 
 

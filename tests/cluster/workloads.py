@@ -7,6 +7,7 @@
 
 import itertools
 import os
+import random
 import re
 import subprocess
 import threading
@@ -48,10 +49,14 @@ class Loop(ExitStack):
 
     def _run(self, node):
         with node.inside(), redis.Redis(node.host, leader_port(node)) as client:
-            while not self._finished.wait(0.02):
+            pause_s = 0
+            while not self._finished.wait(0.02 + pause_s):
+                begin, pause_s = time.monotonic(), 0
                 try:
                     if (result := self.step(client)) is not None:
                         self.results[node].append(result)
+                        # Without this pause, the leader's own client would always win on a slow machine.
+                        pause_s = random.uniform(0, min(1, 5 * (time.monotonic() - begin)))
                 except (redis.ConnectionError, redis.WatchError):  # LOADING is a ConnectionError
                     pass
                 except redis.RedisError as error:
