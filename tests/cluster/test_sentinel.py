@@ -14,8 +14,8 @@ from resp import Resp
 PROGRAMS = {"sentinel.py": "/usr/bin/python3", "sentinel.rb": "ruby", "sentinel-ioredis.js": "node",
             "sentinel-redis.js": "node"}
 PASSWORD = "a-password-for-the-sentinels-0123456789"
-# On a busy machine, no node is suspected by mistake. A kill or a stop does not wait for this timeout.
-PATIENT = {"leader_timeout": "20s"}
+# On a busy machine, no node is suspected by mistake. After a kill, the next leader waits a quarter of this time.
+PATIENT = {"leader_timeout": "10s"}
 
 
 def address(node):
