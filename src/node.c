@@ -139,13 +139,15 @@ void node_turn(struct node *n, struct moment now)
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
     pubsub_turn(&n->clients, now);
-    guests_read(&n->clients, now);
+    if (!list_is_empty(&n->mesh.tunnels_changed))
+        guests_read(&n->clients, now);
     blocking_serve(&n->clients, now);
     release_acknowledged(n, now);
     write_journal(n, now);
-    routes_turn(&n->clients, now);
-    sentinel_turn(&n->clients, now);
-    reply_to_guests(n, now);
+    if (routes_turn(&n->clients, now))
+        sentinel_turn(&n->clients, now);
+    if (!list_is_empty(&n->clients.guests_ready))
+        reply_to_guests(n, now);
 }
 
 void node_end_turn(struct node *n, struct moment now)

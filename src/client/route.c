@@ -328,7 +328,7 @@ static void abandon_all(struct clients *clients)
     }
 }
 
-void routes_turn(struct clients *clients, struct moment now)
+bool routes_turn(struct clients *clients, struct moment now)
 {
     struct mesh *mesh = clients->mesh;
     if (!list_is_empty(&clients->routes)) {
@@ -336,7 +336,7 @@ void routes_turn(struct clients *clients, struct moment now)
         claim_ready(&clients->guests_ready);
     }
     if (!election_step(mesh, now))
-        return;
+        return false;
     if (clients->routes_began != mesh->election.began)
         abandon_all(clients);
     clients->routes_began = mesh->election.began;
@@ -355,4 +355,5 @@ void routes_turn(struct clients *clients, struct moment now)
     }
     if (mesh->election.stage == ELECTION_RESIGNS && !owes_replies(clients))
         election_retire(mesh, now);
+    return true;
 }

@@ -169,20 +169,10 @@ void candidate_count_votes(struct mesh *mesh, struct moment now)
 
 /* --- rule 2: requests and answers ------------------------------------------------------------ */
 
-bool candidate_has_to_ask(const struct link *l)
-{
-    const struct election *e = &l->mesh->election;
-    return e->self.leader_port != 0 && l->vote.asked <= e->wanted &&
-           (l->state == LINK_HOLD || l->state == LINK_LIVE) &&
-           l->member->format >= ELECTION_FORMAT_MIN;
-}
-
 void candidate_ask(struct link *l)
 {
     const struct election *e = &l->mesh->election;
     struct vote *v = &l->vote;
-    if (!candidate_has_to_ask(l))
-        return;
     bool new_basis = v->basis_told != e->basis_number;
     v->asked = clock_stamp(&l->replica->clock, l->now);
     v->basis_told = e->basis_number;

@@ -65,6 +65,7 @@ bool election_step(struct mesh *mesh, struct moment now)
     if (!step_is_due(mesh))
         return false;
     e->due = false;
+    e->steps++;
     e->members_noted = mesh->members.generation;
     if (e->self.leader_port != 0)
         candidate_count_voters(mesh, now);

@@ -32,6 +32,15 @@ bool voter_has_kept(struct replica *r, const struct vector *v);
 struct link *voter_choose(struct mesh *mesh, struct moment now);
 /* Sends a VOTE if the answer to the candidate's last request has changed. */
 void voter_answer(struct link *l);
+/* False if it certainly has not. This and candidate_has_to_ask() are inline, because every turn asks for every link. */
+static inline bool voter_may_have_news(const struct link *l)
+{
+    const struct candidacy *c = &l->candidacy;
+    if (c->asked == 0 || l->state == LINK_CLOSED)
+        return false;
+    return c->asked != c->told.asked || c->told_steps != l->mesh->election.steps ||
+           (c->told.number != 0 && (c->told.kept < c->written || c->basis.count > 0));
+}
 
 /* candidate.c */
 link_handler link_on_vote;
@@ -43,8 +52,14 @@ bool candidate_reaches(const struct member *m, struct moment now);
 void candidate_count_voters(struct mesh *mesh, struct moment now);
 /* Lets votes count, and finds out whether this node leads. */
 void candidate_count_votes(struct mesh *mesh, struct moment now);
-/* Sends a CANDIDATE if one is due. */
+static inline bool candidate_has_to_ask(const struct link *l)
+{
+    const struct election *e = &l->mesh->election;
+    return l->vote.asked <= e->wanted && e->self.leader_port != 0 &&
+           (l->state == LINK_HOLD || l->state == LINK_LIVE) &&
+           l->member->format >= ELECTION_FORMAT_MIN;
+}
+/* Sends a CANDIDATE. */
 void candidate_ask(struct link *l);
-bool candidate_has_to_ask(const struct link *l);
 
 #endif

@@ -474,11 +474,13 @@ struct buffer *link_output(struct link *l, struct moment now)
     link_resume(l);
     if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
         link_sender_fill(l);
-        candidate_ask(l); /* after the records, so that the answer confirms them */
+        if (candidate_has_to_ask(l))
+            candidate_ask(l); /* after the records, so that the answer confirms them */
     } else if (l->role == LINK_RECEIVER) {
-        voter_answer(l);
-        while (l->state != LINK_CLOSED && link_has_room(l) && tunnels_step(l))
-            continue;
+        if (voter_may_have_news(l))
+            voter_answer(l);
+        while (tunnels_can_step(l) && link_has_room(l))
+            tunnels_step(l);
     }
     if (buffer_failed(&l->out)) {
         link_fail(l, "out of memory");
@@ -491,7 +493,7 @@ bool link_is_busy(const struct link *l)
 {
     if (l->unsent > 0)
         return false;
-    if (l->waits || (!list_is_empty(&l->tunnels.sending) && l->state != LINK_CLOSED))
+    if (l->waits || tunnels_can_step(l))
         return true;
     if (l->role == LINK_RECEIVER)
         return delta_in_has_work(l);

@@ -101,8 +101,12 @@ bool messages_can_step(const struct link *l);
 
 /* tunnel.c */
 link_handler link_on_tunnel_open, link_on_tunnel;
-/* Sends one frame of the tunnel whose turn it is. Returns false if none has anything to send. */
-bool tunnels_step(struct link *l);
+static inline bool tunnels_can_step(const struct link *l)
+{
+    return !list_is_empty(&l->tunnels.sending) && l->state != LINK_CLOSED;
+}
+/* Sends one frame of the tunnel whose turn it is. */
+void tunnels_step(struct link *l);
 void tunnels_cut_all(struct link *l);
 
 /* delta_in.c */

@@ -122,7 +122,10 @@ void link_sender_fill(struct link *l)
     while (more && link_has_room(l) && l->state != LINK_CLOSED) {
         more = stream_step(l);
         more = messages_step(l) || more;
-        more = tunnels_step(l) || more;
+        if (tunnels_can_step(l)) {
+            tunnels_step(l);
+            more = true;
+        }
         if (l->delta_out.active && entries < LINK_TURN_ENTRIES && link_has_room(l) &&
             !replica_is_paused(l->replica)) {
             delta_out_step(l, &entries);

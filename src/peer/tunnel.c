@@ -163,10 +163,8 @@ static size_t smaller(size_t a, size_t b)
     return a < b ? a : b;
 }
 
-bool tunnels_step(struct link *l)
+void tunnels_step(struct link *l)
 {
-    if (list_is_empty(&l->tunnels.sending))
-        return false;
     struct tunnel *t = container_of(l->tunnels.sending.next, struct tunnel, sending);
     size_t size = smaller(buffer_size(&t->out), smaller(t->room, TUNNEL_PIECE_BYTES));
     bool all = size == buffer_size(&t->out);
@@ -186,7 +184,7 @@ bool tunnels_step(struct link *l)
     t->taken = 0;
     if (all && t->released) {
         tunnel_cut(l, t);
-        return true;
+        return;
     }
     if (all && size > 0) {
         buffer_close(&t->out);
@@ -195,7 +193,6 @@ bool tunnels_step(struct link *l)
         t->awaits_room = false;
     }
     tunnel_send(t);
-    return true;
 }
 
 static bool read_address(struct frame_reader *payload, char *address)

@@ -157,8 +157,7 @@ void voter_answer(struct link *l)
 {
     struct election *e = &l->mesh->election;
     struct candidacy *c = &l->candidacy;
-    if (c->asked == 0 || l->state == LINK_CLOSED)
-        return;
+    c->told_steps = e->steps;
     struct vote_answer a = answer_for(l);
     if (a.asked == c->told.asked && a.number == c->told.number && a.kept == c->told.kept &&
         a.flags == c->told.flags)

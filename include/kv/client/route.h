@@ -77,7 +77,8 @@ void route_discard(struct session *s);
 /* Moves what the leader has sent to the output of a session that is passed on. */
 void route_receive(struct session *s);
 
-/* Runs a step of the election, and lets the routes act on it. Call it once a turn, after the commands and the journal. */
-void routes_turn(struct clients *clients, struct moment now);
+/* Runs a step of the election, and lets the routes act on it. Call it once a turn, after the commands and the journal.
+ * Returns false if nothing can have changed. */
+bool routes_turn(struct clients *clients, struct moment now);
 
 #endif

@@ -33,6 +33,7 @@ struct candidacy {
     unsigned flags;
     struct vector basis; /* empty once this node has it */
     struct vote_answer told; /* the last answer */
+    uint64_t told_steps; /* election.steps when it was last checked */
 };
 
 /* A voter, as a candidate sees it: in the link to the voter. Times are stamps of the candidate. */
@@ -71,6 +72,7 @@ struct election {
     uint64_t leaderless_mono_ms; /* since when there is no leader, or no hindrance */
     uint64_t changes; /* how often this node has seen a new leader */
     bool due; /* something has happened that election_step() must look at */
+    uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */
 
     /* as a voter */
