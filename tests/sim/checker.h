@@ -28,7 +28,16 @@
  *  24 loading a node's own disk gives the data that the node has
  *  25 no vector is ahead of all clocks
  *  26 a key expires if every writer has set an expiry; a new key has no old expiry; a replaced list is no mix
- *  27 no node, disk or backup has half of a request, unless the node catches up by a delta */
+ *  27 no node, disk or backup has half of a request, unless the node catches up by a delta
+ *
+ * With a leader port (leader.h):
+ *  28 a command sees all that were answered before it; one without a reply runs at most once, and loses against the
+ *     values of the next leader; a refused one never runs
+ *  29 no id, lock or job is given twice, and only a pop without a reply loses a job
+ *  30 a minority gives no answer; a node that is alone refuses in time, and its other port takes writes
+ *  31 once all faults are over, the clients of every leader port get answers
+ *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
+ * 28 and 29 end for a run if most nodes have failed at once by losing data: see leader_limits.c. */
 #ifndef CHECKER_H
 #define CHECKER_H
 

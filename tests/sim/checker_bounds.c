@@ -47,7 +47,7 @@ void check_digests_of_keys(struct sim *s, const struct sim_node *n)
                 sum += hash_mix(hash_key(c->names[i]), hash_mix(now[i].origin, now[i].stamp));
         }
         if (sum != store_partition_digest(n->node->replica.store, c->partitions[k]) &&
-            s->plan.parts != PARTS_BANK)
+            s->plan.parts < PARTS_BANK)
             sim_fail(s, 12, "%s has a false digest of k%u's partition", n->name, k);
     }
 }

@@ -124,7 +124,7 @@ static void check_equal(struct sim *s)
 /* Digests counted again from what each node reads. */
 static void check_digests(struct sim *s, const struct sim_node *n)
 {
-    if (s->plan.parts == PARTS_BANK) /* it has other keys */
+    if (s->plan.parts >= PARTS_BANK) /* these have other keys */
         return;
     uint64_t *sums = calloc(STORE_PARTITIONS, sizeof *sums);
     uint64_t live = 0;

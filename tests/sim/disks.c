@@ -2,6 +2,7 @@
 #include "sim.h"
 
 #include "checker.h"
+#include "leader.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -232,6 +233,7 @@ void disk_roll_back(struct sim *s, struct sim_node *n)
     memory_disk_copy(&n->disk.memory, &n->disk.older);
     memory_disk_crash(&n->disk.memory, MEMORY_KILL);
     checker_disk_void(s, n);
+    leader_disk_void(s, n);
 }
 
 static void fail_for_a_while(struct sim *s, struct sim_node *n)
@@ -310,6 +312,7 @@ static void damage(struct sim *s, struct sim_node *n, enum fault f)
     else
         lose_files(s, &n->disk.memory);
     checker_disk_void(s, n);
+    leader_disk_void(s, n);
 }
 
 void disk_fault(struct sim *s, struct sim_node *n, enum fault f)

@@ -2,6 +2,7 @@
 #include "sim.h"
 
 #include "checker.h"
+#include "leader.h"
 #include "parts.h"
 #include "stories.h"
 
@@ -64,6 +65,7 @@ void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts)
             plan->faults |= 1u << f;
     }
     parts_plan(plan);
+    leader_plan(plan);
 }
 
 static uint32_t pick(struct sim *s, uint32_t bound)
@@ -137,6 +139,7 @@ void faults_begin(struct sim *s)
         s->drift_ms = 300;
     for (uint32_t i = 0; i < s->size; i++)
         set_up_node(s, &s->nodes[i]);
+    leader_set_up(s);
     for (uint32_t i = 0; i < SIM_NODES_MAX && has(s, FAULT_DELAY); i++) {
         for (uint32_t k = 0; k < SIM_NODES_MAX; k++)
             s->delay_ms[i][k] = pick(s, 300);
@@ -310,7 +313,7 @@ static void upset_network(struct sim *s, enum fault f, uint32_t a, uint32_t b)
     }
 }
 
-static void pause_node(struct sim *s, struct sim_node *n, uint32_t ms)
+void faults_pause(struct sim *s, struct sim_node *n, uint32_t ms)
 {
     n->paused_until_ms = s->now_ms + ms;
     for (uint32_t i = 0; i < SIM_CLIENTS_MAX; i++)
@@ -331,7 +334,7 @@ static void upset_node(struct sim *s, enum fault f, struct sim_node *n, uint32_t
         return;
     switch (f) {
     case FAULT_PAUSE:
-        pause_node(s, n, pick(s, 12000));
+        faults_pause(s, n, pick(s, 12000));
         break;
     case FAULT_CRASH:
         faults_crash(s, n);

@@ -47,6 +47,8 @@ bool parts_have_wrong_clocks(const struct sim *s)
 
 void parts_plan(struct sim_plan *plan)
 {
+    if (plan->parts == PARTS_LEADER)
+        return;
     if (plan->parts == PARTS_BANK) {
         plan->events = BANK_EVENTS;
         /* As in Redis, a transaction goes on if one of its commands fails. */
@@ -59,7 +61,7 @@ void parts_plan(struct sim_plan *plan)
 
 void parts_open(struct sim *s, struct sim_node *n)
 {
-    n->counts = s->plan.parts != PARTS_NONE && s->plan.parts != PARTS_BANK && !n->stranger;
+    n->counts = s->plan.parts != PARTS_NONE && s->plan.parts < PARTS_BANK && !n->stranger;
     n->noted = backlog_end(&n->node->replica.backlog);
     if (n->counts && s->parts == NULL)
         s->parts = calloc(1, sizeof *s->parts);

@@ -1,5 +1,7 @@
 /* One seed from its beginning to its end: faults, healing, calm. */
 #include "checker.h"
+#include "leader.h"
+#include "parts.h"
 #include "sim.h"
 #include "stories.h"
 
@@ -26,12 +28,16 @@ static void run_until(struct sim *s, uint64_t ms)
 
 static void run_faults(struct sim *s)
 {
+    faults_begin(s);
+    story_open(s);
     while (s->events < s->plan.events && !failed(s)) {
         if (random_below(&s->faults, s->plan.fault_one_in) == 0)
             faults_inject(s);
         sim_step(s, MOMENT_NEVER);
         story_step(s);
     }
+    if (!failed(s))
+        faults_end(s);
 }
 
 static void run_until_true(struct sim *s, bool (*pending)(struct sim *), uint64_t limit_ms,
@@ -94,13 +100,12 @@ struct sim_result sim_run(const struct sim_plan *plan, FILE *story)
 {
     static struct sim s; /* large; one at a time */
     sim_open(&s, plan, story);
-    faults_begin(&s);
-    story_open(&s);
-    run_faults(&s);
-    if (!failed(&s)) {
-        faults_end(&s);
+    if (plan->parts == PARTS_LEADER)
+        leader_run(&s);
+    else
+        run_faults(&s);
+    if (!failed(&s))
         run_calm(&s);
-    }
     struct sim_result result = {.trace = s.trace, .events = s.events};
     sim_close(&s);
     result.passed = !failed(&s);

@@ -21,6 +21,7 @@
 #define SIM_CLIENTS_MAX 3u
 #define SIM_KEYS_MAX    24u
 #define SIM_PORT        8080u
+#define SIM_LEADER_PORT 6379u
 #define SIM_TICK_MS     100u
 
 #define SIM_START_WALL_MS UINT64_C(1700000000000) /* by a clock that is right */
@@ -183,6 +184,7 @@ struct sim_node {
     uint32_t peers; /* bits: whose addresses it is given */
     bool exists; /* has been started before, or will be when it joins */
     bool keeps_disk;
+    bool is_old; /* tells its peers that it runs 0.1.0 */
     enum stranger stranger; /* holds nothing of ours */
     uint64_t paused_until_ms;
     uint64_t tick_ms; /* when it shall be ticked next */
@@ -250,6 +252,7 @@ struct sim {
     struct buffer scratch;
     struct checker *checker;
     struct part_writes *parts; /* owned; what was written to keys with parts */
+    struct leader_run *leader; /* owned; NULL = no node has a leader port */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */
@@ -319,6 +322,7 @@ void faults_begin(struct sim *s);
 void faults_inject(struct sim *s);
 void faults_end(struct sim *s);
 void faults_crash(struct sim *s, struct sim_node *n);
+void faults_pause(struct sim *s, struct sim_node *n, uint32_t ms);
 void faults_forget(struct sim *s, struct sim_node *n, const struct sim_node *other);
 
 /* workload.c */

@@ -801,7 +801,7 @@ enum story_kind story_drawn(const struct sim_plan *plan)
                          : STORY_SHARE; /* older stories stay as they were */
     if (plan->parts == PARTS_APPLICATIONS && drawn % 4 == 1)
         return STORY_APPLICATIONS;
-    return drawn % 4 != 0 || plan->parts == PARTS_BANK
+    return drawn % 4 != 0 || plan->parts >= PARTS_BANK
                ? STORY_NONE
                : (enum story_kind)(1 + drawn / 4 % (count - 1));
 }

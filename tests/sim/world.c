@@ -3,6 +3,7 @@
 
 #include "bank.h"
 #include "checker.h"
+#include "leader.h"
 #include "parts.h"
 
 #include "kv/base/check.h"
@@ -120,6 +121,7 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
                                            : "from its disk");
     checker_started(s, n);
     workload_open(s, n);
+    leader_started(s, n);
     return true;
 }
 
@@ -128,6 +130,7 @@ void sim_stop_node(struct sim *s, struct sim_node *n, enum memory_crash how)
     sim_tell(s, "%s: crashes%s", n->name,
              n->disk.storage == NULL || how == MEMORY_KILL ? "" : ", and its power is cut");
     checker_stopped(s, n);
+    leader_stopped(s, n, how);
     workload_close(n);
     network_drop_node(s, n);
     disk_stop(s, n, how);
@@ -162,11 +165,14 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     while (!list_is_empty(&n->node->clients.ready)) {
         struct session *session = container_of(n->node->clients.ready.next, struct session, ready);
         list_remove(&session->ready);
-        node_reply(n->node, session, now);
+        struct buffer *out = node_reply(n->node, session, now);
+        if (session->route != NULL)
+            leader_take(session, out);
     }
     if (!disk_survives(s, n))
         return false;
     workload_replies(s, n);
+    leader_turn(s, n);
     while (network_dial(s, n)) {
     }
     node_end_turn(n->node, now);
@@ -356,4 +362,5 @@ void sim_close(struct sim *s)
     buffer_close(&s->scratch);
     checker_close(s);
     parts_free(s);
+    leader_free(s);
 }

@@ -1,0 +1,218 @@
+/* A run with a leader port, from its plan to its last request. */
+#include "leader_internal.h"
+
+#include "checker.h"
+#include "parts.h"
+
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
+
+#include <stdlib.h>
+
+#define LEADER_EVENTS   20000u
+#define FORGET_AFTER_MS 3000u
+#define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
+
+#define DAMAGES                                                                                    \
+    (FAULT_BIT(ROLLBACK) | FAULT_BIT(FAILED_SYNC) | FAULT_BIT(BIT_FLIP) | FAULT_BIT(LOST_FILE))
+/* The operator does these, one node at a time. */
+#define MEMBERSHIP (FAULT_BIT(JOIN) | FAULT_BIT(FORGET))
+
+/* --- the plan -------------------------------------------------------------------------------- */
+
+void leader_plan(struct sim_plan *plan)
+{
+    uint64_t drawn = hash_mix(plan->seed, 12);
+    if (plan->parts != PARTS_LEADER)
+        return;
+    plan->events = LEADER_EVENTS;
+    plan->nodes = 3 + (uint32_t)(drawn % 3);
+    plan->clients = 1;
+    plan->keys = 1 + plan->keys % 4;
+    plan->min_acks = plan->min_acks == 1;
+    plan->faults &= ~(FAULT_BIT(SAME_NAME) | FAULT_BIT(TOMBSTONES) | FAULT_BIT(MEMORY));
+    plan->faults |= drawn / 3 % 2 == 0 ? FAULT_BIT(DISK) : 0;
+    plan->faults |= drawn / 6 % 2 == 0 ? FAULT_BIT(SKEW) : 0;
+    if (drawn / 12 % 2 == 0)
+        plan->faults &= ~DAMAGES;
+    if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
+        plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
+}
+
+/* In most runs with disks, no crash loses data. Then all nodes may crash at once. */
+static void set_up_disk(struct sim *s, struct sim_node *n, bool safe)
+{
+    uint64_t *latency_ms = &n->disk.memory.dials.latency_ms;
+    *latency_ms = *latency_ms > 40 ? 20 : *latency_ms;
+    if (!safe)
+        return;
+    n->keeps_disk = n->config.keeps_disk = true;
+    n->disk.config.sync = (enum storage_sync)leader_draw(s, 3);
+    if (limits_may_lose_data(s, n))
+        n->disk.config.sync = STORAGE_SYNC_ALWAYS;
+}
+
+void leader_set_up(struct sim *s)
+{
+    if (s->leader == NULL)
+        return;
+    bool safe = plan_has(&s->plan, FAULT_DISK) && leader_draw(s, 4) != 0;
+    uint32_t mixture = leader_draw(s, 6);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        bool differs = mixture < 2 && i > 0 && leader_draw(s, 2) == 0;
+        n->is_old = differs && mixture == 0;
+        n->config.leader_port = differs ? 0 : SIM_LEADER_PORT;
+        n->config.leader_timeout_ms = s->leader->timeout_ms;
+        n->config.max_clients = 100;
+        n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
+        set_up_disk(s, n, safe);
+        if (s->leader->outside != NULL)
+            n->peers &= ~(1u << s->leader->outside->index);
+    }
+    if (s->leader->outside != NULL)
+        s->leader->outside->restart_ms = MOMENT_NEVER;
+}
+
+static void open_run(struct sim *s)
+{
+    static const uint32_t log = 1u << REQUEST_APPEND | 1u << REQUEST_READ;
+    static const uint32_t lock = 1u << REQUEST_LOCK | 1u << REQUEST_UNLOCK;
+    static const uint32_t jobs = 1u << REQUEST_PUSH | 1u << REQUEST_MOVE;
+    const uint32_t kinds[] = {log,  log, log, 1u << REQUEST_ID,        lock,
+                              jobs, ~0u, ~0u, jobs | 1u << REQUEST_POP};
+    struct leader_run *l = s->leader = calloc(1, sizeof *l);
+    CHECK(l != NULL);
+    random_init(&l->random, hash_mix(s->plan.seed, 13));
+    l->timeout_ms = 500u << leader_draw(s, 4);
+    l->kinds = l->kinds_drawn = kinds[leader_draw(s, sizeof kinds / sizeof kinds[0])];
+    l->think_ms = 150u << leader_draw(s, 3);
+    l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
+    l->history.requests[0].state = REQUEST_ANSWERED;
+    for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
+        vector_init(&l->nodes[i].had, &s->plain);
+    if (plan_has(&s->plan, FAULT_JOIN))
+        l->outside = &s->nodes[1 + leader_draw(s, s->size - 1)];
+}
+
+void leader_free(struct sim *s)
+{
+    for (uint32_t i = 0; i < SIM_NODES_MAX && s->leader != NULL; i++)
+        vector_close(&s->leader->nodes[i].had);
+    free(s->leader);
+    s->leader = NULL;
+}
+
+/* --- the faults ------------------------------------------------------------------------------ */
+
+static void do_without(struct sim *s, uint32_t faults, void (*action)(struct sim *))
+{
+    uint32_t all = s->plan.faults;
+    s->plan.faults &= ~faults;
+    action(s);
+    s->plan.faults = all;
+}
+
+static void strike(struct sim *s)
+{
+    struct sim_node *n = &s->nodes[leader_draw(s, s->size)];
+    uint32_t way = leader_draw(s, 40);
+    bool may_crash = limits_allow_crash(s);
+    if (way < 6)
+        leader_tell_story(s);
+    else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
+        operator_change_members(s);
+    else if (way < 16 && n->is_old && may_crash)
+        operator_upgrade(s, n);
+    else if (way == 16 && may_crash)
+        operator_stop(s, n, false);
+    else
+        do_without(s, MEMBERSHIP | (may_crash ? 0 : FAULT_BIT(CRASH) | DAMAGES), faults_inject);
+}
+
+/* --- their end ------------------------------------------------------------------------------- */
+
+static bool all_are_served(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size * CALLERS_MAX; i++) {
+        const struct caller *c = &s->leader->nodes[i / CALLERS_MAX].callers[i % CALLERS_MAX];
+        if (s->nodes[i / CALLERS_MAX].config.leader_port != 0 && c->answered_ms == 0)
+            return false;
+    }
+    return true;
+}
+
+static bool none_waits(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size * CALLERS_MAX; i++) {
+        if (s->leader->nodes[i / CALLERS_MAX].callers[i % CALLERS_MAX].waiting_count > 0)
+            return false;
+    }
+    return true;
+}
+
+/* Without a majority of new nodes, nobody can lead. */
+static void upgrade_enough(struct sim *s)
+{
+    uint32_t old = 0;
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        for (uint32_t k = 0; k < 3 && n->is_old && (old + 1) * 2 >= s->size - 1; k++) {
+            operator_calm(s);
+            operator_upgrade(s, n);
+        }
+        old += n->is_old;
+    }
+}
+
+static void ask_last(struct sim *s, enum request_kind kind)
+{
+    const struct history *h = &s->leader->history;
+    for (uint32_t i = 0; i < 20 && s->failed_invariant == 0; i++) {
+        caller_send(s, &s->nodes[0], &s->leader->nodes[0].callers[0], kind);
+        if (!callers_await(s, none_waits, RECOVER_MS))
+            break;
+        if (h->requests[h->count].state == REQUEST_ANSWERED)
+            return;
+        callers_pass(s, 1000);
+    }
+    sim_fail(s, 31, "the last request gets no answer");
+}
+
+static void end_run(struct sim *s)
+{
+    upgrade_enough(s);
+    if (s->leader->outside != NULL)
+        operator_change_members(s);
+    if (s->leader->outside != NULL)
+        operator_add(s);
+    faults_end(s);
+    for (uint32_t i = 0; i < s->size * CALLERS_MAX; i++)
+        s->leader->nodes[i / CALLERS_MAX].callers[i % CALLERS_MAX].answered_ms = 0;
+    if (!callers_await(s, all_are_served, RECOVER_MS))
+        sim_fail(s, 31, "the faults are over, and a client of a leader port gets no answer");
+    s->leader->kinds = 0;
+    if (!callers_await(s, none_waits, RECOVER_MS))
+        sim_fail(s, 31, "the faults are over, and a request waits for ever");
+    callers_await(s, checker_is_converged, RECOVER_MS); /* late commands have taken effect */
+    ask_last(s, REQUEST_READ);
+    ask_last(s, REQUEST_ID);
+    ask_last(s, REQUEST_AUDIT);
+    sim_tell(s, "%u of %u requests were answered", s->leader->history.answers,
+             s->leader->history.count);
+}
+
+void leader_run(struct sim *s)
+{
+    open_run(s);
+    do_without(s, MEMBERSHIP, faults_begin);
+    while (s->events < s->plan.events && s->failed_invariant == 0) {
+        if (!limits_want_calm(s))
+            strike(s);
+        callers_pass(s, 1 + leader_draw(s, 2 * s->plan.fault_one_in));
+    }
+    if (s->failed_invariant == 0)
+        end_run(s);
+    for (uint32_t i = 0; i < s->size; i++)
+        callers_close(s, &s->nodes[i]);
+}

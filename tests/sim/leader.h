@@ -1,0 +1,29 @@
+/* Runs with a leader port: applications that must see one Redis, beside the ordinary clients of the other port.
+ * docs/leader.md has the promises. In other runs, these functions do nothing. */
+#ifndef LEADER_H
+#define LEADER_H
+
+#include "sim.h"
+
+/* Takes the faults away for which the leader port promises nothing. */
+void leader_plan(struct sim_plan *plan);
+
+/* Starts the nodes, and runs the faults and their end. Afterwards the leader ports have no clients. */
+void leader_run(struct sim *s);
+void leader_free(struct sim *s);
+
+/* Before the nodes first start: gives them their ports and versions. */
+void leader_set_up(struct sim *s);
+
+void leader_started(struct sim *s, struct sim_node *n);
+/* The node is about to end. how: what becomes of its disk. */
+void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how);
+/* The node's disk was harmed, or is an older one. */
+void leader_disk_void(struct sim *s, const struct sim_node *n);
+
+/* Takes the replies that node_reply() has returned for a session of the leader port. */
+void leader_take(struct session *session, struct buffer *out);
+/* After each turn that the node has survived: its clients read what was taken. */
+void leader_turn(struct sim *s, struct sim_node *n);
+
+#endif

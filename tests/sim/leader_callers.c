@@ -1,0 +1,250 @@
+/* The connections to the leader ports: the simulator does for them what the server does. */
+#include "leader_internal.h"
+
+#include "kv/base/check.h"
+#include "kv/client/route.h"
+
+#include <stdlib.h>
+
+#define RECONNECT_MS 150u
+
+/* --- connections ----------------------------------------------------------------------------- */
+
+static uint32_t take_oldest(struct caller *c)
+{
+    uint32_t number = c->waiting[0];
+    memmove(c->waiting, c->waiting + 1, --c->waiting_count * sizeof c->waiting[0]);
+    return number;
+}
+
+static void caller_close(struct sim *s, struct caller *c)
+{
+    if (!c->open)
+        return;
+    while (c->waiting_count > 0) {
+        uint32_t number = take_oldest(c);
+        sim_tell(s, "request %u gets no reply", number);
+        history_no_answer(s, number, s->leader->owes_all ? REQUEST_SKIPPED : REQUEST_UNANSWERED);
+    }
+    session_close(&c->session);
+    buffer_close(&c->arrived);
+    c->open = false;
+    c->next_ms = s->now_ms + 1 + leader_draw(s, RECONNECT_MS);
+}
+
+void callers_close(struct sim *s, struct sim_node *n)
+{
+    for (uint32_t i = 0; i < CALLERS_MAX; i++)
+        caller_close(s, &s->leader->nodes[n->index].callers[i]);
+}
+
+static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
+{
+    session_init(&c->session, &n->node->clients);
+    buffer_init(&c->arrived, &s->plain);
+    c->open = true;
+    if (!route_begin(&c->session))
+        caller_close(s, c);
+    return c->open;
+}
+
+void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
+{
+    static const char *const names[] = {"append", "read", "id",   "lock", "unlock",
+                                        "push",   "pop",  "move", "audit"};
+    struct buffer out;
+    if (!c->open && !caller_connect(s, n, c))
+        return;
+    buffer_init(&out, &s->plain);
+    uint32_t number = history_request(s, kind, &out);
+    if (number != 0) {
+        struct bytes command = buffer_bytes(&out);
+        size_t cut = leader_draw(s, 4) == 0 ? leader_draw(s, (uint32_t)command.size) : 0;
+        sim_tell(s, "%s: request %u: %s", n->name, number, names[kind]);
+        c->waiting[c->waiting_count++] = number;
+        session_read(&c->session, sim_now(s, n), bytes_of(command.data, cut));
+        session_read(&c->session, sim_now(s, n), bytes_after(command, cut));
+    }
+    buffer_close(&out);
+    sim_turn(s, n);
+}
+
+/* --- replies --------------------------------------------------------------------------------- */
+
+void leader_take(struct session *session, struct buffer *out)
+{
+    struct caller *c = container_of(session, struct caller, session);
+    bool sends = buffer_size(out) > 0 && !session->failed;
+    c->woken = true;
+    if (!sends)
+        return;
+    buffer_append(&c->arrived, buffer_bytes(out));
+    buffer_consume(out, buffer_size(out));
+    session_ask_turn(session);
+}
+
+/* Appends the strings and numbers of the first reply to text. Returns its size; 0 = it is not complete. */
+static size_t parse_reply(struct bytes from, struct buffer *text)
+{
+    size_t at = 0;
+    for (long left = 1; left > 0; left--) {
+        const uint8_t *end = at < from.size ? memchr(from.data + at, '\n', from.size - at) : NULL;
+        if (end == NULL)
+            return 0;
+        uint8_t type = from.data[at];
+        struct bytes item = bytes_of(from.data + at + 1, (size_t)(end - from.data) - at - 2);
+        long size = type == '$' || type == '*' ? strtol((const char *)item.data, NULL, 10) : 0;
+        at = (size_t)(end - from.data) + 1;
+        left += type == '*' && size > 0 ? size : 0;
+        if (type == '*' || size < 0)
+            continue;
+        if (type == '$') {
+            item = bytes_of(from.data + at, (size_t)size);
+            at += item.size + 2;
+        }
+        if (at > from.size)
+            return 0;
+        buffer_append(text, item);
+        buffer_append(text, bytes_text(" "));
+    }
+    buffer_append(text, bytes_of("", 1));
+    return at;
+}
+
+/* Promise 3. Other invariants see to it that the write is confirmed in time. */
+static void try_other_port(struct sim *s, struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    struct session client;
+    if (r->joining || r->outbox.blocked || n->node->mesh.clock_disagrees ||
+        plan_has(&s->plan, FAULT_ALLOCATION))
+        return;
+    session_init(&client, &n->node->clients);
+    session_read(&client, sim_now(s, n), bytes_text("SET other 1\n"));
+    if (client.last_write == 0 && !r->outbox.blocked)
+        sim_fail(s, 30, "without a leader, the other port of %s takes no write", n->name);
+    session_close(&client);
+}
+
+static void take_reply(struct sim *s, struct sim_node *n, struct caller *c, const char *text)
+{
+    uint32_t number = take_oldest(c);
+    uint64_t minority_ms = s->leader->nodes[n->index].minority_ms;
+    size_t size = strlen(text);
+    bool error = buffer_bytes(&c->arrived).data[0] == '-';
+    sim_tell(s, "%s: reply %u: %s", n->name, number, text + (error || size < 40 ? 0 : size - 37));
+    if (error) {
+        bool refused = strstr(text, "LOADING no leader") == text;
+        history_no_answer(s, number, refused ? REQUEST_REFUSED : REQUEST_UNANSWERED);
+        if (refused)
+            try_other_port(s, n);
+        return;
+    }
+    if (minority_ms != 0 && s->leader->history.requests[number].sent_ms > minority_ms)
+        sim_fail(s, 30, "%s answers request %u in a minority", n->name, number);
+    c->answered_ms = s->now_ms;
+    history_answer(s, number, text);
+}
+
+static void read_replies(struct sim *s, struct sim_node *n, struct caller *c)
+{
+    struct buffer text;
+    size_t size;
+    buffer_init(&text, &s->plain);
+    while (c->waiting_count > 0 && (size = parse_reply(buffer_bytes(&c->arrived), &text)) > 0) {
+        take_reply(s, n, c, (const char *)buffer_bytes(&text).data);
+        buffer_consume(&c->arrived, size);
+        buffer_consume(&text, buffer_size(&text));
+    }
+    buffer_close(&text);
+    if (session_finished(&c->session))
+        caller_close(s, c);
+    else if (c->waiting_count == 0 && buffer_size(&c->arrived) > 0)
+        sim_fail(s, 28, "a client of %s gets a reply to no request", n->name);
+}
+
+/* A node that is alone needs a timeout to notice it, and half of one to give up. */
+static void check_patience(struct sim *s, const struct sim_node *n, const struct caller *c)
+{
+    uint64_t since_ms = s->leader->nodes[n->index].alone_ms;
+    if (since_ms == 0 || c->waiting_count == 0 || n->failing_until_ms > since_ms)
+        return;
+    uint64_t sent_ms = s->leader->history.requests[c->waiting[0]].sent_ms;
+    since_ms = sent_ms > since_ms ? sent_ms : since_ms;
+    since_ms = n->paused_until_ms > since_ms ? n->paused_until_ms : since_ms;
+    if (s->now_ms > since_ms + s->leader->timeout_ms * 3 / 2 + 1000)
+        sim_fail(s, 30, "%s is alone, and lets request %u wait", n->name, c->waiting[0]);
+}
+
+void leader_turn(struct sim *s, struct sim_node *n)
+{
+    if (s->leader == NULL || n->stranger)
+        return;
+    limits_look(s, n);
+    history_look(s, n);
+    for (uint32_t i = 0; i < CALLERS_MAX; i++) {
+        struct caller *c = &s->leader->nodes[n->index].callers[i];
+        if (c->open && c->woken)
+            read_replies(s, n, c);
+        c->woken = false;
+        check_patience(s, n, c);
+    }
+}
+
+/* --- time ------------------------------------------------------------------------------------ */
+
+static void caller_step(struct sim *s, struct sim_node *n, struct caller *c)
+{
+    const struct leader_run *l = s->leader;
+    uint32_t kind;
+    c->next_ms = s->now_ms + 1 + leader_draw(s, l->think_ms);
+    if (c->waiting_count >= l->pipeline || (c->open && !session_wants_input(&c->session)))
+        return;
+    do
+        kind = leader_draw(s, REQUEST_KINDS);
+    while ((l->kinds & 1u << kind) == 0);
+    s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
+    if (c->open && !l->owes_all && !s->healing && leader_draw(s, 100) == 0) {
+        caller_close(s, c);
+        sim_turn(s, n);
+    } else {
+        caller_send(s, n, c, (enum request_kind)kind);
+    }
+    s->allocator.fail_one_in = 0;
+}
+
+/* Lets the clients act that are due. Returns when the next one is. */
+static uint64_t callers_step(struct sim *s)
+{
+    uint64_t next_ms = MOMENT_NEVER;
+    for (uint32_t i = 0; i < s->size * CALLERS_MAX && s->leader->kinds != 0; i++) {
+        struct sim_node *n = &s->nodes[i / CALLERS_MAX];
+        struct leader_node *ln = &s->leader->nodes[n->index];
+        struct caller *c = &ln->callers[i % CALLERS_MAX];
+        if (n->node == NULL || n->config.leader_port == 0 || ln->stops)
+            continue;
+        c->next_ms = n->paused_until_ms > c->next_ms ? n->paused_until_ms : c->next_ms;
+        if (c->next_ms <= s->now_ms)
+            caller_step(s, n, c);
+        next_ms = c->next_ms < next_ms ? c->next_ms : next_ms;
+    }
+    return next_ms;
+}
+
+bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
+{
+    uint64_t end_ms = s->now_ms + ms;
+    limits_note_minorities(s);
+    while (s->failed_invariant == 0 && s->now_ms < end_ms) {
+        if (done != NULL && done(s))
+            return true;
+        uint64_t next_ms = callers_step(s);
+        sim_step(s, next_ms < end_ms ? next_ms : end_ms);
+    }
+    return false;
+}
+
+void callers_pass(struct sim *s, uint64_t ms)
+{
+    callers_await(s, NULL, ms);
+}

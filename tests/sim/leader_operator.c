@@ -1,0 +1,184 @@
+/* What an operator does to a cluster with a leader port: mend it, and stop, add, forget and upgrade nodes. */
+#include "leader_internal.h"
+
+#include "checker.h"
+
+#define SETTLE_MS   20000u
+#define SHUTDOWN_MS 5000u
+
+/* --- calm ------------------------------------------------------------------------------------ */
+
+static bool is_settled(struct sim *s)
+{
+    const struct sim_node *outside = s->leader->outside, *leader = limits_leader(s);
+    for (uint32_t i = 0; i < s->size && leader != NULL; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        if (n == outside)
+            continue;
+        if (n->node == NULL || n->node->replica.joining || n->node->replica.outbox.blocked ||
+            n->node->mesh.delta_source != NULL || n->paused_until_ms > s->now_ms ||
+            mesh_linked_count(&n->node->mesh) + 1 + (outside != NULL) != s->size)
+            return false;
+        const struct member *followed = n->node->mesh.election.leader;
+        if (!n->is_old && (followed == NULL || strcmp(followed->name, leader->name) != 0))
+            return false;
+    }
+    return leader != NULL;
+}
+
+bool operator_calm(struct sim *s)
+{
+    sim_tell(s, "the operator mends everything");
+    network_heal(s);
+    checker_upset_all(s);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        n->failing_until_ms = 0;
+        if (!n->disk.dying)
+            disk_end_faults(n);
+        if (plan_has(&s->plan, FAULT_CLOCK))
+            n->clock = (struct sim_clock){0};
+        if (n->node == NULL && n != s->leader->outside)
+            n->restart_ms = s->now_ms + 1;
+    }
+    return callers_await(s, is_settled, SETTLE_MS);
+}
+
+/* --- an orderly stop ------------------------------------------------------------------------- */
+
+static bool has_stopped(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        const struct leader_node *ln = &s->leader->nodes[i];
+        if (!ln->stops)
+            continue;
+        for (uint32_t k = 0; k < CALLERS_MAX; k++) {
+            if (ln->callers[k].waiting_count > 0)
+                return false;
+        }
+        return node_has_handed_over(n->node, sim_now(s, n)) && mesh_is_drained(&n->node->mesh);
+    }
+    return true;
+}
+
+static bool has_successor(const struct sim *s, const struct sim_node *n)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct sim_node *m = &s->nodes[i];
+        if (m->is_old)
+            return false;
+        found = found || (m != n && m->node != NULL && m->config.leader_port != 0);
+    }
+    return found;
+}
+
+static bool has_leader(struct sim *s)
+{
+    return limits_leader(s) != NULL;
+}
+
+/* A connection that has broken unnoticed, or a death that was planned, can still end a calm. */
+static bool stays_calm(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].disk.dying)
+            return false;
+    }
+    callers_pass(s, plan_has(&s->plan, FAULT_HALF_OPEN) ? LINK_SILENCE_MS + 1000 : 1000);
+    return is_settled(s) && s->leader->timeout_ms >= 2000 && !plan_has(&s->plan, FAULT_BUSY) &&
+           !plan_has(&s->plan, FAULT_CLOCK);
+}
+
+void operator_stop(struct sim *s, struct sim_node *n, bool calm)
+{
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    calm = calm && stays_calm(s) && n == limits_leader(s);
+    if (n->node == NULL || n->paused_until_ms > s->now_ms)
+        return;
+    sim_tell(s, "%s: begins to stop%s", n->name, calm ? ", as the leader of a calm cluster" : "");
+    s->leader->owes_all = calm;
+    ln->stops = true;
+    node_begin_stop(n->node, sim_now(s, n));
+    for (uint32_t i = 0; i < CALLERS_MAX; i++) {
+        if (ln->callers[i].open)
+            session_stop_waiting(&ln->callers[i].session);
+    }
+    sim_turn(s, n);
+    bool stopped = callers_await(s, has_stopped, calm ? s->leader->timeout_ms / 2 : SHUTDOWN_MS);
+    if (calm && (!stopped || (has_successor(s, n) && !has_leader(s))))
+        sim_fail(s, 32, "%s has not handed over", n->name);
+    s->leader->owes_all = false;
+    if (!ln->stops)
+        return; /* it has crashed meanwhile */
+    sim_stop_node(s, n, MEMORY_KILL);
+    n->restart_ms = s->now_ms + 1 + leader_draw(s, 2000);
+}
+
+/* --- members --------------------------------------------------------------------------------- */
+
+void operator_upgrade(struct sim *s, struct sim_node *n)
+{
+    operator_stop(s, n, false);
+    if (n->node != NULL)
+        return;
+    sim_tell(s, "%s: is upgraded", n->name);
+    n->is_old = false;
+    n->config.leader_port = SIM_LEADER_PORT;
+}
+
+void operator_add(struct sim *s)
+{
+    struct sim_node *n = s->leader->outside;
+    sim_tell(s, "%s: is added", n->name);
+    s->leader->outside = NULL;
+    s->leader->nodes[n->index].lost = false;
+    n->restart_ms = s->now_ms + 1;
+    for (uint32_t i = 0; i < s->size; i++)
+        s->nodes[i].peers = ((1u << s->size) - 1) & ~(1u << i);
+    operator_calm(s);
+}
+
+static bool is_unheard(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct node *node = s->nodes[i].node;
+        const struct member *m =
+            node == NULL ? NULL
+                         : members_find(&node->mesh.members, bytes_text(s->leader->outside->name));
+        if (m != NULL && mesh_hears(m))
+            return false;
+    }
+    return true;
+}
+
+/* The node is gone for good. One that is added in its place has no data. */
+static void forget(struct sim *s, struct sim_node *n)
+{
+    struct memory_disk *disk = &n->disk.memory;
+    s->leader->outside = n;
+    sim_stop_node(s, n, MEMORY_KILL);
+    n->restart_ms = MOMENT_NEVER;
+    while (disk->file_count > 0)
+        memory_disk_lose(disk, disk->files[0]->name);
+    checker_disk_void(s, n);
+    callers_await(s, is_unheard, SETTLE_MS);
+    for (uint32_t i = 0; i < s->size; i++) {
+        s->nodes[i].peers &= ~(1u << n->index);
+        if (s->nodes[i].node != NULL)
+            faults_forget(s, &s->nodes[i], n);
+        callers_pass(s, leader_draw(s, 300));
+    }
+}
+
+void operator_change_members(struct sim *s)
+{
+    struct sim_node *n = &s->nodes[1 + leader_draw(s, s->size - 1)]; /* the first can always lead */
+    if (!operator_calm(s))
+        return;
+    if (s->leader->outside != NULL)
+        operator_add(s);
+    else if (plan_has(&s->plan, FAULT_FORGET) && !n->disk.dying)
+        forget(s, n);
+}

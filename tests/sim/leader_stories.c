@@ -1,0 +1,202 @@
+/* Faults that aim at the leader. Chance rarely finds these situations, and some rules exist only for them. */
+#include "leader_internal.h"
+
+#include "checker.h"
+
+#define ELECTION_MS 12000u
+
+/* --- the steps ------------------------------------------------------------------------------- */
+
+static void block(struct sim *s, const struct sim_node *a, const struct sim_node *b, bool blocked)
+{
+    s->blocked[a->index][b->index] = s->blocked[b->index][a->index] = blocked;
+    checker_upset_all(s);
+    limits_note_minorities(s);
+}
+
+/* but: may be NULL. */
+static void cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but)
+{
+    sim_tell(s, "network: %s is cut off from all but %s", n->name,
+             but != NULL ? but->name : "none");
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (i != n->index)
+            block(s, n, &s->nodes[i], &s->nodes[i] != but);
+    }
+}
+
+/* The others see their links end at once, but the node notices nothing. */
+static void depose(struct sim *s, const struct sim_node *n)
+{
+    cut_off(s, n, NULL);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *other = &s->nodes[i];
+        if (other->node == NULL || other == n || other->paused_until_ms > s->now_ms)
+            continue;
+        struct member *m = members_find(&other->node->mesh.members, bytes_text(n->name));
+        if (m != NULL && m->sender != NULL)
+            link_fail(m->sender, "connection reset");
+        if (m != NULL && m->receiver != NULL)
+            link_fail(m->receiver, "connection reset");
+        sim_turn(s, other);
+    }
+}
+
+/* Returns a node that leads, and was not cut off from all others. */
+static struct sim_node *successor(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        if (n->node != NULL && n->node->mesh.election.began != 0 &&
+            s->leader->nodes[i].alone_ms == 0)
+            return n;
+    }
+    return NULL;
+}
+
+static bool has_successor(struct sim *s)
+{
+    return successor(s) != NULL;
+}
+
+/* Returns the next leader after it has led for up to ms, or NULL. */
+static struct sim_node *await_successor(struct sim *s, uint32_t ms)
+{
+    callers_await(s, has_successor, ELECTION_MS);
+    callers_pass(s, leader_draw(s, ms));
+    return successor(s);
+}
+
+static struct sim_node *another(struct sim *s, const struct sim_node *n)
+{
+    return &s->nodes[(n->index + 1 + leader_draw(s, s->size - 1)) % s->size];
+}
+
+static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
+{
+    if (n->node == NULL || (limits_may_lose_data(s, n) && !limits_allow_crash(s)))
+        return;
+    sim_stop_node(s, n, disk_crash_drawn(s));
+    n->restart_ms = s->now_ms + 1 + down_ms;
+    n->paused_until_ms = 0;
+}
+
+/* --- the stories ----------------------------------------------------------------------------- */
+
+/* Rule 4: the leader goes on writing while the next one begins. */
+static void tell_deposed(struct sim *s, struct sim_node *leader)
+{
+    depose(s, leader);
+    await_successor(s, 2 * s->leader->timeout_ms);
+}
+
+/* Rule 4: the leader hears the others, but they do not hear it. Promise 3: or it is alone for long. */
+static void tell_unheard(struct sim *s, struct sim_node *leader)
+{
+    bool hears = leader_draw(s, 2) == 0;
+    cut_off(s, leader, NULL);
+    for (uint32_t i = 0; i < s->size && hears; i++)
+        s->blocked[i][leader->index] = false;
+    callers_pass(s, 2 * s->leader->timeout_ms + leader_draw(s, 8000));
+}
+
+/* Rules 1, 5 and 6: votes return to a leader that has missed the time of another one. */
+static void tell_there_and_back(struct sim *s, struct sim_node *leader)
+{
+    if (leader_draw(s, 2) == 0)
+        depose(s, leader);
+    else
+        cut_off(s, leader, NULL);
+    struct sim_node *next = await_successor(s, 400);
+    if (next == NULL)
+        return;
+    depose(s, next);
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (&s->nodes[i] != next)
+            block(s, leader, &s->nodes[i], false);
+    }
+    await_successor(s, 2000);
+}
+
+/* Rules 3 and 7: the last writes reach one node. It leads for a moment, and may only be read. */
+static void tell_heir(struct sim *s, struct sim_node *leader)
+{
+    cut_off(s, leader, leader_draw(s, 4) != 0 ? &s->nodes[leader->index == 0] : another(s, leader));
+    callers_pass(s, leader_draw(s, 300));
+    if (leader_draw(s, 2) == 0)
+        s->leader->kinds = 1u << REQUEST_READ;
+    depose(s, leader);
+    struct sim_node *next = await_successor(s, 400);
+    if (next != NULL)
+        depose(s, next);
+    s->leader->kinds = s->leader->kinds_drawn;
+    await_successor(s, 1000);
+}
+
+/* Rules 2 and 5: some voters lag. The others crash with what they have confirmed and granted, and return before the
+ * leader does. */
+static void tell_blackout(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
+        block(s, leader, another(s, leader), true);
+    callers_pass(s, leader_draw(s, 800));
+    if (leader_draw(s, 2) == 0) {
+        cut_off(s, leader, NULL);
+        callers_pass(s, leader_draw(s, s->leader->timeout_ms / 4));
+    }
+    crash(s, leader, ELECTION_MS);
+    network_heal(s);
+    for (uint32_t i = 0; i < s->size; i++)
+        crash(s, &s->nodes[i], leader_draw(s, 50));
+    await_successor(s, 1000);
+}
+
+static void tell_killed(struct sim *s, struct sim_node *leader)
+{
+    crash(s, leader, leader_draw(s, 3000));
+    await_successor(s, 1000);
+}
+
+static void tell_frozen(struct sim *s, struct sim_node *leader)
+{
+    faults_pause(s, leader, leader_draw(s, 3 * s->leader->timeout_ms));
+    callers_pass(s, 3 * (uint64_t)s->leader->timeout_ms);
+}
+
+/* Its clock is ahead for a while, so that it has to move its stamps back. */
+static void tell_ahead(struct sim *s, struct sim_node *leader)
+{
+    if (!plan_has(&s->plan, FAULT_CLOCK))
+        return;
+    sim_tell(s, "%s: its clock jumps ahead", leader->name);
+    checker_upset(s, leader);
+    leader->clock.offset_ms += leader_draw(s, 2) == 0 ? 3600000 : leader_draw(s, 10000);
+    callers_pass(s, leader_draw(s, 3000));
+    operator_calm(s);
+}
+
+static void tell_handover(struct sim *s, struct sim_node *leader)
+{
+    if (limits_allow_crash(s))
+        operator_stop(s, leader, true);
+}
+
+void leader_tell_story(struct sim *s)
+{
+    static void (*const stories[])(struct sim *, struct sim_node *) = {
+        tell_deposed, tell_unheard, tell_there_and_back, tell_heir,    tell_blackout,
+        tell_killed,  tell_frozen,  tell_ahead,          tell_handover};
+    const uint32_t count = sizeof stories / sizeof stories[0];
+    /* A run mostly repeats one of them. */
+    uint32_t story =
+        leader_draw(s, 3) == 0 ? leader_draw(s, count) : (uint32_t)(s->plan.seed % count);
+    bool calm = stories[story] == tell_handover || leader_draw(s, 4) != 0;
+    if (calm && !operator_calm(s))
+        return;
+    callers_pass(s, leader_draw(s, 500));
+    struct sim_node *leader = limits_leader(s);
+    if (leader == NULL)
+        return;
+    sim_tell(s, "story %u of the leader, with %s", story, leader->name);
+    stories[story](s, leader);
+}
