@@ -207,9 +207,9 @@ void leader_run(struct sim *s)
     open_run(s);
     do_without(s, MEMBERSHIP, faults_begin);
     while (s->events < s->plan.events && s->failed_invariant == 0) {
+        callers_pass(s, 1 + leader_draw(s, 2 * s->plan.fault_one_in));
         if (!limits_want_calm(s))
             strike(s);
-        callers_pass(s, 1 + leader_draw(s, 2 * s->plan.fault_one_in));
     }
     if (s->failed_invariant == 0)
         end_run(s);

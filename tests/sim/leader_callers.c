@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #define RECONNECT_MS 150u
+#define STORM_EVENTS 400000u /* far more than the end of a run takes */
 
 /* --- connections ----------------------------------------------------------------------------- */
 
@@ -238,6 +239,8 @@ bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
     while (s->failed_invariant == 0 && s->now_ms < end_ms) {
         if (done != NULL && done(s))
             return true;
+        if (s->events > s->plan.events + STORM_EVENTS)
+            sim_fail(s, 31, "the nodes send each other frames without end");
         uint64_t next_ms = callers_step(s);
         sim_step(s, next_ms < end_ms ? next_ms : end_ms);
     }
