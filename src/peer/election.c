@@ -125,7 +125,9 @@ bool election_may_run(struct mesh *mesh, struct moment now)
     if (stamp_of_wall(clock_stamp_ms(clock, now) + 1) < e->window_end &&
         clock->stamps.last < e->window_end)
         return true;
-    e->wanted = clock->stamps.last;
+    /* One request is enough. Otherwise each answer that does not open the window would cause more of them. */
+    if (e->wanted < e->window_end)
+        e->wanted = clock_stamp(clock, now);
     return false;
 }
 
