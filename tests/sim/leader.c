@@ -37,6 +37,16 @@ void leader_plan(struct sim_plan *plan)
         plan->faults &= ~DAMAGES;
     if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
         plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
+    /* Of five nodes, it can forget two. If they return together, that adds two nodes at once. */
+    if (plan->nodes > 4)
+        plan->faults &= ~FAULT_BIT(AWAY);
+    const struct leader_story *story = leader_story_of(plan->seed);
+    if (story == NULL)
+        return;
+    plan->events = LEADER_EVENTS * 2 / 3;
+    plan->nodes = story->nodes != 0 ? story->nodes : plan->nodes;
+    plan->faults = story->faults;
+    plan->min_acks = 0;
 }
 
 /* In most runs with disks, no crash loses data. Then all nodes may crash at once. */
@@ -56,8 +66,9 @@ void leader_set_up(struct sim *s)
 {
     if (s->leader == NULL)
         return;
-    bool safe = plan_has(&s->plan, FAULT_DISK) && leader_draw(s, 4) != 0;
-    uint32_t mixture = leader_draw(s, 6);
+    bool repeats = leader_story_of(s->plan.seed) != NULL;
+    bool safe = plan_has(&s->plan, FAULT_DISK) && (repeats || leader_draw(s, 4) != 0);
+    uint32_t mixture = repeats ? UINT32_MAX : leader_draw(s, 4);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
         bool differs = mixture < 2 && i > 0 && leader_draw(s, 2) == 0;
@@ -88,6 +99,12 @@ static void open_run(struct sim *s)
     l->kinds = l->kinds_drawn = kinds[leader_draw(s, sizeof kinds / sizeof kinds[0])];
     l->think_ms = 150u << leader_draw(s, 3);
     l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
+    const struct leader_story *story = leader_story_of(s->plan.seed);
+    if (story != NULL) {
+        l->timeout_ms = story->timeout_ms != 0 ? story->timeout_ms : l->timeout_ms;
+        l->kinds = l->kinds_drawn = leader_draw(s, 4) != 0 ? log : l->kinds;
+        l->think_ms = 150;
+    }
     l->history.requests[0].state = REQUEST_ANSWERED;
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
         vector_init(&l->nodes[i].had, &s->plain);
@@ -118,7 +135,7 @@ static void strike(struct sim *s)
     struct sim_node *n = &s->nodes[leader_draw(s, s->size)];
     uint32_t way = leader_draw(s, 40);
     bool may_crash = limits_allow_crash(s);
-    if (way < 6)
+    if (way < 6 || leader_story_of(s->plan.seed) != NULL)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);

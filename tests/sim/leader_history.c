@@ -181,6 +181,7 @@ static void check_log(struct sim *s, uint32_t number, const char *text)
     if (!extends(h, log, h->fixed))
         sim_fail(s, 28, "the answered appends %u and %u have not seen each other", log, h->fixed);
     h->fixed = log;
+    h->fixed_ms = s->now_ms;
     check_winner(s);
 }
 

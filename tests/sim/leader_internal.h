@@ -50,6 +50,7 @@ struct history {
     struct request requests[REQUESTS_MAX];
     uint32_t count;
     uint32_t fixed; /* the longest log that ends with an answered append */
+    uint64_t fixed_ms; /* when that was answered */
     uint32_t seen, seen_before; /* the log of the last reply; the first request sent after it */
     uint32_t winner; /* the log with the greatest stamp that any node has had */
     uint64_t winner_stamp;
@@ -91,6 +92,13 @@ struct leader_run {
     struct sim_node *outside; /* is not added yet, or was forgotten; NULL = none */
     bool owes_all; /* a leader stops in order: what it runs, it must answer */
     bool excused; /* most nodes have failed at once: nothing is promised about the data any more */
+};
+
+struct leader_story {
+    const char *name;
+    void (*tell)(struct sim *s, struct sim_node *leader);
+    /* What a run needs that only repeats this story. 0 = as drawn. */
+    uint32_t nodes, timeout_ms, faults;
 };
 
 static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
@@ -138,6 +146,8 @@ void operator_add(struct sim *s);
 void operator_upgrade(struct sim *s, struct sim_node *n);
 
 /* leader_stories.c */
+/* Half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
+const struct leader_story *leader_story_of(uint64_t seed);
 void leader_tell_story(struct sim *s);
 
 #endif

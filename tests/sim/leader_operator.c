@@ -99,6 +99,8 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
         return;
     sim_tell(s, "%s: begins to stop%s", n->name, calm ? ", as the leader of a calm cluster" : "");
     s->leader->owes_all = calm;
+    if (calm && ln->callers[0].waiting_count < PIPELINE_MAX)
+        caller_send(s, n, &ln->callers[0], REQUEST_APPEND);
     ln->stops = true;
     node_begin_stop(n->node, sim_now(s, n));
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {

@@ -76,9 +76,26 @@ static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
 {
     if (n->node == NULL || (limits_may_lose_data(s, n) && !limits_allow_crash(s)))
         return;
-    sim_stop_node(s, n, disk_crash_drawn(s));
+    sim_stop_node(s, n, plan_has(&s->plan, FAULT_POWER) ? MEMORY_POWER_CUT_LOSES : MEMORY_KILL);
     n->restart_ms = s->now_ms + 1 + down_ms;
     n->paused_until_ms = 0;
+}
+
+/* Floors matter most if the old leader's clock is ahead. */
+static void put_ahead(struct sim *s, const struct sim_node *n)
+{
+    if (leader_story_of(s->plan.seed) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
+        !plan_has(&s->plan, FAULT_SKEW))
+        return;
+    sim_tell(s, "%s: its clock is ahead of the others", n->name);
+    for (uint32_t i = 0; i < s->size; i++)
+        s->nodes[i].clock = (struct sim_clock){.offset_ms = i == n->index ? 1900 : -1900};
+    callers_pass(s, 300);
+}
+
+static bool append_is_answered(struct sim *s)
+{
+    return s->leader->history.fixed_ms == s->now_ms;
 }
 
 /* --- the stories ----------------------------------------------------------------------------- */
@@ -103,7 +120,9 @@ static void tell_unheard(struct sim *s, struct sim_node *leader)
 /* Rules 1, 5 and 6: votes return to a leader that has missed the time of another one. */
 static void tell_there_and_back(struct sim *s, struct sim_node *leader)
 {
-    if (leader_draw(s, 2) == 0)
+    put_ahead(s, &s->nodes[leader->index == 0]);
+    /* With a short timeout, the links outlast the votes. With a long one, the leader outlasts the links. */
+    if (s->leader->timeout_ms > 1000)
         depose(s, leader);
     else
         cut_off(s, leader, NULL);
@@ -137,10 +156,12 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
  * leader does. */
 static void tell_blackout(struct sim *s, struct sim_node *leader)
 {
+    put_ahead(s, leader);
     for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
-        block(s, leader, another(s, leader), true);
-    callers_pass(s, leader_draw(s, 800));
-    if (leader_draw(s, 2) == 0) {
+        block(s, leader, i == 0 ? &s->nodes[leader->index == 0] : another(s, leader), true);
+    callers_pass(s, 1 + leader_draw(s, 100));
+    callers_await(s, append_is_answered, 1000);
+    if (!plan_has(&s->plan, FAULT_POWER) && leader_draw(s, 2) == 0) {
         cut_off(s, leader, NULL);
         callers_pass(s, leader_draw(s, s->leader->timeout_ms / 4));
     }
@@ -175,28 +196,67 @@ static void tell_ahead(struct sim *s, struct sim_node *leader)
     operator_calm(s);
 }
 
+static void tell_failure(struct sim *s, struct sim_node *leader)
+{
+    uint32_t how = leader_draw(s, 3);
+    (how == 0 ? tell_killed : how == 1 ? tell_frozen : tell_ahead)(s, leader);
+}
+
 static void tell_handover(struct sim *s, struct sim_node *leader)
 {
     if (limits_allow_crash(s))
         operator_stop(s, leader, true);
 }
 
+/* --forget-after: a minority is away for long, and then one more node changes to its side. */
+static void tell_away(struct sim *s, struct sim_node *leader)
+{
+    uint32_t first = leader_draw(s, s->size), count = (s->size - 1) / 2;
+    (void)leader;
+    for (uint32_t away = count; away <= count + 1; away++) {
+        sim_tell(s, "network: %u nodes from %s on are cut off", away, s->nodes[first].name);
+        for (uint32_t i = 0; i < s->size; i++) {
+            for (uint32_t k = 0; k < i; k++)
+                block(s, &s->nodes[(first + i) % s->size], &s->nodes[(first + k) % s->size],
+                      (i < away) != (k < away));
+        }
+        callers_pass(s, ELECTION_MS);
+    }
+}
+
+#define SKEW  FAULT_BIT(SKEW)
+#define DISKS (FAULT_BIT(DISK) | SKEW)
+
+static const struct leader_story STORIES[] = {
+    {"deposed", tell_deposed, 0, 0, SKEW},
+    {"unheard", tell_unheard, 0, 0, 0},
+    {"there and back", tell_there_and_back, 3, 4000, SKEW},
+    {"there and back in silence", tell_there_and_back, 3, 1000, SKEW},
+    {"heir", tell_heir, 5, 1000, 0},
+    {"blackout", tell_blackout, 3, 2000, DISKS},
+    {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER)},
+    {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK)},
+    {"handover", tell_handover, 0, 2000, DISKS},
+    {"away", tell_away, 3, 1000, FAULT_BIT(AWAY)}};
+
+#define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
+
+const struct leader_story *leader_story_of(uint64_t seed)
+{
+    return seed / STORIES_COUNT % 2 == 0 ? &STORIES[seed % STORIES_COUNT] : NULL;
+}
+
 void leader_tell_story(struct sim *s)
 {
-    static void (*const stories[])(struct sim *, struct sim_node *) = {
-        tell_deposed, tell_unheard, tell_there_and_back, tell_heir,    tell_blackout,
-        tell_killed,  tell_frozen,  tell_ahead,          tell_handover};
-    const uint32_t count = sizeof stories / sizeof stories[0];
-    /* A run mostly repeats one of them. */
-    uint32_t story =
-        leader_draw(s, 3) == 0 ? leader_draw(s, count) : (uint32_t)(s->plan.seed % count);
-    bool calm = stories[story] == tell_handover || leader_draw(s, 4) != 0;
-    if (calm && !operator_calm(s))
+    const struct leader_story *story = leader_story_of(s->plan.seed);
+    bool calm = story != NULL || leader_draw(s, 4) != 0;
+    story = story != NULL ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
+    if ((calm || story->tell == tell_handover) && !operator_calm(s))
         return;
     callers_pass(s, leader_draw(s, 500));
     struct sim_node *leader = limits_leader(s);
     if (leader == NULL)
         return;
-    sim_tell(s, "story %u of the leader, with %s", story, leader->name);
-    stories[story](s, leader);
+    sim_tell(s, "story '%s', with %s as the leader", story->name, leader->name);
+    story->tell(s, leader);
 }
