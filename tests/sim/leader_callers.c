@@ -49,7 +49,7 @@ static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
     return c->open;
 }
 
-void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
+void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
 {
     static const char *const names[] = {"append", "read", "id",   "lock", "unlock",
                                         "push",   "pop",  "move", "audit"};
@@ -67,6 +67,11 @@ void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum reque
         session_read(&c->session, sim_now(s, n), bytes_after(command, cut));
     }
     buffer_close(&out);
+}
+
+void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
+{
+    caller_write(s, n, c, kind);
     sim_turn(s, n);
 }
 

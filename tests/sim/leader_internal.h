@@ -120,6 +120,8 @@ void history_look(struct sim *s, const struct sim_node *n);
 void callers_pass(struct sim *s, uint64_t ms);
 /* The same, but ends once `done` holds. Returns whether it does. */
 bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms);
+/* The node reads a request. caller_send() also gives it a turn. */
+void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind);
 void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind);
 void callers_close(struct sim *s, struct sim_node *n);
 

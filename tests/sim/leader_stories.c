@@ -25,13 +25,15 @@ static void cut_off(struct sim *s, const struct sim_node *n, const struct sim_no
     }
 }
 
-/* The others see their links end at once, but the node notices nothing. */
+/* The others see their links end at once, but the node notices nothing. Neither do those that were cut from it. */
 static void depose(struct sim *s, const struct sim_node *n)
 {
+    bool was_cut[SIM_NODES_MAX];
+    memcpy(was_cut, s->blocked[n->index], sizeof was_cut);
     cut_off(s, n, NULL);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *other = &s->nodes[i];
-        if (other->node == NULL || other == n || other->paused_until_ms > s->now_ms)
+        if (other->node == NULL || other == n || was_cut[i] || other->paused_until_ms > s->now_ms)
             continue;
         struct member *m = members_find(&other->node->mesh.members, bytes_text(n->name));
         if (m != NULL && m->sender != NULL)
@@ -144,11 +146,22 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
     callers_pass(s, leader_draw(s, 300));
     if (leader_draw(s, 2) == 0)
         s->leader->kinds = 1u << REQUEST_READ;
+    for (uint32_t i = 0; i < s->size; i++)
+        s->blocked[leader->index][i] = false; /* all shall see their links end */
     depose(s, leader);
     struct sim_node *next = await_successor(s, 400);
     if (next != NULL)
         depose(s, next);
     s->leader->kinds = s->leader->kinds_drawn;
+    await_successor(s, 1000);
+}
+
+static void crash_all(struct sim *s, struct sim_node *leader)
+{
+    crash(s, leader, ELECTION_MS);
+    network_heal(s);
+    for (uint32_t i = 0; i < s->size; i++)
+        crash(s, &s->nodes[i], leader_draw(s, 50));
     await_successor(s, 1000);
 }
 
@@ -165,11 +178,28 @@ static void tell_blackout(struct sim *s, struct sim_node *leader)
         cut_off(s, leader, NULL);
         callers_pass(s, leader_draw(s, s->leader->timeout_ms / 4));
     }
-    crash(s, leader, ELECTION_MS);
-    network_heal(s);
-    for (uint32_t i = 0; i < s->size; i++)
-        crash(s, &s->nodes[i], leader_draw(s, 50));
-    await_successor(s, 1000);
+    crash_all(s, leader);
+}
+
+/* Rule 2: a delta brings the last write, so the voter's vector covers it only after it is in the journal. */
+static void tell_unmarked(struct sim *s, struct sim_node *leader)
+{
+    struct caller *c = &s->leader->nodes[leader->index].callers[0];
+    s->leader->kinds = 0;
+    callers_pass(s, 1200);
+    s->leader->kinds = 1u << REQUEST_READ;
+    if (leader->node != NULL && leader->paused_until_ms <= s->now_ms && c->waiting_count == 0) {
+        struct backlog *backlog = &leader->node->replica.backlog;
+        block(s, leader, &s->nodes[leader->index == 0], true);
+        for (uint32_t i = 0; i < s->size; i++)
+            s->bytes_per_s[leader->index][i] = 400; /* the delta comes in pieces */
+        caller_write(s, leader, c, REQUEST_APPEND);
+        backlog_skip(backlog, backlog->last);
+        sim_turn(s, leader);
+        callers_await(s, append_is_answered, 3000);
+        crash_all(s, leader);
+    }
+    s->leader->kinds = s->leader->kinds_drawn;
 }
 
 static void tell_killed(struct sim *s, struct sim_node *leader)
@@ -198,8 +228,9 @@ static void tell_ahead(struct sim *s, struct sim_node *leader)
 
 static void tell_failure(struct sim *s, struct sim_node *leader)
 {
-    uint32_t how = leader_draw(s, 3);
-    (how == 0 ? tell_killed : how == 1 ? tell_frozen : tell_ahead)(s, leader);
+    static void (*const ways[])(struct sim *, struct sim_node *) = {tell_killed, tell_frozen,
+                                                                    tell_unheard, tell_ahead};
+    ways[leader_draw(s, sizeof ways / sizeof ways[0])](s, leader);
 }
 
 static void tell_handover(struct sim *s, struct sim_node *leader)
@@ -229,7 +260,7 @@ static void tell_away(struct sim *s, struct sim_node *leader)
 
 static const struct leader_story STORIES[] = {
     {"deposed", tell_deposed, 0, 0, SKEW},
-    {"unheard", tell_unheard, 0, 0, 0},
+    {"unmarked", tell_unmarked, 3, 4000, FAULT_BIT(DISK)},
     {"there and back", tell_there_and_back, 3, 4000, SKEW},
     {"there and back in silence", tell_there_and_back, 3, 1000, SKEW},
     {"heir", tell_heir, 5, 1000, 0},
