@@ -84,20 +84,29 @@ static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
 }
 
 /* Floors matter most if the old leader's clock is ahead. */
-static void put_ahead(struct sim *s, const struct sim_node *n)
+static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
 {
     if (leader_story_of(s->plan.seed) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
         !plan_has(&s->plan, FAULT_SKEW))
         return;
     sim_tell(s, "%s: its clock is ahead of the others", n->name);
     for (uint32_t i = 0; i < s->size; i++)
-        s->nodes[i].clock = (struct sim_clock){.offset_ms = i == n->index ? 1900 : -1900};
+        s->nodes[i].clock = (struct sim_clock){.offset_ms = i == n->index ? ms / 2 : -ms / 2};
     callers_pass(s, 300);
 }
 
 static bool append_is_answered(struct sim *s)
 {
     return s->leader->history.fixed_ms == s->now_ms;
+}
+
+static bool delta_is_asked_for(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].node != NULL && s->nodes[i].node->mesh.delta_source != NULL)
+            return true;
+    }
+    return false;
 }
 
 /* --- the stories ----------------------------------------------------------------------------- */
@@ -122,7 +131,7 @@ static void tell_unheard(struct sim *s, struct sim_node *leader)
 /* Rules 1, 5 and 6: votes return to a leader that has missed the time of another one. */
 static void tell_there_and_back(struct sim *s, struct sim_node *leader)
 {
-    put_ahead(s, &s->nodes[leader->index == 0]);
+    put_ahead(s, &s->nodes[leader->index == 0], 1100 + leader_draw(s, 2) * 2700);
     /* With a short timeout, the links outlast the votes. With a long one, the leader outlasts the links. */
     if (s->leader->timeout_ms > 1000)
         depose(s, leader);
@@ -136,7 +145,7 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
         if (&s->nodes[i] != next)
             block(s, leader, &s->nodes[i], false);
     }
-    await_successor(s, 2000);
+    callers_pass(s, s->leader->timeout_ms);
 }
 
 /* Rules 3 and 7: the last writes reach one node. It leads for a moment, and may only be read. */
@@ -169,7 +178,7 @@ static void crash_all(struct sim *s, struct sim_node *leader)
  * leader does. */
 static void tell_blackout(struct sim *s, struct sim_node *leader)
 {
-    put_ahead(s, leader);
+    put_ahead(s, leader, 3800);
     for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
         block(s, leader, i == 0 ? &s->nodes[leader->index == 0] : another(s, leader), true);
     callers_pass(s, 1 + leader_draw(s, 100));
@@ -187,16 +196,19 @@ static void tell_unmarked(struct sim *s, struct sim_node *leader)
     struct caller *c = &s->leader->nodes[leader->index].callers[0];
     s->leader->kinds = 0;
     callers_pass(s, 1200);
-    s->leader->kinds = 1u << REQUEST_READ;
     if (leader->node != NULL && leader->paused_until_ms <= s->now_ms && c->waiting_count == 0) {
         struct backlog *backlog = &leader->node->replica.backlog;
         block(s, leader, &s->nodes[leader->index == 0], true);
-        for (uint32_t i = 0; i < s->size; i++)
-            s->bytes_per_s[leader->index][i] = 400; /* the delta comes in pieces */
         caller_write(s, leader, c, REQUEST_APPEND);
         backlog_skip(backlog, backlog->last);
         sim_turn(s, leader);
+        callers_await(s, delta_is_asked_for, 1000);
+        for (uint32_t i = 0; i < s->size; i++)
+            s->bytes_per_s[leader->index][i] = 200; /* its records come before its end */
+        callers_pass(s, 10);
+        memset(s->bytes_per_s, 0, sizeof s->bytes_per_s);
         callers_await(s, append_is_answered, 3000);
+        s->leader->kinds = s->leader->kinds_drawn;
         crash_all(s, leader);
     }
     s->leader->kinds = s->leader->kinds_drawn;
