@@ -62,6 +62,7 @@ static bool has_stopped(struct sim *s)
     return true;
 }
 
+/* If a node cannot vote, the next leader must wait for the floors. */
 static bool has_successor(const struct sim *s, const struct sim_node *n)
 {
     bool found = false;
@@ -108,8 +109,9 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
             session_stop_waiting(&ln->callers[i].session);
     }
     sim_turn(s, n);
-    bool stopped = callers_await(s, has_stopped, calm ? s->leader->timeout_ms / 2 : SHUTDOWN_MS);
-    if (calm && (!stopped || (has_successor(s, n) && !has_leader(s))))
+    bool quick = calm && has_successor(s, n);
+    bool stopped = callers_await(s, has_stopped, quick ? s->leader->timeout_ms / 2 : SHUTDOWN_MS);
+    if ((calm && !stopped) || (quick && !has_leader(s)))
         sim_fail(s, 32, "%s has not handed over", n->name);
     s->leader->owes_all = false;
     if (!ln->stops)

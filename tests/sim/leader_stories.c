@@ -165,12 +165,15 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
     await_successor(s, 1000);
 }
 
-static void crash_all(struct sim *s, struct sim_node *leader)
+/* but: may be NULL. */
+static void crash_all(struct sim *s, struct sim_node *leader, const struct sim_node *but)
 {
     crash(s, leader, ELECTION_MS);
     network_heal(s);
-    for (uint32_t i = 0; i < s->size; i++)
-        crash(s, &s->nodes[i], leader_draw(s, 50));
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (&s->nodes[i] != but)
+            crash(s, &s->nodes[i], leader_draw(s, 50));
+    }
     await_successor(s, 1000);
 }
 
@@ -187,7 +190,7 @@ static void tell_blackout(struct sim *s, struct sim_node *leader)
         cut_off(s, leader, NULL);
         callers_pass(s, leader_draw(s, s->leader->timeout_ms / 4));
     }
-    crash_all(s, leader);
+    crash_all(s, leader, NULL);
 }
 
 /* Rule 2: a delta brings the last write, so the voter's vector covers it only after it is in the journal. */
@@ -204,12 +207,13 @@ static void tell_unmarked(struct sim *s, struct sim_node *leader)
         sim_turn(s, leader);
         callers_await(s, delta_is_asked_for, 1000);
         for (uint32_t i = 0; i < s->size; i++)
-            s->bytes_per_s[leader->index][i] = 200; /* its records come before its end */
+            s->bytes_per_s[leader->index][i] =
+                300 + leader_draw(s, 1200); /* its records come before its end */
         callers_pass(s, 10);
         memset(s->bytes_per_s, 0, sizeof s->bytes_per_s);
         callers_await(s, append_is_answered, 3000);
         s->leader->kinds = s->leader->kinds_drawn;
-        crash_all(s, leader);
+        crash_all(s, leader, &s->nodes[leader->index == 0]);
     }
     s->leader->kinds = s->leader->kinds_drawn;
 }
