@@ -76,6 +76,7 @@ struct leader_node {
     bool stops;
     bool lost; /* it has lost data, and has not caught up yet */
     struct vector had; /* when it last ended, and in all runs since it lost data */
+    struct vector_entry kept; /* the last write that it had confirmed as a voter when it ended */
     uint64_t started_ms;
     uint64_t minority_ms, alone_ms; /* since when it is cut off so; 0 = it is not */
     uint64_t log_stamp; /* at the last look */

@@ -100,6 +100,10 @@ void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how)
     callers_close(s, n);
     ln->stops = false;
     ln->minority_ms = ln->alone_ms = 0;
+    const struct link *chosen = n->node->mesh.election.chosen;
+    if (chosen != NULL)
+        ln->kept =
+            (struct vector_entry){.origin = chosen->origin, .stamp = chosen->candidacy.told.kept};
     if (!ln->lost)
         vector_close(&ln->had);
     CHECK(vector_merge(&ln->had, &n->node->replica.vector) == 0);
@@ -109,12 +113,24 @@ void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how)
         note_loss(s, n);
 }
 
+/* Rule 2. Clients rarely see it broken, because most deltas also bring what the sender's vector does not cover. */
+static void check_kept(struct sim *s, const struct sim_node *n)
+{
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    const struct replica *r = &n->node->replica;
+    if (!ln->lost && !r->refilling && vector_get(&r->vector, ln->kept.origin) < ln->kept.stamp)
+        sim_fail(s, 28, "%s has confirmed a write that its vector does not cover after a crash",
+                 n->name);
+    ln->kept.stamp = 0;
+}
+
 /* Nodes that it cannot reach while it catches up would count as failed, too. */
 void leader_started(struct sim *s, struct sim_node *n)
 {
     if (s->leader == NULL || n->stranger)
         return;
     s->leader->nodes[n->index].started_ms = s->now_ms;
+    check_kept(s, n);
     if (s->leader->nodes[n->index].lost) {
         network_heal(s);
         checker_upset_all(s);

@@ -167,6 +167,7 @@ static void forget(struct sim *s, struct sim_node *n)
     while (disk->file_count > 0)
         memory_disk_lose(disk, disk->files[0]->name);
     checker_disk_void(s, n);
+    s->leader->nodes[n->index].kept.stamp = 0;
     callers_await(s, is_unheard, SETTLE_MS);
     for (uint32_t i = 0; i < s->size; i++) {
         s->nodes[i].peers &= ~(1u << n->index);

@@ -115,7 +115,9 @@ static bool delta_is_asked_for(struct sim *s)
 static void tell_deposed(struct sim *s, struct sim_node *leader)
 {
     depose(s, leader);
-    await_successor(s, 2 * s->leader->timeout_ms);
+    await_successor(s, 300);
+    callers_close(s, leader); /* its clients give up, and try again */
+    callers_pass(s, leader_draw(s, s->leader->timeout_ms));
 }
 
 /* Rule 4: the leader hears the others, but they do not hear it. Promise 3: or it is alone for long. */
