@@ -266,7 +266,8 @@ run_sim() {
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
     check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
     check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --parts 5 --seed "$first" "${leader_amount[@]}"
-    check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 5 --seed $((first + 1000000)) --seeds 10
+    check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 5 \
+        --seed $((first + 1000000)) --seeds 10
     check "sim compilers" sim_compilers
     check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"
 }
