@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #define LEADER_EVENTS   20000u
-#define FORGET_AFTER_MS 3000u
+#define FORGET_AFTER_MS 5500u /* more than --max-clock-drift */
 #define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
 
 #define DAMAGES                                                                                    \
@@ -37,8 +37,8 @@ void leader_plan(struct sim_plan *plan)
         plan->faults &= ~DAMAGES;
     if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
         plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
-    /* Of five nodes, it can forget two. If they return together, that adds two nodes at once. */
-    if (plan->nodes > 4)
+    /* Of four or more nodes, it can forget two. If these meet again, each side can be a majority of its members. */
+    if (plan->nodes > 3)
         plan->faults &= ~FAULT_BIT(AWAY);
     const struct leader_story *story = leader_story_of(plan->seed);
     if (story == NULL)
