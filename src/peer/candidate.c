@@ -61,6 +61,15 @@ void candidate_count_voters(struct mesh *mesh, struct moment now)
 
 /* --- rules 3 and 5: which votes count -------------------------------------------------------- */
 
+/* A member that was forgotten as soon as its links ended can still run commands in its window. */
+static bool may_still_lead(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    const struct node_config *config = &mesh->replica->config;
+    return m->forgotten_ms != 0 &&
+           (m->absent_mono_ms == 0 || now.mono_ms - m->absent_mono_ms <
+                                          config->leader_timeout_ms + config->max_clock_drift_ms);
+}
+
 /* Returns the last request that all nodes have answered with a vote for this one; 0 = none. */
 static uint64_t answered_by_all(const struct mesh *mesh, struct moment now)
 {
@@ -68,6 +77,8 @@ static uint64_t answered_by_all(const struct mesh *mesh, struct moment now)
     uint32_t votes = mesh->election.own.number != 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = candidate_vote_of(mesh->members.list[i], now);
+        if (may_still_lead(mesh, mesh->members.list[i], now))
+            return 0;
         votes += v != NULL;
         least = v != NULL && v->answered < least ? v->answered : least;
     }
