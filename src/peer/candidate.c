@@ -65,7 +65,7 @@ void candidate_count_voters(struct mesh *mesh, struct moment now)
 static bool may_still_lead(const struct mesh *mesh, const struct member *m, struct moment now)
 {
     const struct node_config *config = &mesh->replica->config;
-    return m->forgotten_ms != 0 &&
+    return !member_counts(m) &&
            (m->absent_mono_ms == 0 || now.mono_ms - m->absent_mono_ms <
                                           config->leader_timeout_ms + config->max_clock_drift_ms);
 }

@@ -189,7 +189,7 @@ static void name_missing(const struct mesh *mesh, struct moment now, char *text)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         size_t used = strlen(text);
-        if (m->forgotten_ms != 0 || candidate_reaches(m, now))
+        if (!member_counts(m) || candidate_reaches(m, now))
             continue;
         const char *why = !mesh_hears(m)                    ? ""
                           : m->format < ELECTION_FORMAT_MIN ? " (an older version)"

@@ -318,13 +318,13 @@ uint32_t members_known_nodes(const struct members *m)
     uint32_t members = 0, unmet = 0, unlisted = 0;
     for (uint32_t i = 0; i < m->address_count; i++) {
         const struct address *a = m->addresses[i];
-        unmet += a->member == NULL && !a->own && !a->forgotten;
+        unmet += a->member == NULL && !a->own && (!a->forgotten || a->still_counts);
     }
     for (uint32_t i = 0; i < m->count; i++) {
         bool listed = false;
         for (uint32_t k = 0; unmet > 0 && k < m->address_count && !listed; k++)
             listed = m->addresses[k]->member == m->list[i] && is_listed(m->addresses[k]);
-        members += m->list[i]->forgotten_ms == 0;
+        members += member_counts(m->list[i]);
         unlisted += !listed;
     }
     return members + (unmet > unlisted ? unmet - unlisted : 0);
@@ -336,7 +336,7 @@ void members_print(const struct members *m, struct buffer *out)
 {
     for (uint32_t i = 0; i < m->count; i++) {
         const struct member *one = m->list[i];
-        if (one->forgotten_ms == 0 && one->host[0] != 0)
+        if (member_counts(one) && one->host[0] != 0)
             buffer_printf(out, "%s %s %u %u\n", one->name, one->host, (unsigned)one->port,
                           one->format);
     }

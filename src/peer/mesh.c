@@ -179,6 +179,7 @@ void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
 {
     CHECK(!mesh_hears(m));
     m->forgotten_ms = wall_ms;
+    m->still_counts = false;
     mesh->members.generation++;
     notice_add(&mesh->replica->notices, NOTICE_WARN,
                "forgot member %s: deletes are no longer kept for it; it can still return", m->name);
@@ -190,6 +191,16 @@ static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m
 {
     return m->forgotten_by_peer_ms != 0 &&
            m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
+}
+
+/* Then the passing of time must not change the majority. Otherwise nodes that were cut off for long could make one among
+ * themselves, while the others have another. */
+static bool has_leader_ports(const struct mesh *mesh)
+{
+    bool found = mesh->election.self.leader_port != 0;
+    for (uint32_t i = 0; i < mesh->members.count && !found; i++)
+        found = mesh->members.list[i]->leader_port != 0;
+    return found;
 }
 
 void mesh_forget_absent(struct mesh *mesh, struct moment now)
@@ -204,21 +215,26 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
             m->absent_mono_ms = 0;
         else if (m->absent_mono_ms == 0)
             m->absent_mono_ms = now.mono_ms;
-        if (m->absent_mono_ms == 0 || m->forgotten_ms != 0 || in_minority)
+        if (m->absent_mono_ms == 0 || !member_counts(m))
             continue;
         /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
-        if (!mesh->replica->joining && is_forgotten_by_peer(mesh, m))
+        if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {
             mesh_forget(mesh, m, m->forgotten_by_peer_ms);
-        else if (limit_ms != 0 && now.mono_ms - m->absent_mono_ms >= limit_ms)
+        } else if (m->forgotten_ms == 0 && limit_ms != 0 &&
+                   now.mono_ms - m->absent_mono_ms >= limit_ms) {
             mesh_forget(mesh, m, now.wall_ms);
+            m->still_counts = has_leader_ports(mesh);
+        }
     }
-    if (limit_ms == 0 || in_minority)
+    if (limit_ms == 0)
         return;
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
         struct address *a = mesh->members.addresses[i];
         uint64_t since_ms =
             a->listed_mono_ms != 0 ? a->listed_mono_ms : mesh->replica->started.mono_ms;
-        if (a->member == NULL && !a->own && !a->forgotten && now.mono_ms - since_ms >= limit_ms)
-            a->forgotten = true;
+        if (a->member != NULL || a->own || a->forgotten || now.mono_ms - since_ms < limit_ms)
+            continue;
+        a->forgotten = true;
+        a->still_counts = has_leader_ports(mesh);
     }
 }

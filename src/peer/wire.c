@@ -88,7 +88,7 @@ void link_send_members(struct link *l)
         frame_put_text(&l->out, bytes_text(m->name));
         frame_put_text(&l->out, bytes_text(m->host));
         frame_put_u16(&l->out, m->port);
-        frame_put_u64(&l->out, m->forgotten_ms);
+        frame_put_u64(&l->out, member_counts(m) ? 0 : m->forgotten_ms);
     }
     for (uint32_t i = 0; i < members->count; i++) {
         frame_put_u64(&l->out, members->list[i]->run);

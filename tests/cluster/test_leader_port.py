@@ -141,8 +141,10 @@ def test_without_a_majority_only_the_other_port_works(kv):
         assert line.cmd("PING").startswith(f"ERROR {NO_MAJORITY}")
     assert node.cmd("SET", "k", "v") == "OK"
     node.wait_log("WARN.*no leader")
-    eventually(lambda: int(node.peers()[0]["last_seen_ms"]) > 2000, 10, "--forget-after is over")
-    assert refusal(node) and node.number("members_forgotten") == 0
+    eventually(lambda: node.number("members_forgotten") == 2, 10, "--forget-after is over")
+    assert NO_MAJORITY in refusal(node)
+    node.options["peers"] = None
+    assert NO_MAJORITY in refusal(node.stop().start().wait_ready())
 
     assert [node.cmd("FORGET", other.name) for other in others] == ["OK", "OK"]
     eventually(lambda: answers(node), 10, "the last node leads")

@@ -37,9 +37,6 @@ void leader_plan(struct sim_plan *plan)
         plan->faults &= ~DAMAGES;
     if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
         plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
-    /* Of four or more nodes, it can forget two. If these meet again, each side can be a majority of its members. */
-    if (plan->nodes > 3)
-        plan->faults &= ~FAULT_BIT(AWAY);
     const struct leader_story *story = leader_story_of(plan->seed);
     if (story == NULL)
         return;

@@ -198,9 +198,7 @@ void limits_note_minorities(struct sim *s)
     for (uint32_t i = 0; i < s->size; i++) {
         struct leader_node *ln = &s->leader->nodes[i];
         uint32_t count = count_in_reach(s, i);
-        /* With --forget-after, a majority can have become the whole cluster. But one node is never a majority. */
-        uint32_t all = plan_has(&s->plan, FAULT_AWAY) ? 2 : members(s);
-        note_since(s, &ln->minority_ms, count * 2 <= all);
+        note_since(s, &ln->minority_ms, count * 2 <= members(s));
         note_since(s, &ln->alone_ms, count == 1);
     }
 }

@@ -63,6 +63,8 @@ struct member {
     bool had_data; /* when it was last linked; if it was not, a peer with data has named it */
     uint64_t absent_mono_ms; /* since when it has no link; 0 = it has one, or not checked yet */
     uint64_t forgotten_ms; /* Unix time at which it was forgotten; 0 = it is not */
+    bool
+        still_counts; /* it was forgotten only by --forget-after, so the majority stays as it was */
     uint64_t forgotten_by_peer_ms; /* when a peer forgot it, the latest such time; 0 = never */
     unsigned refusals; /* why it refuses writes, as it last said: enum replica_refusal */
     uint64_t clock_refused_mono_ms; /* when a link last ended over the clocks; 0 = never */
@@ -100,6 +102,7 @@ struct address {
     uint64_t awaited_mono_ms; /* since when a joining node waits for it; 0 = not yet */
     uint32_t ended; /* how often its node has gone away while this one was joining */
     bool forgotten; /* no node was ever identified there, and none is expected any more */
+    bool still_counts; /* like the member's */
     uint64_t clock_refused_mono_ms; /* like the member's, while `member` is NULL */
     char reason[MEMBER_REASON_BYTES]; /* why the last attempt failed; "" = it did not */
 };
@@ -126,6 +129,12 @@ struct member *members_add(struct members *m, struct bytes name);
 /* Notes where to dial a member, and adds the address if it is new. host: empty = unknown. */
 void members_set_address(struct members *m, struct member *member, struct bytes host,
                          uint16_t port);
+
+/* True if the member counts for the majority that a leader needs. */
+static inline bool member_counts(const struct member *m)
+{
+    return m->forgotten_ms == 0 || m->still_counts;
+}
 
 /* Returns what a crash of the member cannot undo. Only this allows tombstones to be dropped. */
 const struct vector *member_kept(const struct member *m);
@@ -176,7 +185,7 @@ uint32_t members_expected(const struct members *m);
 /* Returns how many peers there are at least. An address whose member is unknown may belong to a member that is down. */
 uint32_t members_known_nodes(const struct members *m);
 
-/* Prints a line "name host port" for each member that is not forgotten. */
+/* Prints a line "name host port" for each member that counts. */
 void members_print(const struct members *m, struct buffer *out);
 
 /* Adds the members in such lines, except this node. Returns false at a malformed line. */

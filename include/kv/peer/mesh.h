@@ -95,7 +95,7 @@ static inline bool mesh_is_majority(const struct mesh *mesh, uint32_t nodes)
 void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms);
 
 /* Forgets members that a peer has forgotten. After --forget-after, forgets members that are absent, and
- * addresses never reached. A node with a leader port does neither while it lacks a majority: it would become one. */
+ * addresses never reached. Neither can turn a minority into a majority. */
 void mesh_forget_absent(struct mesh *mesh, struct moment now);
 
 #endif

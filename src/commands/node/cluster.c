@@ -159,10 +159,12 @@ static void cluster_forget(struct command_call *call)
                     shown, (const char *)name.data);
         return;
     }
-    if (unmet != NULL)
+    if (unmet != NULL) {
         unmet->forgotten = true;
-    else if (m->forgotten_ms == 0)
+        unmet->still_counts = false;
+    } else if (member_counts(m)) {
         mesh_forget(clients->mesh, m, call->now.wall_ms);
+    }
     reply_ok(call->reply);
 }
 
