@@ -54,6 +54,7 @@ struct clients {
     bool owes_much; /* the replies to writes alone take three quarters of the limit */
     uint64_t replies_fit_mono_ms; /* when last none had to wait for clients that do not read */
     uint64_t disconnected_mono_ms; /* when --max-output-total last ended connections */
+    unsigned events; /* the classes of keyspace events that are sent: events.h */
     uint64_t pushed_bytes; /* messages for subscribers, written in this turn */
     uint32_t values; /* long values being sent from the store */
     uint32_t session_count;

@@ -49,6 +49,7 @@ extern const struct command commands_strings[], commands_numbers[], commands_bit
     commands_sets[], commands_set_algebra[], commands_sort[], commands_sorted_sets[],
     commands_sorted_ranges[], commands_sorted_pops[], commands_sorted_algebra[], commands_geo[],
     commands_geo_search[], commands_lists[], commands_list_ends[], commands_popping[],
-    commands_sentinel[];
+    commands_sentinel[], commands_hyperloglog[];
+extern const struct command commands_xstream[];
 
 #endif

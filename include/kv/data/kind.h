@@ -3,6 +3,8 @@
 #ifndef KV_DATA_KIND_H
 #define KV_DATA_KIND_H
 
+#include "kv/base/buffer.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -15,9 +17,16 @@ enum record_kind {
     RECORD_ITEM = 4, /* of a list; its name is its position: position.h */
     RECORD_SCORE = 5, /* a member of a sorted set; its value is its score: score.h */
     RECORD_EXPIRY = 6, /* of a key with parts: expiry.h. The part has no name */
+    RECORD_PIECE = 7, /* of a long string that was changed in place: piece.h */
+    RECORD_REGISTERS = 8, /* of a HyperLogLog: registers.h */
+    RECORD_XSTATE = 9, /* what a Redis stream remembers. This and the next four: xstream.h */
+    RECORD_XGROUP = 10,
+    RECORD_XCONSUMER = 11,
+    RECORD_XPENDING = 12,
+    RECORD_XENTRY = 13,
     RECORD_RANK = 14 /* only inside the store: a member once more, in the order of the scores */
 };
-#define RECORD_KIND_MAX RECORD_EXPIRY
+#define RECORD_KIND_MAX RECORD_XENTRY
 
 /* A cell of the store has four bits for its kind. */
 #define KINDS 16u
@@ -42,6 +51,10 @@ struct kind {
     bool name_order; /* the parts are in the order of their names, and not of their hashes */
     bool is_sorted; /* the parts belong to a sorted set */
     bool wakes; /* clients can wait for such a part: awaited.h */
+    /* Checks a part from a disk or a peer. value: NULL for a tombstone. NULL = any name and value is valid. */
+    bool (*is_valid)(struct bytes name, const struct bytes *value);
+    /* If the part changes the string in the key's own record: makes this change in a copy of the string. */
+    void (*apply)(struct buffer *string, struct bytes name, struct bytes value);
 };
 
 /* By enum record_kind. The row of an unknown kind is all zeros. */

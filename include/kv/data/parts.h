@@ -68,6 +68,23 @@ uint64_t parts_order(struct bytes name);
 /* Returns how many parts have a smaller position. */
 uint64_t parts_rank(struct parts *parts, uint64_t position);
 
+/* Returns how many parts have a smaller name. Only for kinds in the order of their names. name: at least 8 bytes. */
+uint64_t parts_before_name(struct parts *parts, struct bytes name);
+
+/* Returns the parts of another kind in the same key. They are not counted yet. */
+static inline struct parts parts_beside(const struct parts *parts, enum record_kind kind)
+{
+    return (struct parts){.store = parts->store,
+                          .root = parts->root,
+                          .kind = kind,
+                          .by_name = parts->by_name,
+                          .ended = parts->ended};
+}
+
+/* Appends the string of a key, with the changes that its parts make. key: from store_get(). If out of memory,
+ * buffer_failed(string) is true. string: empty. */
+void parts_whole_string(struct store *s, const struct record *key, struct buffer *string);
+
 /* A walk over the parts from a rank on: those with so many before them. To visit one part anywhere takes
  * O(log n), and each further one O(1). */
 struct parts_walk {

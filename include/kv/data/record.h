@@ -86,7 +86,7 @@ static inline unsigned record_format(const struct record *rec)
     return rec->key.size == 0 && !rec->flush ? 4 : record_kinds[rec->kind].format;
 }
 
-/* Returns true if the key holds a hash, a list, a set or a sorted set. key: from the store. */
+/* Returns true if the key holds a hash, a list, a set, a sorted set or a stream. key: from the store. */
 static inline bool record_is_collection(const struct record *key)
 {
     return record_kinds[key->holds].is_element;

@@ -274,7 +274,7 @@ struct store_cursor {
     uint64_t order; /* of the part that is visited */
     uint64_t sought; /* see store_cursor_seek(); 0 = not used for this key */
     uint32_t passed; /* how many records of its parts it has visited since then */
-    /* … and the beginning of its name, if it is an item: many items have the same order */
+    /* … and the beginning of its name, if that orders it: many parts can have the same order */
     uint8_t name[STORE_CURSOR_NAME_BYTES];
     uint32_t name_bytes;
     uint32_t cells; /* how many parts with the same order and name it has passed */

@@ -214,6 +214,8 @@ static const char *encoding_of_parts(struct store *s, const struct record *rec)
     struct parts parts;
     struct part part;
     int64_t number;
+    if (rec->holds == RECORD_XENTRY)
+        return "stream";
     parts_of(s, rec, rec->holds, &parts);
     struct parts_walk walk = parts_walk(&parts, 0);
     bool small = parts.count <= encodings[rec->holds].small_max;
@@ -244,7 +246,8 @@ static void object_encoding(struct command_call *call)
 {
     struct record rec;
     if (find_object(call, &rec))
-        reply_value_text(call->reply, !record_is_collection(&rec)
+        reply_value_text(call->reply, record_kinds[rec.holds].apply != NULL ? "raw"
+                                      : !record_is_collection(&rec)
                                           ? encoding_of(rec.value)
                                           : encoding_of_parts(call->replica->store, &rec));
 }

@@ -1,6 +1,14 @@
 /* The table of kinds. */
 #include "kv/data/kind.h"
 
+#include "kv/data/piece.h"
+#include "kv/data/registers.h"
+#include "kv/data/xstream.h"
+
+/* A key holds a stream whichever of these parts it has. */
+#define OF_STREAM(kind)                                                                            \
+    .type = "stream", .format = 4, .place = (kind), .holds = RECORD_XENTRY, .is_element = true
+
 /* The place of a kind is its number, unless the kind must come before all others. */
 const struct kind record_kinds[KINDS] = {
     [RECORD_KEY] = {.type = "string", .format = 1, .holds = RECORD_KEY},
@@ -36,6 +44,28 @@ const struct kind record_kinds[KINDS] = {
                       .is_element = true,
                       .is_sorted = true,
                       .wakes = true},
+    [RECORD_PIECE] = {.type = "string",
+                      .format = 4,
+                      .place = RECORD_PIECE,
+                      .holds = RECORD_PIECE,
+                      .name_order = true,
+                      .is_valid = piece_is_valid,
+                      .apply = piece_apply},
+    [RECORD_REGISTERS] = {.type = "string",
+                          .format = 4,
+                          .place = RECORD_REGISTERS,
+                          .holds = RECORD_REGISTERS,
+                          .name_order = true,
+                          .is_valid = registers_are_valid,
+                          .apply = registers_apply},
+    [RECORD_XSTATE] = {OF_STREAM(RECORD_XSTATE), .is_valid = xstate_is_valid},
+    [RECORD_XGROUP] = {OF_STREAM(RECORD_XGROUP), .is_valid = xgroup_is_valid},
+    [RECORD_XCONSUMER] = {OF_STREAM(RECORD_XCONSUMER), .name_order = true,
+                          .is_valid = xconsumer_is_valid},
+    [RECORD_XPENDING] = {OF_STREAM(RECORD_XPENDING), .name_order = true,
+                         .is_valid = xpending_is_valid},
+    [RECORD_XENTRY] = {OF_STREAM(RECORD_XENTRY), .name_order = true, .wakes = true,
+                       .is_valid = xentry_is_valid},
     [RECORD_RANK] = {.type = "zset",
                      .place = RECORD_RANK,
                      .holds = RECORD_SCORE,

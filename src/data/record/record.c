@@ -87,6 +87,9 @@ static bool take_part(struct record *rec)
     if ((share && (rec->share == 0 || record_kinds[rec->kind].merge == KIND_NEWEST_WINS)) ||
         (rec->kind == RECORD_ITEM && size < POSITION_BYTES))
         return false;
+    const struct kind *kind = &record_kinds[rec->kind];
+    if (kind->is_valid != NULL && !kind->is_valid(rec->part, rec->tombstone ? NULL : &rec->value))
+        return false;
     if (rec->kind == RECORD_EXPIRY && !rec->tombstone)
         return size == 0 && expiry_is_valid(rec);
     if (rec->kind == RECORD_SCORE && !share && !rec->tombstone)

@@ -116,6 +116,31 @@ uint64_t parts_rank(struct parts *parts, uint64_t position)
            parts->first;
 }
 
+uint64_t parts_before_name(struct parts *parts, struct bytes name)
+{
+    struct tree t = tree_of(parts);
+    struct target target = target_of((uint8_t)parts->kind, name);
+    parts_count(parts);
+    return parts->root == NULL ? 0 : tree_rank(&t, &target) - parts->first;
+}
+
+void parts_whole_string(struct store *s, const struct record *key, struct buffer *string)
+{
+    struct parts all, parts;
+    struct part part;
+    buffer_append(string, key->value);
+    if (record_kinds[key->holds].apply == NULL)
+        return;
+    string->failed |= !parts_of(s, key, key->holds, &all);
+    for (uint8_t kind = 0; kind <= key->holds; kind++) {
+        if (record_kinds[kind].apply == NULL)
+            continue;
+        parts = parts_beside(&all, kind);
+        for (struct parts_walk w = parts_walk(&parts, 0); parts_next(&w, &part);)
+            record_kinds[kind].apply(string, part.name, part.value);
+    }
+}
+
 /* Finds the part with this rank anew. */
 static void parts_go_to(struct parts_walk *w, uint64_t rank)
 {

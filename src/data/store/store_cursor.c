@@ -129,10 +129,11 @@ static bool next_of_cell(struct store_cursor *c, const struct cell *cell, uint64
     return true;
 }
 
-/* Many items have the same order. They are ordered by the beginning of their name. made: POSITION_BYTES */
+/* Many items, or parts of a stream, have the same order. They are ordered by the beginning of their name. made: POSITION_BYTES */
 static struct bytes name_in_order(const struct store_cursor *c, struct bytes cell, uint8_t *made)
 {
-    if (cell.data[0] >> CELL_KIND_SHIFT != RECORD_ITEM)
+    const struct kind *kind = &record_kinds[cell.data[0] >> CELL_KIND_SHIFT];
+    if (!kind->name_order || kind->is_sorted)
         return bytes_of(NULL, 0);
     struct bytes name = cell_full_name(cell, c->store->forest.origins, made);
     name.size = name.size < sizeof c->name ? name.size : sizeof c->name;
@@ -167,7 +168,12 @@ static bool find_part_again(struct store_cursor *c, struct entry *e)
     struct tree t = {.forest = &c->store->forest, .root = entry_root(e, &hidden)};
     int place = -1;
     uint32_t passed = 0;
-    bool more = tree_from(&t, c->order, &at);
+    tree_find(&t,
+              &(struct target){.order = c->order,
+                               .name = bytes_of(c->name, c->name_bytes),
+                               .only_order = c->name_bytes == 0},
+              &at);
+    bool more = tree_settle(&at);
     for (; more; more = tree_next(&at)) {
         place = compare_place(c, tree_cell(&at), cell_order(tree_cell(&at)));
         if (place > 0 || (place == 0 && passed++ == c->cells))

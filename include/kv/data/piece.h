@@ -1,0 +1,20 @@
+/* Pieces: the parts of a long string that commands have changed in place, such as a bitmap.
+ *
+ * The key's own record keeps the string as it was last set, if it was. A piece replaces PIECE_BYTES of it, or makes it
+ * longer. Bytes that neither has are 0. The newest write of each piece wins.
+ *
+ *     name   8 bytes, big-endian: the offset of its first byte, a multiple of PIECE_BYTES
+ *     value  1 … PIECE_BYTES bytes */
+#ifndef KV_DATA_PIECE_H
+#define KV_DATA_PIECE_H
+
+#include "kv/base/buffer.h"
+
+#define PIECE_BYTES      256u
+#define PIECE_NAME_BYTES 8u
+
+/* For the table of kinds. */
+bool piece_is_valid(struct bytes name, const struct bytes *value);
+void piece_apply(struct buffer *string, struct bytes name, struct bytes value);
+
+#endif

@@ -1,0 +1,86 @@
+/* The parts of a Redis stream. "Stream" and "entry" have other meanings in this program, so these names begin with x,
+ * like the commands. A stream exists as long as it has any part. The newest write of each part wins.
+ *
+ *     kind              name                       value
+ *     RECORD_XSTATE     none                       last id, greatest deleted id, removed entries (8)
+ *     RECORD_XGROUP     the group's                last delivered id, entries read (8)
+ *     RECORD_XCONSUMER  group key (8), its name    when it was last seen (8)
+ *     RECORD_XPENDING   group key (8), id          when it was delivered (8), how often (8), the consumer's name
+ *     RECORD_XENTRY     id                         field, value, field, value …: each a size and the bytes
+ *
+ * An id has 16 bytes: the milliseconds and the sequence number, both big-endian, so that ids are in the order of their
+ * bytes. Other numbers are little-endian, and times are Unix ms. A size has 7 bits in each byte, the low ones first;
+ * 128 says that another byte follows. */
+#ifndef KV_DATA_XSTREAM_H
+#define KV_DATA_XSTREAM_H
+
+#include "kv/base/buffer.h"
+
+#define XID_BYTES        16u
+#define XID_TEXT_BYTES   42u /* two numbers, a dash and a NUL */
+#define XGROUP_KEY_BYTES 8u
+
+struct xid {
+    uint64_t ms, sequence;
+};
+
+/* Adding an entry does not write this, so that nodes can add at the same time. The stream's last id is the greater one of
+ * `last` and that of its last entry. The number of entries that were ever added is `removed` and the length. */
+struct xstate {
+    struct xid last, deleted;
+    uint64_t removed;
+};
+#define XSTATE_BYTES 40u
+
+struct xgroup {
+    struct xid delivered;
+    int64_t read; /* -1 = unknown */
+};
+#define XGROUP_BYTES 24u
+
+#define XCONSUMER_BYTES 8u
+
+struct xpending {
+    uint64_t delivered_ms, deliveries;
+    struct bytes consumer; /* borrowed */
+};
+#define XPENDING_HEAD_BYTES 16u
+
+/* Returns < 0, 0 or > 0. */
+static inline int xid_compare(struct xid a, struct xid b)
+{
+    if (a.ms != b.ms)
+        return a.ms < b.ms ? -1 : 1;
+    return (a.sequence > b.sequence) - (a.sequence < b.sequence);
+}
+
+/* The functions that write return what they have written. Those that read take valid bytes. */
+struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES]);
+struct xid xid_read(const uint8_t *at);
+/* Writes "ms-sequence". */
+struct bytes xid_text(struct xid id, char text[XID_TEXT_BYTES]);
+
+struct bytes xstate_write(const struct xstate *state, uint8_t at[XSTATE_BYTES]);
+struct xstate xstate_read(struct bytes value);
+
+struct bytes xgroup_write(const struct xgroup *group, uint8_t at[XGROUP_BYTES]);
+struct xgroup xgroup_read(struct bytes value);
+/* Writes the hash of a group's name, with which the names of its consumers and pending entries begin. */
+struct bytes xgroup_key(struct bytes name, uint8_t at[XGROUP_KEY_BYTES]);
+
+void xpending_append(struct buffer *value, const struct xpending *pending);
+struct xpending xpending_read(struct bytes value);
+
+/* Appends a field or a value to the value of an entry. */
+void xentry_append(struct buffer *value, struct bytes text);
+/* Takes the next field or value, borrowed. False at the end, or if the rest is malformed. */
+bool xentry_next(struct bytes *value, struct bytes *text);
+
+/* For the table of kinds. */
+bool xstate_is_valid(struct bytes name, const struct bytes *value);
+bool xgroup_is_valid(struct bytes name, const struct bytes *value);
+bool xconsumer_is_valid(struct bytes name, const struct bytes *value);
+bool xpending_is_valid(struct bytes name, const struct bytes *value);
+bool xentry_is_valid(struct bytes name, const struct bytes *value);
+
+#endif

@@ -1,0 +1,140 @@
+/* Writes, reads and checks the parts of a Redis stream. */
+#include "kv/data/xstream.h"
+
+#include "kv/base/hash.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define SIZE_BYTES_MAX 5u
+#define SIZE_GOES_ON   128u
+
+struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES])
+{
+    put_u64(at, __builtin_bswap64(id.ms));
+    put_u64(at + 8, __builtin_bswap64(id.sequence));
+    return bytes_of(at, XID_BYTES);
+}
+
+struct xid xid_read(const uint8_t *at)
+{
+    return (struct xid){__builtin_bswap64(get_u64(at)), __builtin_bswap64(get_u64(at + 8))};
+}
+
+struct bytes xid_text(struct xid id, char text[XID_TEXT_BYTES])
+{
+    int size = snprintf(text, XID_TEXT_BYTES, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence);
+    return bytes_of(text, (size_t)size);
+}
+
+struct bytes xstate_write(const struct xstate *state, uint8_t at[XSTATE_BYTES])
+{
+    xid_write(state->last, at);
+    xid_write(state->deleted, at + XID_BYTES);
+    put_u64(at + XSTATE_BYTES - 8, state->removed);
+    return bytes_of(at, XSTATE_BYTES);
+}
+
+struct xstate xstate_read(struct bytes value)
+{
+    return (struct xstate){.last = xid_read(value.data),
+                           .deleted = xid_read(value.data + XID_BYTES),
+                           .removed = get_u64(value.data + XSTATE_BYTES - 8)};
+}
+
+struct bytes xgroup_write(const struct xgroup *group, uint8_t at[XGROUP_BYTES])
+{
+    xid_write(group->delivered, at);
+    put_u64(at + XID_BYTES, (uint64_t)group->read);
+    return bytes_of(at, XGROUP_BYTES);
+}
+
+struct xgroup xgroup_read(struct bytes value)
+{
+    return (struct xgroup){xid_read(value.data), (int64_t)get_u64(value.data + XID_BYTES)};
+}
+
+struct bytes xgroup_key(struct bytes name, uint8_t at[XGROUP_KEY_BYTES])
+{
+    put_u64(at, hash_key(name));
+    return bytes_of(at, XGROUP_KEY_BYTES);
+}
+
+void xpending_append(struct buffer *value, const struct xpending *pending)
+{
+    uint8_t head[XPENDING_HEAD_BYTES];
+    put_u64(head, pending->delivered_ms);
+    put_u64(head + 8, pending->deliveries);
+    buffer_append(value, bytes_of(head, sizeof head));
+    buffer_append(value, pending->consumer);
+}
+
+struct xpending xpending_read(struct bytes value)
+{
+    return (struct xpending){get_u64(value.data), get_u64(value.data + 8),
+                             bytes_after(value, XPENDING_HEAD_BYTES)};
+}
+
+void xentry_append(struct buffer *value, struct bytes text)
+{
+    uint8_t *at = buffer_reserve(value, SIZE_BYTES_MAX + text.size);
+    size_t used = 0, size = text.size;
+    if (at == NULL)
+        return;
+    for (; size >= SIZE_GOES_ON; size /= SIZE_GOES_ON)
+        at[used++] = (uint8_t)(size % SIZE_GOES_ON + SIZE_GOES_ON);
+    at[used++] = (uint8_t)size;
+    if (text.size > 0)
+        memcpy(at + used, text.data, text.size);
+    buffer_added(value, used + text.size);
+}
+
+bool xentry_next(struct bytes *value, struct bytes *text)
+{
+    uint64_t size = 0;
+    for (size_t i = 0; i < SIZE_BYTES_MAX && i < value->size; i++) {
+        size |= (uint64_t)(value->data[i] % SIZE_GOES_ON) << (7 * i);
+        if (value->data[i] >= SIZE_GOES_ON)
+            continue;
+        if (size > value->size - i - 1)
+            return false;
+        *text = bytes_of(value->data + i + 1, (size_t)size);
+        *value = bytes_after(*value, i + 1 + (size_t)size);
+        return true;
+    }
+    return false;
+}
+
+/* --- checks ---------------------------------------------------------------------------------- */
+
+bool xstate_is_valid(struct bytes name, const struct bytes *value)
+{
+    return name.size == 0 && (value == NULL || value->size == XSTATE_BYTES);
+}
+
+bool xgroup_is_valid(struct bytes name, const struct bytes *value)
+{
+    (void)name;
+    return value == NULL || value->size == XGROUP_BYTES;
+}
+
+bool xconsumer_is_valid(struct bytes name, const struct bytes *value)
+{
+    return name.size >= XGROUP_KEY_BYTES && (value == NULL || value->size == XCONSUMER_BYTES);
+}
+
+bool xpending_is_valid(struct bytes name, const struct bytes *value)
+{
+    return name.size == XGROUP_KEY_BYTES + XID_BYTES &&
+           (value == NULL || value->size >= XPENDING_HEAD_BYTES);
+}
+
+bool xentry_is_valid(struct bytes name, const struct bytes *value)
+{
+    struct bytes rest = value == NULL ? bytes_of(NULL, 0) : *value, text;
+    size_t count = 0;
+    while (xentry_next(&rest, &text))
+        count++;
+    return name.size == XID_BYTES &&
+           (value == NULL || (rest.size == 0 && count > 0 && count % 2 == 0));
+}
