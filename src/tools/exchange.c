@@ -1,25 +1,19 @@
 /* What --export and --import have in common. */
 #include "exchange_internal.h"
 
+#include "kv/base/base64.h"
+
 #include <errno.h>
 #include <string.h>
 #include <time.h>
 
 const struct exchange_form exchange_forms[RECORD_KIND_MAX + 1] = {
     [RECORD_KEY] = {{"value", "value_base64"}, "\"text\""},
-    [RECORD_COUNT] = {{"", ""}, ""}, /* belongs to the value */
-    [RECORD_EXPIRY] = {{"", ""}, ""}, /* is "expires_ms" */
-    [RECORD_PIECE] = {{"", ""}, ""},
-    [RECORD_REGISTERS] = {{"", ""}, ""},
-    [RECORD_XSTATE] = {{"", ""}, ""},
-    [RECORD_XGROUP] = {{"", ""}, ""},
-    [RECORD_XCONSUMER] = {{"", ""}, ""},
-    [RECORD_XPENDING] = {{"", ""}, ""},
-    [RECORD_XENTRY] = {{"", ""}, ""},
     [RECORD_FIELD] = {{"hash", "hash_base64"}, "{\"field\":\"value\"}"},
     [RECORD_MEMBER] = {{"set", "set_base64"}, "[\"member\",\"member\"]"},
     [RECORD_ITEM] = {{"list", "list_base64"}, "[\"first\",\"second\"]"},
     [RECORD_SCORE] = {{"zset", "zset_base64"}, "{\"member\":1.5,\"last\":\"inf\"}"},
+    [RECORD_XENTRY] = {{"stream"}, "[{\"id\":\"1-0\",\"fields\":[\"field\",\"value\"]}]"},
 };
 
 static uint64_t wall_ms(void)
@@ -37,6 +31,7 @@ void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages)
     buffer_init(&x->buffer, &x->allocator);
     buffer_init(&x->text, &x->allocator);
     buffer_init(&x->key, &x->allocator);
+    buffer_init(&x->string, &x->allocator);
     shown_init(&x->shown, &x->allocator);
 }
 
@@ -50,7 +45,9 @@ int exchange_end(struct exchange *x, int result)
     buffer_close(&x->text);
     buffer_close(&x->key);
     shown_close(&x->shown);
+    buffer_close(&x->string);
     json_decref(x->line);
+    json_decref(x->groups);
     return result == 0 ? 0 : 1;
 }
 
@@ -58,4 +55,16 @@ int exchange_out_of_memory(const struct exchange *x)
 {
     fprintf(x->messages, "simple-kv: out of memory\n");
     return -ENOMEM;
+}
+
+json_t *exchange_text(struct exchange *x, struct bytes bytes, bool encoded)
+{
+    if (encoded) {
+        buffer_truncate(&x->text, 0);
+        base64_encode(bytes, &x->text);
+        if (buffer_failed(&x->text))
+            return NULL;
+        bytes = buffer_bytes(&x->text);
+    }
+    return json_stringn(bytes.size == 0 ? "" : (const char *)bytes.data, bytes.size);
 }

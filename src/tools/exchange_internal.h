@@ -13,7 +13,8 @@
 
 /* How a line shows what a key of this kind (enum record_kind) holds. */
 struct exchange_form {
-    const char *names[2]; /* of the field with texts, and of the one with base64 */
+    const char
+        *names[2]; /* of the field with texts, and of the one with base64; NULL = there is none */
     const char *example;
 };
 extern const struct exchange_form exchange_forms[RECORD_KIND_MAX + 1];
@@ -34,6 +35,8 @@ struct exchange {
     json_t *line; /* of the key, not written yet; NULL = there is none */
     size_t parts, part_bytes; /* in this line */
     bool encoded; /* the last part is in base64 */
+    struct buffer string; /* of the key, as far as it was read */
+    json_t *groups; /* of the key, if it is a stream: their names, by their keys in hexadecimal */
 
     /* For import: */
     uint32_t databases; /* that the node has */
@@ -53,5 +56,14 @@ int exchange_end(struct exchange *x, int result);
 
 /* Writes a message, and returns -ENOMEM. */
 int exchange_out_of_memory(const struct exchange *x);
+
+/* Returns a text, or NULL if the bytes are not UTF-8. encoded: in base64. Also returns NULL if out of memory. */
+json_t *exchange_text(struct exchange *x, struct bytes bytes, bool encoded);
+
+/* xstream_json.c */
+/* Makes an object of a part of a stream. Returns 1; 0 if the part belongs to a group that is gone; or -ENOMEM. */
+int xstream_to_json(struct exchange *x, const struct record *rec, json_t **object);
+/* Sets the kind, name and value of rec, which point into x->text. Returns 0, -EINVAL or -ENOMEM. */
+int xstream_from_json(struct exchange *x, json_t *object, struct record *rec);
 
 #endif

@@ -1,7 +1,6 @@
 /* --export: converts a backup to JSON lines, one record at a time. */
 #include "exchange_internal.h"
 
-#include "kv/base/base64.h"
 #include "kv/data/score.h"
 
 #include <errno.h>
@@ -51,22 +50,9 @@ static int unreadable(struct exchange *x, int error)
 
 /* --- the values in a line ------------------------------------------------------------------ */
 
-/* Returns a text, or NULL if the bytes are not UTF-8. encoded: in base64. Also returns NULL if out of memory. */
-static json_t *text_of(struct exchange *x, struct bytes bytes, bool encoded)
-{
-    if (encoded) {
-        buffer_truncate(&x->text, 0);
-        base64_encode(bytes, &x->text);
-        if (buffer_failed(&x->text))
-            return NULL;
-        bytes = buffer_bytes(&x->text);
-    }
-    return json_stringn(bytes.size == 0 ? "" : (const char *)bytes.data, bytes.size);
-}
-
 static bool is_text(struct exchange *x, struct bytes bytes)
 {
-    json_t *text = text_of(x, bytes, false);
+    json_t *text = exchange_text(x, bytes, false);
     json_decref(text);
     return text != NULL;
 }
@@ -119,7 +105,7 @@ static bool needs_base64(struct exchange *x, const struct record *rec, struct by
 static bool add_text(struct exchange *x, const char *const names[2], struct bytes bytes)
 {
     bool encoded = !is_text(x, bytes);
-    return json_object_set_new(x->line, names[encoded], text_of(x, bytes, encoded)) == 0;
+    return json_object_set_new(x->line, names[encoded], exchange_text(x, bytes, encoded)) == 0;
 }
 
 /* Adds a part to the list or object that has those of its kind. False when out of memory. */
@@ -131,11 +117,11 @@ static bool add_part(struct exchange *x, const struct record *rec, struct bytes 
     if (all == NULL &&
         json_object_set_new(x->line, kind, all = is_list ? json_array() : json_object()) != 0)
         return false;
-    json_t *text = text_of(x, is_item ? value : rec->part, encoded);
+    json_t *text = exchange_text(x, is_item ? value : rec->part, encoded);
     if (is_list)
         return json_array_append_new(all, text) == 0;
     json_t *content =
-        rec->kind == RECORD_SCORE ? score_of(score_read(value)) : text_of(x, value, encoded);
+        rec->kind == RECORD_SCORE ? score_of(score_read(value)) : exchange_text(x, value, encoded);
     bool added = text != NULL && json_object_set_new(all, json_string_value(text), content) == 0;
     json_decref(text);
     return added;
@@ -158,7 +144,9 @@ static int end_line(struct exchange *x)
     int result = 0;
     if (line == NULL)
         return 0;
-    if ((x->expires_ms != 0 &&
+    if ((x->kind == RECORD_KEY &&
+         !add_text(x, exchange_forms[RECORD_KEY].names, buffer_bytes(&x->string))) ||
+        (x->expires_ms != 0 &&
          json_object_set_new(line, "expires_ms", json_integer((json_int_t)x->expires_ms)) != 0) ||
         (x->database != 0 && json_object_set_new(line, "database", json_integer(x->database)) != 0))
         result = exchange_out_of_memory(x);
@@ -175,19 +163,49 @@ static int end_line(struct exchange *x)
 static int prepare_line(struct exchange *x, const struct record *rec, bool encoded)
 {
     static const char *const names[] = {"key", "key_base64"};
+    uint8_t kind = record_kinds[rec->kind].is_element ? record_kinds[rec->kind].holds : RECORD_KEY;
     int result = 0;
-    if (x->line != NULL && x->kind != rec->kind)
+    if (x->line != NULL && x->kind != kind)
         drop_line(x);
     /* The items of a list are in their order, so texts and base64 take turns. */
     if (x->parts >= LINE_PARTS || x->part_bytes >= LINE_BYTES ||
         (rec->kind == RECORD_ITEM && encoded != x->encoded))
         result = end_line(x);
-    x->kind = rec->kind;
+    x->kind = kind;
     x->encoded = encoded;
     if (result != 0 || x->line != NULL)
         return result;
     x->line = json_object();
     return x->line != NULL && add_text(x, names, rec->key) ? 0 : exchange_out_of_memory(x);
+}
+
+/* The line gets the string at its end: further records can change it. value: from shown_next(). */
+static int export_string(struct exchange *x, const struct record *rec, struct bytes value)
+{
+    if (record_kinds[rec->kind].apply != NULL) {
+        record_kinds[rec->kind].apply(&x->string, rec->part, value);
+    } else {
+        buffer_truncate(&x->string, 0);
+        buffer_append(&x->string, value);
+    }
+    return buffer_failed(&x->string) ? exchange_out_of_memory(x) : prepare_line(x, rec, false);
+}
+
+static int export_xstream(struct exchange *x, const struct record *rec)
+{
+    const char *field = exchange_forms[RECORD_XENTRY].names[0];
+    json_t *object = NULL;
+    int made = xstream_to_json(x, rec, &object);
+    int result = made < 0 ? exchange_out_of_memory(x) : made == 0 ? 0 : prepare_line(x, rec, false);
+    if (made > 0 && result == 0) {
+        if (x->parts++ == 0)
+            json_object_set_new(x->line, field, json_array());
+        x->part_bytes += rec->value.size;
+        if (json_array_append(json_object_get(x->line, field), object) != 0)
+            result = exchange_out_of_memory(x);
+    }
+    json_decref(object);
+    return result;
 }
 
 /* Adds a record to the line of its key. */
@@ -197,17 +215,25 @@ static int export_live(struct exchange *x, const struct record *rec)
     int result = shown_next(&x->shown, rec, &value);
     if (result <= 0)
         return result == 0 ? 0 : exchange_out_of_memory(x);
-    bool is_value = !record_kinds[rec->kind].is_element;
-    bool encoded = !is_value && needs_base64(x, rec, value);
+    if (!record_kinds[rec->kind].is_element)
+        return export_string(x, rec, value);
+    if (record_kinds[rec->kind].holds == RECORD_XENTRY)
+        return export_xstream(x, rec);
+    bool encoded = needs_base64(x, rec, value);
     result = prepare_line(x, rec, encoded);
     if (result != 0)
         return result;
-    x->parts += !is_value;
+    x->parts++;
     x->part_bytes += rec->part.size + value.size;
-    return (is_value ? add_text(x, exchange_forms[RECORD_KEY].names, value)
-                     : add_part(x, rec, value, encoded))
-               ? 0
-               : exchange_out_of_memory(x);
+    return add_part(x, rec, value, encoded) ? 0 : exchange_out_of_memory(x);
+}
+
+static int begin_key(struct exchange *x)
+{
+    int result = end_line(x);
+    buffer_truncate(&x->string, 0);
+    json_object_clear(x->groups);
+    return result;
 }
 
 static int export_record(struct exchange *x, const struct record *rec)
@@ -215,7 +241,7 @@ static int export_record(struct exchange *x, const struct record *rec)
     int step = shown_follow(&x->shown, rec);
     if (step < 0)
         return exchange_out_of_memory(x);
-    int error = step == SHOWN_NEW_KEY ? end_line(x) : 0;
+    int error = step == SHOWN_NEW_KEY ? begin_key(x) : 0;
     if (error != 0 || !shown_is_visible(&x->shown, rec, x->now_ms))
         return error;
     x->database = rec->database;

@@ -235,6 +235,22 @@ static int import_parts(struct exchange *x, struct record *rec, const char *fiel
     return result;
 }
 
+static int import_xstream(struct exchange *x, struct record *rec, const char *field, json_t *parts)
+{
+    int result = json_is_array(parts) ? 0 : wrong_part(x, field, NULL);
+    for (size_t i = 0; i < json_array_size(parts) && result == 0; i++) {
+        int error = xstream_from_json(x, json_array_get(parts, i), rec);
+        if (error == -EINVAL)
+            result = wrong(x,
+                           "expected \"%s\" to look like %s, or as in docs/file-format.md; see its "
+                           "element %zu",
+                           field, exchange_forms[RECORD_XENTRY].example, i + 1);
+        else
+            result = error != 0 ? exchange_out_of_memory(x) : add_record(x, rec);
+    }
+    return result;
+}
+
 /* goes_on: the line before had other parts of the same key. */
 static int import_key(struct exchange *x, json_t *object, const struct record *key, bool goes_on)
 {
@@ -245,9 +261,10 @@ static int import_key(struct exchange *x, json_t *object, const struct record *k
     int result = goes_on ? 0 : add_record(x, &beginning);
     for (int i = 0; i < 2 && result == 0; i++) {
         const char *field = exchange_forms[x->kind].names[i];
-        json_t *parts = json_object_get(object, field);
+        json_t *parts = field == NULL ? NULL : json_object_get(object, field);
         if (parts != NULL)
-            result = import_parts(x, &part, field, parts);
+            result = x->kind == RECORD_XENTRY ? import_xstream(x, &part, field, parts)
+                                              : import_parts(x, &part, field, parts);
     }
     return result;
 }
@@ -285,8 +302,10 @@ static uint8_t kind_of_field(const char *field)
 {
     for (unsigned kind = 0; kind <= RECORD_KIND_MAX; kind++) {
         const char *const *names = exchange_forms[kind].names;
-        if (strcmp(field, names[0]) == 0 || strcmp(field, names[1]) == 0)
-            return (uint8_t)kind;
+        for (int i = 0; i < 2; i++) {
+            if (names[i] != NULL && strcmp(field, names[i]) == 0)
+                return (uint8_t)kind;
+        }
     }
     return RECORD_COUNT;
 }
@@ -303,9 +322,9 @@ static bool describes_key(const char *field)
 /* Sets x->kind to what the line holds. */
 static int find_kind(struct exchange *x, json_t *object)
 {
-    static const char expected[] =
-        "a \"key\", one of \"value\", \"hash\", \"set\", \"list\" and \"zset\", and perhaps "
-        "\"expires_ms\" and \"database\"";
+    static const char expected[] = "a \"key\", one of \"value\", \"hash\", \"set\", \"list\", "
+                                   "\"zset\" and \"stream\", and perhaps "
+                                   "\"expires_ms\" and \"database\"";
     const char *field;
     json_t *value;
     x->kind = RECORD_COUNT;

@@ -135,6 +135,46 @@ TEST(exchange_returns_the_empty_key)
     }
 }
 
+TEST(exchange_returns_streams)
+{
+    static const char lines[] =
+        "{\"key\":\"s\",\"stream\":[{\"last_id\":\"9-18446744073709551615\",\"max_deleted_id\":\"3-"
+        "0\",\"removed\":2},"
+        "{\"group\":\"g\",\"last_id\":\"5-0\",\"entries_read\":-1},"
+        "{\"group\":\"Zw==\",\"consumer\":\"/w==\",\"seen_ms\":7,\"base64\":true},"
+        "{\"group\":\"g\",\"consumer\":\"\",\"pending\":\"5-0\",\"delivered_ms\":7,\"deliveries\":"
+        "1},"
+        "{\"id\":\"5-0\",\"fields\":[\"f\",\"\\u0000\",\"f\",\"\"]},"
+        "{\"id\":\"5-1\",\"fields\":[\"Zg==\",\"/"
+        "w==\"],\"base64\":true}],\"expires_ms\":9999999999999}\n";
+    char *back = NULL;
+    assert_bytes_are(there_and_back(bytes_text(lines), &back), lines);
+    free(back);
+}
+
+TEST(exchange_refuses_streams_of_another_form)
+{
+    static const char *const STREAMS[] = {
+        "{}",
+        "[7]",
+        "[{\"id\":\"1-0\"}]",
+        "[{\"id\":\"1-0\",\"fields\":[\"f\"]}]",
+        "[{\"id\":\"1-0\",\"fields\":[\"f\",1]}]",
+        "[{\"id\":\"0-0\",\"fields\":[\"f\",\"v\"]}]",
+        "[{\"id\":\"1\",\"fields\":[\"f\",\"v\"]}]",
+        "[{\"id\":\"1-0\",\"fields\":[\"f\",\"v\"],\"base64\":true}]",
+        "[{\"id\":\"1-0\",\"fields\":[\"f\",\"v\"],\"more\":1}]",
+        "[{\"group\":\"g\",\"last_id\":\"1-0\",\"entries_read\":-2}]",
+        "[{\"consumer\":\"c\",\"seen_ms\":1}]"};
+    for (size_t i = 0; i < sizeof STREAMS / sizeof STREAMS[0]; i++) {
+        char line[200], *backup = NULL;
+        size_t backup_bytes;
+        snprintf(line, sizeof line, "{\"key\":\"s\",\"stream\":%s}\n", STREAMS[i]);
+        assert_int_equal(run(import_all, line, strlen(line), &backup, &backup_bytes), 1);
+        free(backup);
+    }
+}
+
 TEST(exchange_returns_hashes)
 {
     static const char lines[] =

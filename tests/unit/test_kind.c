@@ -8,6 +8,19 @@
 
 #include <errno.h>
 
+/* Tries names and values of zeros, until they have the sizes that the kind needs. */
+static void find_valid_part(struct record *rec)
+{
+    static const uint8_t ZEROS[128];
+    for (size_t sizes = 0; sizes < 32 * sizeof ZEROS; sizes++) {
+        rec->part = bytes_of(ZEROS, sizes % 32);
+        rec->value = bytes_of(ZEROS, sizes / 32);
+        if (record_kinds[rec->kind].is_valid(rec->part, &rec->value))
+            return;
+    }
+    fail_msg("kind %u needs an example", rec->kind);
+}
+
 /* Returns a valid record of the key "k". Zeros are an expiry, and a share. */
 static struct record record_of_kind(uint8_t kind, uint8_t room[POSITION_BYTES])
 {
@@ -19,6 +32,8 @@ static struct record record_of_kind(uint8_t kind, uint8_t room[POSITION_BYTES])
     rec.value = bytes_of(ZEROS, kind == RECORD_EXPIRY  ? EXPIRY_VALUE_BYTES
                                 : kind == RECORD_COUNT ? RECORD_SHARE_BYTES
                                                        : 0);
+    if (kind < KINDS && record_kinds[kind].is_valid != NULL)
+        find_valid_part(&rec);
     if (kind == RECORD_SCORE)
         rec.value = score_write(1, room);
     return rec;

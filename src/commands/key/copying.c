@@ -22,36 +22,69 @@ void copying_add(struct buffer *copy, const struct record *rec)
     buffer_added(copy, record_bytes(&added));
 }
 
-static void add_part(struct buffer *copy, const struct record *key, const struct part *part)
+/* The next part of a key to be copied. A stream has parts of several kinds. */
+struct progress {
+    uint8_t kind; /* RECORD_KEY = the key's own record comes first */
+    uint64_t rank;
+};
+
+/* Appends what begins a key with parts, and ends what was there. Only a string can have a value. */
+static void add_beginning(struct buffer *copy, const struct record *from, const struct record *to)
 {
-    copying_add(copy, &(struct record){.key = key->key,
-                                       .value = part->value,
-                                       .part = part->name,
-                                       .database = key->database,
-                                       .kind = key->holds});
+    struct bytes value = record_is_collection(from) ? bytes_of(NULL, 0) : from->value;
+    copying_add(copy, &(struct record){.key = to->key,
+                                       .value = value,
+                                       .expires_ms = from->expires_ms,
+                                       .database = to->database,
+                                       .tombstone = value.size == 0});
 }
 
-/* Appends what begins a key with parts: it has no value, and ends what was there. */
-static void add_beginning(struct buffer *copy, const struct record *key)
+static bool is_content(uint8_t kind, const struct record *key)
 {
-    copying_add(copy, &(struct record){.key = key->key,
-                                       .expires_ms = key->expires_ms,
-                                       .database = key->database,
-                                       .tombstone = true});
+    const struct kind *k = &record_kinds[kind];
+    return record_is_collection(key) ? k->holds == key->holds && k->format != 0 : k->apply != NULL;
+}
+
+/* A copy that is being made. */
+struct copier {
+    struct store *store;
+    struct record to; /* only its key and database */
+    struct progress next;
+    size_t most_bytes; /* of one step */
+};
+
+/* Appends the next records of a key with parts. Returns whether there are more. */
+static bool add_parts(struct buffer *copy, struct copier *c, const struct record *from)
+{
+    struct parts all;
+    struct part part;
+    if (c->next.kind == RECORD_KEY)
+        add_beginning(copy, from, &c->to);
+    copy->failed |= !parts_of(c->store, from, from->holds, &all);
+    for (; c->next.kind <= from->holds; c->next = (struct progress){.kind = c->next.kind + 1}) {
+        if (!is_content(c->next.kind, from))
+            continue;
+        struct parts parts = parts_beside(&all, c->next.kind);
+        for (struct parts_walk w = parts_walk(&parts, c->next.rank); parts_next(&w, &part);
+             c->next.rank++) {
+            if (buffer_size(copy) >= c->most_bytes)
+                return true;
+            copying_add(copy, &(struct record){.key = c->to.key,
+                                               .value = part.value,
+                                               .part = part.name,
+                                               .database = c->to.database,
+                                               .kind = c->next.kind});
+        }
+    }
+    return false;
 }
 
 void copying_add_key(struct buffer *copy, struct store *s, const struct record *rec)
 {
-    struct parts parts;
-    struct part part;
-    if (!record_is_collection(rec)) {
+    if (record_has_content_parts(rec))
+        add_parts(copy, &(struct copier){.store = s, .to = *rec, .most_bytes = SIZE_MAX}, rec);
+    else
         copying_add(copy, rec);
-        return;
-    }
-    add_beginning(copy, rec);
-    copy->failed |= !parts_of(s, rec, rec->holds, &parts);
-    for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);)
-        add_part(copy, rec, &part);
 }
 
 bool copying_next(struct bytes *copy, struct record *rec)
@@ -69,28 +102,7 @@ bool copying_next(struct bytes *copy, struct record *rec)
 /* A write can move the parts that are being read, so they pass through a buffer of about this size. */
 #define BATCH_BYTES (64u << 10)
 
-/* Fills `batch` with the parts of words[1] from *rank on, as parts of the new key. Returns whether there are more. */
-static bool collect(const struct command_call *call, const struct destination *to, uint64_t *rank,
-                    struct buffer *batch)
-{
-    struct record old;
-    struct parts parts;
-    struct part part;
-    CHECK(command_look(call, call->words[1], &old));
-    struct record key = old;
-    key.key = to->key;
-    key.database = to->database;
-    buffer_truncate(batch, 0);
-    if (*rank == 0)
-        add_beginning(batch, &key);
-    batch->failed |= !parts_of(call->replica->store, &old, old.holds, &parts);
-    struct parts_walk walk = parts_walk(&parts, *rank);
-    for (; buffer_size(batch) < BATCH_BYTES && parts_next(&walk, &part); ++*rank)
-        add_part(batch, &key, &part);
-    return *rank < parts_count(&parts);
-}
-
-/* Copies a collection, or replies with an error. */
+/* Copies a key with parts, or replies with an error. */
 static bool copy_parts(struct command_call *call, const struct destination *to)
 {
     /* Elements that other nodes have added later than any that is copied stay in the old key. */
@@ -98,13 +110,17 @@ static bool copy_parts(struct command_call *call, const struct destination *to)
                           .since = call->replica->clock.stamps.last + 1,
                           .database = call->database,
                           .tombstone = true};
+    struct copier copier = {.store = call->replica->store,
+                            .to = {.key = to->key, .database = to->database},
+                            .most_bytes = BATCH_BYTES};
     struct record rec;
     struct buffer batch;
-    uint64_t rank = 0;
     int error = 0;
     buffer_init(&batch, call->replica->allocator);
     for (bool more = true; more && error == 0;) {
-        more = collect(call, to, &rank, &batch);
+        CHECK(command_look(call, call->words[1], &rec));
+        buffer_truncate(&batch, 0);
+        more = add_parts(&batch, &copier, &rec);
         error = buffer_failed(&batch) ? -ENOMEM : 0;
         for (struct bytes rest = buffer_bytes(&batch); error == 0 && copying_next(&rest, &rec);)
             error = replica_write_copy(call->replica, call->now, &rec);
@@ -132,7 +148,7 @@ static bool copy_value(struct command_call *call, const struct record *rec,
 void command_copy_key(struct command_call *call, const struct record *rec,
                       const struct destination *to)
 {
-    if (!(record_is_collection(rec) ? copy_parts(call, to) : copy_value(call, rec, to)))
+    if (!(record_has_content_parts(rec) ? copy_parts(call, to) : copy_value(call, rec, to)))
         return;
     if (to->says_ok)
         reply_ok(call->reply);

@@ -248,7 +248,7 @@ static bool is_taken(struct command_call *call, size_t index, uint8_t database)
 /* Only COPY needs room. RENAME and MOVE free as much memory as they take. */
 static bool admits_copy(struct command_call *call, const struct record *rec, struct bytes key)
 {
-    if (!record_is_collection(rec))
+    if (!record_has_content_parts(rec))
         return command_admits(call, key, rec->value.size, rec->expires_ms);
     return command_admits_memory(call, key, store_key_bytes(call->replica->store, rec),
                                  rec->expires_ms);

@@ -124,7 +124,7 @@ static void write_record(struct backup *b, struct moment now, const struct recor
     int error = shown_next(&b->shown, read, &rec.value);
     if (error == 0)
         return;
-    if (!record_kinds[read->kind].is_element)
+    if (!record_kinds[read->kind].is_element && record_kinds[read->kind].apply == NULL)
         rec.expires_ms = b->shown.expires_ms;
     else
         rec.kind = read->kind;
