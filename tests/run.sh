@@ -258,15 +258,18 @@ sim_compilers() {
 # Each state of the sources gets seeds of its own, and the same ones whenever it is tested again.
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
-    local tree first amount=(--seeds 400) leader_amount=(--seeds 80)
+    local tree first amount=(--seeds 400) extra_amount=(--seeds 80)
     tree=$(git rev-parse 'HEAD^{tree}')
     first=$((16#${tree::8}))
-    [ "$long" = 0 ] || amount=(--seconds 3600) leader_amount=(--seconds 1800)
+    [ "$long" = 0 ] || amount=(--seconds 3600) extra_amount=(--seconds 1800)
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
     check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
-    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --parts 5 --seed "$first" "${leader_amount[@]}"
+    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --parts 5 --seed "$first" "${extra_amount[@]}"
     check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 5 \
+        --seed $((first + 1000000)) --seeds 10
+    check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --parts 6 --seed "$first" "${extra_amount[@]}"
+    check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 6 \
         --seed $((first + 1000000)) --seeds 10
     check "sim compilers" sim_compilers
     check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"

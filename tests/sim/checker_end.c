@@ -1,6 +1,7 @@
 /* What holds when all is calm. */
 #include "checker_internal.h"
 #include "parts.h"
+#include "visits.h"
 
 #include "kv/base/hash.h"
 
@@ -204,5 +205,6 @@ void checker_quiescent(struct sim *s)
     for (uint32_t i = 0; i < s->size; i++)
         check_digests(s, &s->nodes[i]);
     parts_check(s);
+    visits_check(s);
     check_laws(s, (uint32_t)random_below(&s->faults, s->plan.keys));
 }

@@ -49,6 +49,8 @@ void parts_plan(struct sim_plan *plan)
 {
     if (plan->parts == PARTS_LEADER)
         return;
+    if (plan->parts == PARTS_VISITS)
+        plan->events = BANK_EVENTS;
     if (plan->parts == PARTS_BANK) {
         plan->events = BANK_EVENTS;
         /* As in Redis, a transaction goes on if one of its commands fails. */

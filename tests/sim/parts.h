@@ -11,6 +11,7 @@ enum parts_kinds {
     PARTS_APPLICATIONS, /* parts_applications.c */
     PARTS_BANK, /* bank.h, instead of all other requests */
     PARTS_LEADER, /* leader.h, beside the strings; only with --parts */
+    PARTS_VISITS, /* visits.h, instead of all other requests; only with --parts */
     PARTS_KINDS
 };
 

@@ -253,6 +253,7 @@ struct sim {
     struct checker *checker;
     struct part_writes *parts; /* owned; what was written to keys with parts */
     struct leader_run *leader; /* owned; NULL = no node has a leader port */
+    struct buffer visits; /* that clients have noted: visits.c */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */

@@ -341,6 +341,7 @@ void sim_open(struct sim *s, const struct sim_plan *plan, FILE *story)
     random_init(&s->faults, hash_mix(plan->seed, 4));
     random_init(&s->disks, hash_mix(plan->seed, 5));
     buffer_init(&s->scratch, &s->plain);
+    buffer_init(&s->visits, &s->plain);
     list_init(&s->wires);
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
         init_node(s, i);
@@ -360,6 +361,7 @@ void sim_close(struct sim *s)
         sim_fail(s, 14, "%llu allocations were not given back",
                  (unsigned long long)s->allocator.live);
     buffer_close(&s->scratch);
+    buffer_close(&s->visits);
     checker_close(s);
     parts_free(s);
     leader_free(s);

@@ -336,7 +336,7 @@ TEST(exchange_says_what_is_wrong_with_a_line)
         {"\"hash\":{\"a\":\"v\",\"f\":1}",
          "expected \"hash\" to look like {\"field\":\"value\"}; see \"f\""},
         {"\"hash\":{\"f\":\"v\"},\"value\":\"v\"",
-         "one of \"value\", \"hash\", \"set\", \"list\" and \"zset\""},
+         "one of \"value\", \"hash\", \"set\", \"list\", \"zset\" and \"stream\""},
         {"\"hash_base64\":{\"f\":\"v\"}", "with its texts in base64; see \"f\""},
         {"\"hash\":{\"f\":\"v\"},\"more\\n\":1", "; see \"more\\n\"\n"},
         {"\"expires_ms\":1", "expected a \"key\", one of \"value\""},

@@ -1,0 +1,13 @@
+/* Visits: each one adds to a stream, a HyperLogLog or a bitmap, on any node. Invariant 33. */
+#ifndef VISITS_H
+#define VISITS_H
+
+#include "sim.h"
+
+/* A client of the node notes a visit, or changes other keys of these kinds in any way. */
+void visits_step(struct sim *s, struct sim_node *n);
+
+/* All is calm: every node has every visit, and clients read the same on all of them. */
+void visits_check(struct sim *s);
+
+#endif
