@@ -27,6 +27,7 @@ SYMBOLS_OF = {  # … but for these files
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/collection/sorted_set_algebra": {"qsort"}, "commands/collection/geo_search": {"qsort"}, "commands/collection/geo": {"llrint"},
     "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
+    "commands/string/hyperloglog_math": {"llround", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
     "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
@@ -72,7 +73,8 @@ def include_faults(root):
         allowed = may_use(root, room)
         for kind, name in re.findall(r'^\s*#\s*include\s*([<"])([^">]+)', path.read_text(), re.M):
             pure = PURE_HEADERS | (LUA_HEADERS if room == "script" else set()) | (
-                FIBER_HEADERS if path.name == "fiber.c" else {"math.h"} if path.name == "geohash.c" else set())
+                FIBER_HEADERS if path.name == "fiber.c" else
+                {"math.h"} if path.name in ("geohash.c", "hyperloglog_math.c") else set())
             fits = name in pure or room not in PURE if kind == "<" else (
                 room_of(name) in allowed if name.startswith("kv/") else not name.startswith("../../"))
             if name.startswith("../") and path.suffix == ".c":
