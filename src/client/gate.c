@@ -10,6 +10,15 @@
 
 /* --- waits ----------------------------------------------------------------------------------- */
 
+/* A reply gets a copy of a string with pieces. Other long strings are sent from the store. */
+static bool copies_long_string(const struct command_call *call, unsigned flags)
+{
+    struct record rec;
+    return (flags & COMMAND_STRING_REPLY) != 0 && call->word_count > 1 &&
+           call->session->user != NULL && call->words[1].size <= RECORD_KEY_BYTES_MAX &&
+           command_look(call, call->words[1], &rec) && rec.holds == RECORD_PIECE;
+}
+
 /* Memory for replies is short: a command waits if its reply may be long. At the limit, all commands wait for the next
  * turn, which begins by disconnecting clients. */
 static enum gate_verdict judge_reply(const struct command_call *call)
@@ -17,7 +26,7 @@ static enum gate_verdict judge_reply(const struct command_call *call)
     struct clients *clients = call->clients;
     unsigned flags = call->command == NULL ? 0 : call->command->flags;
     uint64_t most = call->replica->config.max_output_total_bytes + clients->spared_bytes;
-    if ((flags & COMMAND_LONG) != 0)
+    if ((flags & COMMAND_LONG) != 0 || copies_long_string(call, flags))
         call->session->waits_for_memory = clients->reply_waits = true;
     if (call->session->waits_for_memory || clients->replies.bytes >= most)
         return GATE_WAITS_FOR_MEMORY;
@@ -182,6 +191,8 @@ enum gate_verdict gate_check(struct command_call *call)
         if (verdict != GATE_RUN)
             return verdict;
     }
+    if (outbox_is_full(&call->replica->outbox) && !call->in_exec)
+        return GATE_WAITS_FOR_JOURNAL;
     if (clients->script_session != NULL && !clients->script_is_late && !call->in_exec)
         return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))

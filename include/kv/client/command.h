@@ -58,6 +58,7 @@ enum command_flag {
     COMMAND_READONLY = 64, /* reads keys; for COMMAND INFO and SLOWLOG */
     COMMAND_FAST = 128, /* takes constant time; for COMMAND INFO, SLOWLOG and LATENCY */
     COMMAND_ADMIN = 256, /* for COMMAND INFO */
+    COMMAND_STRING_REPLY = 512, /* like COMMAND_LONG, if the string in words[1] has pieces */
     COMMAND_EXECABORT = 1024, /* ends a transaction even if refused: the error is EXECABORT */
     COMMAND_TAKES_OVER = 16384, /* what follows is data, not commands */
     COMMAND_ALL_KEYS = 8192, /* refused to users that may not use every key */

@@ -79,13 +79,6 @@ static inline bool command_is_string(struct command_call *call, const struct rec
  * an address. False after replying with an error, because the key holds something else. */
 bool command_look_old(struct command_call *call, struct record *old);
 
-/* Copies old->value to change it, or replies with an error: over a limit, or out of memory. The
- * caller always closes the copy.
- *
- * size  of the copy, at least the value's; the rest is filled with zeros */
-bool command_copy_to_change(struct command_call *call, const struct record *old, uint64_t size,
-                            struct buffer *copy);
-
 /* Copies bytes of the store that must outlive a write, or replies with an error. The caller always
  * closes the copy. */
 bool command_copy(struct command_call *call, struct bytes bytes, struct buffer *copy);

@@ -10,6 +10,9 @@
 /* If the disk accepts no writes, the outbox refuses records beyond this size. */
 #define OUTBOX_BYTES_MAX (64u << 20)
 
+/* From this size on, commands wait until the records are in the journal. */
+#define OUTBOX_TURN_BYTES (4u << 20)
+
 struct outbox {
     bool open; /* the node has a disk */
     bool blocked; /* the disk accepts no writes */
@@ -34,6 +37,13 @@ struct bytes outbox_append(struct outbox *o, const struct record *rec);
 
 /* Removes the record that outbox_append() has just returned. */
 void outbox_take_back(struct outbox *o, struct bytes last);
+
+/* True if commands must wait for the next write to the journal. If the disk accepts none, they get errors instead. */
+static inline bool outbox_is_full(const struct outbox *o)
+{
+    return buffer_size(&o->batch) >= OUTBOX_TURN_BYTES && !o->blocked &&
+           buffer_size(&o->batch) - o->withheld_bytes >= OUTBOX_TURN_BYTES;
+}
 
 /* Keeps the last records from the journal, instead of those that were withheld so far. */
 static inline void outbox_withhold(struct outbox *o, uint64_t records, uint64_t bytes)

@@ -13,6 +13,21 @@
 #define PIECE_BYTES      256u
 #define PIECE_NAME_BYTES 8u
 
+/* A string up to this size is written as a whole. */
+#define PIECE_SHORT_STRING_BYTES 1024u
+
+static inline uint64_t piece_offset(struct bytes name)
+{
+    return __builtin_bswap64(get_u64(name.data));
+}
+
+/* Writes the name of the piece that has the byte at `offset`, and returns it. */
+static inline struct bytes piece_name(uint64_t offset, uint8_t name[PIECE_NAME_BYTES])
+{
+    put_u64(name, __builtin_bswap64(offset - offset % PIECE_BYTES));
+    return bytes_of(name, PIECE_NAME_BYTES);
+}
+
 /* For the table of kinds. */
 bool piece_is_valid(struct bytes name, const struct bytes *value);
 void piece_apply(struct buffer *string, struct bytes name, struct bytes value);

@@ -1,13 +1,17 @@
 /* SORT: replies with the items of a list, a set or a sorted set in order, or writes them as a list. */
 #include "../shared/internal.h"
-#include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
+#include "kv/commands/string_view.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
 
 #include <errno.h>
 #include <stdlib.h>
+
+/* BY with ALPHA needs copies of all strings that have parts. A sparse bitmap is much larger then. */
+#define STRINGS_BYTES_MAX (256u << 20)
 
 /* What BY and GET name: the key of a string, or a field of a hash. The item takes the place of the star. */
 struct pattern {
@@ -36,6 +40,9 @@ struct sorting {
     struct bytes new_key; /* to be written; data NULL = reply */
     struct buffer gets; /* struct pattern */
     struct buffer key; /* from a pattern; has room for every key */
+    struct buffer strings; /* struct buffer: copies of strings that have parts */
+    uint64_t strings_bytes; /* of these copies */
+    bool failed; /* a copy would not fit */
     struct item *items; /* those that were read; the reply has `count` of them from `first` on */
     uint64_t read, first, count;
     bool backwards; /* … or down from there */
@@ -150,6 +157,34 @@ static struct bytes with_address(struct bytes value)
     return value.data == NULL ? bytes_text("") : value;
 }
 
+static void free_strings(struct sorting *s)
+{
+    struct buffer copy;
+    for (struct bytes rest = buffer_bytes(&s->strings); rest.size > 0;
+         rest = bytes_after(rest, sizeof copy)) {
+        memcpy(&copy, rest.data, sizeof copy);
+        buffer_close(&copy);
+    }
+    buffer_truncate(&s->strings, 0);
+    s->strings_bytes = 0;
+}
+
+/* Returns a copy of a string that has parts. It is valid until free_strings(). */
+static struct bytes whole_string(struct sorting *s, const struct record *key)
+{
+    struct buffer copy;
+    s->failed = s->failed || s->strings_bytes > STRINGS_BYTES_MAX ||
+                buffer_reserve(&s->strings, sizeof copy) == NULL;
+    if (s->failed)
+        return bytes_of(NULL, 0);
+    buffer_init(&copy, s->call->replica->allocator);
+    parts_whole_string(s->call->replica->store, key, &copy);
+    buffer_append(&s->strings, bytes_of(&copy, sizeof copy));
+    s->strings_bytes += copy.capacity;
+    s->failed = buffer_failed(&copy);
+    return with_address(buffer_bytes(&copy));
+}
+
 /* Returns what the pattern finds for an item. data NULL = nothing. */
 static struct bytes find_value(struct sorting *s, const struct pattern *p, struct bytes item)
 {
@@ -168,6 +203,8 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
     buffer_append(&s->key, p->after);
     if (!command_read(s->call, buffer_bytes(&s->key), &rec))
         return bytes_of(NULL, 0);
+    if (p->field.size == 0 && string_has_parts(&rec))
+        return whole_string(s, &rec);
     if (p->field.size == 0)
         return !record_is_collection(&rec) ? with_address(rec.value) : bytes_of(NULL, 0);
     if (rec.holds != RECORD_FIELD)
@@ -258,6 +295,8 @@ static bool weigh(struct sorting *s)
             item->by.text = by;
         else if (by.data != NULL && (!command_parse_bound(by, &item->by.number) || errno == ERANGE))
             valid = false;
+        if (!s->alpha)
+            free_strings(s);
     }
     return valid;
 }
@@ -267,8 +306,10 @@ static bool sort_items(struct sorting *s, struct parts *parts)
 {
     if (!read_items(s, parts_walk(parts, 0), parts_count(parts)))
         return false;
-    if (!weigh(s)) {
-        reply_error(s->call->reply, "One or more scores can't be converted into double");
+    if (!weigh(s) || s->failed) {
+        reply_error(s->call->reply, s->failed
+                                        ? "out of memory"
+                                        : "One or more scores can't be converted into double");
         return false;
     }
     if (s->read > 0)
@@ -298,7 +339,9 @@ static bool each_value(struct sorting *s, void *context,
             return false;
         for (struct bytes rest = gets; rest.size > 0; rest = bytes_after(rest, sizeof get)) {
             memcpy(&get, rest.data, sizeof get);
-            if (!add(s, context, find_value(s, &get, item)))
+            free_strings(s);
+            struct bytes value = find_value(s, &get, item);
+            if (s->failed || !add(s, context, value))
                 return false;
         }
     }
@@ -324,7 +367,10 @@ static void reply_result(struct sorting *s)
 {
     struct reply_mark begin = reply_mark(s->call->reply);
     reply_list(s->call->reply, value_count(s));
-    each_value(s, &begin, add_to_reply);
+    if (!each_value(s, &begin, add_to_reply) && s->failed) {
+        reply_take_back(s->call->reply, &begin);
+        reply_error(s->call->reply, "out of memory");
+    }
 }
 
 static bool add_to_copy(struct sorting *s, void *context, struct bytes value)
@@ -341,7 +387,7 @@ static bool write_list(struct sorting *s)
     struct bytes value;
     buffer_init(&copy, call->replica->allocator);
     bool written = each_value(s, &copy, add_to_copy);
-    if (written && buffer_failed(&copy)) {
+    if (s->failed || (written && buffer_failed(&copy))) {
         reply_error(call->reply, "out of memory; nothing was written");
         written = false;
     }
@@ -360,9 +406,14 @@ static bool write_list(struct sorting *s)
 static void store_result(struct sorting *s)
 {
     uint64_t count = value_count(s);
-    bool written = count > 0 ? write_list(s) : command_delete(s->call, s->new_key) >= 0;
-    if (written)
-        reply_number(s->call->reply, (int64_t)count);
+    int deleted = count == 0 ? command_delete(s->call, s->new_key) : 0;
+    if (deleted < 0 || (count > 0 && !write_list(s)))
+        return;
+    if (count > 0)
+        command_notify(s->call, EVENT_LIST, "sortstore", s->new_key);
+    else if (deleted == 1)
+        command_notify(s->call, EVENT_GENERIC, "del", s->new_key);
+    reply_number(s->call->reply, (int64_t)count);
 }
 
 /* --- the command ------------------------------------------------------------------------------- */
@@ -405,6 +456,7 @@ static void sort(struct command_call *call)
     struct sorting s = {.call = call, .limit = -1};
     buffer_init(&s.gets, allocator);
     buffer_init(&s.key, allocator);
+    buffer_init(&s.strings, allocator);
     if (read_options(&s) && find_result(&s)) {
         if (s.new_key.data != NULL)
             store_result(&s);
@@ -412,6 +464,8 @@ static void sort(struct command_call *call)
             reply_result(&s);
     }
     allocator_free(allocator, s.items);
+    free_strings(&s);
+    buffer_close(&s.strings);
     buffer_close(&s.gets);
     buffer_close(&s.key);
 }

@@ -2,8 +2,10 @@
 #include "kv/commands/values.h"
 
 #include "kv/base/check.h"
-#include "kv/client/clients.h"
+#include "kv/client/events.h"
+#include "kv/data/piece.h"
 #include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
 #include <errno.h>
@@ -214,25 +216,6 @@ bool command_write(struct command_call *call, struct bytes key, struct bytes val
     return admits_record(call, &rec) && put_or_answer(call, &rec);
 }
 
-bool command_copy_to_change(struct command_call *call, const struct record *old, uint64_t size,
-                            struct buffer *copy)
-{
-    buffer_init(copy, call->replica->allocator);
-    if (!command_admits(call, call->words[1], size, old->expires_ms))
-        return false;
-    buffer_reserve(copy, (size_t)size);
-    buffer_append(copy, old->value);
-    if (buffer_failed(copy)) {
-        reply_error(call->reply, OUT_OF_MEMORY_TEXT);
-        return false;
-    }
-    size_t added = (size_t)size - old->value.size;
-    if (added > 0)
-        memset(copy->data + old->value.size, 0, added);
-    buffer_added(copy, added);
-    return true;
-}
-
 bool command_copy(struct command_call *call, struct bytes bytes, struct buffer *copy)
 {
     buffer_init(copy, call->replica->allocator);
@@ -267,6 +250,23 @@ static bool change_own_expiry(struct command_call *call, const struct record *ow
     return written;
 }
 
+/* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
+ * not enough while a member is away that may not know of the parts, and may put an expiry into the key's own record.
+ * PERSIST is rare, and also waits for members that are linked. */
+static bool long_value_stays(const struct mesh *mesh, const struct record *own, uint64_t expires_ms)
+{
+    if (own->value.size <= PIECE_SHORT_STRING_BYTES || own->expires_ms != 0 || own->since == 0)
+        return false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        bool linked = m->sender != NULL && m->receiver != NULL;
+        if (m->forgotten_ms == 0 && !(linked && expires_ms != 0) &&
+            !vector_covers(&m->agreed, own->origin, own->stamp))
+            return false;
+    }
+    return true;
+}
+
 bool command_change_expiry(struct command_call *call, const struct record *old, uint64_t expires_ms)
 {
     struct replica *r = call->replica;
@@ -280,7 +280,9 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
             return false;
         }
         CHECK(store_find_in(r->store, call->database, key.key, &own));
-        /* The value to which a counter adds must not expire by its own record, here or on another node. */
+        if (x.is_part && long_value_stays(call->clients->mesh, &own, expires_ms))
+            return true;
+        /* The value that the parts change must not expire by its own record, here or on another node. */
         return own.tombstone || change_own_expiry(call, &own, 0);
     }
     CHECK(store_find_in(r->store, call->database, key.key, &own));
@@ -322,21 +324,23 @@ bool command_look_old(struct command_call *call, struct record *old)
     return true;
 }
 
-static bool count_read(const struct command_call *call, bool found)
+static bool count_read(const struct command_call *call, struct bytes key, bool found)
 {
-    if (found)
+    if (found) {
         call->replica->counters.hits++;
-    else
+    } else {
         call->replica->counters.misses++;
+        command_notify(call, EVENT_MISS, "keymiss", key);
+    }
     return found;
 }
 
 bool command_read(const struct command_call *call, struct bytes key, struct record *rec)
 {
-    return count_read(call, command_use(call, key, rec));
+    return count_read(call, key, command_use(call, key, rec));
 }
 
 bool command_inspect(const struct command_call *call, struct bytes key, struct record *rec)
 {
-    return count_read(call, command_look(call, key, rec));
+    return count_read(call, key, command_look(call, key, rec));
 }

@@ -1,5 +1,6 @@
 /* BITFIELD: integers of 1 to 64 bits at any bit offset of a value, in big-endian order. */
 #include "../shared/internal.h"
+#include "change.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
@@ -94,23 +95,28 @@ static int next_step(struct command_call *call, size_t *index, struct step *step
 
 /* --- fields --------------------------------------------------------------------------------- */
 
-/* Bits after the end of the value are 0. */
-static int64_t read_number(struct bytes value, const struct field *f)
+/* 64 bits at any bit offset span 9 bytes. */
+#define FIELD_BYTES_MAX 9u
+
+/* Returns how many bytes have bits of the field. */
+static size_t field_bytes(const struct field *f)
 {
-    uint8_t near[9] = {0}; /* 64 bits at any bit offset span 9 bytes */
-    size_t at = (size_t)(f->offset / 8), skip = (size_t)(f->offset % 8);
-    size_t there = at < value.size ? value.size - at : 0;
-    if (there > 0)
-        memcpy(near, value.data + at, there < sizeof near ? there : sizeof near);
+    return (size_t)(f->offset % 8 + f->bits + 7) / 8;
+}
+
+/* near: begins with the first byte of the field. */
+static int64_t read_number(const uint8_t near[FIELD_BYTES_MAX], const struct field *f)
+{
+    size_t skip = (size_t)(f->offset % 8);
     uint64_t bits = __builtin_bswap64(get_u64(near)) << skip | (uint64_t)near[8] >> (8 - skip);
     /* Relies on an arithmetic right shift of negative numbers, as in GCC and Clang. */
     return f->is_signed ? (int64_t)bits >> (64 - f->bits) : (int64_t)(bits >> (64 - f->bits));
 }
 
-static void write_number(uint8_t *data, const struct field *f, int64_t number)
+static void write_number(uint8_t near[FIELD_BYTES_MAX], const struct field *f, int64_t number)
 {
     for (unsigned i = 0; i < f->bits; i++)
-        set_bit(data, f->offset + i, (uint64_t)number >> (f->bits - 1 - i) & 1);
+        set_bit(near, f->offset % 8 + i, (uint64_t)number >> (f->bits - 1 - i) & 1);
 }
 
 /* Truncates the number to the size of the field. */
@@ -160,57 +166,79 @@ static bool read_plan(struct command_call *call, struct plan *plan)
     return outcome == 0;
 }
 
-/* Runs the steps and replies to each. Returns whether a field has changed.
- *
- * data  the bytes of `value`, to be changed in place; NULL if no step writes */
-static bool run_steps(struct command_call *call, uint64_t count, struct bytes value, uint8_t *data)
-{
-    struct step step = {.overflow = OVERFLOW_WRAP};
-    size_t index = 2;
-    int64_t number;
-    bool changed = false;
-    reply_list(call->reply, count);
-    while (next_step(call, &index, &step) == 1) {
-        int64_t old = read_number(value, &step.field);
-        if (step.operation == FIELD_GET) {
-            reply_number(call->reply, old);
-        } else if (new_number(&step, old, &number)) {
-            write_number(data, &step.field, number);
-            changed = changed || number != old;
-            reply_number(call->reply, step.operation == FIELD_SET ? old : number);
-        } else {
-            reply_missing(call->reply);
-        }
-    }
-    return changed;
-}
-
 static void read_fields(struct command_call *call, const struct plan *plan)
 {
     struct record rec;
-    bool found = command_read(call, call->words[1], &rec);
-    if (!found || command_is_string(call, &rec))
-        run_steps(call, plan->count, found ? rec.value : bytes_of(NULL, 0), NULL);
+    struct string_view s = {.size = 0};
+    struct step step = {.overflow = OVERFLOW_WRAP};
+    if (command_read(call, call->words[1], &rec) && !string_open(call, &rec, &s))
+        return;
+    reply_list(call->reply, plan->count);
+    for (size_t index = 2; next_step(call, &index, &step) == 1;) {
+        uint8_t near[FIELD_BYTES_MAX] = {0};
+        string_read(&s, step.field.offset / 8, field_bytes(&step.field), near);
+        reply_number(call->reply, read_number(near, &step.field));
+    }
+    string_close(&s);
+}
+
+/* Runs a step and replies to it. False if out of memory. */
+static bool run_step(struct change *c, const struct step *step)
+{
+    const struct field *f = &step->field;
+    struct reply *reply = c->call->reply;
+    uint8_t near[FIELD_BYTES_MAX] = {0};
+    int64_t number;
+    if (!change_read(c, f->offset / 8, field_bytes(f), near))
+        return false;
+    int64_t old = read_number(near, f);
+    if (step->operation == FIELD_GET) {
+        reply_number(reply, old);
+    } else if (new_number(step, old, &number)) {
+        write_number(near, f, number);
+        if (number != old && !change_write(c, f->offset / 8, bytes_of(near, field_bytes(f))))
+            return false;
+        reply_number(reply, step->operation == FIELD_SET ? old : number);
+    } else {
+        reply_missing(reply);
+    }
+    return true;
+}
+
+/* If memory runs out, an error replaces the whole list. */
+static void run_steps(struct change *c, uint64_t count)
+{
+    struct command_call *call = c->call;
+    struct step step = {.overflow = OVERFLOW_WRAP};
+    struct reply_mark before = reply_mark(call->reply);
+    bool done = true;
+    call->reply->counts = NULL; /* the error of a step is taken back */
+    reply_list(call->reply, count);
+    for (size_t index = 2; done && next_step(call, &index, &step) == 1;)
+        done = run_step(c, &step);
+    if (done && change_end(c, "setbit")) {
+        call->reply->counts = before.reply.counts;
+        return;
+    }
+    reply_take_back(call->reply, &before);
+    reply_error(call->reply, "out of memory; %s was written",
+                c->whole ? "nothing" : "not everything");
 }
 
 /* Like Redis, extends a short value to the end of the last field even if no field changes. */
 static void write_fields(struct command_call *call, const struct plan *plan)
 {
-    struct record old;
-    struct buffer copy;
-    struct reply_mark before = reply_mark(call->reply);
-    if (!command_look_old(call, &old))
+    struct change c;
+    struct step step = {.overflow = OVERFLOW_WRAP};
+    if (!change_open(call, &c))
         return;
-    bool grows = plan->size > old.value.size;
-    if (command_copy_to_change(call, &old, grows ? plan->size : old.value.size, &copy)) {
-        struct bytes value = buffer_bytes(&copy);
-        if ((run_steps(call, plan->count, value, copy.data) || grows) &&
-            command_put(call, call->words[1], value, old.expires_ms) != 0) {
-            reply_take_back(call->reply, &before);
-            reply_error(call->reply, "out of memory; nothing was written");
-        }
+    for (size_t index = 2; next_step(call, &index, &step) == 1;) {
+        if (step.operation != FIELD_GET)
+            change_plan(&c, step.field.offset / 8, field_bytes(&step.field));
     }
-    buffer_close(&copy);
+    if (change_begin(&c))
+        run_steps(&c, plan->count);
+    change_close(&c);
 }
 
 static void use_fields(struct command_call *call)

@@ -1,5 +1,7 @@
 /* Commands on the bits of values. */
 #include "../shared/internal.h"
+#include "change.h"
+#include "kv/client/events.h"
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -32,49 +34,48 @@ bool command_bit_offset(struct command_call *call, size_t index, unsigned field_
     return false;
 }
 
-static bool bit_at(struct bytes value, uint64_t offset)
+static bool bit_in(uint8_t byte, uint64_t offset)
 {
-    return offset / 8 < value.size && (value.data[offset / 8] & 0x80u >> offset % 8) != 0;
+    return (byte & 0x80u >> offset % 8) != 0;
 }
 
 static void get_bit(struct command_call *call)
 {
     struct record rec;
+    struct string_view s;
     uint64_t offset;
+    uint8_t byte;
     if (!command_bit_offset(call, 2, 0, &offset))
         return;
-    if (!command_read(call, call->words[1], &rec))
+    if (!command_read(call, call->words[1], &rec)) {
         reply_number(call->reply, 0);
-    else if (command_is_string(call, &rec))
-        reply_number(call->reply, bit_at(rec.value, offset));
+    } else if (string_open(call, &rec, &s)) {
+        string_read(&s, offset / 8, 1, &byte);
+        reply_number(call->reply, bit_in(byte, offset));
+        string_close(&s);
+    }
 }
 
 /* Writes nothing if the bit does not change. */
 static void set_one_bit(struct command_call *call)
 {
-    struct record old;
-    struct buffer value;
+    struct change c;
     uint64_t offset;
     int64_t bit;
+    uint8_t byte;
     if (!command_bit_offset(call, 2, 0, &offset))
         return;
     if (!command_parse_integer(call->words[3], &bit) || bit < 0 || bit > 1) {
         reply_error(call->reply, "bit is not an integer or out of range");
         return;
     }
-    if (!command_look_old(call, &old))
-        return;
-    bool was = bit_at(old.value, offset), grows = offset / 8 >= old.value.size;
-    if (!grows && was == bit) {
-        reply_number(call->reply, was);
-        return;
-    }
-    if (command_copy_to_change(call, &old, grows ? offset / 8 + 1 : old.value.size, &value)) {
-        set_bit(value.data, offset, bit);
-        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old.expires_ms))
+    if (change_open(call, &c) && change_read(&c, offset / 8, 1, &byte)) {
+        bool was = bit_in(byte, offset), stays = was == bit && offset / 8 < c.size;
+        set_bit(&byte, offset % 8, bit);
+        if (stays || change_range(&c, offset / 8, bytes_of(&byte, 1), "setbit"))
             reply_number(call->reply, was);
     }
-    buffer_close(&value);
+    change_close(&c);
 }
 
 /* --- ranges --------------------------------------------------------------------------------- */
@@ -96,9 +97,9 @@ static bool read_unit(struct command_call *call, size_t index, struct range *r)
 }
 
 /* Converts the range to bit positions within the value. False if the range is empty. */
-static bool clip(struct range *r, struct bytes value)
+static bool clip(struct range *r, uint64_t value_bytes)
 {
-    int64_t size = (int64_t)value.size * (r->bits ? 8 : 1);
+    int64_t size = (int64_t)value_bytes * (r->bits ? 8 : 1);
     int64_t first = r->first < 0 ? r->first + size : r->first;
     int64_t last = r->last < 0 ? r->last + size : r->last;
     first = first < 0 ? 0 : first;
@@ -110,6 +111,19 @@ static bool clip(struct range *r, struct bytes value)
     r->last = r->bits ? last : last * 8 + 7;
     r->bits = true;
     return true;
+}
+
+static struct string_walk walk_range(struct string_view *s, const struct range *r)
+{
+    return string_walk(s, (uint64_t)r->first / 8, (uint64_t)r->last / 8 + 1);
+}
+
+/* Returns the bits of a clipped range that are in the span, counted from the span's first bit. */
+static struct range range_in(const struct string_span *span, const struct range *r)
+{
+    int64_t begin = (int64_t)span->offset * 8, last = (int64_t)span->bytes.size * 8 - 1;
+    return (struct range){.first = r->first > begin ? r->first - begin : 0,
+                          .last = r->last - begin < last ? r->last - begin : last};
 }
 
 /* Sums bits in pairs, then pairs in groups of four, and so on. Not __builtin_popcountll: on some
@@ -135,11 +149,23 @@ static int64_t count_bits(struct bytes value, const struct range *r)
     return count;
 }
 
+static int64_t count_in_string(struct string_view *s, const struct range *r)
+{
+    struct string_span span;
+    int64_t count = 0;
+    for (struct string_walk w = walk_range(s, r); string_next(&w, &span);) {
+        struct range part = range_in(&span, r);
+        count += span.bytes.data == NULL ? 0 : count_bits(span.bytes, &part);
+    }
+    return count;
+}
+
 /* Like Redis, checks the other words only if the key exists. */
 static void count_set_bits(struct command_call *call)
 {
     struct range r = {.last = -1};
     struct record rec;
+    struct string_view s;
     size_t words = call->word_count;
     if (!command_read(call, call->words[1], &rec)) {
         reply_number(call->reply, 0);
@@ -154,9 +180,10 @@ static void count_set_bits(struct command_call *call)
     if (words > 3 && (!command_integer(call, 2, &r.first) || !command_integer(call, 3, &r.last)))
         return;
     bool reversed = r.first < 0 && r.last < 0 && r.first > r.last;
-    if (words == 5 && !reversed && !read_unit(call, 4, &r))
+    if ((words == 5 && !reversed && !read_unit(call, 4, &r)) || !string_open(call, &rec, &s))
         return;
-    reply_number(call->reply, !reversed && clip(&r, rec.value) ? count_bits(rec.value, &r) : 0);
+    reply_number(call->reply, !reversed && clip(&r, s.size) ? count_in_string(&s, &r) : 0);
+    string_close(&s);
 }
 
 /* Returns the position of the first bit in the range that equals `bit`, or -1. */
@@ -180,6 +207,19 @@ static int64_t find_bit(struct bytes value, const struct range *r, bool bit)
     return position <= r->last ? position : -1;
 }
 
+static int64_t find_in_string(struct string_view *s, const struct range *r, bool bit)
+{
+    struct string_span span;
+    for (struct string_walk w = walk_range(s, r); string_next(&w, &span);) {
+        struct range part = range_in(&span, r);
+        int64_t in_zeros = bit ? -1 : part.first;
+        int64_t position = span.bytes.data == NULL ? in_zeros : find_bit(span.bytes, &part, bit);
+        if (position >= 0)
+            return (int64_t)span.offset * 8 + position;
+    }
+    return -1;
+}
+
 static bool read_search(struct command_call *call, struct range *r)
 {
     size_t words = call->word_count;
@@ -196,6 +236,7 @@ static void find_first_bit(struct command_call *call)
 {
     struct range r = {.last = -1};
     struct record rec;
+    struct string_view s;
     int64_t bit;
     if (!command_integer(call, 2, &bit))
         return;
@@ -207,14 +248,15 @@ static void find_first_bit(struct command_call *call)
         reply_number(call->reply, bit == 1 ? -1 : 0);
         return;
     }
-    if (!command_is_string(call, &rec) || !read_search(call, &r))
+    if (!command_is_string(call, &rec) || !read_search(call, &r) || !string_open(call, &rec, &s))
         return;
-    bool any = clip(&r, rec.value);
-    int64_t position = any ? find_bit(rec.value, &r, bit) : -1;
+    bool any = clip(&r, s.size);
+    int64_t position = any ? find_in_string(&s, &r, bit) : -1;
     /* Without an end, the range continues after the value, where all bits are 0. */
     if (any && position < 0 && bit == 0 && call->word_count < 5)
-        position = (int64_t)rec.value.size * 8;
+        position = (int64_t)s.size * 8;
     reply_number(call->reply, position);
+    string_close(&s);
 }
 
 /* --- BITOP ---------------------------------------------------------------------------------- */
@@ -245,26 +287,33 @@ static uint64_t apply(enum operation operation, uint64_t a, uint64_t b)
     return ~b;
 }
 
+/* with: data NULL = zeros. */
 static void combine(enum operation operation, uint8_t *data, struct bytes with)
 {
     size_t i = 0;
+    if (with.data == NULL) {
+        if (operation == AND || operation == NOT)
+            memset(data, operation == AND ? 0 : 0xff, with.size);
+        return;
+    }
     for (; with.size - i >= 8; i += 8)
         put_u64(data + i, apply(operation, get_u64(data + i), get_u64(with.data + i)));
     for (; i < with.size; i++)
         data[i] = (uint8_t)apply(operation, data[i], with.data[i]);
 }
 
-/* False after replying with an error, because a key holds no string. */
+/* False after replying with an error, because a key holds no string, or memory has run out. */
 static bool bits_measure(struct command_call *call, struct sources *s)
 {
     struct record rec;
     *s = (struct sources){.shortest = SIZE_MAX};
     for (size_t i = 3; i < call->word_count; i++) {
         keys_look_ahead(call, i);
-        bool found = command_read(call, call->words[i], &rec);
-        if (found && !command_is_string(call, &rec))
+        struct string_view string = {.size = 0};
+        if (command_read(call, call->words[i], &rec) && !string_open(call, &rec, &string))
             return false;
-        size_t size = found ? rec.value.size : 0;
+        size_t size = (size_t)string.size;
+        string_close(&string);
         s->longest = size > s->longest ? size : s->longest;
         s->shortest = size < s->shortest ? size : s->shortest;
         s->bytes += size;
@@ -272,9 +321,9 @@ static bool bits_measure(struct command_call *call, struct sources *s)
     return true;
 }
 
-/* Writes the result to `data`, which has room for s->longest bytes. */
-static void operate(const struct command_call *call, enum operation operation,
-                    const struct sources *s, uint8_t *data)
+/* Writes the result to `data`, which has room for s->longest bytes. Or replies with an error. */
+static bool operate(struct command_call *call, enum operation operation, const struct sources *s,
+                    uint8_t *data)
 {
     /* AND starts from ones; after the end of the shortest value, its result is 0. */
     size_t common = operation == AND ? s->shortest : 0;
@@ -282,11 +331,19 @@ static void operate(const struct command_call *call, enum operation operation,
     memset(data + common, 0, s->longest - common);
     for (size_t i = 3; i < call->word_count; i++) {
         struct record rec;
+        struct string_view string;
+        struct string_span span;
         keys_look_ahead(call, i);
-        if (command_look(call, call->words[i], &rec))
-            combine(operation, data,
-                    bytes_of(rec.value.data, operation == AND ? common : rec.value.size));
+        if (!command_look(call, call->words[i], &rec))
+            continue;
+        if (!string_open(call, &rec, &string))
+            return false;
+        struct string_walk w = string_walk(&string, 0, operation == AND ? common : string.size);
+        while (string_next(&w, &span))
+            combine(operation, data + span.offset, span.bytes);
+        string_close(&string);
     }
+    return true;
 }
 
 /* Reads the operation and checks the number of keys, or replies with an error. */
@@ -319,7 +376,10 @@ static void combine_values(struct command_call *call)
         return;
     }
     if (s.longest == 0) {
-        if (command_delete(call, key) >= 0)
+        int deleted = command_delete(call, key);
+        if (deleted == 1)
+            command_notify(call, EVENT_GENERIC, "del", key);
+        if (deleted >= 0)
             reply_number(call->reply, 0);
         return;
     }
@@ -327,13 +387,12 @@ static void combine_values(struct command_call *call)
         return;
     buffer_init(&result, call->replica->allocator);
     uint8_t *data = buffer_reserve(&result, s.longest);
-    if (data != NULL) {
-        operate(call, operation, &s, data);
-        buffer_added(&result, s.longest);
-        if (command_put_or_answer(call, key, buffer_bytes(&result), 0))
-            reply_number(call->reply, (int64_t)s.longest);
-    } else {
+    if (data == NULL) {
         reply_error(call->reply, "out of memory; nothing was written");
+    } else if (operate(call, operation, &s, data) &&
+               command_put_or_answer(call, key, bytes_of(data, s.longest), 0)) {
+        command_notify(call, EVENT_STRING, "set", key);
+        reply_number(call->reply, (int64_t)s.longest);
     }
     buffer_close(&result);
 }

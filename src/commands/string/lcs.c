@@ -6,6 +6,7 @@
  * Crochemore et al., "A fast and practical bit-vector algorithm for the longest common subsequence
  * problem", 2001. Backtracking through the same bits finds the subsequence. */
 #include "kv/client/command.h"
+#include "kv/commands/string_view.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
@@ -216,45 +217,70 @@ static void reply_matches(struct reply *r, const struct table *t, const struct l
 }
 
 /* False if the key holds no string. A missing key has an empty value. */
-static bool lcs_read(const struct command_call *call, size_t index, struct bytes *value)
+static bool lcs_read(const struct command_call *call, size_t index, struct record *rec)
 {
-    struct record rec;
-    bool found = command_read(call, call->words[index], &rec);
-    *value = found ? rec.value : bytes_of(NULL, 0);
-    return !found || !record_is_collection(&rec);
+    if (!command_read(call, call->words[index], rec))
+        *rec = (struct record){.key = call->words[index]};
+    return !record_is_collection(rec);
 }
 
-static void find_common(struct command_call *call)
+/* Makes s->base the whole string. False if out of memory. */
+static bool join_pieces(struct string_view *s, struct allocator *allocator)
+{
+    if (s->pieces.count == 0)
+        return true;
+    buffer_init(&s->copy, allocator);
+    uint8_t *data = buffer_reserve(&s->copy, (size_t)s->size);
+    if (data == NULL)
+        return false;
+    string_read(s, 0, (size_t)s->size, data);
+    s->base = bytes_of(data, (size_t)s->size);
+    return true;
+}
+
+static void compare_strings(struct command_call *call, const struct lcs_options *o,
+                            struct string_view *a, struct string_view *b)
 {
     struct allocator *allocator = call->replica->allocator;
-    struct lcs_options o;
-    struct table t = {.length = 0};
-    bool strings = lcs_read(call, 1, &t.a);
-    if (!lcs_read(call, 2, &t.b) || !strings) {
-        reply_error(call->reply, "The specified keys must contain string values");
-        return;
-    }
-    if (!read_options(call, &o))
-        return;
-    if (((uint64_t)t.a.size + 1) * (t.b.size + 1) > LCS_CELLS_MAX) {
+    if ((a->size + 1) * (b->size + 1) > LCS_CELLS_MAX) {
         reply_known_error(
             call->reply,
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
             "values of %zu and %zu bytes; LCS takes those whose sizes, each plus 1, multiply to at "
             "most %llu",
-            t.a.size, t.b.size, (unsigned long long)LCS_CELLS_MAX);
+            (size_t)a->size, (size_t)b->size, (unsigned long long)LCS_CELLS_MAX);
         return;
     }
+    bool joined = join_pieces(a, allocator) && join_pieces(b, allocator);
+    struct table t = {.a = a->base, .b = b->base};
     bool empty = t.a.size == 0 || t.b.size == 0;
-    if (!empty && !fill(&t, allocator, !o.length))
+    if (!joined || (!empty && !fill(&t, allocator, !o->length)))
         reply_error(call->reply, "out of memory");
-    else if (o.matches)
-        reply_matches(call->reply, &t, &o);
-    else if (o.length)
+    else if (o->matches)
+        reply_matches(call->reply, &t, o);
+    else if (o->length)
         reply_number(call->reply, (int64_t)t.length);
     else
         reply_text_of(call, &t);
     close_table(&t, allocator);
+}
+
+static void find_common(struct command_call *call)
+{
+    struct lcs_options o;
+    struct record first, second;
+    struct string_view a, b;
+    bool strings = lcs_read(call, 1, &first);
+    if (!lcs_read(call, 2, &second) || !strings) {
+        reply_error(call->reply, "The specified keys must contain string values");
+        return;
+    }
+    if (!read_options(call, &o) || !string_open(call, &first, &a))
+        return;
+    if (string_open(call, &second, &b))
+        compare_strings(call, &o, &a, &b);
+    string_close(&a);
+    string_close(&b);
 }
 
 const struct command commands_lcs[] = {

@@ -1,11 +1,29 @@
 /* Commands that change a number. They keep the key's expiry. */
 #include "../shared/internal.h"
-#include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
+#include "kv/commands/string_view.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
+
+/* Like command_look_old(), but old->value is the whole string, perhaps in `text`. It is empty if the string is too long
+ * for a number. */
+static bool look_number(struct command_call *call, struct record *old, char text[FLOAT_BYTES_MAX])
+{
+    struct string_view s;
+    if (!command_look_old(call, old))
+        return false;
+    if (!string_has_parts(old))
+        return true;
+    if (!string_open(call, old, &s))
+        return false;
+    old->value = bytes_of(text, s.size < FLOAT_BYTES_MAX ? (size_t)s.size : 0);
+    string_read(&s, 0, old->value.size, (uint8_t *)text);
+    string_close(&s);
+    return true;
+}
 
 /* --- whole numbers ------------------------------------------------------------------------- */
 
@@ -22,8 +40,9 @@ static bool write_number(struct command_call *call, int64_t number, uint64_t exp
 static void numbers_add(struct command_call *call, int64_t delta)
 {
     struct record old;
+    char text[FLOAT_BYTES_MAX];
     int64_t number = 0;
-    if (!command_look_old(call, &old))
+    if (!look_number(call, &old, text))
         return;
     if (old.value.data != NULL && !command_parse_integer(old.value, &number)) {
         reply_error_not_integer(call->reply);
@@ -34,10 +53,12 @@ static void numbers_add(struct command_call *call, int64_t delta)
         return;
     }
     number += delta;
-    if (call->replica->has_peers
+    if (call->replica->has_peers && !string_has_parts(&old)
             ? command_add_to_part(call, call->words[1], RECORD_COUNT, bytes_of(NULL, 0), delta)
-            : write_number(call, number, old.expires_ms))
+            : write_number(call, number, old.expires_ms)) {
+        command_notify(call, EVENT_STRING, "incrby", call->words[1]);
         reply_number(call->reply, number);
+    }
 }
 
 static void increment(struct command_call *call)
@@ -75,7 +96,7 @@ static void increment_by_float(struct command_call *call)
     struct record old;
     char text[FLOAT_BYTES_MAX];
     long double number = 0, delta;
-    if (!command_look_old(call, &old))
+    if (!look_number(call, &old, text))
         return;
     if ((old.value.data != NULL && !command_parse_float(old.value, &number)) ||
         !command_parse_float(call->words[2], &delta)) {
@@ -83,8 +104,10 @@ static void increment_by_float(struct command_call *call)
         return;
     }
     struct bytes value = bytes_of(text, command_add_floats(call, number, delta, text));
-    if (value.size > 0 && command_write(call, call->words[1], value, old.expires_ms))
+    if (value.size > 0 && command_write(call, call->words[1], value, old.expires_ms)) {
+        command_notify(call, EVENT_STRING, "incrbyfloat", call->words[1]);
         reply_value(call->reply, value);
+    }
 }
 
 const struct command commands_numbers[] = {

@@ -1,6 +1,7 @@
 /* Commands that read and write values. */
-#include "kv/client/clients.h"
+#include "change.h"
 #include "kv/client/command.h"
+#include "kv/client/events.h"
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -8,12 +9,23 @@
 
 /* --- reading ------------------------------------------------------------------------------- */
 
+/* rec: holds a string. */
+static inline void reply_string(struct command_call *call, const struct record *rec)
+{
+    if (string_has_parts(rec))
+        string_reply_whole(call, rec);
+    else
+        reply_value(call->reply, rec->value);
+}
+
 static void strings_get(struct command_call *call)
 {
     struct record rec;
     if (!command_read(call, call->words[1], &rec))
         reply_missing(call->reply);
-    else if (command_is_string(call, &rec) && !session_begin_value(call, &rec))
+    else if (rec.holds != RECORD_KEY && rec.holds != RECORD_COUNT)
+        string_reply_whole(call, &rec);
+    else if (!session_begin_value(call, &rec))
         reply_value(call->reply, rec.value);
 }
 
@@ -26,7 +38,7 @@ static void get_many(struct command_call *call)
     for (size_t i = 1; i < call->word_count; i++) {
         keys_look_ahead(call, i);
         if (command_read(call, call->words[i], &rec) && !record_is_collection(&rec))
-            reply_value(reply, rec.value);
+            reply_string(call, &rec);
         else
             reply_missing(reply);
         if (command_refuse_long_reply(call, &before))
@@ -37,39 +49,46 @@ static void get_many(struct command_call *call)
 static void strings_measure(struct command_call *call)
 {
     struct record rec;
-    if (!command_read(call, call->words[1], &rec))
+    struct string_view s;
+    if (!command_read(call, call->words[1], &rec)) {
         reply_number(call->reply, 0);
-    else if (command_is_string(call, &rec))
-        reply_number(call->reply, (int64_t)rec.value.size);
+    } else if (string_open(call, &rec, &s)) {
+        reply_number(call->reply, (int64_t)s.size);
+        string_close(&s);
+    }
 }
 
-/* Returns the bytes first..last, both included. Negative positions count from the end. */
-static struct bytes range_of(struct bytes value, int64_t first, int64_t last)
+/* Replies with the bytes first..last, both included. Negative positions count from the end. */
+static void reply_range_of(struct command_call *call, struct string_view *s, int64_t first,
+                           int64_t last)
 {
-    int64_t size = (int64_t)value.size;
-    if (first < 0 && last < 0 && first > last)
-        return bytes_of(NULL, 0);
+    int64_t size = (int64_t)s->size;
+    bool reversed = first < 0 && last < 0 && first > last;
     /* A size is far below 2^63, so these sums do not overflow. */
     first = first < 0 ? first + size : first;
     last = last < 0 ? last + size : last;
     first = first < 0 ? 0 : first;
     last = last < 0 ? 0 : last;
     last = last >= size ? size - 1 : last;
-    if (first > last)
-        return bytes_of(NULL, 0);
-    return bytes_of(value.data + first, (size_t)(last - first + 1));
+    if (reversed || first > last)
+        reply_value_text(call->reply, "");
+    else
+        string_reply(call, s, (uint64_t)first, (size_t)(last - first + 1));
 }
 
 static void range(struct command_call *call)
 {
     int64_t first, last;
     struct record rec;
+    struct string_view s;
     if (!command_integer(call, 2, &first) || !command_integer(call, 3, &last))
         return;
-    if (!command_read(call, call->words[1], &rec))
+    if (!command_read(call, call->words[1], &rec)) {
         reply_value_text(call->reply, "");
-    else if (command_is_string(call, &rec))
-        reply_value(call->reply, range_of(rec.value, first, last));
+    } else if (string_open(call, &rec, &s)) {
+        reply_range_of(call, &s, first, last);
+        string_close(&s);
+    }
 }
 
 /* --- options of SET and GETEX -------------------------------------------------------------- */
@@ -127,13 +146,26 @@ static bool take_getex_option(const struct command_call *call, size_t *index, st
 
 /* --- writing ------------------------------------------------------------------------------- */
 
+/* Writes the value of words[1], or replies with an error. timed: the command has given the expiry. */
+static inline bool set_value(struct command_call *call, struct bytes value, uint64_t expires_ms,
+                             bool timed)
+{
+    if (!command_write(call, call->words[1], value, expires_ms))
+        return false;
+    command_notify(call, EVENT_STRING, "set", call->words[1]);
+    if (timed)
+        command_notify(call, EVENT_GENERIC, "expire", call->words[1]);
+    return true;
+}
+
 /* Writes words[2], and replies with the old value. old: NULL = there was no key. */
-static void exchange(struct command_call *call, uint64_t expires_ms, const struct record *old)
+static void exchange(struct command_call *call, uint64_t expires_ms, bool timed,
+                     const struct record *old)
 {
     struct buffer copy;
     buffer_init(&copy, call->replica->allocator);
-    if ((old == NULL || command_copy(call, old->value, &copy)) &&
-        command_write(call, call->words[1], call->words[2], expires_ms)) {
+    if ((old == NULL || string_copy_whole(call, old, &copy)) &&
+        set_value(call, call->words[2], expires_ms, timed)) {
         if (old == NULL)
             reply_missing(call->reply);
         else
@@ -165,12 +197,12 @@ static void set_with_options(struct command_call *call)
         expires_ms = old.expires_ms;
     if ((o.only_new && found) || (o.only_old && !found)) {
         if (o.get && found)
-            reply_value(call->reply, old.value);
+            reply_string(call, &old);
         else
             reply_missing(call->reply);
     } else if (o.get) {
-        exchange(call, expires_ms, found ? &old : NULL);
-    } else if (command_write(call, call->words[1], call->words[2], expires_ms)) {
+        exchange(call, expires_ms, o.time_index != 0, found ? &old : NULL);
+    } else if (set_value(call, call->words[2], expires_ms, o.time_index != 0)) {
         reply_ok(call->reply);
     }
 }
@@ -179,7 +211,7 @@ static void strings_set(struct command_call *call)
 {
     if (call->word_count > 3)
         set_with_options(call);
-    else if (command_write(call, call->words[1], call->words[2], 0))
+    else if (set_value(call, call->words[2], 0, false))
         reply_ok(call->reply);
 }
 
@@ -187,7 +219,7 @@ static void set_with_expiry(struct command_call *call, enum command_time time)
 {
     uint64_t expires_ms;
     if (command_expiry(call, 2, time, &expires_ms) &&
-        command_write(call, call->words[1], call->words[3], expires_ms))
+        set_value(call, call->words[3], expires_ms, true))
         reply_ok(call->reply);
 }
 
@@ -206,7 +238,7 @@ static void set_new(struct command_call *call)
     struct record old;
     if (command_use(call, call->words[1], &old))
         reply_number(call->reply, 0);
-    else if (command_write(call, call->words[1], call->words[2], 0))
+    else if (set_value(call, call->words[2], 0, false))
         reply_number(call->reply, 1);
 }
 
@@ -215,7 +247,7 @@ static void get_and_set(struct command_call *call)
     struct record old;
     bool found = command_read(call, call->words[1], &old);
     if (!found || command_is_string(call, &old))
-        exchange(call, 0, found ? &old : NULL);
+        exchange(call, 0, false, found ? &old : NULL);
 }
 
 static void get_and_delete(struct command_call *call)
@@ -228,8 +260,10 @@ static void get_and_delete(struct command_call *call)
     }
     if (!command_is_string(call, &old))
         return;
-    if (command_copy(call, old.value, &copy) && command_delete(call, call->words[1]) == 1)
+    if (string_copy_whole(call, &old, &copy) && command_delete(call, call->words[1]) == 1) {
+        command_notify(call, EVENT_GENERIC, "del", call->words[1]);
         reply_value(call->reply, buffer_bytes(&copy));
+    }
     buffer_close(&copy);
 }
 
@@ -237,8 +271,11 @@ static void get_and_delete(struct command_call *call)
 static void get_and_expire(struct command_call *call, const struct record *rec, uint64_t expires_ms)
 {
     struct buffer copy;
-    if (command_copy(call, rec->value, &copy) && command_change_expiry(call, rec, expires_ms))
+    const char *event = expires_ms > call->now.wall_ms ? "expire" : "del";
+    if (string_copy_whole(call, rec, &copy) && command_change_expiry(call, rec, expires_ms)) {
+        command_notify(call, EVENT_GENERIC, expires_ms == 0 ? "persist" : event, call->words[1]);
         reply_value(call->reply, buffer_bytes(&copy));
+    }
     buffer_close(&copy);
 }
 
@@ -262,10 +299,13 @@ static void get_with_options(struct command_call *call)
         return;
     if ((o.time_index != 0 || o.persists) && command_refuse_rmw(call))
         return;
-    if (expires_ms != rec.expires_ms && (o.time_index != 0 || o.persists))
+    if (expires_ms != rec.expires_ms && (o.time_index != 0 || o.persists)) {
         get_and_expire(call, &rec, expires_ms);
-    else
-        reply_value(call->reply, rec.value);
+        return;
+    }
+    reply_string(call, &rec);
+    if (o.time_index != 0)
+        command_notify(call, EVENT_GENERIC, "expire", call->words[1]);
 }
 
 /* --- several keys -------------------------------------------------------------------------- */
@@ -289,8 +329,10 @@ static bool write_pairs(struct command_call *call)
     }
     for (size_t i = 1; i < call->word_count; i += 2) {
         keys_look_ahead(call, i);
-        if (command_put(call, words[i], words[i + 1], 0) == 0)
+        if (command_put(call, words[i], words[i + 1], 0) == 0) {
+            command_notify(call, EVENT_STRING, "set", words[i]);
             continue;
+        }
         reply_error(call->reply, "out of memory; %zu of %zu keys were written", i / 2,
                     call->word_count / 2);
         return false;
@@ -322,63 +364,53 @@ static void set_many_new(struct command_call *call)
 
 /* --- parts of values ----------------------------------------------------------------------- */
 
-/* Writes the old value with `part` at `offset`. Fills a gap with zeros. Replies with the size. */
-static void write_part(struct command_call *call, const struct record *old, uint64_t offset,
-                       struct bytes part)
-{
-    struct buffer value;
-    uint64_t end = offset + part.size, size = end > old->value.size ? end : old->value.size;
-    if (command_copy_to_change(call, old, size, &value)) {
-        if (part.size > 0)
-            memcpy(value.data + offset, part.data, part.size);
-        if (command_put_or_answer(call, call->words[1], buffer_bytes(&value), old->expires_ms))
-            reply_number(call->reply, (int64_t)size);
-    }
-    buffer_close(&value);
-}
-
 static void append(struct command_call *call)
 {
-    struct record old;
-    if (command_look_old(call, &old))
-        write_part(call, &old, old.value.size, call->words[2]);
+    struct change c;
+    if (change_open(call, &c) && change_range(&c, c.size, call->words[2], "append"))
+        reply_number(call->reply, (int64_t)c.size);
+    change_close(&c);
 }
 
 static void set_range(struct command_call *call)
 {
-    struct record old;
+    struct change c;
     int64_t offset;
     struct bytes part = call->words[3];
     if (!command_integer(call, 2, &offset))
         return;
-    if (offset < 0)
+    if (offset < 0) {
         reply_error(call->reply, "offset is out of range");
-    else if (!command_look_old(call, &old))
         return;
-    else if (part.size == 0)
-        reply_number(call->reply, (int64_t)old.value.size);
-    else
-        write_part(call, &old, (uint64_t)offset, part);
+    }
+    if (change_open(call, &c) &&
+        (part.size == 0 || change_range(&c, (uint64_t)offset, part, "setrange")))
+        reply_number(call->reply, (int64_t)c.size);
+    change_close(&c);
 }
 
 const struct command commands_strings[] = {
     {"GET", strings_get, "string", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
-     .flags = READONLY | FAST, .usage = "key", .summary = "the key's value, or NOT_FOUND"},
+     .flags = READONLY | FAST | COMMAND_STRING_REPLY, .usage = "key",
+     .summary = "the key's value, or NOT_FOUND"},
     {"GETEX", get_with_options, "string", ACCESS_WRITE, .arity = -2,
-     .keys = {KEY(1, "RW access update")}, .flags = WRITE | FAST,
+     .keys = {KEY(1, "RW access update")}, .flags = WRITE | FAST | COMMAND_STRING_REPLY,
      .usage = "key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST]",
      .summary = "the key's value; and when it expires, or that it does not"},
     {"GETDEL", get_and_delete, "string", ACCESS_WRITE, .arity = 2,
-     .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST, .usage = "key",
+     .keys = {KEY(1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST | COMMAND_STRING_REPLY, .usage = "key",
      .summary = "the key's value; and delete it"},
     {"GETSET", get_and_set, "string", ACCESS_WRITE, .arity = 3,
-     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
-     .rest_index = 2, .usage = "key value", .summary = "store a value; answers the one before"},
+     .keys = {KEY(1, "RW access update")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST | COMMAND_STRING_REPLY, .rest_index = 2,
+     .usage = "key value", .summary = "store a value; answers the one before"},
     {"GETRANGE", range, "string", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
-     .flags = READONLY, .usage = "key first last",
+     .flags = READONLY | COMMAND_STRING_REPLY, .usage = "key first last",
      .summary = "a part of the value: positions from 0, or from -1 backwards"},
     {"SUBSTR", range, "string", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
-     .flags = READONLY, .usage = "key first last", .summary = "the same as GETRANGE"},
+     .flags = READONLY | COMMAND_STRING_REPLY, .usage = "key first last",
+     .summary = "the same as GETRANGE"},
     {"MGET", get_many, "string", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO access")},
      .flags = READONLY | FAST | LONG, .usage = "key [key ...]", .summary = "the keys' values"},
     {"STRLEN", strings_measure, "string", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},

@@ -4,21 +4,16 @@
 /* The size of the largest string. */
 #define STRING_BYTES_MAX (512u << 20)
 
-static uint64_t offset_of_piece(struct bytes name)
-{
-    return __builtin_bswap64(get_u64(name.data));
-}
-
 bool piece_is_valid(struct bytes name, const struct bytes *value)
 {
-    return name.size == PIECE_NAME_BYTES && offset_of_piece(name) % PIECE_BYTES == 0 &&
-           offset_of_piece(name) < STRING_BYTES_MAX &&
+    return name.size == PIECE_NAME_BYTES && piece_offset(name) % PIECE_BYTES == 0 &&
+           piece_offset(name) < STRING_BYTES_MAX &&
            (value == NULL || (value->size >= 1 && value->size <= PIECE_BYTES));
 }
 
 void piece_apply(struct buffer *string, struct bytes name, struct bytes value)
 {
-    size_t offset = (size_t)offset_of_piece(name), size = buffer_size(string);
+    size_t offset = (size_t)piece_offset(name), size = buffer_size(string);
     size_t more = offset + value.size > size ? offset + value.size - size : 0;
     uint8_t *end = buffer_reserve(string, more);
     if (end == NULL)

@@ -1,0 +1,200 @@
+/* Changes a string in place: as a whole if it is short, and otherwise in pieces. */
+#include "change.h"
+
+#include "kv/client/events.h"
+#include "kv/commands/parts.h"
+#include "kv/commands/values.h"
+#include "kv/data/piece.h"
+#include "kv/data/replica.h"
+#include "kv/peer/versions.h"
+
+/* The record of each piece repeats the key. If the records take this much more than the whole string, that is written
+ * instead. */
+#define EXCESS_BYTES_MAX (1u << 20)
+
+bool change_open(struct command_call *call, struct change *c)
+{
+    c->call = call;
+    c->string.copy.data = NULL;
+    c->pieces = c->added_bytes = 0;
+    c->whole = c->stale = c->changed = false;
+    if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
+        return false;
+    c->size = c->string.size;
+    return true;
+}
+
+void change_close(struct change *c)
+{
+    string_close(&c->string);
+}
+
+static bool refresh(struct change *c)
+{
+    if (!c->stale)
+        return true;
+    c->stale = false;
+    string_close(&c->string);
+    return command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string);
+}
+
+/* Returns the piece that begins at this offset; empty if there is none. */
+static struct bytes find_piece(const struct string_view *s, uint64_t offset)
+{
+    uint8_t name[PIECE_NAME_BYTES];
+    struct part piece;
+    if (s->pieces.count > 0 && parts_find(&s->pieces, piece_name(offset, name), &piece))
+        return piece.value;
+    return bytes_of(NULL, 0);
+}
+
+/* --- the plan -------------------------------------------------------------------------------- */
+
+void change_plan(struct change *c, uint64_t offset, uint64_t size)
+{
+    uint64_t end = offset + size, first = offset - offset % PIECE_BYTES;
+    c->size = end > c->size ? end : c->size;
+    if (size == 0)
+        return;
+    c->pieces += (end - first + PIECE_BYTES - 1) / PIECE_BYTES;
+    if (c->call->replica->config.max_memory_bytes == 0)
+        return;
+    for (uint64_t at = first; at < end; at += PIECE_BYTES) {
+        uint64_t has = find_piece(&c->string, at).size;
+        uint64_t needs = end - at < PIECE_BYTES ? end - at : PIECE_BYTES;
+        c->added_bytes += has == 0 ? PARTS_HEAD_BYTES + PIECE_NAME_BYTES : 0;
+        c->added_bytes += needs > has ? needs - has : 0;
+    }
+}
+
+static bool takes_pieces(const struct change *c)
+{
+    uint64_t each = RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
+                    c->call->words[1].size;
+    return c->size > PIECE_SHORT_STRING_BYTES && c->pieces * each <= c->size + EXCESS_BYTES_MAX &&
+           versions_know(c->call->clients->mesh, record_kinds[RECORD_PIECE].format);
+}
+
+static bool begin_whole(struct change *c)
+{
+    struct command_call *call = c->call;
+    struct buffer copy;
+    if (!command_admits(call, call->words[1], c->size, c->key.expires_ms))
+        return false;
+    buffer_init(&copy, call->replica->allocator);
+    uint8_t *data = buffer_reserve(&copy, (size_t)c->size);
+    if (data == NULL) {
+        reply_error(call->reply, "out of memory; nothing was written");
+        return false;
+    }
+    string_read(&c->string, 0, (size_t)c->size, data);
+    buffer_added(&copy, (size_t)c->size);
+    c->changed = c->size > c->string.size;
+    string_close(&c->string);
+    c->string = (struct string_view){.base = buffer_bytes(&copy), .size = c->size, .copy = copy};
+    c->whole = true;
+    return true;
+}
+
+/* Not command_admits_parts(): pieces replace nothing of the key's own value, however large it is. */
+static bool admits_pieces(const struct change *c)
+{
+    struct command_call *call = c->call;
+    const struct replica *r = call->replica;
+    if (c->added_bytes == 0 || call->in_exec ||
+        store_memory_bytes(r->store) + c->added_bytes <= r->config.max_memory_bytes)
+        return true;
+    command_refuse_memory(call, c->added_bytes);
+    return false;
+}
+
+bool change_begin(struct change *c)
+{
+    struct command_call *call = c->call;
+    if (!takes_pieces(c))
+        return begin_whole(c);
+    if (!command_admits_value(call, c->size) || !admits_pieces(c))
+        return false;
+    if (c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE)
+        return true;
+    /* Pieces overlay only a plain value, and no counter or HyperLogLog. */
+    c->stale = true;
+    return command_rewrite(call, call->words[1], c->string.base, c->key.expires_ms);
+}
+
+/* --- writing --------------------------------------------------------------------------------- */
+
+bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to)
+{
+    if (!refresh(c))
+        return false;
+    string_read(&c->string, offset, size, to);
+    return true;
+}
+
+/* Reads the piece that begins at `offset`, with at least `size` bytes. Returns its size. */
+static size_t read_piece(const struct string_view *s, uint64_t offset, size_t size, uint8_t *to)
+{
+    struct bytes old = find_piece(s, offset);
+    if (old.size < size)
+        string_read(&(struct string_view){.base = s->base}, offset, size, to);
+    if (old.size > 0)
+        memcpy(to, old.data, old.size);
+    return old.size > size ? old.size : size;
+}
+
+/* bytes: all within one piece. The piece ends with the last byte that was ever written to it. */
+static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
+{
+    uint8_t name[PIECE_NAME_BYTES], piece[PIECE_BYTES];
+    size_t skip = (size_t)(offset % PIECE_BYTES), size = skip + bytes.size;
+    if (bytes.size < PIECE_BYTES) {
+        if (!refresh(c))
+            return false;
+        size = read_piece(&c->string, offset - skip, size, piece);
+    }
+    memcpy(piece + skip, bytes.data, bytes.size);
+    c->stale = c->changed = true;
+    if (offset + bytes.size > c->string.size)
+        c->string.size = offset + bytes.size;
+    return command_put_part(c->call, c->call->words[1], RECORD_PIECE, piece_name(offset, name),
+                            bytes_of(piece, size));
+}
+
+bool change_write(struct change *c, uint64_t offset, struct bytes bytes)
+{
+    if (c->whole) {
+        if (bytes.size > 0)
+            memcpy(c->string.copy.data + offset, bytes.data, bytes.size);
+        c->changed = true;
+        return true;
+    }
+    while (bytes.size > 0) {
+        size_t room = PIECE_BYTES - (size_t)(offset % PIECE_BYTES);
+        size_t size = bytes.size < room ? bytes.size : room;
+        if (!write_piece(c, offset, bytes_of(bytes.data, size)))
+            return false;
+        offset += size;
+        bytes = bytes_after(bytes, size);
+    }
+    return true;
+}
+
+bool change_end(struct change *c, const char *event)
+{
+    struct command_call *call = c->call;
+    if (c->string.size < c->size && !write_piece(c, c->size - 1, bytes_of("", 1)))
+        return false;
+    if (!c->changed)
+        return true;
+    if (c->whole && !command_put_or_answer(call, call->words[1], c->string.base, c->key.expires_ms))
+        return false;
+    command_notify(call, EVENT_STRING, event, call->words[1]);
+    return true;
+}
+
+bool change_range(struct change *c, uint64_t offset, struct bytes bytes, const char *event)
+{
+    change_plan(c, offset, bytes.size);
+    return change_begin(c) && change_write(c, offset, bytes) && change_end(c, event);
+}
