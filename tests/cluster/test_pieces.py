@@ -58,7 +58,7 @@ def random_call(r):
         ["BITPOS", key(), r.randrange(2), *[place(), place(), unit()][:r.randrange(4)]],
         ["INCR", key()], ["TYPE", key()], ["HGET", key(), "f"], ["PEXPIRETIME", key()], ["PERSIST", key()],
         ["PEXPIREAT", key(), (1 << 42) + offset()], ["GETEX", key(), *r.choice([[], ["PERSIST"], ["PXAT", 1 << 43]])],
-        ["SORT", "names", *r.choice([["BY", "nosort"], ["BY", "*"]]), "GET", "*"]])
+        ["SORT", "names", "BY", "nosort", "GET", "*"]])
 
 
 @pytest.mark.parametrize("count", [1, 2])
@@ -83,7 +83,7 @@ def test_numbers_lines_and_sort_see_the_whole_string(kv):
             conn.value("SET", key, "0" * 2000)
             conn.value("APPEND", key, end)
         conn.value("RPUSH", "names", "a", "b")
-        assert conn.value("SORT", "names", "BY", "*", "ALPHA") == [b"b", b"a"]
+        assert conn.value("SORT", "names", "BY", "*", "ALPHA") == conn.value("SORT", "names", "BY", "*") == [b"b", b"a"]
         assert node.lines("MGET a b") == ["0" * 2000 + "2", "0" * 2000 + "1"]
         assert node.cmd("GETRANGE a -2 -1") == "02"
         assert conn.value("INCRBYFLOAT", "a", "0.5") == conn.value("GET", "a") == b"2.5"

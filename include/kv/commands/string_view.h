@@ -10,6 +10,9 @@ struct string_view {
     struct bytes base; /* what the pieces overlay */
     struct parts pieces; /* counted */
     uint64_t size;
+    uint64_t
+        found_end; /* string_piece() has last looked for the piece before this offset; 0 = for none */
+    struct bytes found; /* … and has found this */
     struct buffer copy; /* if it is not empty, it has `base` */
 };
 
@@ -23,6 +26,9 @@ static inline bool string_has_parts(const struct record *key)
  * run out. Copies no pieces. After an error, the view need not be closed. */
 bool string_open(struct command_call *call, const struct record *key, struct string_view *s);
 void string_close(struct string_view *s);
+
+/* Returns the piece that has the byte at `offset`, or would have it. Empty if there is none. */
+struct bytes string_piece(struct string_view *s, uint64_t offset);
 
 /* Copies bytes of the string. Those after its end are 0. */
 void string_read(struct string_view *s, uint64_t offset, size_t size, uint8_t *to);

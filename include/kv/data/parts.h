@@ -48,6 +48,10 @@ uint64_t parts_count(struct parts *parts);
 /* Finds a part by its name. False if there is none. With by_name, its value is only valid until the next call. */
 bool parts_find(const struct parts *parts, struct bytes name, struct part *part);
 
+/* Finds the last part of a key, faster than a walk. parts: from parts_of(), of the kind that the key holds, and not empty.
+ * Not for sorted sets and streams. */
+void parts_last(const struct parts *parts, struct part *part);
+
 /* Memory that a part takes, besides its name and value. */
 #define PARTS_HEAD_BYTES 17u
 

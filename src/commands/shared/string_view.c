@@ -10,8 +10,10 @@ static bool open_pieces(struct store *store, const struct record *key, struct st
     struct part last;
     if (!parts_of(store, key, RECORD_PIECE, &s->pieces))
         return false;
-    struct parts_walk w = parts_walk_back(&s->pieces, s->pieces.count);
-    if (parts_next(&w, &last) && piece_offset(last.name) + last.value.size > s->size)
+    if (s->pieces.count == 0)
+        return true;
+    parts_last(&s->pieces, &last);
+    if (piece_offset(last.name) + last.value.size > s->size)
         s->size = piece_offset(last.name) + last.value.size;
     return true;
 }
@@ -45,6 +47,19 @@ void string_close(struct string_view *s)
         buffer_close(&s->copy);
 }
 
+struct bytes string_piece(struct string_view *s, uint64_t offset)
+{
+    uint8_t name[PIECE_NAME_BYTES];
+    struct part piece;
+    uint64_t end = offset - offset % PIECE_BYTES + PIECE_BYTES;
+    if (s->pieces.count > 0 && s->found_end != end) {
+        s->found_end = end;
+        s->found = parts_find(&s->pieces, piece_name(offset, name), &piece) ? piece.value
+                                                                            : bytes_of(NULL, 0);
+    }
+    return s->found;
+}
+
 /* --- walks ----------------------------------------------------------------------------------- */
 
 static void find_next_piece(struct string_walk *w)
@@ -61,7 +76,14 @@ static void find_next_piece(struct string_walk *w)
 struct string_walk string_walk(struct string_view *s, uint64_t offset, uint64_t end)
 {
     uint8_t name[PIECE_NAME_BYTES];
+    uint64_t first = offset - offset % PIECE_BYTES;
     struct string_walk w = {.string = s, .at = offset, .end = end};
+    /* To find one piece by its name is faster than by its rank. */
+    if (end - first <= PIECE_BYTES) {
+        struct bytes piece = string_piece(s, offset);
+        w.piece = (struct string_span){first + piece.size > offset ? first : UINT64_MAX, piece};
+        return w;
+    }
     if (s->pieces.count > 0)
         w.pieces = parts_walk(&s->pieces, parts_before_name(&s->pieces, piece_name(offset, name)));
     find_next_piece(&w);

@@ -2,7 +2,7 @@
 #include "kv/commands/values.h"
 
 #include "kv/base/check.h"
-#include "kv/client/events.h"
+#include "kv/client/clients.h"
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -324,23 +324,21 @@ bool command_look_old(struct command_call *call, struct record *old)
     return true;
 }
 
-static bool count_read(const struct command_call *call, struct bytes key, bool found)
+static bool count_read(const struct command_call *call, bool found)
 {
-    if (found) {
+    if (found)
         call->replica->counters.hits++;
-    } else {
+    else
         call->replica->counters.misses++;
-        command_notify(call, EVENT_MISS, "keymiss", key);
-    }
     return found;
 }
 
 bool command_read(const struct command_call *call, struct bytes key, struct record *rec)
 {
-    return count_read(call, key, command_use(call, key, rec));
+    return count_read(call, command_use(call, key, rec));
 }
 
 bool command_inspect(const struct command_call *call, struct bytes key, struct record *rec)
 {
-    return count_read(call, key, command_look(call, key, rec));
+    return count_read(call, command_look(call, key, rec));
 }

@@ -38,16 +38,6 @@ static bool refresh(struct change *c)
     return command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string);
 }
 
-/* Returns the piece that begins at this offset; empty if there is none. */
-static struct bytes find_piece(const struct string_view *s, uint64_t offset)
-{
-    uint8_t name[PIECE_NAME_BYTES];
-    struct part piece;
-    if (s->pieces.count > 0 && parts_find(&s->pieces, piece_name(offset, name), &piece))
-        return piece.value;
-    return bytes_of(NULL, 0);
-}
-
 /* --- the plan -------------------------------------------------------------------------------- */
 
 void change_plan(struct change *c, uint64_t offset, uint64_t size)
@@ -60,7 +50,7 @@ void change_plan(struct change *c, uint64_t offset, uint64_t size)
     if (c->call->replica->config.max_memory_bytes == 0)
         return;
     for (uint64_t at = first; at < end; at += PIECE_BYTES) {
-        uint64_t has = find_piece(&c->string, at).size;
+        uint64_t has = string_piece(&c->string, at).size;
         uint64_t needs = end - at < PIECE_BYTES ? end - at : PIECE_BYTES;
         c->added_bytes += has == 0 ? PARTS_HEAD_BYTES + PIECE_NAME_BYTES : 0;
         c->added_bytes += needs > has ? needs - has : 0;
@@ -133,9 +123,9 @@ bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to)
 }
 
 /* Reads the piece that begins at `offset`, with at least `size` bytes. Returns its size. */
-static size_t read_piece(const struct string_view *s, uint64_t offset, size_t size, uint8_t *to)
+static size_t read_piece(struct string_view *s, uint64_t offset, size_t size, uint8_t *to)
 {
-    struct bytes old = find_piece(s, offset);
+    struct bytes old = string_piece(s, offset);
     if (old.size < size)
         string_read(&(struct string_view){.base = s->base}, offset, size, to);
     if (old.size > 0)

@@ -102,6 +102,11 @@ bool parts_find(const struct parts *parts, struct bytes name, struct part *part)
     return part->since >= parts->ended || view_rest(parts, tree_cell(&at), part);
 }
 
+void parts_last(const struct parts *parts, struct part *part)
+{
+    view(parts, tree_last_cell(parts->root), part);
+}
+
 uint64_t parts_order(struct bytes name)
 {
     return part_order(0, name);

@@ -322,6 +322,13 @@ struct bytes tree_first_cell(struct tree_node *n)
     return page_cell(as_page(n), 0);
 }
 
+struct bytes tree_last_cell(struct tree_node *n)
+{
+    while (n->level > 0)
+        n = as_inner(n)->children[n->count - 1].node;
+    return page_cell(as_page(n), as_page(n)->last);
+}
+
 uint64_t tree_count(struct tree_node *root)
 {
     uint64_t count = root->level == 0 ? root->count : 0;
