@@ -39,10 +39,11 @@ CLIENT_TEST(bits_lie_within_the_largest_value)
 CLIENT_TEST(bits_take_no_more_memory_than_there_is)
 {
     struct pair *p = *state;
-    p->nodes[0].config.max_memory_bytes = 5000;
+    p->nodes[0].config.max_memory_bytes = 1;
     pair_start(p, 0);
-    static const char *const words[] = {"SETBIT k 100000 1", "BITFIELD k SET u8 100000 1"};
-    for (size_t i = 0; i < 2; i++)
+    static const char *const words[] = {"SETBIT k 100000 1", "BITFIELD k SET u8 100000 1",
+                                        "SETBIT k 1 1"};
+    for (size_t i = 0; i < 3; i++)
         assert_resp(p, words[i], "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_resp(p, "EXISTS k", ":0");
 }

@@ -221,8 +221,7 @@ static void run_steps(struct change *c, uint64_t count)
         return;
     }
     reply_take_back(call->reply, &before);
-    reply_error(call->reply, "out of memory; %s was written",
-                c->whole ? "nothing" : "not everything");
+    change_refuse(c);
 }
 
 /* Like Redis, extends a short value to the end of the last field even if no field changes. */

@@ -2,7 +2,6 @@
 #include "change.h"
 
 #include "kv/client/events.h"
-#include "kv/commands/parts.h"
 #include "kv/commands/values.h"
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
@@ -12,12 +11,19 @@
  * instead. */
 #define EXCESS_BYTES_MAX (1u << 20)
 
+struct old_piece {
+    uint64_t offset;
+    size_t size; /* 0 = there was none */
+    uint8_t data[PIECE_BYTES];
+};
+
 bool change_open(struct command_call *call, struct change *c)
 {
     c->call = call;
     c->string.copy.data = NULL;
     c->pieces = c->added_bytes = 0;
-    c->whole = c->stale = c->changed = false;
+    c->undo = (struct buffer){.allocator = call->replica->allocator};
+    c->torn = c->whole = c->stale = c->changed = false;
     if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
         return false;
     c->size = c->string.size;
@@ -27,6 +33,37 @@ bool change_open(struct command_call *call, struct change *c)
 void change_close(struct change *c)
 {
     string_close(&c->string);
+    if (c->undo.data != NULL)
+        buffer_close(&c->undo);
+}
+
+void change_refuse(const struct change *c)
+{
+    reply_error(c->call->reply, "out of memory; %s was written",
+                c->torn ? "not everything" : "nothing");
+}
+
+/* value: empty = removes the piece. False if out of memory. */
+static bool put_piece(const struct command_call *call, uint64_t offset, struct bytes value)
+{
+    uint8_t name[PIECE_NAME_BYTES];
+    struct record rec = {.key = call->words[1],
+                         .value = value,
+                         .part = piece_name(offset, name),
+                         .database = call->database,
+                         .tombstone = value.size == 0,
+                         .kind = RECORD_PIECE};
+    return replica_write_part(call->replica, call->now, &rec) == 0;
+}
+
+/* Restores the pieces that were written, so that no half of an APPEND stays. */
+static void undo_pieces(struct change *c)
+{
+    struct old_piece old;
+    for (size_t end = buffer_size(&c->undo); end > 0; end -= sizeof old) {
+        memcpy(&old, c->undo.data + end - sizeof old, sizeof old);
+        c->torn = !put_piece(c->call, old.offset, bytes_of(old.data, old.size)) || c->torn;
+    }
 }
 
 static bool refresh(struct change *c)
@@ -35,7 +72,10 @@ static bool refresh(struct change *c)
         return true;
     c->stale = false;
     string_close(&c->string);
-    return command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string);
+    if (command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string))
+        return true;
+    undo_pieces(c);
+    return false;
 }
 
 /* --- the plan -------------------------------------------------------------------------------- */
@@ -74,7 +114,7 @@ static bool begin_whole(struct change *c)
     buffer_init(&copy, call->replica->allocator);
     uint8_t *data = buffer_reserve(&copy, (size_t)c->size);
     if (data == NULL) {
-        reply_error(call->reply, "out of memory; nothing was written");
+        change_refuse(c);
         return false;
     }
     string_read(&c->string, 0, (size_t)c->size, data);
@@ -105,6 +145,11 @@ bool change_begin(struct change *c)
         return begin_whole(c);
     if (!command_admits_value(call, c->size) || !admits_pieces(c))
         return false;
+    if (c->pieces > 1 &&
+        buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == NULL) {
+        change_refuse(c);
+        return false;
+    }
     if (c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE)
         return true;
     /* Pieces overlay only a plain value, and no counter or HyperLogLog. */
@@ -122,33 +167,35 @@ bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to)
     return true;
 }
 
-/* Reads the piece that begins at `offset`, with at least `size` bytes. Returns its size. */
-static size_t read_piece(struct string_view *s, uint64_t offset, size_t size, uint8_t *to)
-{
-    struct bytes old = string_piece(s, offset);
-    if (old.size < size)
-        string_read(&(struct string_view){.base = s->base}, offset, size, to);
-    if (old.size > 0)
-        memcpy(to, old.data, old.size);
-    return old.size > size ? old.size : size;
-}
-
 /* bytes: all within one piece. The piece ends with the last byte that was ever written to it. */
 static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
 {
-    uint8_t name[PIECE_NAME_BYTES], piece[PIECE_BYTES];
+    uint8_t piece[PIECE_BYTES];
+    struct old_piece old;
     size_t skip = (size_t)(offset % PIECE_BYTES), size = skip + bytes.size;
-    if (bytes.size < PIECE_BYTES) {
-        if (!refresh(c))
-            return false;
-        size = read_piece(&c->string, offset - skip, size, piece);
-    }
+    if (!refresh(c))
+        return false;
+    struct bytes found = string_piece(&c->string, offset);
+    old.offset = offset - skip;
+    old.size = found.size;
+    if (found.size < skip)
+        string_read(&c->string, old.offset, skip, piece);
+    if (found.size > 0)
+        memcpy(piece, found.data, found.size);
+    if (c->pieces > 1)
+        memcpy(old.data, piece, found.size);
     memcpy(piece + skip, bytes.data, bytes.size);
+    if (!put_piece(c->call, offset, bytes_of(piece, size > old.size ? size : old.size))) {
+        undo_pieces(c);
+        change_refuse(c);
+        return false;
+    }
+    if (c->pieces > 1)
+        buffer_append(&c->undo, bytes_of(&old, sizeof old));
     c->stale = c->changed = true;
     if (offset + bytes.size > c->string.size)
         c->string.size = offset + bytes.size;
-    return command_put_part(c->call, c->call->words[1], RECORD_PIECE, piece_name(offset, name),
-                            bytes_of(piece, size));
+    return true;
 }
 
 bool change_write(struct change *c, uint64_t offset, struct bytes bytes)

@@ -15,6 +15,8 @@ struct change {
     uint64_t size; /* of the string after the change */
     uint64_t pieces; /* how many the planned ranges touch */
     uint64_t added_bytes; /* memory that these pieces need; only with --max-memory */
+    struct buffer undo; /* if there are several pieces: those that were replaced so far */
+    bool torn; /* memory has run out, and it was too short even to restore these */
     bool whole; /* the change is made in string.copy, which replaces the value */
     bool stale; /* a write has made `key` and `string` invalid, except string.size */
     bool changed;
@@ -37,6 +39,9 @@ bool change_write(struct change *c, uint64_t offset, struct bytes bytes);
 
 /* event: the keyspace event, if the string has changed. */
 bool change_end(struct change *c, const char *event);
+
+/* Replies with the error that change_read(), change_write() and change_end() give. */
+void change_refuse(const struct change *c);
 
 /* All steps between change_open() and change_close(), for one range. */
 bool change_range(struct change *c, uint64_t offset, struct bytes bytes, const char *event);

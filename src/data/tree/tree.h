@@ -44,7 +44,7 @@ struct target {
     uint64_t order;
     struct bytes name;
     uint64_t score; /* only for a rank, whose name here is that of the member */
-    bool only_order; /* the first or last cell of this order, or the first one after it */
+    bool only_order; /* the first cell of this order, or the first one after it */
 };
 
 static inline struct target target_of(uint8_t kind, struct bytes name)
@@ -132,10 +132,10 @@ uint8_t tree_greatest_kind(struct tree_node *root);
 
 uint64_t tree_count(struct tree_node *root);
 
-/* Goes to the first or last cell of the next page. False at the end. */
+/* Goes to the first cell of the next page. False at the end. */
 bool tree_next_page(struct tree_place *at);
 
-/* Moves a place after the last cell of its page to the first or last cell of the next page. False at the end. */
+/* Moves a place after the last cell of its page to the first cell of the next page. False at the end. */
 static inline bool tree_settle(struct tree_place *at)
 {
     return at->page != NULL && (at->slot < at->page->node.count || tree_next_page(at));
