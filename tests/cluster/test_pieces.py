@@ -158,8 +158,10 @@ def test_the_value_does_not_expire_before_its_pieces_by_a_node_that_was_cut_off(
         with pair.cut():
             pair.a("APPEND k y", "EXPIRE k 1000")
             pair.b("PEXPIRE k 300")
-            eventually(lambda: pair.nodes[1].number("tombstones") == 1, 15, "one node has removed the value")
+            eventually(lambda: pair.b("EXISTS k") == 0, 10, "the key has expired on one node")
+            before = pair.nodes[0].number("disk_bytes_written")
             pair.a("EXPIRE k 2000")
+            assert pair.nodes[0].number("disk_bytes_written") - before > 2000  # the value, without an expiry
         assert pair.both("GET k") == b"x" * 2000 + b"y"
 
 

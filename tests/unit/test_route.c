@@ -139,7 +139,8 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     assert_in_range(held, TUNNEL_WINDOW_BYTES, 3 * TUNNEL_WINDOW_BYTES);
     assert_string_equal(visitor_ask(&other, "PING\n"), "+PONG\n");
     slow.reads = true;
-    assert_non_null(strstr(visitor_wait(&slow) + sizeof slow.got - 6, "PONG"));
+    const char *last = visitor_wait(&slow); /* alone, or after the zeros of the value */
+    assert_true(strstr(last, "PONG") != NULL || strstr(last + sizeof slow.got - 6, "PONG") != NULL);
     assert_true(slow.got_bytes > 2 * LARGE_BYTES);
     session_close(&slow.session);
     session_close(&other.session);
