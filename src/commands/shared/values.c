@@ -251,16 +251,14 @@ static bool change_own_expiry(struct command_call *call, const struct record *ow
 }
 
 /* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
- * not enough while a member is away that may not know of the parts, and may put an expiry into the key's own record.
- * PERSIST is rare, and also waits for members that are linked. */
-static bool long_value_stays(const struct mesh *mesh, const struct record *own, uint64_t expires_ms)
+ * not enough while a member may not know of the parts, and may put an expiry into the key's own record. */
+static bool long_value_stays(const struct mesh *mesh, const struct record *own)
 {
     if (own->value.size <= PIECE_SHORT_STRING_BYTES || own->expires_ms != 0 || own->since == 0)
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        bool linked = m->sender != NULL && m->receiver != NULL;
-        if (m->forgotten_ms == 0 && !(linked && expires_ms != 0) &&
+        if (m->forgotten_ms == 0 &&
             !vector_covers(&m->agreed, own->origin, own->stamp))
             return false;
     }
@@ -280,7 +278,7 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
             return false;
         }
         CHECK(store_find_in(r->store, call->database, key.key, &own));
-        if (x.is_part && long_value_stays(call->clients->mesh, &own, expires_ms))
+        if (x.is_part && long_value_stays(call->clients->mesh, &own))
             return true;
         /* The value that the parts change must not expire by its own record, here or on another node. */
         return own.tombstone || change_own_expiry(call, &own, 0);
