@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/events.h"
 #include "kv/client/guests.h"
 #include "kv/client/pubsub.h"
 #include "kv/commands/sentinel.h"
@@ -38,6 +39,7 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
         node_free(n);
         return NULL;
     }
+    events_configure(&n->clients);
     election_begin(&n->mesh, now);
     return n;
 }
@@ -73,6 +75,7 @@ int node_recover(struct node *n, struct moment now)
     int outcome = storage_recover(n->storage, now);
     if (outcome == 0) {
         mesh_restore_members(&n->mesh);
+        events_configure(&n->clients);
         election_begin(&n->mesh, now); /* the stamps on the disk may be ahead of the clock */
         join_step(&n->mesh, now);
     }
@@ -131,13 +134,25 @@ static void reply_to_guests(struct node *n, struct moment now)
     }
 }
 
+/* A client or a peer has changed a setting of the cluster. */
+static void follow_settings(struct node *n)
+{
+    events_configure(&n->clients);
+    if (!n->replica.loading) /* the members on the disk are not known yet */
+        mesh_note_members(&n->mesh);
+}
+
 void node_turn(struct node *n, struct moment now)
 {
+    if (n->mesh.settings_noted != n->mesh.settings.generation)
+        follow_settings(n);
     catch_up(&n->mesh, now);
     if (n->replica.joining)
         join_step(&n->mesh, now);
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
+    if (store_has_expired(n->replica.store)) /* before a peer's event about the key's next life */
+        events_send_expired(&n->clients, now, NULL);
     pubsub_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
         guests_read(&n->clients, now);
@@ -249,6 +264,8 @@ static void tick(struct node *n, struct moment now)
     if (clocks_check(&n->mesh, now))
         move_stamps(n, now);
     mesh_forget_absent(&n->mesh, now);
+    if (n->mesh.settings_noted != n->mesh.settings.generation)
+        follow_settings(n);
     mesh_note_members(&n->mesh);
     sweep(n, now);
 }
@@ -310,5 +327,6 @@ bool node_is_busy(const struct node *n)
         n->replica.outbox.mark_wanted || election_is_busy(&n->mesh))
         return true;
     return n->clients.script_session != NULL || blocking_is_due(&n->clients) ||
-           clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0;
+           clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||
+           store_has_expired(n->replica.store);
 }

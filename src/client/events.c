@@ -1,9 +1,103 @@
 /* Publishes keyspace events. */
 #include "kv/client/events.h"
 
+#include "kv/client/pubsub.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+
+/* --- the setting ----------------------------------------------------------------------------- */
+
+unsigned events_setting(const struct clients *clients)
+{
+    const struct shared_setting *set = &clients->mesh->settings.all[SETTING_EVENTS];
+    unsigned classes = clients->replica->config.events;
+    if (set->stamp != 0) /* a later version may know more letters: the others count */
+        (void)event_classes_parse(bytes_text(set->text), &classes);
+    return classes;
+}
+
+void events_set(struct clients *clients, struct moment now, unsigned classes)
+{
+    char letters[EVENT_LETTERS_BYTES];
+    settings_set(&clients->mesh->settings, SETTING_EVENTS,
+                 clock_stamp(&clients->replica->clock, now), event_classes_print(classes, letters));
+    events_configure(clients);
+}
+
+void events_configure(struct clients *clients)
+{
+    struct replica *r = clients->replica;
+    unsigned classes = events_setting(clients);
+    clients->events = (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT)) != 0 ? classes : 0;
+    r->notes_expired = (clients->events & EVENT_EXPIRED) != 0;
+    /* The journal does not say which keys an earlier run has announced. */
+    store_note_expired_after(r->store, r->notes_expired ? r->started.wall_ms : UINT64_MAX);
+}
+
+/* --- sending --------------------------------------------------------------------------------- */
+
+struct event {
+    struct clients *clients;
+    struct moment now;
+    struct session *running;
+    struct bytes name, key;
+    uint8_t database;
+    bool travels; /* to the peers */
+};
+
+/* Publishes `text` on the channel that ends with `subject`. */
+static void publish_event(const struct event *e, const char *prefix, struct bytes subject,
+                          struct bytes text)
+{
+    char *channel = e->clients->event_channel;
+    size_t size = (size_t)snprintf(channel, TOPIC_NAME_BYTES_MAX, "%s%u__:", prefix, e->database);
+    if (subject.size > TOPIC_NAME_BYTES_MAX - size)
+        return;
+    if (subject.size > 0)
+        memcpy(channel + size, subject.data, subject.size);
+    struct message m = {
+        .kind = TOPIC_CHANNEL, .channel = bytes_of(channel, size + subject.size), .text = text};
+    pubsub_publish_event(e->clients, e->now, e->running, &m);
+    if (e->travels)
+        messages_send(e->clients->mesh, e->now, &m);
+}
+
+static void send_event(const struct event *e)
+{
+    if ((e->clients->events & EVENT_KEYSPACE) != 0)
+        publish_event(e, PUBSUB_KEYSPACE, e->key, e->name);
+    if ((e->clients->events & EVENT_KEYEVENT) != 0)
+        publish_event(e, PUBSUB_KEYEVENT, e->name, e->key);
+}
+
+void events_send_expired(struct clients *clients, struct moment now, struct session *running)
+{
+    struct event e = {
+        .clients = clients, .now = now, .running = running, .name = bytes_text("expired")};
+    while (store_take_expired(clients->replica->store, &e.database, &e.key))
+        send_event(&e);
+}
+
 void events_send(const struct command_call *call, const char *event, struct bytes key)
 {
-    (void)call;
-    (void)event;
-    (void)key;
+    struct session *caller = call->session->caller; /* of a script */
+    struct event e = {.clients = call->clients,
+                      .now = call->now,
+                      .running = caller != NULL ? caller : call->session,
+                      .name = bytes_text(event),
+                      .key = key,
+                      .database = call->database,
+                      .travels = true};
+    events_send_expired(e.clients, e.now, e.running); /* the call may have overwritten such a key */
+    send_event(&e);
+}
+
+void events_send_removal(const struct command_call *call, enum event_class class, const char *event,
+                         struct bytes key)
+{
+    struct record rec;
+    if ((call->clients->events & class) != 0)
+        events_send(call, event, key);
+    if ((call->clients->events & EVENT_GENERIC) != 0 && !command_look(call, key, &rec))
+        events_send(call, "del", key);
 }

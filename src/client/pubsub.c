@@ -138,6 +138,30 @@ bool pubsub_is_subscribed(const struct session *s)
            0;
 }
 
+/* --- the keys in events ---------------------------------------------------------------------- */
+
+static bool has_prefix(struct bytes name, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    return name.size >= size && memcmp(name.data, prefix, size) == 0;
+}
+
+bool pubsub_is_about_keys(struct bytes name)
+{
+    return has_prefix(name, PUBSUB_KEYSPACE) || has_prefix(name, PUBSUB_KEYEVENT);
+}
+
+/* Only the channel says that a peer's message is an event. */
+bool pubsub_hides(const struct user *u, const struct message *m)
+{
+    if (u == NULL || u->prefix_count == 0 || m->kind != TOPIC_CHANNEL ||
+        !pubsub_is_about_keys(m->channel))
+        return false;
+    struct bytes subject = m->channel;
+    bytes_take_until(&subject, ':');
+    return !access_has_key(u, has_prefix(m->channel, PUBSUB_KEYSPACE) ? subject : m->text);
+}
+
 /* --- messages -------------------------------------------------------------------------------- */
 
 /* A message on its way to the subscribers of one topic. */
@@ -145,6 +169,7 @@ struct delivery {
     struct clients *clients;
     struct moment now;
     struct session *publisher;
+    bool follows_reply; /* the publisher is in the middle of a reply */
     const struct message *message;
     const struct topic *topic;
     struct buffer texts[REPLY_RESP3 + 1]; /* the message in each protocol, once it is needed */
@@ -195,7 +220,7 @@ static void push(struct delivery *d, struct session *s)
 {
     struct bytes text = text_of(d, s->form);
     bool own = s == d->publisher;
-    if (s->failed)
+    if (s->failed || pubsub_hides(s->user, d->message))
         return;
     if (buffer_failed(&d->texts[s->form])) {
         s->failed = true; /* so the client learns that it misses messages */
@@ -208,7 +233,8 @@ static void push(struct delivery *d, struct session *s)
     }
     d->clients->pushed_bytes += text.size;
     /* With CLIENT REPLY OFF, session_run() removes what its command has replied. */
-    if ((s->job != NULL && !s->job->waits) || (own && s->replies != SESSION_REPLIES)) {
+    if ((s->job != NULL && !s->job->waits) ||
+        (own && (d->follows_reply || s->replies != SESSION_REPLIES))) {
         buffer_append(&s->subscriber->late, text);
         s->failed = s->failed || buffer_failed(&s->subscriber->late);
         return;
@@ -237,21 +263,35 @@ static uint64_t deliver(struct delivery *d, const struct topic *topic, struct se
     return topic->clients;
 }
 
-uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
-                        const struct message *m)
+static uint64_t deliver_to_all(struct delivery *d)
 {
+    struct clients *clients = d->clients;
+    const struct message *m = d->message;
     const struct topics *topics = &clients->mesh->topics;
-    struct delivery d = {.clients = clients, .now = now, .publisher = publisher, .message = m};
     const struct topic *topic = topics_find(topics, m->kind, m->channel);
-    uint64_t sent = topic == NULL ? 0 : deliver(&d, topic, NULL);
+    uint64_t sent = topic == NULL ? 0 : deliver(d, topic, NULL);
     topic = m->kind == TOPIC_CHANNEL ? topics->all[TOPIC_PATTERN] : NULL;
     for (; topic != NULL; topic = topic->hh.next) {
         if (glob_matches(&topic->glob, m->channel))
-            sent += deliver(&d, topic, NULL);
+            sent += deliver(d, topic, NULL);
     }
     if (pubsub_waits(clients->pushed_bytes))
         clients->replies_stop_bytes = 0; /* the gate then looks whether commands must wait */
     return sent;
+}
+
+uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
+                        const struct message *m)
+{
+    return deliver_to_all(
+        &(struct delivery){.clients = clients, .now = now, .publisher = publisher, .message = m});
+}
+
+void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
+                          const struct message *m)
+{
+    deliver_to_all(&(struct delivery){
+        .clients = clients, .now = now, .publisher = running, .follows_reply = true, .message = m});
 }
 
 void pubsub_tell(struct session *s, struct moment now, const struct message *m)

@@ -111,7 +111,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     /* Fast path: nearly every reply may be sent at once. */
     if (call.wait.wanted || out != &s->out || buffer_failed(out))
         session_settle(s, now, before, &call.wait);
-    if (silent)
+    if (s->subscriber != NULL)
         pubsub_send_late(s, now);
     return true;
 }

@@ -2,6 +2,7 @@
  *
  *     node2 10.0.0.2 8080 4        a line for each member: name, host, port, and the format that it can store
  *     node3 10.0.0.3 8080 3
+ *     =name 1178530942 text        then the settings of the cluster: kv/peer/settings.h
  *     checksum=1f0c99ab            hash_checksum() of the lines before, in hexadecimal
  *
  * The mesh writes and parses the lines. When they change, a new file replaces the old one. If the
@@ -66,6 +67,8 @@ bool storage_members_done(struct storage *s, struct disk_request *r, int status,
         members_file_fail(s, status, now);
     else if (!r->busy)
         m->failing = false;
+    if (s->replica->members_urgent) /* also while the node stops */
+        storage_members_tick(s, now);
     return true;
 }
 
@@ -74,6 +77,12 @@ bool storage_members_are_written(const struct storage *s)
     const struct storage_members *m = &s->members;
     return !m->request.busy && m->generation == s->replica->members_generation &&
            buffer_size(&s->replica->members_text) > 0;
+}
+
+bool storage_members_has_any(const struct storage *s)
+{
+    struct bytes lines = buffer_bytes(&s->replica->members_text);
+    return lines.size > 0 && lines.data[0] != '=';
 }
 
 void storage_members_write_again(struct storage *s)
@@ -86,10 +95,11 @@ void storage_members_tick(struct storage *s, struct moment now)
 {
     struct storage_members *m = &s->members;
     uint64_t generation = s->replica->members_generation;
-    if (generation == m->generation || m->request.busy || s->error != 0 || s->stopping ||
-        now.mono_ms < m->retry_mono_ms)
+    if (generation == m->generation || m->request.busy || s->error != 0 ||
+        (s->stopping && !s->replica->members_urgent) || now.mono_ms < m->retry_mono_ms)
         return;
     m->generation = generation;
+    s->replica->members_urgent = false;
     m->request.bytes = 0;
     disk_begin(s->disk, &m->request, DISK_CREATE, TEMPORARY_NAME, NULL);
 }

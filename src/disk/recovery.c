@@ -180,7 +180,7 @@ static int distrust(struct storage *s)
 {
     struct recovery *r = &s->recovery;
     const struct storage_file *f = recovery_file(s, r->damaged_index);
-    bool alone = !s->config.expects_peers && buffer_size(&s->replica->members_text) == 0;
+    bool alone = !s->config.expects_peers && !storage_members_has_any(s);
     if (recovery_is_backup(f) && !s->config.salvage && !s->config.read_only) {
         snprintf(s->reason, sizeof s->reason,
                  "cannot start from the data directory: the backup %.100s is damaged at offset "

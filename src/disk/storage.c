@@ -92,6 +92,8 @@ void storage_step(struct storage *s, struct moment now)
         return;
     storage_journal_step(s, now);
     storage_snapshot_step(s, now);
+    if (s->replica->members_urgent)
+        storage_members_tick(s, now);
     storage_mark_stop(s, now);
 }
 

@@ -4,6 +4,7 @@
 #include "kv/options/value.h"
 
 #include "kv/base/check.h"
+#include "kv/data/event_classes.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -57,6 +58,11 @@ void option_describe_expected(const struct option *option, char out[OPTIONS_EXPE
     case OPTION_ETCD:
         snprintf(out, OPTIONS_EXPECTED_BYTES,
                  "etcd://host:port/prefix, or etcds:// for TLS, such as etcd://etcd1:2379/kv");
+        break;
+    case OPTION_EVENTS:
+        snprintf(
+            out, OPTIONS_EXPECTED_BYTES,
+            "letters of KEAg$lshzxetd, such as Egx; there are no events m (keymiss) and n (new)");
         break;
     case OPTION_PATH:
         snprintf(out, OPTIONS_EXPECTED_BYTES,
@@ -118,6 +124,15 @@ static int store_measure(struct options *o, const struct option *option, const c
     if (option->kind != OPTION_CHOICE && (value < option->min || value > option->max))
         return -EINVAL;
     store_number(o, option, value);
+    return 0;
+}
+
+static int store_events(struct options *o, const struct option *option, const char *text)
+{
+    unsigned classes;
+    if (event_classes_parse(bytes_text(text), &classes) != NULL)
+        return -EINVAL;
+    store_number(o, option, classes);
     return 0;
 }
 
@@ -201,6 +216,8 @@ int option_store(struct options *o, const struct option *option, const char *tex
     case OPTION_TIME:
     case OPTION_CHOICE:
         return store_measure(o, option, text);
+    case OPTION_EVENTS:
+        return store_events(o, option, text);
     case OPTION_NAME:
         return store_name(o, option, text);
     case OPTION_BIND:

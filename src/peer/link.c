@@ -69,6 +69,7 @@ static const struct rule rules[] = {
     {FRAME_VOTE, TO_SENDER, LINKED, 26, 42 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
     {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
+    {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -472,6 +473,8 @@ struct buffer *link_output(struct link *l, struct moment now)
     l->now = now;
     link_check_version(l); /* before any record is sent */
     link_resume(l);
+    if (l->settings_told != l->mesh->settings.generation)
+        link_send_settings(l);
     if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
         link_sender_fill(l);
         if (candidate_has_to_ask(l))

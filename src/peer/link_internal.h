@@ -134,4 +134,10 @@ bool compare_parts(struct link *l);
 /* Ends the comparison, even if it is not complete. */
 void compare_end(struct link *l);
 
+/* --- settings.c ---------------------------------------------------------------------------- */
+
+link_handler link_on_setting;
+/* Sends all settings that were ever set, once the handshake is done. */
+void link_send_settings(struct link *l);
+
 #endif

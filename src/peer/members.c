@@ -342,20 +342,11 @@ void members_print(const struct members *m, struct buffer *out)
     }
 }
 
-/* Removes the text up to and including the next `end`, and returns it without `end`. */
-static struct bytes take_until(struct bytes *text, char end)
-{
-    const uint8_t *at = text->size == 0 ? NULL : memchr(text->data, end, text->size);
-    struct bytes taken = bytes_of(text->data, at == NULL ? 0 : (size_t)(at - text->data));
-    *text = bytes_after(*text, at == NULL ? text->size : taken.size + 1);
-    return taken;
-}
-
 /* Reads the end of a line: the port, and the format, which 0.1.0 did not write. */
 static bool parse_numbers(struct bytes text, uint64_t *port, uint64_t *format)
 {
     bool has_format = text.size > 0 && memchr(text.data, ' ', text.size) != NULL;
-    struct bytes first = has_format ? take_until(&text, ' ') : text;
+    struct bytes first = has_format ? bytes_take_until(&text, ' ') : text;
     *format = 0;
     return bytes_parse_u64(first, port) && *port != 0 && *port <= UINT16_MAX &&
            (!has_format || (bytes_parse_u64(text, format) && *format <= UINT8_MAX));
@@ -365,9 +356,9 @@ bool members_parse(struct members *m, struct bytes text, const char *own_name)
 {
     while (text.size > 0) {
         uint64_t port, format;
-        struct bytes name = take_until(&text, ' '), host = take_until(&text, ' ');
+        struct bytes name = bytes_take_until(&text, ' '), host = bytes_take_until(&text, ' ');
         if (name.size == 0 || name.size > MEMBER_NAME_BYTES || host.size == 0 ||
-            !parse_numbers(take_until(&text, '\n'), &port, &format))
+            !parse_numbers(bytes_take_until(&text, '\n'), &port, &format))
             return false;
         if (bytes_equal(name, bytes_text(own_name)))
             continue; /* this node was renamed */

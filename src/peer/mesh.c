@@ -57,7 +57,9 @@ struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t por
 void mesh_restore_members(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
-    if (!members_parse(&mesh->members, buffer_bytes(&r->members_text), r->config.name))
+    struct bytes lines = buffer_bytes(&r->members_text);
+    bool has_form = settings_parse(&mesh->settings, &lines);
+    if (!members_parse(&mesh->members, lines, r->config.name) || !has_form)
         notice_add(&r->notices, NOTICE_WARN,
                    "disk: the list of members has lines of another form; they are left out");
     r->has_peers = r->has_peers || mesh->members.count > 0;
@@ -68,13 +70,18 @@ void mesh_note_members(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
     struct buffer text;
-    if (mesh->members_noted == mesh->members.generation)
+    bool has_set = mesh->settings_noted != mesh->settings.generation;
+    if (mesh->members_noted == mesh->members.generation && !has_set)
         return;
     buffer_init(&text, r->allocator);
     members_print(&mesh->members, &text);
+    settings_print(&mesh->settings, &text);
     if (!buffer_failed(&text)) {
+        bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
+        mesh->settings_noted = mesh->settings.generation;
         mesh->members_noted = mesh->members.generation;
-        r->members_generation += !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
+        r->members_generation += differs;
+        r->members_urgent = r->members_urgent || (has_set && differs);
         buffer_move(&r->members_text, &text);
     }
     buffer_close(&text);

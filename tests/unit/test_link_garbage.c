@@ -102,6 +102,12 @@ static void send_frame(struct peer *x, enum frame_type type)
     case FRAME_TUNNEL:
         peer_tunnel(x, 1, "");
         break;
+    case FRAME_SETTING:
+        frame_put_u64(peer_begin(x), 7);
+        frame_put_text(&x->frame, bytes_text("notify-keyspace-events"));
+        frame_put_text(&x->frame, bytes_text("gxE"));
+        peer_send(x, FRAME_SETTING);
+        break;
     }
 }
 
@@ -117,6 +123,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_HEARTBEAT:
     case FRAME_MEMBERS:
     case FRAME_TUNNEL:
+    case FRAME_SETTING:
         return situation_state(s) != LINK_HELLO;
     case FRAME_STREAM:
         return s == SENDER_HOLD;
@@ -204,7 +211,8 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN, 1024},
-                 {SENDER_LIVE, FRAME_TUNNEL, 15 + TUNNEL_PIECE_BYTES}};
+                 {SENDER_LIVE, FRAME_TUNNEL, 15 + TUNNEL_PIECE_BYTES},
+                 {SENDER_LIVE, FRAME_SETTING, 13 + 2 * SETTING_TEXT_BYTES}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f;
         situation_open(&f, CASES[i].situation);
@@ -257,7 +265,8 @@ TEST(link_ends_at_every_payload_that_is_cut_short)
                  {SENDER_LIVE, FRAME_DELTA_REQUEST},   {RECEIVER_DELTA, FRAME_DELTA_BEGIN},
                  {RECEIVER_LIVE, FRAME_DELTA_RECORDS}, {RECEIVER_LIVE, FRAME_DIGEST},
                  {RECEIVER_LIVE, FRAME_CANDIDATE},     {SENDER_LIVE, FRAME_VOTE},
-                 {SENDER_LIVE, FRAME_TUNNEL_OPEN},     {SENDER_LIVE, FRAME_TUNNEL}};
+                 {SENDER_LIVE, FRAME_TUNNEL_OPEN},     {SENDER_LIVE, FRAME_TUNNEL},
+                 {RECEIVER_LIVE, FRAME_SETTING}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f, full;
         situation_open(&full, CASES[i].situation);

@@ -89,4 +89,7 @@ static inline uint64_t get_u64(const uint8_t *at)
     return value;
 }
 
+/* Removes the text up to and including the next `end`, and returns it without `end`. */
+struct bytes bytes_take_until(struct bytes *text, char end);
+
 #endif

@@ -11,6 +11,7 @@
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
 #include "kv/peer/join.h"
+#include "kv/peer/topics.h"
 #include "kv/peer/tunnel.h"
 
 #include <stdio.h>
@@ -63,6 +64,7 @@ struct clients {
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
+    char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */
 };
 
 /* replica, mesh: borrowed. commands: see command_index_init. False when out of memory; call

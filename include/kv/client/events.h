@@ -1,25 +1,17 @@
-/* Keyspace events: messages that say what has happened to a key, with Redis' names. */
+/* Keyspace events: messages that say what has happened to a key, with Redis' names.
+ *
+ * The events of a command travel like PUBLISH, from the node that runs it. `expired` does not travel: every node
+ * finds out by itself that a key has expired, and tells its own subscribers. */
 #ifndef KV_CLIENT_EVENTS_H
 #define KV_CLIENT_EVENTS_H
 
 #include "kv/client/clients.h"
+#include "kv/data/event_classes.h"
 
-/* The classes of events, and their letters in notify-keyspace-events. */
-enum event_class {
-    EVENT_GENERIC = 1, /* g */
-    EVENT_STRING = 2, /* $ */
-    EVENT_LIST = 4, /* l */
-    EVENT_SET = 8, /* s */
-    EVENT_HASH = 16, /* h */
-    EVENT_SORTED = 32, /* z */
-    EVENT_EXPIRED = 64, /* x */
-    EVENT_EVICTED = 128, /* e */
-    EVENT_STREAM = 256, /* t */
-    EVENT_MISS = 512, /* m */
-    EVENT_NEW = 1024 /* n */
-};
-
+/* For the functions below. */
 void events_send(const struct command_call *call, const char *event, struct bytes key);
+void events_send_removal(const struct command_call *call, enum event_class class, const char *event,
+                         struct bytes key);
 
 /* Tells the subscribers of all nodes what the call has done to a key of its database. key: must not point into the
  * store. Inline, so that events cost nothing while they are off. */
@@ -29,5 +21,34 @@ static inline void command_notify(const struct command_call *call, enum event_cl
     if ((call->clients->events & class) != 0)
         events_send(call, event, key);
 }
+
+/* The same for an event that has the name of the command. */
+static inline void command_notify_by_name(const struct command_call *call, enum event_class class,
+                                          struct bytes key)
+{
+    char name[COMMAND_FULL_NAME_BYTES];
+    if ((call->clients->events & class) != 0)
+        events_send(call, command_name(call->command, name), key);
+}
+
+/* The same after the call has removed elements. If the key has gone with them, `del` follows. */
+static inline void command_notify_removal(const struct command_call *call, enum event_class class,
+                                          const char *event, struct bytes key)
+{
+    if (call->clients->events != 0)
+        events_send_removal(call, class, event, key);
+}
+
+/* Returns notify-keyspace-events: that of the cluster, or the option if no client has set it. */
+unsigned events_setting(const struct clients *clients);
+
+/* Sets notify-keyspace-events for the whole cluster. */
+void events_set(struct clients *clients, struct moment now, unsigned classes);
+
+/* Makes events_setting() take effect on this node. */
+void events_configure(struct clients *clients);
+
+/* Sends `expired` for the keys that the store has noted. running: the session whose command runs now, or NULL. */
+void events_send_expired(struct clients *clients, struct moment now, struct session *running);
 
 #endif

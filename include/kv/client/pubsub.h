@@ -15,6 +15,10 @@
  * can send these first. */
 #define PUBSUB_TURN_BYTES (8u << 20)
 
+/* The channels of keyspace events begin with these. The database and "__:" follow, and then the key or the event. */
+#define PUBSUB_KEYSPACE "__keyspace@"
+#define PUBSUB_KEYEVENT "__keyevent@"
+
 struct subscription;
 
 /* What a session has if it has ever subscribed. */
@@ -49,6 +53,17 @@ bool pubsub_is_subscribed(const struct session *s);
  * NULL = a peer has sent the message. Returns how many times it was sent. */
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
                         const struct message *m);
+
+/* The same for a keyspace event. running: the session whose command runs now, or NULL. It gets the event after its
+ * reply. */
+void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
+                          const struct message *m);
+
+/* True if the name begins like a channel of keyspace events. */
+bool pubsub_is_about_keys(struct bytes name);
+
+/* True if the message would show the user the name of a key that the user may not access. */
+bool pubsub_hides(const struct user *u, const struct message *m);
 
 /* Passes a message of the node itself to one session, if it has subscribed to the channel by name: as a channel, or as
  * a pattern. A client that listens to all channels expects only the messages of other clients. */

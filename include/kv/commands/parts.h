@@ -3,6 +3,7 @@
 #define KV_COMMANDS_PARTS_H
 
 #include "kv/client/command.h"
+#include "kv/data/event_classes.h"
 #include "kv/data/parts.h"
 #include "kv/data/position.h"
 
@@ -57,8 +58,12 @@ bool command_begin_parts(struct command_call *call, struct bytes key);
 int64_t command_put_words(struct command_call *call, struct parts *parts, size_t step);
 
 /* Removes the parts of words[1] that words[2] and those after it name. Replies how many there were, or with an
- * error. */
-void command_remove_words(struct command_call *call, enum record_kind kind);
+ * error. If there were any, sends the event. */
+void command_remove_words(struct command_call *call, enum record_kind kind, enum event_class class,
+                          const char *event);
+
+/* Deletes the key in which a command was to store its result, because that is empty. Or replies with an error. */
+bool command_store_nothing(struct command_call *call, struct bytes key);
 
 /* --- copies of names and values, which must outlive a write ---------------------------------- */
 

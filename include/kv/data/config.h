@@ -46,6 +46,7 @@ struct node_config {
     uint64_t max_words; /* of one RESP command */
     uint64_t
         script_timeout_ms; /* then a script pauses for peers, and other clients get BUSY; 0 = never */
+    unsigned events; /* --notify-keyspace-events: enum event_class */
     bool rmw_reject; /* refuse commands that read first and then write */
 };
 

@@ -100,6 +100,7 @@ struct replica {
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */
+    bool notes_expired; /* for keyspace events: see store_merge_noting() */
     bool has_peers; /* if false, nothing reads the backlog */
 
     bool joining; /* clients are not served yet; always true while loading or refilling */
@@ -107,9 +108,10 @@ struct replica {
     bool refilling; /* the disk was damaged, and no peer has sent what is missing */
     unsigned loading_percent;
 
-    /* The members that the mesh knows, as text. The storage saves it for the next start. */
+    /* The members and settings that the mesh knows, as text. The storage saves it for the next start. */
     struct buffer members_text;
     uint64_t members_generation; /* changes with the text */
+    bool members_urgent; /* a setting has changed: the storage does not wait for a tick */
 };
 
 /* Returns 0 or -ENOMEM; call replica_close() even then. r: zeroed. config: texts are borrowed. */

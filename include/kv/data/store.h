@@ -159,6 +159,22 @@ uint64_t store_shift(struct store *s, const struct stamp_shift *shift);
  * sent, because every node makes its own. */
 bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget);
 
+/* --- which keys have expired, for keyspace events --- */
+
+/* From now on, the store notes each key that expires after this time, once. UINT64_MAX = none, as at first. */
+void store_note_expired_after(struct store *s, uint64_t wall_ms);
+
+/* Use it instead of store_merge() while keys are noted: a record can replace an expired key before the sweep finds
+ * it. written_ms: when a client wrote the record. rec: must not point into the store. */
+int store_merge_noting(struct store *s, const struct record *rec, bool covered,
+                       uint64_t written_ms);
+
+/* Takes the next key that was noted; false if there is none. *key is borrowed until the next call or change. */
+bool store_take_expired(struct store *s, uint8_t *database, struct bytes *key);
+bool store_has_expired(const struct store *s);
+
+/* --- removing in steps --- */
+
 /* Removes keys that FLUSHDB has deleted, trims collections, and frees the memory of deleted ones. Visits about `budget`
  * entries or pages. Returns true if there is more. */
 bool store_free_removed(struct store *s, uint64_t budget);

@@ -81,6 +81,7 @@ struct options {
     uint64_t max_query_bytes; /* at least 64 KiB */
     uint32_t max_arguments; /* at least 8 */
     enum options_rmw rmw;
+    uint32_t events; /* enum event_class */
     uint32_t databases; /* 1 to 256 */
     uint64_t max_output_bytes; /* at least 1 KiB */
     uint64_t max_output_total_bytes; /* at least 1 MiB */

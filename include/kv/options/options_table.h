@@ -24,6 +24,7 @@ enum option_kind {
     OPTION_ADDRESS, /* host:port, or empty */
     OPTION_PEERS, /* host:port,… or srv:name,… */
     OPTION_ETCD, /* see value_is_etcd(), or empty */
+    OPTION_EVENTS, /* see event_classes_parse() */
     OPTION_PATH, /* min: least bytes; 0 = may be empty */
     OPTION_CONFIG /* path of the configuration file; not allowed in that file */
 };
@@ -121,6 +122,8 @@ enum option_kind {
       "2147483647", "N", "maximum number of words in one command from a Redis client")             \
     X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
       "run or refuse commands that read and then write, such as INCR")                             \
+    X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
+      "keyspace events to publish, as in Redis (default: none)")                                   \
     X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
       "5s", "TIME", "time after which other clients get BUSY while a Lua script runs")             \
     X(MAX_CLIENTS, "max-clients", NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000", "N",        \

@@ -47,9 +47,10 @@ enum frame_type {
     FRAME_CANDIDATE,
     FRAME_VOTE,
     FRAME_TUNNEL_OPEN,
-    FRAME_TUNNEL
+    FRAME_TUNNEL,
+    FRAME_SETTING
 };
-#define FRAME_TYPE_LAST FRAME_TUNNEL
+#define FRAME_TYPE_LAST FRAME_SETTING
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

@@ -205,6 +205,7 @@ struct link {
     bool waits; /* the next frame needs the store, and a request is paused */
     uint64_t heard_mono_ms;
     uint64_t members_told; /* members.generation last sent */
+    uint64_t settings_told; /* settings.generation last sent */
     bool searches_told; /* whether this node searches, as last sent: join.h */
     struct vector vector; /* the other end's, as last received */
     struct join_target target; /* while this node is joining */

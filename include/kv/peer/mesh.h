@@ -6,6 +6,7 @@
 #include "kv/base/moment.h"
 #include "kv/data/store.h"
 #include "kv/peer/members.h"
+#include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/votes.h"
 
@@ -37,6 +38,8 @@ struct mesh {
     uint64_t join_step_mono_ms; /* when join_step() last ran; 0 = not yet */
     uint64_t join_log_mono_ms; /* when the log last said what the node waits for */
     uint64_t members_noted; /* members.generation that replica.members_text contains */
+    struct settings settings;
+    uint64_t settings_noted; /* the same for settings.generation */
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
     struct buffer arrived; /* messages from peers for them: messages_read() */
@@ -52,10 +55,10 @@ void mesh_close(struct mesh *mesh);
 /* Adds an address of --peers. Returns NULL if there is no room. */
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port);
 
-/* Adds the members in replica.members_text, which the disk has kept since the last run. */
+/* Adds the members and settings in replica.members_text, which the disk has kept since the last run. */
 void mesh_restore_members(struct mesh *mesh);
 
-/* Updates replica.members_text if the members have changed. */
+/* Updates replica.members_text if the members or settings have changed. */
 void mesh_note_members(struct mesh *mesh);
 
 /* Return how many members have all writes of this node up to `stamp`: in memory, or on disk. */

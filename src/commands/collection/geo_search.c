@@ -323,7 +323,8 @@ static void store_found(struct command_call *call, const struct search *s,
         scored_add(&list, f->member.name,
                    s->stores_distance ? f->distance / s->area.unit : f->member.score);
     }
-    sorted_set_store(call, call->words[s->target], &list);
+    sorted_set_store(call, call->words[s->target], &list,
+                     (s->grammar & SEARCHES) != 0 ? "geosearchstore" : "georadiusstore");
     buffer_close(&list);
 }
 

@@ -1,6 +1,7 @@
 /* Commands on hashes. Each field is a part of the key (RECORD_FIELD). */
 #include "../shared/internal.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -146,6 +147,15 @@ static void scan_hash(struct command_call *call)
 
 /* --- writing ------------------------------------------------------------------------------- */
 
+/* Returns like command_put_words(). */
+static int64_t put_pairs(struct command_call *call, struct parts *hash)
+{
+    int64_t added = command_put_words(call, hash, 2);
+    if (added >= 0)
+        command_notify(call, EVENT_HASH, "hset", call->words[1]);
+    return added;
+}
+
 /* Runs HSET and HMSET. Returns like command_put_words(). */
 static int64_t set_pairs(struct command_call *call)
 {
@@ -154,7 +164,7 @@ static int64_t set_pairs(struct command_call *call)
         command_refuse_arity(call);
         return -1;
     }
-    return use_hash(call, &hash) ? command_put_words(call, &hash, 2) : -1;
+    return use_hash(call, &hash) ? put_pairs(call, &hash) : -1;
 }
 
 static void set_fields(struct command_call *call)
@@ -178,13 +188,13 @@ static void set_new_field(struct command_call *call)
         return;
     if (parts_find(&hash, call->words[2], &old))
         reply_number(call->reply, 0);
-    else if (command_put_words(call, &hash, 2) > 0)
+    else if (put_pairs(call, &hash) > 0)
         reply_number(call->reply, 1);
 }
 
 static void delete_fields(struct command_call *call)
 {
-    command_remove_words(call, RECORD_FIELD);
+    command_remove_words(call, RECORD_FIELD, EVENT_HASH, "hdel");
 }
 
 /* Writes one field within the limits, or replies with an error. */
@@ -216,8 +226,10 @@ static void increment_field(struct command_call *call)
         reply_error(call->reply, "hash value is not an integer");
     else if (__builtin_add_overflow(number, delta, &number))
         reply_error(call->reply, "increment or decrement would overflow");
-    else if (write_sum(call, number, delta))
+    else if (write_sum(call, number, delta)) {
+        command_notify(call, EVENT_HASH, "hincrby", call->words[1]);
         reply_number(call->reply, number);
+    }
 }
 
 /* Reads the number to add, or replies with an error. */
@@ -245,8 +257,10 @@ static void increment_field_by_float(struct command_call *call)
         return;
     }
     struct bytes value = bytes_of(text, command_add_floats(call, number, delta, text));
-    if (value.size > 0 && write_field(call, value))
-        reply_value(call->reply, value);
+    if (value.size == 0 || !write_field(call, value))
+        return;
+    command_notify(call, EVENT_HASH, "hincrbyfloat", call->words[1]);
+    reply_value(call->reply, value);
 }
 
 const struct command commands_hashes[] = {

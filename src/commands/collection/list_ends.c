@@ -1,6 +1,7 @@
 /* Commands that take items away from lists: mostly from an end. */
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/popping.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -65,6 +66,8 @@ static void trim(struct command_call *call)
                        ? command_delete(call, key) >= 0
                        : remove_items(call, key, kept.end, count - kept.end, &begin) &&
                              remove_items(call, key, 0, kept.first, &begin);
+    if (trimmed && count > 0)
+        command_notify_removal(call, EVENT_LIST, "ltrim", key);
     if (trimmed)
         reply_ok(call->reply);
 }
@@ -97,6 +100,8 @@ static void remove_values(struct command_call *call)
         return;
     uint64_t most = count < 0 ? 0 - (uint64_t)count : (uint64_t)count;
     int64_t removed = remove_value(call, call->words[3], count < 0, most == 0 ? UINT64_MAX : most);
+    if (removed > 0)
+        command_notify_removal(call, EVENT_LIST, "lrem", call->words[1]);
     if (removed >= 0)
         reply_number(call->reply, removed);
 }
@@ -126,15 +131,17 @@ static bool reply_items(struct command_call *call, struct bytes key, struct part
 }
 
 /* The same as the two steps for several items, but finds the item only once. */
-static void pop_one(struct command_call *call, struct bytes key, struct parts_walk *w,
+static bool pop_one(struct command_call *call, struct bytes key, struct parts_walk *w,
                     const struct reply_mark *begin)
 {
     struct part item;
     CHECK(parts_next(w, &item));
     note_taken(call, key, &item);
     reply_value(call->reply, item.value);
-    if (!remove_item(call, key, item.name))
-        refuse_removal(call, begin);
+    if (remove_item(call, key, item.name))
+        return true;
+    refuse_removal(call, begin);
+    return false;
 }
 
 bool command_pop_items(struct command_call *call, struct bytes key, const struct item_popping *how)
@@ -154,10 +161,12 @@ bool command_pop_items(struct command_call *call, struct bytes key, const struct
     if (how->count > 0)
         reply_list(call->reply, count);
     struct parts_walk w = how->right ? parts_walk_back(&list, all) : parts_walk(&list, 0);
-    if (count == 1)
-        pop_one(call, key, &w, &begin);
-    else if (reply_items(call, key, &w, count, &begin))
-        remove_items(call, key, how->right ? all - count : 0, count, &begin);
+    bool popped = count == 1
+                      ? pop_one(call, key, &w, &begin)
+                      : reply_items(call, key, &w, count, &begin) &&
+                            remove_items(call, key, how->right ? all - count : 0, count, &begin);
+    if (popped)
+        command_notify_removal(call, EVENT_LIST, how->right ? "rpop" : "lpop", key);
     return true;
 }
 
@@ -206,15 +215,19 @@ static void pop_right(struct command_call *call)
 
 /* Moves an item to words[2]. So if this is the same list, it never gets empty, and keeps its expiry. */
 static void move_item(struct command_call *call, struct bytes key, const struct part *item,
-                      enum position_end to)
+                      const struct item_popping *how)
 {
     struct buffer value, position;
+    enum position_end to = how->to_right ? POSITION_RIGHT : POSITION_LEFT;
     bool copied = command_copy(call, item->value, &value);
     if (command_copy(call, item->name, &position) && copied &&
         lists_admit(call, call->words[2], buffer_bytes(&value)) &&
         command_push(call, call->words[2], to, buffer_bytes(&value)) &&
-        command_remove_part(call, key, RECORD_ITEM, buffer_bytes(&position)))
+        command_remove_part(call, key, RECORD_ITEM, buffer_bytes(&position))) {
+        command_notify(call, EVENT_LIST, how->to_right ? "rpush" : "lpush", call->words[2]);
+        command_notify_removal(call, EVENT_LIST, how->right ? "rpop" : "lpop", key);
         reply_value(call->reply, buffer_bytes(&value));
+    }
     buffer_close(&value);
     buffer_close(&position);
 }
@@ -234,7 +247,7 @@ bool command_move_item(struct command_call *call, const struct item_popping *how
     struct parts_walk w = parts_walk(&list, how->right ? count - 1 : 0);
     CHECK(parts_next(&w, &item));
     note_taken(call, key, &item);
-    move_item(call, key, &item, how->to_right ? POSITION_RIGHT : POSITION_LEFT);
+    move_item(call, key, &item, how);
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include "lists.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -24,6 +25,7 @@ static bool push_words(struct command_call *call, enum position_end end)
         if (!command_push(call, call->words[1], end, call->words[i]))
             return false;
     }
+    command_notify(call, EVENT_LIST, end == POSITION_LEFT ? "lpush" : "rpush", call->words[1]);
     return true;
 }
 
@@ -255,8 +257,10 @@ static void replace_item(struct command_call *call, struct bytes position)
     struct buffer name;
     struct bytes key = call->words[1], value = call->words[3];
     if (command_copy(call, position, &name) && lists_admit(call, key, value) &&
-        command_put_part(call, key, RECORD_ITEM, buffer_bytes(&name), value))
+        command_put_part(call, key, RECORD_ITEM, buffer_bytes(&name), value)) {
+        command_notify(call, EVENT_LIST, "lset", key);
         reply_ok(call->reply);
+    }
     buffer_close(&name);
 }
 
@@ -300,8 +304,11 @@ static void insert_item(struct command_call *call)
     uint64_t count = parts_count(&list), rank = find_value(&list, call->words[3]);
     if (rank == count)
         reply_number(call->reply, count == 0 ? 0 : -1);
-    else if (lists_admit(call, key, value) && command_insert(call, key, &list, rank + after, value))
+    else if (lists_admit(call, key, value) &&
+             command_insert(call, key, &list, rank + after, value)) {
+        command_notify(call, EVENT_LIST, "linsert", key);
         reply_number(call->reply, (int64_t)count + 1);
+    }
 }
 
 const struct command commands_lists[] = {

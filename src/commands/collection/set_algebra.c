@@ -2,6 +2,7 @@
 #include "../shared/internal.h"
 #include "algebra.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -36,13 +37,15 @@ static bool write_set(struct command_call *call, const struct buffer *found)
     while (written && copied_next(&rest, &name))
         written = command_put_part(call, key, RECORD_MEMBER, name, bytes_of(NULL, 0));
     buffer_close(&copy);
+    if (written)
+        command_notify_by_name(call, EVENT_SET, key);
     return written;
 }
 
 static void store_found(struct command_call *call, const struct buffer *found)
 {
     bool written = scored_count(found) > 0 ? write_set(call, found)
-                                           : command_delete(call, call->words[1]) >= 0;
+                                           : command_store_nothing(call, call->words[1]);
     if (written)
         reply_number(call->reply, (int64_t)scored_count(found));
 }

@@ -1,6 +1,7 @@
 /* Commands on one set. Each member is a part of the key (RECORD_MEMBER) without a value. */
 #include "../shared/internal.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/parts.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -119,13 +120,15 @@ static void add_members(struct command_call *call)
     while (i < call->word_count && !is_wanted(call, &set, call->words[i]))
         i++;
     int64_t added = i < call->word_count ? command_put_words(call, &set, 1) : 0;
+    if (added > 0)
+        command_notify(call, EVENT_SET, "sadd", call->words[1]);
     if (added >= 0)
         reply_number(call->reply, added);
 }
 
 static void remove_members(struct command_call *call)
 {
-    command_remove_words(call, RECORD_MEMBER);
+    command_remove_words(call, RECORD_MEMBER, EVENT_SET, "srem");
 }
 
 /* The memory may be full: the set that the member leaves gives back as much. */
@@ -143,11 +146,16 @@ static void move_member(struct command_call *call)
         reply_number(call->reply, found);
         return;
     }
-    if (is_wanted(call, &to, name) &&
+    bool is_new = !parts_find(&to, name, &member);
+    if ((is_new || is_wanted(call, &to, name)) &&
         !command_put_part(call, key, RECORD_MEMBER, name, bytes_of(NULL, 0)))
         return;
-    if (command_remove_part(call, call->words[1], RECORD_MEMBER, name))
-        reply_number(call->reply, 1);
+    if (!command_remove_part(call, call->words[1], RECORD_MEMBER, name))
+        return;
+    command_notify_removal(call, EVENT_SET, "srem", call->words[1]);
+    if (is_new)
+        command_notify(call, EVENT_SET, "sadd", key);
+    reply_number(call->reply, 1);
 }
 
 /* --- SPOP ---------------------------------------------------------------------------------- */
@@ -190,6 +198,8 @@ static void pop_members(struct command_call *call, struct parts *set, uint64_t c
         if (!removed) {
             reply_take_back(call->reply, &begin);
             reply_error(call->reply, "out of memory; not all members were removed");
+        } else if (buffer_size(&names) > 0) {
+            command_notify_removal(call, EVENT_SET, "spop", call->words[1]);
         }
     }
     buffer_close(&names);
@@ -206,8 +216,10 @@ static void pop_member(struct command_call *call)
         return;
     }
     if (command_copy(call, command_random_part(call, &set).name, &name) &&
-        command_remove_part(call, call->words[1], RECORD_MEMBER, buffer_bytes(&name)))
+        command_remove_part(call, call->words[1], RECORD_MEMBER, buffer_bytes(&name))) {
+        command_notify_removal(call, EVENT_SET, "spop", call->words[1]);
         reply_key(call->reply, buffer_bytes(&name));
+    }
     buffer_close(&name);
 }
 

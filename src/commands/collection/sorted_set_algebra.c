@@ -124,7 +124,7 @@ static void finish(struct command_call *call, const struct request *r)
     if (r->outcome == COUNTED) {
         reply_number(call->reply, (int64_t)count);
     } else if (r->outcome == STORED) {
-        sorted_set_store(call, call->words[1], &a->found);
+        sorted_set_store(call, call->words[1], &a->found, NULL);
     } else {
         if (count > 1)
             qsort(scored_list(&a->found), count, sizeof(struct scored), compare_scored);

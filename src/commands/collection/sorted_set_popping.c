@@ -1,5 +1,6 @@
 /* Commands that remove the members with the smallest or greatest scores, and reply with them. */
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/popping.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -53,6 +54,8 @@ static void pop(struct command_call *call, struct bytes key, struct parts_walk *
             reply_error(call->reply, "out of memory; not all members were removed");
         }
     }
+    if (removed)
+        command_notify_removal(call, EVENT_SORTED, how->greatest ? "zpopmax" : "zpopmin", key);
     buffer_close(&names);
 }
 

@@ -2,6 +2,7 @@
  * O(log n) and what they reply with. */
 #include "../shared/internal.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "sorted_sets.h"
@@ -236,7 +237,7 @@ static void store_range(struct command_call *call)
     buffer_init(&list, call->replica->allocator);
     for (uint64_t left = s.end - s.first; left > 0 && parts_next(&w, &member); left--)
         scored_add(&list, member.name, score_read(member.value));
-    sorted_set_store(call, call->words[1], &list);
+    sorted_set_store(call, call->words[1], &list, NULL);
     buffer_close(&list);
 }
 
@@ -295,6 +296,9 @@ static bool remove_some(struct command_call *call, uint64_t rank, uint64_t count
 
 static void remove_range(struct command_call *call, enum range_kind kind)
 {
+    static const char *const events[] = {[RANGE_RANK] = "zremrangebyrank",
+                                         [RANGE_SCORE] = "zremrangebyscore",
+                                         [RANGE_NAME] = "zremrangebylex"};
     struct parts set;
     struct range range = {.kind = kind, .limit = -1};
     if (!read_bounds(call, 2, &range) || !command_parts(call, call->words[1], RECORD_SCORE, &set))
@@ -307,6 +311,8 @@ static void remove_range(struct command_call *call, enum range_kind kind)
         if (!remove_some(call, s.first, step))
             return;
     }
+    if (s.end > s.first)
+        command_notify_removal(call, EVENT_SORTED, events[kind], call->words[1]);
     reply_number(call->reply, (int64_t)(s.end - s.first));
 }
 

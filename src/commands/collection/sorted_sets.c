@@ -2,6 +2,7 @@
 #include "sorted_sets.h"
 #include "../shared/internal.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
@@ -226,6 +227,9 @@ static void add_all(struct command_call *call, unsigned options, const struct bu
         added += c.is_new && !c.refused;
         changed += c.is_other && !c.refused;
     }
+    if (added + changed > 0)
+        command_notify(call, EVENT_SORTED, (options & ADDING_INCREMENTS) != 0 ? "zincr" : "zadd",
+                       call->words[1]);
     if ((options & ADDING_INCREMENTS) == 0)
         reply_number(call->reply, (options & ADDING_COUNTS_CHANGES) != 0 ? added + changed : added);
     else if (c.refused)
@@ -290,12 +294,13 @@ static void increment_score(struct command_call *call)
 
 static void remove_members(struct command_call *call)
 {
-    command_remove_words(call, RECORD_SCORE);
+    command_remove_words(call, RECORD_SCORE, EVENT_SORTED, "zrem");
 }
 
 /* --- replacing a key ----------------------------------------------------------------------- */
 
-static bool write_all(struct command_call *call, struct bytes key, const struct buffer *list)
+static bool write_all(struct command_call *call, struct bytes key, const struct buffer *list,
+                      const char *event)
 {
     struct buffer copy;
     struct bytes name, rest;
@@ -313,15 +318,20 @@ static bool write_all(struct command_call *call, struct bytes key, const struct 
     for (size_t i = 0; written && copied_next(&rest, &name); i++)
         written = put_score(call, key, name, scored_list(list)[i].score);
     buffer_close(&copy);
+    if (written && event != NULL)
+        command_notify(call, EVENT_SORTED, event, key);
+    else if (written)
+        command_notify_by_name(call, EVENT_SORTED, key);
     return written;
 }
 
-void sorted_set_store(struct command_call *call, struct bytes key, const struct buffer *list)
+void sorted_set_store(struct command_call *call, struct bytes key, const struct buffer *list,
+                      const char *event)
 {
     size_t count = scored_count(list);
     if (buffer_failed(list))
         reply_error(call->reply, "out of memory; nothing was written");
-    else if (count > 0 ? write_all(call, key, list) : command_delete(call, key) >= 0)
+    else if (count > 0 ? write_all(call, key, list, event) : command_store_nothing(call, key))
         reply_number(call->reply, (int64_t)count);
 }
 

@@ -50,8 +50,9 @@ void sorted_set_add(struct command_call *call, unsigned options, struct buffer *
 /* --- replacing a key: sorted_sets.c ------------------------------------------------------------ */
 
 /* Writes members as a new sorted set, and replies with their number. Without members, deletes the key. list: of
- * struct scored, whose names may point into the store. */
-void sorted_set_store(struct command_call *call, struct bytes key, const struct buffer *list);
+ * struct scored, whose names may point into the store. event: NULL = it has the name of the command. */
+void sorted_set_store(struct command_call *call, struct bytes key, const struct buffer *list,
+                      const char *event);
 
 /* --- replies --------------------------------------------------------------------------------- */
 

@@ -1,6 +1,7 @@
 /* Commands on keys: existence, expiry, renaming and copying. */
 #include "kv/client/keys.h"
 #include "kv/client/command.h"
+#include "kv/client/events.h"
 #include "kv/commands/copying.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
@@ -16,6 +17,8 @@ static void delete_keys(struct command_call *call)
         int outcome = command_delete(call, call->words[i]);
         if (outcome < 0)
             return;
+        if (outcome > 0)
+            command_notify(call, EVENT_GENERIC, "del", call->words[i]);
         deleted += outcome;
     }
     reply_number(call->reply, deleted);
@@ -51,6 +54,13 @@ static void tell_type(struct command_call *call)
 }
 
 /* --- expiry -------------------------------------------------------------------------------- */
+
+/* Replies that words[1] has changed. */
+static void confirm_change(struct command_call *call, const char *event)
+{
+    command_notify(call, EVENT_GENERIC, event, call->words[1]);
+    reply_number(call->reply, 1);
+}
 
 struct conditions {
     bool none, some, later, sooner; /* NX, XX, GT, LT */
@@ -106,9 +116,9 @@ static void expire(struct command_call *call, enum command_time time)
         reply_number(call->reply, 0);
     } else if (when_ms <= (int64_t)call->now.wall_ms) {
         if (command_delete(call, call->words[1]) == 1)
-            reply_number(call->reply, 1);
+            confirm_change(call, "del");
     } else if (command_change_expiry(call, &rec, (uint64_t)when_ms)) {
-        reply_number(call->reply, 1);
+        confirm_change(call, "expire");
     }
 }
 
@@ -138,7 +148,7 @@ static void persist(struct command_call *call)
     if (!command_use(call, call->words[1], &rec) || rec.expires_ms == 0)
         reply_number(call->reply, 0);
     else if (command_change_expiry(call, &rec, 0))
-        reply_number(call->reply, 1);
+        confirm_change(call, "persist");
 }
 
 /* base_ms: subtracted from the expiry: now for the time left, 0 for the Unix time. */
@@ -185,12 +195,30 @@ static bool find_source(struct command_call *call, struct record *rec)
     return false;
 }
 
+/* Runs command_copy_key(), and sends the events about the old key, if there is one, and about the new key. */
+static void copy_and_notify(struct command_call *call, const struct record *rec,
+                            const struct destination *to, const char *event_from,
+                            const char *event_to)
+{
+    uint64_t errors = call->reply->errors;
+    uint8_t from = call->database;
+    command_copy_key(call, rec, to);
+    if (call->reply->errors != errors)
+        return;
+    if (event_from != NULL)
+        command_notify(call, EVENT_GENERIC, event_from, call->words[1]);
+    call->database = to->database;
+    command_notify(call, EVENT_GENERIC, event_to, to->key);
+    call->database = from;
+}
+
 static void move_key(struct command_call *call, const struct record *rec, bool says_ok)
 {
-    command_copy_key(
+    copy_and_notify(
         call, rec,
         &(struct destination){
-            .key = call->words[2], .database = call->database, .moves = true, .says_ok = says_ok});
+            .key = call->words[2], .database = call->database, .moves = true, .says_ok = says_ok},
+        "rename_from", "rename_to");
 }
 
 static void rename_key(struct command_call *call)
@@ -267,7 +295,7 @@ static void keys_copy(struct command_call *call)
              (!replace && is_taken(call, 2, to.database)))
         reply_number(call->reply, 0);
     else if (admits_copy(call, &rec, to.key))
-        command_copy_key(call, &rec, &to);
+        copy_and_notify(call, &rec, &to, NULL, "copy_to");
 }
 
 static void move_to_database(struct command_call *call)
@@ -281,7 +309,7 @@ static void move_to_database(struct command_call *call)
     else if (!command_use(call, call->words[1], &rec) || is_taken(call, 1, to.database))
         reply_number(call->reply, 0);
     else
-        command_copy_key(call, &rec, &to);
+        copy_and_notify(call, &rec, &to, "move_from", "move_to");
 }
 
 #define CONDITIONS " [NX|XX|GT|LT]"

@@ -1,8 +1,10 @@
-/* CONFIG: the node's settings under Redis' names. Changes last until the node stops. */
+/* CONFIG: the node's settings under Redis' names. Changes last until the node stops, except those of settings of the whole
+ * cluster. */
 #include "../shared/internal.h"
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/events.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
@@ -22,6 +24,7 @@ struct setting {
     const char *(*read_text)(const struct clients *clients);
     void (*write)(struct clients *clients, int64_t value); /* NULL = read-only */
     int64_t least, most;
+    bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
     bool memory; /* accepts units: kb, mb, gb */
 };
 
@@ -124,7 +127,7 @@ static const struct setting settings[] = {
      .most = INT64_MAX,
      .memory = true},
     {.name = "maxmemory-policy", .text = "noeviction"},
-    {.name = "notify-keyspace-events", .text = ""},
+    {.name = "notify-keyspace-events", .of_events = true},
     {.name = "port", .read = port},
     {.name = "proto-max-bulk-len", .read = max_value},
     {.name = "replicaof", .text = ""},
@@ -145,7 +148,9 @@ static const struct setting settings[] = {
 
 static void config_value_of(const struct clients *clients, const struct setting *s, char *text)
 {
-    if (s->read != NULL)
+    if (s->of_events)
+        event_classes_print(events_setting(clients), text);
+    else if (s->read != NULL)
         snprintf(text, VALUE_BYTES, "%" PRId64, s->read(clients));
     else
         snprintf(text, VALUE_BYTES, "%s", s->text != NULL ? s->text : s->read_text(clients));
@@ -225,10 +230,22 @@ static bool parse_memory(struct bytes text, int64_t *value)
     return false;
 }
 
+static bool parse_events(struct command_call *call, struct bytes word, struct change *change)
+{
+    unsigned classes;
+    const char *refusal = event_classes_parse(word, &classes);
+    change->value = classes;
+    if (refusal != NULL)
+        reply_error(call->reply, SET_FAILED "%s", change->setting->name, refusal);
+    return refusal == NULL;
+}
+
 /* Parses the new value of change->setting, or replies with an error. */
 static bool parse_value(struct command_call *call, struct bytes word, struct change *change)
 {
     const struct setting *s = change->setting;
+    if (s->of_events)
+        return parse_events(call, word, change);
     if (s->memory && !parse_memory(word, &change->value)) {
         reply_error(call->reply, SET_FAILED NO_MEMORY_TEXT, s->name);
         return false;
@@ -262,7 +279,7 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
             return false;
         }
     }
-    if (s->write != NULL)
+    if (s->write != NULL || s->of_events)
         return true;
     config_value_of(call->clients, s, text);
     if (bytes_equal(call->words[index + 1], bytes_text(text)))
@@ -284,14 +301,18 @@ static void config_set(struct command_call *call)
         const struct setting *s = find_setting(call->words[i]);
         if (!may_be_set(call, s, i, changes, count))
             return;
-        if (s->write == NULL)
+        if (s->write == NULL && !s->of_events)
             continue;
         changes[count].setting = s;
         if (!parse_value(call, call->words[i + 1], &changes[count++]))
             return;
     }
-    for (size_t i = 0; i < count; i++)
-        changes[i].setting->write(call->clients, changes[i].value);
+    for (size_t i = 0; i < count; i++) {
+        if (changes[i].setting->of_events)
+            events_set(call->clients, call->now, (unsigned)changes[i].value);
+        else
+            changes[i].setting->write(call->clients, changes[i].value);
+    }
     reply_ok(call->reply);
 }
 

@@ -24,8 +24,10 @@ static bool may_use(const struct command_call *call, enum topic_kind kind, struc
     return access_has_key(u, bytes_of(name.data, plain));
 }
 
-/* Checks words[first] to words[last], or replies with an error. */
-static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t first, size_t last)
+/* Checks words[first] to words[last], or replies with an error. Every user may subscribe to keyspace events, and
+ * gets only those of the user's keys. */
+static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t first, size_t last,
+                        bool subscribes)
 {
     for (size_t i = first; i <= last; i++) {
         struct bytes name = call->words[i];
@@ -34,7 +36,8 @@ static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t 
                         TOPIC_NAME_BYTES_MAX);
             return false;
         }
-        if (may_use(call, kind, name))
+        if (may_use(call, kind, name) ||
+            (subscribes && kind != TOPIC_SHARD && pubsub_is_about_keys(name)))
             continue;
         reply_known_error(
             call->reply,
@@ -92,7 +95,7 @@ static void subscribe(struct command_call *call, enum topic_kind kind)
         reply_error(call->reply, "the line protocol has no %s within MULTI", call->command->name);
         return;
     }
-    if (!may_use_all(call, kind, 1, call->word_count - 1))
+    if (!may_use_all(call, kind, 1, call->word_count - 1, true))
         return;
     for (size_t i = 1; i < call->word_count; i++) {
         int error = pubsub_subscribe(call->session, kind, call->words[i]);
@@ -171,7 +174,7 @@ static void unsubscribe_shards(struct command_call *call)
 static void publish(struct command_call *call, enum topic_kind kind)
 {
     struct message m = {.kind = kind, .channel = call->words[1], .text = call->words[2]};
-    if (!may_use_all(call, kind, 1, 1))
+    if (!may_use_all(call, kind, 1, 1, false))
         return;
     struct session *caller = call->session->caller; /* of a script */
     uint64_t clients =
@@ -198,7 +201,9 @@ static void filter(const struct command_call *call, struct buffer *names, const 
     struct bytes *all = (struct bytes *)(void *)(names->data + names->start);
     size_t count = buffer_size(names) / sizeof *all, kept = 0;
     for (size_t i = 0; i < count; i++) {
+        struct message about = {.kind = TOPIC_CHANNEL, .channel = all[i]};
         if (access_has_key(call->session->user, all[i]) &&
+            !pubsub_hides(call->session->user, &about) &&
             (glob == NULL || glob_matches(glob, all[i])))
             all[kept++] = all[i];
     }
@@ -247,7 +252,7 @@ static void list_shards(struct command_call *call)
 static void count_clients(struct command_call *call, enum topic_kind kind)
 {
     const struct mesh *mesh = call->clients->mesh;
-    if (!may_use_all(call, kind, 2, call->word_count - 1))
+    if (!may_use_all(call, kind, 2, call->word_count - 1, false))
         return;
     reply_list(call->reply, 2 * (call->word_count - 2));
     for (size_t i = 2; i < call->word_count; i++) {

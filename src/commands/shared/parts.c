@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
 #include "kv/peer/versions.h"
@@ -204,7 +205,8 @@ int64_t command_put_words(struct command_call *call, struct parts *parts, size_t
     return (int64_t)(store_parts_added(s) - before);
 }
 
-void command_remove_words(struct command_call *call, enum record_kind kind)
+void command_remove_words(struct command_call *call, enum record_kind kind, enum event_class class,
+                          const char *event)
 {
     struct parts parts;
     struct part part;
@@ -220,7 +222,17 @@ void command_remove_words(struct command_call *call, enum record_kind kind)
             return;
         removed++;
     }
+    if (removed > 0)
+        command_notify_removal(call, class, event, key);
     reply_number(call->reply, removed);
+}
+
+bool command_store_nothing(struct command_call *call, struct bytes key)
+{
+    int outcome = command_delete(call, key);
+    if (outcome > 0)
+        command_notify(call, EVENT_GENERIC, "del", key);
+    return outcome >= 0;
 }
 
 /* --- copies -------------------------------------------------------------------------------- */

@@ -144,15 +144,19 @@ void replica_resume(struct replica *r)
 
 /* --- merging ------------------------------------------------------------------------------- */
 
-/* *encoded: the record as it goes to the disk; empty without a disk, or if the record loses. */
+/* *encoded: the record as it goes to the disk; empty without a disk, or if the record loses.
+ * now: of a client's write; NULL for other records. */
 static inline int merge(struct replica *r, const struct record *rec, bool covered,
-                        struct bytes *encoded)
+                        const struct moment *now, struct bytes *encoded)
 {
     int error = r->outbox.open ? outbox_reserve(&r->outbox, record_bytes(rec)) : 0;
     *encoded = bytes_of(NULL, 0);
     if (error != 0)
         return error;
-    int outcome = store_merge(r->store, rec, covered);
+    int outcome = !r->notes_expired
+                      ? store_merge(r->store, rec, covered)
+                      : store_merge_noting(r->store, rec, covered,
+                                           now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
     if (outcome == STORE_MERGED && r->outbox.open)
         *encoded = outbox_append(&r->outbox, rec);
     if (!list_is_empty(&r->collectors) && outcome == STORE_MERGED)
@@ -165,7 +169,7 @@ static inline int merge(struct replica *r, const struct record *rec, bool covere
 int replica_merge(struct replica *r, const struct record *rec, bool covered)
 {
     struct bytes encoded;
-    return merge(r, rec, covered, &encoded);
+    return merge(r, rec, covered, NULL, &encoded);
 }
 
 bool replica_fits_memory(const struct replica *r, const struct record *rec)
@@ -192,11 +196,11 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
     if (!rec->tombstone || rec->kind == RECORD_KEY || r->has_peers ||
         now.mono_ms - r->started.mono_ms < r->config.max_clock_drift_ms ||
         vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
-        return merge(r, rec, false, encoded);
+        return merge(r, rec, false, &now, encoded);
     struct record dropped = *rec;
     dropped.drop = true;
     store_forget_removed(r->store, true);
-    int outcome = merge(r, &dropped, false, encoded);
+    int outcome = merge(r, &dropped, false, &now, encoded);
     store_forget_removed(r->store, false);
     return outcome;
 }

@@ -33,8 +33,16 @@ static void sweep_string(struct store *s, const struct entry *e, uint64_t wall_m
         return;
     rec.tombstone = true;
     rec.value = bytes_of(NULL, 0);
-    if (!record_expired(&rec, wall_ms) || store_merge(s, &rec, false) != STORE_MERGED)
+    if (!record_expired(&rec, wall_ms)) {
         sweep_keeps(s, rec.expires_ms);
+        return;
+    }
+    size_t noted = buffer_size(&s->expired);
+    store_note_expired(s, &rec, rec.expires_ms); /* the merge frees the key */
+    if (store_merge(s, &rec, false) == STORE_MERGED)
+        return;
+    buffer_truncate(&s->expired, noted);
+    sweep_keeps(s, rec.expires_ms);
 }
 
 /* No part is removed yet: an EXPIRE that another node has accepted in time brings the whole key back. */
@@ -46,6 +54,8 @@ static void sweep_parts(struct store *s, struct entry *e, uint64_t wall_ms)
     merge_expiry(&m, &x);
     bool hides = !x.is_hidden && x.expires_ms != 0 && x.expires_ms <= wall_ms;
     bool value_ends = !m.base.tombstone && record_expired(&m.base, wall_ms);
+    if (hides && !x.is_left_over)
+        store_note_expired(s, &m.base, x.expires_ms);
     if (hides || value_ends) {
         merge_begin_entry(&m, s, e);
         if (value_ends)
@@ -55,6 +65,14 @@ static void sweep_parts(struct store *s, struct entry *e, uint64_t wall_ms)
     }
     sweep_keeps(s, m.hidden ? 0 : x.expires_ms);
     sweep_keeps(s, m.base.tombstone ? 0 : m.base.expires_ms);
+}
+
+static void sweep_entry(struct store *s, struct entry *e, uint64_t wall_ms)
+{
+    if ((e->size_and_flags & ENTRY_PARTS) != 0)
+        sweep_parts(s, e, wall_ms);
+    else
+        sweep_string(s, e, wall_ms);
 }
 
 static void sweep_begin(struct store *s)
@@ -83,10 +101,7 @@ static uint64_t sweep_step(struct store *s, uint64_t wall_ms, uint64_t budget)
             sweep_end(s);
             return seen;
         }
-        if ((e->size_and_flags & ENTRY_PARTS) != 0)
-            sweep_parts(s, e, wall_ms);
-        else
-            sweep_string(s, e, wall_ms);
+        sweep_entry(s, e, wall_ms);
     }
     return budget;
 }
@@ -104,6 +119,7 @@ static void sweep_note_earliest(struct store *s)
 bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
 {
     uint64_t seen = 0;
+    s->swept_ms = wall_ms;
     if (!s->sweep.open && s->expires_min > wall_ms)
         return false;
     /* One round more than there are partitions: the first may cover only the rest of one. */
@@ -120,4 +136,40 @@ bool store_expire(struct store *s, uint64_t wall_ms, uint64_t budget)
     if (seen < budget)
         sweep_note_earliest(s);
     return seen >= budget;
+}
+
+/* --- records that come between the expiry and the sweep, or after both ----------------------- */
+
+static bool awaits_sweep(const struct expiry *x)
+{
+    return x->expires_ms != 0 && !x->is_hidden && !x->is_left_over;
+}
+
+/* True if the record is the tombstone that the sweep of another node has made. */
+static bool is_swept_value(const struct record *rec, const struct expiry *x)
+{
+    return rec->kind == RECORD_KEY && rec->tombstone && rec->expires_ms == x->expires_ms &&
+           rec->stamp == x->stamp;
+}
+
+int store_merge_noting(struct store *s, const struct record *rec, bool covered, uint64_t written_ms)
+{
+    struct expiry before, after;
+    if (rec->flush || !store_find_expiry(s, rec, &before) || before.expires_ms == 0)
+        return store_merge(s, rec, covered);
+    int outcome = store_merge(s, rec, covered);
+    if (outcome != STORE_MERGED)
+        return outcome;
+    store_find_expiry(s, rec, &after);
+    bool is_left_to_sweep = awaits_sweep(&after) && after.expires_ms == before.expires_ms;
+    if (awaits_sweep(&before)) {
+        if (!is_left_to_sweep && (before.expires_ms <= written_ms || is_swept_value(rec, &before)))
+            store_note_expired(s, rec, before.expires_ms);
+    } else if (is_left_to_sweep && after.expires_ms <= s->swept_ms) {
+        /* A late write to a key that was swept. The next sweep would note the key again. */
+        size_t noted = buffer_size(&s->expired);
+        sweep_entry(s, store_find_entry(s, rec->database, rec->key), s->swept_ms);
+        buffer_truncate(&s->expired, noted);
+    }
+    return outcome;
 }

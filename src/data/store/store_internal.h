@@ -110,6 +110,10 @@ struct store {
     uint32_t expire_next; /* the partition that the expiry sweep visits now or next */
     struct store_cursor sweep;
     uint64_t sweep_min; /* the earliest expiry that the sweep has seen and kept there */
+    uint64_t swept_ms; /* the time of the last store_expire() */
+    uint64_t notes_after_ms; /* see store_note_expired_after() */
+    struct buffer expired; /* the keys that were noted */
+    size_t expired_taken; /* bytes of `expired` that store_take_expired() has returned */
     uint32_t cursors; /* how many are open */
     struct list pins; /* of struct store_pin */
     uint64_t overwritten; /* memory of pinned entries that are in no table any more */
@@ -510,6 +514,11 @@ static inline void record_shift(struct record *rec, const struct stamp_shift *by
 /* Makes the entry of a part's tombstone a record. */
 void store_read_dead(const struct store *s, const struct entry *e, struct record *rec);
 int store_drop_dead(struct store *s, const struct record *tombstone);
+
+/* --- store_expired.c ----------------------------------------------------------------------- */
+
+/* Notes a key for store_take_expired(), if that is wanted. key: only its key and database are used. */
+void store_note_expired(struct store *s, const struct record *key, uint64_t expires_ms);
 
 /* --- store_cursor.c ------------------------------------------------------------------------ */
 

@@ -1,0 +1,293 @@
+"""Keyspace events: the same as those of Redis 7.0, and once for each subscriber of a cluster.
+
+KV_SEED                replays one story
+KV_CONFORMANCE_ROUNDS  how many stories (default 8)
+"""
+
+import hashlib
+import itertools
+import os
+import random
+
+import pytest
+
+import leadertest
+from disktest import ready
+from kvtest import eventually
+from rediscommands import CONNECTION, FORMS, Story, name_of
+from resp import RedisServer, Resp, encode
+
+SETTING = "notify-keyspace-events"
+ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
+MARKS = itertools.count()
+
+
+@pytest.fixture
+def redis(tmp_path):
+    server = RedisServer(tmp_path)
+    yield server
+    server.close()
+
+
+def client(node, **options):
+    return Resp(node.host, node.port, **options)
+
+
+def setting(node):
+    with client(node) as conn:
+        return conn.ask("CONFIG", "GET", SETTING).value[1].value
+
+
+def configure(conn, letters):
+    assert conn.ask("CONFIG", "SET", SETTING, letters).raw == b"+OK\r\n"
+
+
+def listen(conn, pattern="__keyevent@*"):
+    assert not conn.ask("PSUBSCRIBE", pattern).is_error and not conn.ask("SUBSCRIBE", "mark").is_error
+    return conn
+
+
+def message(listener):
+    return tuple(part.value for part in listener.reply().value[-2:])
+
+
+def heard(listeners, *writers):
+    """For each listener: (channel, text) of the events up to now. Messages of one node keep their order."""
+    marks = {b"%d" % next(MARKS): writer for writer in writers}
+    for mark, writer in marks.items():
+        writer.ask("PUBLISH", "mark", mark)
+    return [list(until(listener, {(b"mark", mark) for mark in marks})) for listener in listeners]
+
+
+def until(listener, marks):
+    while marks:
+        one = message(listener)
+        if one[0] == b"mark":
+            marks.discard(one)
+        else:
+            yield one
+
+
+def event(name, key, database=0):
+    return b"__keyevent@%d__:%s" % (database, name.encode()), key.encode()
+
+
+def run(conn, commands):
+    """Sends commands in one piece."""
+    commands = [command.split() for command in commands.split("; ")]
+    conn.send(b"".join(map(encode, commands)))
+    replies = [conn.reply() for _ in commands]
+    assert not any(reply.is_error for reply in replies), replies
+    return replies
+
+
+# --- as Redis --------------------------------------------------------------------------------------
+
+def test_the_letters_and_their_errors_are_those_of_redis(kv, redis):
+    with redis.connect() as theirs, client(kv.node()) as ours:
+        for letters in ("Egx", "KEA", "", "xgE", "K", "g$lshzxetd", "dtexzhsl$EK", "AA", "Eq", "a", "E g", "mq"):
+            for words in ("CONFIG", "SET", SETTING, letters), ("CONFIG", "GET", SETTING):
+                assert ours.ask(*words).raw == theirs.ask(*words).raw, letters
+        assert b"'keymiss'" in ours.ask("CONFIG", "SET", SETTING, "Em").raw
+        assert b"'new'" in ours.ask("CONFIG", "SET", SETTING, "En").raw
+    assert kv.run("--notify-keyspace-events", "Eq").returncode == 2
+
+
+def is_comparable(words):
+    """Leaves out what changes the connection, waits or draws at random."""
+    return name_of(words) not in (*CONNECTION, "config", "client", "wait", "watch", "spop", "bgsave")
+
+
+@pytest.mark.parametrize("with_peer", (False, True))
+def test_random_commands_cause_the_events_that_they_cause_in_redis(kv, redis, with_peer):
+    nodes = kv.cluster(2, max_value="512MiB") if with_peer else [kv.node(max_value="512MiB")]
+    writers = [redis.connect(), client(nodes[0])]
+    listeners = [listen(redis.connect(), "__key*"), listen(client(nodes[-1]), "__key*")]
+    for writer in writers:
+        # Not x: Redis stores a key whose time has passed, and lets it expire. simple-kv does not store it.
+        configure(writer, "KEg$lshzt")
+    first, count = os.environ.get("KV_SEED"), 0
+    for seed in [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]:
+        story = Story(seed, 2, False, names=[name for name in FORMS if name not in ("multi", "exec", "discard")])
+        commands = [words for _, batch, _ in story.batches for words in batch if is_comparable(words)]
+        for words in [[b"FLUSHALL"], *commands]:
+            for writer in writers:
+                writer.ask(*words)
+            theirs, ours = (heard([listener], writer)[0] for listener, writer in zip(listeners, writers))
+            assert ours == theirs, f"KV_SEED={seed}: {words}"
+            count += len(ours)
+    assert count > 0
+
+
+def test_random_and_blocked_pops_cause_the_events_of_redis(kv, redis):
+    node, told = kv.node(), []
+    for connect in redis.connect, lambda: client(node):
+        writer, waiter, listener = connect(), connect(), listen(connect())
+        configure(writer, "EA")
+        run(writer, "SADD s a b c d; SPOP s; SPOP s 0; SPOP s 2; SPOP s 5; SPOP s; SADD s a; SPOP s")
+        for waits, wakes in (("BRPOP a l 0", "LPUSH l x"), ("BLMOVE l m LEFT RIGHT 0", "RPUSH l x"),
+                             ("BLMPOP 0 1 l LEFT COUNT 2", "RPUSH l x y z"), ("BZPOPMAX z 0", "ZADD z 1 x")):
+            waiter.send(encode(waits.split()))
+            eventually(lambda: b"blocked_clients:1" in writer.ask("INFO").raw, 10, "the client waits")
+            run(writer, wakes)
+            waiter.reply()
+        told += heard([listener], writer)
+    assert told[1] == told[0]
+
+
+# --- replies and users -----------------------------------------------------------------------------
+
+@pytest.mark.parametrize("commands, reply", [
+    ([["LPOP", "l", "2"]], b"*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
+    ([["MULTI"], ["LPOP", "l"], ["LLEN", "l"], ["EXEC"]], b"*2\r\n$1\r\na\r\n:2\r\n"),
+    ([["EVAL", "return {redis.call('LPOP', 'l'), 2}", "0"]], b"*2\r\n$1\r\na\r\n:2\r\n")])
+def test_a_client_gets_its_own_event_after_its_reply(kv, commands, reply):
+    with client(kv.node(notify_keyspace_events="El"), protocol=3) as conn:
+        run(conn, "RPUSH l a b c")
+        listen(conn)
+        assert [conn.ask(*words) for words in commands][-1].raw == reply
+        assert message(conn) == event("lpop", "l")
+
+
+def test_a_user_gets_only_the_events_of_the_users_keys(kv, tmp_path):
+    password = "a password that is long"
+    (tmp_path / "password").write_text("none\n")
+    (tmp_path / "users").write_text("".join(f"{name} write {hashlib.sha256(password.encode()).hexdigest()} {prefixes}\n"
+                                            for name, prefixes in (("app", "app: mark"), ("odd", "_ app: mark"))))
+    nodes = kv.cluster(2, password_file=tmp_path / "password", users_file=tmp_path / "users",
+                       notify_keyspace_events="KEh")
+    listeners = []
+    for node, (user, patterns) in itertools.product(nodes, (("app", ["__keyspace@*", "__keyevent@0__:*"]),
+                                                            ("odd", ["__key*"]))):
+        conn = client(node)
+        conn.ask("AUTH", user, password)
+        assert user == "odd" or conn.ask("PUBLISH", "__keyevent@0__:del", "app:1").is_error
+        for pattern in patterns:
+            listen(conn, pattern)
+        listeners.append(conn)
+    writer = client(nodes[0])
+    run(writer, "HSET secret a 1; HSET app:1 a 1")
+    assert heard(listeners, writer) == [[(b"__keyspace@0__:app:1", b"hset"), event("hset", "app:1")]] * 4
+
+
+def test_a_key_that_is_too_long_for_a_channel_has_only_its_keyevent(kv):
+    nodes = kv.cluster(2, notify_keyspace_events="KEs")
+    writer, listener = client(nodes[0]), listen(client(nodes[1]), "__key*")
+    writer.ask("SADD", "k" * 65535, "a")
+    assert heard([listener], writer) == [[event("sadd", "k" * 65535)]]
+
+
+# --- a cluster -------------------------------------------------------------------------------------
+
+def wait_setting(nodes, letters):
+    eventually(lambda: all(setting(node) == letters for node in nodes), 15, f"all nodes have {letters}")
+
+
+def expired_until_now(listeners, writer):
+    """The keys that each listener hears expire, until one has that expires after all others. One sweep finds keys in any
+    order, so a second key follows."""
+    told = [[] for _ in listeners]
+    for last in "last", "very last":
+        writer.ask("SET", last, "1", "PX", "150")
+        for keys, listener in zip(told, listeners):
+            while (one := message(listener)) != event("expired", last):
+                keys.append(one[1].decode())
+    return [sorted(keys) for keys in told]
+
+
+def test_each_subscriber_of_both_ports_gets_each_event_once(kv):
+    nodes = leadertest.start_cluster(kv)
+    connects = [(connect, node) for node in nodes for connect in (client, leadertest.connect)]
+    writers = [connect(node) for connect, node in connects]
+    configure(writers[1], "Ehx")
+    wait_setting(nodes, b"hxE")
+    listeners = [listen(connect(node)) for connect, node in connects]
+    for number, writer in enumerate(writers):
+        run(writer, f"SELECT 3; HSET h{number} a 1; SELECT 0")
+    for events in heard(listeners, *writers):
+        assert sorted(events) == [event("hset", f"h{number}", 3) for number in range(6)]
+
+    configure(writers[0], "Ex")
+    wait_setting(nodes, b"xE")
+    run(writers[0], "SET string 1 PX 30; MULTI; HSET hash a 1; PEXPIRE hash 30; INCR counter; PEXPIRE counter 30; "
+        "SET both 1 PX 30; INCR both; RPUSH emptied a; PEXPIRE emptied 30; LPOP emptied; SET kept 1 PX 30; "
+        "PERSIST kept; SET deleted 1 PX 30; DEL deleted; EXEC")
+    assert expired_until_now(listeners, writers[2]) == [["both", "counter", "hash", "string"]] * 6
+
+
+@pytest.mark.parametrize("create, again", [("SET k 1", "SET k 2"), ("SET k 1", "INCR k"), ("INCR k", "DEL k"),
+                                           ("SADD k a", "SADD k b"), ("SADD k a", "SET k 2")])
+def test_a_key_that_is_overwritten_before_the_sweep_has_expired_once(kv, create, again):
+    nodes = kv.cluster(2, notify_keyspace_events="Ex")
+    listeners, writer = [listen(client(node)) for node in nodes], client(nodes[0])
+    for _ in range(5):
+        run(writer, f"MULTI; DEL k; {create}; PEXPIRE k 2; EXEC")
+        while writer.value("EXISTS", "k"):
+            pass
+        run(writer, again)
+    assert expired_until_now(listeners, writer) == [["k"] * 5] * 2
+
+
+def test_a_restart_announces_only_keys_that_expire_after_it(kv):
+    node = ready(kv.node(data_dir=kv.directory / "data"))
+    writer = client(node)
+    configure(writer, "Ex")
+    listener = listen(client(node))
+    run(writer, "SET string 1 PX 1; SADD set a; PEXPIRE set 1")
+    assert expired_until_now([listener], writer) == [["set", "string"]]
+    node.kill()
+    ready(node.start())
+    assert expired_until_now([listen(client(node))], client(node)) == [[]]
+
+
+def test_the_newest_setting_holds_for_nodes_that_restart_return_or_join(kv):
+    nodes = leadertest.start_cluster(kv, notify_keyspace_events="Kl")
+    assert setting(nodes[2]) == b"lK"
+    configure(client(nodes[2]), "KEA")
+    wait_setting(nodes, b"AKE")
+    nodes[2].stop()
+    configure(client(nodes[0]), "Egx")
+    wait_setting(nodes[:2], b"gxE")
+    nodes[0].stop()
+    nodes[1].stop()
+    nodes[2].start()
+    wait_setting(nodes[2:], b"AKE")
+    nodes[1].start()
+    wait_setting(nodes[1:], b"gxE")
+    nodes[0].start()
+    new = kv.node(peers=nodes[2].address, notify_keyspace_events="Kl")
+    wait_setting([*nodes, new], b"gxE")
+    configure(client(new), "")
+    wait_setting([*nodes, new], b"")
+
+
+def test_a_setting_survives_a_stop_that_follows_at_once(kv):
+    node = ready(kv.node(data_dir=kv.directory / "data"))
+    with client(node) as conn:
+        configure(conn, "Eg")
+        configure(conn, "Egx")
+    node.stop()
+    assert setting(ready(node.start())) == b"gxE"
+
+
+def test_spring_session_hears_of_sessions_that_end(kv):
+    """RedisIndexedSessionRepository: an empty string stands for the session, and its hash lives longer."""
+    nodes = leadertest.start_cluster(kv)
+    first, second = client(nodes[0]), client(nodes[1])
+    assert setting(nodes[0]) == b""
+    configure(first, "Egx")
+    wait_setting(nodes, b"gxE")
+    listener = client(nodes[2])
+    run(listener, "SUBSCRIBE __keyevent@0__:del; SUBSCRIBE __keyevent@0__:expired; PSUBSCRIBE spring:event:0:created:*")
+    for name, ms in ("out", 1800000), ("idle", 100):
+        first.ask("HSET", f"spring:sessions:{name}", "creationTime", "1")
+        first.ask("APPEND", f"spring:sessions:expires:{name}", "")
+        run(first, f"SADD spring:expirations:1 expires:{name}; PEXPIRE spring:expirations:1 2100000; "
+            f"PEXPIRE spring:sessions:{name} 2100000; PUBLISH spring:event:0:created:{name} x; "
+            f"PEXPIRE spring:sessions:expires:{name} {ms}")
+        assert message(listener) == (f"spring:event:0:created:{name}".encode(), b"x")
+    assert message(listener) == event("expired", "spring:sessions:expires:idle")
+    assert client(nodes[2]).value("HGET", "spring:sessions:idle", "creationTime") == b"1"
+    nodes.wait_equal()
+    run(second, "DEL spring:sessions:expires:out")
+    assert message(listener) == event("del", "spring:sessions:expires:out")
