@@ -14,7 +14,7 @@ import pytest
 import leadertest
 from disktest import ready
 from kvtest import eventually
-from rediscommands import CONNECTION, FORMS, Story, name_of
+from rediscommands import FORMS, Story
 from resp import RedisServer, Resp, encode
 
 SETTING = "notify-keyspace-events"
@@ -93,9 +93,17 @@ def test_the_letters_and_their_errors_are_those_of_redis(kv, redis):
     assert kv.run("--notify-keyspace-events", "Eq").returncode == 2
 
 
-def is_comparable(words):
-    """Leaves out what changes the connection, waits or draws at random."""
-    return name_of(words) not in (*CONNECTION, "config", "client", "wait", "watch", "spop", "bgsave")
+# Random commands on missing keys would seldom do anything.
+FILL = ("FLUSHALL; MSET k1 1 k2 a k3 b num 5 float 1.5; HSET h1 a 1 f1 2; HSET h2 f1 1; RPUSH l1 a b c a; RPUSH l2 a; "
+        "SADD s1 a b c 1; SADD s2 a; ZADD z1 1 a 2 b 3 c; ZADD z2 1 a; GEOADD geo 13.36 38.11 a 15.08 37.5 b")
+
+
+def writing_commands(conn):
+    """Without SPOP, which draws at random."""
+    def writes(name):
+        info = conn.ask("COMMAND", "INFO", name).value[0].value
+        return info is not None and b"write" in [flag.value for flag in info[2].value]
+    return [name for name in FORMS if name in ("eval", "get", "lrange") or writes(name) and name != "spop"]
 
 
 @pytest.mark.parametrize("with_peer", (False, True))
@@ -106,12 +114,13 @@ def test_random_commands_cause_the_events_that_they_cause_in_redis(kv, redis, wi
     for writer in writers:
         # Not x: Redis stores a key whose time has passed, and lets it expire. simple-kv does not store it.
         configure(writer, "KEg$lshzt")
-    first, count = os.environ.get("KV_SEED"), 0
+    first, count, names = os.environ.get("KV_SEED"), 0, writing_commands(writers[0])
     for seed in [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]:
-        story = Story(seed, 2, False, names=[name for name in FORMS if name not in ("multi", "exec", "discard")])
-        commands = [words for _, batch, _ in story.batches for words in batch if is_comparable(words)]
-        for words in [[b"FLUSHALL"], *commands]:
+        story = Story(seed, 2, False, names=names)
+        for number, words in enumerate(words for _, batch, _ in story.batches for words in batch):
             for writer in writers:
+                if number % 30 == 0:
+                    run(writer, FILL)
                 writer.ask(*words)
             theirs, ours = (heard([listener], writer)[0] for listener, writer in zip(listeners, writers))
             assert ours == theirs, f"KV_SEED={seed}: {words}"
@@ -119,12 +128,14 @@ def test_random_commands_cause_the_events_that_they_cause_in_redis(kv, redis, wi
     assert count > 0
 
 
-def test_random_and_blocked_pops_cause_the_events_of_redis(kv, redis):
+def test_rare_cases_and_blocked_pops_cause_the_events_of_redis(kv, redis):
     node, told = kv.node(), []
     for connect in redis.connect, lambda: client(node):
         writer, waiter, listener = connect(), connect(), listen(connect())
         configure(writer, "EA")
         run(writer, "SADD s a b c d; SPOP s; SPOP s 0; SPOP s 2; SPOP s 5; SPOP s; SADD s a; SPOP s")
+        run(writer, "RPUSH r a; RPOPLPUSH r r; EXPIRE r 99; PERSIST r; PERSIST r; RENAME r r; COPY r c DB 1; "
+            "LTRIM r 1 0; SADD s a b; SADD t a; SMOVE s t a; SMOVE s t b; SINTERSTORE t s; SINTERSTORE t s")
         for waits, wakes in (("BRPOP a l 0", "LPUSH l x"), ("BLMOVE l m LEFT RIGHT 0", "RPUSH l x"),
                              ("BLMPOP 0 1 l LEFT COUNT 2", "RPUSH l x y z"), ("BZPOPMAX z 0", "ZADD z 1 x")):
             waiter.send(encode(waits.split()))
@@ -184,8 +195,8 @@ def wait_setting(nodes, letters):
 
 
 def expired_until_now(listeners, writer):
-    """The keys that each listener hears expire, until one has that expires after all others. One sweep finds keys in any
-    order, so a second key follows."""
+    """The keys that each listener hears expire, up to a key that expires after all others. One sweep finds keys in
+    any order, so a second such key follows."""
     told = [[] for _ in listeners]
     for last in "last", "very last":
         writer.ask("SET", last, "1", "PX", "150")
@@ -291,3 +302,15 @@ def test_spring_session_hears_of_sessions_that_end(kv):
     nodes.wait_equal()
     run(second, "DEL spring:sessions:expires:out")
     assert message(listener) == event("del", "spring:sessions:expires:out")
+
+
+def test_a_setting_on_disk_does_not_make_a_lone_node_expect_help_from_peers(kv):
+    directory = kv.directory / "data"
+    node = ready(kv.node(data_dir=directory))
+    configure(client(node), "Egx")
+    node.write_many((f"key{number}", "value") for number in range(100))
+    node.stop()
+    for path in directory.iterdir():
+        if b"key50" in path.read_bytes():
+            path.write_bytes(path.read_bytes().replace(b"key50", b"key5x"))
+    assert "no --peers" in str(kv.run("--port", "0", "--data-dir", str(directory)).stderr)
