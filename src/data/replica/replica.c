@@ -145,9 +145,10 @@ void replica_resume(struct replica *r)
 /* --- merging ------------------------------------------------------------------------------- */
 
 /* *encoded: the record as it goes to the disk; empty without a disk, or if the record loses.
- * now: of a client's write; NULL for other records. */
-static inline int merge(struct replica *r, const struct record *rec, bool covered,
-                        const struct moment *now, struct bytes *encoded)
+ * now: of a client's write; NULL for other records. Inlined, because every write runs it. */
+__attribute__((always_inline)) static inline int merge(struct replica *r, const struct record *rec,
+                                                       bool covered, const struct moment *now,
+                                                       struct bytes *encoded)
 {
     int error = r->outbox.open ? outbox_reserve(&r->outbox, record_bytes(rec)) : 0;
     *encoded = bytes_of(NULL, 0);
