@@ -240,9 +240,8 @@ def test_a_key_that_is_overwritten_before_the_sweep_has_expired_once(kv, create,
 
 
 def test_a_restart_announces_only_keys_that_expire_after_it(kv):
-    node = ready(kv.node(data_dir=kv.directory / "data"))
+    node = ready(kv.node(data_dir=kv.directory / "data", notify_keyspace_events="Ex"))
     writer = client(node)
-    configure(writer, "Ex")
     listener = listen(client(node))
     run(writer, "SET string 1 PX 1; SADD set a; PEXPIRE set 1")
     assert expired_until_now([listener], writer) == [["set", "string"]]
@@ -294,9 +293,9 @@ def test_spring_session_hears_of_sessions_that_end(kv):
         first.ask("HSET", f"spring:sessions:{name}", "creationTime", "1")
         first.ask("APPEND", f"spring:sessions:expires:{name}", "")
         run(first, f"SADD spring:expirations:1 expires:{name}; PEXPIRE spring:expirations:1 2100000; "
-            f"PEXPIRE spring:sessions:{name} 2100000; PUBLISH spring:event:0:created:{name} x; "
-            f"PEXPIRE spring:sessions:expires:{name} {ms}")
+            f"PEXPIRE spring:sessions:{name} 2100000; PUBLISH spring:event:0:created:{name} x")
         assert message(listener) == (f"spring:event:0:created:{name}".encode(), b"x")
+        run(first, f"PEXPIRE spring:sessions:expires:{name} {ms}")
     assert message(listener) == event("expired", "spring:sessions:expires:idle")
     assert client(nodes[2]).value("HGET", "spring:sessions:idle", "creationTime") == b"1"
     nodes.wait_equal()
