@@ -14,7 +14,7 @@ import pytest
 import leadertest
 from disktest import ready
 from kvtest import eventually
-from rediscommands import FORMS, Story
+from rediscommands import FORMS, Story, name_of
 from resp import RedisServer, Resp, encode
 
 SETTING = "notify-keyspace-events"
@@ -122,6 +122,8 @@ def test_random_commands_cause_the_events_that_they_cause_in_redis(kv, redis, wi
                 if number % 30 == 0:
                     run(writer, FILL)
                 writer.ask(*words)
+                if name_of(words) == "set":  # lets such a key expire
+                    writer.ask("EXISTS", *words)
             theirs, ours = (heard([listener], writer)[0] for listener, writer in zip(listeners, writers))
             assert ours == theirs, f"KV_SEED={seed}: {words}"
             count += len(ours)
