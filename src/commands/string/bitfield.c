@@ -182,8 +182,8 @@ static void read_fields(struct command_call *call, const struct plan *plan)
     string_close(&s);
 }
 
-/* Runs a step and replies to it. False if out of memory. */
-static bool run_step(struct change *c, const struct step *step)
+/* Runs a step and replies to it. False if out of memory. *event: set unless the step only reads or is refused. */
+static bool run_step(struct change *c, const struct step *step, const char **event)
 {
     const struct field *f = &step->field;
     struct reply *reply = c->call->reply;
@@ -195,6 +195,7 @@ static bool run_step(struct change *c, const struct step *step)
     if (step->operation == FIELD_GET) {
         reply_number(reply, old);
     } else if (new_number(step, old, &number)) {
+        *event = "setbit";
         write_number(near, f, number);
         if (number != old && !change_write(c, f->offset / 8, bytes_of(near, field_bytes(f))))
             return false;
@@ -211,12 +212,13 @@ static void run_steps(struct change *c, uint64_t count)
     struct command_call *call = c->call;
     struct step step = {.overflow = OVERFLOW_WRAP};
     struct reply_mark before = reply_mark(call->reply);
+    const char *event = NULL;
     bool done = true;
     call->reply->counts = NULL; /* the error of a step is taken back */
     reply_list(call->reply, count);
     for (size_t index = 2; done && next_step(call, &index, &step) == 1;)
-        done = run_step(c, &step);
-    if (done && change_end(c, "setbit")) {
+        done = run_step(c, &step, &event);
+    if (done && change_end(c, event)) {
         call->reply->counts = before.reply.counts;
         return;
     }

@@ -226,7 +226,8 @@ bool change_end(struct change *c, const char *event)
         return true;
     if (c->whole && !command_put_or_answer(call, call->words[1], c->string.base, c->key.expires_ms))
         return false;
-    command_notify(call, EVENT_STRING, event, call->words[1]);
+    if (event != NULL)
+        command_notify(call, EVENT_STRING, event, call->words[1]);
     return true;
 }
 
