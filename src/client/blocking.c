@@ -5,6 +5,7 @@
 #include "kv/client/gate.h"
 #include "kv/client/job.h"
 #include "kv/client/pubsub.h"
+#include "kv/data/parts.h"
 #include "session_internal.h"
 
 /* A command that waits. Its words, and the bytes to which they point, follow the waits. */
@@ -21,6 +22,7 @@ struct blocked {
     bool gated; /* the gate has let it wait, although a key has an item */
     enum blocking_end end;
     const struct bytes *keys; /* among the words */
+    const struct bytes *group; /* among the words; NULL = it needs none */
     struct bytes *words;
     size_t word_count;
     size_t wait_count;
@@ -171,6 +173,14 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
     job_begin(call->session, &b->job, &BLOCKED);
 }
 
+void blocking_needs_group(struct command_call *call, const struct bytes *group)
+{
+    if (!blocking_is_blocked(call->session))
+        return;
+    struct blocked *b = blocked_of_job(call->session->job);
+    b->group = b->words + (group - call->words);
+}
+
 /* --- the end ------------------------------------------------------------------------------- */
 
 /* Replies to the command and lets the session go on, unless the command goes on waiting. */
@@ -182,7 +192,8 @@ static void blocked_finish(struct blocked *b, struct moment now)
     if (b->stays) {
         b->stays = false;
         b->served = NULL;
-        awaited_settle(&s->clients->replica->awaited);
+        if (!awaited_is_reader(&b->waits[0].wait))
+            awaited_settle(&s->clients->replica->awaited);
         return;
     }
     job_end(s);
@@ -218,8 +229,9 @@ void blocking_serve_all(struct clients *clients, struct moment now)
     uint8_t database;
     clients->store_removes = store_is_removing(r->store);
     while (clients->script_session == NULL && awaited_ready(awaited, &database, &key)) {
-        bool found = store_get_in(r->store, database, key, now.wall_ms, &rec);
-        struct awaited_wait *wait = found ? awaited_first(awaited, rec.holds) : NULL;
+        struct awaited_wait *wait = awaited_next_reader(awaited);
+        if (wait == NULL && store_get_in(r->store, database, key, now.wall_ms, &rec))
+            wait = awaited_first(awaited, rec.holds);
         if (wait != NULL)
             blocked_serve(container_of(wait, struct blocked_wait, wait)->by, now, &key);
         else
@@ -234,11 +246,27 @@ void blocking_retry(struct clients *clients)
         blocked_retry(container_of(item, struct blocked, all));
 }
 
+/* A group can go in many ways, such as a flush, an expiry or the write of a peer. Looking once in a tick finds all of
+ * them, and costs writes nothing. */
+static void blocked_check_group(const struct blocked *b, struct replica *r, struct moment now)
+{
+    for (size_t i = 0; i < b->wait_count; i++) {
+        struct parts entries = {.store = r->store, .kind = RECORD_XENTRY, .by_name = true};
+        struct part part;
+        bool found = parts_use(&entries, b->database, b->keys[i], now.wall_ms);
+        struct parts groups = parts_beside(&entries, RECORD_XGROUP);
+        if (!found || !parts_find(&groups, *b->group, &part))
+            awaited_note(&r->awaited, b->database, b->keys[i]);
+    }
+}
+
 void blocking_tick(struct clients *clients, struct moment now)
 {
     list_for_each (item, &clients->blocked) {
         struct blocked *b = container_of(item, struct blocked, all);
         if (b->deadline_mono_ms <= now.mono_ms)
             blocking_end(b->session, now, BLOCKING_TIMEOUT);
+        else if (b->group != NULL && !replica_is_paused(clients->replica))
+            blocked_check_group(b, clients->replica, now);
     }
 }

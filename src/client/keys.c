@@ -23,11 +23,29 @@ static size_t arguments_of(struct bytes option)
     return bytes_equal_ignoring_case(option, bytes_text("LIMIT")) ? 2 : 0;
 }
 
+/* Finds the keys of XREAD and XREADGROUP. A group or a consumer can have the name "STREAMS". */
+static struct key_range before_ids(const char *option, const struct bytes *words, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        size_t rest = count - i - 1;
+        if (bytes_equal_ignoring_case(words[i], bytes_text(option)))
+            return rest > 0 && rest % 2 == 0 ? (struct key_range){i + 1, i + 1 + rest / 2}
+                                             : (struct key_range){0, 0};
+        if (bytes_equal_ignoring_case(words[i], bytes_text("GROUP")))
+            i += 2;
+        else if (!bytes_equal_ignoring_case(words[i], bytes_text("NOACK")))
+            i++;
+    }
+    return (struct key_range){0, 0};
+}
+
 struct key_range keys_search(const struct key_spec *spec, const struct bytes *words, size_t count)
 {
     struct key_range found = {0, 0};
     if (spec->search == KEYS_COUNTED)
         return counted(spec->first, words, count);
+    if (spec->search == KEYS_BEFORE_IDS)
+        return before_ids(spec->option, words, count);
     if (spec->search == KEYS_BY_PATTERN)
         return found;
     /* If an option is repeated, the commands use the last one. */

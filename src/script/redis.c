@@ -59,7 +59,8 @@ static bool redis_collect(lua_State *lua, struct command_call *call)
         .word_count = (size_t)count,
         .now = s->run.now,
         .database = s->run.session.database,
-        .in_exec = true};
+        .in_exec = true,
+        .in_script = true};
     call->command = command_find(&s->clients->commands, call->words[0]);
     return true;
 }

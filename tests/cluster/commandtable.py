@@ -8,8 +8,8 @@ import sys
 
 from resp import Resp
 
-GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "bitmap", "generic", "pubsub", "connection", "server",
-          "transactions")
+GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "generic", "pubsub", "connection",
+          "server", "transactions")
 REDIS_7_0 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
 brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard echo eval
 eval_ro evalsha evalsha_ro exec exists expire expireat expiretime flushall flushdb function geoadd geodist geohash
@@ -21,7 +21,8 @@ ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly 
 rpop rpoplpush rpush rpushx sadd scan scard script sdiff sdiffstore select set setbit setex setnx setrange shutdown
 sinter sintercard sinterstore sismember slowlog smembers smismember smove sort sort_ro spop spublish srandmember srem
 sscan ssubscribe strlen subscribe substr sunion sunionstore sunsubscribe swapdb time touch ttl type unlink unsubscribe
-unwatch wait watch zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore
+unwatch wait watch xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid
+xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore
 zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank
 zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore""".split()
 HEADINGS = ("command", "words", "what it does", "in Redis 7.0")

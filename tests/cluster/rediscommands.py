@@ -13,6 +13,7 @@ import time
 import redislists
 import redissets
 import redissortedsets
+import redisstreams
 
 NEAR_S = 10  # what two servers may differ in a time: they are asked one after the other
 
@@ -291,6 +292,7 @@ FORMS = {
 FORMS.update(redissets.forms(Some))
 FORMS.update(redissortedsets.forms(Some))
 FORMS.update(redislists.forms(Some))
+FORMS.update(redisstreams.forms(Some))
 
 # Commands that end in another state of the connection, or are compared in ways of their own, are sent
 # outside a transaction only; and what a random change could turn into one that waits, or into one that
@@ -299,9 +301,9 @@ CONNECTION = {"quit", "reset", "hello"}
 UNCHANGED = {"quit", "reset", "hello", "client", "wait", "config", "function", "cluster", "bgsave",
              "auth", "scan", "select", "slowlog", "command", "subscribe", "psubscribe", "ssubscribe",
              "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "sscan", "sort"} | redissortedsets.UNCHANGED | \
-    redislists.BLOCKING
+    redislists.BLOCKING | redisstreams.UNCHANGED
 SUBCOMMANDS = {"acl", "client", "cluster", "command", "config", "function", "latency", "memory", "object",
-               "pubsub", "script", "slowlog"}
+               "pubsub", "script", "slowlog", "xgroup", "xinfo"}
 NOT_QUEUED = CONNECTION | {"auth", "wait", "bgsave", "randomkey"}
 RARE = {"flushall", "flushdb", "quit", "reset", "hello", "bgsave", "info", "cluster", "command"} | redislists.BLOCKING
 OFTEN = ["set", "set", "get", "incr", "append", "expire", "multi", "exec", "exec"]
@@ -505,6 +507,8 @@ def same(words, theirs, ours):
     if name in TIMES:
         near = theirs.value > 0 and ours.value > 0
         return near and abs(theirs.value - ours.value) <= NEAR_S * TIMES[name]
+    if name in redisstreams.TIMED:
+        return redisstreams.same(theirs, ours)
     if name in UNORDERED:
         return same_parts(words, theirs, ours)
     if matches(words, {("object", "encoding")}):

@@ -22,6 +22,7 @@ import commandtable
 import redislists
 import redissets
 import redissortedsets
+import redisstreams
 from disktest import ready
 from kvtest import REPOSITORY, eventually
 from leadertest import followers, leader_port, start_cluster
@@ -170,7 +171,8 @@ def test_random_commands_get_the_same_bytes_through_the_leader_port_of_another_n
 # Some commands for keys of any type, which random commands on keys of one type are mixed with.
 ANY_TYPE = ["del", "exists", "expire", "persist", "rename", "copy", "type", "object", "set", "multi", "exec", "watch"]
 TYPES = {"sets": list(redissets.forms(Some)), "sorted sets": list(redissortedsets.sorted_sets(Some)),
-         "places": list(redissortedsets.places(Some)), "lists": list(redislists.forms(Some))}
+         "places": list(redissortedsets.places(Some)), "lists": list(redislists.forms(Some)),
+         "streams": [*redisstreams.forms(Some), "xadd", "xadd", "xgroup", "xreadgroup"]}
 
 
 @pytest.mark.parametrize("protocol, pipelined", KINDS)
@@ -348,7 +350,7 @@ WATCH a|DEL a|MULTI|SET b 1|EXEC|WATCH b|SET b 1|MULTI|GET b|EXEC|WATCH b|SET b 
 def test_sequences_of_commands(kv, redis, protocol):
     pair = Pair(redis, large(kv), protocol)
     faults = []
-    for line in (SEQUENCES.strip() + redislists.SEQUENCES).splitlines():
+    for line in (SEQUENCES.strip() + redislists.SEQUENCES + redisstreams.SEQUENCES.lstrip()).splitlines():
         compared = [one for text in ("FLUSHALL", *line.split("|"))
                     for one in pair.run([[codecs.escape_decode(word)[0] for word in words_of(text)]])]
         faults += [compared] if not all(one[-1] for one in compared) else []

@@ -64,6 +64,8 @@ const struct sample SAMPLES[] = {
     {ACCESS_MONITOR, "UNWATCH"},
     {ACCESS_MONITOR, "WAIT 0 1"},
     {ACCESS_MONITOR, "WAITAOF 0 0 1"},
+    {ACCESS_MONITOR, "XGROUP HELP"},
+    {ACCESS_MONITOR, "XINFO HELP"},
     {ACCESS_READ, "BITCOUNT k:n"},
     {ACCESS_READ, "BITFIELD_RO k:n GET u8 0"},
     {ACCESS_READ, "BITPOS k:n 1"},
@@ -141,6 +143,16 @@ const struct sample SAMPLES[] = {
     {ACCESS_READ, "TYPE k:h", SAMPLE_ANY_TYPE},
     {ACCESS_READ, "UNSUBSCRIBE"},
     {ACCESS_READ, "WATCH k:n k:h", SAMPLE_ANY_TYPE},
+    {ACCESS_READ, "XINFO CONSUMERS k:x g"},
+    {ACCESS_READ, "XINFO GROUPS k:x"},
+    {ACCESS_READ, "XINFO STREAM k:x"},
+    {ACCESS_READ, "XINFO STREAM k:x FULL"},
+    {ACCESS_READ, "XLEN k:x"},
+    {ACCESS_READ, "XPENDING k:x g"},
+    {ACCESS_READ, "XPENDING k:x g - + 5 c"},
+    {ACCESS_READ, "XRANGE k:x - +"},
+    {ACCESS_READ, "XREAD BLOCK 1 STREAMS k:new k:x $ 0"},
+    {ACCESS_READ, "XREVRANGE k:x + - COUNT 2"},
     {ACCESS_READ, "ZCARD k:z"},
     {ACCESS_READ, "ZCOUNT k:z 1 2"},
     {ACCESS_READ, "ZDIFF 2 k:z k:g"},
@@ -243,6 +255,21 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "SREM k:s 1 2"},
     {ACCESS_WRITE, "SUNIONSTORE k:new k:s k:t"},
     {ACCESS_WRITE, "UNLINK k:n k:l", SAMPLE_ANY_TYPE},
+    {ACCESS_WRITE, "XACK k:x g 1 2"},
+    {ACCESS_WRITE, "XADD k:new * f v"},
+    {ACCESS_WRITE, "XADD k:x MAXLEN 1 * f v"},
+    {ACCESS_WRITE, "XAUTOCLAIM k:x g d 0 0"},
+    {ACCESS_WRITE, "XCLAIM k:x g d 0 1 2"},
+    {ACCESS_WRITE, "XDEL k:x 1 3"},
+    {ACCESS_WRITE, "XGROUP CREATE k:new g $ MKSTREAM"},
+    {ACCESS_WRITE, "XGROUP CREATECONSUMER k:x g d"},
+    {ACCESS_WRITE, "XGROUP DELCONSUMER k:x g c"},
+    {ACCESS_WRITE, "XGROUP DESTROY k:x g"},
+    {ACCESS_WRITE, "XGROUP SETID k:x g 0"},
+    {ACCESS_WRITE, "XREADGROUP GROUP g d STREAMS k:x >"},
+    {ACCESS_WRITE, "XREADGROUP GROUP g c STREAMS k:x 0"},
+    {ACCESS_WRITE, "XSETID k:x 9"},
+    {ACCESS_WRITE, "XTRIM k:x MINID 3"},
     {ACCESS_WRITE, "ZADD k:z 4 d 5 a-word-that-needs-more-memory-than-there-was"},
     {ACCESS_WRITE, "ZDIFFSTORE k:new 2 k:z k:g"},
     {ACCESS_WRITE, "ZINCRBY k:z 1 a"},
@@ -280,6 +307,9 @@ void samples_fill(struct pair *p, uint32_t node)
     pair_command(p, node,
                  "MSET k:n 1\nSETEX k:e 100 v\nHSET k:h a 1 b 2 c 3\nSADD k:s 1 2 3\nSADD k:t 2 4\n"
                  "RPUSH k:l a b a c\nRPUSH k:m x y\nZADD k:z 1 a 2 b 3 c\nGEOADD k:g 1 1 a 2 2 b");
+    pair_command(p, node,
+                 "XADD k:x 1 a 1\nXADD k:x 2 b 2\nXADD k:x 3 c 3\nXGROUP CREATE k:x g 0\n"
+                 "XREADGROUP GROUP g c COUNT 2 STREAMS k:x >");
 }
 
 void samples_open(struct pair *p)
@@ -288,7 +318,7 @@ void samples_open(struct pair *p)
     p->nodes[0].peers = 0;
     pair_start(p, 0);
     samples_fill(p, 0);
-    assert_resp(p, "DBSIZE", ":9");
+    assert_resp(p, "DBSIZE", ":10");
 }
 
 const struct command *sample_row(const struct pair *p, const struct sample *s)
@@ -307,5 +337,7 @@ bool sample_writes(const struct pair *p, const struct sample *s)
 {
     /* RESTORE only writes the data that follows it. */
     unsigned flags = sample_row(p, s)->flags & (COMMAND_WRITE | COMMAND_TAKES_OVER);
+    if (s->needs == ACCESS_MONITOR) /* HELP has the flags of its command */
+        return false;
     return flags == COMMAND_WRITE || (s->flags & SAMPLE_SCRIPT_WRITES) != 0;
 }

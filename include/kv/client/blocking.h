@@ -18,6 +18,10 @@
 void blocking_begin(struct command_call *call, enum record_kind kind, const struct bytes *keys,
                     size_t key_count, uint64_t timeout_ms);
 
+/* Call after blocking_begin(): the command also runs again if one of its streams loses this group.
+ * group: a word of the call. */
+void blocking_needs_group(struct command_call *call, const struct bytes *group);
+
 /* Runs the waiting commands whose keys have got something. */
 void blocking_serve_all(struct clients *clients, struct moment now);
 
@@ -36,7 +40,7 @@ static inline void blocking_serve(struct clients *clients, struct moment now)
 /* Has blocking_serve() try the woken commands again that the gate has let wait. */
 void blocking_retry(struct clients *clients);
 
-/* Ends the commands that have waited for too long. */
+/* Ends the commands that have waited for too long, and notes the streams that have lost a group. */
 void blocking_tick(struct clients *clients, struct moment now);
 
 enum blocking_end {

@@ -40,6 +40,7 @@ struct command_call {
     struct moment now;
     uint8_t database; /* in which it runs */
     bool in_exec; /* run by EXEC or a script: the command must complete in this turn */
+    bool in_script;
     bool whole_reply; /* no --max-reply: its transaction or script may delete what it returns */
     const struct bytes *served; /* a command that has waited runs again: this key has an item */
     struct reply *reply;
@@ -79,6 +80,7 @@ enum key_search {
     KEYS_FIXED, /* from `first` to `last` */
     KEYS_COUNTED, /* the word at `first` says how many follow it */
     KEYS_AFTER_OPTION, /* one, after `option`. The options begin at `first` */
+    KEYS_BEFORE_IDS, /* the first half of the words after `option`. `first` is for COMMAND INFO */
     KEYS_BY_PATTERN /* no word names them: the command checks the user's rights itself */
 };
 

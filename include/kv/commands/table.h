@@ -35,6 +35,7 @@ enum {
 #define KEYS(first, last, step, use)  {KEYS_FIXED, first, last, step, use}
 #define KEYS_AFTER_COUNT(at, use)     {KEYS_COUNTED, at, 0, 1, use}
 #define KEY_AFTER(option, first, use) {KEYS_AFTER_OPTION, first, 0, 1, use, option}
+#define KEYS_OF_STREAMS(first, use)   {KEYS_BEFORE_IDS, first, -1, 1, use, "STREAMS"}
 #define KEYS_OF_PATTERNS(use)         {KEYS_BY_PATTERN, 0, 0, 1, use}
 /* clang-format on */
 
@@ -50,6 +51,7 @@ extern const struct command commands_strings[], commands_numbers[], commands_bit
     commands_sorted_ranges[], commands_sorted_pops[], commands_sorted_algebra[], commands_geo[],
     commands_geo_search[], commands_lists[], commands_list_ends[], commands_popping[],
     commands_sentinel[], commands_hyperloglog[];
-extern const struct command commands_xstream[];
+extern const struct command commands_xadd[], commands_xrange[], commands_xread[], commands_xgroup[],
+    commands_xpending[], commands_xclaim[], commands_xinfo[];
 
 #endif

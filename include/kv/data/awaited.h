@@ -1,7 +1,7 @@
 /* Keys for which clients wait, because they are to take an item from them (BLPOP and similar commands).
  *
  * The replica notes when such a key gets an item: from a client, or from another node. blocking.h then serves the
- * clients. */
+ * clients. The readers of a stream take nothing away from each other, so each of them is asked once. */
 #ifndef KV_DATA_AWAITED_H
 #define KV_DATA_AWAITED_H
 
@@ -26,6 +26,11 @@ struct awaited_wait {
     uint8_t kind; /* of the parts that it takes: enum record_kind */
 };
 
+static inline bool awaited_is_reader(const struct awaited_wait *wait)
+{
+    return wait->kind == RECORD_XENTRY;
+}
+
 /* allocator: borrowed. */
 void awaited_init(struct awaited *a, struct allocator *allocator, uint64_t seed);
 
@@ -39,8 +44,11 @@ void awaited_note(struct awaited *a, uint8_t database, struct bytes key);
 /* Returns the first key that is ready; false if there is none. It is borrowed until a wait is removed. */
 bool awaited_ready(const struct awaited *a, uint8_t *database, struct bytes *key);
 
-/* Returns the oldest wait for the first ready key that takes this kind, or NULL. */
+/* Returns the oldest wait for the first ready key that takes this kind, or NULL. Never a reader. */
 struct awaited_wait *awaited_first(const struct awaited *a, uint8_t kind);
+
+/* Returns the next reader of the first ready key that was not asked since awaited_note(), or NULL. */
+struct awaited_wait *awaited_next_reader(struct awaited *a);
 
 /* Notes that the first ready key has nothing for the clients that still wait. */
 void awaited_settle(struct awaited *a);

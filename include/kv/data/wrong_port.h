@@ -8,14 +8,21 @@
  *  - A delta has only the newer one of two tombstones, so often only one of the two nodes notices.
  *  - A tombstone does not name its command. So LREM or LTRIM on the peer counts, too, if it races with a pop here.
  *
+ * A node also remembers how far its clients have read streams with a group. If a peer sends a new entry with a smaller id,
+ * the group has missed this entry.
+ *
  * Nothing here changes the data, the clock or what peers get. */
 #ifndef KV_DATA_WRONG_PORT_H
 #define KV_DATA_WRONG_PORT_H
 
 #include "kv/data/record.h"
+#include "kv/data/xstream.h"
 
 /* Slots of the table. An item must stay in it for one round trip to the peers. */
 #define WRONG_PORT_SLOTS 4096u
+
+/* Slots of the table of streams. */
+#define WRONG_PORT_STREAMS 1024u
 
 /* How long after the last use wrong_port_is_recent() is true. */
 #define WRONG_PORT_RECENT_MS 600000u
@@ -25,7 +32,13 @@
 
 struct replica;
 
+struct wrong_port_stream {
+    uint64_t hash; /* of the key */
+    struct xid read; /* the greatest id that a group has given out here */
+};
+
 struct wrong_port {
+    struct wrong_port_stream *streams; /* WRONG_PORT_STREAMS; NULL before the first read */
     uint64_t *taken; /* WRONG_PORT_SLOTS hashes of items, 0 = free; NULL before the first pop */
     uint64_t used_ms, warned_ms; /* the last use and warning, in the time of stamps; 0 = never */
 };
@@ -40,6 +53,14 @@ void wrong_port_note_taken(struct replica *r, uint8_t database, struct bytes key
 /* Call before a peer's tombstone of an item is merged, if `taken` is not NULL. Reports the item if a client of this
  * node has taken it, too. */
 void wrong_port_check_removal(struct replica *r, const struct record *tombstone);
+
+/* Remembers that a group has given out the entries up to this id, and not on the leader port. Does nothing without peers,
+ * or without memory. key: borrowed. */
+void wrong_port_note_read(struct replica *r, uint8_t database, struct bytes key, struct xid id);
+
+/* Call before a peer's entry is merged that the vector does not cover, if `streams` is not NULL. Reports the entry if a
+ * group has read past it on this node. */
+void wrong_port_check_entry(struct replica *r, const struct record *entry);
 
 /* Counts a use of the wrong port, and warns at most once in NOTICE_QUIET_MS.
  * what: what has happened; the key follows it in the message. about: borrowed, has the key and the database. */

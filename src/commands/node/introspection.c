@@ -66,6 +66,7 @@ static const struct label CATEGORIES[] = {{"@keyspace", 0, "generic"},
                                           {"@string", 0, "string"},
                                           {"@bitmap", 0, "bitmap"},
                                           {"@geo", 0, "geo"},
+                                          {"@stream", 0, "stream"},
                                           {"@pubsub", 0, "pubsub"},
                                           {"@admin", ADMIN},
                                           {"@fast", FAST},
@@ -187,7 +188,8 @@ static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool un
     else if (spec->search == KEYS_COUNTED)
         reply_search(r, "keynum", NULL, "keynumidx firstkey keystep", (int[]){0, 1, 1});
     else
-        reply_search(r, "range", NULL, "lastkey keystep limit", (int[]){last, spec->step, 0});
+        reply_search(r, "range", NULL, "lastkey keystep limit",
+                     (int[]){last, spec->step, spec->search == KEYS_BEFORE_IDS ? 2 : 0});
 }
 
 /* Replies with all of a row but its subcommands. */
@@ -400,8 +402,8 @@ static const char *keys_refusal(const struct command *c, const struct bytes *wor
     if (!command_arity_fits(row->arity, count))
         return "Invalid number of arguments specified for command";
     for (const struct key_spec *spec = row->keys; spec->search != KEYS_NONE; spec++) {
-        if (spec->search == KEYS_COUNTED && !runs_script(row) &&
-            keys_search(spec, words, count).end == 0)
+        bool needs_keys = spec->search == KEYS_COUNTED || spec->search == KEYS_BEFORE_IDS;
+        if (needs_keys && !runs_script(row) && keys_search(spec, words, count).end == 0)
             return "Invalid arguments specified for command";
     }
     return NULL;

@@ -16,7 +16,9 @@
 
 struct awaited_key {
     UT_hash_handle hh;
-    struct list waits; /* struct awaited_wait.of_key, the oldest first; never empty */
+    struct list waits; /* struct awaited_wait.of_key, the oldest first */
+    struct list readers; /* the same for a stream. One of the two lists has a wait */
+    struct list *unasked; /* the next one of `readers`, or their head */
     struct list ready; /* in awaited.ready */
     uint8_t database;
     uint8_t name[];
@@ -50,6 +52,8 @@ static struct awaited_key *awaited_add_key(struct awaited *a, uint8_t database, 
         return NULL;
     made->database = database;
     list_init(&made->waits);
+    list_init(&made->readers);
+    made->unasked = &made->readers;
     list_init(&made->ready);
     memcpy(made->name, key.data, key.size);
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, a->keys[database], made->name, (unsigned)key.size,
@@ -66,7 +70,8 @@ int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, 
     wait->key = found != NULL ? found : awaited_add_key(a, database, key);
     if (wait->key == NULL)
         return -ENOMEM;
-    list_push_back(&wait->key->waits, &wait->of_key);
+    list_push_back(awaited_is_reader(wait) ? &wait->key->readers : &wait->key->waits,
+                   &wait->of_key);
     a->count++;
     return 0;
 }
@@ -74,9 +79,11 @@ int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, 
 void awaited_remove(struct awaited *a, struct awaited_wait *wait)
 {
     struct awaited_key *key = wait->key;
+    if (key->unasked == &wait->of_key)
+        key->unasked = wait->of_key.next;
     list_remove(&wait->of_key);
     a->count--;
-    if (!list_is_empty(&key->waits))
+    if (!list_is_empty(&key->waits) || !list_is_empty(&key->readers))
         return;
     list_remove(&key->ready);
     HASH_DEL(a->keys[key->database], key);
@@ -86,7 +93,10 @@ void awaited_remove(struct awaited *a, struct awaited_wait *wait)
 void awaited_note(struct awaited *a, uint8_t database, struct bytes key)
 {
     struct awaited_key *found = awaited_find(a, database, key);
-    if (found != NULL && list_is_empty(&found->ready))
+    if (found == NULL)
+        return;
+    found->unasked = found->readers.next;
+    if (list_is_empty(&found->ready))
         list_push_back(&a->ready, &found->ready);
 }
 
@@ -113,6 +123,16 @@ struct awaited_wait *awaited_first(const struct awaited *a, uint8_t kind)
             return wait;
     }
     return NULL;
+}
+
+struct awaited_wait *awaited_next_reader(struct awaited *a)
+{
+    struct awaited_key *key = first_ready(a);
+    struct list *next = key->unasked;
+    if (next == &key->readers)
+        return NULL;
+    key->unasked = next->next;
+    return container_of(next, struct awaited_wait, of_key);
 }
 
 void awaited_settle(struct awaited *a)

@@ -291,6 +291,8 @@ static int receive(struct replica *r, const struct record *rec, bool covered)
 {
     if (rec->kind == RECORD_ITEM && rec->tombstone && r->wrong_port.taken != NULL)
         wrong_port_check_removal(r, rec);
+    if (rec->kind == RECORD_XENTRY && !covered && r->wrong_port.streams != NULL)
+        wrong_port_check_entry(r, rec);
     int outcome = replica_merge(r, rec, covered);
     if (outcome < 0)
         return outcome;

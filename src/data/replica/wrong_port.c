@@ -1,12 +1,15 @@
-/* A direct-mapped table of the items that clients have taken, and the warning if a peer takes one, too. */
+/* Direct-mapped tables of what clients have taken from lists and streams, and the warning if a peer interferes. */
 #include "kv/data/wrong_port.h"
 
+#include "kv/data/parts.h"
 #include "kv/data/replica.h"
 
 void wrong_port_close(struct replica *r)
 {
     allocator_free(r->allocator, r->wrong_port.taken);
+    allocator_free(r->allocator, r->wrong_port.streams);
     r->wrong_port.taken = NULL;
+    r->wrong_port.streams = NULL;
 }
 
 /* --- the warning --------------------------------------------------------------------------- */
@@ -42,10 +45,11 @@ void wrong_port_report(struct replica *r, const char *what, const struct record 
     while (shown < key.size && shown < WRONG_PORT_KEY_BYTES && key.data[shown] != 0)
         shown++;
     notice_add(&r->notices, NOTICE_WARN,
-               "%s \"%.*s%s\" in database %u: a job may run twice; connect all clients of this "
+               "%s \"%.*s%s\" in database %u: a job may %s; connect all clients of this "
                "queue to the leader port (--leader-port)",
                what, (int)shown, shown > 0 ? (const char *)key.data : "",
-               shown < key.size ? "..." : "", (unsigned)about->database);
+               shown < key.size ? "..." : "", (unsigned)about->database,
+               about->kind == RECORD_XENTRY ? "never run" : "run twice");
 }
 
 /* --- items that clients have taken --------------------------------------------------------- */
@@ -83,4 +87,54 @@ void wrong_port_check_removal(struct replica *r, const struct record *tombstone)
     /* If the item is still in the list, the pop on this node has failed. */
     if (!store_has_live(r->store, tombstone))
         wrong_port_report(r, "two nodes took the same item from the list", tombstone);
+}
+
+/* --- streams that groups have read --------------------------------------------------------- */
+
+static uint64_t hash_of_stream(uint8_t database, struct bytes key)
+{
+    return hash_mix(hash_key(key), database);
+}
+
+void wrong_port_note_read(struct replica *r, uint8_t database, struct bytes key, struct xid id)
+{
+    struct wrong_port *w = &r->wrong_port;
+    if (!r->has_peers)
+        return;
+    if (w->streams == NULL)
+        w->streams = allocator_zalloc(r->allocator, WRONG_PORT_STREAMS * sizeof *w->streams);
+    if (w->streams == NULL)
+        return;
+    uint64_t hash = hash_of_stream(database, key);
+    struct wrong_port_stream *slot = &w->streams[hash % WRONG_PORT_STREAMS];
+    if (slot->hash != hash || xid_compare(id, slot->read) > 0)
+        *slot = (struct wrong_port_stream){hash, id};
+}
+
+/* The table can be out of date: a client may have deleted the stream, or moved the group back. */
+static bool a_group_is_past(struct replica *r, const struct record *entry, struct xid id)
+{
+    struct record key;
+    struct parts groups;
+    struct part group;
+    if (store_key_waits(r->store, entry->database, entry->key, false) ||
+        !store_get_in(r->store, entry->database, entry->key, newest_stamp_ms(r), &key) ||
+        !parts_of(r->store, &key, RECORD_XGROUP, &groups))
+        return false;
+    for (struct parts_walk w = parts_walk(&groups, 0); parts_next(&w, &group);) {
+        if (xid_compare(id, xgroup_read(group.value).delivered) <= 0)
+            return true;
+    }
+    return false;
+}
+
+/* The positions in the store are no proof by themselves: a peer's position can arrive before the entries that it has read. */
+void wrong_port_check_entry(struct replica *r, const struct record *entry)
+{
+    uint64_t hash = hash_of_stream(entry->database, entry->key);
+    const struct wrong_port_stream *slot = &r->wrong_port.streams[hash % WRONG_PORT_STREAMS];
+    struct xid id = xid_read(entry->part.data);
+    if (!entry->tombstone && slot->hash == hash && xid_compare(id, slot->read) <= 0 &&
+        !store_has_live(r->store, entry) && a_group_is_past(r, entry, id))
+        wrong_port_report(r, "a group has missed a late entry of the stream", entry);
 }
