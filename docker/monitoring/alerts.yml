@@ -154,7 +154,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} and another node took the same item from a queue; its clients need the leader port"
+          summary: "{{ $labels.instance }} and another node took the same item from a queue, or a group missed an entry of a stream; the clients need the leader port"
           runbook: docs/operations.md#two-nodes-took-the-same-item
 
       # A short peak does no harm: writes are refused only at 100 %.

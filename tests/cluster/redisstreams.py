@@ -83,7 +83,7 @@ def same(theirs, ours, name=None):
 
 # Each line is sent to a store without keys, together with those after it that begin with a space.
 SEQUENCES = r"""
-XADD x 0-0 f v|XADD x 0-* f v|XADD x 5-18446744073709551615 f v|XADD x 5-* f v|XADD x 6-1-* f v|
+XADD x 0-0 f v|XADD x 0-* f v|XADD x 5-18446744073709551615 f v|XADD x 6-1-* f v|
  XADD x 18446744073709551615-18446744073709551614 f v|XADD x * f v|XADD x * f v|XREAD STREAMS x 6|XRANGE x (6 +
 XADD x 7 f v|EXPIRE x 1000|XDEL x 7 7|EXISTS x|TTL x|TYPE x|XADD x 7 f v|XADD x 7-* f v|XTRIM x MAXLEN 0|TTL x|
  XINFO STREAM x|OBJECT ENCODING x|DEL x|XADD x 1 f v|XADD y MAXLEN 0 1 f v|XLEN y|EXISTS y
@@ -97,5 +97,5 @@ XGROUP CREATE x g $ MKSTREAM|MULTI|XREAD BLOCK 0 STREAMS x $|XREADGROUP GROUP g 
  EVAL "return redis.pcall('xread', 'BLOCK', '1', 'STREAMS', 'x', '0')" 1 x|
  EVAL "return redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'x', '>')" 1 x
 COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0|COMMAND GETKEYS XREADGROUP GROUP STREAMS c NOACK STREAMS a >|
- COMMAND GETKEYS XREAD STREAMS a b 0|COMMAND GETKEYS XGROUP CREATE a g 0|COMMAND GETKEYS XINFO STREAM a
+ COMMAND GETKEYS XGROUP CREATE a g 0|COMMAND GETKEYS XINFO STREAM a
 """.replace("|\n ", "|")

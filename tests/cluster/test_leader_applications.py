@@ -11,7 +11,7 @@ import pytest
 from delayed import delayed_cluster
 from kvtest import eventually
 from leadertest import wait_leader
-from workloads import Bull, Celery, Claims, Ids, Lock, Sidekiq, Watch
+from workloads import Bull, BullMQ, Celery, Claims, Ids, Lock, Sidekiq, Watch
 
 ROUNDS = int(os.environ.get("KV_FAILOVER_ROUNDS", 1))
 LOOPS = [Ids, Watch, Claims, Lock]
@@ -51,6 +51,13 @@ def test_nothing_happens_twice_and_nothing_is_lost(net, kv, node_packages, tmp_p
         check(workloads, faults=False)
 
 
+def test_bullmq_runs_2000_jobs_once_each(net, kv, node_packages, tmp_path):
+    with delayed_cluster(kv, net, leader_timeout="20s") as cluster, \
+            running([BullMQ], cluster, tmp_path, NODE_PATH=str(node_packages), JOBS="670") as workloads:
+        eventually(lambda: len(workloads[0].jobs("ran")) >= 2000, 120, "2,000 jobs have run")
+        check(workloads, faults=False)
+
+
 def faults_of(net):
     """{name: (what begins the fault of a node, what ends it)}"""
     return {"kill": (lambda node: node.kill(), lambda node: node.start()),
@@ -73,7 +80,8 @@ def fail_over(cluster, workloads, begin, end):
 
 def test_leaders_are_killed_frozen_cut_off_and_restarted(net, kv, node_packages, tmp_path):
     with delayed_cluster(kv, net) as cluster, \
-            running(QUEUES + LOOPS, cluster, tmp_path, NODE_PATH=str(node_packages), STALLED_MS="1000") as workloads:
+            running([*QUEUES, BullMQ, *LOOPS], cluster, tmp_path, NODE_PATH=str(node_packages),
+                    STALLED_MS="1000") as workloads:
         wait_progress(workloads, cluster, 2)
         for begin, end in list(faults_of(net).values()) * ROUNDS:
             fail_over(cluster, workloads, begin, end)

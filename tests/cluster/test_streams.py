@@ -66,8 +66,8 @@ def test_a_single_node_counts_ids_like_redis_and_trims_in_steps(kv):
         ids = ids_of([ask(conn, "XADD x MAXLEN ~ 120 * f v")] for _ in range(250))
         assert all(new == (old[0], old[1] + 1) or (new > old and new[1] == 0) for old, new in zip(ids, ids[1:]))
         assert ids_of(ask(conn, "XRANGE x - +")) == ids[100:]
-        assert line.ask("XADD y 1-1 name value") == "1-1"
-        assert line.ask("XREAD STREAMS y 0") == "4"
+        assert line.ask(b"XADD y 1-1 name value") == b"1-1"
+        assert line.ask(b"XREAD STREAMS y 0") == b"4"  # lines follow: the key, the id, the field and its value
 
 
 def test_entries_of_two_nodes_stay_and_a_group_that_misses_one_says_so(kv):

@@ -246,3 +246,17 @@ class Bull(Queue):
 
     def address(self, node):
         return f"{node.host}:{leader_port(node)}"
+
+
+class BullMQ(Bull):
+    """Each process also reads the stream of events, and must see every job complete once."""
+
+    COMMAND = ["node", CLIENTS / "jobs-bullmq.js"]
+    LISTS = ["bull:mq:wait", "bull:mq:active"]
+
+    def check(self, faults):
+        super().check(faults)
+        for node in self.cluster:
+            eventually(lambda node=node: set(self.jobs("completed", [node])) >= set(self.jobs("accepted")), 60,
+                       f"QueueEvents on {node.name} has seen all jobs")
+            assert faults or not repeated(self.jobs("completed", [node]))

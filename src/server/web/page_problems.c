@@ -379,10 +379,11 @@ static void check_wrong_port(struct page *p)
 {
     const struct replica *r = &p->loop->node->replica;
     if (wrong_port_is_recent(r))
-        report(p, false, "Two nodes took the same item from a queue",
-               "A job may have run twice. Connect all clients of the queue to the leader port "
-               "(`--leader-port`). The log of this node names the key: search it for `two nodes "
-               "took`. Items since this node started: %" PRIu64 ".",
+        report(p, false, "Two nodes took the same item from a queue, or a group missed an entry",
+               "A job may have run twice, or not at all. Connect all clients of the queue to the "
+               "leader port "
+               "(`--leader-port`). The log of this node names the key: search it for `a job "
+               "may`. Cases since this node started: %" PRIu64 ".",
                r->counters.wrong_port_uses);
 }
 
