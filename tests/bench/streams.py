@@ -6,7 +6,7 @@ from pathlib import Path
 
 from store import Store
 
-ENTRY = ["*", "event", "completed", "job", "__rand_int__"]
+ENTRY = ["*", "event", "completed", "job", "job-12345678"]
 REQUESTS = 400_000
 COLUMNS = {"XADD MAXLEN ~": "µs", "XREADGROUP": "µs", "entry of a long stream": "bytes",
            "stream of one entry": "bytes"}
@@ -31,8 +31,8 @@ def measure(program: str, directory: Path, scale: int, entries: int = 1_000_000)
     store = Store(program, "", directory)
     requests, entries = REQUESTS // scale, entries // scale
     try:
+        stream = bytes_each(store, 100_000 // scale, "job:__rand_int__")
         entry = bytes_each(store, entries, "x")
-        stream = bytes_each(store, 50_000 // scale, "job:__rand_int__")
         add = cpu_us(store, requests, "XADD", "x", "MAXLEN", "~", entries, *ENTRY)
         store.client.execute_command("XGROUP", "CREATE", "x", "g", 0)
         read = cpu_us(store, min(requests, entries), "XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", "x", ">")
