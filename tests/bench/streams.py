@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from store import Store
+from store import Store, until
 
 ENTRY = ["*", "event", "completed", "job", "job-12345678"]
 REQUESTS = 400_000
+SETTLED_S = 5
 COLUMNS = {"XADD MAXLEN ~": "µs", "XREADGROUP": "µs", "entry of a long stream": "bytes",
            "stream of one entry": "bytes"}
 
@@ -33,6 +34,8 @@ def measure(program: str, directory: Path, scale: int, entries: int = 1_000_000)
     try:
         stream = bytes_each(store, 100_000 // scale, "job:__rand_int__")
         entry = bytes_each(store, entries, "x")
+        # In its first seconds, a node keeps tombstones for peers that may still link.
+        until(lambda: scale > 1 or store.client.info()["uptime_in_seconds"] > SETTLED_S, "the start is over")
         add = cpu_us(store, requests, "XADD", "x", "MAXLEN", "~", entries, *ENTRY)
         store.client.execute_command("XGROUP", "CREATE", "x", "g", 0)
         read = cpu_us(store, min(requests, entries), "XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", "x", ">")

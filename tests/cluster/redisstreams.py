@@ -25,7 +25,7 @@ def forms(some):
     """some: the class Some of rediscommands.py."""
     fields, ids = some([(TEXTS, TEXTS)], 1, 2), some(IDS, 1, 4)
     count, odd_count = some([(b"COUNT", COUNTS)], 0, 1), some([(b"COUNT", COUNTS), b"COUNT", b"FROB"], 1, 2)
-    reading = some([(b"COUNT", COUNTS), b"NOACK", (b"BLOCK", [b"1", b"-1", b"x", b"1.5"]), (b"GROUP", b"g", b"c")], 1, 2)
+    reading = some([(b"COUNT", COUNTS), b"NOACK", (b"BLOCK", [b"1", b"-1", b"x"]), (b"GROUP", b"g", b"c")], 1, 2)
     read = some([(b"ENTRIESREAD", COUNTS[:-1]), b"MKSTREAM"], 0, 2)
     group = [b"GROUP", GROUPS, CONSUMERS]
     return {

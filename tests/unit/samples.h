@@ -8,7 +8,9 @@
 enum sample_flag {
     SAMPLE_ANY_TYPE = 1, /* its keys may hold any type */
     SAMPLE_FAILS = 2, /* replies with an error on the node of samples_open() */
-    SAMPLE_SCRIPT_WRITES = 4 /* writes, although its command has no COMMAND_WRITE */
+    SAMPLE_SCRIPT_WRITES = 4, /* writes, although its command has no COMMAND_WRITE */
+    SAMPLE_SHRINKS =
+        8 /* the store moves what is left to a smaller page, but also works without one */
 };
 
 struct sample {

@@ -230,7 +230,7 @@ TEST(sample_calls_report_a_failed_allocation)
     for_each_sample (s) {
         struct outcome after = run_failing(s->call, 0), o;
         for (uint64_t n = 1; n <= FAILURES_MAX && (o = run_failing(s->call, n)).failed; n++) {
-            expect(o.told, s, "does not report the failure");
+            expect(o.told || (s->flags & SAMPLE_SHRINKS) != 0, s, "does not report the failure");
             for (size_t i = 0; i < PROBE_COUNT; i++)
                 expect(strcmp(o.probes[i], after.probes[i]) == 0 ||
                            strcmp(o.probes[i], before.probes[i]) == 0,
