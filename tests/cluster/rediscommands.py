@@ -19,6 +19,7 @@ NEAR_S = 10  # what two servers may differ in a time: they are asked one after t
 
 KEYS = [b"k1", b"k2", b"k3", b"K1", b"num", b"float", b"a b", b"\x00\xff\r\n", b"q\"'\\", b"h[a]*?",
         b"long" * 90, b"h1", b"h 3", b"s1", b"z1", b"l1", b""]
+HYPERLOGLOGS = [b"p1", b"p2", b"p3"]  # no other command reads them: only Redis keeps the count in the string
 HASHES = [b"h1", b"h1", b"h2", b"h 3", b"k1", b""]  # string commands use some of them, too
 VALUES = [b"", b"0", b"1", b"-1", b"10", b"007", b"3.25", b"-0.5", b"1e3", b"9223372036854775806",
           b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808", b" 1", b"1 ",
@@ -147,6 +148,9 @@ FORMS = {
             [KEYS, KEYS, Some([b"LEN", b"IDX", b"withmatchlen", b"MINMATCHLEN", b"1", b"frob"], 1, 3)]],
     # bits
     "getbit": [[KEYS, BIT_OFFSETS], [KEYS, ODD_BIT_OFFSETS]],
+    "pfadd": [[HYPERLOGLOGS], [HYPERLOGLOGS, Some(VALUES)]],
+    "pfcount": [[Some(HYPERLOGLOGS)], [Some(HYPERLOGLOGS + KEYS)]],
+    "pfmerge": [[Some(HYPERLOGLOGS)], [HYPERLOGLOGS, Some(HYPERLOGLOGS + KEYS)]],
     "setbit": [[KEYS, BIT_OFFSETS, BITS], [KEYS, BIT_OFFSETS, [b"0", b"1"]], [KEYS, ODD_BIT_OFFSETS, BITS]],
     "bitcount": [[KEYS], [KEYS, BIT_RANGE, BIT_RANGE], [KEYS, BIT_RANGE, BIT_RANGE, UNITS], [KEYS, BIT_RANGE]],
     "bitpos": [[KEYS, BITS], [KEYS, BITS, BIT_RANGE], [KEYS, BITS, BIT_RANGE, BIT_RANGE],

@@ -643,7 +643,7 @@ def test_client_list_has_the_fields_of_redis(kv, redis):
                 lines.append((info.value[-1:], listed.value[-1:], row))
         assert lines[0][:2] == lines[1][:2]
         theirs, ours = lines[0][2], lines[1][2]
-        assert set(theirs) - set(ours) == {"fd", "argv-mem", "multi-mem", "rbs", "rbp"}
+        assert set(theirs) - set(ours) == {"fd", "multi-mem", "rbs", "rbp"}
         assert set(ours) - set(theirs) == {"lib-name", "lib-ver"}
         order = [field for field in theirs if field in ours]
         assert [field for field in ours if field in theirs] == order

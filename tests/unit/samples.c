@@ -67,6 +67,7 @@ const struct sample SAMPLES[] = {
     {ACCESS_MONITOR, "XGROUP HELP"},
     {ACCESS_MONITOR, "XINFO HELP"},
     {ACCESS_READ, "BITCOUNT k:n"},
+    {ACCESS_READ, "PFCOUNT k:p k:new"},
     {ACCESS_READ, "BITFIELD_RO k:n GET u8 0"},
     {ACCESS_READ, "BITPOS k:n 1"},
     {ACCESS_READ, "EVAL return(1) 1 k:n", SAMPLE_ANY_TYPE},
@@ -243,6 +244,8 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "SET k:n 2", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "SET k:n 2 GET"},
     {ACCESS_WRITE, "SETBIT k:n 5000 1"},
+    {ACCESS_WRITE, "PFADD k:p c d e"},
+    {ACCESS_WRITE, "PFMERGE k:new k:p"},
     {ACCESS_WRITE, "SETEX k:n 100 v", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "SETNX k:new 1"},
     {ACCESS_WRITE, "SETRANGE k:n 50 x"},
@@ -309,7 +312,7 @@ void samples_fill(struct pair *p, uint32_t node)
                  "RPUSH k:l a b a c\nRPUSH k:m x y\nZADD k:z 1 a 2 b 3 c\nGEOADD k:g 1 1 a 2 2 b");
     pair_command(p, node,
                  "XADD k:x 1 a 1\nXADD k:x 2 b 2\nXADD k:x 3 c 3\nXGROUP CREATE k:x g 0\n"
-                 "XREADGROUP GROUP g c COUNT 2 STREAMS k:x >");
+                 "XREADGROUP GROUP g c COUNT 2 STREAMS k:x >\nPFADD k:p a b");
 }
 
 void samples_open(struct pair *p)
