@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
-#define APPEND_SCRIPT "redis.call('APPEND',KEYS[1],ARGV[1]) return redis.call('GET',KEYS[1])"
+/* Not APPEND, which writes a long string in pieces: the checker reads which record of the log has won. */
+#define APPEND_SCRIPT                                                                              \
+    "local v=(redis.call('GET',KEYS[1])or'')..ARGV[1] redis.call('SET',KEYS[1],v) return v"
 #define UNLOCK_SCRIPT                                                                              \
     "if redis.call('GET',KEYS[1])==ARGV[1] then return redis.call('DEL',KEYS[1]) end return 0"
 #define AUDIT_SCRIPT                                                                               \

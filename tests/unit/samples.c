@@ -321,7 +321,7 @@ void samples_open(struct pair *p)
     p->nodes[0].peers = 0;
     pair_start(p, 0);
     samples_fill(p, 0);
-    assert_resp(p, "DBSIZE", ":10");
+    assert_resp(p, "DBSIZE", ":11");
 }
 
 const struct command *sample_row(const struct pair *p, const struct sample *s)

@@ -193,6 +193,30 @@ PAIR_TEST(3, election_lets_no_node_lead_alone_that_has_forgotten_its_peers)
     assert_int_equal(p->nodes[0].node->mesh.election.voters, 3);
 }
 
+PAIR_TEST(3, route_leaves_nothing_of_an_unanswered_append_behind_an_answered_one)
+{
+    struct pair *p = *state;
+    struct visitor old, next;
+    char line[600];
+    start_with_leader(p);
+    assert_true(visitor_open(&old, p, 0));
+    assert_string_equal(visitor_ask(&old, "SETRANGE log 1999 x\n"), "2000\n");
+    pair_cut(p, 0, 1);
+    pair_cut(p, 0, 2);
+    snprintf(line, sizeof line, "APPEND log %0500d\n", 7);
+    assert_string_equal(visitor_ask(&old, line), "");
+    pair_run(p, 3000);
+    assert_true(visitor_open(&next, p, 1));
+    assert_string_equal(visitor_ask(&next, "APPEND log end\n"), "2003\n");
+    pair_heal(p, 0, 1);
+    pair_heal(p, 0, 2);
+    pair_run(p, 3000);
+    assert_true(pair_is_equal(p));
+    assert_string_equal(visitor_ask(&next, "STRLEN log\n"), "2003\n");
+    session_close(&old.session);
+    session_close(&next.session);
+}
+
 PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)
 {
     struct pair *p = *state;

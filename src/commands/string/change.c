@@ -23,7 +23,7 @@ bool change_open(struct command_call *call, struct change *c)
     c->string.copy.data = NULL;
     c->pieces = c->added_bytes = 0;
     c->undo = (struct buffer){.allocator = call->replica->allocator};
-    c->torn = c->whole = c->stale = c->changed = false;
+    c->replaces = c->torn = c->whole = c->stale = c->changed = false;
     if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
         return false;
     c->size = c->string.size;
@@ -141,7 +141,7 @@ static bool admits_pieces(const struct change *c)
 bool change_begin(struct change *c)
 {
     struct command_call *call = c->call;
-    if (!takes_pieces(c))
+    if (c->replaces || !takes_pieces(c))
         return begin_whole(c);
     if (!command_admits_value(call, c->size) || !admits_pieces(c))
         return false;

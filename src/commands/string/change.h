@@ -16,6 +16,8 @@ struct change {
     uint64_t pieces; /* how many the planned ranges touch */
     uint64_t added_bytes; /* memory that these pieces need; only with --max-memory */
     struct buffer undo; /* if there are several pieces: those that were replaced so far */
+    bool
+        replaces; /* the caller sets it before change_begin(): write the whole value, however long it is */
     bool torn; /* memory has run out, and it was too short even to restore these */
     bool whole; /* the change is made in string.copy, which replaces the value */
     bool stale; /* a write has made `key` and `string` invalid, except string.size */

@@ -6,6 +6,7 @@
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
 
 /* --- reading ------------------------------------------------------------------------------- */
 
@@ -364,10 +365,20 @@ static void set_many_new(struct command_call *call)
 
 /* --- parts of values ----------------------------------------------------------------------- */
 
+/* An earlier leader may have appended without an answer, and those pieces can still arrive. The last of them would
+ * stay behind what this leader appends. So its first APPEND begins a new life of the string. */
+static bool is_of_earlier_leader(const struct command_call *call, const struct change *c)
+{
+    return call->session->of_leader_port && call->replica->has_peers &&
+           record_since(&c->key) < call->clients->mesh->election.began;
+}
+
 static void append(struct command_call *call)
 {
     struct change c;
-    if (change_open(call, &c) && change_range(&c, c.size, call->words[2], "append"))
+    bool open = change_open(call, &c);
+    c.replaces = open && is_of_earlier_leader(call, &c);
+    if (open && change_range(&c, c.size, call->words[2], "append"))
         reply_number(call->reply, (int64_t)c.size);
     change_close(&c);
 }
