@@ -185,3 +185,14 @@ def test_a_pipeline_of_large_writes_does_not_pile_up_before_the_journal(kv, tmp_
         conn.send(encode(["COPY", "k", "copy", "REPLACE"]) * 80)
         assert [conn.reply().value for _ in range(80)] == [1] * 80
     assert node.rss_bytes(peak=True) - before < 40 * MIB
+
+
+@pytest.mark.parametrize("replace, length", [("DEL k", 0), ("SET k hello", 5)])
+@pytest.mark.parametrize("begin", ["SET k " + "a" * 3000, "SETRANGE k 2900 " + "a" * 100], ids=["whole", "pieces"])
+def test_a_newer_change_brings_no_bytes_of_a_replaced_string_back(kv, begin, replace, length):
+    with Pair(kv) as pair:
+        pair.a(begin)
+        with pair.held():
+            pair.a(replace)
+            assert pair.b("APPEND k Y") == "3001"
+        assert pair.both("STRLEN k") == str(length)

@@ -425,7 +425,7 @@ static bool find_items(struct command_call *call, struct parts *parts)
     *parts = (struct parts){.store = call->replica->store, .kind = RECORD_ITEM};
     if (!command_read(call, call->words[1], &rec))
         return true;
-    if (!record_is_collection(&rec) || rec.holds == RECORD_FIELD) {
+    if (!record_is_collection(&rec) || rec.holds == RECORD_FIELD || rec.holds == RECORD_XENTRY) {
         command_refuse_type(call, &rec);
         return false;
     }

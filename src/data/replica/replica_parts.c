@@ -125,6 +125,20 @@ static int move_end(struct replica *r, struct moment now, const struct record *p
     return replica_write(r, now, &own);
 }
 
+/* A piece repeats bytes of the piece or the value that it replaces, so it goes on with their life. Otherwise these bytes
+ * would outlive a DEL or SET that is on its way from another node. since: from since_under(). */
+static uint64_t since_of_piece(struct replica *r, const struct record *piece, uint64_t since)
+{
+    struct record own = {.tombstone = true};
+    uint64_t replaced = store_part_since(r->store, piece);
+    bool has_own = store_find_in(r->store, piece->database, piece->key, &own);
+    uint64_t begun = has_own ? record_since(&own) : 0;
+    if (own.tombstone && (replaced == 0 || replaced < begun))
+        return since;
+    since = since > replaced ? since : replaced;
+    return since > begun ? since : begun;
+}
+
 int replica_write_part(struct replica *r, struct moment now, struct record *rec)
 {
     struct expiry x;
@@ -133,6 +147,8 @@ int replica_write_part(struct replica *r, struct moment now, struct record *rec)
     if (error != 0)
         return error;
     rec->since = since_under(r, rec, &x);
+    if (rec->kind == RECORD_PIECE)
+        rec->since = since_of_piece(r, rec, rec->since);
     if (rec->since >= expiry_end(x.expires_ms, x.stamp) && !rec->tombstone)
         error = move_end(r, now, rec, &x);
     return error != 0 ? error : replica_write(r, now, rec);
