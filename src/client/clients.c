@@ -32,6 +32,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     buffer_init(&clients->reader.words, r->allocator);
     list_init(&clients->sessions);
     list_init(&clients->waiting);
+    list_init(&clients->monitors);
     list_init(&clients->blocked);
     list_init(&clients->ready);
     list_init(&clients->guests_ready);

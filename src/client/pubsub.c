@@ -28,8 +28,11 @@ struct subscriber *pubsub_subscriber(struct session *s)
     if (s->subscriber != NULL)
         return s->subscriber;
     s->subscriber = allocator_zalloc(s->clients->replica->allocator, sizeof *s->subscriber);
-    if (s->subscriber != NULL)
-        buffer_init(&s->subscriber->late, &s->clients->replies.allocator);
+    if (s->subscriber == NULL)
+        return NULL;
+    s->subscriber->session = s;
+    list_init(&s->subscriber->monitoring);
+    buffer_init(&s->subscriber->late, &s->clients->replies.allocator);
     return s->subscriber;
 }
 
@@ -116,6 +119,7 @@ void pubsub_end(struct session *s)
         while (s->subscriber->all[kind] != NULL)
             pubsub_remove(s, s->subscriber->all[kind]);
     }
+    list_remove(&s->subscriber->monitoring);
     buffer_close(&s->subscriber->late);
     allocator_free(s->clients->replica->allocator, s->subscriber);
     s->subscriber = NULL;
@@ -175,13 +179,13 @@ struct delivery {
     struct buffer texts[REPLY_RESP3 + 1]; /* the message in each protocol, once it is needed */
 };
 
-static struct bytes text_of(struct delivery *d, enum reply_form form)
+static const struct buffer *text_of(struct delivery *d, enum reply_form form)
 {
     static const char *const kinds[] = {"message", "pmessage", "smessage"};
     struct buffer *text = &d->texts[form];
     struct reply reply;
     if (buffer_size(text) > 0)
-        return buffer_bytes(text);
+        return text;
     bool pattern = d->topic->kind == TOPIC_PATTERN;
     reply_init(&reply, text, form);
     reply_push(&reply, pattern ? 4 : 3);
@@ -190,7 +194,7 @@ static struct bytes text_of(struct delivery *d, enum reply_form form)
         reply_key(&reply, topic_name(d->topic));
     reply_key(&reply, d->message->channel);
     reply_value(&reply, d->message->text);
-    return buffer_bytes(text);
+    return text;
 }
 
 /* Returns true if the session, or all together, would have too much unread. */
@@ -216,13 +220,13 @@ static void disconnect_slow(struct session *s, struct moment now)
     session_wake(s);
 }
 
-static void push(struct delivery *d, struct session *s)
+static void push_text(const struct delivery *d, struct session *s, const struct buffer *written)
 {
-    struct bytes text = text_of(d, s->form);
+    struct bytes text = buffer_bytes(written);
     bool own = s == d->publisher;
-    if (s->failed || pubsub_hides(s->user, d->message))
+    if (s->failed)
         return;
-    if (buffer_failed(&d->texts[s->form])) {
+    if (buffer_failed(written)) {
         s->failed = true; /* so the client learns that it misses messages */
         session_wake(s);
         return;
@@ -245,6 +249,17 @@ static void push(struct delivery *d, struct session *s)
     if (!own) /* session_run() does it for its own session */
         session_settle(s, d->now, before, &(struct command_wait){.wanted = false});
     session_wake(s);
+}
+
+static void push(struct delivery *d, struct session *s)
+{
+    if (!pubsub_hides(s->user, d->message))
+        push_text(d, s, text_of(d, s->form));
+}
+
+void pubsub_send(struct session *s, struct moment now, const struct buffer *text)
+{
+    push_text(&(struct delivery){.clients = s->clients, .now = now}, s, text);
 }
 
 /* only: the one session that gets the message; NULL = all. */

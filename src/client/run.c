@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
 #include "kv/client/gate.h"
+#include "kv/client/monitor.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
 
@@ -30,6 +31,27 @@ void command_reject(struct command_call *call)
         call->quit = true;
 }
 
+static inline void run_timed(struct command_call *call, struct call_statistics *calls)
+{
+    if (calls->untimed > 0 && !slowlog_wants(call->clients->slowlog, call)) {
+        calls->untimed--;
+        call->command->run(call);
+    } else {
+        statistics_time(call, calls);
+    }
+}
+
+/* As in Redis, monitors see a command after it has run, but a script before its commands. */
+static void run_monitored(struct command_call *call, struct call_statistics *calls)
+{
+    bool is_script = strncmp(call->command->name, "EVAL", 4) == 0;
+    if (is_script)
+        monitor_show(call);
+    run_timed(call, calls);
+    if (!is_script)
+        monitor_show(call);
+}
+
 /* Runs the call unless the gate has refused it, and counts it. */
 static inline void run_call(struct command_call *call, enum gate_verdict verdict)
 {
@@ -39,12 +61,10 @@ static inline void run_call(struct command_call *call, enum gate_verdict verdict
         return;
     }
     struct call_statistics *calls = statistics_of(call);
-    if (calls->untimed > 0 && !slowlog_wants(call->clients->slowlog, call)) {
-        calls->untimed--;
-        call->command->run(call);
-    } else {
-        statistics_time(call, calls);
-    }
+    if (list_is_empty(&call->clients->monitors))
+        run_timed(call, calls);
+    else
+        run_monitored(call, calls);
     if (call->reply->errors == call->reply->errors_counted)
         calls->calls++;
     else

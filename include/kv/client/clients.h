@@ -37,6 +37,7 @@ struct clients {
     struct node_host host; /* set by the server before the first session; zero in unit tests */
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
+    struct list monitors; /* struct subscriber: see monitor.h */
     struct list blocked; /* commands that wait for an item: blocking.c */
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */

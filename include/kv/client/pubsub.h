@@ -23,6 +23,8 @@ struct subscription;
 
 /* What a session has if it has ever subscribed. */
 struct subscriber {
+    struct session *session;
+    struct list monitoring; /* in clients.monitors: see monitor.h */
     struct subscription *all[TOPIC_KINDS]; /* uthash heads, by topic; the oldest is first */
     struct buffer late; /* messages that wait until the reply before them is complete */
 };
@@ -68,6 +70,9 @@ bool pubsub_hides(const struct user *u, const struct message *m);
 /* Passes a message of the node itself to one session, if it has subscribed to the channel by name: as a channel, or as
  * a pattern. A client that listens to all channels expects only the messages of other clients. */
 void pubsub_tell(struct session *s, struct moment now, const struct message *m);
+
+/* Sends a text of the session's protocol as it would send a message. No command of the session may be running. */
+void pubsub_send(struct session *s, struct moment now, const struct buffer *text);
 
 /* Call it once a turn: passes on the messages that have arrived from peers. */
 void pubsub_turn(struct clients *clients, struct moment now);

@@ -287,13 +287,16 @@ static void reply_docs(struct command_call *call, const struct command *c)
     size_t count = split_words(c->usage, arguments);
     struct reply *r = call->reply;
     reply_name(r, c);
-    reply_map(r, 3u + (count > 0));
+    reply_map(r, 4u + (count > 0));
     reply_value_text(r, "summary");
     reply_value_text(r, c->summary);
     reply_value_text(r, "since");
     reply_value_text(r, call->replica->config.version);
     reply_value_text(r, "group");
     reply_value_text(r, c->group);
+    reply_value_text(r, "complexity"); /* Jedis reads these fields by their position */
+    reply_value_text(r, (c->flags & COMMAND_FAST) != 0 ? "O(1) or O(log(N)) for each argument"
+                                                       : "depends on the data and the arguments");
     if (count == 0)
         return;
     reply_value_text(r, "arguments");

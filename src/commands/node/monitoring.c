@@ -3,6 +3,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/monitor.h"
 #include "kv/commands/table.h"
 
 /* Default count of SLOWLOG GET. */
@@ -176,7 +177,20 @@ static const struct command subcommands_latency[] = {
     {0},
 };
 
+static void monitor(struct command_call *call)
+{
+    if (call->in_exec)
+        reply_error(call->reply, "MONITOR isn't allowed for DENY BLOCKING client");
+    else if (monitor_begin(call->session))
+        reply_status(call->reply, "OK");
+    else
+        reply_error(call->reply, "out of memory");
+}
+
 const struct command commands_monitoring[] = {
+    {"MONITOR", monitor, "server", ACCESS_ADMIN, .arity = 1,
+     .flags = ADMIN | ALL_KEYS | LOADING | NO_SCRIPT, .usage = "",
+     .summary = "show each command that this node runs, until RESET"},
     {"LATENCY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = ADMIN | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
      .summary = "how long slow commands took, by the second; LATENCY HELP",

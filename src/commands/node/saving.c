@@ -1,21 +1,29 @@
 /* Commands for snapshots and backups. */
 #include "../shared/internal.h"
+#include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/job.h"
 #include "kv/commands/backup.h"
 #include "kv/commands/table.h"
+#include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+static bool refuse_snapshot(struct command_call *call)
+{
+    if (call->clients->storage != NULL)
+        return command_refuse_unwritable(call);
+    reply_error(call->reply, "this node has no --data-dir: its data is in memory only");
+    return true;
+}
+
 static void snapshot(struct command_call *call)
 {
-    struct storage *s = call->clients->storage;
-    if (s == NULL)
-        reply_error(call->reply, "this node has no --data-dir: its data is in memory only");
-    else if (command_refuse_unwritable(call))
+    if (refuse_snapshot(call))
         return;
-    else if (storage_snapshot(s) != 0)
+    if (storage_snapshot(call->clients->storage) != 0)
         reply_known_error(call->reply, "ERR Background save already in progress",
                           "a snapshot is under way (INFO: snapshot_percent)");
     else
@@ -30,6 +38,54 @@ static void background_save(struct command_call *call)
         snapshot(call);
     else
         reply_error_syntax(call->reply);
+}
+
+/* SAVE waits for a snapshot that begins after it. Other clients go on. */
+struct save_job {
+    struct job job;
+    uint64_t awaited; /* storage.snapshots after that one; 0 = an earlier one is still under way */
+    bool saved;
+};
+
+static void save_step(struct job *j, struct session *session, struct moment now)
+{
+    struct save_job *save = container_of(j, struct save_job, job);
+    struct storage *s = session->clients->storage;
+    if (save->awaited == 0 && s->snapshot.dump.stage == DUMP_FILE_NONE) {
+        (void)storage_snapshot(s); /* one that is wanted already serves as well */
+        save->awaited = s->snapshots + 1;
+    }
+    save->saved = save->awaited != 0 && s->snapshots >= save->awaited;
+    bool postponed = save->awaited != 0 && s->snapshot.retry_mono_ms != 0;
+    j->done = save->saved || postponed || s->error != 0 || s->replica->refilling;
+    if (j->done)
+        job_answer(session, now);
+}
+
+static void save_answer(const struct job *j, struct reply *reply)
+{
+    if (container_of(j, struct save_job, job)->saved)
+        reply_status(reply, "OK");
+    else
+        reply_error(reply, "the snapshot has failed; the node's log says why");
+}
+
+static void save_close(struct job *j, struct session *s)
+{
+    allocator_free(s->clients->replica->allocator, container_of(j, struct save_job, job));
+}
+
+static void save_and_wait(struct command_call *call)
+{
+    static const struct job_kind kind = {
+        .step = save_step, .answer = save_answer, .close = save_close};
+    if (refuse_snapshot(call))
+        return;
+    struct save_job *save = allocator_zalloc(call->replica->allocator, sizeof *save);
+    if (save == NULL)
+        reply_error(call->reply, "out of memory");
+    else
+        job_begin(call->session, &save->job, &kind);
 }
 
 static void last_save(struct command_call *call)
@@ -65,6 +121,9 @@ const struct command commands_saving[] = {
     {"RESTORE", saving_restore, "server", ACCESS_ADMIN, .arity = 1,
      .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER, .usage = "",
      .summary = "take this connection over and write what a backup sent on it holds"},
+    {"SAVE", save_and_wait, "server", ACCESS_ADMIN, .arity = 1,
+     .flags = ADMIN | NO_MULTI | NO_SCRIPT, .usage = "",
+     .summary = "like SNAPSHOT, but answer when it is complete", .info = "+no_async_loading"},
     {"SNAPSHOT", snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
      .summary = "write all data to a new file in --data-dir, while all goes on"},
     {0},

@@ -4,6 +4,7 @@
 #include "kv/client/blocking.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/monitor.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
@@ -53,6 +54,8 @@ static void print_text(struct buffer *out, const char *field, struct bytes text)
 static void print_flags(const struct session *s, struct buffer *out)
 {
     size_t before = buffer_size(out);
+    if (monitor_is_on(s))
+        buffer_append_text(out, "O");
     if (pubsub_is_subscribed(s))
         buffer_append_text(out, "P");
     if (transaction_queued(s) >= 0)

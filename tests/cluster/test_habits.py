@@ -1,0 +1,51 @@
+"""Commands that operators of Redis are used to: MONITOR and SAVE."""
+
+import re
+
+from disktest import ready
+from resp import RedisServer, Resp
+
+STORY = [("SET", "k", b'a "b"\\\r\n\t\a\b\0\xff'), ("AUTH", "secret"), ("SELECT", 2), ("CONFIG", "SET", "save", ""),
+         ("MULTI",), ("INCR", "n"), ("EXEC",), ("EVAL", "return redis.call('get', 'n')", 0), ("NOSUCH",),
+         ("GET",), ("ECHO", "end")]
+
+
+def monitored(server):
+    with Resp(server.host, server.port) as watcher, Resp(server.host, server.port) as client:
+        assert watcher.ask("MONITOR").raw == b"+OK\r\n"
+        for words in STORY:
+            client.ask(*words)
+        assert b" flags=O " in client.value("CLIENT", "LIST")
+        lines = []
+        while not lines or b"ECHO" not in lines[-1]:
+            line = watcher.reply().raw
+            assert re.match(rb"\+\d{10}\.\d{6} \[", line)
+            lines.append(re.sub(rb":\d+\]", b"]", line[19:], count=1))
+        while watcher.ask("RESET").raw != b"+RESET\r\n":
+            pass
+        assert b" flags=O " not in client.value("CLIENT", "LIST")
+        return lines
+
+
+def test_monitor_shows_what_redis_shows(kv, tmp_path):
+    redis = RedisServer(tmp_path)
+    try:
+        assert monitored(kv.node()) == monitored(redis)
+    finally:
+        redis.close()
+
+
+def test_save_answers_when_its_snapshot_is_complete(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data")
+    ready(node)
+    with Resp(node.host, node.port) as conn:
+        conn.value("MSET", *(word for i in range(20000) for word in (i, "x" * 100)))
+        conn.value("BGSAVE")
+        conn.value("SET", "late", 1)
+        assert conn.ask("SAVE").raw == b"+OK\r\n"
+        assert conn.value("LASTSAVE") > 0 and not list((tmp_path / "data").glob("snapshot*.tmp"))
+    node.wait_log("snapshot of 20001 records")
+
+
+def test_save_says_that_a_node_has_no_disk(kv):
+    assert "no --data-dir" in kv.node().cmd("SAVE")
