@@ -222,7 +222,8 @@ static bool is_moving_stamps(const struct mesh *mesh, const struct address *a)
 /* Returns true if this new node has met a node with data there, which has to come back. */
 static bool had_data(const struct mesh *mesh, const struct address *a)
 {
-    return mesh->is_new && (a->member != NULL ? a->member->had_data : mesh->has_part);
+    const struct member *m = a->member;
+    return mesh->is_new && (m != NULL ? m->had_data || m->sent_data : mesh->has_part);
 }
 
 /* Returns true if no node runs at the address, as far as this node knows. A peer may have started there since the last

@@ -61,6 +61,7 @@ struct member {
     uint64_t awaited_mono_ms; /* while joining: when it last sent something missing; 0 = not yet */
     bool given_up; /* joining no longer waits for it; logged once */
     bool had_data; /* when it was last linked; if it was not, a peer with data has named it */
+    bool sent_data; /* in a delta. Even a new node does, if it has a part of what a third one has */
     uint64_t absent_mono_ms; /* since when it has no link; 0 = it has one, or not checked yet */
     uint64_t forgotten_ms; /* Unix time at which it was forgotten; 0 = it is not */
     bool
