@@ -30,7 +30,8 @@ bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size
     const struct member *m = versions_find_older(mesh, format);
     if (m != NULL)
         snprintf(reason, size,
-                 "%s %s simple-kv 0.1.0, which cannot store the empty key, streams or HyperLogLogs: upgrade it, or send "
+                 "%s %s simple-kv 0.1.0, which cannot store the empty key, streams or "
+                 "HyperLogLogs: upgrade it, or send "
                  "FORGET %s if it is gone for good",
                  m->name, m->format == 0 ? "may run" : "runs", m->name);
     return m == NULL;

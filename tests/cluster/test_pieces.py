@@ -194,5 +194,5 @@ def test_a_newer_change_brings_no_bytes_of_a_replaced_string_back(kv, begin, rep
         pair.a(begin)
         with pair.held():
             pair.a(replace)
-            assert pair.b("APPEND k Y") == "3001"
-        assert pair.both("STRLEN k") == str(length)
+            assert pair.b("APPEND k Y") == 3001
+        assert pair.both("STRLEN k") == length

@@ -38,3 +38,11 @@ PAIR_TEST(2, a_sorted_list_has_the_same_order_on_all_nodes)
     for (uint32_t i = 0; i < 2; i++)
         assert_string_equal(pair_command(p, i, "SORT l BY nothing"), "4\n10\n3\n2\n1");
 }
+
+CLIENT_TEST(sort_refuses_a_stream)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    pair_command(p, 0, "XADD s 1-1 f v");
+    assert_resp(p, "SORT s", "-WRONGTYPE Operation against a key holding the wrong kind of value");
+}

@@ -5,8 +5,9 @@
 
 #include <inttypes.h>
 
-static const char OLDER[] = "ERROR peer runs simple-kv 0.1.0, which cannot store the empty key, streams or HyperLogLogs: "
-                            "upgrade it, or send FORGET peer";
+static const char OLDER[] =
+    "ERROR peer runs simple-kv 0.1.0, which cannot store the empty key, streams or HyperLogLogs: "
+    "upgrade it, or send FORGET peer";
 
 static void link_peer(struct pair *p, struct peer *x, enum link_role role, bool is_older)
 {

@@ -258,8 +258,7 @@ static bool long_value_stays(const struct mesh *mesh, const struct record *own)
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 &&
-            !vector_covers(&m->agreed, own->origin, own->stamp))
+        if (m->forgotten_ms == 0 && !vector_covers(&m->agreed, own->origin, own->stamp))
             return false;
     }
     return true;
