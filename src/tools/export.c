@@ -1,11 +1,9 @@
 /* --export: converts a backup to JSON lines, one record at a time. */
-#include "exchange_internal.h"
+#include "export_keys.h"
 
 #include "kv/data/score.h"
 
-#include <errno.h>
 #include <float.h>
-#include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,36 +15,6 @@
 
 /* Whole numbers from here on are written with an exponent. */
 #define WHOLE_MAX 1e17
-
-static int damaged(struct exchange *x, const char *what)
-{
-    fprintf(x->messages, "simple-kv: the backup %s at offset %" PRIu64 "\n", what,
-            x->backup.file.reader.offset);
-    return -EBADMSG;
-}
-
-/* Says why a backup cannot be read any further. */
-static int unreadable(struct exchange *x, int error)
-{
-    if (error == -ENOMEM)
-        return exchange_out_of_memory(x);
-    if (error == -EPROTONOSUPPORT)
-        return damaged(x, "is of another format version");
-    if (x->backup.copy_failed)
-        fprintf(x->messages,
-                "simple-kv: cannot copy the backup to a temporary file: %s; set TMPDIR to a "
-                "directory with room for it\n",
-                strerror(errno));
-    else if (error != -EBADMSG)
-        fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
-    else if (x->backup.file.plain.damage != NULL)
-        fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->backup.file.plain.damage);
-    else if (x->backup.file.reader.offset == 0)
-        fprintf(x->messages, "simple-kv: this is not a backup, or its beginning is damaged\n");
-    else
-        return damaged(x, x->backup.file.ended ? "is cut off" : "is damaged");
-    return error;
-}
 
 /* --- the values in a line ------------------------------------------------------------------ */
 
@@ -150,10 +118,8 @@ static int end_line(struct exchange *x)
          json_object_set_new(line, "expires_ms", json_integer((json_int_t)x->expires_ms)) != 0) ||
         (x->database != 0 && json_object_set_new(line, "database", json_integer(x->database)) != 0))
         result = exchange_out_of_memory(x);
-    if (result == 0 && (json_dumpf(line, x->out, form) != 0 || fputc('\n', x->out) == EOF)) {
-        fprintf(x->messages, "simple-kv: cannot write: %s\n", strerror(errno));
-        result = -EIO;
-    }
+    if (result == 0 && (json_dumpf(line, x->out, form) != 0 || fputc('\n', x->out) == EOF))
+        result = export_cannot_write(x);
     drop_line(x);
     return result;
 }
@@ -179,18 +145,6 @@ static int prepare_line(struct exchange *x, const struct record *rec, bool encod
     return x->line != NULL && add_text(x, names, rec->key) ? 0 : exchange_out_of_memory(x);
 }
 
-/* The line gets the string at its end: further records can change it. value: from shown_next(). */
-static int export_string(struct exchange *x, const struct record *rec, struct bytes value)
-{
-    if (record_kinds[rec->kind].apply != NULL) {
-        record_kinds[rec->kind].apply(&x->string, rec->part, value);
-    } else {
-        buffer_truncate(&x->string, 0);
-        buffer_append(&x->string, value);
-    }
-    return buffer_failed(&x->string) ? exchange_out_of_memory(x) : prepare_line(x, rec, false);
-}
-
 static int export_xstream(struct exchange *x, const struct record *rec)
 {
     const char *field = exchange_forms[RECORD_XENTRY].names[0];
@@ -209,18 +163,15 @@ static int export_xstream(struct exchange *x, const struct record *rec)
 }
 
 /* Adds a record to the line of its key. */
-static int export_live(struct exchange *x, const struct record *rec)
+static int export_live(struct exchange *x, const struct record *rec, struct bytes value)
 {
-    struct bytes value;
-    int result = shown_next(&x->shown, rec, &value);
-    if (result <= 0)
-        return result == 0 ? 0 : exchange_out_of_memory(x);
+    /* The line gets the string at its end: further records can change it. */
     if (!record_kinds[rec->kind].is_element)
-        return export_string(x, rec, value);
+        return prepare_line(x, rec, false);
     if (record_kinds[rec->kind].holds == RECORD_XENTRY)
         return export_xstream(x, rec);
     bool encoded = needs_base64(x, rec, value);
-    result = prepare_line(x, rec, encoded);
+    int result = prepare_line(x, rec, encoded);
     if (result != 0)
         return result;
     x->parts++;
@@ -228,49 +179,17 @@ static int export_live(struct exchange *x, const struct record *rec)
     return add_part(x, rec, value, encoded) ? 0 : exchange_out_of_memory(x);
 }
 
-static int begin_key(struct exchange *x)
+static int end_lines_of_key(struct exchange *x)
 {
     int result = end_line(x);
-    buffer_truncate(&x->string, 0);
     json_object_clear(x->groups);
     return result;
 }
 
-static int export_record(struct exchange *x, const struct record *rec)
-{
-    int step = shown_follow(&x->shown, rec);
-    if (step < 0)
-        return exchange_out_of_memory(x);
-    int error = step == SHOWN_NEW_KEY ? begin_key(x) : 0;
-    if (error != 0 || !shown_is_visible(&x->shown, rec, x->now_ms))
-        return error;
-    x->database = rec->database;
-    x->expires_ms = x->shown.expires_ms;
-    return export_live(x, rec);
-}
-
-static int export_records(struct exchange *x)
-{
-    struct record rec;
-    int more = segment_file_header(&x->backup.file);
-    if (more == 0 && x->backup.file.reader.header.kind == SEGMENT_JOURNAL) {
-        fprintf(x->messages, "simple-kv: this is a part of a journal; expected a backup\n");
-        return -EINVAL;
-    }
-    while (more >= 0 && (more = flat_file_next(&x->backup, &rec)) > 0) {
-        int error = export_record(x, &rec);
-        if (error != 0)
-            return error;
-    }
-    return more == 0 ? end_line(x) : unreadable(x, more);
-}
-
 int exchange_export(FILE *in, FILE *out, FILE *messages)
 {
+    static const struct export_format LINES = {.add = export_live, .end_key = end_lines_of_key};
     struct exchange x;
     exchange_begin(&x, in, out, messages);
-    int result = flat_file_open(&x.backup, in, &x.allocator) == 0 ? export_records(&x)
-                                                                  : exchange_out_of_memory(&x);
-    flat_file_close(&x.backup);
-    return exchange_end(&x, result);
+    return exchange_end(&x, export_keys(&x, &LINES));
 }

@@ -1,0 +1,55 @@
+/* Writes the value of one key in the format of Redis, for a dump.rdb or for DUMP.
+ *
+ * The format states the number of elements before them. So the writer collects a whole value in memory. It uses the
+ * plain types, without compression: every server loads them, and packs small keys again. */
+#ifndef KV_RDB_WRITE_H
+#define KV_RDB_WRITE_H
+
+#include "kv/base/buffer.h"
+#include "kv/data/xstream.h"
+
+/* Redis 6.2 loads nothing newer. Its streams lack the greatest deleted id, and the numbers of added and read entries. */
+#define RDB_WRITE_VERSION_6_2 9u
+#define RDB_WRITE_VERSION_7_0 10u
+
+/* What a writer keeps of a stream. */
+struct rdb_written_stream {
+    struct buffer node; /* the entries that are not in the body yet, as elements of a listpack */
+    struct buffer master; /* the value of the node's first entry */
+    struct xid master_id, first_id, last_id;
+    uint64_t node_entries, node_elements, length;
+    struct xstate state;
+    struct buffer group_parts; /* groups, consumers and pending entries */
+    size_t group_part_count;
+};
+
+struct rdb_writer {
+    uint8_t holds; /* enum record_kind; RECORD_KEY = a string */
+    struct buffer head, body; /* after rdb_writer_finish(), the value is one after the other */
+    uint64_t count; /* of elements in the body, or of a stream's nodes */
+    size_t last_at, last_name_at, last_name_bytes; /* the last element in the body */
+    struct rdb_written_stream stream;
+};
+
+/* Allocates nothing. */
+void rdb_writer_init(struct rdb_writer *w, struct allocator *allocator);
+void rdb_writer_close(struct rdb_writer *w);
+
+/* Forgets the value, to begin the next one. It is an empty string then. */
+void rdb_writer_reset(struct rdb_writer *w);
+
+/* Adds a valid element, or a whole string with RECORD_KEY. The bytes are copied.
+ *
+ * Items and the entries of a stream must come in their order. A field or a member of a sorted set replaces the element
+ * just before it if that has the same name. A string, or an element of another type, replaces all before it. */
+void rdb_writer_add(struct rdb_writer *w, uint8_t kind, struct bytes name, struct bytes value);
+
+/* Completes `head` and `body`. version: one of the two above. Returns the type byte, or -ENOMEM if any allocation for
+ * this value has failed. */
+int rdb_writer_finish(struct rdb_writer *w, unsigned version);
+
+/* Appends the reply of DUMP: the type, the value, the version and a checksum. Calls rdb_writer_finish(). If out of
+ * memory, buffer_failed(out) is true. out: empty. */
+void rdb_writer_payload(struct rdb_writer *w, struct buffer *out);
+
+#endif

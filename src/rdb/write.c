@@ -1,0 +1,126 @@
+/* Writes values of all types. A string is a length and its bytes. A collection is a count, and then for each element:
+ *
+ *     list, set   a string
+ *     hash        two strings
+ *     sorted set  a string, and a double of 8 bytes, little-endian */
+#include "kv/rdb/write.h"
+
+#include "write_basics.h"
+#include "write_stream.h"
+
+#include "kv/data/kind.h"
+#include "kv/data/score.h"
+#include "kv/rdb/crc64.h"
+
+#include <errno.h>
+
+/* By what a key holds. */
+static const uint8_t WRITTEN_TYPES[KINDS] = {
+    [RECORD_KEY] = 0,   [RECORD_ITEM] = 1,  [RECORD_MEMBER] = 2,
+    [RECORD_FIELD] = 4, [RECORD_SCORE] = 5, [RECORD_XENTRY] = 15};
+#define WRITTEN_TYPE_OF_STREAM_7_0 19
+
+void rdb_writer_init(struct rdb_writer *w, struct allocator *allocator)
+{
+    *w = (struct rdb_writer){.holds = RECORD_KEY};
+    buffer_init(&w->head, allocator);
+    buffer_init(&w->body, allocator);
+    buffer_init(&w->stream.node, allocator);
+    buffer_init(&w->stream.master, allocator);
+    buffer_init(&w->stream.group_parts, allocator);
+}
+
+void rdb_writer_close(struct rdb_writer *w)
+{
+    buffer_close(&w->head);
+    buffer_close(&w->body);
+    buffer_close(&w->stream.node);
+    buffer_close(&w->stream.master);
+    buffer_close(&w->stream.group_parts);
+}
+
+void rdb_writer_reset(struct rdb_writer *w)
+{
+    struct rdb_written_stream *s = &w->stream;
+    w->holds = RECORD_KEY;
+    w->count = 0;
+    buffer_truncate(&w->head, 0);
+    buffer_truncate(&w->body, 0);
+    buffer_truncate(&s->node, 0);
+    buffer_truncate(&s->group_parts, 0);
+    *s = (struct rdb_written_stream){
+        .node = s->node, .master = s->master, .group_parts = s->group_parts};
+}
+
+/* A backup has several records for a number that was incremented, and each brings a new sum. */
+static void drop_element_of_same_name(struct rdb_writer *w, struct bytes name)
+{
+    if (w->count == 0 || buffer_failed(&w->body))
+        return;
+    if (!bytes_equal(bytes_of(buffer_bytes(&w->body).data + w->last_name_at, w->last_name_bytes),
+                     name))
+        return;
+    buffer_truncate(&w->body, w->last_at);
+    w->count--;
+}
+
+static void write_element(struct rdb_writer *w, uint8_t kind, struct bytes name, struct bytes value)
+{
+    if (record_kinds[kind].merge != KIND_NEWEST_WINS)
+        drop_element_of_same_name(w, name);
+    w->count++;
+    w->last_at = buffer_size(&w->body);
+    if (kind != RECORD_ITEM) {
+        rdb_put_string(&w->body, name);
+        w->last_name_at = buffer_size(&w->body) - name.size;
+        w->last_name_bytes = name.size;
+    }
+    if (kind == RECORD_ITEM || kind == RECORD_FIELD)
+        rdb_put_string(&w->body, value);
+    if (kind == RECORD_SCORE) {
+        double score = score_read(value);
+        uint64_t bits;
+        memcpy(&bits, &score, sizeof bits);
+        rdb_put_fixed(&w->body, bits, sizeof bits);
+    }
+}
+
+void rdb_writer_add(struct rdb_writer *w, uint8_t kind, struct bytes name, struct bytes value)
+{
+    const struct kind *k = &record_kinds[kind];
+    uint8_t holds = k->is_element ? k->holds : RECORD_KEY;
+    if (holds != w->holds || holds == RECORD_KEY)
+        rdb_writer_reset(w);
+    w->holds = holds;
+    if (holds == RECORD_KEY)
+        buffer_append(&w->body, value);
+    else if (holds == RECORD_XENTRY)
+        rdb_writer_add_to_stream(w, kind, name, value);
+    else
+        write_element(w, kind, name, value);
+}
+
+int rdb_writer_finish(struct rdb_writer *w, unsigned version)
+{
+    if (w->holds == RECORD_XENTRY)
+        rdb_writer_finish_stream(w, version);
+    rdb_put_length(&w->head, w->holds == RECORD_KEY ? buffer_size(&w->body) : w->count);
+    if (buffer_failed(&w->head) || buffer_failed(&w->body))
+        return -ENOMEM;
+    return w->holds == RECORD_XENTRY && version >= RDB_WRITE_VERSION_7_0
+               ? WRITTEN_TYPE_OF_STREAM_7_0
+               : WRITTEN_TYPES[w->holds];
+}
+
+void rdb_writer_payload(struct rdb_writer *w, struct buffer *out)
+{
+    /* The oldest version that has all of the value. */
+    unsigned version = w->holds == RECORD_XENTRY ? RDB_WRITE_VERSION_7_0 : RDB_WRITE_VERSION_6_2;
+    int type = rdb_writer_finish(w, version);
+    out->failed = out->failed || type < 0;
+    rdb_put_byte(out, (uint64_t)type);
+    buffer_append(out, buffer_bytes(&w->head));
+    buffer_append(out, buffer_bytes(&w->body));
+    rdb_put_fixed(out, version, 2);
+    rdb_put_fixed(out, crc64_add(0, buffer_bytes(out).data, buffer_size(out)), 8);
+}

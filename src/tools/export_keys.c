@@ -1,0 +1,100 @@
+/* Reads a backup key by key, and says why if it cannot. */
+#include "export_keys.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+int export_cannot_write(const struct exchange *x)
+{
+    fprintf(x->messages, "simple-kv: cannot write: %s\n", strerror(errno));
+    return -EIO;
+}
+
+static int damaged(struct exchange *x, const char *what)
+{
+    fprintf(x->messages, "simple-kv: the backup %s at offset %" PRIu64 "\n", what,
+            x->backup.file.reader.offset);
+    return -EBADMSG;
+}
+
+/* Says why a backup cannot be read any further. */
+static int unreadable(struct exchange *x, int error)
+{
+    if (error == -ENOMEM)
+        return exchange_out_of_memory(x);
+    if (error == -EPROTONOSUPPORT)
+        return damaged(x, "is of another format version");
+    if (x->backup.copy_failed)
+        fprintf(x->messages,
+                "simple-kv: cannot copy the backup to a temporary file: %s; set TMPDIR to a "
+                "directory with room for it\n",
+                strerror(errno));
+    else if (error != -EBADMSG)
+        fprintf(x->messages, "simple-kv: cannot read: %s\n", strerror(errno));
+    else if (x->backup.file.plain.damage != NULL)
+        fprintf(x->messages, "simple-kv: the backup is damaged: %s\n", x->backup.file.plain.damage);
+    else if (x->backup.file.reader.offset == 0)
+        fprintf(x->messages, "simple-kv: this is not a backup, or its beginning is damaged\n");
+    else
+        return damaged(x, x->backup.file.ended ? "is cut off" : "is damaged");
+    return error;
+}
+
+static int export_visible(struct exchange *x, const struct record *rec,
+                          const struct export_format *format)
+{
+    const struct kind *k = &record_kinds[rec->kind];
+    struct bytes value;
+    int result = shown_next(&x->shown, rec, &value);
+    if (result <= 0)
+        return result == 0 ? 0 : exchange_out_of_memory(x);
+    if (k->apply != NULL) {
+        k->apply(&x->string, rec->part, value);
+    } else if (!k->is_element) {
+        buffer_truncate(&x->string, 0);
+        buffer_append(&x->string, value);
+    }
+    return buffer_failed(&x->string) ? exchange_out_of_memory(x) : format->add(x, rec, value);
+}
+
+static int export_record(struct exchange *x, const struct record *rec,
+                         const struct export_format *format)
+{
+    int step = shown_follow(&x->shown, rec), error = 0;
+    if (step < 0)
+        return exchange_out_of_memory(x);
+    if (step == SHOWN_NEW_KEY) {
+        error = format->end_key(x);
+        buffer_truncate(&x->string, 0);
+    }
+    if (error != 0 || !shown_is_visible(&x->shown, rec, x->now_ms))
+        return error;
+    x->database = rec->database;
+    x->expires_ms = x->shown.expires_ms;
+    return export_visible(x, rec, format);
+}
+
+static int export_records(struct exchange *x, const struct export_format *format)
+{
+    struct record rec;
+    int more = segment_file_header(&x->backup.file);
+    if (more == 0 && x->backup.file.reader.header.kind == SEGMENT_JOURNAL) {
+        fprintf(x->messages, "simple-kv: this is a part of a journal; expected a backup\n");
+        return -EINVAL;
+    }
+    while (more >= 0 && (more = flat_file_next(&x->backup, &rec)) > 0) {
+        int error = export_record(x, &rec, format);
+        if (error != 0)
+            return error;
+    }
+    return more == 0 ? format->end_key(x) : unreadable(x, more);
+}
+
+int export_keys(struct exchange *x, const struct export_format *format)
+{
+    int result = flat_file_open(&x->backup, x->in, &x->allocator) == 0 ? export_records(x, format)
+                                                                       : exchange_out_of_memory(x);
+    flat_file_close(&x->backup);
+    return result;
+}
