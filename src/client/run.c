@@ -77,7 +77,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     struct command_call call = {.clients = s->clients,
                                 .replica = s->clients->replica,
                                 .session = s,
-                                .command = command,
+                                .command = command_for_words(command, count),
                                 .words = words,
                                 .word_count = count,
                                 .now = now,

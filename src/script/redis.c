@@ -61,7 +61,8 @@ static bool redis_collect(lua_State *lua, struct command_call *call)
         .database = s->run.session.database,
         .in_exec = true,
         .in_script = true};
-    call->command = command_find(&s->clients->commands, call->words[0]);
+    call->command =
+        command_for_words(command_find(&s->clients->commands, call->words[0]), call->word_count);
     return true;
 }
 

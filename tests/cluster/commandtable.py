@@ -11,13 +11,15 @@ from resp import Resp
 GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "hyperloglog", "generic",
           "pubsub", "connection", "server", "transactions")
 REDIS_7_0 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
-brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard echo eval
+brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard dump
+echo eval
 eval_ro evalsha evalsha_ro exec exists expire expireat expiretime flushall flushdb function geoadd geodist geohash
 geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore get getbit getdel getex
 getrange getset hdel hello hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset
 hsetnx hstrlen hvals incr incrby incrbyfloat info keys lastsave latency lcs lindex linsert llen lmove lmpop lpop lpos
 lpush lpushx lrange lrem lset ltrim memory mget move mset msetnx multi object persist pexpire pexpireat pexpiretime
-pfadd pfcount pfmerge ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly readwrite rename renamenx reset role
+pfadd pfcount pfmerge ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly readwrite
+rename renamenx reset restore role
 rpop rpoplpush rpush rpushx sadd scan scard script sdiff sdiffstore select set setbit setex setnx setrange shutdown
 sinter sintercard sinterstore sismember slowlog smembers smismember smove sort sort_ro spop spublish srandmember srem
 sscan ssubscribe strlen subscribe substr sunion sunionstore sunsubscribe swapdb time touch ttl type unlink unsubscribe

@@ -10,6 +10,7 @@ import hashlib
 import random
 import time
 
+import dumped
 import redislists
 import redissets
 import redissortedsets
@@ -59,6 +60,7 @@ ODD_TTLS = [b"0", b"-1", b"-100", b"9223372036854775807", b"abc", b"1.5", b"-922
 # None that ends while a story goes on: two servers would not agree on whether it has.
 TTLS = [b"100", b"1000", b"100000", b"5000", *ODD_TTLS]
 MS_TTLS = [b"100000", b"200000", b"1000000", *ODD_TTLS]
+RESTORE_TTLS = [b"0", b"0", b"100000", b"-1", b"x"]
 WHENS = [b"NX", b"XX", b"GT", b"LT"]
 PATTERNS = [b"*", b"k?", b"k*", b"[kK]1", b"[^k]*", b"k[1-2]", b"\\k1", b"h\\[a\\]*", b"h[a]*", b"", b"k",
             b"*1", b"?**", b"?", b"k[", b"k[1", b"k\\", b"[a-", b"*b", b"a b", b"*[0-9]", b"[3-1]*", b"nu?"]
@@ -209,6 +211,11 @@ FORMS = {
     "renamenx": [[KEYS, KEYS]],
     "copy": [[KEYS, KEYS],
              [KEYS, KEYS, Some([b"REPLACE", (b"DB", [b"0", b"1", b"3", b"16", b"-1", b"x"]), b"FROB"], 1, 2)]],
+    "dump": [[KEYS]],
+    "restore": [[KEYS, RESTORE_TTLS, dumped.GOOD], [KEYS, RESTORE_TTLS, dumped.GOOD + dumped.BAD, b"REPLACE"],
+                [KEYS, [b"0", b"1", b"4102444800000"], dumped.GOOD, b"ABSTTL", Some([b"replace"], 0, 1)],
+                [KEYS, b"0", dumped.GOOD, Some([b"REPLACE", (b"IDLETIME", [b"0", b"-1", b"x"]), b"FROB",
+                                                (b"FREQ", [b"0", b"255", b"256", b"-1"]), b"FREQ"])]],
     "randomkey": [[]],
     "scan": [[b"0", b"COUNT", b"1000"], [b"0", b"COUNT", b"1000", b"MATCH", PATTERNS],
              [b"0", b"MATCH", PATTERNS, b"COUNT", [b"1000", b"0", b"-1", b"x"]],
@@ -302,7 +309,7 @@ FORMS.update(redisstreams.forms(Some))
 # outside a transaction only; and what a random change could turn into one that waits, or into one that
 # keeps its reply back, is not changed. Nor is one that would leave the connection without a database.
 CONNECTION = {"quit", "reset", "hello"}
-UNCHANGED = {"quit", "reset", "hello", "client", "wait", "config", "function", "cluster", "bgsave",
+UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "config", "function", "cluster", "bgsave",
              "auth", "scan", "select", "slowlog", "command", "subscribe", "psubscribe", "ssubscribe",
              "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "sscan", "sort"} | redissortedsets.UNCHANGED | \
     redislists.BLOCKING | redisstreams.UNCHANGED
@@ -517,7 +524,7 @@ def same(words, theirs, ours):
         return same_parts(words, theirs, ours)
     if matches(words, {("object", "encoding")}):
         return same_encoding(theirs.value, ours.value)
-    if name == "randomkey" or matches(words, SHAPES):
+    if name in ("randomkey", "dump") or matches(words, SHAPES):
         return shape(theirs) == shape(ours)
     if matches(words, OWN_NUMBERS):
         return theirs.kind == ours.kind == ":" and ours.value >= 0

@@ -147,12 +147,12 @@ class Resp:
 class RedisServer:
     """A real redis-server of this machine, in memory only."""
 
-    def __init__(self, directory, *options):
+    def __init__(self, directory, *options, program="redis-server"):
         self.host, self.port = "127.0.0.1", free_ports(1)[0]
         self.log_path = directory / "redis-server.log"
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(
-                ["redis-server", "--port", str(self.port), "--bind", self.host, "--save", "",
+                [program, "--port", str(self.port), "--bind", self.host, "--save", "",
                  "--dir", str(directory), *options],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         eventually(self._answers, 15, "redis-server answers")

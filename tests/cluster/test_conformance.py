@@ -400,7 +400,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
     own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.0"] == "no"}
     have.remove("shutdown")  # it would end a story
-    assert have - own == set(FORMS) and set(FORMS) <= known and own - known == own - {"restore"}
+    assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 
 # --- connections and whole streams -----------------------------------------------------------------
@@ -746,7 +746,7 @@ def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         their, our = ({row[0]: described(row) for command in conn.value("COMMAND") for row in (command, *command[9])}
                       for conn in (theirs, ours))
-    shared = our.keys() & their.keys() - {b"restore"}  # which is another command here
+    shared = our.keys() & their.keys()
     assert len(shared) > 230
     assert [(our[name], their[name]) for name in sorted(shared) if our[name] != their[name]] == []
 

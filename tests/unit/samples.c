@@ -1,6 +1,11 @@
 /* The sample calls, and the keys on which they run. */
 #include "samples.h"
 
+/* Replies of DUMP: the string "v", and a hash with a = 1. */
+#define DUMPED_STRING "\"\\x00\\x01\\x76\\x09\\x00\\x41\\xfa\\x9f\\x7e\\x4d\\xbe\\xe9\\x7f\""
+#define DUMPED_HASH                                                                                \
+    "\"\\x04\\x01\\x01\\x61\\x01\\x31\\x09\\x00\\x7e\\xc4\\x0c\\xa4\\x6e\\xfe\\xbe\\xa1\""
+
 const struct sample SAMPLES[] = {
     {ACCESS_ANYBODY, "AUTH default x"},
     {ACCESS_ANYBODY, "HELLO 3"},
@@ -70,6 +75,9 @@ const struct sample SAMPLES[] = {
     {ACCESS_READ, "PFCOUNT k:p k:new"},
     {ACCESS_READ, "BITFIELD_RO k:n GET u8 0"},
     {ACCESS_READ, "BITPOS k:n 1"},
+    {ACCESS_READ, "DUMP k:n", SAMPLE_ANY_TYPE},
+    {ACCESS_READ, "DUMP k:p", SAMPLE_ANY_TYPE},
+    {ACCESS_READ, "DUMP k:x", SAMPLE_ANY_TYPE},
     {ACCESS_READ, "EVAL return(1) 1 k:n", SAMPLE_ANY_TYPE},
     {ACCESS_READ, "EVAL redis.call(ARGV[1],KEYS[1],2)redis.call(ARGV[1],KEYS[2],3) 2 k:n k:new SET",
      SAMPLE_ANY_TYPE | SAMPLE_SCRIPT_WRITES},
@@ -233,6 +241,9 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "RENAME k:n k:new", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "RENAME k:m k:e", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "RENAMENX k:s k:new", SAMPLE_ANY_TYPE},
+    {ACCESS_ADMIN, "RESTORE"}, /* first: test_passwords.py takes the last class of a name */
+    {ACCESS_WRITE, "RESTORE k:new 0 " DUMPED_STRING, SAMPLE_ANY_TYPE},
+    {ACCESS_WRITE, "RESTORE k:e 100000 " DUMPED_HASH " REPLACE", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "RPOP k:l"},
     {ACCESS_WRITE, "RPOPLPUSH k:l k:m"},
     {ACCESS_WRITE, "RPUSH k:l d d"},
@@ -297,7 +308,6 @@ const struct sample SAMPLES[] = {
     {ACCESS_ADMIN, "FLUSHDB"},
     {ACCESS_ADMIN, "FORGET nobody", SAMPLE_FAILS},
     {ACCESS_ADMIN, "LATENCY RESET"},
-    {ACCESS_ADMIN, "RESTORE"},
     {ACCESS_ADMIN, "SHUTDOWN"},
     {ACCESS_ADMIN, "SLOWLOG RESET"},
     {ACCESS_ADMIN, "SNAPSHOT", SAMPLE_FAILS},
@@ -330,7 +340,9 @@ const struct command *sample_row(const struct pair *p, const struct sample *s)
     const struct command *c =
         command_find(&p->nodes[0].node->clients.commands, bytes_of(s->call, size));
     assert_non_null(c);
-    if (c->subcommands == NULL || s->call[size] == 0)
+    if (s->call[size] == 0)
+        return command_for_words(c, 1);
+    if (c->subcommands == NULL)
         return c;
     const char *second = s->call + size + 1;
     return subcommand_find(c, bytes_of(second, strcspn(second, " ")));

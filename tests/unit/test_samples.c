@@ -66,8 +66,11 @@ TEST(sample_calls_exist_for_every_command_and_subcommand)
     bool seen[COMMAND_COUNT_MAX] = {false};
     samples_open(&p);
     const struct command_index *index = &p.nodes[0].node->clients.commands;
-    for_each_sample (s)
-        seen[sample_row(&p, s) - index->rows] = true;
+    for_each_sample (s) {
+        const struct command *row = sample_row(&p, s);
+        if ((row->flags & COMMAND_TAKES_OVER) == 0) /* which is not in the index */
+            seen[row - index->rows] = true;
+    }
     for (size_t i = 0; i < index->row_count; i++) {
         const struct command *c = &index->rows[i];
         char name[COMMAND_FULL_NAME_BYTES];

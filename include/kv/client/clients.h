@@ -111,6 +111,8 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 static inline struct call_statistics *statistics_of(const struct command_call *call)
 {
     const struct command *row = command_row_of(call);
+    if ((call->command->flags & COMMAND_TAKES_OVER) != 0) /* is not in the index: see `alone` */
+        row = command_find(&call->clients->commands, call->words[0]);
     return row == NULL ? NULL
                        : &call->clients->statistics.commands[row - call->clients->commands.rows];
 }

@@ -113,6 +113,8 @@ struct command {
      * names them: "+@dangerous -loading". */
     const char *info;
     void (*refuse_arity)(struct command_call *call); /* replies to a wrong number of words */
+    /* Another command of the same name, which runs if no word follows the name. It is not in the index. */
+    const struct command *alone;
     /* The index sets the fields below. */
     const struct command *parent; /* of a subcommand */
     bool
@@ -142,6 +144,12 @@ void command_index_init(struct command_index *index, const struct command *const
 
 /* Finds a command by its name in any case. NULL if there is none. */
 const struct command *command_find(const struct command_index *index, struct bytes name);
+
+/* Returns the command that a call with so many words runs. found: from command_find(). */
+static inline const struct command *command_for_words(const struct command *found, size_t count)
+{
+    return count == 1 && found != NULL && found->alone != NULL ? found->alone : found;
+}
 
 /* For EXEC and scripts: passes the gate, and runs and counts the call, or replies with an error. call->in_exec is set. */
 void command_run(struct command_call *call);

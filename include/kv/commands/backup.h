@@ -52,8 +52,7 @@ struct backup {
     char reason[BACKUP_REASON_BYTES];
 };
 
-/* Start the session's job. False when out of memory. */
+/* Starts the session's job. False when out of memory. */
 bool backup_begin_job(struct session *s, struct moment now);
-bool restore_begin_job(struct session *s, struct moment now);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/peer/versions.h"
 
@@ -328,15 +329,24 @@ static void backup_answer(const struct job *j, struct reply *reply)
         reply_error(reply, "%s", b->reason);
 }
 
-bool restore_begin_job(struct session *s, struct moment now)
+/* Replies only if the job cannot start. A started job replies itself. */
+static void restore_backup(struct command_call *call)
 {
     static const struct job_kind KIND = {.step = begin_turn,
                                          .read = backup_restore,
                                          .answer = backup_answer,
                                          .close = backup_close_job};
-    struct backup *b = backup_begin(s, &KIND);
-    if (b == NULL)
-        return false;
-    begin_turn(&b->job, s, now);
-    return true;
+    struct backup *b = backup_begin(call->session, &KIND);
+    if (b != NULL) {
+        begin_turn(&b->job, call->session, call->now);
+        return;
+    }
+    reply_error(call->reply, "out of memory");
+    call->quit = true;
 }
+
+const struct command command_restore_backup = {
+    "RESTORE",  restore_backup,
+    "server",   ACCESS_ADMIN,
+    .arity = 1, .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER,
+    .usage = ""};

@@ -38,19 +38,11 @@ static void last_save(struct command_call *call)
     reply_number(call->reply, s == NULL ? 0 : (int64_t)(s->snapshot.last_saved_ms / 1000));
 }
 
-/* BACKUP and RESTORE reply here only if their job cannot start. A started job replies itself. */
+/* BACKUP replies here only if its job cannot start. A started job replies itself. */
 static void backup(struct command_call *call)
 {
     if (!backup_begin_job(call->session, call->now))
         reply_error(call->reply, "out of memory");
-}
-
-static void saving_restore(struct command_call *call)
-{
-    if (restore_begin_job(call->session, call->now))
-        return;
-    reply_error(call->reply, "out of memory");
-    call->quit = true;
 }
 
 const struct command commands_saving[] = {
@@ -62,9 +54,6 @@ const struct command commands_saving[] = {
     {"LASTSAVE", last_save, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
      .summary = "when the last snapshot was begun, in Unix seconds; 0 = none by this run",
      .info = "+loading +stale +@admin +@dangerous"},
-    {"RESTORE", saving_restore, "server", ACCESS_ADMIN, .arity = 1,
-     .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER, .usage = "",
-     .summary = "take this connection over and write what a backup sent on it holds"},
     {"SNAPSHOT", snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
      .summary = "write all data to a new file in --data-dir, while all goes on"},
     {0},
