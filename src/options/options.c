@@ -233,7 +233,7 @@ static int read_environment(struct parser *p, char **env)
 static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
-    if (p->o->check[0] != '\0' || p->o->export_json || p->o->import_json)
+    if (p->o->check[0] != '\0' || p->o->export_json || p->o->export_rdb || p->o->import_json)
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED)
@@ -460,6 +460,9 @@ static int check_conflicts(struct parser *p)
         return -EINVAL;
     if (o->export_json && o->import_json)
         return fail(p, "--export with --import: expected one of them");
+    if (o->export_rdb && (o->export_json || o->import_json))
+        return fail(p, "--export-rdb with --%s: expected one of them",
+                    o->export_json ? "export" : "import");
     if (o->healthcheck && o->port == 0)
         return fail(p,
                     "--healthcheck with --port \"0\": expected the port that the node listens on");

@@ -35,6 +35,7 @@ void option_describe_expected(const struct option *option, char out[OPTIONS_EXPE
                  min, max);
         break;
     case OPTION_CHOICE:
+    case OPTION_WORD:
         snprintf(out, OPTIONS_EXPECTED_BYTES, "one of %s", option->placeholder);
         break;
     case OPTION_NAME:
@@ -216,6 +217,10 @@ int option_store(struct options *o, const struct option *option, const char *tex
     case OPTION_TIME:
     case OPTION_CHOICE:
         return store_measure(o, option, text);
+    case OPTION_WORD:
+        return value_parse_choice(text, option->placeholder, &(uint64_t){0}) == 0
+                   ? store_path(o, option, text)
+                   : -EINVAL;
     case OPTION_EVENTS:
         return store_events(o, option, text);
     case OPTION_NAME:

@@ -13,6 +13,7 @@
 #define OPTIONS_PEERS_MAX      64
 #define OPTIONS_IO_THREADS_MAX 15
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
+#define OPTIONS_WORD_BYTES     32 /* of an option that is one of several words, with its NUL */
 #define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
 #define OPTIONS_ERROR_BYTES    1024 /* for the error line of options_parse() */
@@ -64,6 +65,7 @@ struct options {
     uint64_t tombstone_memory_bytes;
     uint64_t forget_after_ms;
     uint64_t max_memory_bytes; /* 0 = no limit */
+    char max_memory_policy[OPTIONS_WORD_BYTES]; /* the name in Redis, such as "noeviction" */
     uint64_t max_value_bytes; /* 1..512 MiB */
     uint32_t max_clients; /* at least 1 */
     uint32_t io_threads; /* 0..15 */
@@ -90,7 +92,8 @@ struct options {
     enum log_level log_level;
     enum log_format log_format;
     bool healthcheck, show_version, show_help;
-    bool export_json, import_json;
+    bool export_json, export_rdb, import_json;
+    bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
     char ignored[OPTIONS_ERROR_BYTES]; /* variables with unusable values, for the log; "" = none */
 };
 

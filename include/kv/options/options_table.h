@@ -19,6 +19,7 @@ enum option_kind {
     OPTION_SIZE, /* min..max bytes */
     OPTION_TIME, /* min..max milliseconds */
     OPTION_CHOICE, /* a word of the placeholder, stored as its index */
+    OPTION_WORD, /* a word of the placeholder, stored as text */
     OPTION_NAME, /* see value_is_name() */
     OPTION_BIND, /* a numeric IP address */
     OPTION_ADDRESS, /* host:port, or empty */
@@ -111,7 +112,12 @@ enum option_kind {
     X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
       "7d", "TIME", "time for which deletes are kept for an absent node")                          \
     X(MAX_MEMORY, "max-memory", SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0", "SIZE",    \
-      "maximum memory for data; then writes are refused; 0 = no limit")                            \
+      "maximum memory for data; 0 = no limit")                                                     \
+    X(MAX_MEMORY_POLICY, "max-memory-policy", WORD, 0, 0, OPTION_AT(max_memory_policy),            \
+      "noeviction",                                                                                \
+      "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \
+      "volatile-random|volatile-ttl",                                                              \
+      "keys that are evicted at --max-memory, as in Redis")                                        \
     X(MAX_VALUE, "max-value", SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes), "16MiB",     \
       "SIZE", "maximum size of a value, up to 512MiB")                                             \
     X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
@@ -163,8 +169,12 @@ enum option_kind {
       "ask the node at --bind and --port whether it is ready; exit 0 or 1")                        \
     X(EXPORT, "export", SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                            \
       "convert a backup on standard input to JSON lines on standard output")                       \
+    X(EXPORT_RDB, "export-rdb", SWITCH, 0, 0, OPTION_AT(export_rdb), NULL, "",                     \
+      "convert a backup on standard input to a dump.rdb on standard output")                       \
     X(IMPORT, "import", SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                            \
-      "convert JSON lines on standard input to a backup on standard output")                       \
+      "convert JSON lines or a dump.rdb on standard input to a backup")                            \
+    X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
+      "leave out the parts of a dump.rdb that simple-kv lacks, and name them")                     \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
     X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
 
