@@ -69,9 +69,9 @@ add_library(kv_lua INTERFACE)
 target_include_directories(kv_lua SYSTEM INTERFACE ${LUA_INCLUDE_DIRS})
 target_link_libraries(kv_lua INTERFACE liblua5.1-cjson.a liblua5.1-bitop.a liblua5.1.a m)
 
-kv_library(kv_core data disk peer client script commands)
+kv_library(kv_core data disk rdb peer client script commands)
 target_sources(kv_core PRIVATE src/node.c)
-target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL)
+target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL PkgConfig::LZF)
 
 # The status page becomes an array in the program.
 file(READ src/server/web/page.html page_html HEX)
@@ -85,7 +85,7 @@ target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
 target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
-                      PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::LZF PkgConfig::MICROHTTPD
+                      PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::MICROHTTPD
                       PkgConfig::SYSTEMD PkgConfig::CARES ${CMAKE_DL_LIBS} m)
 
 if(SANITIZE)

@@ -13,10 +13,10 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
-PURE = ("base", "data", "disk", "peer", "client", "script", "commands", "node")  # these call nothing outside …
+PURE = ("base", "data", "disk", "rdb", "peer", "client", "script", "commands", "node")  # these call nothing outside …
 ROOMS = PURE + ("options", "server", "tools")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
-                "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h"}
+                "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h"}
 PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "strchr", "strcmp", "strcspn",
                 "strlen", "strncmp", "vsnprintf", "bcmp", "__stack_chk_fail", "_GLOBAL_OFFSET_TABLE_"}
 SYMBOLS_OF = {  # … but for these files
@@ -30,6 +30,7 @@ SYMBOLS_OF = {  # … but for these files
     "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
     "commands/string/hyperloglog_math": {"llround", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
+    "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"},
     "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
 FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",

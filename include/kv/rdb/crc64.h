@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Returns `crc` continued over the bytes. Begin with 0. Not for use by two threads at once. */
+/* Returns `crc` continued over the bytes. Begin with 0. */
 uint64_t crc64_add(uint64_t crc, const void *bytes, size_t len);
 
 #endif

@@ -27,7 +27,7 @@ bool rdb_payload_is_intact(struct bytes payload);
  *
  * why      out: for -ENOTSUP and -E2BIG, a constant text such as "a value of a module"
  * Returns  0 after at least one record;
- *          -EBADMSG if the bytes are malformed, or are an empty collection;
+ *          -EBADMSG if the bytes are malformed, of an unknown type, or an empty collection;
  *          -ENOTSUP if simple-kv lacks the type, or the expiry of hash fields;
  *          -E2BIG if a part does not fit into a record;
  *          -ENOMEM, or the error of the sink.
