@@ -24,8 +24,14 @@
 #define PACK_FRAME_BYTES   7u
 #define PACK_COUNT_UNKNOWN 65535u
 
-/* An element ends with its size, 7 bits in each byte. Redis takes one more byte for the greatest size that would fit
- * into two or more. */
+/* The greatest sizes that fit into 2, 3 and 4 bytes of 7 bits. Redis 6.2 and 7.0 take one more byte for exactly these,
+ * but Redis 8.8 and Valkey 9.1 do not. No form suits both, so we use that of the versions that we write. */
+static bool is_disputed(size_t size)
+{
+    return size == 16383 || size == 2097151 || size == 268435455;
+}
+
+/* An element ends with its size, 7 bits in each byte. */
 static void pack_end_element(struct rdb_written_stream *s, size_t size)
 {
     unsigned more = size <= 127        ? 0
@@ -66,6 +72,8 @@ static void pack_string(struct rdb_written_stream *s, struct bytes string)
         rdb_put_fixed(&s->node, string.size, 4);
     }
     buffer_append(&s->node, string);
+    if (is_disputed(buffer_size(&s->node) - begin))
+        s->disputed_bytes = string.size;
     pack_end_element(s, buffer_size(&s->node) - begin);
 }
 

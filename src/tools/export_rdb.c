@@ -13,6 +13,8 @@
 /* Redis does not start with a file that has keys in more databases than it has. */
 #define REDIS_DEFAULT_DATABASES 16u
 
+#define SHOWN_KEY_BYTES 100u
+
 struct rdb_export {
     struct exchange x; /* x.key is the key that was read last; x.buffer has unwritten output */
     struct rdb_writer writer;
@@ -54,6 +56,21 @@ static int rdb_export_add(struct exchange *x, const struct record *rec, struct b
     return 0;
 }
 
+static void warn_of_disputed_size(const struct rdb_export *e, struct bytes key)
+{
+    if (e->writer.stream.disputed_bytes == 0)
+        return;
+    fputs("simple-kv: the stream \"", e->x.messages);
+    for (size_t i = 0; i < key.size && i < SHOWN_KEY_BYTES; i++)
+        fputc(key.data[i] >= ' ' && key.data[i] <= '~' ? key.data[i] : '?', e->x.messages);
+    fprintf(
+        e->x.messages,
+        "\" in database %u has a field or value of exactly %zu bytes. Redis 6.2 and 7.0 read it, "
+        "but Redis 8.8 and Valkey 9.1 misread this size in all older files; for them, delete the "
+        "entry and export again\n",
+        e->x.database, e->writer.stream.disputed_bytes);
+}
+
 static int rdb_export_end_key(struct exchange *x)
 {
     struct rdb_export *e = container_of(x, struct rdb_export, x);
@@ -66,6 +83,7 @@ static int rdb_export_end_key(struct exchange *x)
     int type = rdb_writer_finish(&e->writer, RDB_WRITE_VERSION_6_2);
     if (type < 0 || buffer_failed(&x->key))
         return exchange_out_of_memory(x);
+    warn_of_disputed_size(e, key.key);
     if (e->keys++ == 0 || x->database != e->database)
         rdb_write_database(&x->buffer, x->database);
     e->database = x->database;

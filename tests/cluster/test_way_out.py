@@ -1,6 +1,7 @@
 """Data leaves for Redis with --export-rdb, and goes both ways with DUMP and RESTORE.
 
-KV_OTHER_SERVERS  further programs to test with, between colons. Those that `tests/run.sh bench` has installed are used, too
+KV_OTHER_SERVERS  further programs to test with (Redis 7.0 or later), between colons.
+                  Those that `tests/run.sh bench` has installed are used, too
 """
 
 import os
@@ -19,7 +20,8 @@ SERVERS = ["redis-server", *(str(path) for path in INSTALLED if path.exists()),
 LATER_MS = 4102444800000
 GREATEST = 2**64 - 1
 # Each form of a length, and each side of the sizes at which a listpack changes its form.
-SIZES = [0, 63, 64, 125, 126, 4095, 4096, 16377, 16378, 16379, 16383, 16384, 2097145, 2097146, 2097147]
+SIZES = [0, 63, 64, 125, 126, 4095, 4096, 16377, 16379, 16383, 16384, 2097145, 2097147]
+DISPUTED_SIZES = [16378, 2097146]  # Redis 7.0 packs these in another way than newer servers
 
 
 def connect(server):
@@ -39,7 +41,7 @@ def streams():
                 for i in range(250))
     yield from (("XADD", "sizes", 1 + i, "f", b"x" * size) for i, size in enumerate(SIZES))
     yield from (("XADD", "far", at, "f", "v") for at in (f"1-{GREATEST}", "2-0", f"{2**40}-5", f"{GREATEST}-1"))
-    yield "XADD", "wide", "1-1", *range(70000)
+    yield "XADD", "wide", "1-1", *[1] * 66000
     for line in ("XDEL stream 1-70000|XGROUP CREATE stream g 0|XGROUP CREATE stream idle $|"
                  "XREADGROUP GROUP g zoe COUNT 3 STREAMS stream >|XREADGROUP GROUP g al COUNT 4 STREAMS stream >|"
                  "XGROUP CREATECONSUMER stream g new|XCLAIM stream g zoe 0 2001-0|XDEL stream 1-0|"
@@ -48,7 +50,7 @@ def streams():
 
 
 def all_types():
-    yield from (("SET", f"string{size}", b"\xff" * size) for size in SIZES[:-3])
+    yield from (("SET", f"string{size}", b"\xff" * size) for size in SIZES[:-2])
     yield from (("SET", "", "empty key"), ("RPUSH", "list", "", *range(300), "a", "a"), ("SADD", "set", "", *range(700)),
                 ("SET", "long", "x" * 3000), ("PFADD", "dense", *range(5000)))
     for line in ("SET counter 5|INCRBY counter 7|DECR fresh|HSET hash a 1 b x|HINCRBY hash a 2|HINCRBY hash c 3|"
@@ -169,6 +171,22 @@ def test_redis_loads_what_two_nodes_can_leave_of_a_group(start):
         assert len(conn.value("XINFO", "GROUPS", "s")) == 1
 
 
+def test_an_export_names_a_stream_that_only_older_servers_read(kv, start):
+    node = kv.node()
+    run_all(node, [("XADD", "odd", "*", "f", b"x" * size) for size in DISPUTED_SIZES] + [("XADD", "even", "*", "f", "v")])
+    done = convert("--export-rdb", backup_of(node))
+    assert b'the stream "odd" in database 0 has a field or value of exactly' in done.stderr and b"even" not in done.stderr
+    assert not differences(start(rdb=done.stdout), data_of(node))
+
+
+@pytest.mark.parametrize("program", SERVERS)
+def test_restore_reads_the_disputed_sizes_of_every_server(kv, start, program):
+    redis, node = start(program), kv.node()
+    run_all(redis, [("XADD", "odd", "*", "f", b"x" * size) for size in DISPUTED_SIZES])
+    copy_all(redis, node)
+    assert not differences(node, data_of(redis))
+
+
 def test_an_export_says_how_many_databases_redis_needs(kv):
     node = kv.node(databases=40)
     run_all(node, [("SELECT", 33), ("SET", "k", "v")])
@@ -202,7 +220,7 @@ def test_dump_keeps_the_numbers_of_a_stream(filled, start):
 
 
 def test_a_refused_restore_changes_nothing(kv):
-    node = kv.node(max_value=50, max_memory="1m", rmw="reject")
+    node = kv.node(max_value=50, max_memory="1MiB", rmw="reject")
     too_long = dumped.sealed(b"\x01\x02\x01a\x33" + b"x" * 51)
     with connect(node) as conn:
         conn.value("SET", "k", "old")
@@ -213,7 +231,7 @@ def test_a_refused_restore_changes_nothing(kv):
 
 
 def test_restore_stays_within_the_memory_limit(kv, filled):
-    with connect(filled) as source, connect(kv.node(max_memory="1m")) as conn:
+    with connect(filled) as source, connect(kv.node(max_memory="1MiB")) as conn:
         assert conn.ask("RESTORE", "k", "0", source.value("DUMP", "sizes")).raw.startswith(b"-OOM")
         assert conn.value("DBSIZE") == 0
 

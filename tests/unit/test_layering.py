@@ -23,7 +23,7 @@ SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
     "client/command": {"qsort"}, "commands/collection/algebra": {"qsort"}, "commands/collection/some_parts": {"qsort"},
-    "commands/xstream/group": {"qsort"},
+    "commands/xstream/group": {"qsort"}, "rdb/write_groups": {"qsort"},
     "commands/collection/sort": {"qsort", "__errno_location"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/collection/sorted_set_algebra": {"qsort"}, "commands/collection/geo_search": {"qsort"}, "commands/collection/geo": {"llrint"},

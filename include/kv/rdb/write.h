@@ -19,6 +19,8 @@ struct rdb_written_stream {
     struct xid master_id, first_id, last_id;
     uint64_t node_entries, node_elements, length;
     struct xstate state;
+    /* A field or value has one of three sizes that newer servers write in another way, and cannot read in the old one. */
+    size_t disputed_bytes; /* 0 = none has */
     struct buffer group_parts; /* groups, consumers and pending entries */
     size_t group_part_count;
 };
