@@ -83,8 +83,12 @@ Data (on node1 unless -n names another node):
 All data (from node1 unless -n names another node; of the whole cluster, since all have it):
   backup FILE|-       into a file, verified; packed if its name ends in .zst; - is stdout
   restore FILE|-      write a backup's keys over what the cluster holds; asks first, unless --yes
-  export [FILE|-]     as JSON lines, for other programs
-  import [FILE|-]     write JSON lines' keys
+  export [FILE|-]     as JSON lines, for other programs; for Redis if the name ends in .rdb
+  import [FILE|-]     write the keys of JSON lines
+  import ADDRESS      write all keys of a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or
+                      rediss://… for TLS
+  restore and import also take a dump.rdb of Redis. If it holds something that simple-kv lacks,
+  they name it and write nothing; with --skip-unsupported, they write the rest
 
 Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the
@@ -132,6 +136,9 @@ Environment:
                     nodes need one
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
   KV_BINARY         the program simple-kv, which verifies and converts backups
+  REDIS_PASSWORD    for import ADDRESS: the password, if the address has none
+  REDIS_CA          for import rediss://…: like KV_CA (default: the authorities of this machine)
+  REDIS_CERT        for import rediss://…: like KV_CERT
   NO_COLOR          if set, no colours
 
 To list the commands that `call` can run: ./kv-cli.sh call HELP
@@ -909,6 +916,34 @@ cmd_secret() {
     say "sudo chgrp 10001 ${file@Q} (containers) or sudo chgrp simple-kv ${file@Q} (service)"
 }
 
+is_address() { [[ $1 =~ ^[A-Za-z+]+:// ]]; }
+
+percent_decode() { # TEXT: sets DECODED
+    local rest=$1 byte
+    DECODED=''
+    while [[ $rest =~ ^(.*)%([0-9A-Fa-f]{2})(.*)$ ]]; do
+        printf -v byte '%b' "\\x${BASH_REMATCH[2]}"
+        DECODED=$byte${BASH_REMATCH[3]}$DECODED rest=${BASH_REMATCH[1]}
+    done
+    DECODED=$rest$DECODED
+}
+
+# If an address holds a password, starts this script again without it, to get it out of the process list.
+hide_password() { # ARGUMENT…
+    local word login found=''
+    local -a words=()
+    for word in "$@"; do
+        if is_address "$word" && [[ $word == *@* ]]; then
+            login=${word#*://} login=${login%@*}
+            [[ $login == *:* ]] || login=:$login # as for redis-cli, a single word is the password
+            word=${word%%://*}://${login%%:*}:@${word##*@}
+            [[ -z ${login#*:} ]] || { percent_decode "${login#*:}" && found=yes; }
+        fi
+        words+=("$word")
+    done
+    [[ -z $found ]] || REDIS_PASSWORD=$DECODED exec "$BASH" "${BASH_SOURCE[0]}" "${words[@]}"
+}
+
 # --- commands that need the whole tree ------------------------------------------------------------
 
 eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs out first
@@ -929,8 +964,8 @@ part() { # FILE: reads it from PARTS
 
 cmd_backup() { part backup.sh && backup "$@"; }
 cmd_restore() { part backup.sh && restore "$@"; }
-cmd_export() { part backup.sh && export_lines "$@"; }
-cmd_import() { part backup.sh && import_lines "$@"; }
+cmd_export() { part backup.sh && export_keys "$@"; }
+cmd_import() { part backup.sh && import_keys "$@"; }
 cmd_test() { part test.sh && test_cluster "$@"; }
 cmd_up() { part local.sh && up "$@"; }
 cmd_down() { part local.sh && down "$@"; }
@@ -1021,6 +1056,7 @@ take_options() { # ARGUMENT…: sets NODE, TTL, and WORDS to what else there is
 
 main() {
     local command guess
+    local -a given=("$@")
     set_colours
     take_options "$@"
     set -- "${WORDS[@]}"
@@ -1032,13 +1068,14 @@ main() {
         '') usage >&2; exit "$EXIT_USAGE" ;;
         -h | --help) set -- help ;;
         -V | --version | version) print_version; return ;;
-        -*) misused "unknown option $1" ;;
+        -*) misused "unknown option ${1/:\/\/*@/://}" ;;
     esac
     command=${1,,}
     shift
+    [[ ! $command =~ ^(backup|restore|export|import)$ ]] || hide_password "${given[@]}"
     if [[ " ${COMMANDS[*]} " != *" $command "* ]]; then
         guess=$(nearest_command "$command")
-        misused "unknown command \"$command\"${guess:+; did you mean \"$guess\"?}"
+        misused "unknown command \"${command/:\/\/*@/://}\"${guess:+; did you mean \"$guess\"?}"
     fi
     [[ -n $ONLY_DATA ]] || case $command:$*: in
         *:-h:) usage; return ;;

@@ -15,17 +15,18 @@ converse() {
     bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" 4< <(login)
 }
 
-parse_file() { # COMMAND [ARGUMENT…]: sets FILE and YES
+parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
     local command=$1 argument
     local -a files=()
-    YES=''
+    YES='' SKIP=''
     shift
     for argument in "$@"; do
         case $command:$argument in
             restore:--yes | restore:-y) YES=yes ;;
+            restore:--skip-unsupported | import:--skip-unsupported) SKIP=$argument ;;
             *:- | backup:/dev/stdout | export:/dev/stdout) files+=(-) ;;
             restore:/dev/stdin | import:/dev/stdin) files+=(-) ;;
-            *:-*) misused "$command does not know $argument" ;;
+            *:-*) misused "$command does not know ${argument/:\/\/*@/://}" ;;
             *) files+=("$argument") ;;
         esac
     done
@@ -35,6 +36,8 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE and YES
         *) misused "$command takes the name of a file, or - for" \
             "$([[ $command == restore ]] && echo stdin || echo stdout)" ;;
     esac
+    [[ $command == import ]] || ! is_address "$FILE" ||
+        misused "$command takes a file, not an address; only import reads a running Redis"
 }
 
 # --- programs -------------------------------------------------------------------------------------
@@ -207,14 +210,17 @@ backup() {
     finish_file
 }
 
-export_lines() {
+export_keys() {
+    local option=--export
     parse_file export "$@"
+    [[ ${FILE%.zst} != *.rdb ]] || option=--export-rdb
     require_program export
     [[ $FILE != *.zst ]] || require_zstd
     request COUNT # also where writes are refused
     begin_file
-    pull | "${PROGRAM[@]}" --export 2>"$WORK/export.err" | save ||
+    pull | "${PROGRAM[@]}" "$option" 2>"$WORK/export.err" | save ||
         pull_failed $? "$(tail -n 1 "$WORK/export.err")"
+    [[ $option == --export ]] || cat "$WORK/export.err" >&2
     finish_file
 }
 
@@ -235,6 +241,21 @@ unpack() { # sets SOURCE to a plain file with what FILE holds
         zstd -dcq "$SOURCE" >"$WORK/plain" || die 1 "cannot unpack $FILE; nothing was written"
         SOURCE=$WORK/plain
     fi
+}
+
+is_rdb() { [[ $(head -c 6 "$1" | tr -d '\0') =~ ^(REDIS|VALKEY) ]]; }
+
+# Ends the script if anything in SOURCE is damaged or not supported, before anything is written.
+convert() { # SOURCE, JSON lines or a dump.rdb: sets SOURCE to a backup, and KEYS
+    local status
+    request 'CONFIG GET databases'
+    "${PROGRAM[@]}" --import --databases "${ANSWER[-1]}" ${SKIP:+"$SKIP"} <"$SOURCE" \
+        2>"$WORK/import.err" >"$WORK/backup"
+    status=$?
+    head -n -1 "$WORK/import.err" >&2 # names what simple-kv lacks
+    REASON=$(tail -n 1 "$WORK/import.err")
+    ((status == 0)) || die 1 "$FILE: $REASON; nothing was written"
+    SOURCE=$WORK/backup KEYS=${REASON#simple-kv: }
 }
 
 # If a file was written with nc, it can begin with the reply to AUTH. RESTORE accepts only the backup.
@@ -303,20 +324,29 @@ restore() {
     parse_file restore "$@"
     require_restore
     unpack
-    trim
-    count_keys
+    if is_rdb "$SOURCE"; then
+        require_program "a dump.rdb"
+        convert
+    else
+        trim
+        count_keys
+    fi
     confirm
     push
 }
 
-import_lines() {
+import_keys() {
     parse_file import "$@"
     require_program import
     require_restore
-    unpack
-    request 'CONFIG GET databases'
-    "${PROGRAM[@]}" --import --databases "${ANSWER[-1]}" <"$SOURCE" 2>"$WORK/import.err" >"$WORK/backup" ||
-        die 1 "$FILE: $(tail -n 1 "$WORK/import.err"); nothing was written"
-    SOURCE=$WORK/backup
-    push
+    if is_address "$FILE"; then
+        part redis.sh && fetch_redis
+        convert
+        push >/dev/null
+        compare_counts "$REASON"
+    else
+        unpack
+        convert
+        push
+    fi
 }

@@ -1,0 +1,326 @@
+"""kv-cli.sh moves data from Redis and back; docs/moving.md works as it stands."""
+
+import os
+import pty
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+
+from clitest import CONNECT, SERVER, USAGE, Cli, fails
+from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually, free_ports
+from resp import RedisServer, Resp, encode
+
+LATER_MS = 4102444800123
+READ = {b"string": ["GET"], b"list": ["LRANGE", 0, -1], b"set": ["SMEMBERS"], b"hash": ["HGETALL"],
+        b"zset": ["ZRANGE", 0, -1, "WITHSCORES"], b"stream": ["XRANGE", "-", "+"]}
+FUNCTION = "#!lua name=library\nredis.register_function('one', function() return 1 end)"
+CELERY = """
+import os, celery
+{app}
+app.conf.worker_enable_remote_control = False
+@app.task(name="job")
+def job(number):
+    os.write(1, b"ran %d\\n" % number)
+    if number == 2:
+        os._exit(0)
+"""
+PRODUCER = "for number in range(3): job.delay(number)"
+WORKER = "app.Worker(pool_cls='solo', quiet=True, without_gossip=True, without_mingle=True, without_heartbeat=True).start()"
+
+
+def run(conn, *words):
+    return conn.value(*(str(word) if isinstance(word, (int, float)) else word for word in words))
+
+
+def connect(port, password=None):
+    conn = Resp("127.0.0.1", port)
+    if password:
+        run(conn, "AUTH", password)
+    return conn
+
+
+def fill(port, strings=10):
+    """Adds `strings` keys, and 22 of all types."""
+    with connect(port) as conn:
+        run(conn, "MSET", *(word for i in range(strings) for word in (f"key:{i}", i)))
+        run(conn, "MSET", b"\0\xff\r\n binary", bytes(range(256)), "", "", "k" * 40000, "packed " * 30000)
+        run(conn, "RPUSH", "long list", *range(3000))
+        run(conn, "HSET", "long hash", *range(3000))
+        run(conn, "PFADD", "visitors", *range(100))
+        for i in range(1, 6):
+            run(conn, "XADD", "stream", f"{i}-1", "field", i)
+        run(conn, "XGROUP", "CREATE", "stream", "group", 0)
+        run(conn, "XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", "stream", ">")
+        for database in 0, 1, 15:
+            run(conn, "SELECT", database)
+            run(conn, "SET", "string", database, "PXAT", LATER_MS + database)
+            run(conn, "RPUSH", "list", "a", "b", "a")
+            run(conn, "SADD", "set", 1, "two")
+            run(conn, "HSET", "hash", "field", b"\0")
+            run(conn, "ZADD", "zset", 0.1, "a", "-inf", "b")
+            run(conn, "PEXPIREAT", "hash", LATER_MS)
+
+
+def comparable(conn, key, kind, value):
+    if kind == b"set":
+        return set(value)
+    if kind == b"hash":
+        return dict(zip(value[::2], value[1::2]))
+    if kind == b"zset":
+        return list(zip(value[::2], map(float, value[1::2])))
+    if kind == b"stream":
+        return value, [(group[:8], run(conn, "XPENDING", key, group[1])) for group in run(conn, "XINFO", "GROUPS", key)]
+    return value
+
+
+def pipeline(conn, commands):
+    conn.send(b"".join(encode([str(word) if isinstance(word, int) else word for word in words]) for words in commands))
+    return [conn.reply().plain() for _ in commands]
+
+
+def contents(port, password=None):
+    """{(database, key): (value, expiry)}"""
+    found = {}
+    with connect(port, password) as conn:
+        for database in range(16):
+            run(conn, "SELECT", database)
+            keys = run(conn, "KEYS", "*")
+            kinds = pipeline(conn, [("TYPE", key) for key in keys])
+            expiries = pipeline(conn, [("PEXPIRETIME", key) for key in keys])
+            values = pipeline(conn, [(READ[kind][0], key, *READ[kind][1:]) for key, kind in zip(keys, kinds)])
+            for key, kind, value, expiry in zip(keys, kinds, values, expiries):
+                found[database, key] = comparable(conn, key, kind, value), expiry
+    return found
+
+
+@pytest.fixture
+def start_redis(tmp_path):
+    with ExitStack() as stack:
+        def start(*options):
+            (tmp_path / "redis").mkdir(exist_ok=True)
+            server = RedisServer(tmp_path / "redis", *options)
+            stack.callback(server.close)
+            return server
+        yield start
+
+
+@pytest.fixture
+def node(kv):
+    return kv.node("a")
+
+
+@pytest.fixture
+def cli(node):
+    return Cli([node], KV_BINARY=BINARY)
+
+
+def tell(server, *words):
+    with server.connect() as conn:
+        return run(conn, *words)
+
+
+class Guide:
+    """Types docs/moving.md into one shell, with other ports."""
+
+    def __init__(self, tree, ports):
+        self.tree, self.exports = tree, ""
+        self.page = re.sub(r"\b(6379|6380|8071)\b", lambda port: str(ports[int(port[0])]),
+                           (REPOSITORY / "docs/moving.md").read_text())
+        self.blocks = re.findall(r"^```(\w+)\n(.*?)^```", self.page, re.M | re.S)
+
+    def next(self, kind):
+        assert self.blocks[0][0] == kind
+        return self.blocks.pop(0)[1]
+
+    def run(self, commands):
+        shown = self.tree.run(f"export FAKETTY=1\n{self.exports}{commands}")
+        self.exports += "".join(re.findall(r"^export .*\n", commands + "\n", re.M))
+        return shown
+
+    def type(self):
+        for step in re.split(r"^\$ ", self.next("console"), flags=re.M)[1:]:
+            command, shown = step.split("\n", 1)
+            assert self.run(command) == shown
+
+
+def celery(app, action):
+    return subprocess.run([sys.executable, "-c", CELERY.format(app=app) + action], check=True, stdout=subprocess.PIPE,
+                          text=True, timeout=60 * SLOWNESS).stdout
+
+
+def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, start_redis):
+    source, [back], leader = start_redis(), free_ports(1), tree.ports["node1"] - 10
+    guide = Guide(tree, {6379: source.port, 6380: back, 8071: leader})
+    [app] = [block for kind, block in guide.blocks if kind == "python"]
+    fill(source.port, 2000)
+    tell(source, "CONFIG", "SET", "requirepass", "swordfish")
+    celery(app.replace(f":{leader}/", f":{source.port}/"), PRODUCER)
+    expected = contents(source.port, "swordfish")
+
+    assert "3 of 3 up" in guide.run(guide.next("bash"))
+    guide.type()
+    for port in tree.ports.values():
+        eventually(lambda port=port: contents(port, "swordfish") == expected, 30, "the node has all data")
+    guide.next("python")
+    guide.type()
+    try:
+        guide.run(guide.next("bash"))
+        eventually(lambda: contents(back, "swordfish") == expected, 30, "the new Redis has all data")
+    finally:
+        with suppress(FileNotFoundError):
+            os.kill(int((tree.root / "redis.pid").read_text()), signal.SIGKILL)
+    assert not guide.blocks
+    assert celery(app, WORKER) == "ran 0\nran 1\nran 2\n"
+
+
+def test_a_file_is_restored_and_imported_unless_it_is_damaged(cli, node, start_redis, tmp_path):
+    source, path = start_redis(), tmp_path / "redis" / "dump.rdb"
+    fill(source.port)
+    tell(source, "SAVE")
+    whole = path.read_bytes()
+    for damaged in whole[:-20], whole.replace(b"visitors", b"visitorz"):
+        fails(cli("import", stdin=damaged), 1, "nothing was written")
+        fails(cli("restore", "--yes", "-", stdin=damaged), 1, "nothing was written")
+    fails(cli("restore", path), USAGE, "restore writes 32 keys over")
+    assert contents(node.port) == {}
+    for command in ["restore", "--yes"], ["import"]:
+        cli.out("call", "FLUSHALL")
+        assert cli.out(*command, path) == b"OK 32 keys\n"
+        assert contents(node.port) == contents(source.port)
+
+
+def test_what_is_not_supported_is_named_and_can_be_skipped(cli, node, start_redis, tmp_path):
+    source = start_redis()
+    tell(source, "SET", "key", "value")
+    tell(source, "FUNCTION", "LOAD", FUNCTION)
+    tell(source, "SAVE")
+    for command in ["restore", "--yes", tmp_path / "redis/dump.rdb"], ["import", f"redis://127.0.0.1:{source.port}"]:
+        fails(cli(*command), 1, "library", "--skip-unsupported", "nothing was written")
+        assert contents(node.port) == {}
+        done = cli(*command, "--skip-unsupported")
+        assert done.returncode == 0 and b"library" in done.stderr, done
+        assert cli.out("del", "key") == b"1\n"
+
+
+def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, start_redis):
+    """Without PEXPIRETIME, too, like Redis 6.2."""
+    source, password = start_redis("--rename-command", "PEXPIRETIME", ""), "p@ss:/ '\"\\%41$x"
+    tell(source, "SET", "key", "value", "PXAT", LATER_MS)
+    rights = re.search(r"The user needs `(.*?)`", (REPOSITORY / "docs/moving.md").read_text())[1].replace("\\", "")
+    tell(source, "ACL", "SETUSER", "a b", "on", f">{password}", *rights.split())
+    address = f"127.0.0.1:{source.port}"
+    told = f"1 keys came; redis://{address} has 1\n".encode()
+    assert cli.out("import", f"redis://a%20b:{quote(password, safe='@:/')}@{address}") == told
+    assert cli.out("import", f"redis://a%20b:@{address}/", env={"REDIS_PASSWORD": password}) == told
+    value, expiry = contents(node.port)[0, b"key"]
+    assert value == b"value" and abs(expiry - LATER_MS) < 60000
+    tell(source, "ACL", "SETUSER", "a b", "-dump")
+    fails(cli("import", f"redis://a%20b:@{address}", env={"REDIS_PASSWORD": password}), SERVER, "NOPERM", rights)
+
+
+def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
+    source, cluster = start_redis(), start_redis("--cluster-enabled", "yes", "--cluster-port", str(free_ports(1)[0]))
+    without_auth = start_redis("--rename-command", "AUTH", "")
+    tell(source, "CONFIG", "SET", "requirepass", "right")
+    for address, status, told in (
+            (f"redis://:hush@127.0.0.1:{source.port}", SERVER, "wrong user name or password"),
+            (f"redis://hush@127.0.0.1:{source.port}", SERVER, "wrong user name or password"),
+            (f"redis://127.0.0.1:{source.port}", SERVER, "it needs a password"),
+            (f"redis://127.0.0.1:{cluster.port}", SERVER, "Redis Cluster"),
+            (f"redis://:hush@127.0.0.1:{without_auth.port}", SERVER, "unknown command"),
+            (f"redis://:hush@127.0.0.1:{free_ports(1)[0]}", CONNECT, "no server listens"),
+            (f"redis://:hush@127.0.0.1:{source.port}/3", USAGE, "leave out /3"),
+            (f"redis://127.0.0.1:{source.port}?password=hush", USAGE, "the address should be"),
+            (f"--from=redis://:hush@127.0.0.1:{source.port}", USAGE, "does not know")):
+        assert b"hush" not in fails(cli("import", address), status, told).stderr
+    assert b"hush" not in fails(cli("export", f"redis://:hush@127.0.0.1:{source.port}"), USAGE, "only import").stderr
+
+
+def test_tls_verifies_the_server(cli, start_redis, tmp_path):
+    certificate, key, [port] = tmp_path / "redis.crt", tmp_path / "redis.key", free_ports(1)
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
+                    "/CN=redis", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate],
+                   check=True, capture_output=True)
+    source = start_redis("--tls-port", str(port), "--tls-cert-file", certificate, "--tls-key-file", key,
+                         "--tls-auth-clients", "no")
+    fill(source.port)
+    fails(cli("import", f"rediss://127.0.0.1:{port}"), CONNECT, "REDIS_CA")
+    fails(cli("import", f"redis://127.0.0.1:{port}"), CONNECT, "rediss://")
+    assert cli.out("import", f"rediss://127.0.0.1:{port}", env={"REDIS_CA": certificate}).startswith(b"32 keys came")
+
+
+@contextmanager
+def relay(target, change):
+    """Passes connections on to the port `target`, and replies through `change`; None ends the connection."""
+    def pump(source, sink, change):
+        with suppress(OSError):
+            while (data := source.recv(1 << 16)) and (data := change(data)):
+                sink.sendall(data)
+        with suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def serve():
+        with suppress(OSError):
+            while True:
+                with server.accept()[0] as client, socket.create_connection(("127.0.0.1", target)) as redis:
+                    requests = threading.Thread(target=pump, args=(client, redis, bytes))
+                    requests.start()
+                    pump(redis, client, change)
+                    requests.join()
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        threading.Thread(target=serve, daemon=True).start()
+        yield server.getsockname()[1]
+        server.shutdown(socket.SHUT_RDWR)
+
+
+def test_a_copy_that_is_cut_off_or_damaged_writes_nothing(cli, node, start_redis):
+    source = start_redis()
+    tell(source, "MSET", "a", "1", "key", "precious")
+    for change, told in ((lambda data: None if b"precious" in data else data, "ended early"),
+                         (lambda data: data.replace(b"precious", b"previous"), "damaged")):
+        with relay(source.port, change) as port:
+            fails(cli("import", f"redis://127.0.0.1:{port}"), CONNECT, told, "nothing was written")
+    assert contents(node.port) == {}
+
+
+def test_a_key_that_scan_repeats_comes_once_and_a_deleted_one_not_at_all(cli, node, start_redis):
+    source, name = start_redis(), b"$4\r\nlist\r\n"
+    tell(source, "RPUSH", "list", "a", "b")
+    with relay(source.port, lambda data: data.replace(b"*1\r\n" + name, b"*3\r\n$4\r\ngone\r\n" + name * 2)) as port:
+        assert cli.out("import", f"redis://127.0.0.1:{port}").startswith(b"1 keys came")
+    assert contents(node.port) == contents(source.port)
+
+
+def test_a_terminal_shows_the_progress_and_the_process_list_no_password(cli, start_redis):
+    source, password, command_lines = start_redis(), f"hush{os.getpid()}x", []
+    fill(source.port)
+    tell(source, "CONFIG", "SET", "requirepass", password)
+
+    def look(data):
+        if b"key:1" in data or b"redis_version" in data:
+            for path in Path("/proc").glob("[0-9]*/cmdline"):
+                with suppress(OSError):
+                    command_lines.append(path.read_bytes())
+        return data
+
+    screen, terminal = pty.openpty()
+    with relay(source.port, look) as port:
+        subprocess.run([cli.script, "import", f"redis://:{password}@127.0.0.1:{port}"], env=cli.environment(),
+                       stdout=terminal, stderr=terminal, check=True, timeout=60 * SLOWNESS)
+    os.close(terminal)
+    shown = b""
+    with suppress(OSError), open(screen, "rb", buffering=0) as file:
+        while data := file.read(4096):
+            shown += data
+    assert b": 32 of 32 keys" in shown and shown.endswith(b"has 32\r\n")
+    assert any(b"@127.0.0.1:%d" % port in line for line in command_lines)
+    assert not any(password.encode() in line for line in command_lines)
