@@ -33,7 +33,7 @@ def job(number):
         os._exit(0)
 """
 PRODUCER = "for number in range(3): job.delay(number)"
-WORKER = "app.Worker(pool_cls='solo', quiet=True, without_gossip=True, without_mingle=True, without_heartbeat=True).start()"
+WORKER = "app.Worker(pool_cls='solo', quiet=True, without_gossip=True, without_mingle=True).start()"
 
 
 def run(conn, *words):
@@ -246,9 +246,9 @@ def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
 
 def test_tls_verifies_the_server(cli, start_redis, tmp_path):
     certificate, key, [port] = tmp_path / "redis.crt", tmp_path / "redis.key", free_ports(1)
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-                    "/CN=redis", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate],
-                   check=True, capture_output=True)
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                    "-subj", "/CN=redis", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key,
+                    "-out", certificate], check=True, capture_output=True)
     source = start_redis("--tls-port", str(port), "--tls-cert-file", certificate, "--tls-key-file", key,
                          "--tls-auth-clients", "no")
     fill(source.port)
