@@ -4,7 +4,9 @@
 #include "kv/server/log.h"
 #include "kv/server/server.h"
 #include "kv/tools/exchange.h"
+#include "kv/tools/export_rdb.h"
 #include "kv/tools/healthcheck.h"
+#include "kv/tools/import_rdb.h"
 #include "kv/tools/verify.h"
 #include "version.h"
 
@@ -59,6 +61,10 @@ int main(int argc, char **argv)
         return verify_run(&options);
     if (options.export_json)
         return exchange_export(stdin, stdout, stderr);
+    if (options.export_rdb)
+        return exchange_export_rdb(stdin, stdout, stderr);
+    if (options.import_json && import_rdb_is_meant(stdin))
+        return import_rdb(stdin, stdout, stderr, &options);
     if (options.import_json)
         return exchange_import(stdin, stdout, stderr, options.databases);
     if (options.healthcheck)

@@ -7,8 +7,6 @@
 #define STORAGE_MEMBERS_NAME "members"
 
 /* files.c */
-/* Writes the name "journal-…" or "snapshot-…" to `name`, of DISK_NAME_BYTES. */
-void storage_file_name(enum storage_file_kind kind, uint64_t number, char *name);
 /* Closes *f and sets it to NULL. *f may be NULL already. */
 void storage_close_file(struct storage *s, struct disk_file **f);
 /* Like disk_write_all(), but also counts the bytes for INFO. */

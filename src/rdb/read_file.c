@@ -121,9 +121,8 @@ static void skip_data_of_module(struct reading *f)
 static void skip_functions(struct reading *f)
 {
     struct bytes source = rdb_take_string(&f->r);
-    if (source.size > 0) /* its first line has its name */
-        source = bytes_take_until(&source, '\n');
-    tell_lack(f, NULL, "a library of functions", source);
+    /* Its first line has its name. */
+    tell_lack(f, NULL, "a library of functions", bytes_take_until(&source, '\n'));
 }
 
 static void read_file_entry(struct reading *f, uint8_t type)

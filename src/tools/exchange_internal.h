@@ -6,7 +6,7 @@
 
 #include "kv/data/position.h"
 #include "kv/data/shown.h"
-#include "kv/data/stamp.h"
+#include "kv/server/new_backup.h"
 #include "kv/tools/exchange.h"
 
 #include <jansson.h>
@@ -29,6 +29,7 @@ struct exchange {
     uint8_t kind; /* … and what the line holds: enum record_kind */
 
     /* For export: */
+    struct buffer buffer; /* unwritten output */
     struct flat_file backup; /* reads `in` */
     struct shown shown;
     uint64_t expires_ms; /* of the key */
@@ -40,13 +41,8 @@ struct exchange {
 
     /* For import: */
     uint32_t databases; /* that the node has */
-    struct stamp_clock clock;
-    uint64_t origin;
-    struct buffer buffer; /* unwritten output */
-    uint64_t offset; /* bytes written */
-    uint64_t records; /* written */
+    struct new_backup made;
     uint64_t line_number; /* from 1 */
-    uint8_t position[POSITION_BYTES]; /* of the last item */
 };
 
 void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages);

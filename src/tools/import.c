@@ -13,8 +13,6 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#define READ_BYTES (256u << 10)
-
 __attribute__((format(printf, 2, 3))) static int wrong(struct exchange *x, const char *format, ...)
 {
     va_list arguments;
@@ -36,27 +34,14 @@ static int wrong_at(struct exchange *x, const char *expected, const char *name)
     return wrong(x, "expected %s; see \"%s\"", expected, shown);
 }
 
-static int write_buffer(struct exchange *x)
+/* error: of the backup. */
+static int tell_if_failed(struct exchange *x, int error)
 {
-    struct bytes bytes = buffer_bytes(&x->buffer);
-    if (buffer_failed(&x->buffer))
+    if (error == -ENOMEM)
         return exchange_out_of_memory(x);
-    if (fwrite(bytes.data, 1, bytes.size, x->out) != bytes.size) {
-        fprintf(x->messages, "simple-kv: cannot write: %s\n", strerror(errno));
-        return -EIO;
-    }
-    x->offset += bytes.size;
-    buffer_consume(&x->buffer, bytes.size);
-    return 0;
-}
-
-static void put_mark(struct exchange *x, enum mark_type type)
-{
-    struct vector none;
-    struct mark mark = {
-        .type = type, .position = x->offset + buffer_size(&x->buffer), .records = x->records};
-    vector_init(&none, &x->allocator);
-    mark_encode(&mark, &none, &none, &x->buffer);
+    if (error != 0)
+        fprintf(x->messages, "simple-kv: cannot write: %s\n", strerror(-error));
+    return error;
 }
 
 /* Reads the text field names[0] or the base64 field names[1]. Appends decoded base64 to x->text and
@@ -106,19 +91,9 @@ static int find_database(struct exchange *x, const json_t *object, uint8_t *data
     return 0;
 }
 
-static int add_record(struct exchange *x, struct record *rec)
+static int add_record(struct exchange *x, const struct record *rec)
 {
-    rec->origin = x->origin;
-    rec->stamp = stamp_next(&x->clock, x->now_ms, 0);
-    if (rec->kind == RECORD_ITEM)
-        rec->part = position_of_push(POSITION_RIGHT, rec->stamp, rec->origin, x->position);
-    uint8_t *at = buffer_reserve(&x->buffer, record_bytes(rec));
-    if (at == NULL)
-        return exchange_out_of_memory(x);
-    record_encode(rec, at);
-    buffer_added(&x->buffer, record_bytes(rec));
-    x->records++;
-    return buffer_size(&x->buffer) < READ_BYTES ? 0 : write_buffer(x);
+    return tell_if_failed(x, new_backup_add(&x->made, rec));
 }
 
 static int import_value(struct exchange *x, const json_t *object, struct record *rec)
@@ -202,7 +177,7 @@ static int import_part(struct exchange *x, struct record *rec, const char *field
         rec->value = bytes_of(NULL, 0);
     }
     if (rec->kind == RECORD_ITEM)
-        rec->part = bytes_of(x->position, sizeof x->position); /* add_record() sets it */
+        rec->part = bytes_of(NULL, POSITION_BYTES); /* the backup sets it */
     if (!valid || (field == exchange_forms[rec->kind].names[1] && !decode_part(x, rec)))
         return buffer_failed(&x->text) ? exchange_out_of_memory(x) : wrong_part(x, field, name);
     if (rec->part.size > RECORD_PART_BYTES_MAX)
@@ -254,11 +229,10 @@ static int import_xstream(struct exchange *x, struct record *rec, const char *fi
 /* goes_on: the line before had other parts of the same key. */
 static int import_key(struct exchange *x, json_t *object, const struct record *key, bool goes_on)
 {
-    struct record beginning = *key, part = *key;
-    beginning.tombstone = true; /* it has no value, and ends what was there */
+    struct record part = *key;
     part.kind = x->kind;
     part.expires_ms = 0;
-    int result = goes_on ? 0 : add_record(x, &beginning);
+    int result = goes_on ? 0 : tell_if_failed(x, new_backup_add_collection(&x->made, key));
     for (int i = 0; i < 2 && result == 0; i++) {
         const char *field = exchange_forms[x->kind].names[i];
         json_t *parts = field == NULL ? NULL : json_object_get(object, field);
@@ -288,7 +262,7 @@ static int find_key(struct exchange *x, const json_t *object, struct record *rec
         return wrong(x, "expected a key of at most 65535 bytes");
     if (in_text)
         rec->key.data = buffer_bytes(&x->text).data;
-    *same = x->records > 0 && rec->database == x->database &&
+    *same = x->made.records > 0 && rec->database == x->database &&
             bytes_equal(rec->key, buffer_bytes(&x->key));
     buffer_truncate(&x->key, 0);
     buffer_append(&x->key, rec->key);
@@ -430,19 +404,12 @@ int exchange_import(FILE *in, FILE *out, FILE *messages, uint32_t databases)
         fprintf(messages, "simple-kv: no randomness: %s\n", strerror(errno));
         return exchange_end(&x, -EIO);
     }
-    struct segment_header header = {
-        .kind = SEGMENT_BACKUP, .created_ms = x.now_ms, .origin = random == 0 ? 1 : random};
-    x.origin = header.origin;
-    uint8_t *at = buffer_reserve(&x.buffer, SEGMENT_HEADER_BYTES);
-    if (at == NULL)
-        return exchange_end(&x, exchange_out_of_memory(&x));
-    segment_header_encode(&header, at);
-    buffer_added(&x.buffer, SEGMENT_HEADER_BYTES);
-    put_mark(&x, MARK_VECTOR);
-    int result = import_lines(&x);
-    if (result == 0) {
-        put_mark(&x, MARK_END);
-        result = write_buffer(&x);
-    }
+    new_backup_init(&x.made, out, &x.allocator);
+    int result = tell_if_failed(&x, new_backup_begin(&x.made, random, x.now_ms));
+    if (result == 0)
+        result = import_lines(&x);
+    if (result == 0)
+        result = tell_if_failed(&x, new_backup_end(&x.made));
+    new_backup_close(&x.made);
     return exchange_end(&x, result);
 }

@@ -4,6 +4,7 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"
+#include "kv/tools/import_rdb.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,6 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #define VERIFY_BACKLOG_BYTES (1u << 20) /* the minimum; the backlog stays empty */
 
@@ -121,6 +123,9 @@ static int verify_directory(const struct options *o)
         fputs("simple-kv: out of memory\n", stderr);
     else
         status = recover(&r, &disk, o);
+    if (status == VERIFY_UNREADABLE && faccessat(disk.directory, "dump.rdb", F_OK, 0) == 0)
+        fprintf(stderr, "simple-kv: to verify the dump of Redis, use --check \"%s/dump.rdb\"\n",
+                o->check);
     replica_close(&r);
     file_disk_close(&disk);
     return status;
@@ -141,5 +146,6 @@ int verify_run(const struct options *o)
                                : "data directory or a backup");
         return VERIFY_UNREADABLE;
     }
-    return verify_file(o->check);
+    int result = import_rdb_check(o);
+    return result == -EILSEQ ? verify_file(o->check) : result;
 }

@@ -127,9 +127,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     struct bytes file = next_text(&in.rest);
     add(&arguments, bytes_text("simple-kv"));
+    add(&arguments,
+        bytes_text("--log-level=info")); /* a first word without a dash would name a file */
     while (in.rest.size > 0 && arguments.count < TEXTS_MAX && env.count < TEXTS_MAX) {
         struct bytes text = next_text(&in.rest);
         bool names_file = text.size >= 8 && memcmp(text.data, "--config", 8) == 0;
+        names_file = names_file ||
+                     (text.size >= 9 &&
+                      bytes_equal_ignoring_case(bytes_of(text.data, 9), bytes_text("--include")));
         bool is_env = text.size >= 3 && memcmp(text.data, "KV_", 3) == 0;
         if (is_env && text.size >= 9 && memcmp(text.data, "KV_CONFIG", 9) == 0)
             continue; /* no other files than the one here */

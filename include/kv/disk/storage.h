@@ -265,6 +265,9 @@ struct storage {
     uint64_t bytes_written, syncs, syncs_ms, write_errors, snapshots, snapshots_failed;
 };
 
+/* Writes the name "journal-…" or "snapshot-…" to `name`, of DISK_NAME_BYTES. */
+void storage_file_name(enum storage_file_kind kind, uint64_t number, char *name);
+
 /* True if this is the name of a segment or snapshot. */
 bool storage_is_data_name(const char *name);
 

@@ -4,7 +4,9 @@
  * The storage starts from a plain backup that is alone with files of other kinds. So this unpacks a
  * backup that was packed with zstd, copies one to which there is only a link, and removes the empty
  * journal of a node that has never had any data. If the node has data, the backup is not used, and
- * the log says so. */
+ * the log says so.
+ *
+ * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. */
 #ifndef KV_SERVER_INITIAL_BACKUP_H
 #define KV_SERVER_INITIAL_BACKUP_H
 
@@ -16,6 +18,6 @@
 
 /* Blocks until the backup is ready: must be called before the event loop runs. Returns false after
  * logging why the node cannot start. No data is lost then. */
-bool initial_backup_prepare(struct file_disk *d, struct log *log);
+bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log);
 
 #endif

@@ -2,7 +2,11 @@
 #define _GNU_SOURCE /* O_NOFOLLOW */
 #include "kv/server/initial_backup.h"
 
+#include "initial_dump.h"
+
 #include "kv/disk/storage.h"
+#include "kv/rdb/read_file.h"
+#include "kv/server/redis_dump.h"
 #include "kv/server/segment_file.h"
 
 #include <dirent.h>
@@ -25,11 +29,15 @@
 
 struct finding {
     struct file_disk *disk;
+    const struct options *options;
     struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
     uint32_t backups;
     char backup[NAME_BYTES]; /* name of the last one */
     bool plain; /* the storage can read it as it is */
     bool packed;
+    bool of_redis; /* it is a dump.rdb */
+    char aof
+        [NAME_BYTES]; /* name of an append-only file of Redis, or of their directory; "" = none */
     struct buffer others; /* names of files that may contain keys in another form */
     char unreadable[NAME_BYTES]; /* name of a file, or of a link that leads to none; "" = none */
     int error; /* of this file */
@@ -109,10 +117,18 @@ static bool data_is_blank(const struct finding *f)
 
 /* --- the directory ------------------------------------------------------------------------- */
 
-/* True for a backup, or a packed file that is damaged: unpacking it then says so. */
+/* After segment_file_header(). */
+static bool is_of_redis(const struct segment_file *f)
+{
+    return rdb_is_file(buffer_bytes(&f->in));
+}
+
+/* True for a backup, a dump.rdb, or a packed file that is damaged: unpacking it then says so. */
 static bool is_backup(struct segment_file *f)
 {
     int error = segment_file_header(f);
+    if (is_of_redis(f))
+        return true;
     return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
 }
 
@@ -141,14 +157,14 @@ static DIR *open_listing(const struct file_disk *d, const char *name)
     return listing;
 }
 
-/* True for a directory that somebody has copied as a whole, instead of its files. */
-static bool holds_data(const struct file_disk *d, const char *name)
+/* True for a directory with a file whose name is wanted. */
+static bool holds(const struct file_disk *d, const char *name, bool (*is_wanted)(const char *))
 {
     bool found = false;
     DIR *listing = open_listing(d, name);
     struct dirent *entry;
     while (listing != NULL && !found && (entry = readdir(listing)) != NULL)
-        found = storage_is_data_name(entry->d_name);
+        found = is_wanted(entry->d_name);
     if (listing != NULL)
         closedir(listing);
     return found;
@@ -191,7 +207,7 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         if (error != 0 && (type == S_IFREG || type == S_IFLNK)) {
             snprintf(f->unreadable, sizeof f->unreadable, "%s", name);
             f->error = error;
-        } else if (holds_data(f->disk, name)) {
+        } else if (holds(f->disk, name, storage_is_data_name)) {
             snprintf(f->directory, sizeof f->directory, "%s", name);
         } else {
             look_into(f, name);
@@ -199,9 +215,10 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         return;
     }
     bool backup = segment_file_open(&segment, file, f->disk->allocator) == 0 && is_backup(&segment);
-    if (backup && storage_may_be_backup(name)) {
+    if (backup && storage_may_be_backup(name) && !initial_dump_is_unfinished(name)) {
         f->backups++;
         snprintf(f->backup, sizeof f->backup, "%s", name);
+        f->of_redis = is_of_redis(&segment);
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
@@ -225,6 +242,9 @@ static int look_through(struct finding *f)
         snprintf(name, sizeof name, "%s", entry->d_name);
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
+        else if (!storage_is_own_name(name) &&
+                 (initial_dump_is_aof_name(name) || holds(f->disk, name, initial_dump_is_aof_name)))
+            snprintf(f->aof, sizeof f->aof, "%s", name);
         else if (!storage_is_own_name(name))
             initial_backup_look_at(f, name);
         else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0)
@@ -328,6 +348,48 @@ static int initial_backup_tell(struct log *log, int error, const char *name, con
     return error;
 }
 
+/* Removes nothing before the whole dump has been read. The result gets the name of a snapshot at once: after a crash,
+ * another backup beside the dump would stop the start. */
+static int use_dump(struct finding *f, struct log *log)
+{
+    struct file_disk *d = f->disk;
+    char snapshot[DISK_NAME_BYTES];
+    int error;
+    FILE *file = initial_backup_open_file(d, f->backup, &error);
+    if (file == NULL)
+        return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
+    bool converted = initial_dump_convert(d, file, f->backup, f->options, log);
+    fclose(file);
+    if (!converted)
+        return -EINVAL;
+    storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
+    error = remove_blank_data(f);
+    if (error == 0)
+        error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, snapshot);
+    if (error != 0)
+        unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
+    return initial_backup_tell(log, error > 0 ? -EEXIST : error, f->backup, "make room for", NULL);
+}
+
+/* Redis prefers its append-only files to a dump.rdb beside them, which can be much older. */
+static int refuse_aof(const struct finding *f, struct log *log)
+{
+    if (f->aof[0] == 0)
+        return 0;
+    if (!data_is_blank(f)) {
+        log_write(log, LOG_LEVEL_WARN,
+                  "%s of Redis in the data directory is not loaded; if the node has its keys "
+                  "already, move it elsewhere",
+                  f->aof);
+        return 0;
+    }
+    log_write(log, LOG_LEVEL_ERROR,
+              "cannot start from %s in the data directory; " REDIS_DUMP_INSTEAD_OF_AOF
+              "; in both cases, move %s elsewhere",
+              f->aof, f->aof);
+    return -EINVAL;
+}
+
 static int use_backup(struct finding *f, struct log *log)
 {
     const char *what = NULL;
@@ -339,6 +401,8 @@ static int use_backup(struct finding *f, struct log *log)
     if (f->backups > 1 && !data)
         return initial_backup_tell(log, -EEXIST, f->backup, "choose",
                                    "there are others; leave only the one to start from");
+    if (f->backups == 1 && f->of_redis && data_is_blank(f))
+        return use_dump(f, log);
     int kept = f->backups > 1 ? 1 : remove_blank_data(f);
     if (kept > 0)
         log_write(
@@ -383,15 +447,17 @@ static void tell_others(const struct finding *f, struct log *log)
             names + i * NAME_BYTES);
 }
 
-bool initial_backup_prepare(struct file_disk *d, struct log *log)
+bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log)
 {
-    struct finding f = {.disk = d};
+    struct finding f = {.disk = d, .options = o};
     buffer_init(&f.data, d->allocator);
     buffer_init(&f.others, d->allocator);
     int error = look_through(&f);
     if (error != 0)
         log_write(log, LOG_LEVEL_ERROR, "cannot list the data directory: %s", strerror(-error));
     else
+        error = refuse_aof(&f, log);
+    if (error == 0)
         error = use_backup(&f, log);
     if (error == 0)
         tell_others(&f, log);

@@ -24,7 +24,7 @@ bool persistence_open(struct persistence *p, struct loop *l)
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
-    if (error == 0 && !initial_backup_prepare(&p->disk, &p->loop->log)) {
+    if (error == 0 && !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log)) {
         file_disk_close(&p->disk);
         error = -EINVAL;
     }

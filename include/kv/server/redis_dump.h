@@ -1,0 +1,42 @@
+/* Converts a dump.rdb, packed by zstd or not, to a backup, and explains what stands in the way. */
+#ifndef KV_SERVER_REDIS_DUMP_H
+#define KV_SERVER_REDIS_DUMP_H
+
+#include "kv/base/allocator.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#define REDIS_DUMP_REASON_BYTES 600u
+
+/* What to do with an append-only file. */
+#define REDIS_DUMP_INSTEAD_OF_AOF                                                                  \
+    "simple-kv does not replay append-only files: start Redis on them, run \"redis-cli SAVE\", "   \
+    "and use only the dump.rdb; or copy from the running Redis with \"./kv-cli.sh import "         \
+    "redis://HOST:PORT\""
+
+struct redis_dump {
+    /* The caller sets these: */
+    uint32_t databases; /* that the node has, 1 to 256 */
+    bool skip_unsupported;
+    uint64_t origin;
+    /* The same file and origin give the same backup, whose stamps are as old as the dump. Otherwise the stamps begin
+     * now. */
+    bool repeatable;
+    /* Gets a line for each thing that simple-kv lacks. */
+    void (*warn)(void *context, const char *line);
+    void *context;
+
+    /* The results: */
+    uint64_t keys, expired, records; /* expired: keys that were left out for this reason */
+    uint64_t bytes; /* that were read */
+    char reason[REDIS_DUMP_REASON_BYTES]; /* after an error: what is wrong, and what to do */
+};
+
+/* in       may be a pipe
+ * out      NULL = only verify. After an error, the backup has no end mark.
+ * Returns  0; -EILSEQ if it is no dump.rdb; -EBADMSG if it is damaged; or another error. */
+int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocator *allocator);
+
+#endif
