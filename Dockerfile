@@ -38,6 +38,9 @@ RUN groupadd --gid 10001 kv \
     && useradd --uid 10001 --gid kv --no-create-home --home-dir /data --shell /usr/sbin/nologin kv \
     && install -d -o kv -g kv -m 0750 /data
 
+# For `command:` lines that were written for the image of Redis and replace the entry point.
+RUN ln -s simple-kv /usr/local/bin/redis-server
+
 USER 10001:10001
 WORKDIR /data
 VOLUME /data

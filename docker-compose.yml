@@ -17,6 +17,10 @@
 # the next terminal, and the nodes would refuse to start. The path must begin with / or ./. If the file
 # holds only the word `none`, anybody may connect.
 #
+# Applications can keep a password of their own, also a short one. Write it into a second file:
+#
+#   echo KV_CLIENT_PASSWORD_FILE=./app.secret >>.env
+#
 # Clients that know Sentinel are sent to 127.0.0.1. If they run on other machines, name this one:
 #
 #   echo KV_LEADER_HOST=10.0.0.1 >>.env
@@ -64,6 +68,7 @@ x-node: &node
 x-environment: &environment
   KV_PEERS: simple-kv-node1:8080,simple-kv-node2:8080,simple-kv-node3:8080
   KV_PASSWORD_FILE: /run/secrets/kv-password
+  KV_CLIENT_FILE: /run/secrets/kv-client-password # KV_CLIENT_PASSWORD_FILE would stop an older image
   KV_USERS_FILE: /run/secrets/kv-users
   KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1} # lets a node start without a password if this is loopback
 
@@ -72,6 +77,12 @@ x-password: &password
   type: bind
   source: ${KV_PASSWORD_FILE:-/dev/null}
   target: /run/secrets/kv-password
+  read_only: true
+
+x-client-password: &client-password
+  type: bind
+  source: ${KV_CLIENT_PASSWORD_FILE:-/dev/null}
+  target: /run/secrets/kv-client-password
   read_only: true
 
 x-users: &users
@@ -101,6 +112,7 @@ services:
     volumes:
       - node1-data:/data
       - *password
+      - *client-password
       - *users
 
   kv-node2:
@@ -118,6 +130,7 @@ services:
     volumes:
       - node2-data:/data
       - *password
+      - *client-password
       - *users
 
   kv-node3:
@@ -135,6 +148,7 @@ services:
     volumes:
       - node3-data:/data
       - *password
+      - *client-password
       - *users
 
   # Neither of these two asks for a password, so only this machine can reach them.

@@ -50,7 +50,8 @@ static struct bytes take_line(struct bytes *text)
 
 /* --- the password file ---------------------------------------------------------------------- */
 
-static bool read_password(struct passwords *p, struct bytes line, char error[ACCESS_ERROR_BYTES])
+static bool read_password(struct passwords *p, struct bytes line, unsigned bytes_min,
+                          char error[ACCESS_ERROR_BYTES])
 {
     if (p->count + p->none == ACCESS_PASSWORDS_MAX)
         return fail(error, "more than %u lines; expected one password, or two to replace one",
@@ -60,28 +61,46 @@ static bool read_password(struct passwords *p, struct bytes line, char error[ACC
         p->none = true;
         return true;
     }
-    if (line.size < ACCESS_PASSWORD_BYTES_MIN || line.size > ACCESS_PASSWORD_BYTES_MAX)
-        return fail(error, "a password of %zu bytes; expected %u to %u (./kv-cli.sh secret FILE)",
-                    line.size, ACCESS_PASSWORD_BYTES_MIN, ACCESS_PASSWORD_BYTES_MAX);
+    if (line.size < bytes_min || line.size > ACCESS_PASSWORD_BYTES_MAX)
+        return fail(error, "a password of %zu bytes; expected %u to %u (./kv-cli.sh secret FILE)%s",
+                    line.size, bytes_min, ACCESS_PASSWORD_BYTES_MAX,
+                    line.size < bytes_min
+                        ? "; applications can keep a short one in --client-password-file"
+                        : "");
     if (line_has_control_bytes(line))
         return fail(error, "a password with control characters; expected one line of text");
     /* Shells and scripts remove blanks at the ends, so some clients could log in and others not. */
-    if (line.data[0] == ' ' || line.data[line.size - 1] == ' ' || memcmp(line.data, BOM, 3) == 0)
+    if (line.data[0] == ' ' || line.data[line.size - 1] == ' ' ||
+        (line.size >= 3 && memcmp(line.data, BOM, 3) == 0))
         return fail(error, "a password that begins or ends with a blank or a byte order mark; "
                            "expected only the password");
     p->list[p->count++] = line;
     return true;
 }
 
-bool passwords_read(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES])
+static bool read_passwords(struct passwords *p, struct bytes text, unsigned bytes_min,
+                           char error[ACCESS_ERROR_BYTES])
 {
     *p = (struct passwords){0};
     while (text.size > 0) {
         struct bytes line = take_line(&text);
-        if (line.size > 0 && !read_password(p, line, error))
+        if (line.size > 0 && !read_password(p, line, bytes_min, error))
             return false;
     }
     return true;
+}
+
+bool passwords_read(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES])
+{
+    return read_passwords(p, text, ACCESS_PASSWORD_BYTES_MIN, error);
+}
+
+bool passwords_read_clients(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES])
+{
+    if (!read_passwords(p, text, 1, error))
+        return false;
+    return !p->none || fail(error, "the line \"none\" works only in --password-file; expected the "
+                                   "password of the applications");
 }
 
 /* --- the users file ------------------------------------------------------------------------- */
@@ -175,22 +194,22 @@ static void set_prefixes(struct users *u)
     }
 }
 
-static struct user standard_user(const struct passwords *passwords)
+void users_add_passwords(struct users *u, const struct passwords *passwords)
 {
-    struct user user = {.name = bytes_text(NAME_DEFAULT),
-                        .may = ACCESS_ADMIN,
-                        .unlimited = true,
-                        .digest_count = passwords->count};
+    struct user *user = &u->standard;
+    CHECK(user->digest_count + passwords->count <= ACCESS_DIGESTS_MAX);
     for (uint32_t i = 0; i < passwords->count; i++)
-        SHA256(passwords->list[i].data, passwords->list[i].size, user.digests[i]);
-    return user;
+        SHA256(passwords->list[i].data, passwords->list[i].size,
+               user->digests[user->digest_count++]);
 }
 
 bool users_read(struct users *u, struct allocator *allocator, const struct passwords *passwords,
                 struct bytes text, char error[ACCESS_ERROR_BYTES])
 {
-    *u = (struct users){.standard = standard_user(passwords),
-                        .closed = passwords->count > 0 && !passwords->none};
+    *u = (struct users){
+        .standard = {.name = bytes_text(NAME_DEFAULT), .may = ACCESS_ADMIN, .unlimited = true},
+        .closed = passwords->count > 0 && !passwords->none};
+    users_add_passwords(u, passwords);
     buffer_init(&u->text, allocator);
     buffer_init(&u->list, allocator);
     buffer_init(&u->prefixes, allocator);
@@ -224,7 +243,7 @@ void users_close(struct users *u)
 /* --- logins --------------------------------------------------------------------------------- */
 
 /* The index of the session's password if it needed none. */
-#define NO_PASSWORD ACCESS_PASSWORDS_MAX
+#define NO_PASSWORD ACCESS_DIGESTS_MAX
 
 void access_log_out(struct session *s)
 {
@@ -236,7 +255,7 @@ void access_log_out(struct session *s)
 static uint32_t find_digest(const struct user *u, const uint8_t digest[ACCESS_DIGEST_BYTES])
 {
     uint32_t found = NO_PASSWORD;
-    for (uint32_t i = 0; i < ACCESS_PASSWORDS_MAX; i++) {
+    for (uint32_t i = 0; i < ACCESS_DIGESTS_MAX; i++) {
         bool equal = CRYPTO_memcmp(u->digests[i], digest, ACCESS_DIGEST_BYTES) == 0;
         found = equal && i < u->digest_count ? i : found;
     }

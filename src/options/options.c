@@ -4,6 +4,7 @@
 #include "kv/options/escape.h"
 #include "kv/options/options_file.h"
 #include "kv/options/options_table.h"
+#include "kv/options/redis_settings.h"
 #include "kv/options/value.h"
 #include "kv/options/variables.h"
 #include "kv/options/written.h"
@@ -34,6 +35,7 @@ struct parser {
     struct source path_source;
     struct source sources[OPTION_COUNT]; /* of the values in `o`, except the peers */
     const struct option *above; /* previous option in the file */
+    struct redis_command redis; /* what the command line has of Redis */
     char reason[REASON_BYTES];
 };
 
@@ -219,6 +221,8 @@ static int read_environment(struct parser *p, char **env)
         char name[OPTIONS_VARIABLE];
         option_variable(option, name);
         const char *value = option->kind == OPTION_SWITCH ? NULL : find_variable(env, name);
+        if (value == NULL && i == OPTION_CLIENT_PASSWORD_FILE_ID)
+            value = find_variable(env, VARIABLES_CLIENT_FILE);
         if (value != NULL)
             result = set_written(p, option, (struct source){SOURCE_ENVIRONMENT, 0}, value, false);
         if (result != 0 && !variables_are_strict(option)) {
@@ -288,7 +292,7 @@ static int next_flag(struct parser *p, char **argv, int *i, struct flag *flag)
 /* First pass over the command line: rejects unknown options, and stores switches and --config. */
 static int scan_flags(struct parser *p, char **argv, int argc)
 {
-    for (int i = 1; i < argc;) {
+    for (int i = p->redis.first; (i = redis_command_skip(&p->redis, i)) < argc;) {
         struct flag flag;
         int result = next_flag(p, argv, &i, &flag);
         if (result != 0)
@@ -306,7 +310,7 @@ static int scan_flags(struct parser *p, char **argv, int argc)
 static int read_flags(struct parser *p, char **argv, int argc)
 {
     int result = 0;
-    for (int i = 1; i < argc && result == 0;) {
+    for (int i = p->redis.first; result == 0 && (i = redis_command_skip(&p->redis, i)) < argc;) {
         struct flag flag;
         result = next_flag(p, argv, &i, &flag);
         if (result == 0 && flag.option->kind != OPTION_SWITCH)
@@ -314,6 +318,17 @@ static int read_flags(struct parser *p, char **argv, int argc)
                 options_set(p, flag.option, (struct source){SOURCE_COMMAND_LINE, 0}, flag.value);
     }
     return result;
+}
+
+static int read_redis_settings(struct parser *p)
+{
+    bool given[OPTION_COUNT];
+    for (size_t i = 0; i < OPTION_COUNT; i++)
+        given[i] = p->sources[i].kind == SOURCE_COMMAND_LINE;
+    if (p->redis.is_server && p->sources[OPTION_PORT_ID].kind == SOURCE_DEFAULT &&
+        p->o->leader_port == 0)
+        p->o->port = REDIS_PORT;
+    return redis_settings_read(p->o, &p->redis, given, p->reason, sizeof p->reason);
 }
 
 /* Rejects disk options without --data-dir. --check and --healthcheck ignore these options. */
@@ -475,6 +490,7 @@ static int check_conflicts(struct parser *p)
 static int parse(struct parser *p, int argc, char **argv, char **env)
 {
     int result = set_defaults(p);
+    redis_command_init(&p->redis, argc, argv);
     if (result == 0)
         result = scan_flags(p, argv, argc);
     if (result != 0 || p->o->show_help || p->o->show_version)
@@ -488,6 +504,8 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
         result = read_environment(p, env);
     if (result == 0)
         result = read_flags(p, argv, argc);
+    if (result == 0)
+        result = read_redis_settings(p);
     if (result == 0)
         result = check_environment(p, env);
     if (result == 0)

@@ -132,6 +132,9 @@ void options_print_help(FILE *out)
         "KV_ACK_TIMEOUT for --ack-timeout, or in the file that --config or KV_CONFIG names, as\n"
         "ack-timeout = 5s, without a section or in [simple-kv]. The command line comes before the\n"
         "environment, the environment before the file, the file before the default. An empty\n"
-        "variable counts as not set. The log names KV_ variables that have no effect.\n",
+        "variable counts as not set. The log names KV_ variables that have no effect.\n"
+        "\n"
+        "Settings of Redis are translated, from a redis.conf as the first argument and from the\n"
+        "command line: simple-kv redis-server --requirepass secret --maxmemory 256mb\n",
         out);
 }

@@ -14,14 +14,15 @@
 static const char *const OTHERS[] = {
     "KV_NODES",      "KV_USER",    "KV_CA",      "KV_CERT",
     "KV_BINARY",     "KV_TIMEOUT", "KV_RUN_DIR", "KV_METRICS_PASSWORD_FILE",
-    "KV_LEADER_HOST"};
+    "KV_LEADER_HOST", VARIABLES_CLIENT_FILE};
 
 /* Parts of names for a password. Other programs set names such as KV_REST_API_TOKEN, so KV_TOKEN
  * counts only as a whole. */
 static const char *const SECRETS[] = {"pass", "pwd", "psw", "secret", "auth", "credential"};
 
 /* A mistake in the variable of one of these options stops the start. Never add an option: its
- * variable, or a similar one, may belong to another program beside a node that runs today. */
+ * variable, or a similar one, may belong to another program beside a node that runs today. (Names
+ * with "password" have always stopped the start.) */
 static const char STRICT[] =
     " port bind name peers discover discover-login discover-ca advertise cluster password-file"
     " users-file tls-cert tls-key tls-ca publish login-timeout http-port http-bind data-dir fsync"
@@ -29,7 +30,7 @@ static const char STRICT[] =
     " ack-timeout join-timeout max-clock-drift tombstone-memory forget-after max-memory max-value"
     " max-query max-reply max-arguments rmw max-clients io-threads replication-backlog keys-limit"
     " max-output max-output-total output-timeout shutdown-timeout log-level log-format config"
-    " check ";
+    " check client-password-file ";
 
 bool variables_are_strict(const struct option *option)
 {

@@ -447,6 +447,14 @@ static int run_loop(struct server *s)
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
 
+/* Logs the settings of Redis that have no effect, or another one than in Redis. */
+static void log_notes(const struct loop *l)
+{
+    const char *end;
+    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
+        log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
+}
+
 int server_run(const struct options *options)
 {
     struct server *s = calloc(1, sizeof *s);
@@ -462,6 +470,7 @@ int server_run(const struct options *options)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* until the node can read its files again */
     signal(SIGXFSZ, SIG_IGN); /* writes above ulimit -f then fail, as on a full disk */
+    log_notes(&s->loop);
     raise_descriptor_limit(s);
     int error = uv_loop_init(&s->loop.uv);
     if (error != 0) {

@@ -1,7 +1,8 @@
 /* Users: who may run which commands on which keys. docs/security.md explains both files.
  *
  * The password file contains the password of the user "default", who may do everything. Peers prove
- * to each other that they know it, too. The users file adds users with fewer rights. */
+ * to each other that they know it, too. The client password file adds a password of "default" that
+ * peers never use, and that may therefore be short. The users file adds users with fewer rights. */
 #ifndef KV_CLIENT_ACCESS_H
 #define KV_CLIENT_ACCESS_H
 
@@ -19,6 +20,7 @@ enum access_class {
 };
 
 #define ACCESS_PASSWORDS_MAX      2u /* lines of the password file */
+#define ACCESS_DIGESTS_MAX        (2 * ACCESS_PASSWORDS_MAX) /* with the client password file */
 #define ACCESS_PASSWORD_BYTES_MIN 16u
 #define ACCESS_PASSWORD_BYTES_MAX 512u
 #define ACCESS_FILE_BYTES_MAX     (1u << 20)
@@ -49,8 +51,7 @@ struct user {
     struct bytes name;
     enum access_class may;
     bool unlimited; /* may run every command on every key */
-    uint8_t digests[ACCESS_PASSWORDS_MAX]
-                   [ACCESS_DIGEST_BYTES]; /* any of these passwords is right */
+    uint8_t digests[ACCESS_DIGESTS_MAX][ACCESS_DIGEST_BYTES]; /* any of these passwords is right */
     uint32_t digest_count;
     const struct bytes *prefixes; /* of the keys that the user may access */
     size_t prefix_count; /* 0 = every key */
@@ -69,11 +70,17 @@ struct users {
  * valid: no password is needed. Returns false and an error that says what is wrong. */
 bool passwords_read(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES]);
 
+/* The same for a client password file. Its passwords may be short, and "none" is an error. */
+bool passwords_read_clients(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES]);
+
 /* Creates the users from the passwords and the text of a users file, which is copied. Returns false
  * and an error; u must be closed even then. */
 bool users_read(struct users *u, struct allocator *allocator, const struct passwords *passwords,
                 struct bytes text, char error[ACCESS_ERROR_BYTES]);
 void users_close(struct users *u);
+
+/* Lets "default" log in with these passwords, too. May be called once, after users_read(). */
+void users_add_passwords(struct users *u, const struct passwords *passwords);
 
 /* The users of the users file. */
 static inline const struct user *users_list(const struct users *u)

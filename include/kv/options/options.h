@@ -14,6 +14,8 @@
 #define OPTIONS_IO_THREADS_MAX 15
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
 #define OPTIONS_WORD_BYTES     32 /* of an option that is one of several words, with its NUL */
+#define OPTIONS_PASSWORD_BYTES 513 /* with the NUL */
+#define OPTIONS_NOTES_BYTES    24576 /* enough for a note on every setting of Redis */
 #define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
 #define OPTIONS_ERROR_BYTES    1024 /* for the error line of options_parse() */
@@ -70,6 +72,8 @@ struct options {
     uint32_t max_clients; /* at least 1 */
     uint32_t io_threads; /* 0..15 */
     char password_file[OPTIONS_TEXT_MAX]; /* "" = no password; see options_are_open() */
+    char client_password_file[OPTIONS_TEXT_MAX]; /* "" = clients have no password of their own */
+    char client_password[OPTIONS_PASSWORD_BYTES]; /* Redis' requirepass; "" = not set */
     char users_file[OPTIONS_TEXT_MAX]; /* "" = only the user "default" */
     char tls_cert[OPTIONS_TEXT_MAX], tls_key[OPTIONS_TEXT_MAX]; /* "" = no TLS for clients */
     char tls_ca[OPTIONS_TEXT_MAX]; /* "" = clients need no certificate */
@@ -95,10 +99,12 @@ struct options {
     bool export_json, export_rdb, import_json;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
     char ignored[OPTIONS_ERROR_BYTES]; /* variables with unusable values, for the log; "" = none */
+    char notes[OPTIONS_NOTES_BYTES]; /* on settings of Redis, for the log; each ends with \n */
 };
 
 /* Reads the options. The command line overrides the environment, which overrides the file that
- * --config or KV_CONFIG names. With --help or --version, no option value is checked, so that these
+ * --config or KV_CONFIG names. Settings of Redis count as part of the command line: see
+ * redis_settings.h. With --help or --version, no option value is checked, so that these
  * switches work with a broken configuration.
  *
  * o       complete on success only.

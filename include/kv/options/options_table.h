@@ -65,6 +65,8 @@ enum option_kind {
       "name of the cluster; nodes of other clusters are refused")                                  \
     X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
       "file with the password of clients and peers; none: anybody may connect")                    \
+    X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
+      NULL, "FILE", "file with a further password, for clients only; it may be short")             \
     X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
       "file with further users, who may do less")                                                  \
     X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \

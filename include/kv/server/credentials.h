@@ -10,6 +10,7 @@
 
 enum credentials_file {
     CREDENTIALS_PASSWORD,
+    CREDENTIALS_CLIENT_PASSWORD,
     CREDENTIALS_USERS,
     CREDENTIALS_ACCESS_FILES,
     CREDENTIALS_CERTIFICATE = CREDENTIALS_ACCESS_FILES,
@@ -27,6 +28,8 @@ struct credentials {
     uint64_t checked_mono_ms;
     struct buffer texts[CREDENTIALS_ACCESS_FILES]; /* in use; `passwords` point into the first */
     struct passwords passwords;
+    /* The password of peers if only clients have one. It is random, so no peer can join. */
+    uint8_t unknown_password[ACCESS_DIGEST_BYTES];
     /* What was read last, until it takes effect. */
     bool access_read; /* `passwords` and `users` are new */
     struct users users;

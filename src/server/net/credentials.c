@@ -11,12 +11,14 @@
 #include <openssl/sha.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 static const char *const OPTION_NAMES[] = {
     [CREDENTIALS_PASSWORD] = "--password-file",
+    [CREDENTIALS_CLIENT_PASSWORD] = "--client-password-file",
     [CREDENTIALS_USERS] = "--users-file",
     [CREDENTIALS_CERTIFICATE] = "--tls-cert",
     [CREDENTIALS_KEY] = "--tls-key",
@@ -38,6 +40,7 @@ static bool is_null_device(const char *path)
 static const char *path_of(const struct options *o, enum credentials_file file)
 {
     const char *const paths[] = {[CREDENTIALS_PASSWORD] = o->password_file,
+                                 [CREDENTIALS_CLIENT_PASSWORD] = o->client_password_file,
                                  [CREDENTIALS_USERS] = o->users_file,
                                  [CREDENTIALS_CERTIFICATE] = o->tls_cert,
                                  [CREDENTIALS_KEY] = o->tls_key,
@@ -57,7 +60,10 @@ refuse(struct credentials *c, enum credentials_file file, const char *format, ..
     va_end(arguments);
     c->invalid[file] = true;
     c->refused = file;
-    if (l->node == NULL)
+    if (l->node == NULL && file == CREDENTIALS_CLIENT_PASSWORD &&
+        path_of(l->options, file)[0] == '\0')
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: requirepass: %s", reason);
+    else if (l->node == NULL)
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s \"%s\": %s", OPTION_NAMES[file],
                   path_of(l->options, file), reason);
     else if (c->changed[file])
@@ -153,14 +159,60 @@ static bool peers_are_safe(struct credentials *c, const struct passwords *passwo
                   "cluster as a peer, and read everything");
 }
 
+/* Reads the passwords that only clients use: those of the file, or Redis' requirepass. */
+static bool read_client_passwords(struct credentials *c, struct bytes text,
+                                  struct passwords *clients)
+{
+    const struct options *o = c->loop->options;
+    const enum credentials_file file = CREDENTIALS_CLIENT_PASSWORD;
+    const bool has_file = path_of(o, file)[0] != '\0';
+    char error[ACCESS_ERROR_BYTES];
+    if (!passwords_read_clients(clients, text, error))
+        return refuse(c, file, "%s", error);
+    if (has_file && o->client_password[0] != '\0')
+        return refuse(c, file, "requirepass is set, too; expected one of them");
+    if (has_file && clients->count == 0)
+        return refuse(c, file, "it is empty; write the password of the applications into it");
+    if (o->client_password[0] != '\0')
+        clients->list[clients->count++] = bytes_text(o->client_password);
+    return true;
+}
+
+/* A password of clients protects nothing if anybody can join as a peer. Peers cannot use it instead:
+ * a recorded handshake lets an attacker try short passwords. So a node without --password-file gets one
+ * that no other node has. */
+static bool close_to_peers(struct credentials *c, struct passwords *passwords)
+{
+    const struct options *o = c->loop->options;
+    const bool was_opened = c->loop->node != NULL && c->changed[CREDENTIALS_PASSWORD];
+    if (passwords->none || options_are_open(o))
+        return refuse(
+            c, was_opened ? CREDENTIALS_PASSWORD : CREDENTIALS_CLIENT_PASSWORD,
+            "clients have a password, but \"none\" in --password-file lets anybody connect; "
+            "expected a long password for the nodes there (./kv-cli.sh secret FILE)");
+    if (path_of(o, CREDENTIALS_PASSWORD)[0] != '\0')
+        return true;
+    if (o->peer_count > 0 || o->discover[0] != '\0')
+        return refuse(
+            c, CREDENTIALS_CLIENT_PASSWORD,
+            "this password is for clients only; the nodes of a cluster need a long one, too, "
+            "in --password-file or KV_PASSWORD_FILE (./kv-cli.sh secret FILE creates one)");
+    passwords->list[passwords->count++] = bytes_of(c->unknown_password, sizeof c->unknown_password);
+    return true;
+}
+
 /* Reads passwords and users. If something is wrong, nothing has changed. */
 static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
-    struct passwords passwords;
+    struct passwords passwords, clients;
     struct users users = {0};
     char error[ACCESS_ERROR_BYTES];
     if (!passwords_read(&passwords, buffer_bytes(&texts[CREDENTIALS_PASSWORD]), error))
         return refuse(c, CREDENTIALS_PASSWORD, "%s", error);
+    if (!read_client_passwords(c, buffer_bytes(&texts[CREDENTIALS_CLIENT_PASSWORD]), &clients))
+        return false;
+    if (clients.count > 0 && !close_to_peers(c, &passwords))
+        return false;
     if (!peers_are_safe(c, &passwords, &texts[CREDENTIALS_USERS]))
         return false;
     if (!users_read(&users, &c->loop->allocator, &passwords,
@@ -168,6 +220,7 @@ static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_F
         users_close(&users);
         return refuse(c, CREDENTIALS_USERS, "%s", error);
     }
+    users_add_passwords(&users, &clients);
     c->passwords = passwords;
     c->users = users;
     return true;
@@ -185,8 +238,8 @@ static bool take_back(struct credentials *c, struct buffer texts[CREDENTIALS_FIL
     return !buffer_failed(&texts[file]);
 }
 
-/* Reads passwords and users. While the node runs, an error in one of the two files does not keep a change
- * of the other one from taking effect: somebody may be replacing a password that was stolen. Returns false
+/* Reads passwords and users. While the node runs, an error in one of the files does not keep a change
+ * of another one from taking effect: somebody may be replacing a password that was stolen. Returns false
  * if nothing can be used. */
 static bool read_usable(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
@@ -204,7 +257,8 @@ static bool read_usable(struct credentials *c, struct buffer texts[CREDENTIALS_F
 static void load_access(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
     bool *changed = c->changed;
-    if (!changed[CREDENTIALS_PASSWORD] && !changed[CREDENTIALS_USERS])
+    if (!changed[CREDENTIALS_PASSWORD] && !changed[CREDENTIALS_CLIENT_PASSWORD] &&
+        !changed[CREDENTIALS_USERS])
         return;
     c->access_read = read_usable(c, texts);
     for (size_t i = 0; i < CREDENTIALS_ACCESS_FILES; i++) {
@@ -469,6 +523,7 @@ static void log_changes(const struct credentials *c)
     if (used > 0)
         log_write(&c->loop->log, LOG_LEVEL_INFO, "using the new content of %s", names);
     warn_if_exposed(c, CREDENTIALS_PASSWORD);
+    warn_if_exposed(c, CREDENTIALS_CLIENT_PASSWORD);
     warn_if_exposed(c, CREDENTIALS_KEY);
 }
 
@@ -481,10 +536,20 @@ bool credentials_open(struct credentials *c, struct loop *l)
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: out of memory");
         return false;
     }
+    if (getrandom(c->unknown_password, sizeof c->unknown_password, 0) !=
+        sizeof c->unknown_password) {
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: no random numbers: %s", strerror(errno));
+        return false;
+    }
     if (!load(c) || has_lost_password(c) || !is_private(c))
         return false;
     l->tls.waits = c->passwords.count > 0;
+    if (c->passwords.list[0].data == c->unknown_password)
+        log_write(&l->log, LOG_LEVEL_INFO,
+                  "only clients have a password, so no other node can join; "
+                  "for a cluster, give all nodes the same --password-file");
     warn_if_exposed(c, CREDENTIALS_PASSWORD);
+    warn_if_exposed(c, CREDENTIALS_CLIENT_PASSWORD);
     warn_if_exposed(c, CREDENTIALS_KEY);
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
         if (credentials_is_pipe(path_of(l->options, (enum credentials_file)i)))

@@ -1,0 +1,52 @@
+/* The settings of Redis and Valkey, and what each becomes in simple-kv. */
+#ifndef KV_OPTIONS_REDIS_TABLE_H
+#define KV_OPTIONS_REDIS_TABLE_H
+
+#include "kv/options/options_table.h"
+
+enum redis_kind {
+    REDIS_NO_EFFECT, /* text: why */
+    REDIS_LACKING, /* stops the start, unless its value is in `values`. text: what to do instead */
+    REDIS_SAME, /* `option` gets the value, or its translation in `values` */
+    REDIS_SIZE, /* `option` gets the value, which has the units of Redis */
+    REDIS_SECONDS, /* `option` gets the value, which is in seconds */
+    REDIS_KEPT, /* depends on other settings, so it is kept in `slot` until all are read */
+    REDIS_SAVE,
+    REDIS_BIND,
+    REDIS_PASSWORD,
+    REDIS_USER,
+    REDIS_INCLUDE
+};
+
+enum redis_slot {
+    REDIS_SLOT_PORT,
+    REDIS_SLOT_PROTECTED,
+    REDIS_SLOT_DIR,
+    REDIS_SLOT_APPENDONLY,
+    REDIS_SLOT_FSYNC,
+    REDIS_SLOT_DUMP_NAME,
+    REDIS_SLOT_APPEND_DIR,
+    REDIS_SLOT_APPEND_NAME,
+    REDIS_SLOT_TLS_PORT,
+    REDIS_SLOT_TLS_CERT,
+    REDIS_SLOT_TLS_KEY,
+    REDIS_SLOT_TLS_CA,
+    REDIS_SLOT_TLS_CLIENTS,
+    REDIS_SLOTS
+};
+
+struct redis_setting {
+    const char *names; /* separated by blanks */
+    enum redis_kind kind;
+    enum option_id option;
+    enum redis_slot slot;
+    /* Separated by '|', in lower case. REDIS_SAME: pairs theirs=ours. REDIS_KEPT: the valid ones;
+     * NULL = any. */
+    const char *values;
+    const char *text;
+};
+
+/* Finds a setting by its name in any case. NULL if there is none. */
+const struct redis_setting *redis_table_find(const char *name, size_t name_bytes);
+
+#endif

@@ -1,0 +1,49 @@
+/* A translation of Redis' settings in progress. redis_settings.c takes one setting after the other;
+ * redis_translation.c then decides on those that depend on each other. */
+#ifndef KV_OPTIONS_REDIS_TRANSLATION_H
+#define KV_OPTIONS_REDIS_TRANSLATION_H
+
+#include "kv/options/redis_table.h"
+
+#define REDIS_ORIGIN_BYTES 200
+
+struct redis_kept {
+    char value[OPTIONS_TEXT_MAX]; /* "" = not set */
+    char origin[REDIS_ORIGIN_BYTES]; /* such as "dir (redis.conf:12)" */
+};
+
+struct redis_translation {
+    struct options *o;
+    const bool *given; /* see redis_settings_read() */
+    bool is_server; /* see struct redis_command */
+    enum { REDIS_SAVE_UNSET, REDIS_SAVE_OFF, REDIS_SAVE_ON } save;
+    bool has_max_value;
+    struct redis_kept kept[REDIS_SLOTS];
+    struct redis_kept digest; /* of the password in the setting "user default" */
+    char origin[REDIS_ORIGIN_BYTES]; /* of the current setting */
+    int depth; /* of includes */
+    char *error;
+    size_t error_bytes;
+};
+
+/* Writes the error "Redis setting ORIGIN: …", and returns -EINVAL. */
+__attribute__((format(printf, 3, 4))) int redis_fail(struct redis_translation *t,
+                                                     const char *origin, const char *format, ...);
+
+/* Adds the line "Redis setting …" for the log, unless it is there already. */
+__attribute__((format(printf, 2, 3))) void redis_note(struct redis_translation *t,
+                                                      const char *format, ...);
+
+/* Sets our option, unless it is on the command line. Returns 0 or -EINVAL. */
+int redis_set(struct redis_translation *t, const char *origin, enum option_id id,
+              const char *value);
+
+/* Writes where Redis would find `path`: it changes to its `dir`. A path that does not fit is cut to a
+ * length that no option accepts. */
+void redis_locate(const struct redis_translation *t, const char *path,
+                  char out[2 * OPTIONS_TEXT_MAX]);
+
+/* Translates the kept settings. Returns 0 or -EINVAL. */
+int redis_translation_finish(struct redis_translation *t);
+
+#endif

@@ -1,0 +1,337 @@
+/* Takes one setting of Redis after the other, and does what its row in the table says. */
+#include "kv/options/redis_settings.h"
+
+#include "kv/options/redis_translation.h"
+#include "kv/options/value.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <glob.h>
+#include <inttypes.h>
+#include <strings.h>
+
+#define INCLUDE_DEPTH_MAX 8
+#define NAME_LETTERS      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+
+static int take_line(void *user, struct redis_line *line);
+
+static void to_lower(char *text)
+{
+    for (; *text != '\0'; text++)
+        *text = (char)tolower((unsigned char)*text);
+}
+
+/* Writes the values with blanks between them, cut if they do not fit. */
+static void join_values(const struct redis_line *line, char out[OPTIONS_TEXT_MAX])
+{
+    out[0] = '\0';
+    for (size_t i = 1; i < line->count; i++) {
+        const size_t used = strlen(out);
+        snprintf(out + used, OPTIONS_TEXT_MAX - used, "%s%s", i == 1 ? "" : " ", line->words[i]);
+    }
+}
+
+/* Finds `word` in a list such as "yes|no" or "notice=info". Returns what follows it, or NULL. */
+static const char *find_value(const char *list, const char *word)
+{
+    while (list != NULL) {
+        const size_t bytes = strcspn(list, "=|");
+        if (bytes == strlen(word) && strncasecmp(list, word, bytes) == 0)
+            return list + bytes;
+        list = strchr(list, '|');
+        list = list == NULL ? NULL : list + 1;
+    }
+    return NULL;
+}
+
+static int take_same(struct redis_translation *t, const struct redis_setting *s, const char *value)
+{
+    char ours[OPTIONS_TEXT_MAX];
+    const char *pair = find_value(s->values, value);
+    if (pair != NULL)
+        snprintf(ours, sizeof ours, "%.*s", (int)strcspn(pair + 1, "|"), pair + 1);
+    else
+        snprintf(ours, sizeof ours, "%s", value);
+    if (s->option != OPTION_EVENTS_ID)
+        to_lower(ours);
+    return redis_set(t, t->origin, s->option, ours);
+}
+
+static int take_size(struct redis_translation *t, const struct redis_setting *s, const char *value)
+{
+    static const struct {
+        const char *name;
+        uint64_t bytes;
+    } UNITS[] = {{"", 1},           {"b", 1},
+                 {"k", 1000},       {"kb", OPTIONS_KIB},
+                 {"m", 1000000},    {"mb", OPTIONS_MIB},
+                 {"g", 1000000000}, {"gb", 1024 * OPTIONS_MIB}};
+    const size_t digits = strspn(value, "0123456789");
+    char text[OPTIONS_TEXT_MAX];
+    uint64_t number = 0;
+    snprintf(text, sizeof text, "%.*s", (int)digits, value);
+    t->has_max_value =
+        t->has_max_value || (s->option == OPTION_MAX_VALUE_ID && !t->given[s->option]);
+    for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++) {
+        if (strcasecmp(value + digits, UNITS[i].name) == 0 &&
+            value_parse_number(text, &number) == 0 && number <= UINT64_MAX / UNITS[i].bytes) {
+            value_format_size(text, number * UNITS[i].bytes);
+            return redis_set(t, t->origin, s->option, text);
+        }
+    }
+    if (value_parse_size(value, &number) == 0)
+        return redis_set(t, t->origin, s->option, value);
+    return redis_fail(
+        t, t->origin,
+        "\"%.100s\": expected a whole number of bytes, or one with kb, mb or gb, such as 256mb",
+        value);
+}
+
+static int take_seconds(struct redis_translation *t, const struct redis_setting *s,
+                        const char *value)
+{
+    char text[OPTIONS_TEXT_MAX];
+    snprintf(text, sizeof text, "%s%s", value,
+             value_parse_number(value, &(uint64_t){0}) == 0 ? "s" : "");
+    return redis_set(t, t->origin, s->option, text);
+}
+
+static int keep_value(struct redis_translation *t, struct redis_kept *kept, const char *value)
+{
+    if (strlen(value) >= sizeof kept->value)
+        return redis_fail(t, t->origin, "expected at most %zu bytes", sizeof kept->value - 1);
+    memcpy(kept->value, value, strlen(value) + 1);
+    memcpy(kept->origin, t->origin, sizeof kept->origin);
+    return 0;
+}
+
+static int take_kept(struct redis_translation *t, const struct redis_setting *s, const char *value)
+{
+    if (s->values != NULL && find_value(s->values, value) == NULL)
+        return redis_fail(t, t->origin, "\"%.100s\": expected one of %s", value, s->values);
+    if (value[0] == '\0' && s->slot == REDIS_SLOT_DIR)
+        return redis_fail(t, t->origin, "expected a directory for --data-dir");
+    int result = keep_value(t, &t->kept[s->slot], value);
+    if (s->values != NULL)
+        to_lower(t->kept[s->slot].value);
+    return result;
+}
+
+static int take_save(struct redis_translation *t, const struct redis_line *line)
+{
+    char text[OPTIONS_TEXT_MAX];
+    join_values(line, text);
+    /* Without a shell, as in the list of a `command:`, the quotes of save "" arrive here. */
+    const bool off = find_value("|\"\"|''", text) != NULL;
+    if (!off && (text[strspn(text, "0123456789 ")] != '\0' || strchr(text, ' ') == NULL))
+        return redis_fail(t, t->origin,
+                          "\"%.100s\": expected seconds and changes, such as 60 1, or \"\"", text);
+    t->save = off ? REDIS_SAVE_OFF : REDIS_SAVE_ON;
+    return 0;
+}
+
+static const char *plain_address(const char *address)
+{
+    address += address[0] == '-';
+    if (strcasecmp(address, "localhost") == 0)
+        return "127.0.0.1";
+    if (strcmp(address, "*") == 0)
+        return "0.0.0.0";
+    return strcmp(address, "::*") == 0 ? "::" : address;
+}
+
+/* A node listens on one address. It may leave out one that is optional, or the same for IPv6. */
+static int take_bind(struct redis_translation *t, const struct redis_line *line)
+{
+    struct redis_line list = {.count = 0};
+    join_values(line, list.text);
+    redis_conf_split(&list);
+    if (list.count == 0 || list.malformed != NULL)
+        return redis_fail(t, t->origin, "expected an address for --bind, such as 127.0.0.1");
+    const char *chosen = plain_address(list.words[0]);
+    for (size_t i = 1; i < list.count; i++) {
+        if (strcmp(plain_address(list.words[i]), "0.0.0.0") == 0 ||
+            (strcmp(chosen, "::1") == 0 && options_is_loopback(plain_address(list.words[i]))))
+            chosen = plain_address(list.words[i]);
+    }
+    for (size_t i = 0; i < list.count; i++) {
+        const char *address = plain_address(list.words[i]);
+        if (strcmp(address, chosen) == 0)
+            continue;
+        if (list.words[i][0] != '-' && strcmp(address, "::1") != 0 &&
+            strcmp(chosen, "0.0.0.0") != 0)
+            return redis_fail(t, t->origin,
+                              "--bind takes one address; expected one of them, or 0.0.0.0 for all");
+        redis_note(t, "bind: the node listens on one address, %.50s, and not on %.50s", chosen,
+                   address);
+    }
+    return redis_set(t, t->origin, OPTION_BIND_ID, chosen);
+}
+
+static int take_password(struct redis_translation *t, const char *password)
+{
+    if (strlen(password) >= sizeof t->o->client_password)
+        return redis_fail(t, t->origin, "expected at most %d bytes", OPTIONS_PASSWORD_BYTES - 1);
+    memcpy(t->o->client_password, password, strlen(password) + 1);
+    return 0;
+}
+
+/* Takes the line that CONFIG REWRITE adds to every file: "default", who may do everything. */
+static int take_user(struct redis_translation *t, const struct redis_line *line)
+{
+    static const char *const NEEDED[] = {"on", "~*|allkeys", "+@all|allcommands"};
+    unsigned found = 0, passwords = 0;
+    bool same = line->count > 1 && strcmp(line->words[1], "default") == 0;
+    for (size_t i = 2; same && i < line->count; i++) {
+        const char *word = line->words[i];
+        unsigned needed = 0;
+        for (unsigned j = 0; j < sizeof NEEDED / sizeof NEEDED[0]; j++)
+            needed |= find_value(NEEDED[j], word) != NULL ? 1u << j : 0;
+        found |= needed;
+        if (word[0] == '#' && word[1] != '\0')
+            same = passwords++ == 0 && keep_value(t, &t->digest, word + 1) == 0;
+        else if (word[0] == '>' && word[1] != '\0')
+            same = passwords++ == 0 && take_password(t, word + 1) == 0;
+        else if (strcasecmp(word, "nopass") == 0)
+            same = passwords++ == 0;
+        else
+            same = needed != 0 ||
+                   find_value("&*|allchannels|alldbs|sanitize-payload|skip-sanitize-payload",
+                              word) != NULL;
+    }
+    if (same && passwords == 1 && found == (1u << (sizeof NEEDED / sizeof NEEDED[0])) - 1)
+        return 0;
+    return redis_fail(t, t->origin,
+                      "simple-kv has no ACL rules; write the users into a --users-file");
+}
+
+static int read_conf(struct redis_translation *t, const char *origin, const char *path)
+{
+    if (t->depth == INCLUDE_DEPTH_MAX)
+        return redis_fail(t, origin, "expected files that do not include each other");
+    t->depth++;
+    int result = redis_conf_read(path, take_line, t);
+    t->depth--;
+    if (result == 0 || result == -ECANCELED)
+        return result == 0 ? 0 : -EINVAL;
+    snprintf(t->error, t->error_bytes,
+             "\"%.200s\" (%s): %s; expected a redis.conf that can be read", path, origin,
+             strerror(-result));
+    return -EINVAL;
+}
+
+static int take_include(struct redis_translation *t, const char *value)
+{
+    char pattern[2 * OPTIONS_TEXT_MAX], origin[REDIS_ORIGIN_BYTES];
+    glob_t found = {0};
+    memcpy(origin, t->origin, sizeof origin);
+    redis_locate(t, value, pattern);
+    if (strpbrk(value, "*?[") == NULL)
+        return read_conf(t, origin, pattern);
+    int result = glob(pattern, GLOB_ERR, NULL, &found);
+    result =
+        result == 0 || result == GLOB_NOMATCH
+            ? 0
+            : redis_fail(t, origin, "\"%.200s\": expected a directory that can be read", pattern);
+    for (size_t i = 0; result == 0 && i < found.gl_pathc; i++)
+        result = read_conf(t, origin, found.gl_pathv[i]);
+    globfree(&found);
+    return result;
+}
+
+static int take_one_value(struct redis_translation *t, const struct redis_setting *s,
+                          const struct redis_line *line)
+{
+    if (line->count != 2)
+        return redis_fail(t, t->origin, "expected one value%s",
+                          line->count == 1 ? ""
+                          : line->path == NULL
+                              ? ", in quotes if it contains blanks"
+                              : ", in quotes if it contains blanks; a comment needs its own line");
+    const char *value = line->words[1];
+    switch (s->kind) {
+    case REDIS_SIZE:
+        return take_size(t, s, value);
+    case REDIS_SECONDS:
+        return take_seconds(t, s, value);
+    case REDIS_KEPT:
+        return take_kept(t, s, value);
+    case REDIS_PASSWORD:
+        return take_password(t, value);
+    case REDIS_INCLUDE:
+        return take_include(t, value);
+    default:
+        return take_same(t, s, value);
+    }
+}
+
+static int take_setting(struct redis_translation *t, const struct redis_setting *s,
+                        const char *name, const struct redis_line *line)
+{
+    char values[OPTIONS_TEXT_MAX];
+    switch (s->kind) {
+    case REDIS_NO_EFFECT:
+        redis_note(t, "%s has no effect: %s", name, s->text);
+        return 0;
+    case REDIS_LACKING:
+        join_values(line, values);
+        if (find_value(s->values, values) == NULL)
+            return redis_fail(t, t->origin, "simple-kv lacks it: %s", s->text);
+        return 0;
+    case REDIS_SAVE:
+        return take_save(t, line);
+    case REDIS_BIND:
+        return take_bind(t, line);
+    case REDIS_USER:
+        return take_user(t, line);
+    default:
+        return take_one_value(t, s, line);
+    }
+}
+
+static int take_line(void *user, struct redis_line *line)
+{
+    struct redis_translation *t = user;
+    const char *word = line->count > 0 ? line->words[0] : "";
+    const size_t bytes = strspn(word, NAME_LETTERS); /* what follows could be a password */
+    char name[OPTIONS_VARIABLE];
+    snprintf(name, sizeof name, "%.*s", (int)bytes, word);
+    to_lower(name);
+    if (line->path == NULL)
+        snprintf(t->origin, sizeof t->origin, "--%s", name);
+    else
+        snprintf(t->origin, sizeof t->origin, "%s%s(%.100s:%d)", name, bytes == 0 ? "" : " ",
+                 line->path, line->number);
+    if (line->malformed != NULL)
+        return redis_fail(t, t->origin, "expected %s", line->malformed);
+    const bool is_ini = word[0] == '[' || word[bytes] == '=' ||
+                        (line->count > 2 && strcmp(line->words[1], "=") == 0);
+    if (line->path != NULL && is_ini)
+        return redis_fail(t, t->origin,
+                          "expected a name and a value without \"=\"; for an INI file of "
+                          "simple-kv, use --config FILE");
+    if (word[bytes] != '\0')
+        return redis_fail(t, t->origin,
+                          "expected a name, an ordinary blank and a value, or # before a comment");
+    const struct redis_setting *setting = redis_table_find(word, bytes);
+    if (setting != NULL)
+        return take_setting(t, setting, name, line);
+    if (option_find(name, bytes) != NULL)
+        return redis_fail(t, t->origin,
+                          "it is an option of simple-kv; expected it on the command line, as --%s",
+                          name);
+    return redis_fail(t, t->origin, "unknown name; correct it, or remove the line");
+}
+
+int redis_settings_read(struct options *o, const struct redis_command *command,
+                        const bool given[OPTION_COUNT], char *error, size_t error_bytes)
+{
+    struct redis_translation t = {.o = o, .given = given, .is_server = command->is_server};
+    struct redis_line line;
+    t.error = error;
+    t.error_bytes = error_bytes;
+    int result = command->path == NULL ? 0 : read_conf(&t, "first argument", command->path);
+    for (int i = command->first; result == 0 && redis_command_next(command, &i, &line);)
+        result = take_line(&t, &line);
+    return result == 0 ? redis_translation_finish(&t) : result;
+}

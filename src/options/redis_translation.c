@@ -1,0 +1,244 @@
+/* Decides on the settings of Redis that depend on each other: ports, TLS, the disk, the password. */
+#include "kv/options/redis_translation.h"
+
+#include "kv/options/value.h"
+
+#include <errno.h>
+#include <openssl/sha.h>
+#include <stdarg.h>
+#include <strings.h>
+#include <unistd.h>
+
+#define NOTE_BYTES_MAX 256
+#define OWN_PORT       8080 /* the default of --port */
+
+int redis_fail(struct redis_translation *t, const char *origin, const char *format, ...)
+{
+    char reason[OPTIONS_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason, sizeof reason, format, arguments);
+    va_end(arguments);
+    snprintf(t->error, t->error_bytes, "Redis setting %s: %s", origin, reason);
+    return -EINVAL;
+}
+
+void redis_note(struct redis_translation *t, const char *format, ...)
+{
+    char note[NOTE_BYTES_MAX] = "Redis setting ", *notes = t->o->notes;
+    const size_t used = strlen(notes), start = strlen(note);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(note + start, sizeof note - start, format, arguments);
+    va_end(arguments);
+    if (strstr(notes, note) == NULL)
+        snprintf(notes + used, sizeof t->o->notes - used, "%s\n", note);
+}
+
+int redis_set(struct redis_translation *t, const char *origin, enum option_id id, const char *value)
+{
+    const struct option *option = &OPTION_TABLE[id];
+    char expected[OPTIONS_EXPECTED_BYTES];
+    if (t->given[id]) {
+        redis_note(t, "%s has no effect: --%s overrides it", origin, option->name);
+        return 0;
+    }
+    if (option_store(t->o, option, value) == 0)
+        return 0;
+    option_describe_expected(option, expected);
+    return redis_fail(t, origin, "\"%.100s\" for --%s: expected %s", value, option->name, expected);
+}
+
+void redis_locate(const struct redis_translation *t, const char *path,
+                  char out[2 * OPTIONS_TEXT_MAX])
+{
+    const char *dir = path[0] == '/' ? "" : t->kept[REDIS_SLOT_DIR].value;
+    snprintf(out, (size_t)2 * OPTIONS_TEXT_MAX, "%s%s%s", dir, dir[0] == '\0' ? "" : "/", path);
+}
+
+static bool kept_is(const struct redis_translation *t, enum redis_slot slot, const char *value)
+{
+    return strcmp(t->kept[slot].value, value) == 0;
+}
+
+/* --- ports and TLS -------------------------------------------------------------------------- */
+
+static bool wants_tls(const struct redis_translation *t)
+{
+    return !kept_is(t, REDIS_SLOT_TLS_PORT, "") && !kept_is(t, REDIS_SLOT_TLS_PORT, "0");
+}
+
+/* In the image, the port of Redis is the leader port. The health check and the peers stay at --port. */
+static int set_client_port(struct redis_translation *t, const struct redis_kept *port)
+{
+    struct options *o = t->o;
+    uint64_t number = 0;
+    if (value_parse_number(port->value, &number) != 0 || number == 0 || number > UINT16_MAX)
+        return redis_fail(t, port->origin,
+                          "\"%.100s\": expected a TCP port from 1 to 65535 for --port",
+                          port->value);
+    if (o->leader_port_is_auto && o->port == OWN_PORT && number != OWN_PORT) {
+        o->leader_port = (uint16_t)number;
+        o->leader_port_is_auto = false;
+    } else if (number != o->leader_port || o->leader_port_is_auto) {
+        o->port = (uint16_t)number;
+    }
+    return 0;
+}
+
+static int finish_ports(struct redis_translation *t)
+{
+    const struct redis_kept *port = &t->kept[REDIS_SLOT_PORT], *tls = &t->kept[REDIS_SLOT_TLS_PORT];
+    char plain[OPTIONS_TEXT_MAX];
+    if (!wants_tls(t))
+        return port->value[0] == '\0' ? 0 : set_client_port(t, port);
+    if (t->given[OPTION_PORT_ID])
+        snprintf(plain, sizeof plain, "%u", (unsigned)t->o->port);
+    else
+        snprintf(plain, sizeof plain, "%s", port->value);
+    if (plain[0] != '\0' && strcmp(plain, "0") != 0 && strcmp(plain, tls->value) != 0)
+        return redis_fail(t, tls->origin,
+                          "with --tls-cert, clients on other machines must use TLS, so there is no "
+                          "second port %.20s without it; expected port 0",
+                          plain);
+    if (t->o->port == 0)
+        t->o->port = OWN_PORT;
+    redis_note(t, "tls-port: clients on this machine may also use this port without TLS");
+    return set_client_port(t, tls);
+}
+
+static int set_tls_file(struct redis_translation *t, enum redis_slot slot, enum option_id id,
+                        const char *missing)
+{
+    const struct redis_kept *file = &t->kept[slot];
+    const char *ours = (const char *)t->o + OPTION_TABLE[id].offset;
+    char path[2 * OPTIONS_TEXT_MAX];
+    if (file->value[0] == '\0')
+        return ours[0] != '\0'
+                   ? 0
+                   : redis_fail(t, t->kept[REDIS_SLOT_TLS_PORT].origin, "expected %s", missing);
+    redis_locate(t, file->value, path);
+    return redis_set(t, file->origin, id, path);
+}
+
+static int finish_tls(struct redis_translation *t)
+{
+    if (!wants_tls(t)) {
+        if (!kept_is(t, REDIS_SLOT_TLS_CERT, ""))
+            redis_note(t, "tls-cert-file has no effect without tls-port, as in Redis");
+        return 0;
+    }
+    if (set_tls_file(t, REDIS_SLOT_TLS_CERT, OPTION_TLS_CERT_ID, "tls-cert-file, too") != 0 ||
+        set_tls_file(t, REDIS_SLOT_TLS_KEY, OPTION_TLS_KEY_ID, "tls-key-file, too") != 0)
+        return -EINVAL;
+    if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional"))
+        redis_note(t, "tls-auth-clients optional: the node asks no client for a certificate");
+    if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional") || kept_is(t, REDIS_SLOT_TLS_CLIENTS, "no"))
+        return 0;
+    return set_tls_file(t, REDIS_SLOT_TLS_CA, OPTION_TLS_CA_ID,
+                        "tls-ca-cert-file, too, or tls-auth-clients no");
+}
+
+/* --- the disk ------------------------------------------------------------------------------- */
+
+static bool is_in_data_dir(const struct options *o, const char *name)
+{
+    char path[2 * OPTIONS_TEXT_MAX];
+    snprintf(path, sizeof path, "%s/%s", o->data_dir, name);
+    return access(path, F_OK) == 0;
+}
+
+/* The node looks for the files of Redis under their usual names only, and would start empty. */
+static int check_file_name(struct redis_translation *t, enum redis_slot slot, const char *usual)
+{
+    const struct redis_kept *name = &t->kept[slot];
+    if (name->value[0] == '\0' || strcmp(name->value, usual) == 0)
+        return 0;
+    if (is_in_data_dir(t->o, name->value))
+        return redis_fail(t, name->origin,
+                          "the node would not see the data in \"%s/%s\"; rename it to %s, "
+                          "or move it out of --data-dir",
+                          t->o->data_dir, name->value, usual);
+    redis_note(t, "%s has no effect: the node names its files itself", name->origin);
+    return 0;
+}
+
+/* Redis loads its dump.rdb even if it saves none. A node without --data-dir cannot. */
+static int stay_in_memory(struct redis_translation *t)
+{
+    const char *dump =
+        kept_is(t, REDIS_SLOT_DUMP_NAME, "") ? "dump.rdb" : t->kept[REDIS_SLOT_DUMP_NAME].value;
+    if (is_in_data_dir(t->o, dump))
+        return redis_fail(t, "save \"\"",
+                          "a node in memory only would not load \"%s/%s\"; name the directory "
+                          "with --data-dir to load it, or move the file away",
+                          t->o->data_dir, dump);
+    t->o->data_dir[0] = '\0';
+    redis_note(t, "save \"\" without appendonly yes: data is in memory only");
+    return 0;
+}
+
+static int finish_disk(struct redis_translation *t)
+{
+    const struct redis_kept *dir = &t->kept[REDIS_SLOT_DIR], *sync = &t->kept[REDIS_SLOT_FSYNC];
+    const bool appends = kept_is(t, REDIS_SLOT_APPENDONLY, "yes");
+    if (dir->value[0] != '\0' && redis_set(t, dir->origin, OPTION_DATA_DIR_ID, dir->value) != 0)
+        return -EINVAL;
+    if (t->o->data_dir[0] == '\0' && !t->given[OPTION_DATA_DIR_ID] &&
+        (t->is_server || appends || t->save != REDIS_SAVE_UNSET))
+        strcpy(t->o->data_dir, ".");
+    if (t->o->data_dir[0] == '\0') {
+        if (appends || t->save == REDIS_SAVE_ON || sync->value[0] != '\0')
+            return redis_fail(t, sync->value[0] != '\0' ? sync->origin : "save or appendonly",
+                              "expected a directory for --data-dir, too");
+        return 0;
+    }
+    if (t->save == REDIS_SAVE_OFF && !appends && !t->given[OPTION_DATA_DIR_ID])
+        return stay_in_memory(t);
+    if (t->save != REDIS_SAVE_UNSET || kept_is(t, REDIS_SLOT_APPENDONLY, "no"))
+        redis_note(t, "save, appendonly: the node journals every write in --data-dir, and chooses "
+                      "when to make a snapshot");
+    if (check_file_name(t, REDIS_SLOT_DUMP_NAME, "dump.rdb") != 0 ||
+        check_file_name(t, REDIS_SLOT_APPEND_DIR, "appendonlydir") != 0 ||
+        check_file_name(t, REDIS_SLOT_APPEND_NAME, "appendonly.aof") != 0)
+        return -EINVAL;
+    return sync->value[0] == '\0' ? 0 : redis_set(t, sync->origin, OPTION_FSYNC_ID, sync->value);
+}
+
+/* --- the password --------------------------------------------------------------------------- */
+
+static bool has_digest(const char *password, const char *digits)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char text[2 * SHA256_DIGEST_LENGTH + 1];
+    SHA256((const uint8_t *)password, strlen(password), digest);
+    for (size_t i = 0; i < sizeof digest; i++)
+        snprintf(text + 2 * i, 3, "%02x", digest[i]);
+    return strcasecmp(text, digits) == 0;
+}
+
+static int finish_password(struct redis_translation *t)
+{
+    struct options *o = t->o;
+    if (t->digest.value[0] != '\0' && !has_digest(o->client_password, t->digest.value))
+        return redis_fail(t, t->digest.origin,
+                          "its password is not that of requirepass; remove the line, and write the "
+                          "password after requirepass or into a --client-password-file");
+    if (kept_is(t, REDIS_SLOT_PROTECTED, "no") && o->client_password[0] == '\0' &&
+        o->client_password_file[0] == '\0' && o->password_file[0] == '\0') {
+        strcpy(o->password_file, "none");
+        redis_note(t, "protected-mode no without a password: anybody may connect, as with "
+                      "--password-file none");
+    }
+    return 0;
+}
+
+int redis_translation_finish(struct redis_translation *t)
+{
+    struct options *o = t->o;
+    if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
+        o->max_value_bytes = o->max_memory_bytes;
+    if (finish_ports(t) != 0 || finish_tls(t) != 0 || finish_disk(t) != 0)
+        return -EINVAL;
+    return finish_password(t);
+}
