@@ -159,7 +159,7 @@ static int set_from_file(void *user, int line, const char *key, const char *valu
     struct parser *p = user;
     const struct source source = {SOURCE_FILE, line};
     const struct option *option = continues ? p->above : option_find(key, strlen(key));
-    if (option == NULL || option->kind == OPTION_SWITCH || option->kind == OPTION_CONFIG) {
+    if (option == NULL || option_is_only_flag(option) || option->kind == OPTION_CONFIG) {
         const struct option *nearest = option == NULL ? option_nearest(key, strlen(key)) : NULL;
         char advice[OPTIONS_EXPECTED_BYTES] = "--help lists those that take a value";
         if (nearest != NULL)
@@ -220,7 +220,7 @@ static int read_environment(struct parser *p, char **env)
         const struct option *option = &OPTION_TABLE[i];
         char name[OPTIONS_VARIABLE];
         option_variable(option, name);
-        const char *value = option->kind == OPTION_SWITCH ? NULL : find_variable(env, name);
+        const char *value = option_is_only_flag(option) ? NULL : find_variable(env, name);
         if (value == NULL && i == OPTION_CLIENT_PASSWORD_FILE_ID)
             value = find_variable(env, VARIABLES_CLIENT_FILE);
         if (value != NULL)
@@ -233,11 +233,11 @@ static int read_environment(struct parser *p, char **env)
     return result;
 }
 
-/* --check, --export and --import need no variables. */
+/* Tasks such as --check and --import need no variables. */
 static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
-    if (p->o->check[0] != '\0' || p->o->export_json || p->o->export_rdb || p->o->import_json)
+    if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->export_json || p->o->export_rdb || p->o->import_json)
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED)

@@ -100,7 +100,7 @@ static void variables_describe(const char *name, const struct option *near,
                                char text[VARIABLES_TEXT_BYTES])
 {
     char right[OPTIONS_VARIABLE], advice[OPTIONS_VARIABLE + 32] = "there is no such option";
-    if (near != NULL && near->kind == OPTION_SWITCH) {
+    if (near != NULL && option_is_only_flag(near)) {
         snprintf(advice, sizeof advice, "--%s works only on the command line", near->name);
     } else if (near != NULL) {
         option_variable(near, right);
@@ -120,7 +120,7 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
     for (char *at = words; *at != '\0'; at++)
         *at = *at == '_' ? '-' : (char)tolower((unsigned char)*at);
     const struct option *meant = option_misspelt(words, strlen(words));
-    if (meant != NULL && meant->kind != OPTION_SWITCH) {
+    if (meant != NULL && !option_is_only_flag(meant)) {
         option_variable(meant, right);
         if (strcmp(name, right) == 0)
             return VARIABLES_FINE;

@@ -177,6 +177,8 @@ enum option_kind {
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
     X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
       "leave out the parts of a dump.rdb that simple-kv lacks, and name them")                     \
+    X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "PART", \
+      "for kv-cli.sh import redis://: print the requests, or the dump") \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
     X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
 
@@ -213,6 +215,12 @@ const char *option_add_peers(struct options *o, const char *text);
 
 /* Indexed by enum option_id. */
 extern const struct option OPTION_TABLE[OPTION_COUNT];
+
+/* True if neither a variable nor the configuration file can set the option. */
+static inline bool option_is_only_flag(const struct option *option)
+{
+    return option->kind == OPTION_SWITCH || option == &OPTION_TABLE[OPTION_FETCH_ID];
+}
 
 /* Finds an option by its name without dashes. NULL if there is none. */
 const struct option *option_find(const char *name, size_t name_bytes);
