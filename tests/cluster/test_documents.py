@@ -144,8 +144,8 @@ def read_or_nothing(path):
 
 def test_the_security_page_protects_a_cluster(tree):
     reader = Reader(tree)
-    reader.follow("Without containers", "Log in", "Encrypt the connections of clients", "Add users",
-                  "Replace a certificate")
+    reader.follow("Without containers", "Log in", "Keep the password of your applications",
+                  "Encrypt the connections of clients", "Add users", "Replace a certificate")
     reader.run("cp kv.secret old.secret")
     reader.replace_password()
     assert "WRONGPASS" in tree.type("REDISCLI_AUTH=$(cat old.secret) redis-cli -p 8081 GET fruit")

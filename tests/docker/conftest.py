@@ -56,7 +56,8 @@ def pytest_sessionstart(session):
     if hasattr(session.config, "workerinput") or session.config.option.collectonly:
         return
     for name in ("COMPOSE_FILE", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "KV_PUBLISH",
-                 "KV_NODES", "KV_SUBNET", "KV_PASSWORD_FILE", "KV_USERS_FILE", "KV_METRICS_PASSWORD_FILE", "KV_USER", "KV_CA"):
+                 "KV_NODES", "KV_SUBNET", "KV_PASSWORD_FILE", "KV_CLIENT_PASSWORD_FILE", "KV_USERS_FILE",
+                 "KV_METRICS_PASSWORD_FILE", "KV_USER", "KV_CA"):
         os.environ.pop(name, None)
     try:
         exports = engine_script("start")

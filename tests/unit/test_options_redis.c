@@ -1,0 +1,152 @@
+/* The settings of Redis, on the command line and in a redis.conf. */
+#include "options_fixture.h"
+
+#define IMAGE ARGUMENTS("KV_BIND=0.0.0.0", "KV_LEADER_PORT=auto", "KV_DATA_DIR=/data")
+
+static void accept_conf(struct fixture *f, const char *text)
+{
+    assert_accepted(f, ARGUMENTS(write_file(f, text)), NULL);
+}
+
+FIXTURE_TEST(redis_command_line_is_translated)
+{
+    struct fixture *f = *state;
+    assert_accepted(
+        f,
+        ARGUMENTS("redis-server", "--requirepass", "--x", "--save", "60", "1", "--maxmemory 256mb"),
+        NULL);
+    assert_string_equal(f->o.client_password, "--x");
+    assert_int_equal(f->o.max_memory_bytes, 256 * MIB);
+    assert_int_equal(f->o.port, 6379);
+    assert_string_equal(f->o.data_dir, ".");
+    assert_string_equal(f->o.bind, "127.0.0.1");
+}
+
+FIXTURE_TEST(redis_settings_leave_our_options_their_meaning)
+{
+    struct fixture *f = *state;
+    assert_accepted(f, ARGUMENTS("--maxmemory=1m", "--port", "0", "--shutdown-timeout", "10"),
+                    NULL);
+    assert_int_equal(f->o.max_memory_bytes, 1000000);
+    assert_int_equal(f->o.port, 0);
+    assert_int_equal(f->o.shutdown_timeout_ms, 10);
+    assert_string_equal(f->o.data_dir, "");
+    assert_string_equal(f->o.notes, "");
+    assert_accepted(
+        f, ARGUMENTS("redis-server", "--data-dir", "/a", "--dir", "/b", "--shutdown-timeout", "10"),
+        NULL);
+    assert_string_equal(f->o.data_dir, "/a");
+    assert_non_null(strstr(f->o.notes, "--data-dir overrides it"));
+    assert_int_equal(f->o.shutdown_timeout_ms, 10000);
+    assert_refused(f, ARGUMENTS("--config", write_file(f, "maxmemory = 1mb\n")), NULL,
+                   "is no option", "max-memory");
+}
+
+FIXTURE_TEST(redis_port_is_the_leader_port_of_the_image)
+{
+    struct fixture *f = *state;
+    assert_accepted(f, ARGUMENTS("redis-server", "--appendonly", "yes"), IMAGE);
+    assert_true(f->o.port == 8080 && f->o.leader_port == 6379);
+    assert_string_equal(f->o.data_dir, "/data");
+    assert_accepted(f, ARGUMENTS(write_file(f, "port 6379\ndir /b\n"), "--port", "7000"), IMAGE);
+    assert_true(f->o.port == 8080 && f->o.leader_port == 7000);
+    assert_string_equal(f->o.data_dir, "/b");
+    assert_accepted(f, ARGUMENTS("--save", "", "--appendonly", "no", "--appendfsync", "no"), IMAGE);
+    assert_string_equal(f->o.data_dir, "");
+}
+
+FIXTURE_TEST(redis_conf_is_read_as_editors_save_it)
+{
+    struct fixture *f = *state;
+    accept_conf(
+        f, "\xef\xbb\xbf# it's a comment\r\n\r\n  MaxMemory\t1GB \r\nbind * -::*\r"
+           "requirepass \"a \\\"#\\x41\"\ndir '/my data'\nappendfsync ALWAYS\nloglevel warning\n"
+           "hz 10\nhz 20\nsave \"\"\nsave 60 1\nmaxmemory-policy Allkeys-LRU");
+    assert_int_equal(f->o.max_memory_bytes, 1024 * MIB);
+    assert_string_equal(f->o.bind, "0.0.0.0");
+    assert_string_equal(f->o.client_password, "a \"#A");
+    assert_string_equal(f->o.data_dir, "/my data");
+    assert_int_equal(f->o.fsync, STORAGE_SYNC_ALWAYS);
+    assert_int_equal(f->o.log_level, LOG_LEVEL_WARN);
+    assert_string_equal(f->o.max_memory_policy, "allkeys-lru");
+    const char *note = strstr(f->o.notes, "hz has no effect");
+    assert_true(note != NULL && strstr(note + 1, "hz has no effect") == NULL);
+}
+
+FIXTURE_TEST(redis_tls_needs_its_port)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "tls-cert-file c\ntls-key-file k\n");
+    assert_string_equal(f->o.tls_cert, "");
+    accept_conf(
+        f,
+        "port 0\ntls-port 6380\ntls-cert-file c\ntls-key-file /k\ntls-ca-cert-file /a\ndir /d\n");
+    assert_int_equal(f->o.port, 6380);
+    assert_string_equal(f->o.tls_cert, "/d/c");
+    assert_string_equal(f->o.tls_ca, "/a");
+    accept_conf(f, "tls-port 6380\ntls-cert-file c\ntls-key-file k\ntls-ca-cert-file "
+                   "a\ntls-auth-clients no\n");
+    assert_string_equal(f->o.tls_ca, "");
+}
+
+FIXTURE_TEST(redis_protected_mode_never_removes_a_password)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "protected-mode no\n");
+    assert_true(options_are_open(&f->o));
+    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), NULL);
+    assert_false(options_are_open(&f->o));
+    assert_accepted(f, ARGUMENTS(f->path), ARGUMENTS("KV_PASSWORD_FILE=/p"));
+    assert_false(options_are_open(&f->o));
+}
+
+FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
+{
+    static const char *const CASES[][2] = {
+        {"replicaof primary 6379", "--peers"},
+        {"cluster-enabled yes", "--peers"},
+        {"min-replicas-to-write 1", "--min-acks"},
+        {"rename-command FLUSHALL \"\"", "--users-file"},
+        {"user bob on >tiger ~* +@all", "--users-file"},
+        {"user default off nopass ~* +@all", "--users-file"},
+        {"user default on nopass ~* +@all -flushall", "--users-file"},
+        {"user default on #00 ~* +@all", "requirepass"},
+        {"tls-protocols TLSv1.3", "TLS 1.2"},
+        {"tls-port 1\nport 2", "expected port 0"},
+        {"tls-port 1", "tls-cert-file"},
+        {"tls-port 1\ntls-cert-file c\ntls-key-file k", "tls-auth-clients no"},
+        {"port 0", "1 to 65535"},
+        {"bind 127.0.0.1 127.0.0.2", "one address"},
+        {"dbfilename null\ndir /dev", "rename it to dump.rdb"},
+        {"maxmemory 1.5gb", "such as 256mb"},
+        {"maxmemory 99999999999999999gb", "such as 256mb"},
+        {"maxmemory-policy lru", "volatile-ttl"},
+        {"appendonly true", "yes|no"},
+        {"save 60", "60 1"},
+        {"requirepass tiger # mine", "its own line"},
+        {"requirepass \"tiger", "closing quote"},
+        {"requirepass\xc2\xa0tiger", "ordinary blank"},
+        {"requirepas tiger", "unknown name"},
+        {"port = 8080", "--config"},
+        {"peers a:1", "as --peers"}};
+    struct fixture *f = *state;
+    for (size_t i = 0; i < COUNT_OF(CASES); i++) {
+        assert_refused(f, ARGUMENTS(write_file(f, CASES[i][0])), NULL, ":1)", CASES[i][1]);
+        assert_null(strstr(f->error, "tiger"));
+    }
+    accept_conf(f, "replicaof no one\ncluster-enabled no\nuser default on nopass ~* &* +@all\n");
+    assert_refused(f, ARGUMENTS("--requirepass"), NULL, "--requirepass", "one value");
+    assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), NULL, "No such file", "redis.conf");
+    assert_refused(f, ARGUMENTS(write_file(f, "save \"\"\ndir /dev\ndbfilename null")), NULL,
+                   "would not load", "--data-dir");
+}
+
+FIXTURE_TEST(redis_conf_must_not_include_itself)
+{
+    struct fixture *f = *state;
+    FILE *file = fopen(write_file(f, ""), "w");
+    assert_non_null(file);
+    fprintf(file, "include %s*\n", f->path);
+    fclose(file);
+    assert_refused(f, ARGUMENTS(f->path), NULL, "include", "each other");
+}
