@@ -11,17 +11,19 @@
 #define NAME_BYTES 128 /* of a variable, with its NUL; longer names are cut */
 
 /* What kv-cli.sh and docker-compose.yml read. `kv-cli.sh up` passes them on to the nodes. */
-static const char *const OTHERS[] = {
-    "KV_NODES",      "KV_USER",    "KV_CA",      "KV_CERT",
-    "KV_BINARY",     "KV_TIMEOUT", "KV_RUN_DIR", "KV_METRICS_PASSWORD_FILE",
-    "KV_LEADER_HOST"};
+static const char *const OTHERS[] = {"KV_NODES",       "KV_USER",
+                                     "KV_CA",          "KV_CERT",
+                                     "KV_BINARY",      "KV_TIMEOUT",
+                                     "KV_RUN_DIR",     "KV_METRICS_PASSWORD_FILE",
+                                     "KV_LEADER_HOST", VARIABLES_CLIENT_FILE};
 
 /* Parts of names for a password. Other programs set names such as KV_REST_API_TOKEN, so KV_TOKEN
  * counts only as a whole. */
 static const char *const SECRETS[] = {"pass", "pwd", "psw", "secret", "auth", "credential"};
 
 /* A mistake in the variable of one of these options stops the start. Never add an option: its
- * variable, or a similar one, may belong to another program beside a node that runs today. */
+ * variable, or a similar one, may belong to another program beside a node that runs today. (Names
+ * with "password" have always stopped the start.) */
 static const char STRICT[] =
     " port bind name peers discover discover-login discover-ca advertise cluster password-file"
     " users-file tls-cert tls-key tls-ca publish login-timeout http-port http-bind data-dir fsync"
@@ -29,7 +31,7 @@ static const char STRICT[] =
     " ack-timeout join-timeout max-clock-drift tombstone-memory forget-after max-memory max-value"
     " max-query max-reply max-arguments rmw max-clients io-threads replication-backlog keys-limit"
     " max-output max-output-total output-timeout shutdown-timeout log-level log-format config"
-    " check ";
+    " check client-password-file ";
 
 bool variables_are_strict(const struct option *option)
 {
@@ -99,7 +101,7 @@ static void variables_describe(const char *name, const struct option *near,
                                char text[VARIABLES_TEXT_BYTES])
 {
     char right[OPTIONS_VARIABLE], advice[OPTIONS_VARIABLE + 32] = "there is no such option";
-    if (near != NULL && near->kind == OPTION_SWITCH) {
+    if (near != NULL && option_is_only_flag(near)) {
         snprintf(advice, sizeof advice, "--%s works only on the command line", near->name);
     } else if (near != NULL) {
         option_variable(near, right);
@@ -119,7 +121,7 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
     for (char *at = words; *at != '\0'; at++)
         *at = *at == '_' ? '-' : (char)tolower((unsigned char)*at);
     const struct option *meant = option_misspelt(words, strlen(words));
-    if (meant != NULL && meant->kind != OPTION_SWITCH) {
+    if (meant != NULL && !option_is_only_flag(meant)) {
         option_variable(meant, right);
         if (strcmp(name, right) == 0)
             return VARIABLES_FINE;
