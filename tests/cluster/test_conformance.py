@@ -199,7 +199,8 @@ def test_every_form_of_every_command(kv, redis, protocol):
             pair.run([EXPIRES_THEM])
         if name.startswith("sort"):
             pair.run([redissets.BEFORE_SORT])
-        for words in [[name.encode()], *forms_of(name, rng)]:
+        alone = [[name.encode()]] * (name != "restore")  # which would read a backup
+        for words in [*alone, *forms_of(name, rng)]:
             faults += [one for one in pair.run([words]) if not one[-1]]
             if name in ("multi", "exec"):
                 pair.run([[b"DISCARD"]])
