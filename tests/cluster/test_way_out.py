@@ -1,7 +1,7 @@
 """Data leaves for Redis with --export-rdb, and goes both ways with DUMP and RESTORE.
 
 KV_OTHER_SERVERS  further programs to test with (Redis 7.0 or later), between colons.
-                  Those that `tests/run.sh bench` has installed are used, too
+                  Those that `tests/run.sh bench` has installed are used, too.
 """
 
 import os
@@ -74,6 +74,8 @@ def stream_of(conn, key):
 
 def value_of(conn, key):
     kind = conn.value("TYPE", key)
+    if key == b"wide":  # more elements than a listpack counts; Python would take seconds to read them
+        return conn.value("EVAL", "return table.concat(redis.call('XRANGE', KEYS[1], '-', '+')[1][2], ' ')", "1", key)
     if kind == b"string":
         return conn.value("PFCOUNT" if key in (b"sparse", b"dense") else "GET", key)
     if kind == b"hash":
