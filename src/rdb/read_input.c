@@ -20,9 +20,6 @@
 /* Redis keeps a listpack below this size. */
 #define STRING_BYTES_MAX (1u << 30)
 
-/* Three bytes of LZF stand for at most 264. */
-#define LZF_GAIN_MAX 88u
-
 void rdb_reader_init(struct rdb_reader *r, struct allocator *allocator)
 {
     *r = (struct rdb_reader){.allocator = allocator};
@@ -174,12 +171,31 @@ static size_t checked_size(struct rdb_reader *r, uint64_t size)
     return r->error == 0 ? (size_t)size : 0;
 }
 
+/* Returns the size to which LZF unpacks, so that no memory is taken for a size that is only claimed. A byte below 32
+ * announces literal bytes. Any other has the length of a copy in its high 3 bits; with 7, the next byte adds to it. */
+static uint64_t unpacked_size(struct bytes packed)
+{
+    uint64_t size = 0;
+    size_t at = 0;
+    while (at + 1 < packed.size) {
+        unsigned first = packed.data[at], copied = first >> 5;
+        if (copied == 0) {
+            size += first + 1;
+            at += first + 2;
+        } else {
+            size += copied + 2 + (copied == 7 ? packed.data[at + 1] : 0u);
+            at += copied == 7 ? 3 : 2;
+        }
+    }
+    return at == packed.size ? size : 0;
+}
+
 static struct bytes take_compressed(struct rdb_reader *r)
 {
     size_t packed_size = checked_size(r, rdb_take_length(r));
     size_t size = checked_size(r, rdb_take_length(r));
     struct bytes packed = rdb_take(r, packed_size);
-    if (size == 0 || size > (uint64_t)packed.size * LZF_GAIN_MAX) {
+    if (size == 0 || size != unpacked_size(packed)) {
         rdb_malformed(r);
         return bytes_of(NULL, 0);
     }

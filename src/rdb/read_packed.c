@@ -77,8 +77,12 @@ static struct bytes listpack_next(struct rdb_packed *p, struct rdb_element *e)
     size_t before = p->rest.size;
     struct bytes text = listpack_content(p, e);
     size_t size = before - p->rest.size;
-    /* All but the first of these limits are one less than 7 bits a byte would allow. */
-    cut(p, 1u + (size > 127) + (size > 16382) + (size > 2097150) + (size > 268435454));
+    size_t size_bytes = 1;
+    while (size >> (7 * size_bytes) != 0)
+        size_bytes++;
+    /* If the size fills all bits of its bytes, such as 16383, older servers write a zero before them. */
+    bool full = size + 1 == (size_t)1 << (7 * size_bytes);
+    cut(p, size_bytes + (full && p->rest.size > 0 && p->rest.data[0] == 0));
     return text;
 }
 

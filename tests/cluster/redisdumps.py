@@ -44,6 +44,7 @@ def commands():
         yield from (("XREADGROUP", "GROUP", group, name, "COUNT", 2, "STREAMS", "stream", ">") for name in "bab")
     yield "XGROUP", "CREATECONSUMER", "stream", "mail", "idle"
     yield "XDEL", "stream", "2-198", "120-80"
+    yield from (("XADD", "stream:sizes", size, "f", "x" * size) for size in SIZES)
     yield "XGROUP", "CREATE", "stream:empty", "group", "$", "MKSTREAM"
     for database in DATABASES:
         yield "SELECT", database
