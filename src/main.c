@@ -5,6 +5,7 @@
 #include "kv/server/server.h"
 #include "kv/tools/exchange.h"
 #include "kv/tools/export_rdb.h"
+#include "kv/tools/fetch.h"
 #include "kv/tools/healthcheck.h"
 #include "kv/tools/import_rdb.h"
 #include "kv/tools/verify.h"
@@ -67,6 +68,8 @@ int main(int argc, char **argv)
         return import_rdb(stdin, stdout, stderr, &options);
     if (options.import_json)
         return exchange_import(stdin, stdout, stderr, options.databases);
+    if (options.fetch[0] != '\0')
+        return fetch_run(options.fetch, STDIN_FILENO, stdout, stderr);
     if (options.healthcheck)
         return healthcheck_run(&options);
     warn_of_variables(&options);
