@@ -51,8 +51,8 @@ def streams():
 
 def all_types():
     yield from (("SET", f"string{size}", b"\xff" * size) for size in SIZES[:-2])
-    yield from (("SET", "", "empty key"), ("RPUSH", "list", "", *range(300), "a", "a"), ("SADD", "set", "", *range(700)),
-                ("SET", "long", "x" * 3000), ("PFADD", "dense", *range(5000)))
+    yield from (("SET", "", "empty key"), ("RPUSH", "list", "", *range(300), "a", "a"),
+                ("SADD", "set", "", *range(700)), ("SET", "long", "x" * 3000), ("PFADD", "dense", *range(5000)))
     for line in ("SET counter 5|INCRBY counter 7|DECR fresh|HSET hash a 1 b x|HINCRBY hash a 2|HINCRBY hash c 3|"
                  "ZADD zset 1.1 a -inf b inf c|ZINCRBY zset 2 a|ZINCRBY zset 0.5 d|LPUSH list first|"
                  "LINSERT list BEFORE 7 new|SETRANGE long 2000 changed|SETBIT long 80000 1|PFADD sparse a b|"
@@ -65,7 +65,8 @@ def all_types():
 
 def stream_of(conn, key):
     info = conn.value("XINFO", "STREAM", key)
-    groups = [(group[:8], [pending[:2] + pending[3:] for pending in conn.value("XPENDING", key, group[1], "-", "+", "99")],
+    groups = [(group[:8],
+               [pending[:2] + pending[3:] for pending in conn.value("XPENDING", key, group[1], "-", "+", "99")],
                [consumer[:4] for consumer in conn.value("XINFO", "CONSUMERS", key, group[1])])
               for group in conn.value("XINFO", "GROUPS", key)]
     return (conn.value("XRANGE", key, "-", "+"), conn.value("XREVRANGE", key, "+", "-"), groups,
@@ -99,7 +100,8 @@ def data_of(server):
     def expires(left_ms):
         return left_ms > 0 and abs(left_ms + time.time() * 1000 - LATER_MS) < 60000
     with connect(server) as conn:
-        return {(database, key): (value_of(conn, key), expires(conn.value("PTTL", key))) for database, key in keys_of(conn)}
+        return {(database, key): (value_of(conn, key), expires(conn.value("PTTL", key)))
+                for database, key in keys_of(conn)}
 
 
 def differences(server, expected):
@@ -175,9 +177,11 @@ def test_redis_loads_what_two_nodes_can_leave_of_a_group(start):
 
 def test_an_export_names_a_stream_that_only_older_servers_read(kv, start):
     node = kv.node()
-    run_all(node, [("XADD", "odd", "*", "f", b"x" * size) for size in DISPUTED_SIZES] + [("XADD", "even", "*", "f", "v")])
+    run_all(node, [("XADD", "odd", "*", "f", b"x" * size) for size in DISPUTED_SIZES])
+    run_all(node, [("XADD", "even", "*", "f", "v")])
     done = convert("--export-rdb", backup_of(node))
-    assert b'the stream "odd" in database 0 has a field or value of exactly' in done.stderr and b"even" not in done.stderr
+    assert b'the stream "odd" in database 0 has a field or value of exactly' in done.stderr
+    assert b"even" not in done.stderr
     assert not differences(start(rdb=done.stdout), data_of(node))
 
 
