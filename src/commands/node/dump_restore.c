@@ -33,12 +33,12 @@ static bool dump_elements(struct command_call *call, const struct record *key, s
         reply_error(call->reply, "out of memory");
         return false;
     }
-    for (uint8_t kind = 0; kind <= RECORD_KIND_MAX; kind++) {
+    for (enum record_kind kind = RECORD_KEY; kind <= RECORD_KIND_MAX; kind++) {
         if (record_kinds[kind].holds != key->holds)
             continue;
         struct parts parts = parts_beside(&all, kind);
         for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);)
-            rdb_writer_add(w, kind, part.name, part.value);
+            rdb_writer_add(w, (uint8_t)kind, part.name, part.value);
     }
     return true;
 }
