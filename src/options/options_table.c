@@ -6,6 +6,7 @@
 
 #define SUGGEST_BYTES_MAX 32 /* longest name to compare; no option may be longer */
 #define PREFIX_BYTES_MIN  3 /* shortest prefix that suggests an option */
+#define HELP_WIDTH        100
 #define HELP_COLUMN       30
 
 const struct option OPTION_TABLE[OPTION_COUNT] = {
@@ -98,10 +99,23 @@ static int columns(const char *text)
     return count;
 }
 
+/* Lists the words that an option takes, on as many lines as they need. */
+static void print_words(FILE *out, const char *words)
+{
+    while (*words != '\0') {
+        int bytes = (int)strnlen(words, HELP_WIDTH - HELP_COLUMN);
+        while (words[bytes] != '\0' && words[bytes - 1] != '|')
+            bytes--;
+        fprintf(out, "%*s%.*s\n", HELP_COLUMN, "", bytes, words);
+        words += bytes;
+    }
+}
+
 static void print_option(FILE *out, const struct option *option)
 {
-    fprintf(out, "  --%s %s", option->name, option->placeholder);
-    int width = 5 + columns(option->name) + columns(option->placeholder);
+    const char *placeholder = option->kind == OPTION_WORD ? "NAME" : option->placeholder;
+    fprintf(out, "  --%s %s", option->name, placeholder);
+    int width = 5 + columns(option->name) + columns(placeholder);
     if (width >= HELP_COLUMN) {
         fputc('\n', out);
         width = 0;
@@ -110,6 +124,8 @@ static void print_option(FILE *out, const struct option *option)
     if (option->default_text != NULL)
         fprintf(out, " [%s]", option->default_text);
     fputc('\n', out);
+    if (option->kind == OPTION_WORD)
+        print_words(out, option->placeholder);
 }
 
 void options_print_help(FILE *out)
