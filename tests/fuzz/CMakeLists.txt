@@ -18,7 +18,7 @@ function(fuzz_target name)
     target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
 endfunction()
 
-foreach(name access backup codec disk exchange options peer resp)
+foreach(name access backup codec disk exchange options peer rdb resp)
     fuzz_target(${name} fuzz_${name}.c)
 endforeach()
 # Sessions twice: what speaks lines and what speaks RESP have dictionaries and inputs of their own.
@@ -30,5 +30,5 @@ target_compile_definitions(fuzz_session_resp PRIVATE FUZZ_RESP)
 fuzz_target(tls fuzz_tls.c ${unit}/tls_pair.c)
 
 # Makes the inputs that fuzzing begins with: tests/fuzz/run --seeds
-add_executable(fuzz_seeds seeds.c seeds_texts.c ${unit}/tls_pair.c)
+add_executable(fuzz_seeds seeds.c seeds_rdb.c seeds_texts.c ${unit}/tls_pair.c)
 target_link_libraries(fuzz_seeds PRIVATE fuzz)

@@ -305,6 +305,7 @@ int main(int argc, char **argv)
         return 2;
     directory = argv[1];
     seeds_of_texts();
+    seeds_of_rdb();
     seed_tls();
     seed_peers(false);
     seed_peers(true);

@@ -10,4 +10,7 @@ void seeds_write(const char *target, uint8_t choices, struct bytes bytes);
 /* seeds_texts.c: what clients and operators type. */
 void seeds_of_texts(void);
 
+/* seeds_rdb.c: what Redis saves. */
+void seeds_of_rdb(void);
+
 #endif
