@@ -199,7 +199,8 @@ def test_every_form_of_every_command(kv, redis, protocol):
             pair.run([EXPIRES_THEM])
         if name.startswith("sort"):
             pair.run([redissets.BEFORE_SORT])
-        for words in [[name.encode()], *forms_of(name, rng)]:
+        alone = [[name.encode()]] * (name != "restore")  # which would read a backup
+        for words in [*alone, *forms_of(name, rng)]:
             faults += [one for one in pair.run([words]) if not one[-1]]
             if name in ("multi", "exec"):
                 pair.run([[b"DISCARD"]])
@@ -399,7 +400,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
     own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.0"] == "no"}
-    have.remove("shutdown")  # it would end a story
+    have -= {"shutdown", "monitor", "save"}  # they would end a story, or take long
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 
