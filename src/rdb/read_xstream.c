@@ -13,6 +13,7 @@
 #include "kv/data/xstream.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #define ENTRY_DELETED      1
 #define ENTRY_SHARES_NAMES 2
@@ -138,6 +139,12 @@ static struct pending *all_pending(const struct xreading *x, size_t *count)
     return (void *)x->pending.data;
 }
 
+static int compare_pending(const void *one, const void *other)
+{
+    const struct pending *a = one, *b = other;
+    return xid_compare(a->id, b->id);
+}
+
 /* The file names the consumers later, so the entries must wait. */
 static void read_pending(struct xreading *x)
 {
@@ -145,16 +152,17 @@ static void read_pending(struct xreading *x)
     struct pending p = {.emitted = false};
     buffer_truncate(&x->pending, 0);
     for (uint64_t left = rdb_take_length(r); left > 0 && r->error == 0; left--) {
-        struct xid before = p.id;
         p.id = raw_id(r, rdb_take(r, XID_BYTES));
         p.delivered_ms = not_negative(r, rdb_take_fixed(r, 8));
         p.deliveries = not_negative(r, rdb_take_length(r));
-        if (xid_compare(p.id, before) <= 0)
-            rdb_malformed(r);
         buffer_append(&x->pending, bytes_of(&p, sizeof p));
         if (buffer_failed(&x->pending))
             rdb_fail(r, -ENOMEM, NULL);
     }
+    size_t count;
+    struct pending *all = all_pending(x, &count);
+    if (count > 1)
+        qsort(all, count, sizeof *all, compare_pending);
 }
 
 static struct pending *find_pending(const struct xreading *x, struct xid id)

@@ -97,6 +97,11 @@ def test_import_and_check_take_a_dump_also_packed(kv, tmp_path, redis):
     assert convert(b"REDIS0099" + dump[9:-8] + bytes(8))[0] == 0
 
 
+def test_a_node_starts_from_the_dump_that_simple_kv_has_made(kv, tmp_path, redis):
+    dump = subprocess.run([BINARY, "--export-rdb"], input=convert(redis[0])[1], capture_output=True, check=True).stdout
+    assert data_of(kv.node(data_dir=directory_with(tmp_path / "data", {"dump.rdb": dump}))) == redis[1]
+
+
 def test_nodes_with_the_same_dump_agree_and_a_late_one_undoes_no_write(kv, tmp_path, redis):
     ports = free_ports(3)
     peers = ",".join(f"127.0.0.1:{port}" for port in ports)

@@ -30,7 +30,7 @@ SYMBOLS_OF = {  # … but for these files
     "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
     "commands/string/hyperloglog_math": {"llround", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
-    "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"},
+    "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"}, "rdb/read_xstream": {"qsort"},
     "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
 FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",
