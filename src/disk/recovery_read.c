@@ -149,11 +149,31 @@ static int merge_batch(struct storage *s)
     return error;
 }
 
+/* The keys of an imported backup are not in the order of the store, so each would wait for a cache miss. Their
+ * checksums are not verified yet, which a prefetch does not need. */
+static void prefetch_ahead_in_backup(const struct storage *s, uint8_t database)
+{
+    struct bytes keys[STORE_PREFETCH_MAX], rest = buffer_bytes(&s->recovery.in);
+    size_t count = 0;
+    while (count < STORE_PREFETCH_MAX && rest.size >= RECORD_HEADER_BYTES &&
+           rest.data[RECORD_AT_FLAGS] < RECORD_DROP) {
+        int64_t size = segment_entry_claims(rest);
+        if (size <= 0 || (uint64_t)size > rest.size)
+            break;
+        keys[count++] = record_key_at(rest.data);
+        rest = bytes_after(rest, (size_t)size);
+    }
+    store_prefetch(s->replica->store, database, keys, NULL, count);
+}
+
 /* A record of the journal waits for the mark that ends its batch. */
 static int recovery_read_take_record(struct storage *s, const struct record *rec, size_t size)
 {
     struct recovery *r = &s->recovery;
     int error = 0;
+    if (r->header.kind == SEGMENT_BACKUP && r->pass == RECOVERY_LOAD &&
+        r->file_records % STORE_PREFETCH_MAX == 0)
+        prefetch_ahead_in_backup(s, rec->database);
     r->file_records++;
     if (r->pass == RECOVERY_LOAD && r->header.kind == SEGMENT_JOURNAL)
         buffer_append(&r->batch, bytes_of(buffer_bytes(&r->in).data, size));
