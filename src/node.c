@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
 #include "kv/client/events.h"
+#include "kv/client/evict.h"
 #include "kv/client/guests.h"
 #include "kv/client/pubsub.h"
 #include "kv/commands/sentinel.h"
@@ -151,6 +152,8 @@ void node_turn(struct node *n, struct moment now)
         join_step(&n->mesh, now);
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
+    if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
+        n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
     if (store_has_expired(n->replica.store)) /* before a peer's event about the key's next life */
         events_send_expired(&n->clients, now, NULL);
     pubsub_turn(&n->clients, now);
@@ -228,8 +231,8 @@ bool node_free_some(struct node *n)
     return store_free_removed(n->replica.store, FREE_ENTRIES);
 }
 
-/* Runs a part of a sweep: expires records, drops tombstones that are no longer needed, and frees what was
- * deleted. */
+/* Runs a part of a sweep: expires records, drops tombstones that are no longer needed, frees what was
+ * deleted, and evicts. */
 static void sweep(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
@@ -242,6 +245,7 @@ static void sweep(struct node *n, struct moment now)
     r->counters.expired += live - store_live_count(r->store);
     more = tombstone_gc(&n->mesh, now) || more;
     more = node_free_some(n) || more;
+    more = evict_some(&n->clients, now, NULL, 0) || more;
     if (more)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
 }

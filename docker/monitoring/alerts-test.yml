@@ -220,6 +220,14 @@ tests:
         values: 950x30
       - series: simplekv_memory_limit_bytes{job="simple-kv", instance="node2"}
         values: 0+0x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="node1"}
+        values: 0+0x30
+      - series: simplekv_memory_bytes{job="simple-kv", instance="cache"}
+        values: 1000x30
+      - series: simplekv_memory_limit_bytes{job="simple-kv", instance="cache"}
+        values: 1000x30
+      - series: simplekv_memory_evictable{job="simple-kv", instance="cache"}
+        values: 1x30
     alert_rule_test:
       - alertname: SimpleKvMemoryAlmostFull
         eval_time: 4m

@@ -157,9 +157,11 @@ groups:
           summary: "{{ $labels.instance }} and another node took the same item from a queue, or a group missed an entry of a stream; the clients need the leader port"
           runbook: docs/operations.md#two-nodes-took-the-same-item
 
-      # A short peak does no harm: writes are refused only at 100 %.
+      # A short peak does no harm: writes are refused only at 100 %. A cache is meant to be full.
       - alert: SimpleKvMemoryAlmostFull
-        expr: simplekv_memory_bytes / (simplekv_memory_limit_bytes > 0) > 0.9
+        expr: >-
+          simplekv_memory_bytes / (simplekv_memory_limit_bytes > 0) > 0.9
+          unless simplekv_memory_evictable == 1
         for: 5m
         labels:
           severity: warning

@@ -78,6 +78,18 @@ void events_send_expired(struct clients *clients, struct moment now, struct sess
         send_event(&e);
 }
 
+void events_send_evicted(struct clients *clients, struct moment now, struct session *running,
+                         const struct record *key)
+{
+    send_event(&(struct event){.clients = clients,
+                               .now = now,
+                               .running = running,
+                               .name = bytes_text("evicted"),
+                               .key = key->key,
+                               .database = key->database,
+                               .travels = true});
+}
+
 void events_send(const struct command_call *call, const char *event, struct bytes key)
 {
     struct session *caller = call->session->caller; /* of a script */

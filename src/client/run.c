@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/evict.h"
 #include "kv/client/gate.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
@@ -67,6 +68,15 @@ static void queue_call(struct command_call *call, enum gate_verdict verdict)
     command_reject(call);
 }
 
+/* Ends the request, and makes room for what it has added. Returns the stamp of its last write; 0 = none. */
+static inline uint64_t commit(const struct command_call *call)
+{
+    uint64_t bytes = call->replica->request.bytes, written = replica_commit(call->replica);
+    if (written != 0 && call->replica->eviction.owed)
+        evict_some(call->clients, call->now, call->session, bytes);
+    return written;
+}
+
 bool session_run(struct session *s, struct moment now, const struct command *command,
                  const struct bytes *words, size_t count)
 {
@@ -96,7 +106,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
         queue_call(&call, verdict);
     else
         run_call(&call, verdict);
-    uint64_t written = replica_commit(call.replica);
+    uint64_t written = commit(&call);
     if (written != 0)
         session_promise(s, written, &call.wait);
     s->closing = s->closing || call.quit;

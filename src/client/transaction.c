@@ -77,7 +77,7 @@ bool transaction_fits_memory(struct command_call *call)
     struct record rec = {.key = call->words[call->command->keys[0].first],
                          .value = bytes_of(NULL, bytes), /* only the sizes are used */
                          .database = call->database};
-    if (replica_fits_memory(call->replica, &rec))
+    if (replica_admits_memory(call->replica, &rec))
         return true;
     command_refuse_memory(call, store_entry_bytes(rec.key.size, bytes, false));
     return false;

@@ -340,6 +340,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .ack_timeout_ms = o->ack_timeout_ms,
         .keeps_disk = o->data_dir[0] != '\0',
         .max_memory_bytes = o->max_memory_bytes,
+        .eviction_policy = eviction_policy_named(o->max_memory_policy),
         .tombstone_memory_bytes = o->tombstone_memory_bytes,
         .forget_after_ms = o->forget_after_ms,
         .max_clock_drift_ms = o->max_clock_drift_ms,

@@ -51,4 +51,8 @@ void events_configure(struct clients *clients);
 /* Sends `expired` for the keys that the store has noted. running: the session whose command runs now, or NULL. */
 void events_send_expired(struct clients *clients, struct moment now, struct session *running);
 
+/* Sends `evicted` for a key, to the subscribers of all nodes. */
+void events_send_evicted(struct clients *clients, struct moment now, struct session *running,
+                         const struct record *key);
+
 #endif

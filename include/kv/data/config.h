@@ -8,6 +8,19 @@
 /* When writes are synced to the disk (--fsync). */
 enum storage_sync { STORAGE_SYNC_ALWAYS, STORAGE_SYNC_EVERYSEC, STORAGE_SYNC_NO };
 
+/* Which keys a full node evicts (--max-memory-policy). Those that need an expiry come last. */
+enum eviction_policy {
+    EVICTION_NONE,
+    EVICTION_ALLKEYS_LRU,
+    EVICTION_ALLKEYS_LFU,
+    EVICTION_ALLKEYS_RANDOM,
+    EVICTION_VOLATILE_LRU,
+    EVICTION_VOLATILE_LFU,
+    EVICTION_VOLATILE_RANDOM,
+    EVICTION_VOLATILE_TTL,
+    EVICTION_POLICIES
+};
+
 /* Time between two ticks of the node. */
 #define NODE_TICK_MS 100u
 
@@ -29,6 +42,7 @@ struct node_config {
     uint64_t ack_timeout_ms;
     bool keeps_disk; /* has a data directory; otherwise nothing survives a crash */
     uint64_t max_memory_bytes; /* 0 = no limit */
+    enum eviction_policy eviction_policy;
     uint64_t tombstone_memory_bytes; /* above it, unconfirmed ones are dropped; 0 = no limit */
     uint64_t forget_after_ms; /* a member that is absent for this long is forgotten; 0 = never */
     uint64_t max_clock_drift_ms; /* > 0; maximum difference between clocks */

@@ -17,6 +17,7 @@
 #include "kv/data/backlog.h"
 #include "kv/data/clock.h"
 #include "kv/data/config.h"
+#include "kv/data/eviction.h"
 #include "kv/data/outbox.h"
 #include "kv/data/stamp.h"
 #include "kv/data/store.h"
@@ -37,6 +38,7 @@ struct counters {
     uint64_t client_bytes_received, client_bytes_sent;
     uint64_t hits, misses; /* keys found and not found by reads */
     uint64_t expired;
+    uint64_t evicted; /* by this node */
     uint64_t memory_refusals; /* writes refused because of max_memory */
     uint64_t peer_bytes_sent, peer_bytes_received;
     uint64_t records_received; /* from peers, including those that lost */
@@ -91,6 +93,7 @@ struct replica {
     struct list collectors; /* the walks of backups, which collect changes */
     struct awaited awaited; /* keys for which clients wait */
     struct wrong_port wrong_port;
+    struct eviction eviction;
 
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */
@@ -195,6 +198,12 @@ int replica_drop(struct replica *r, const struct record *tombstone);
 
 /* True if --max-memory allows the record: it fits, or is no larger than the one it replaces. */
 bool replica_fits_memory(const struct replica *r, const struct record *rec);
+
+/* The same, but also true if eviction can make room for it after the request. */
+bool replica_admits_memory(const struct replica *r, const struct record *rec);
+
+/* True if --max-memory allows so many bytes more, perhaps with eviction. */
+bool replica_admits_bytes(const struct replica *r, uint64_t bytes);
 
 /* Merges a record from a peer. Returns 0 even if it loses. Returns -ENOMEM, or -ENOSPC if the
  * outbox is full, with the data unchanged. */

@@ -80,7 +80,7 @@ void store_prefetch_partition(const struct store *s, uint32_t partition);
 bool store_get_in(struct store *s, uint8_t database, struct bytes key, uint64_t wall_ms,
                   struct record *rec);
 
-/* Like store_get(), but also notes the time for store_used_s(). */
+/* Like store_get(), but also notes the use, for store_used_s() and for the hand. */
 bool store_use(struct store *s, uint8_t database, struct bytes key, uint64_t wall_ms,
                struct record *rec);
 
@@ -173,7 +173,27 @@ int store_merge_noting(struct store *s, const struct record *rec, bool covered,
 bool store_take_expired(struct store *s, uint8_t *database, struct bytes *key);
 bool store_has_expired(const struct store *s);
 
+/* --- the hand, which goes round all keys for eviction --- */
+
+/* A key that the hand has reached. Valid until the next change of the store. */
+struct store_candidate {
+    struct record key; /* as store_get() shows it, but it may have expired */
+    uint64_t writer; /* the origin of its value, or of one of its parts */
+    uint64_t bytes; /* of memory */
+    struct entry *entry;
+};
+
+/* Moves the hand to the next key. expiring: only to a key with an expiry. Each entry and partition takes 1 from
+ * *budget. Returns false if that is used up. */
+bool store_hand_next(struct store *s, bool expiring, uint64_t *budget, struct store_candidate *c);
+
+/* Takes one from the uses of the key. Returns false if it had none left. */
+bool store_hand_spares(const struct store_candidate *c);
+
 /* --- removing in steps --- */
+
+/* True if store_free_removed() has something to do. */
+bool store_has_removed(const struct store *s);
 
 /* Removes keys that FLUSHDB has deleted, trims collections, and frees the memory of deleted ones. Visits about `budget`
  * entries or pages. Returns true if there is more. */
@@ -207,6 +227,7 @@ uint64_t store_live_count(const struct store *s); /* includes expired records no
  * were looked at. */
 bool store_is_empty(const struct store *s);
 uint64_t store_expiring_count(const struct store *s); /* live records with an expiry */
+bool store_has_expiring(const struct store *s); /* faster than counting them */
 struct store_database store_database(const struct store *s, uint8_t database);
 uint64_t store_tombstone_count(const struct store *s);
 uint64_t store_part_count(const struct store *s); /* living parts of all keys */
@@ -215,6 +236,9 @@ uint64_t store_steps(
     const struct store *s); /* entries and parts that passes, walks and trims have ever visited */
 uint64_t store_memory_bytes(const struct store *s); /* entries and tables */
 uint64_t store_tombstone_bytes(const struct store *s); /* entries of tombstones only */
+uint64_t store_entries_bytes(const struct store *s); /* without tombstones and tables */
+/* Returns the memory that the store would take without tombstones. That of the tables is estimated. */
+uint64_t store_data_bytes(const struct store *s);
 uint64_t store_live_bytes(const struct store *s); /* encoded size of live records */
 
 /* Returns the greatest record_format() of the records that were merged so far, if it is more than 3. */

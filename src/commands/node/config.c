@@ -25,6 +25,7 @@ struct setting {
     void (*write)(struct clients *clients, int64_t value); /* NULL = read-only */
     int64_t least, most;
     bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
+    bool of_policy; /* maxmemory-policy: a name */
     bool memory; /* accepts units: kb, mb, gb */
 };
 
@@ -41,6 +42,16 @@ static int64_t max_memory(const struct clients *clients)
 static void set_max_memory(struct clients *clients, int64_t value)
 {
     clients->replica->config.max_memory_bytes = (uint64_t)value;
+}
+
+static const char *policy_name(const struct clients *clients)
+{
+    return eviction_policy_name(clients->replica->config.eviction_policy);
+}
+
+static void set_policy(struct clients *clients, int64_t value)
+{
+    clients->replica->config.eviction_policy = (enum eviction_policy)value;
 }
 
 static int64_t slower_than(const struct clients *clients)
@@ -126,7 +137,7 @@ static const struct setting settings[] = {
      .write = set_max_memory,
      .most = INT64_MAX,
      .memory = true},
-    {.name = "maxmemory-policy", .text = "noeviction"},
+    {.name = "maxmemory-policy", .read_text = policy_name, .write = set_policy, .of_policy = true},
     {.name = "notify-keyspace-events", .of_events = true},
     {.name = "port", .read = port},
     {.name = "proto-max-bulk-len", .read = max_value},
@@ -240,12 +251,28 @@ static bool parse_events(struct command_call *call, struct bytes word, struct ch
     return refusal == NULL;
 }
 
+static bool parse_policy(struct command_call *call, struct bytes word, struct change *change)
+{
+    enum eviction_policy policy = EVICTION_NONE;
+    bool known = eviction_policy_parse(word, &policy);
+    change->value = policy;
+    if (!known)
+        reply_error(call->reply,
+                    SET_FAILED "argument(s) must be one of the following: volatile-lru, "
+                               "volatile-lfu, volatile-random, volatile-ttl, allkeys-lru, "
+                               "allkeys-lfu, allkeys-random, noeviction",
+                    change->setting->name);
+    return known;
+}
+
 /* Parses the new value of change->setting, or replies with an error. */
 static bool parse_value(struct command_call *call, struct bytes word, struct change *change)
 {
     const struct setting *s = change->setting;
     if (s->of_events)
         return parse_events(call, word, change);
+    if (s->of_policy)
+        return parse_policy(call, word, change);
     if (s->memory && !parse_memory(word, &change->value)) {
         reply_error(call->reply, SET_FAILED NO_MEMORY_TEXT, s->name);
         return false;
@@ -325,7 +352,7 @@ static void config_reset_statistics(struct command_call *call)
     struct counters *c = &call->replica->counters;
     c->commands = c->sessions = c->sessions_refused = 0;
     c->client_bytes_received = c->client_bytes_sent = 0;
-    c->hits = c->misses = c->expired = 0;
+    c->hits = c->misses = c->expired = c->evicted = 0;
     statistics_reset(&clients->statistics);
     clients->errors = (struct error_counts){.used = 0};
     if (clients->host.reset_statistics != NULL)

@@ -83,7 +83,14 @@ static void tell_memory(const struct facts *f)
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
     fact_number(f, NULL, r->counters.memory_refusals, "memory_refusals_total",
                 "Writes refused because the memory is full");
-    fact_text(f, "maxmemory_policy", "noeviction");
+    fact_text(f, "maxmemory_policy", "%s", eviction_policy_name(r->config.eviction_policy));
+    uint64_t counted = eviction_counted_bytes(r);
+    fact_number(
+        f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
+        "memory_not_counted_bytes",
+        "Part of memory_bytes that does not count for the limit: tombstones, with eviction");
+    fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
+                "1 if the node evicts keys at the limit, 0 if it refuses writes");
     if (used > 0)
         fact_text(f, "mem_fragmentation_ratio", "%.2f", (double)resident / (double)used);
 }
@@ -134,7 +141,8 @@ static void tell_stats(const struct facts *f)
     fact_number(f, "rejected_connections", c->sessions_refused, "connections_refused_total",
                 "Connections refused because of --max-clients, a password or TLS");
     fact_number(f, "expired_keys", c->expired, "keys_expired_total", "Keys that have expired");
-    fact_info(f, "evicted_keys", 0);
+    fact_number(f, "evicted_keys", c->evicted, "keys_evicted_total",
+                "Keys that this node has evicted");
     fact_number(f, "keyspace_hits", c->hits, "key_hits_total", "Keys that reads have found");
     fact_number(f, "keyspace_misses", c->misses, "key_misses_total",
                 "Keys that reads have not found");

@@ -155,8 +155,6 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
 /* Checks the node's state, which may have changed since the commands were queued. */
 static bool state_allows(struct command_call *call, const struct transaction *t)
 {
-    const struct replica *r = call->replica;
-    uint64_t limit = r->config.max_memory_bytes;
     if (call->clients->script_session != NULL) {
         command_refuse_busy(call);
         return false;
@@ -164,7 +162,7 @@ static bool state_allows(struct command_call *call, const struct transaction *t)
     /* A node never begins to join again. */
     if (!gate_state_allows(call, t->flags | COMMAND_LOADING))
         return false;
-    if ((t->flags & COMMAND_GROWS) == 0 || limit == 0 || store_memory_bytes(r->store) <= limit)
+    if ((t->flags & COMMAND_GROWS) == 0 || replica_admits_bytes(call->replica, 0))
         return true;
     command_refuse_memory(call, 0);
     return false;

@@ -141,7 +141,7 @@ static bool admits_memory(struct command_call *call, const struct record *rec)
 {
     /* MULTI has checked this for all commands together: half a transaction would be wrong. */
     if (call->in_exec || call->replica->config.max_memory_bytes == 0 ||
-        replica_fits_memory(call->replica, rec))
+        replica_admits_memory(call->replica, rec))
         return true;
     command_refuse_memory(call,
                           store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0));

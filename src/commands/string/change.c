@@ -130,9 +130,7 @@ static bool begin_whole(struct change *c)
 static bool admits_pieces(const struct change *c)
 {
     struct command_call *call = c->call;
-    const struct replica *r = call->replica;
-    if (c->added_bytes == 0 || call->in_exec ||
-        store_memory_bytes(r->store) + c->added_bytes <= r->config.max_memory_bytes)
+    if (c->added_bytes == 0 || call->in_exec || replica_admits_bytes(call->replica, c->added_bytes))
         return true;
     command_refuse_memory(call, c->added_bytes);
     return false;

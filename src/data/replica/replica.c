@@ -22,6 +22,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     vector_init(&r->dropped, allocator);
     outbox_init(&r->outbox, allocator);
     buffer_init(&r->members_text, allocator);
+    buffer_init(&r->eviction.key, allocator);
     list_init(&r->walks);
     list_init(&r->collectors);
     r->backlog.allocator = allocator;
@@ -45,15 +46,15 @@ void replica_close(struct replica *r)
     vector_close(&r->durable);
     vector_close(&r->dropped);
     buffer_close(&r->members_text);
+    buffer_close(&r->eviction.key);
     wrong_port_close(r);
 }
 
 unsigned replica_refusals(const struct replica *r, struct moment now)
 {
-    uint64_t limit = r->config.max_memory_bytes;
-    bool full = r->memory_refused_mono_ms != 0 && limit != 0 &&
+    bool full = r->memory_refused_mono_ms != 0 &&
                 now.mono_ms - r->memory_refused_mono_ms < REPLICA_MEMORY_FULL_MS &&
-                store_memory_bytes(r->store) + r->memory_refused_bytes > limit;
+                !replica_admits_bytes(r, r->memory_refused_bytes);
     return (r->outbox.blocked ? REPLICA_DISK_FAILS : 0) | (full ? REPLICA_MEMORY_FULL : 0);
 }
 
@@ -154,10 +155,14 @@ __attribute__((always_inline)) static inline int merge(struct replica *r, const 
     *encoded = bytes_of(NULL, 0);
     if (error != 0)
         return error;
+    bool may_grow = eviction_is_on(&r->config) && !rec->tombstone;
+    uint64_t before = may_grow ? store_entries_bytes(r->store) : 0;
     int outcome = !r->notes_expired
                       ? store_merge(r->store, rec, covered)
                       : store_merge_noting(r->store, rec, covered,
                                            now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
+    if (may_grow && store_entries_bytes(r->store) > before)
+        eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
     if (outcome == STORE_MERGED && r->outbox.open)
         *encoded = outbox_append(&r->outbox, rec);
     if (!list_is_empty(&r->collectors) && outcome == STORE_MERGED)
@@ -179,13 +184,26 @@ bool replica_fits_memory(const struct replica *r, const struct record *rec)
     struct record old;
     if (limit == 0)
         return true;
-    uint64_t used = store_memory_bytes(r->store);
+    uint64_t used = eviction_counted_bytes(r);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
     if (used + wanted <= limit)
         return true;
     if (!store_find_in(r->store, rec->database, rec->key, &old))
         return false;
     return wanted <= store_entry_bytes(old.key.size, old.value.size, old.expires_ms != 0);
+}
+
+bool replica_admits_memory(const struct replica *r, const struct record *rec)
+{
+    return eviction_can_make_room(r, rec->key.size + rec->value.size) ||
+           replica_fits_memory(r, rec);
+}
+
+bool replica_admits_bytes(const struct replica *r, uint64_t bytes)
+{
+    uint64_t limit = r->config.max_memory_bytes;
+    return limit == 0 || eviction_counted_bytes(r) + bytes <= limit ||
+           eviction_can_make_room(r, bytes);
 }
 
 /* Merges the record of a client. No other node has what a node without peers removes from a key. So it leaves no

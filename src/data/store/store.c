@@ -96,6 +96,10 @@ int store_merge(struct store *s, const struct record *rec, bool covered)
             return error;
     }
     /* rec may have pointed into the old entry, so only its numbers are used from here on. */
+    if (old.tombstone || rec->tombstone)
+        entry_set_uses(at.entry, 1);
+    else
+        entry_count_use(at.entry);
     count_keys(s, rec, &old);
     store_count_in(s, &at, rec);
     return STORE_MERGED;
@@ -107,6 +111,15 @@ uint64_t store_expiring_count(const struct store *s)
     for (uint32_t i = 0; i < STORE_DATABASES; i++)
         expiring += store_counted(s->databases[i].expiring);
     return expiring;
+}
+
+bool store_has_expiring(const struct store *s)
+{
+    for (uint32_t i = 0; i < STORE_DATABASES; i++) {
+        if (store_counted(s->databases[i].expiring) > 0)
+            return true;
+    }
+    return false;
 }
 
 bool store_find_in(struct store *s, uint8_t database, struct bytes key, struct record *rec)
@@ -135,7 +148,7 @@ bool store_use(struct store *s, uint8_t database, struct bytes key, uint64_t wal
     struct entry *e = store_read_key(s, database, key, rec);
     if (e == NULL || !store_is_live(rec, wall_ms))
         return false;
-    e->used_s = (uint32_t)(wall_ms / 1000);
+    entry_note_read(e, wall_ms);
     return true;
 }
 
@@ -154,7 +167,10 @@ uint64_t store_used_s(struct store *s, const struct record *rec)
     CHECK(e != NULL);
     uint64_t newest = rec->holds == 0 ? 0 : store_parts_newest(s, rec);
     uint64_t written_s = stamp_wall_ms(e->stamp > newest ? e->stamp : newest) / 1000;
-    return e->used_s > written_s ? e->used_s : written_s;
+    /* The entry has only the low bits of the time. A read counts if it came within 17 years after the write. */
+    uint64_t later_s = (e->used - written_s) & ENTRY_TIME_MASK;
+    bool was_read = (e->used & ENTRY_TIME_MASK) != 0 && later_s <= ENTRY_TIME_MASK / 2;
+    return was_read ? written_s + later_s : written_s;
 }
 
 uint64_t store_key_bytes(struct store *s, const struct record *rec)
@@ -191,6 +207,7 @@ static void free_table(struct store *s, struct partition *p)
 void store_free(struct store *s)
 {
     store_cursor_close(&s->sweep);
+    store_cursor_close(&s->hand);
     CHECK(s->cursors == 0 && list_is_empty(&s->pins));
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
         free_table(s, &s->partitions[p]);

@@ -24,6 +24,24 @@
 /* Average keys of a chunk. More would cost time to compare tags, fewer would cost memory. */
 #define CHUNK_LOAD 20u
 
+static void *table_alloc(struct store *s, size_t size)
+{
+    void *memory = store_alloc(s, size);
+    s->table_memory += memory == NULL ? 0 : size;
+    return memory;
+}
+
+static void table_release(struct store *s, void *memory, size_t size)
+{
+    s->table_memory -= size;
+    store_release(s, memory, size);
+}
+
+#undef uthash_malloc
+#undef uthash_free
+#define uthash_malloc(size)        table_alloc(s, size)
+#define uthash_free(pointer, size) table_release(s, pointer, size)
+
 static size_t chunk_bytes(uint32_t room)
 {
     return sizeof(struct chunk) + room * (size_t)(1 + sizeof(struct entry *));
@@ -54,7 +72,7 @@ void store_chunks_init(struct partition *p)
 static struct chunk *chunk_new(struct store *s, struct partition *p, uint32_t number, uint32_t room)
 {
     bool oom = false;
-    struct chunk *c = store_alloc(s, chunk_bytes(room));
+    struct chunk *c = table_alloc(s, chunk_bytes(room));
     if (c == NULL)
         return NULL;
     c->count = 0;
@@ -64,7 +82,7 @@ static struct chunk *chunk_new(struct store *s, struct partition *p, uint32_t nu
     chunk_note_table(p);
     if (!oom)
         return c;
-    store_release(s, c, chunk_bytes(room));
+    table_release(s, c, chunk_bytes(room));
     return NULL;
 }
 
@@ -73,7 +91,7 @@ void store_chunks_free(struct store *s, struct partition *p, struct chunk *c)
     store_forget_recent(s, p);
     HASH_DELETE(hh, p->chunks, c);
     chunk_note_table(p);
-    store_release(s, c, chunk_bytes(c->room));
+    table_release(s, c, chunk_bytes(c->room));
 }
 
 static void chunk_append(struct chunk *c, uint8_t tag, struct entry *e)
@@ -117,11 +135,11 @@ static bool chunk_double_buckets(struct store *s, struct partition *p)
 {
     UT_hash_table *table = p->chunks->hh.tbl;
     size_t bytes = table->num_buckets * sizeof *table->buckets;
-    UT_hash_bucket *buckets = store_alloc(s, 2 * bytes);
+    UT_hash_bucket *buckets = table_alloc(s, 2 * bytes);
     if (buckets == NULL)
         return false;
     memcpy(buckets, table->buckets, bytes);
-    store_release(s, table->buckets, bytes);
+    table_release(s, table->buckets, bytes);
     table->buckets = buckets;
     table->num_buckets *= 2;
     table->log2_num_buckets++;
@@ -174,6 +192,7 @@ int store_chunks_add(struct store *s, struct partition *p, struct entry *e)
         return -ENOMEM;
     chunk_append(c, chunk_tag(hash), e);
     p->keys++;
+    s->entries++;
     /* The first split comes later, because a second chunk in each partition costs a small store much memory. */
     if (p->keys > (uint64_t)CHUNK_LOAD * (p->numbers + 1))
         chunk_split(s, p);
@@ -189,7 +208,17 @@ void store_chunks_remove(struct store *s, struct partition *p, struct entry **sl
     c->tags[i] = c->tags[c->count];
     *slot = chunk_entries(c)[c->count];
     p->keys--;
+    s->entries--;
     chunk_shrink(s, p, c, CHUNK_STEP + c->room / 4);
+}
+
+/* What a key takes of a large table, on average. */
+#define TABLE_BYTES_PER_KEY 16u
+
+uint64_t store_chunks_estimate(uint64_t keys)
+{
+    uint64_t least = sizeof(UT_hash_table) + sizeof(UT_hash_bucket) + chunk_bytes(CHUNK_STEP);
+    return (keys < STORE_PARTITIONS ? keys : STORE_PARTITIONS) * least + keys * TABLE_BYTES_PER_KEY;
 }
 
 uint64_t store_chunks_share(const struct store *s, const struct partition *p, struct bytes key)

@@ -59,6 +59,18 @@ uint64_t store_tombstone_bytes(const struct store *s)
     return s->tombstone_memory;
 }
 
+uint64_t store_entries_bytes(const struct store *s)
+{
+    return store_counted(s->forest.memory.bytes - s->table_memory - s->tombstone_memory);
+}
+
+/* The real tables would not do: they grow with the tombstones, and differ between nodes with the same data. */
+uint64_t store_data_bytes(const struct store *s)
+{
+    return store_entries_bytes(s) +
+           store_chunks_estimate(store_counted(s->entries - s->tombstones));
+}
+
 uint64_t store_live_bytes(const struct store *s)
 {
     return s->live_bytes;

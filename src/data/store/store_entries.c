@@ -19,7 +19,7 @@ struct entry *store_entry_new(struct store *s, const struct record *rec, uint32_
     struct entry *e = store_alloc(s, entry_bytes_for(flags, rec->key.size, rec->value.size));
     if (e == NULL)
         return NULL;
-    e->used_s = 0;
+    e->used = 0;
     entry_write(e, rec, origin_index, flags);
     if (rec->key.size > 0)
         memcpy((uint8_t *)e + entry_head(flags), rec->key.data, rec->key.size);
@@ -29,7 +29,7 @@ struct entry *store_entry_new(struct store *s, const struct record *rec, uint32_
 void store_replace_entry(struct store *s, struct place *at, struct entry *e)
 {
     s->recent.entry = NULL;
-    e->used_s = at->entry->used_s;
+    e->used = at->entry->used;
     *at->slot = e;
     store_entry_free(s, at->entry);
     at->entry = e;

@@ -18,7 +18,7 @@
 
 struct entry {
     uint64_t stamp;
-    uint32_t used_s; /* Unix time of the last read, 0 = none; see also entry_emptied() */
+    uint32_t used; /* see ENTRY_TIME_BITS, and entry_emptied() */
     uint8_t key_bytes; /* with ENTRY_WIDE: the lowest 8 bits */
     uint8_t origin; /* the same of the origin's index in the store */
     uint16_t size_and_flags; /* value size, but with ENTRY_WIDE only flags */
@@ -41,6 +41,33 @@ enum entry_flag {
  * that more values can be updated in place. */
 #define ENTRY_GRAIN       16u
 #define ENTRY_GRAIN_SPARE 8u
+
+/* The low bits of `used` are those of the Unix time of the last read; 0 = none. The two high bits count uses for the
+ * hand: 0 to 3, less 1, so that a new entry has one use. */
+#define ENTRY_TIME_BITS 30
+#define ENTRY_TIME_MASK ((UINT32_C(1) << ENTRY_TIME_BITS) - 1)
+#define ENTRY_USES_MAX  3u
+
+static inline unsigned entry_uses(const struct entry *e)
+{
+    return ((e->used >> ENTRY_TIME_BITS) + 1) & ENTRY_USES_MAX;
+}
+
+static inline void entry_set_uses(struct entry *e, unsigned uses)
+{
+    e->used = (e->used & ENTRY_TIME_MASK) | ((uses - 1) & ENTRY_USES_MAX) << ENTRY_TIME_BITS;
+}
+
+static inline void entry_count_use(struct entry *e)
+{
+    e->used += (uint32_t)(entry_uses(e) < ENTRY_USES_MAX) << ENTRY_TIME_BITS;
+}
+
+static inline void entry_note_read(struct entry *e, uint64_t wall_ms)
+{
+    e->used = (e->used & ~ENTRY_TIME_MASK) | ((uint32_t)(wall_ms / 1000) & ENTRY_TIME_MASK);
+    entry_count_use(e);
+}
 
 /* Returns the flags for a record. origin: its index. */
 static inline unsigned entry_flags(const struct record *rec, uint32_t origin)

@@ -193,6 +193,11 @@ uint64_t store_flushed_keys(const struct store *s, uint32_t partition)
 #define TRIM_PAGE_COST 4u
 
 /* If out of memory, the next call tries again. */
+bool store_has_removed(const struct store *s)
+{
+    return store_is_removing(s) || s->forest.removed != NULL;
+}
+
 bool store_free_removed(struct store *s, uint64_t budget)
 {
     uint64_t pages = budget / TRIM_PAGE_COST + 1;

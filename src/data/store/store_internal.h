@@ -102,6 +102,8 @@ struct store {
     struct store_database databases[STORE_DATABASES];
     struct forest forest; /* parts, origins by index, and the memory of all but the origins */
     uint64_t tombstone_memory; /* the part of this memory for tombstones */
+    uint64_t table_memory; /* the part for chunks and their tables */
+    uint64_t entries; /* in all tables */
     uint64_t live_bytes; /* of live records, encoded */
     struct origin *origins; /* the uthash head, by id */
     struct origin *origin_last; /* the last one used: successive records often share it */
@@ -109,6 +111,7 @@ struct store {
     uint64_t expires_min, tombstone_min; /* lower bounds for those of the partitions */
     uint32_t expire_next; /* the partition that the expiry sweep visits now or next */
     struct store_cursor sweep;
+    struct store_cursor hand; /* see store_hand.c */
     uint64_t sweep_min; /* the earliest expiry that the sweep has seen and kept there */
     uint64_t swept_ms; /* the time of the last store_expire() */
     uint64_t notes_after_ms; /* see store_note_expired_after() */
@@ -182,6 +185,9 @@ void store_chunks_free(struct store *s, struct partition *p, struct chunk *c);
 
 /* Returns the bytes of the partition's table for each of its keys, those of the chunk of this key. */
 uint64_t store_chunks_share(const struct store *s, const struct partition *p, struct bytes key);
+
+/* Returns about the bytes of all tables of a store with so many keys. */
+uint64_t store_chunks_estimate(uint64_t keys);
 
 /* Prepares an empty partition. */
 void store_chunks_init(struct partition *p);
@@ -422,10 +428,10 @@ static inline bool entry_has_expiry_part(struct entry *e)
 }
 
 /* Of a key that has only an expiry: returns a stamp after the removal of its last element. Clients cannot use such a
- * key, so the time of its last use is free for this. */
+ * key, so all bits of `used` are free for this time. */
 static inline uint64_t entry_emptied(const struct entry *e)
 {
-    return stamp_of_wall(((uint64_t)e->used_s + 1) * 1000);
+    return stamp_of_wall(((uint64_t)e->used + 1) * 1000);
 }
 
 /* Returns NULL unless the key is being trimmed. */

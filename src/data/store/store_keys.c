@@ -84,6 +84,8 @@ int store_merge_over_parts(struct store *s, struct place *at, const struct recor
     if (error == 0)
         error = put_base(&m, rec, origin, entry_flags(rec, origin) | (ends ? 0 : ENTRY_PARTS));
     if (error == 0) {
+        if (ends)
+            entry_set_uses(m.at.entry, 1);
         merge_end_parts(&m, since, ends);
         partition_note_stamp(at->partition, stamp);
     }

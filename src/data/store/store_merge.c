@@ -77,7 +77,7 @@ static void count_left_over(struct merge *m, uint64_t one)
     m->store->tombstones += one;
     if (one != 1)
         return;
-    m->at.entry->used_s = (uint32_t)(stamp_wall_ms(m->at.partition->stamp_max) / 1000);
+    m->at.entry->used = (uint32_t)(stamp_wall_ms(m->at.partition->stamp_max) / 1000);
     store_note_tombstone(m->store, m->at.partition,
                          &(struct record){.stamp = entry_emptied(m->at.entry)});
 }

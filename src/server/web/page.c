@@ -112,7 +112,7 @@ static void print_expiring(struct page *p)
 
 static void print_memory(struct page *p)
 {
-    html_size(p->out, store_memory_bytes(p->loop->node->replica.store));
+    html_size(p->out, eviction_counted_bytes(&p->loop->node->replica));
 }
 
 static void print_memory_limit(struct page *p)
@@ -124,6 +124,11 @@ static void print_memory_limit(struct page *p)
     }
     buffer_append_text(p->out, "of ");
     html_size(p->out, limit);
+    if (!eviction_is_on(&p->loop->node->replica.config))
+        return;
+    buffer_append_text(p->out, ", ");
+    html_number(p->out, p->loop->node->replica.counters.evicted);
+    buffer_append_text(p->out, " keys evicted");
 }
 
 static void print_clients(struct page *p)

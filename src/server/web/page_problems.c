@@ -343,16 +343,15 @@ static void check_look_ups(struct page *p)
 static void check_limits(struct page *p)
 {
     const struct node *n = p->loop->node;
-    uint64_t used = store_memory_bytes(n->replica.store),
-             limit = n->replica.config.max_memory_bytes;
+    uint64_t used = eviction_counted_bytes(&n->replica), limit = n->replica.config.max_memory_bytes;
     if (replica_refusals(&n->replica, p->now) & REPLICA_MEMORY_FULL)
         report(p, true, "This node refuses writes because its memory is full",
                "Raise `--max-memory` on all nodes, or delete keys.");
-    else if (limit != 0 && used >= limit / 100 * FULL_PERCENT)
-        report(
-            p, false, "The memory is almost full",
-            "At the limit, the node refuses writes. Raise `--max-memory` on all nodes, or let keys "
-            "expire.");
+    else if (limit != 0 && used >= limit / 100 * FULL_PERCENT &&
+             !eviction_can_make_room(&n->replica, 0))
+        report(p, false, "The memory is almost full",
+               "At the limit, the node refuses writes. Raise `--max-memory` on all nodes, let keys "
+               "expire, or set `--max-memory-policy` if this is a cache.");
     if (n->clients.session_count >= n->replica.config.max_clients)
         report(p, true, "This node refuses clients, because there are too many",
                "Raise `--max-clients`, or check whether the clients close their connections.");

@@ -1,0 +1,69 @@
+/* Eviction: chooses the keys that a full node deletes, and deletes them on all nodes. docs/convergence.md ("Eviction")
+ * has the rules. client/evict.h decides when. */
+#ifndef KV_DATA_EVICTION_H
+#define KV_DATA_EVICTION_H
+
+#include "kv/base/buffer.h"
+#include "kv/base/moment.h"
+#include "kv/data/config.h"
+#include "kv/data/record.h"
+
+/* Origins whose recent writes are counted. The keys of any other origin count as abandoned. */
+#define EVICTION_WRITERS 16u
+
+struct replica;
+
+/* Both counts are halved from time to time, so only their ratios mean something. */
+struct eviction_writer {
+    uint64_t origin; /* 0 = unused */
+    uint64_t added_bytes; /* by its recent writes */
+    uint64_t held_bytes; /* by those of its keys that the hand has passed recently */
+};
+
+struct eviction {
+    struct eviction_writer writers[EVICTION_WRITERS]; /* the first one is this node */
+    uint64_t added_bytes; /* the sum over all writers */
+    uint32_t passed; /* keys since held_bytes were halved */
+    bool owed; /* this node's clients have added data, and it has not made room for that yet */
+    struct buffer key; /* that was evicted last */
+};
+
+/* Some evictions in a row. */
+struct eviction_run {
+    struct moment now;
+    uint64_t heard; /* this node has all writes of all members up to this stamp */
+    bool receives_delta; /* so a key with parts may have arrived only in part */
+    uint64_t budget; /* entries that the run may still visit */
+};
+
+/* Returns Redis' name of a policy. */
+const char *eviction_policy_name(enum eviction_policy policy);
+
+/* Finds a policy by its name, in any case. Returns false if there is none. */
+bool eviction_policy_parse(struct bytes name, enum eviction_policy *policy);
+
+/* The same for a name that is known to be valid. */
+enum eviction_policy eviction_policy_named(const char *name);
+
+static inline bool eviction_is_on(const struct node_config *config)
+{
+    return config->eviction_policy != EVICTION_NONE && config->max_memory_bytes != 0;
+}
+
+/* Returns the memory that counts for --max-memory. With eviction, tombstones do not count. */
+uint64_t eviction_counted_bytes(const struct replica *r);
+
+/* True if eviction can make room for a write of this size after the write. */
+bool eviction_can_make_room(const struct replica *r, uint64_t bytes);
+
+/* Notes that a record of this origin has added to the data. Only if eviction_is_on(). */
+void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes);
+
+/* True if the node has too much data, and a key that the policy may evict. */
+bool eviction_is_due(struct replica *r);
+
+/* Evicts one key, if that is due. Call it only between requests. Returns false if it is not due, if the budget is used
+ * up, or if the tombstone cannot be written. *tombstone: its key is borrowed until the next call. */
+bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone);
+
+#endif

@@ -1,0 +1,50 @@
+/* Evicts keys between requests, and announces them. */
+#include "kv/client/evict.h"
+
+#include "kv/client/events.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+
+/* Entries that a call may visit. In a store with few keys, this must allow some rounds over the empty partitions. */
+#define EVICT_ENTRIES (5u * STORE_PARTITIONS)
+
+/* An eviction counts as so many visits. */
+#define EVICT_COST 8u
+
+static uint64_t heard_from_all(const struct mesh *mesh)
+{
+    uint64_t least = STAMP_MAX - 1;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        uint64_t stamp = m->origin == 0 ? 0 : vector_get(&mesh->replica->vector, m->origin);
+        if (m->forgotten_ms == 0 && stamp < least)
+            least = stamp;
+    }
+    return least;
+}
+
+/* An eviction is a write, so it waits whenever the writes of clients do. */
+static bool may_write(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    return !r->joining && !r->request.open && !r->outbox.blocked && !clients->mesh->clock_disagrees;
+}
+
+bool evict_some(struct clients *clients, struct moment now, struct session *running,
+                uint64_t written_bytes)
+{
+    struct replica *r = clients->replica;
+    struct record gone;
+    if (!eviction_is_due(r) || !may_write(clients))
+        return false;
+    struct eviction_run run = {.now = now,
+                               .heard = heard_from_all(clients->mesh),
+                               .receives_delta = clients->mesh->delta_source != NULL,
+                               .budget = EVICT_ENTRIES + written_bytes};
+    while (eviction_next(r, &run, &gone)) {
+        run.budget -= run.budget < EVICT_COST ? run.budget : EVICT_COST;
+        if ((clients->events & EVENT_EVICTED) != 0)
+            events_send_evicted(clients, now, running, &gone);
+    }
+    return eviction_is_due(r);
+}

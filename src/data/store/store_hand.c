@@ -1,0 +1,61 @@
+/* The hand that goes round the store, and finds keys to evict: the algorithm CLOCK, with a counter for each key. */
+#include "store_internal.h"
+
+static uint64_t writer_of(const struct store *s, const struct entry *e, struct tree_node *root)
+{
+    struct cell c;
+    if (root == NULL)
+        return s->forest.origins[entry_origin(e)];
+    cell_read(tree_last_cell(root), &c);
+    return s->forest.origins[c.origin];
+}
+
+/* Returns false if clients do not see the key, or if its trim is not finished. */
+static bool read_candidate(struct store *s, struct entry *e, struct store_candidate *c)
+{
+    bool hidden;
+    if ((e->size_and_flags & (ENTRY_TOMBSTONE | ENTRY_PARTS)) == ENTRY_TOMBSTONE ||
+        entry_trim(e) != NULL)
+        return false;
+    entry_record(e, s->forest.origins, &c->key);
+    if ((e->size_and_flags & ENTRY_PARTS) != 0)
+        store_show_parts(s, e, &c->key);
+    if (c->key.tombstone)
+        return false;
+    struct tree_node *root = entry_root(e, &hidden);
+    c->entry = e;
+    c->writer = writer_of(s, e, root);
+    c->bytes = entry_bytes(e) + tree_bytes(root);
+    return true;
+}
+
+static void next_partition(struct store *s)
+{
+    uint32_t partition = (s->hand.partition + 1) % STORE_PARTITIONS;
+    store_cursor_close(&s->hand);
+    store_cursor_open(&s->hand, s, partition);
+}
+
+bool store_hand_next(struct store *s, bool expiring, uint64_t *budget, struct store_candidate *c)
+{
+    if (!s->hand.open)
+        next_partition(s);
+    while (*budget > 0) {
+        --*budget;
+        bool skips = expiring && s->partitions[s->hand.partition].expires_min == UINT64_MAX;
+        struct entry *e = skips ? NULL : store_cursor_next_entry(&s->hand);
+        if (e == NULL)
+            next_partition(s);
+        else if (read_candidate(s, e, c) && (!expiring || c->key.expires_ms != 0))
+            return true;
+    }
+    return false;
+}
+
+bool store_hand_spares(const struct store_candidate *c)
+{
+    unsigned uses = entry_uses(c->entry);
+    if (uses > 0)
+        entry_set_uses(c->entry, uses - 1);
+    return uses > 0;
+}
