@@ -72,7 +72,7 @@ static void queue_call(struct command_call *call, enum gate_verdict verdict)
 static inline uint64_t commit(const struct command_call *call)
 {
     uint64_t bytes = call->replica->request.bytes, written = replica_commit(call->replica);
-    if (written != 0 && call->replica->eviction.owed)
+    if (written != 0 && call->replica->eviction.owed_bytes != 0)
         evict_some(call->clients, call->now, call->session, bytes);
     return written;
 }

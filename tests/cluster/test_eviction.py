@@ -53,7 +53,7 @@ def test_both_sides_of_a_split_evict_and_end_equal(net, kv):
     flood([a], "alone")
     flood([b, c], "two")
     net.plug("a")
-    assert_settled(cluster, 0.1)
+    assert_settled(cluster, 0.5)
 
 
 @pytest.mark.parametrize("policy", ["volatile-lru", "volatile-ttl"])

@@ -49,7 +49,7 @@ void parts_plan(struct sim_plan *plan)
 {
     if (plan->parts == PARTS_LEADER)
         return;
-    if (plan->parts == PARTS_VISITS)
+    if (plan->parts >= PARTS_VISITS)
         plan->events = BANK_EVENTS;
     if (plan->parts == PARTS_BANK) {
         plan->events = BANK_EVENTS;

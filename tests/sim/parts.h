@@ -12,6 +12,7 @@ enum parts_kinds {
     PARTS_BANK, /* bank.h, instead of all other requests */
     PARTS_LEADER, /* leader.h, beside the strings; only with --parts */
     PARTS_VISITS, /* visits.h, instead of all other requests; only with --parts */
+    PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --parts */
     PARTS_KINDS
 };
 

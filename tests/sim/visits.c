@@ -101,9 +101,23 @@ static const char *const CHANGES[] = {"XADD c%u * f %u\n",
                                       "DEL c%u\n"};
 #define CHANGED_KEYS 3u
 
+/* Now and then the limit is so low that the node evicts all that it may. The visits have no expiry, and must stay. */
+static void vary_limit(struct sim *s, struct sim_node *n)
+{
+    struct node_config *config = &n->node->replica.config;
+    config->eviction_policy = EVICTION_VOLATILE_LRU;
+    config->max_memory_bytes = draw(s, 8) == 0 ? 1000 + draw(s, 4000) : UINT32_MAX;
+    if (draw(s, 4) == 0)
+        ask(s, n, "EXPIRE c%u 1000\n", draw(s, CHANGED_KEYS));
+    sim_tell(s, "%s: has evicted %llu keys", n->name,
+             (unsigned long long)n->node->replica.counters.evicted);
+}
+
 void visits_step(struct sim *s, struct sim_node *n)
 {
     char line[TEXT_BYTES];
+    if (s->plan.parts == PARTS_CACHE)
+        vary_limit(s, n);
     if (draw(s, 2) == 0) {
         note_visit(s, n);
         return;
@@ -163,7 +177,7 @@ static uint64_t read_key(struct sim *s, struct sim_node *n, unsigned key)
 
 void visits_check(struct sim *s)
 {
-    if (s->plan.parts != PARTS_VISITS || parts_excused(s))
+    if (s->plan.parts < PARTS_VISITS || parts_excused(s))
         return;
     for (uint32_t i = 0; i < s->size; i++) {
         check_visits(s, &s->nodes[i]);

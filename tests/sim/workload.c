@@ -213,7 +213,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     c->value_bytes = 0;
     bool reads = random_below(&s->work, 100) >= s->plan.write_percent;
     messages_publish(s, n);
-    if (s->plan.parts == PARTS_BANK || s->plan.parts == PARTS_VISITS) {
+    if (s->plan.parts == PARTS_BANK || s->plan.parts >= PARTS_VISITS) {
         (s->plan.parts == PARTS_BANK ? bank_step : visits_step)(s, n);
         messages_publish(s, n);
         c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);

@@ -24,7 +24,7 @@ struct eviction {
     struct eviction_writer writers[EVICTION_WRITERS]; /* the first one is this node */
     uint64_t added_bytes; /* the sum over all writers */
     uint32_t passed; /* keys since held_bytes were halved */
-    bool owed; /* this node's clients have added data, and it has not made room for that yet */
+    uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     struct buffer key; /* that was evicted last */
 };
 

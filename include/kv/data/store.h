@@ -175,10 +175,11 @@ bool store_has_expired(const struct store *s);
 
 /* --- the hand, which goes round all keys for eviction --- */
 
-/* A key that the hand has reached. Valid until the next change of the store. */
+/* A key that the hand has reached. Valid until the next merge, drop or removal; the hand may move on. */
 struct store_candidate {
     struct record key; /* as store_get() shows it, but it may have expired */
     uint64_t writer; /* the origin of its value, or of one of its parts */
+    uint64_t written; /* the newest stamp of the key and its parts */
     uint64_t bytes; /* of memory */
     struct entry *entry;
 };

@@ -15,6 +15,9 @@
 #define HELD_KEYS  2048u
 #define ADDED_PART 4u
 
+/* Keys of which find_oldest() chooses one. */
+#define SAMPLE_KEYS 16u
+
 /* Entries or pages that are freed at a time. */
 #define FREE_STEP 64u
 
@@ -75,12 +78,12 @@ bool eviction_can_make_room(const struct replica *r, uint64_t bytes)
 bool eviction_is_due(struct replica *r)
 {
     uint64_t limit = r->config.max_memory_bytes;
-    if (r->eviction.owed && r->has_peers)
+    if (r->eviction.owed_bytes != 0 && r->has_peers)
         limit -= limit / RESERVE_PART;
     if (eviction_is_on(&r->config) && store_data_bytes(r->store) > limit &&
         eviction_can_make_room(r, 0))
         return true;
-    r->eviction.owed = false;
+    r->eviction.owed_bytes = 0;
     return false;
 }
 
@@ -115,7 +118,7 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
     struct eviction_writer *w = find_writer(r, origin);
     if (w == NULL)
         w = replace_idlest_writer(e, origin);
-    e->owed = e->owed || origin == r->origin;
+    e->owed_bytes += origin == r->origin ? bytes : 0;
     w->added_bytes += bytes;
     e->added_bytes += bytes;
     if (e->added_bytes <= r->config.max_memory_bytes / ADDED_PART)
@@ -142,7 +145,7 @@ static void note_held(struct eviction *e, struct eviction_writer *w, uint64_t by
 static bool is_left_to_writer(const struct eviction *e, const struct eviction_writer *w)
 {
     const struct eviction_writer *own = &e->writers[0];
-    if (w == NULL || w == own || !e->owed)
+    if (w == NULL || w == own)
         return false;
     return (double)w->held_bytes * (double)own->added_bytes <
            SHARE_TOLERANCE * (double)own->held_bytes * (double)w->added_bytes;
@@ -160,17 +163,45 @@ static bool may_be_incomplete(const struct replica *r, const struct eviction_run
     return r->claim.vector == NULL || partition < r->claim.first || partition >= r->claim.end;
 }
 
-static bool find_victim(struct replica *r, struct eviction_run *run, struct store_candidate *c)
+static bool next_candidate(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
     while (store_hand_next(r->store, needs_expiry(r), &run->budget, c)) {
-        if (record_expired(&c->key, run->now.wall_ms) || may_be_incomplete(r, run, &c->key))
-            continue;
+        if (!record_expired(&c->key, run->now.wall_ms) && !may_be_incomplete(r, run, &c->key))
+            return true;
+    }
+    return false;
+}
+
+static bool find_unused(struct replica *r, struct eviction_run *run, struct store_candidate *c)
+{
+    while (next_candidate(r, run, c)) {
         struct eviction_writer *w = find_writer(r, c->writer);
         note_held(&r->eviction, w, c->bytes);
         if (!is_left_to_writer(&r->eviction, w) && !store_hand_spares(c))
             return true;
     }
     return false;
+}
+
+static bool find_oldest(struct replica *r, struct eviction_run *run, struct store_candidate *oldest)
+{
+    struct store_candidate c;
+    if (!next_candidate(r, run, oldest))
+        return false;
+    for (uint32_t i = 1; i < SAMPLE_KEYS && next_candidate(r, run, &c); i++) {
+        if (c.written < oldest->written)
+            *oldest = c;
+    }
+    return true;
+}
+
+/* If merges have filled this node, its peers are probably full, too. Then all must choose about the same keys, so only
+ * stamps may decide. With their own counters, the two sides of a split would evict all keys between them. */
+static bool find_victim(struct replica *r, struct eviction_run *run, struct store_candidate *c)
+{
+    bool by_merges = r->has_peers && store_data_bytes(r->store) >
+                                         r->config.max_memory_bytes + r->eviction.owed_bytes;
+    return by_merges ? find_oldest(r, run, c) : find_unused(r, run, c);
 }
 
 /* The tombstone ends what this node has of the key, and loses against a new value that is on its way. It also ends all

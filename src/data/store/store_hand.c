@@ -23,7 +23,9 @@ static bool read_candidate(struct store *s, struct entry *e, struct store_candid
     if (c->key.tombstone)
         return false;
     struct tree_node *root = entry_root(e, &hidden);
+    uint64_t newest = root == NULL ? 0 : tree_sum(&(struct tree){&s->forest, root}).newest;
     c->entry = e;
+    c->written = newest > e->stamp ? newest : e->stamp;
     c->writer = writer_of(s, e, root);
     c->bytes = entry_bytes(e) + tree_bytes(root);
     return true;
