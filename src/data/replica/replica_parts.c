@@ -149,7 +149,7 @@ int replica_write_part(struct replica *r, struct moment now, struct record *rec)
     rec->since = since_under(r, rec, &x);
     if (rec->kind == RECORD_PIECE)
         rec->since = since_of_piece(r, rec, rec->since);
-    if (rec->since >= expiry_end(x.expires_ms, x.stamp) && !rec->tombstone)
+    if (x.expires_ms != 0 && rec->since >= expiry_end(x.expires_ms, x.stamp) && !rec->tombstone)
         error = move_end(r, now, rec, &x);
     return error != 0 ? error : replica_write(r, now, rec);
 }
