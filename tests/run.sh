@@ -271,6 +271,7 @@ run_sim() {
     check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --parts 6 --seed "$first" "${extra_amount[@]}"
     check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 6 \
         --seed $((first + 1000000)) --seeds 10
+    check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --parts 7 --seed "$first" --seeds 20
     check "sim compilers" sim_compilers
     check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"
 }
