@@ -70,6 +70,8 @@ static bool is_left_to_stream(struct link *l, const struct record *rec)
 
 static int merge_record(struct link *l, struct moment now, const struct record *rec, bool of_delta)
 {
+    if (of_delta && eviction_is_on(&l->replica->config))
+        l->replica->eviction.arriving = record_hash(rec->database, rec->key);
     if (of_delta && is_left_to_stream(l, rec))
         return 0;
     struct election *e = &l->mesh->election;

@@ -159,3 +159,20 @@ PAIR_TEST(3, eviction_frees_the_room_once_and_takes_it_from_an_idle_writer)
     assert_true(eviction_counted_bytes(replica_at(p, 2)) > LIMIT_BYTES / 10 * 9);
     assert_string_equal(pair_command(p, 2, "KEYS old*"), "0");
 }
+
+/* If all keys with parts waited for a scrub, a cache of hashes would grow, and search in vain after each write. */
+PAIR_TEST(1, eviction_during_a_delta_spares_only_the_key_that_arrives)
+{
+    struct pair *p = *state;
+    struct record gone;
+    start_caches(p, EVICTION_ALLKEYS_LRU);
+    assert_answer(p, "HSET arrives a 1", "1");
+    assert_answer(p, "HSET other a 1", "1");
+    struct replica *r = replica_at(p, 0);
+    struct eviction_run run = {.now = pair_now(p, 0), .receives_delta = true, .budget = 100000};
+    r->config.max_memory_bytes = 1;
+    r->eviction.arriving = record_hash(0, bytes_text("arrives"));
+    assert_true(eviction_next(r, &run, &gone));
+    assert_true(bytes_equal(gone.key, bytes_text("other")));
+    assert_false(eviction_next(r, &run, &gone));
+}

@@ -25,6 +25,7 @@ struct eviction {
     uint64_t added_bytes; /* the sum over all writers */
     uint32_t passed; /* keys since held_bytes were halved */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
+    uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
     struct buffer key; /* that was evicted last */
 };
 
@@ -32,7 +33,7 @@ struct eviction {
 struct eviction_run {
     struct moment now;
     uint64_t heard; /* this node has all writes of all members up to this stamp */
-    bool receives_delta; /* so a key with parts may have arrived only in part */
+    bool receives_delta; /* so one key may have arrived only in part */
     uint64_t budget; /* entries that the run may still visit */
 };
 

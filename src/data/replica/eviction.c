@@ -157,10 +157,7 @@ static bool is_left_to_writer(const struct eviction *e, const struct eviction_wr
 static bool may_be_incomplete(const struct replica *r, const struct eviction_run *run,
                               const struct record *key)
 {
-    if (!run->receives_delta || key->holds == 0)
-        return false;
-    uint32_t partition = store_partition_in(key->database, key->key);
-    return r->claim.vector == NULL || partition < r->claim.first || partition >= r->claim.end;
+    return run->receives_delta && record_hash(key->database, key->key) == r->eviction.arriving;
 }
 
 static bool next_candidate(struct replica *r, struct eviction_run *run, struct store_candidate *c)
