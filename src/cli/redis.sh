@@ -103,11 +103,16 @@ show_progress() { # of the messages on stdin; prints the other messages
     [[ -z $shown ]] || say
 }
 
-hang_up() { kill "$CONNECTION" 2>/dev/null; }
+hang_up() { # unless the connection has ended: its process id may then belong to another process
+    [[ $'\n'$(jobs -pr)$'\n' != *$'\n'$CONNECTION$'\n'* ]] || kill "$CONNECTION" 2>/dev/null
+}
 
 connect_redis() { # sets CONNECTION, a process that sends WORK/requests and writes to WORK/replies
-    # timeout passes a signal on to all processes of the connection.
-    timeout 0 bash -c "$TALK" talk "${HOST[$REDIS]}" "${PORT[$REDIS]}" 4</dev/null 2>/dev/null \
+    # timeout passes a signal on to all processes of the connection. If the server hangs up, that ends the
+    # sender, too, which would keep WORK/replies open while it waits for requests.
+    local script
+    script="$(declare -f say_all talk); hear_all() { cat; kill \$PPID; }; talk \"\$@\""
+    timeout 0 bash -c "$script" talk "${HOST[$REDIS]}" "${PORT[$REDIS]}" 4</dev/null 2>/dev/null \
         < <(redis_login && exec cat "$WORK/requests") >"$WORK/replies" &
     CONNECTION=$! AT_END=hang_up
 }

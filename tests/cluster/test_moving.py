@@ -215,15 +215,15 @@ def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, st
     source, password = start_redis("--rename-command", "PEXPIRETIME", ""), "p@ss:/ '\"\\%41$x"
     tell(source, "SET", "key", "value", "PXAT", LATER_MS)
     rights = re.search(r"The user needs `(.*?)`", (REPOSITORY / "docs/moving.md").read_text())[1].replace("\\", "")
-    tell(source, "ACL", "SETUSER", "a b", "on", f">{password}", *rights.split())
+    tell(source, "ACL", "SETUSER", "a@b", "on", f">{password}", *rights.split())
     address = f"127.0.0.1:{source.port}"
     told = f"1 keys came; redis://{address} has 1\n".encode()
-    assert cli.out("import", f"redis://a%20b:{quote(password, safe='@:/')}@{address}") == told
-    assert cli.out("import", f"redis://a%20b:@{address}/", env={"REDIS_PASSWORD": password}) == told
+    assert cli.out("import", f"redis://a%40b:{quote(password, safe='@:/')}@{address}") == told
+    assert cli.out("import", f"redis://a%40b:@{address}/", env={"REDIS_PASSWORD": password}) == told
     value, expiry = contents(node.port)[0, b"key"]
     assert value == b"value" and abs(expiry - LATER_MS) < 60000
-    tell(source, "ACL", "SETUSER", "a b", "-dump")
-    fails(cli("import", f"redis://a%20b:@{address}", env={"REDIS_PASSWORD": password}), SERVER, "NOPERM", rights)
+    tell(source, "ACL", "SETUSER", "a@b", "-dump")
+    fails(cli("import", f"redis://a%40b:@{address}", env={"REDIS_PASSWORD": password}), SERVER, "NOPERM", rights)
 
 
 def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
