@@ -254,8 +254,8 @@ convert() { # SOURCE, JSON lines or a dump.rdb: sets SOURCE to a backup, and KEY
     status=$?
     head -n -1 "$WORK/import.err" >&2 # names what simple-kv lacks
     REASON=$(tail -n 1 "$WORK/import.err")
-    ((status == 0)) || die 1 "$FILE: $REASON; nothing was written"
-    SOURCE=$WORK/backup KEYS=${REASON#simple-kv: }
+    ((status == 0)) || die 1 "$FILE: ${REASON#simple-kv: }; nothing was written"
+    SOURCE=$WORK/backup KEYS=$REASON
 }
 
 # If a file was written with nc, it can begin with the reply to AUTH. RESTORE accepts only the backup.
