@@ -26,7 +26,7 @@ CLIENT_TEST(command_docs_cut_the_usage_into_arguments)
     client_send(p, "HELLO 3");
     assert_resp(p, "COMMAND DOCS nonsense", "%0");
     const char *docs = client_send(p, "COMMAND DOCS del nonsense");
-    assert_int_equal(strncmp(docs, "%1\r\n$3\r\ndel\r\n%4\r\n$7\r\nsummary\r\n", 30), 0);
+    assert_int_equal(strncmp(docs, "%1\r\n$3\r\ndel\r\n%5\r\n$7\r\nsummary\r\n", 30), 0);
     assert_non_null(strstr(
         docs, "$5\r\ngroup\r\n$7\r\ngeneric\r\n$10\r\ncomplexity\r\n"
               "$37\r\ndepends on the data and the arguments\r\n$9\r\narguments\r\n*2\r\n%3\r\n"
