@@ -311,9 +311,7 @@ int recovery_read_entries(struct storage *s)
             search_on(s, "a damaged entry");
         } else if (size < 0) {
             return (int)size;
-        } else if (size == 0) {
-            error = at_end(s);
-        } else if (e.kind == ENTRY_ZEROS) {
+        } else if (size == 0 || e.kind == ENTRY_ZEROS) {
             error = at_end(s);
         } else if (e.kind == ENTRY_MARK) {
             error = recovery_read_take_mark(s, &e.mark, (size_t)size);
