@@ -41,7 +41,8 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
                                .heard = heard_from_all(clients->mesh),
                                .receives_delta = clients->mesh->delta_source != NULL,
                                .budget = EVICT_ENTRIES + written_bytes};
-    while (eviction_next(r, &run, &gone)) {
+    while (eviction_next(r, &run, &gone) && replica_write(r, now, &gone) == 0) {
+        r->counters.evicted++;
         run.budget -= run.budget < EVICT_COST ? run.budget : EVICT_COST;
         if ((clients->events & EVENT_EVICTED) != 0)
             events_send_evicted(clients, now, running, &gone);

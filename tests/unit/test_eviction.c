@@ -174,5 +174,6 @@ PAIR_TEST(1, eviction_during_a_delta_spares_only_the_key_that_arrives)
     r->eviction.arriving = record_hash(0, bytes_text("arrives"));
     assert_true(eviction_next(r, &run, &gone));
     assert_true(bytes_equal(gone.key, bytes_text("other")));
+    assert_int_equal(replica_write(r, run.now, &gone), 0);
     assert_false(eviction_next(r, &run, &gone));
 }

@@ -1,5 +1,5 @@
-/* Eviction: chooses the keys that a full node deletes, and deletes them on all nodes. docs/convergence.md ("Eviction")
- * has the rules. client/evict.h decides when. */
+/* Eviction: chooses the keys that a full node deletes on all nodes. docs/convergence.md ("Eviction")
+ * has the rules. client/evict.h decides when, and writes the tombstones. */
 #ifndef KV_DATA_EVICTION_H
 #define KV_DATA_EVICTION_H
 
@@ -26,7 +26,7 @@ struct eviction {
     uint32_t passed; /* keys since held_bytes were halved */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
-    struct buffer key; /* that was evicted last */
+    struct buffer key; /* that was chosen last */
 };
 
 /* Some evictions in a row. */
@@ -63,8 +63,8 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes);
 /* True if the node has too much data, and a key that the policy may evict. */
 bool eviction_is_due(struct replica *r);
 
-/* Evicts one key, if that is due. Call it only between requests. Returns false if it is not due, if the budget is used
- * up, or if the tombstone cannot be written. *tombstone: its key is borrowed until the next call. */
+/* Chooses a key to evict. Call it only between requests. Returns false if no eviction is due, if the budget is used up,
+ * or if out of memory. *tombstone: for replica_write(); its key is borrowed until the next call. */
 bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone);
 
 #endif

@@ -1,4 +1,4 @@
-/* Chooses keys to evict, and writes their tombstones. */
+/* Chooses keys to evict, and makes their tombstones. */
 #include "kv/data/eviction.h"
 
 #include "kv/base/check.h"
@@ -235,8 +235,5 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
                                  .database = c.key.database,
                                  .since = tombstone_since(r, run, &c.key),
                                  .tombstone = true};
-    if (replica_write(r, run->now, tombstone) != 0)
-        return false;
-    r->counters.evicted++;
     return true;
 }
