@@ -27,6 +27,12 @@
 /* Entries that node_free_some() removes after a FLUSHALL, or pages of deleted collections that it frees. */
 #define FREE_ENTRIES 8u
 
+static void apply_settings(struct node *n)
+{
+    events_configure(&n->clients);
+    evict_configure(&n->clients);
+}
+
 struct node *node_new(const struct node_config *config, struct allocator *allocator,
                       struct moment now)
 {
@@ -40,7 +46,7 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
         node_free(n);
         return NULL;
     }
-    events_configure(&n->clients);
+    apply_settings(n);
     election_begin(&n->mesh, now);
     return n;
 }
@@ -76,7 +82,7 @@ int node_recover(struct node *n, struct moment now)
     int outcome = storage_recover(n->storage, now);
     if (outcome == 0) {
         mesh_restore_members(&n->mesh);
-        events_configure(&n->clients);
+        apply_settings(n);
         election_begin(&n->mesh, now); /* the stamps on the disk may be ahead of the clock */
         join_step(&n->mesh, now);
     }
@@ -138,7 +144,7 @@ static void reply_to_guests(struct node *n, struct moment now)
 /* A client or a peer has changed a setting of the cluster. */
 static void follow_settings(struct node *n)
 {
-    events_configure(&n->clients);
+    apply_settings(n);
     if (!n->replica.loading) /* the members on the disk are not known yet */
         mesh_note_members(&n->mesh);
 }

@@ -11,6 +11,28 @@
 /* An eviction counts as so many visits. */
 #define EVICT_COST 8u
 
+void evict_set_policy(struct clients *clients, struct moment now, enum eviction_policy policy)
+{
+    settings_set(&clients->mesh->settings, SETTING_EVICTION,
+                 clock_stamp(&clients->replica->clock, now), eviction_policy_name(policy));
+    evict_configure(clients);
+}
+
+void evict_configure(struct clients *clients)
+{
+    const struct shared_setting *set = &clients->mesh->settings.all[SETTING_EVICTION];
+    struct replica *r = clients->replica;
+    enum eviction_policy policy = EVICTION_NONE; /* also for a name of a later version */
+    (void)eviction_policy_parse(bytes_text(set->text), &policy);
+    if (set->stamp == 0 || policy == r->config.eviction_policy)
+        return;
+    notice_add(&r->notices, NOTICE_WARN,
+               "the policy for a full memory is %s, not %s: CONFIG SET "
+               "maxmemory-policy has set it for the whole cluster, and only that can change it",
+               eviction_policy_name(policy), eviction_policy_name(r->config.eviction_policy));
+    r->config.eviction_policy = policy;
+}
+
 static uint64_t heard_from_all(const struct mesh *mesh)
 {
     uint64_t least = STAMP_MAX - 1;

@@ -271,7 +271,7 @@ static int files_refuse(struct storage *s, const struct given *g)
             s->reason, sizeof s->reason,
             "cannot start from the data directory: it holds no data, but %s%.100s, which is no "
             "backup, or an unfinished or damaged copy of one; expected nothing, or one backup, "
-            "plain or packed by zstd",
+            "plain or packed by zstd. --data-dir or --dir chooses another directory",
             g->others > 1 ? "more than one other file, such as " : "", g->other);
     return -EINVAL;
 }

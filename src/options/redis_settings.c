@@ -191,7 +191,7 @@ static int take_user(struct redis_translation *t, const struct redis_line *line)
         if (word[0] == '#' && word[1] != '\0')
             same = passwords++ == 0 && keep_value(t, &t->digest, word + 1) == 0;
         else if (word[0] == '>' && word[1] != '\0')
-            same = passwords++ == 0 && take_password(t, word + 1) == 0;
+            same = passwords++ == 0 && keep_value(t, &t->password, word + 1) == 0;
         else if (strcasecmp(word, "nopass") == 0)
             same = passwords++ == 0;
         else

@@ -103,7 +103,8 @@ static int finish_ports(struct redis_translation *t)
                           plain);
     if (t->o->port == 0)
         t->o->port = OWN_PORT;
-    redis_note(t, "tls-port: clients on this machine may also use this port without TLS");
+    redis_note(t, "tls-port: clients on this machine may also use this port without TLS, and so "
+                  "without a certificate");
     return set_client_port(t, tls);
 }
 
@@ -220,6 +221,11 @@ static bool has_digest(const char *password, const char *digits)
 static int finish_password(struct redis_translation *t)
 {
     struct options *o = t->o;
+    if (t->password.value[0] != '\0' && o->client_password[0] == '\0')
+        snprintf(o->client_password, sizeof o->client_password, "%s", t->password.value);
+    if (t->password.value[0] != '\0' && strcmp(o->client_password, t->password.value) != 0)
+        return redis_fail(t, t->password.origin,
+                          "its password is not that of requirepass; remove one of them");
     if (t->digest.value[0] != '\0' && !has_digest(o->client_password, t->digest.value))
         return redis_fail(t, t->digest.origin,
                           "its password is not that of requirepass; remove the line, and write the "

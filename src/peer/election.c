@@ -216,7 +216,8 @@ void election_describe(const struct mesh *mesh, struct moment now, bool names,
         if (names)
             name_missing(mesh, now, text);
         return;
-    } else if (e->hindrance == ELECTION_UNFIT) {
+    } else if (e->hindrance == ELECTION_UNFIT &&
+               (mesh->clock_disagrees || mesh->replica->outbox.blocked)) {
         reason = mesh->clock_disagrees ? "this node cannot vote, because its clock is wrong"
                                        : "this node cannot vote, because its disk takes no writes";
     } else if (e->hindrance == ELECTION_CUT_OFF) {

@@ -6,7 +6,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char *const NAMES[SETTING_IDS] = {[SETTING_EVENTS] = "notify-keyspace-events"};
+static const char *const NAMES[SETTING_IDS] = {
+    [SETTING_EVENTS] = "notify-keyspace-events", [SETTING_EVICTION] = "maxmemory-policy"};
 
 void settings_set(struct settings *s, enum setting_id id, uint64_t stamp, const char *text)
 {

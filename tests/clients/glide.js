@@ -40,7 +40,7 @@ run(async (port, otherPort) => {
   assert.equal(await one.incrByFloat('float', 0.5), 0.5);
   assert.deepEqual(await one.mget(['count', 'nothing']), ['42', null]);
   await assert.rejects(one.incr('greeting'), /not an integer/);
-  await assert.rejects(one.xadd('stream', [['field', 'x']]), /unknown command/);
+  await assert.rejects(one.customCommand(['FROB']), /unknown command/);
   const transaction = new Batch(true).set('in', 'multi').get('in');
   assert.deepEqual(await one.exec(transaction, true), ['OK', 'multi']);
   const many = new Batch(false);

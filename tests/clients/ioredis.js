@@ -36,7 +36,7 @@ run(async (port, otherPort) => {
   assert.equal(await one.incrby('count', 42), 42);
   assert.deepEqual(await one.mget('count', 'nothing'), ['42', null]);
   await assert.rejects(one.incr('greeting'), /not an integer/);
-  await assert.rejects(one.xadd('stream', '*', 'field', 'x'), /unknown command/);
+  await assert.rejects(one.call('FROB'), /unknown command/);
   const transaction = await one.multi().set('in', 'multi').get('in').exec();
   assert.deepEqual(transaction, [[null, 'OK'], [null, 'multi']]);
   const pipeline = one.pipeline();

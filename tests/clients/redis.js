@@ -51,7 +51,7 @@ run(async (port, otherPort) => {
   assert.equal(await one.incr('count'), 42);
   assert.deepEqual(await one.mGet(['count', 'nothing']), ['42', null]);
   await assert.rejects(one.incr('greeting'), /not an integer/);
-  await assert.rejects(one.sendCommand(['XADD', 'stream', '*', 'field', 'x']), /unknown command/);
+  await assert.rejects(one.sendCommand(['FROB']), /unknown command/);
   const replies = await one.multi().set('in', 'multi').get('in').incr('count').exec();
   assert.deepEqual(replies.map(String), ['OK', 'multi', '43']);
   await Promise.all(Array.from({ length: 500 }, (_, i) => one.set(`many:${i}`, `${i}`)));

@@ -60,7 +60,7 @@ def test_redis_cli_with_its_command_as_arguments(trio):
         assert cli(other, version, "GET", "nothing") == "\n"
         assert cli(other, version, "--no-raw", "MGET", "greeting", "nothing") == \
             f'1) "hello {version}"\n2) (nil)\n'
-        assert cli(one, version, "-e", "XADD", "stream", "*", "field", "a", status=1) == ""  # the error is on stderr
+        assert cli(one, version, "-e", "FROB", status=1) == ""  # the error is on stderr
     assert cli(one, "-x", "SET", "binary", data=b"a\0b\r\n\xff") == "OK\n"
     assert cli(one, "STRLEN", "binary") == "6\n"
     assert cli(one, "-n", "0", "PING") == "PONG\n"
@@ -232,7 +232,7 @@ def test_python3_redis(trio):
     with pytest.raises(redis.ResponseError, match="not an integer"):
         one.incr("greeting")
     with pytest.raises(redis.ResponseError, match="unknown command"):
-        one.xadd("stream", {"field": "a"})
+        one.execute_command("FROB")
     with one.pipeline(transaction=False) as pipe:
         for i in range(1000):
             pipe.set(f"many:{i}", i)

@@ -1,4 +1,4 @@
-"""Commands that operators of Redis are used to: MONITOR and SAVE."""
+"""Commands that operators of Redis are used to: MONITOR, SAVE and CONFIG SET."""
 
 import re
 
@@ -48,4 +48,13 @@ def test_save_answers_when_its_snapshot_is_complete(kv, tmp_path):
 
 
 def test_save_says_that_a_node_has_no_disk(kv):
-    assert "no --data-dir" in kv.node().cmd("SAVE")
+    node = kv.node()
+    assert "no --data-dir" in node.cmd("SAVE") and "no --data-dir" in node.cmd("SHUTDOWN SAVE")
+
+
+def test_a_policy_that_is_set_on_one_node_holds_for_all(kv):
+    one, other = kv.cluster(2, max_memory_policy="allkeys-lru")
+    assert one.cmd("CONFIG SET maxmemory-policy noeviction") == "OK"
+    other.wait_log("the policy for a full memory is noeviction, not allkeys-lru")
+    with Resp(other.host, other.port) as conn:
+        assert conn.value("CONFIG", "GET", "maxmemory-policy")[1] == b"noeviction"

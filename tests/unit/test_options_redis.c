@@ -111,6 +111,7 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         {"user default off nopass ~* +@all", "--users-file"},
         {"user default on nopass ~* +@all -flushall", "--users-file"},
         {"user default on #00 ~* +@all", "requirepass"},
+        {"user default on >tiger ~* +@all\nrequirepass lion", "remove one"},
         {"tls-protocols TLSv1.3", "TLS 1.2"},
         {"tls-port 1\nport 2", "expected port 0"},
         {"tls-port 1", "tls-cert-file"},
@@ -135,6 +136,8 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         assert_null(strstr(f->error, "tiger"));
     }
     accept_conf(f, "replicaof no one\ncluster-enabled no\nuser default on nopass ~* &* +@all\n");
+    accept_conf(f, "user default on >tiger ~* +@all\nrequirepass \"\"\n");
+    assert_string_equal(f->o.client_password, "tiger");
     assert_refused(f, ARGUMENTS("--requirepass"), NULL, "--requirepass", "one value");
     assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), NULL, "No such file", "redis.conf");
     assert_refused(f, ARGUMENTS(write_file(f, "save \"\"\ndir /dev\ndbfilename null")), NULL,

@@ -3,6 +3,7 @@
 #define KV_CLIENT_EVICT_H
 
 #include "kv/client/clients.h"
+#include "kv/data/config.h"
 
 /* Evicts keys until the data fits --max-memory, but does not keep clients waiting for long.
  *
@@ -11,5 +12,11 @@
  * Returns        true if there is more to evict. */
 bool evict_some(struct clients *clients, struct moment now, struct session *running,
                 uint64_t written_bytes);
+
+/* Sets the policy for the whole cluster. One node that evicted would delete the keys of all. */
+void evict_set_policy(struct clients *clients, struct moment now, enum eviction_policy policy);
+
+/* Adopts the policy of the cluster, if one was ever set. Call it when the settings may have changed. */
+void evict_configure(struct clients *clients);
 
 #endif

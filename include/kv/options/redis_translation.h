@@ -19,6 +19,7 @@ struct redis_translation {
     enum { REDIS_SAVE_UNSET, REDIS_SAVE_OFF, REDIS_SAVE_ON } save;
     bool has_max_value;
     struct redis_kept kept[REDIS_SLOTS];
+    struct redis_kept password; /* in the setting "user default" */
     struct redis_kept digest; /* of the password in the setting "user default" */
     char origin[REDIS_ORIGIN_BYTES]; /* of the current setting */
     int depth; /* of includes */

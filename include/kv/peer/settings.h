@@ -11,7 +11,7 @@
 
 #include "kv/base/buffer.h"
 
-enum setting_id { SETTING_EVENTS, SETTING_IDS };
+enum setting_id { SETTING_EVENTS, SETTING_EVICTION, SETTING_IDS };
 
 /* Maximum bytes of a name, and of a text. A text is printable ASCII. */
 #define SETTING_TEXT_BYTES 255u

@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/events.h"
+#include "kv/client/evict.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
@@ -25,7 +26,7 @@ struct setting {
     void (*write)(struct clients *clients, int64_t value); /* NULL = read-only */
     int64_t least, most;
     bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
-    bool of_policy; /* maxmemory-policy: a name */
+    bool of_policy; /* maxmemory-policy: a name, also for the whole cluster */
     bool memory; /* accepts units: kb, mb, gb */
 };
 
@@ -47,11 +48,6 @@ static void set_max_memory(struct clients *clients, int64_t value)
 static const char *policy_name(const struct clients *clients)
 {
     return eviction_policy_name(clients->replica->config.eviction_policy);
-}
-
-static void set_policy(struct clients *clients, int64_t value)
-{
-    clients->replica->config.eviction_policy = (enum eviction_policy)value;
 }
 
 static int64_t slower_than(const struct clients *clients)
@@ -137,7 +133,7 @@ static const struct setting settings[] = {
      .write = set_max_memory,
      .most = INT64_MAX,
      .memory = true},
-    {.name = "maxmemory-policy", .read_text = policy_name, .write = set_policy, .of_policy = true},
+    {.name = "maxmemory-policy", .read_text = policy_name, .of_policy = true},
     {.name = "notify-keyspace-events", .of_events = true},
     {.name = "port", .read = port},
     {.name = "proto-max-bulk-len", .read = max_value},
@@ -211,6 +207,11 @@ struct change {
     const struct setting *setting;
     int64_t value;
 };
+
+static bool is_settable(const struct setting *s)
+{
+    return s->write != NULL || s->of_events || s->of_policy;
+}
 
 static const struct setting *find_setting(struct bytes name)
 {
@@ -306,7 +307,7 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
             return false;
         }
     }
-    if (s->write != NULL || s->of_events)
+    if (is_settable(s))
         return true;
     config_value_of(call->clients, s, text);
     if (bytes_equal(call->words[index + 1], bytes_text(text)))
@@ -328,7 +329,7 @@ static void config_set(struct command_call *call)
         const struct setting *s = find_setting(call->words[i]);
         if (!may_be_set(call, s, i, changes, count))
             return;
-        if (s->write == NULL && !s->of_events)
+        if (!is_settable(s))
             continue;
         changes[count].setting = s;
         if (!parse_value(call, call->words[i + 1], &changes[count++]))
@@ -337,6 +338,8 @@ static void config_set(struct command_call *call)
     for (size_t i = 0; i < count; i++) {
         if (changes[i].setting->of_events)
             events_set(call->clients, call->now, (unsigned)changes[i].value);
+        else if (changes[i].setting->of_policy)
+            evict_set_policy(call->clients, call->now, (enum eviction_policy)changes[i].value);
         else
             changes[i].setting->write(call->clients, changes[i].value);
     }
