@@ -9,6 +9,7 @@ import random
 import sys
 import tempfile
 from pathlib import Path
+from typing import Any
 
 import redis
 
@@ -20,8 +21,10 @@ KEYS, REQUESTS, BATCH, SKEW = 100_000, 240_000, 40, 0.9
 VALUE = b"v" * 200
 CACHE = {"max_memory": "3MiB", "max_value": "1MiB", "max_memory_policy": "allkeys-lru"}
 
+Load = list[list[str]]
 
-def batches(groups):
+
+def batches(groups: int) -> Load:
     """Each group of clients has keys of its own. The batches belong to the groups in turn."""
     draw = random.Random(1)
     weights = list(itertools.accumulate((rank + 1) ** -SKEW for rank in range(KEYS // groups)))
@@ -29,7 +32,7 @@ def batches(groups):
             for i in range(REQUESTS // BATCH)]
 
 
-def hits(load, servers):
+def hits(load: Load, servers: list[Any]) -> float:
     """Reads the keys, and writes those that are missing. Returns the percentage of hits in the second half."""
     clients = [redis.Redis(server.host, server.port) for server in servers]
     misses = []
@@ -41,13 +44,14 @@ def hits(load, servers):
     return percent(misses)
 
 
-def percent(misses):
+def percent(misses: list[int]) -> float:
     late = misses[len(misses) // 2:]
     return 100 - 100 * sum(late) / len(late) / BATCH
 
 
-def exact_hits(load, keys):
-    cache, misses = collections.OrderedDict(), []
+def exact_hits(load: Load, keys: int) -> float:
+    cache: collections.OrderedDict[str, None] = collections.OrderedDict()
+    misses = []
     for batch in load:
         misses.append(sum(key not in cache for key in batch))
         for key in batch:
@@ -57,7 +61,7 @@ def exact_hits(load, keys):
     return percent(misses)
 
 
-def redis_hits(load, keys, directory):
+def redis_hits(load: Load, keys: int, directory: Path) -> tuple[float, int]:
     server = RedisServer(directory, "--maxmemory-policy", "allkeys-lru")
     try:
         client = redis.Redis(server.host, server.port)
@@ -70,7 +74,7 @@ def redis_hits(load, keys, directory):
         server.close()
 
 
-def compare(name, size, groups, directory, moves=False):
+def compare(name: str, size: int, groups: int, directory: Path, moves: bool) -> None:
     lab, load = Lab(directory), batches(groups)
     try:
         nodes = list(lab.cluster(size, **CACHE)) if size > 1 else [lab.node(**CACHE)]
@@ -85,7 +89,7 @@ def compare(name, size, groups, directory, moves=False):
           f"exact LRU {exact_hits(load, keys):.1f} %", flush=True)
 
 
-def main():
+def main() -> None:
     for name, size, groups, moves in [("one node", 1, 1, False), ("three, clients spread", 3, 1, False),
                                       ("three, clients stay", 3, 3, False), ("all moved to a new node", 3, 1, True)]:
         with tempfile.TemporaryDirectory() as directory:

@@ -15,7 +15,7 @@
 #include "kv/disk/disk.h"
 
 #define MEMORY_DISK_SECTOR_BYTES 512u
-#define MEMORY_DISK_FILES_MAX    64u
+#define MEMORY_DISK_FILES_MAX    1024u /* after a failed snapshot, segments pile up for a minute */
 #define MEMORY_DISK_REQUESTS_MAX 8u
 #define MEMORY_DISK_NEVER        UINT64_MAX
 
