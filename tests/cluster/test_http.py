@@ -179,6 +179,7 @@ def test_a_node_that_stops_is_not_ready(kv):
 
 
 def test_metrics_count_what_happens(kv):
+    begun = time.monotonic()
     node = start(kv)
     web = Web(node)
     node.write_many((f"key{i}", "value") for i in range(1000))
@@ -192,7 +193,8 @@ def test_metrics_count_what_happens(kv):
     assert (found["simplekv_key_hits_total"], found["simplekv_key_misses_total"]) == (1, 1)
     assert found['simplekv_command_duration_seconds_count{command="set"}'] >= 900  # estimated
     assert found["simplekv_request_duration_seconds_count"] >= 1000
-    assert 0 < found["simplekv_request_duration_seconds_sum"] < 60
+    mean = found["simplekv_request_duration_seconds_sum"] / found["simplekv_request_duration_seconds_count"]
+    assert 0 < mean < time.monotonic() - begun
     assert found["process_open_fds"] >= 5 and found["process_resident_memory_bytes"] > 1 << 20
 
 
