@@ -165,7 +165,7 @@ static bool none_waits(struct sim *s)
     return true;
 }
 
-/* Without a majority of new nodes, nobody can lead. */
+/* Upgrades nodes until most run this version. Older nodes do not vote, so no leader is elected before. */
 static void upgrade_enough(struct sim *s)
 {
     uint32_t old = 0;
