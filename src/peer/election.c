@@ -19,10 +19,27 @@ void election_begin(struct mesh *mesh, struct moment now)
     e->flags = 0;
     e->claimed = e->wanted = e->window_end = e->began = 0;
     vector_close(&e->basis);
+    buffer_close(&e->late_entries);
     /* Rule 5: this node may have answered any request that it would have accepted. */
     uint64_t own = stamp_of_wall(clock_stamp_ms(&r->clock, now) + 1);
     e->floor = own + stamp_of_wall(r->config.max_clock_drift_ms) + election_window(r);
     e->due = true;
+}
+
+/* Rule 4. */
+static bool is_in_window(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct clock *clock = &mesh->replica->clock;
+    if (e->stage != ELECTION_RUNS)
+        return false;
+    if (stamp_of_wall(clock_stamp_ms(clock, now) + 1) < e->window_end &&
+        clock->stamps.last < e->window_end)
+        return true;
+    /* One request is enough. Otherwise each answer that does not open the window would cause more of them. */
+    if (e->wanted < e->window_end)
+        e->wanted = clock_stamp(clock, now);
+    return false;
 }
 
 /* --- who leads ------------------------------------------------------------------------------- */
@@ -73,6 +90,11 @@ bool election_step(struct mesh *mesh, struct moment now)
     if (e->self.leader_port != 0)
         candidate_count_votes(mesh, now);
     note_leader(mesh, now, from);
+    if (e->began == 0)
+        buffer_close(&e->late_entries);
+    else if (buffer_size(&e->late_entries) > 0 && !replica_is_paused(mesh->replica) &&
+             is_in_window(mesh, now))
+        late_entries_move(mesh, now);
     if (e->flags != flags) {
         e->wanted = mesh->replica->clock.stamps.last;
         e->due = true; /* its own vote may change now */
@@ -118,17 +140,7 @@ void election_tick(struct mesh *mesh, struct moment now)
 
 bool election_may_run(struct mesh *mesh, struct moment now)
 {
-    struct election *e = &mesh->election;
-    struct clock *clock = &mesh->replica->clock;
-    if (e->stage != ELECTION_RUNS)
-        return false;
-    if (stamp_of_wall(clock_stamp_ms(clock, now) + 1) < e->window_end &&
-        clock->stamps.last < e->window_end)
-        return true;
-    /* One request is enough. Otherwise each answer that does not open the window would cause more of them. */
-    if (e->wanted < e->window_end)
-        e->wanted = clock_stamp(clock, now);
-    return false;
+    return is_in_window(mesh, now) && buffer_size(&mesh->election.late_entries) == 0;
 }
 
 void election_claim(struct mesh *mesh, struct election_claim *claim)

@@ -1,4 +1,4 @@
-/* What the files of the election share. Private to them and to link.c. */
+/* What the files of the election share. Private to them, link.c and receiver.c. */
 #ifndef KV_PEER_ELECTION_INTERNAL_H
 #define KV_PEER_ELECTION_INTERNAL_H
 
@@ -61,5 +61,11 @@ static inline bool candidate_has_to_ask(const struct link *l)
 }
 /* Sends a CANDIDATE. */
 void candidate_ask(struct link *l);
+
+/* late_entries.c */
+/* Call before a leader merges a stream's entry from before its time that the vector does not cover. */
+void late_entries_note(struct mesh *mesh, struct moment now, const struct record *entry);
+/* Moves the noted entries to the ends of their streams. Call it only when the leader may write. */
+void late_entries_move(struct mesh *mesh, struct moment now);
 
 #endif

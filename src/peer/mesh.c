@@ -21,6 +21,7 @@ static void init_election(struct election *e, const struct replica *r)
     vector_init(&e->given.vector, r->allocator);
     vector_init(&e->own.vector, r->allocator);
     vector_init(&e->basis, r->allocator);
+    buffer_init(&e->late_entries, r->allocator);
 }
 
 void mesh_init(struct mesh *mesh, struct replica *r)
@@ -44,6 +45,7 @@ void mesh_close(struct mesh *mesh)
     buffer_close(&mesh->arrived);
     vector_close(&mesh->election.given.vector);
     vector_close(&mesh->election.basis);
+    buffer_close(&mesh->election.late_entries);
 }
 
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port)

@@ -1,5 +1,5 @@
 /* The receiver's side of the live stream: merges records, and follows the sender's position. */
-#include "link_internal.h"
+#include "election_internal.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -75,8 +75,11 @@ static int merge_record(struct link *l, struct moment now, const struct record *
     if (of_delta && is_left_to_stream(l, rec))
         return 0;
     struct election *e = &l->mesh->election;
-    if (rec->stamp < e->began && !vector_covers(&l->replica->vector, rec->origin, rec->stamp))
+    if (rec->stamp < e->began && !vector_covers(&l->replica->vector, rec->origin, rec->stamp)) {
         e->basis_grows = true; /* it may be an unanswered write of an earlier leader */
+        if (rec->kind == RECORD_XENTRY)
+            late_entries_note(l->mesh, now, rec);
+    }
     int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
     if (error == 0)
         error = of_delta && l->delta_in.whole ? replica_repair(l->replica, rec)

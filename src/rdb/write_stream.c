@@ -98,7 +98,7 @@ static bool have_same_fields(struct bytes a, struct bytes b)
         if (!next_pair(&b, &of_b, &value) || !bytes_equal(of_a, of_b))
             return false;
     }
-    return b.size == 0;
+    return count_pairs(b) == 0;
 }
 
 static void begin_stream_node(struct rdb_written_stream *s, struct xid id, struct bytes entry)

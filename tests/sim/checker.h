@@ -40,6 +40,7 @@
  *  30 a minority gives no answer; a node that is alone refuses in time, and its other port takes writes
  *  31 once all faults are over, the clients of every leader port get answers
  *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
+ *  34 the readers of a stream get each entry, under one id. Only in runs in which one leader fails at a time
  * 28 and 29 end for a run if most nodes have failed at once by losing data: see leader_limits.c. */
 #ifndef CHECKER_H
 #define CHECKER_H

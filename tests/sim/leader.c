@@ -100,6 +100,8 @@ static void open_run(struct sim *s)
     if (story != NULL) {
         l->timeout_ms = story->timeout_ms != 0 ? story->timeout_ms : l->timeout_ms;
         l->kinds = l->kinds_drawn = leader_draw(s, 4) != 0 ? log : l->kinds;
+        if (story->kinds != 0)
+            l->kinds = l->kinds_drawn = story->kinds;
         l->think_ms = 150;
     }
     l->history.requests[0].state = REQUEST_ANSWERED;
@@ -211,7 +213,7 @@ static void end_run(struct sim *s)
     callers_await(s, checker_is_converged, RECOVER_MS); /* late commands have taken effect */
     ask_last(s, REQUEST_READ);
     ask_last(s, REQUEST_ID);
-    ask_last(s, REQUEST_AUDIT);
+    ask_last(s, s->leader->kinds_drawn == STREAM_KINDS ? REQUEST_RANGE : REQUEST_AUDIT);
     sim_tell(s, "%u of %u requests were answered", s->leader->history.answers,
              s->leader->history.count);
 }

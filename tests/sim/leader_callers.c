@@ -51,8 +51,8 @@ static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
 
 void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
 {
-    static const char *const names[] = {"append", "read", "id",   "lock", "unlock",
-                                        "push",   "pop",  "move", "audit"};
+    static const char *const names[] = {"append", "read", "id",    "lock", "unlock", "push",
+                                        "pop",    "move", "audit", "add",  "follow", "range"};
     struct buffer out;
     if (!c->open && !caller_connect(s, n, c))
         return;
@@ -207,7 +207,7 @@ static void caller_step(struct sim *s, struct sim_node *n, struct caller *c)
     if (c->waiting_count >= l->pipeline || (c->open && !session_wants_input(&c->session)))
         return;
     do
-        kind = leader_draw(s, REQUEST_KINDS);
+        kind = leader_draw(s, l->kinds == STREAM_KINDS ? REQUEST_RANGE : REQUEST_KINDS);
     while ((l->kinds & 1u << kind) == 0);
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
     if (c->open && !l->owes_all && !s->healing && leader_draw(s, 100) == 0) {

@@ -39,16 +39,20 @@ static uint32_t lock_to_release(struct history *h)
 
 uint32_t history_request(struct sim *s, enum request_kind kind, struct buffer *out)
 {
-    static const char *const commands[] = {[REQUEST_APPEND] =
-                                               "EVAL|" APPEND_SCRIPT "|1|" LOG_KEY "|%05u ",
-                                           [REQUEST_READ] = "GET|" LOG_KEY,
-                                           [REQUEST_ID] = "INCR|ids",
-                                           [REQUEST_LOCK] = "SET|lock|%u|NX|GET",
-                                           [REQUEST_UNLOCK] = "EVAL|" UNLOCK_SCRIPT "|1|lock|%u",
-                                           [REQUEST_PUSH] = "LPUSH|jobs|%u",
-                                           [REQUEST_POP] = "BRPOP|jobs|0.2",
-                                           [REQUEST_MOVE] = "LMOVE|jobs|active|RIGHT|LEFT",
-                                           [REQUEST_AUDIT] = "EVAL|" AUDIT_SCRIPT "|2|jobs|active"};
+    static const char *const commands[] = {
+        [REQUEST_APPEND] = "EVAL|" APPEND_SCRIPT "|1|" LOG_KEY "|%05u ",
+        [REQUEST_READ] = "GET|" LOG_KEY,
+        [REQUEST_ID] = "INCR|ids",
+        [REQUEST_LOCK] = "SET|lock|%u|NX|GET",
+        [REQUEST_UNLOCK] = "EVAL|" UNLOCK_SCRIPT "|1|lock|%u",
+        [REQUEST_PUSH] = "LPUSH|jobs|%u",
+        [REQUEST_POP] = "BRPOP|jobs|0.2",
+        [REQUEST_MOVE] = "LMOVE|jobs|active|RIGHT|LEFT",
+        [REQUEST_AUDIT] = "EVAL|" AUDIT_SCRIPT "|2|jobs|active",
+        [REQUEST_ADD] = "XADD|events|*|n|%u",
+        [REQUEST_FOLLOW] = "XREAD|BLOCK|200|STREAMS|events|",
+        [REQUEST_RANGE] = "XREAD|STREAMS|events|0",
+    };
     struct history *h = &s->leader->history;
     char words[256];
     if (h->count + (s->healing ? 1 : 1000) >= REQUESTS_MAX)
@@ -63,12 +67,13 @@ uint32_t history_request(struct sim *s, enum request_kind kind, struct buffer *o
     h->ids_asked += kind == REQUEST_ID;
     snprintf(words, sizeof words, commands[kind],
              kind == REQUEST_UNLOCK ? lock_to_release(h) : number);
+    if (kind == REQUEST_FOLLOW)
+        xid_text(h->position, words + strlen(words));
     put_command(out, words);
     return number;
 }
 
-/* Returns the request that a number in a reply or a store names, or NULL after failing. */
-static struct request *request_named(struct sim *s, uint64_t number, enum request_kind kind)
+struct request *history_request_named(struct sim *s, uint64_t number, enum request_kind kind)
 {
     struct history *h = &s->leader->history;
     struct request *r = number == 0 || number > h->count ? NULL : &h->requests[number];
@@ -89,7 +94,7 @@ void history_no_answer(struct sim *s, uint32_t number, enum request_state state)
     struct request *r = &s->leader->history.requests[number];
     r->state = state;
     if (r->depth != 0 && !s->leader->excused)
-        request_named(s, number, r->kind);
+        history_request_named(s, number, r->kind);
 }
 
 /* --- the log --------------------------------------------------------------------------------- */
@@ -103,7 +108,7 @@ static uint32_t learn_log(struct sim *s, struct bytes log)
         uint32_t number = 0;
         for (uint32_t i = 0; i + 1 < ENTRY_BYTES; i++)
             number = number * 10 + (uint32_t)(entry[i] - '0');
-        struct request *r = request_named(s, number, REQUEST_APPEND);
+        struct request *r = history_request_named(s, number, REQUEST_APPEND);
         if (r == NULL)
             break;
         if (r->depth != 0 && r->parent != last) {
@@ -207,7 +212,7 @@ static void check_lock(struct sim *s, uint32_t number, uint64_t obstacle)
 {
     struct history *h = &s->leader->history;
     if (obstacle != 0) {
-        if (request_named(s, obstacle, REQUEST_LOCK) != NULL)
+        if (history_request_named(s, obstacle, REQUEST_LOCK) != NULL)
             h->obstacle = (uint32_t)obstacle;
         return;
     }
@@ -218,7 +223,7 @@ static void check_lock(struct sim *s, uint32_t number, uint64_t obstacle)
 
 static void check_job(struct sim *s, uint64_t number)
 {
-    struct request *job = number == 0 ? NULL : request_named(s, number, REQUEST_PUSH);
+    struct request *job = number == 0 ? NULL : history_request_named(s, number, REQUEST_PUSH);
     if (job != NULL && job->given)
         sim_fail(s, 29, "job %u is given twice", (unsigned)number);
     else if (job != NULL)
@@ -233,7 +238,7 @@ static void check_audit(struct sim *s, const char *text)
     bool waits = true;
     for (char *end = NULL; *text != 0; text = end + 1) {
         uint64_t number = strtoull(text, &end, 10);
-        struct request *job = number == 0 ? NULL : request_named(s, number, REQUEST_PUSH);
+        struct request *job = number == 0 ? NULL : history_request_named(s, number, REQUEST_PUSH);
         waits = waits && number != 0;
         if (job != NULL && waits && (job->given || job->left))
             sim_fail(s, 29, "job %u waits to be given a second time", (unsigned)number);
@@ -270,4 +275,6 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
         check_job(s, value);
     else if (r->kind == REQUEST_AUDIT)
         check_audit(s, text);
+    else if (r->kind >= REQUEST_ADD)
+        stream_answer(s, r, text);
 }

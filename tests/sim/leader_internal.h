@@ -4,6 +4,8 @@
 
 #include "leader.h"
 
+#include "kv/data/xstream.h"
+
 #define CALLERS_MAX   2u /* of a node */
 #define PIPELINE_MAX  3u
 #define REQUESTS_MAX  20000u
@@ -21,8 +23,14 @@ enum request_kind {
     REQUEST_POP,
     REQUEST_MOVE,
     REQUEST_KINDS, /* of those that are drawn */
-    REQUEST_AUDIT = REQUEST_KINDS /* reads all jobs that are left */
+    REQUEST_AUDIT = REQUEST_KINDS, /* reads all jobs that are left */
+    REQUEST_ADD, /* adds its number to a stream */
+    REQUEST_FOLLOW, /* reads the entries after the last one that was read */
+    REQUEST_RANGE /* reads all entries */
 };
+
+/* Clients of a stream send nothing else. */
+#define STREAM_KINDS (1u << REQUEST_ADD | 1u << REQUEST_FOLLOW)
 
 enum request_state {
     REQUEST_SENT,
@@ -44,6 +52,7 @@ struct request {
     uint32_t parent, depth; /* of an append that has been in a log; depth 0 = it has not */
     bool released; /* of a lock: an unlock was sent */
     bool given, left; /* of a job: a client has got it; the audit has found it */
+    struct xid id; /* of an entry, once a reply has named it */
 };
 
 struct history {
@@ -58,6 +67,7 @@ struct history {
     uint64_t last_id, ids_asked;
     uint32_t holder; /* the lock that was granted last */
     uint32_t obstacle; /* the lock that last kept a client out */
+    struct xid position; /* the last entry of the stream that was read */
     uint32_t answers;
 };
 
@@ -99,7 +109,7 @@ struct leader_story {
     const char *name;
     void (*tell)(struct sim *s, struct sim_node *leader);
     /* What a run needs that only repeats this story. 0 = as drawn. */
-    uint32_t nodes, timeout_ms, faults;
+    uint32_t nodes, timeout_ms, faults, kinds;
 };
 
 static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
@@ -113,8 +123,14 @@ uint32_t history_request(struct sim *s, enum request_kind kind, struct buffer *o
 /* text: the strings and numbers of the reply, each followed by a space. */
 void history_answer(struct sim *s, uint32_t number, const char *text);
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state);
+/* Returns the request that a number in a reply or a store names, or NULL after failing. */
+struct request *history_request_named(struct sim *s, uint64_t number, enum request_kind kind);
 /* Checks the log that the node has in its store. */
 void history_look(struct sim *s, const struct sim_node *n);
+
+/* leader_stream.c */
+/* Checks the reply to a request on the stream. text: as for history_answer(). */
+void stream_answer(struct sim *s, struct request *r, const char *text);
 
 /* leader_callers.c */
 /* Lets time pass while the clients work. */
@@ -149,7 +165,7 @@ void operator_add(struct sim *s);
 void operator_upgrade(struct sim *s, struct sim_node *n);
 
 /* leader_stories.c */
-/* Half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
+/* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
 const struct leader_story *leader_story_of(uint64_t seed);
 void leader_tell_story(struct sim *s);
 

@@ -273,26 +273,44 @@ static void tell_away(struct sim *s, struct sim_node *leader)
     }
 }
 
+/* Rule 8: the last entries of a leader arrive after those of the next one. Nothing else fails meanwhile. */
+static void tell_late_entries(struct sim *s, struct sim_node *leader)
+{
+    depose(s, leader);
+    callers_pass(s, leader_draw(s, 300));
+    if (leader_draw(s, 2) == 0)
+        crash(s, leader, ELECTION_MS);
+    await_successor(s, 1000);
+    operator_calm(s);
+    callers_pass(s, 2000);
+}
+
 #define SKEW  FAULT_BIT(SKEW)
 #define DISKS (FAULT_BIT(DISK) | SKEW)
 
 static const struct leader_story STORIES[] = {
-    {"deposed", tell_deposed, 0, 0, SKEW},
-    {"unmarked", tell_unmarked, 3, 4000, FAULT_BIT(DISK)},
-    {"there and back", tell_there_and_back, 3, 4000, SKEW},
-    {"there and back in silence", tell_there_and_back, 3, 1000, SKEW},
-    {"heir", tell_heir, 5, 1000, 0},
-    {"blackout", tell_blackout, 3, 2000, DISKS},
-    {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER)},
-    {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK)},
-    {"handover", tell_handover, 0, 2000, DISKS},
-    {"away", tell_away, 3, 1000, FAULT_BIT(AWAY)}};
+    {"deposed", tell_deposed, 0, 0, SKEW, 0},
+    {"unmarked", tell_unmarked, 3, 4000, FAULT_BIT(DISK), 0},
+    {"there and back", tell_there_and_back, 3, 4000, SKEW, 0},
+    {"there and back in silence", tell_there_and_back, 3, 1000, SKEW, 0},
+    {"heir", tell_heir, 5, 1000, 0, 0},
+    {"blackout", tell_blackout, 3, 2000, DISKS, 0},
+    {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER), 0},
+    {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK), 0},
+    {"handover", tell_handover, 0, 2000, DISKS, 0},
+    {"away", tell_away, 3, 1000, FAULT_BIT(AWAY), 0}};
+
+/* Not among the others: it needs clients of its own, and no other fault. */
+static const struct leader_story LATE_ENTRIES = {"late entries", tell_late_entries, 0, 0,
+                                                 DISKS,          STREAM_KINDS};
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
 const struct leader_story *leader_story_of(uint64_t seed)
 {
-    return seed / STORIES_COUNT % 2 == 0 ? &STORIES[seed % STORIES_COUNT] : NULL;
+    if (seed / STORIES_COUNT % 2 == 0)
+        return &STORIES[seed % STORIES_COUNT];
+    return seed % STORIES_COUNT == 0 ? &LATE_ENTRIES : NULL;
 }
 
 void leader_tell_story(struct sim *s)

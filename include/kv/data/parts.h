@@ -8,6 +8,7 @@
 #define KV_DATA_PARTS_H
 
 #include "kv/data/store.h"
+#include "kv/data/xstream.h"
 
 struct tree_node;
 
@@ -129,5 +130,13 @@ static inline struct parts parts_by_score(const struct parts *members)
 /* Returns how many members come before this place: those with a smaller score, and of those with the same one, those
  * with a smaller name. ranked: from parts_by_score(). score: from score_order(); one more = after all that have it. */
 uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes name);
+
+/* --- streams --- */
+
+/* Returns the id of the entry with this rank, or 0-0 if there is none. */
+struct xid parts_xid_at(struct parts *entries, uint64_t rank);
+
+/* Returns the state of the stream, with the true last id. */
+struct xstate parts_xstate(struct parts *entries);
 
 #endif

@@ -10,7 +10,7 @@
  *
  * An id has 16 bytes: the milliseconds and the sequence number, both big-endian, so that ids are in the order of their
  * bytes. Other numbers are little-endian, and times are Unix ms. A size has 7 bits in each byte, the low ones first;
- * 128 says that another byte follows. */
+ * 128 says that another byte follows. An entry can end with a mark: see xentry_mark_movable(). */
 #ifndef KV_DATA_XSTREAM_H
 #define KV_DATA_XSTREAM_H
 
@@ -23,6 +23,9 @@
 struct xid {
     uint64_t ms, sequence;
 };
+
+#define XID_ZERO ((struct xid){0, 0})
+#define XID_MAX  ((struct xid){UINT64_MAX, UINT64_MAX})
 
 /* Adding an entry does not write this, so that nodes can add at the same time. The stream's last id is the greater one of
  * `last` and that of its last entry. The number of entries that were ever added is `removed` and the length. */
@@ -54,6 +57,9 @@ static inline int xid_compare(struct xid a, struct xid b)
     return (a.sequence > b.sequence) - (a.sequence < b.sequence);
 }
 
+/* Moves to the next id. False, and no change, if there is none. */
+bool xid_increment(struct xid *id);
+
 /* The functions that write return what they have written. Those that read take valid bytes. */
 struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES]);
 struct xid xid_read(const uint8_t *at);
@@ -75,6 +81,10 @@ struct xpending xpending_read(struct bytes value);
 void xentry_append(struct buffer *value, struct bytes text);
 /* Takes the next field or value, borrowed. False at the end, or if the rest is malformed. */
 bool xentry_next(struct bytes *value, struct bytes *text);
+/* Ends the value of an entry whose id a leader has chosen. If it arrives late, the next leader may choose again. */
+void xentry_mark_movable(struct buffer *value);
+bool xentry_is_movable(struct bytes value);
+struct bytes xentry_without_mark(struct bytes value);
 
 /* For the table of kinds. */
 bool xstate_is_valid(struct bytes name, const struct bytes *value);

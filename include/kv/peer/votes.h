@@ -95,6 +95,7 @@ struct election {
     struct vector basis; /* what it has of the time before `began` */
     uint64_t basis_number; /* changes with the basis */
     bool basis_grows; /* records from before `began` have arrived */
+    struct buffer late_entries; /* that it has yet to move: see late_entries.c */
     enum election_stage stage;
     uint64_t stage_mono_ms; /* when the stage began */
     bool hands_over; /* it has led until it retired */

@@ -54,7 +54,8 @@ bool group_put(const struct group *g)
 
 struct xcounts xcounts_of(struct xstream *s)
 {
-    return (struct xcounts){xstream_state(s), xstream_id_at(s, 0), parts_count(&s->entries)};
+    return (struct xcounts){parts_xstate(&s->entries), parts_xid_at(&s->entries, 0),
+                            parts_count(&s->entries)};
 }
 
 /* True if XDEL may have left a gap at this id or after it. */

@@ -103,15 +103,6 @@ bool xids_are_valid(struct command_call *call, size_t first)
     return true;
 }
 
-bool xid_increment(struct xid *id)
-{
-    if (xid_compare(*id, XID_MAX) == 0)
-        return false;
-    *id = id->sequence < UINT64_MAX ? (struct xid){id->ms, id->sequence + 1}
-                                    : (struct xid){id->ms + 1, 0};
-    return true;
-}
-
 /* Formats by hand for speed: every entry of a reply runs this. */
 void reply_xid(struct reply *r, struct xid id)
 {

@@ -122,7 +122,7 @@ static int64_t trim_stream(struct xstream *s, const struct options *o)
                                            : trim_count_by_length(o, length);
     if (count == 0)
         return 0;
-    struct xstate state = xstream_state(s);
+    struct xstate state = parts_xstate(&s->entries);
     struct parts_walk w = parts_walk(&s->entries, 0);
     struct buffer names;
     struct part entry;
@@ -171,7 +171,7 @@ static struct xid own_id(const struct replica *r, struct xid least, bool keeps_m
 static bool choose_id(struct xstream *s, const struct options *o, struct xid *id)
 {
     struct command_call *call = s->call;
-    struct xid next = xstream_state(s).last;
+    struct xid next = parts_xstate(&s->entries).last;
     if (!xid_increment(&next))
         return refuse(call,
                       "The stream has exhausted the last possible ID, unable to add more items");
@@ -188,16 +188,18 @@ static bool choose_id(struct xstream *s, const struct options *o, struct xid *id
     return true;
 }
 
-/* Writes the words from words[first] on as an entry, or replies with an error. */
-static bool put_entry(struct xstream *s, struct xid id, size_t first)
+/* Writes the words after the id as an entry, or replies with an error. */
+static bool put_entry(struct xstream *s, const struct options *o, struct xid id)
 {
     struct command_call *call = s->call;
     uint8_t at[XID_BYTES];
     struct bytes name = xid_write(id, at);
     struct buffer value;
     buffer_init(&value, call->replica->allocator);
-    for (size_t i = first; i < call->word_count; i++)
+    for (size_t i = o->id_at + 1; i < call->word_count; i++)
         xentry_append(&value, call->words[i]);
+    if (o->given == GIVEN_NOTHING && call->replica->has_peers && call->session->of_leader_port)
+        xentry_mark_movable(&value);
     bool written =
         xstream_has_memory(call, &value) && command_admits_part(call, name, buffer_bytes(&value)) &&
         command_admits_parts(call, s->key, PARTS_HEAD_BYTES + XID_BYTES + buffer_size(&value)) &&
@@ -230,7 +232,7 @@ static void add(struct command_call *call)
     bool trims =
         o.trim == TRIM_BY_ID ||
         (o.trim == TRIM_BY_LENGTH && trim_count_by_length(&o, parts_count(&s.entries) + 1) > 0);
-    if (!xstream_may_exist(&s) || !choose_id(&s, &o, &id) || !put_entry(&s, id, o.id_at + 1))
+    if (!xstream_may_exist(&s) || !choose_id(&s, &o, &id) || !put_entry(&s, &o, id))
         return;
     command_notify(call, EVENT_STREAM, "xadd", s.key);
     if (!trims || (xstream_refresh(&s) && trim_stream(&s, &o) >= 0))
@@ -243,7 +245,7 @@ static void add(struct command_call *call)
 static bool delete_entry(struct xstream *s, struct xid id)
 {
     uint8_t name[XID_BYTES];
-    struct xstate state = xstream_state(s);
+    struct xstate state = parts_xstate(&s->entries);
     state.removed++;
     if (xid_compare(id, state.deleted) > 0)
         state.deleted = id;
@@ -300,14 +302,14 @@ static void set_id(struct command_call *call)
     int64_t added = -1;
     if (!read_state(call, &given, &added) || !xstream_open(&s, call, call->words[1]))
         return;
-    struct xstate old = xstream_state(&s);
+    struct xstate old = parts_xstate(&s.entries);
     uint64_t length = parts_count(&s.entries);
     given.removed = added < 0 ? old.removed : (uint64_t)added - length;
     if (xid_compare(given.deleted, XID_ZERO) == 0)
         given.deleted = old.deleted;
     if (!xstream_exists(&s)) {
         refuse(call, "no such key");
-    } else if (length > 0 && xid_compare(given.last, xstream_id_at(&s, length - 1)) < 0) {
+    } else if (length > 0 && xid_compare(given.last, parts_xid_at(&s.entries, length - 1)) < 0) {
         refuse(call, "The ID specified in XSETID is smaller than the target stream top item");
     } else if (added >= 0 && (uint64_t)added < length) {
         refuse(call,

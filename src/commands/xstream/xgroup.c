@@ -62,7 +62,7 @@ static bool clear_group(const struct group *g)
 /* Writes the state of a stream without entries, so that it has a part that outlasts its groups. */
 static bool keep_stream(struct xstream *s)
 {
-    struct xstate state = xstream_state(s);
+    struct xstate state = parts_xstate(&s->entries);
     return parts_count(&s->entries) > 0 || (xstream_put_state(s, &state) && xstream_refresh(s));
 }
 
@@ -80,7 +80,7 @@ static void create(struct command_call *call)
         return;
     }
     if (command_word_is(call, 4, "$"))
-        position.delivered = xstream_state(&s).last;
+        position.delivered = parts_xstate(&s.entries).last;
     else if (!xid_of_word(call, call->words[4], &position.delivered))
         return;
     if (group_find(&g, &s, name)) {
@@ -110,7 +110,7 @@ static void set_id(struct command_call *call)
     }
     g.position.read = read;
     if (command_word_is(call, 4, "$"))
-        g.position.delivered = xstream_state(&s).last;
+        g.position.delivered = parts_xstate(&s.entries).last;
     else if (!xid_of_bound(call, call->words[4], &g.position.delivered))
         return;
     if (!group_put(&g))

@@ -367,7 +367,7 @@ static void wait_from_now(const struct reading *r)
         struct xstream s;
         if (id_is(r, key, "$") && (known = xstream_open(&s, call, keys[key])))
             keys[r->key_count + key] =
-                xid_text(xstream_state(&s).last, texts + key * XID_TEXT_BYTES);
+                xid_text(parts_xstate(&s.entries).last, texts + key * XID_TEXT_BYTES);
     }
     call->words = words;
     if (known)

@@ -28,27 +28,6 @@ bool xstream_may_exist(const struct xstream *s)
            !command_refuse_unstorable(s->call, record_kinds[RECORD_XENTRY].format);
 }
 
-struct xid xstream_id_at(struct xstream *s, uint64_t rank)
-{
-    struct part entry;
-    struct parts_walk w = parts_walk(&s->entries, rank);
-    return parts_next(&w, &entry) ? xid_read(entry.name.data) : XID_ZERO;
-}
-
-struct xstate xstream_state(struct xstream *s)
-{
-    struct parts states = parts_beside(&s->entries, RECORD_XSTATE);
-    struct xstate state = {.removed = 0};
-    struct part part;
-    uint64_t length = parts_count(&s->entries);
-    if ((length == 0 || s->entries.first > 0) && parts_find(&states, bytes_text(""), &part))
-        state = xstate_read(part.value);
-    struct xid top = length > 0 ? xstream_id_at(s, length - 1) : XID_ZERO;
-    if (xid_compare(top, state.last) > 0)
-        state.last = top;
-    return state;
-}
-
 uint64_t xstream_before(struct xstream *s, struct xid id)
 {
     uint8_t name[XID_BYTES];

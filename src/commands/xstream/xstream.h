@@ -6,9 +6,6 @@
 #include "kv/commands/parts.h"
 #include "kv/data/xstream.h"
 
-#define XID_ZERO ((struct xid){0, 0})
-#define XID_MAX  ((struct xid){UINT64_MAX, UINT64_MAX})
-
 /* Each pending entry repeats the name of its consumer. */
 #define XCONSUMER_NAME_BYTES_MAX 1024u
 
@@ -30,9 +27,6 @@ bool xid_of_end(struct command_call *call, struct bytes text, struct xid *id);
 
 /* Checks the words from words[first] on, or replies with an error. */
 bool xids_are_valid(struct command_call *call, size_t first);
-
-/* Moves to the next id. False, and no change, if there is none. */
-bool xid_increment(struct xid *id);
 
 void reply_xid(struct reply *r, struct xid id);
 
@@ -56,12 +50,6 @@ static inline bool xstream_exists(const struct xstream *s)
 
 /* Replies with an error and returns false if the stream is missing, and a member could not store it. */
 bool xstream_may_exist(const struct xstream *s);
-
-/* Returns the state, with the true last id. */
-struct xstate xstream_state(struct xstream *s);
-
-/* Returns the id of the entry with this rank, or 0-0 if there is none. */
-struct xid xstream_id_at(struct xstream *s, uint64_t rank);
 
 /* Return how many entries have a smaller id, or one that is not greater. */
 uint64_t xstream_before(struct xstream *s, struct xid id);

@@ -9,6 +9,18 @@
 #define SIZE_BYTES_MAX 5u
 #define SIZE_GOES_ON   128u
 
+/* It is the beginning of a size without an end, so xentry_next() stops before it. */
+static const uint8_t MOVABLE_MARK[] = {SIZE_GOES_ON};
+
+bool xid_increment(struct xid *id)
+{
+    if (xid_compare(*id, XID_MAX) == 0)
+        return false;
+    *id = id->sequence < UINT64_MAX ? (struct xid){id->ms, id->sequence + 1}
+                                    : (struct xid){id->ms + 1, 0};
+    return true;
+}
+
 struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES])
 {
     put_u64(at, __builtin_bswap64(id.ms));
@@ -105,6 +117,23 @@ bool xentry_next(struct bytes *value, struct bytes *text)
     return false;
 }
 
+void xentry_mark_movable(struct buffer *value)
+{
+    buffer_append(value, bytes_of(MOVABLE_MARK, sizeof MOVABLE_MARK));
+}
+
+bool xentry_is_movable(struct bytes value)
+{
+    for (struct bytes text; xentry_next(&value, &text);)
+        continue;
+    return bytes_equal(value, bytes_of(MOVABLE_MARK, sizeof MOVABLE_MARK));
+}
+
+struct bytes xentry_without_mark(struct bytes value)
+{
+    return bytes_of(value.data, value.size - (xentry_is_movable(value) ? sizeof MOVABLE_MARK : 0));
+}
+
 /* --- checks ---------------------------------------------------------------------------------- */
 
 bool xstate_is_valid(struct bytes name, const struct bytes *value)
@@ -136,5 +165,6 @@ bool xentry_is_valid(struct bytes name, const struct bytes *value)
     while (xentry_next(&rest, &text))
         count++;
     return name.size == XID_BYTES &&
-           (value == NULL || (rest.size == 0 && count > 0 && count % 2 == 0));
+           (value == NULL ||
+            ((rest.size == 0 || xentry_is_movable(rest)) && count > 0 && count % 2 == 0));
 }

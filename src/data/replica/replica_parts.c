@@ -159,6 +159,8 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
     struct expiry x;
     if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))
         rec->since = since_under(r, rec, &x);
+    if (rec->kind == RECORD_XENTRY) /* clients may know its id */
+        rec->value = xentry_without_mark(rec->value);
     return replica_write(r, now, rec);
 }
 

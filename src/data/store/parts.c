@@ -194,3 +194,24 @@ uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes n
     parts_count(ranked);
     return ranked->root == NULL ? 0 : tree_rank(&t, &target) - ranked->first;
 }
+
+struct xid parts_xid_at(struct parts *entries, uint64_t rank)
+{
+    struct part entry;
+    struct parts_walk w = parts_walk(entries, rank);
+    return parts_next(&w, &entry) ? xid_read(entry.name.data) : XID_ZERO;
+}
+
+struct xstate parts_xstate(struct parts *entries)
+{
+    struct parts states = parts_beside(entries, RECORD_XSTATE);
+    struct xstate state = {.removed = 0};
+    struct part part;
+    uint64_t length = parts_count(entries);
+    if ((length == 0 || entries->first > 0) && parts_find(&states, bytes_text(""), &part))
+        state = xstate_read(part.value);
+    struct xid top = length > 0 ? parts_xid_at(entries, length - 1) : XID_ZERO;
+    if (xid_compare(top, state.last) > 0)
+        state.last = top;
+    return state;
+}
