@@ -46,8 +46,13 @@ __attribute__((format(printf, 3, 4))) static void run(struct request *r, enum pa
     va_start(arguments, format);
     vsnprintf(o.lines, sizeof o.lines, format, arguments);
     va_end(arguments);
+    const struct error_counts *errors = &r->node->node->clients.errors;
+    uint64_t errors_before = error_counts_sum(errors);
     r->failed = r->failed || !parts_write(r->sim, r->node, &o);
     r->written += !r->failed;
+    /* A command that runs out of memory can stop in its middle, and says so. */
+    if (r->sim->allocator.fail_one_in != 0 && error_counts_sum(errors) != errors_before)
+        r->failed = true;
 }
 
 static void expire(struct request *r, uint64_t ms)

@@ -54,7 +54,7 @@ struct part_writes {
     uint32_t pushed; /* the last item of the queue */
     /* parts_applications.c: */
     uint64_t session_used_ms, session_begun_ms;
-    bool torn[4]; /* by application: a request has failed after its first command */
+    bool torn[4]; /* by application: a request has failed after its first write */
 };
 
 /* What a client may read. */

@@ -164,15 +164,6 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
     return replica_write(r, now, rec);
 }
 
-/* Rule 3: a node that gets this node's share gets the expiry, too. The new stamp must not move expiry_end(). If memory
- * runs out, the increment counts all the same. */
-static void repeat_expiry(struct replica *r, struct moment now, const struct record *key,
-                          const struct expiry *x)
-{
-    if (x->is_part && x->origin != r->origin && stamp_wall_ms(r->last_write + 1) < x->expires_ms)
-        (void)write_expiry(r, now, key, x);
-}
-
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta)
 {
     uint8_t sum[RECORD_SHARE_BYTES];
@@ -183,12 +174,15 @@ int replica_add(struct replica *r, struct moment now, struct record *rec, int64_
     if (error != 0)
         return error;
     bool goes_on = store_find_share(r->store, rec, &old);
+    /* Rule 3: a node that gets this node's share gets the expiry, too. */
+    if (!goes_on && x.is_part && x.origin != r->origin)
+        error = write_expiry(r, now, rec, &x);
+    if (error != 0)
+        return error;
     rec->since = goes_on ? record_since(&old) : since_under(r, rec, &x);
     put_u64(sum, tally_add(rec->kind, goes_on ? get_u64(old.value.data) : 0, (uint64_t)delta));
     rec->value = bytes_of(sum, sizeof sum);
     error = replica_write(r, now, rec);
     rec->value = bytes_of(NULL, 0);
-    if (error == 0 && !goes_on)
-        repeat_expiry(r, now, rec, &x);
     return error;
 }
