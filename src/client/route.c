@@ -348,7 +348,7 @@ bool routes_turn(struct clients *clients, struct moment now)
         }
         if (r->state == ROUTE_WAITS && !r->session->failed)
             route_decide(r, now);
-        if (r->state != ROUTE_WAITS) {
+        if (r->state != ROUTE_WAITS || r->session->failed) {
             list_remove(&r->waiting);
             session_wake(r->session);
         }
