@@ -213,7 +213,7 @@ backup() {
 export_keys() {
     local option=--export
     parse_file export "$@"
-    [[ ${FILE%.zst} != *.rdb ]] || option=--export-rdb
+    [[ ${FILE%.zst} != *.[Rr][Dd][Bb] ]] || option=--export-rdb
     require_program export
     [[ $FILE != *.zst ]] || require_zstd
     request COUNT # also where writes are refused

@@ -146,7 +146,8 @@ fetch_redis() { # the server at FILE: sets SOURCE to its dump.rdb
 }
 
 compare_counts() { # REPLY of the node, such as: OK 12 keys
-    local came
+    local came keys=keys
     read -r _ came _ <<<"$1"
-    echo "$came keys came; $FILE has $REDIS_KEYS"
+    [[ $came != 1 ]] || keys=key
+    echo "$came $keys came; $FILE has $REDIS_KEYS"
 }

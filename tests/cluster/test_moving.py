@@ -217,7 +217,7 @@ def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, st
     rights = re.search(r"The user needs `(.*?)`", (REPOSITORY / "docs/moving.md").read_text())[1].replace("\\", "")
     tell(source, "ACL", "SETUSER", "a@b", "on", f">{password}", *rights.split())
     address = f"127.0.0.1:{source.port}"
-    told = f"1 keys came; redis://{address} has 1\n".encode()
+    told = f"1 key came; redis://{address} has 1\n".encode()
     assert cli.out("import", f"redis://a%40b:{quote(password, safe='@:/')}@{address}") == told
     assert cli.out("import", f"redis://a%40b:@{address}/", env={"REDIS_PASSWORD": password}) == told
     value, expiry = contents(node.port)[0, b"key"]
@@ -296,7 +296,7 @@ def test_a_key_that_scan_repeats_comes_once_and_a_deleted_one_not_at_all(cli, no
     source, name = start_redis(), b"$4\r\nlist\r\n"
     tell(source, "RPUSH", "list", "a", "b")
     with relay(source.port, lambda data: data.replace(b"*1\r\n" + name, b"*3\r\n$4\r\ngone\r\n" + name * 2)) as port:
-        assert cli.out("import", f"redis://127.0.0.1:{port}").startswith(b"1 keys came")
+        assert cli.out("import", f"redis://127.0.0.1:{port}").startswith(b"1 key came")
     assert contents(node.port) == contents(source.port)
 
 

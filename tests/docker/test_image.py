@@ -108,6 +108,26 @@ def test_the_default_leader_port_keeps_no_node_from_starting(script, warns):
         kv.docker("rm", "-f", "-v", name)
 
 
+@pytest.mark.parametrize("start", ["simple-kv redis-server", "--entrypoint redis-server simple-kv", "simple-kv"])
+def test_the_command_line_of_redis_works(start):
+    name = "simple-kv-test-redis"
+
+    def ask(*lines):
+        return kv.run("docker", "exec", "-i", name, "nc", "-N", "localhost", "6379", stdin="\n".join(lines) + "\n")
+
+    kv.docker("run", "-d", "--name", name, "--health-interval=1s", *start.split(),
+              *"--requirepass secret --maxmemory 256mb --maxmemory-policy allkeys-lru --save 60 1".split())
+    try:
+        kv.until("the node to be healthy", lambda: state(name)["Health"]["Status"] == "healthy")
+        assert "password" in ask("GET k")
+        assert ask("AUTH secret", "SET k v", "CONFIG GET maxmemory").split()[-1] == str(256 << 20)
+        kv.docker("restart", name)
+        kv.until("the node to be ready again", lambda: log(name).count("ready: ") == 2)
+        assert ask("AUTH secret", "GET k") == "OK\nv\n"
+    finally:
+        kv.docker("rm", "-f", "-v", name)
+
+
 def test_the_health_check_is_the_documented_one():
     config = json.loads(kv.docker("inspect", kv.container("node1")))[0]["Config"]["Healthcheck"]
     second = 1_000_000_000

@@ -2,19 +2,22 @@
  * and what a value is, it is again once it was written out.
  *
  * The input is texts that end with NUL: the file, then arguments; those that begin with "KV_" are the
- * environment. */
+ * environment. The file can also be a redis.conf; then the arguments are left out. */
 #include "input.h"
 
 #include "kv/options/options.h"
+#include "kv/options/redis_conf.h"
 #include "kv/options/value.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
-#define FILE_IS_READ 1u
-#define TEXTS_MAX    16u
+#define FILE_IS_READ     1u
+#define FILE_IS_OF_REDIS 2u
+#define TEXTS_MAX        16u
 
 struct texts {
     char *at[TEXTS_MAX + 2]; /* each owned; NULL behind the last */
@@ -96,16 +99,10 @@ static void check_refused(const char *error)
         CHECK((unsigned char)*error >= ' ' && *error != 0x7f);
 }
 
-static void parse(struct bytes file, bool reads_file, struct texts *arguments, struct texts *env)
+static void parse(struct texts *arguments, struct texts *env)
 {
     struct options o;
-    char error[OPTIONS_ERROR_BYTES], path[FUZZ_PATH_BYTES], argument[FUZZ_PATH_BYTES + 16];
-    int fd = -1;
-    if (reads_file) {
-        fd = fuzz_file(file, path);
-        snprintf(argument, sizeof argument, "--config=%s", path);
-        add(arguments, bytes_text(argument));
-    }
+    char error[OPTIONS_ERROR_BYTES];
     arguments->at[arguments->count] = env->at[env->count] = NULL;
     memset(error, 'x', sizeof error);
     int result =
@@ -115,8 +112,36 @@ static void parse(struct bytes file, bool reads_file, struct texts *arguments, s
         check_accepted(&o);
     else
         check_refused(error);
-    if (fd >= 0)
-        close(fd);
+}
+
+static void parse_with_config(struct bytes file, struct texts *arguments, struct texts *env)
+{
+    char path[FUZZ_PATH_BYTES], argument[FUZZ_PATH_BYTES + 16];
+    int fd = fuzz_file(file, path);
+    snprintf(argument, sizeof argument, "--config=%s", path);
+    add(arguments, bytes_text(argument));
+    parse(arguments, env);
+    close(fd);
+}
+
+/* No other files than the one here. */
+static int stop_at_include(void *user, struct redis_line *line)
+{
+    (void)user;
+    return line->count > 0 && strcasecmp(line->words[0], "include") == 0 ? -1 : 0;
+}
+
+static void parse_redis_conf(struct bytes file, struct texts *env)
+{
+    char path[FUZZ_PATH_BYTES];
+    struct texts arguments = {.count = 0};
+    int fd = fuzz_file(file, path);
+    add(&arguments, bytes_text("simple-kv"));
+    add(&arguments, bytes_text(path));
+    if (redis_conf_read(path, stop_at_include, NULL) != -ECANCELED)
+        parse(&arguments, env);
+    release(&arguments);
+    close(fd);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -143,7 +168,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     for (uint32_t i = 1; i < arguments.count; i++)
         check_value(arguments.at[i]);
-    parse(file, (in.choices & FILE_IS_READ) != 0, &arguments, &env);
+    if ((in.choices & FILE_IS_OF_REDIS) != 0)
+        parse_redis_conf(file, &env);
+    else if ((in.choices & FILE_IS_READ) != 0)
+        parse_with_config(file, &arguments, &env);
+    else
+        parse(&arguments, &env);
     release(&arguments);
     release(&env);
     return 0;

@@ -84,6 +84,17 @@ static const struct bytes OPTIONS[] = {
           "16TiB"),
 };
 
+static const char *const REDIS_CONFS[] = {
+    "# x\nbind 127.0.0.1 -::1\nport 6380\nrequirepass \"a \\\"b\\x41\"\nsave 60 1\ndir '/srv/my "
+    "redis'\n",
+    "\xef\xbb\xbfmaxmemory 256mb\r\nmaxmemory-policy allkeys-lru\r\nappendonly yes\r\nappendfsync "
+    "always\r\n",
+    "port 0\ntls-port 6379\ntls-cert-file a\ntls-key-file b\ntls-ca-cert-file c\ntls-auth-clients "
+    "no\n",
+    "user default on nopass ~* &* +@all\nprotected-mode no\nsave \"\"\nio-threads 2\nloglevel "
+    "notice\nhz 10\n",
+};
+
 /* A password file, NUL, and a users file. */
 #define DIGEST "0123456789abcdef0123456789ABCDEF0123456789abcdef0123456789abcdef"
 static const struct bytes ACCESS[] = {
@@ -147,6 +158,8 @@ void seeds_of_texts(void)
     }
     for (size_t i = 0; i < COUNT_OF(OPTIONS); i++)
         seeds_write("options", 1, OPTIONS[i]);
+    for (size_t i = 0; i < COUNT_OF(REDIS_CONFS); i++)
+        seeds_write("options", 2, bytes_text(REDIS_CONFS[i]));
     for (size_t i = 0; i < COUNT_OF(ACCESS); i++)
         seeds_write("access", (uint8_t)(i % 2), ACCESS[i]);
     for (size_t i = 0; i < COUNT_OF(JSON); i++)
