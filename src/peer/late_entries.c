@@ -59,6 +59,28 @@ static bool next_id(struct parts *entries, struct moment now, struct xid *id)
     return true;
 }
 
+/* The earlier leader may also have given the entry to a consumer, which never got it. */
+static void remove_pending(struct replica *r, struct moment now, const struct record *old)
+{
+    uint8_t name[XGROUP_KEY_BYTES + XID_BYTES];
+    struct parts entries;
+    struct part group;
+    memcpy(name + XGROUP_KEY_BYTES, old->part.data, XID_BYTES);
+    for (uint64_t rank = 0; find_entries(r, now, old, &entries); rank++) {
+        struct parts groups = parts_beside(&entries, RECORD_XGROUP);
+        struct parts_walk w = parts_walk(&groups, rank); /* each write ends a walk */
+        if (!parts_next(&w, &group))
+            return;
+        xgroup_key(group.name, name);
+        struct record gone = {.key = old->key,
+                              .part = bytes_of(name, sizeof name),
+                              .database = old->database,
+                              .kind = RECORD_XPENDING,
+                              .tombstone = true};
+        (void)replica_write_part(r, now, &gone);
+    }
+}
+
 /* The tombstone goes first: if memory runs out, a command without a reply may be lost, but must not run twice. */
 static void move(struct replica *r, struct moment now, struct record *old)
 {
@@ -76,8 +98,9 @@ static void move(struct replica *r, struct moment now, struct record *old)
     moved.part = xid_write(id, name);
     moved.value = buffer_bytes(&value);
     old->tombstone = true;
-    if (!buffer_failed(&value) && replica_write_part(r, now, old) == 0)
-        (void)replica_write_part(r, now, &moved);
+    if (!buffer_failed(&value) && replica_write_part(r, now, old) == 0 &&
+        replica_write_part(r, now, &moved) == 0)
+        remove_pending(r, now, old);
     buffer_close(&value);
 }
 

@@ -84,6 +84,8 @@ def test_entries_of_two_nodes_stay_and_a_group_that_misses_one_says_so(kv):
             assert max(sequence for _, sequence in ids_of(zip(added))) < 2 ** 53
             assert (a.number("wrong_port_uses"), b.number("wrong_port_uses")) == (5, 0)
             a.wait_log('a group has missed a late entry of the stream "x"')
+            lag = ask(on_a, "XINFO GROUPS x")[0][-1]
+            assert sum(len(batch[1]) for batch in ask(on_a, "XREADGROUP GROUP g c STREAMS x >") or []) == lag
 
 
 def test_a_group_that_is_created_again_has_nothing_of_the_old_one(kv):
@@ -140,7 +142,8 @@ def test_an_unanswered_entry_of_the_last_leader_reaches_the_readers(net, kv):
         ask(conn, "XGROUP CREATE x g $")
         net.unplug(cable)
         conn.send(b"".join(encode(words_of(text)) for text in (
-            "XADD x * n late", "XADD x * n later", "XADD chosen 1-1 n late", "XADD unread * n late")))
+            "XADD x * n late", "XADD x * n later", "XREADGROUP GROUP g gone STREAMS x >", "XADD chosen 1-1 n late",
+            "XADD unread * n late")))
         unread = eventually(lambda: ask(other_port, "XRANGE unread - +"), 15, "the old leader runs the commands")
         answered = ask(other_port, "XADD mixed * n answered")
         ask(other_port, "COPY x copy")
@@ -158,6 +161,7 @@ def test_an_unanswered_entry_of_the_last_leader_reaches_the_readers(net, kv):
                    15, "all writes arrive")
         entries = ask(conn, "XRANGE x - +")
         assert (len(entries), entries[0][0], entries[2:]) == (4, first, taken)
+        assert ids_of(ask(conn, "XPENDING x g - + 10")) == ids_of(entries[1:])
         # Other entries keep their ids: a client knows them, or no reader is past them.
         assert ids_of(ask(conn, "XRANGE chosen - +")) == [(1, 1), (2, 1)]
         assert ask(conn, "XRANGE mixed - +")[0][0] == answered
