@@ -62,6 +62,15 @@ static bool has_stopped(struct sim *s)
     return true;
 }
 
+/* A node that knows only one other node does not lead just after its start: more of them may still dial it. */
+static bool may_lead(const struct sim *s, const struct sim_node *n)
+{
+    return n->node != NULL && n->config.leader_port != 0 &&
+           (n->node->mesh.election.voters > 2 ||
+            s->now_ms - s->leader->nodes[n->index].started_ms >=
+                3 * DIAL_BACKOFF_CANDIDATE_MS + 2 * NODE_TICK_MS);
+}
+
 /* If a node cannot vote, the next leader must wait for the floors. */
 static bool has_successor(const struct sim *s, const struct sim_node *n)
 {
@@ -70,7 +79,7 @@ static bool has_successor(const struct sim *s, const struct sim_node *n)
         const struct sim_node *m = &s->nodes[i];
         if (m->is_old)
             return false;
-        found = found || (m != n && m->node != NULL && m->config.leader_port != 0);
+        found = found || (m != n && may_lead(s, m));
     }
     return found;
 }
