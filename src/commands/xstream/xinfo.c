@@ -39,11 +39,9 @@ static void fields_of_position(struct reply *r, const struct group *g)
 {
     struct xcounts counts = xcounts_of(g->stream);
     int64_t lag;
-    bool known = true;
+    bool known = xcounts_lag(&counts, &g->position, &lag);
     if (g->stream->call->replica->has_peers) /* merges can leave the counters wrong */
         lag = (int64_t)(counts.length - xstream_up_to(g->stream, g->position.delivered));
-    else
-        known = xcounts_lag(&counts, &g->position, &lag);
     field_id(r, "last-delivered-id", g->position.delivered);
     field_if_known(r, "entries-read", g->position.read != -1, g->position.read);
     field_if_known(r, "lag", known, lag);
