@@ -194,6 +194,21 @@ PAIR_TEST(2, expiry_lets_a_write_replace_the_increments_under_it)
     }
 }
 
+/* The write must win against the share, and so begins after the stamp of the expiry. */
+PAIR_TEST(2, expiry_ends_a_write_that_replaces_increments_while_stamps_are_past_it)
+{
+    struct pair *p = meshed(state, "PING");
+    p->nodes[B].clock_ahead_ms = 4000;
+    pair_command(p, B, "HSET k g 1");
+    pair_settle(p);
+    pair_command(p, A, "EXPIRE k 1\nHINCRBY k f 5\nHSET k f 1");
+    assert_true(stamp_wall_ms(expiry_at(p, A).stamp) > expiry_at(p, A).expires_ms);
+    pair_run(p, 1500);
+    pair_command(p, A, "HSET k new 1");
+    pair_run(p, CONFIRMED_MS);
+    client_assert_both(p, "HKEYS k", "1\nnew");
+}
+
 PAIR_TEST(2, expiry_of_a_counter_that_was_set_with_one_can_be_extended)
 {
     struct pair *p = meshed(state, "SETEX k 2 10");
