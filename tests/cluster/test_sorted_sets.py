@@ -90,6 +90,13 @@ def test_algebra_of_large_sorted_sets(pair, rng):
         ask_both(pair, "ZRANGE", "new", "0", "-1", "WITHSCORES")
 
 
+def test_a_negative_weight_makes_no_negative_zero(pair):
+    _, ours = pair
+    ours.value("ZADD", "z", "0", "m")
+    for command in ("ZUNION 1 z WEIGHTS -1", "ZINTER 1 z WEIGHTS -1", "ZINTER 2 z z WEIGHTS -1 -1 AGGREGATE MAX"):
+        assert ours.ask(*command.split(), "WITHSCORES").raw.endswith(b",0\r\n"), command
+
+
 def test_searches_among_many_places(pair, rng):
     """Also their order, which follows the cells that are searched."""
     def place():

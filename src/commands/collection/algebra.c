@@ -42,10 +42,10 @@ static double score_in(const struct source *source, const struct part *member)
     return source->set.parts.kind == RECORD_MEMBER ? 1 : score_read(member->value);
 }
 
-/* The product and the sum of infinite numbers may be none. Then they are 0. */
+/* The product and the sum of infinite numbers may be none. Then they are 0, as -0 is. */
 static double number_or_zero(double number)
 {
-    return __builtin_isnan(number) ? 0 : number;
+    return __builtin_isnan(number) || number == 0 ? 0 : number;
 }
 
 static void add_score(enum aggregate aggregate, double *to, double score)
@@ -111,7 +111,7 @@ static void look_up(struct algebra *a)
                           a->sources[i].weight * score_in(&a->sources[i], &other));
         }
         if (i == a->count)
-            scored_add(&a->found, member.name, score);
+            scored_add(&a->found, member.name, number_or_zero(score));
         if (a->limit > 0 && scored_count(&a->found) == (uint64_t)a->limit)
             return;
     }
