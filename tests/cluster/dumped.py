@@ -15,4 +15,5 @@ STRING, NUMBER = sealed(b"\x00\x05hello"), sealed(b"\x00\xc0\x07")
 LIST, SET, HASH = sealed(b"\x01\x02\x01a\x01b"), sealed(b"\x02\x02\x01a\x01b"), sealed(b"\x04\x01\x01f\x011")
 SORTED_SET = sealed(b"\x05\x01\x01a\0\0\0\0\0\0\xf8\x3f")
 GOOD = [STRING, NUMBER, LIST, SET, HASH, SORTED_SET]
-BAD = [b"", b"x", STRING[:-1] + b"x", sealed(b"\x01\x03\x01a\x01b"), sealed(b"\x02\x00"), sealed(b"\x00\x20abc")]
+# The list lacks two items: Redis would take the version and the checksum for one.
+BAD = [b"", b"x", STRING[:-1] + b"x", sealed(b"\x01\x04\x01a\x01b"), sealed(b"\x02\x00"), sealed(b"\x00\x20abc")]

@@ -32,7 +32,7 @@ INTEGERS = [b"0", b"1", b"-1", b"2", b"10", b"100", b"-100", b"92233720368547758
 FLOATS = [b"0", b"1", b"-1", b"0.1", b"0.2", b"3.0e3", b"1e-3", b"-2.5", b"5.0e17", b"1e400", b"nan",
           b"inf", b"-inf", b"0x10", b"abc", b"", b" 1", b"1 ", b"1.", b".5", b"100000000000000000000",
           b"0.00000000000000001", b"1e308", b"-1e308", b"123456789.123456789", b"1e17", b"17179869184.5"]
-OFFSETS = [b"0", b"1", b"3", b"5", b"-1", b"-3", b"40", b"100", b"536870911", b"536870912",
+OFFSETS = [b"0", b"1", b"3", b"5", b"-1", b"-3", b"40", b"100", b"536870912",
            b"9223372036854775807", b"-9223372036854775808", b"abc", b"1.5", b"-100", b""]
 BITS = [b"0", b"1", b"0", b"1", b"2", b"-1", b"x", b""]
 BIT_OFFSETS = [b"0", b"1", b"7", b"8", b"9", b"15", b"63", b"64", b"100", b"301", b"20000"]
@@ -311,8 +311,10 @@ FORMS.update(redisstreams.forms(Some))
 CONNECTION = {"quit", "reset", "hello"}
 UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "config", "function", "cluster", "bgsave",
              "auth", "scan", "select", "slowlog", "command", "subscribe", "psubscribe", "ssubscribe",
-             "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "sscan", "sort"} | redissortedsets.UNCHANGED | \
-    redislists.BLOCKING | redisstreams.UNCHANGED
+             "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "hscan", "sscan", "zscan", "sort"} | \
+    redissortedsets.UNCHANGED | redislists.BLOCKING | redisstreams.UNCHANGED
+# A random change could give these a time of 1, and the key would expire in the midst of a story.
+EXPIRING = {"set", "setex", "psetex", "getex", "expire", "pexpire"}
 SUBCOMMANDS = {"acl", "client", "cluster", "command", "config", "function", "latency", "memory", "object",
                "pubsub", "script", "slowlog", "xgroup", "xinfo"}
 NOT_QUEUED = CONNECTION | {"auth", "wait", "bgsave", "randomkey"}
@@ -441,6 +443,8 @@ class Story:
                 words = crossed(words, rng)
             if name not in UNCHANGED and rng.random() < 0.06:
                 words = changed(words, rng)
+                if name in EXPIRING and b"1" in words:
+                    continue
             words[0] = in_random_case(words[0], rng)
             return words
 

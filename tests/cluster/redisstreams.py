@@ -60,6 +60,7 @@ def forms(some):
 
 
 # A random change could make these wait for ever, or compare an idle time with 1 ms.
+UNWATCHED = {"xack", "xautoclaim", "xclaim", "xgroup", "xreadgroup", "xsetid"}  # for Redis' WATCH, no changes
 UNCHANGED = {"xread", "xreadgroup", "xclaim", "xautoclaim", "xpending"}
 TIMED = {"xpending", "xinfo"}
 NEAR_MS = 10_000
