@@ -255,12 +255,9 @@ sim_compilers() {
     [ -n "${traces[0]}" ] && [ "${traces[0]}" = "${traces[1]}" ]
 }
 
-# Each state of the sources gets seeds of its own, and the same ones whenever it is tested again.
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
-    local tree first amount=(--seeds 400) extra_amount=(--seeds 80)
-    tree=$(git rev-parse 'HEAD^{tree}')
-    first=$((16#${tree::8}))
+    local first=$((16#${KV_SOURCES::8})) amount=(--seeds 400) extra_amount=(--seeds 80)
     [ "$long" = 0 ] || amount=(--seconds 3600) extra_amount=(--seconds 1800)
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
@@ -451,6 +448,9 @@ main() {
     done
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
     mkdir -p "$logs"
+    # Each state of the sources gets seeds of its own, and the same ones whenever it is tested again.
+    KV_SOURCES=$(git rev-parse 'HEAD^{tree}')
+    export KV_SOURCES
     first_packages | install_packages &
     installing=$!
     install_programs # meanwhile: apt uses one core only

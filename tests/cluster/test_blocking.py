@@ -16,6 +16,7 @@ import pytest
 
 from kvtest import Stopwatch, always, eventually
 from resp import RedisServer, Resp, encode, words_of
+from seeds import some_seeds
 
 ROUNDS = int(os.environ.get("KV_ROUNDS", "30"))
 
@@ -179,8 +180,7 @@ def random_step(rng, blocked):
 
 def test_random_conversations(kv, redis):
     node = kv.node()
-    first = os.environ.get("KV_SEED")
-    for seed in [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]:
+    for seed in some_seeds(ROUNDS):
         rng, steps = random.Random(seed), []
         conversation = Conversation(redis, count=5)
         while len(steps) < 25:

@@ -15,9 +15,10 @@ import pytest
 import chaos
 import netns
 from kvtest import Cluster, free_ports
+from seeds import one_seed
 
 SECONDS = float(os.environ.get("KV_CHAOS_SECONDS") or 40)
-SEED = int(os.environ.get("KV_CHAOS_SEED") or random.SystemRandom().randrange(1 << 32))
+SEED = one_seed("KV_CHAOS_SEED")
 NAMES = ["a", "b", "c", "d", "e"]
 FAULTS_SHOWN = 20
 

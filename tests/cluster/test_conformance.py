@@ -29,6 +29,7 @@ from leadertest import followers, leader_port, start_cluster
 from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMANDS, Some, Story, forms_of, name_of,
                            same, same_list)
 from resp import RedisServer, Resp, encode, encode_inline, words_of
+from seeds import one_seed, some_seeds
 
 DOCUMENT = (REPOSITORY / "docs" / "commands.md").read_text()
 ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
@@ -51,6 +52,7 @@ class Pair:
         self.ends = [redis.connect(protocol=protocol), Resp(node.host, node.port, protocol=protocol)]
         self.queued = []
         self.watches_missing = False
+        self.watched = set()
         if protocol == 2:  # so that inline commands are Redis' from the first on
             for end in self.ends:
                 assert end.ask("PING").raw == b"+PONG\r\n"
@@ -69,6 +71,7 @@ class Pair:
             theirs, ours = (end.reply() for end in self.ends)
             compared.append((words, theirs, ours, self.is_same(words, theirs, ours)))
             if name_of(words) == "watch" and theirs.raw == b"+OK\r\n":
+                self.watched.update(words[1:])
                 # In the midst of a batch it cannot be asked what was there.
                 self.watches_missing |= words is not batch[-1] or \
                     self.ends[0].ask("EXISTS", *words[1:]).value != len(words) - 1
@@ -90,6 +93,13 @@ class Pair:
         two hold different keys from there on."""
         return self.watches_missing and name_of(words) == "exec" and theirs.value is None and \
             ours.kind == "*"
+
+    def has_seen_groups_change(self, history, words, theirs, ours):
+        """Whether only simple-kv has called off a transaction, after a command on the groups or the last id of a
+        watched stream: docs/commands.md. The two hold different keys from there on."""
+        return name_of(words) == "exec" and ours.value is None and theirs.value is not None and \
+            any(name_of(before) in redisstreams.UNWATCHED and self.watched & set(before) and not reply.is_error
+                for before, reply, *_ in history)
 
     def settle(self, words):
         """After what may have changed the connection: the protocol that it is to have again."""
@@ -121,7 +131,7 @@ def play(story, redis, node):
             assert theirs.raw == ours.raw, (words, theirs, ours)
         for which, batch, inline in story.batches:
             for one in pairs[which].run(batch, inline):
-                if pairs[which].has_forgotten(*one[:3]):
+                if pairs[which].has_forgotten(*one[:3]) or pairs[which].has_seen_groups_change(history, *one[:3]):
                     return history
                 history.append(one)
                 if not one[-1]:
@@ -148,9 +158,7 @@ def large(kv):
 @pytest.mark.parametrize("protocol, pipelined", KINDS)
 def test_random_commands_get_the_bytes_that_redis_sends(kv, redis, protocol, pipelined):
     node = large(kv)
-    first = os.environ.get("KV_SEED")
-    seeds = [int(first)] if first else [random.SystemRandom().randrange(1 << 32)
-                                        for _ in range(ROUNDS)]
+    seeds = some_seeds(ROUNDS)
     print("seeds:", *seeds)
     count = sum(play_and_tell(Story(seed, protocol, pipelined), redis, node) for seed in seeds)
     assert count >= 100 * len(seeds)
@@ -161,8 +169,7 @@ def test_random_commands_get_the_same_bytes_through_the_leader_port_of_another_n
     node = followers(start_cluster(kv, 2, max_value=VALUE_BYTES_MAX, leader_timeout="1m"))[0]
     entrance = SimpleNamespace(host=node.host, port=leader_port(node))
     names = [name for name in FORMS if name != "wait"]  # this Redis has no replica
-    first = os.environ.get("KV_SEED")
-    seeds = [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]
+    seeds = some_seeds(ROUNDS)
     print("seeds:", *seeds)
     for seed in seeds:
         play_and_tell(Story(seed, protocol, pipelined, names=names), redis, entrance)
@@ -179,8 +186,7 @@ TYPES = {"sets": list(redissets.forms(Some)), "sorted sets": list(redissortedset
 @pytest.mark.parametrize("kind", TYPES)
 def test_random_commands_on_keys_of_one_type(kv, redis, kind, protocol, pipelined):
     node = large(kv)
-    first = os.environ.get("KV_SEED")
-    seeds = [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]
+    seeds = some_seeds(ROUNDS)
     print("seeds:", *seeds)
     for seed in seeds:
         play_and_tell(Story(seed, protocol, pipelined, names=TYPES[kind] * 3 + ANY_TYPE), redis, node)
@@ -189,7 +195,7 @@ def test_random_commands_on_keys_of_one_type(kv, redis, kind, protocol, pipeline
 @pytest.mark.parametrize("protocol", (2, 3))
 def test_every_form_of_every_command(kv, redis, protocol):
     node = large(kv)
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("seed:", seed)
     rng = random.Random(f"{seed} forms")
     pair = Pair(redis, node, protocol)
@@ -236,7 +242,7 @@ INCRBYFLOAT k inf|SET k -inf|INCRBYFLOAT k inf|SET k "\t1"|INCRBYFLOAT k 1|SET k
 SET k 1.18973149535723176502e+4932|INCRBYFLOAT k 1
 APPEND k a|APPEND k " b"|GET k|APPEND k ""|APPEND l ""|EXISTS l
 SETRANGE k 5 ""|EXISTS k|SETRANGE k 0 hello|SETRANGE k 1 ipp|GET k|SETRANGE k 4 y!|GET k|SETRANGE k 99 ""|SETRANGE k -1 x
-SET k v|SETRANGE k x x|SETRANGE k 8 z|GET k
+SET k v|SETRANGE k x x|SETRANGE k 8 z|GET k|SETRANGE k 536870911 ab|SETRANGE k 536870911 ""|GET k
 EXPIRE k 5|SET k v|EXPIRE k 1000|TTL k|EXPIRE k 100000|TTL k|EXPIRE k 0|GET k|EXPIRE k -1|PERSIST k|SETEX k 1000 v|PERSIST k|TTL k
 SET k v|EXPIRE k 1000 XX|EXPIRE k 1000 GT|EXPIRE k 1000 LT|EXPIRE k 2000 LT|EXPIRE k 900 GT|EXPIRE k 2000 gt|EXPIRE k 3000 NX
 SETEX k 1000 v|EXPIRE k 500 XX LT|TTL k|PERSIST k|EXPIRE k 30000 NX|TTL k|EXPIRE k -1 GT|EXPIRE k -1 LT|EXISTS k
@@ -360,7 +366,7 @@ def test_sequences_of_commands(kv, redis, protocol):
 
 
 def test_ranges_of_bits_and_common_subsequences_of_random_values(kv, redis):
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("seed:", seed)
     rng, pair = random.Random(seed), Pair(redis, large(kv), 2)
     for _ in range(200):
@@ -377,7 +383,7 @@ def test_ranges_of_bits_and_common_subsequences_of_random_values(kv, redis):
 
 
 def test_operations_on_sets_of_every_size(kv, redis):
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("seed:", seed)
     rng, pair = random.Random(seed), Pair(redis, large(kv), 3)
     for _ in range(25):
@@ -846,7 +852,7 @@ def test_the_same_commands_count_as_uses_and_as_hits(kv, redis):
 
 def test_globs_match_the_same_keys(kv, redis):
     node = kv.node()
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("seed:", seed)
     rng = random.Random(seed)
     keys = {"".join(rng.choices("abA[]^-\\*?", k=rng.randrange(1, 5))) for _ in range(1000)}

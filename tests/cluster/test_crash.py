@@ -20,9 +20,10 @@ import pytest
 
 from disktest import CALLS, TINY, Faults, Ledger, Writer, file_number, names, ready, restarted
 from kvtest import SLOWNESS, eventually, fields
+from seeds import one_seed
 
 ROUNDS = int(os.environ.get("KV_CRASH_ROUNDS", "25"))
-SEED = int(os.environ.get("KV_CRASH_SEED", random.SystemRandom().randrange(1 << 32)))
+SEED = one_seed("KV_CRASH_SEED")
 SNAPSHOT_BY_HAND = {**TINY, "snapshot_size": "1GiB"}
 WRITERS = 4
 SHORTEST_S, LONGEST_S = 0.02, 0.25

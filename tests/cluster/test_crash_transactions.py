@@ -15,9 +15,10 @@ import pytest
 
 from disktest import TINY, Faults, ready, restarted
 from kvtest import SLOWNESS, Closed
+from seeds import one_seed
 
 ROUNDS = int(os.environ.get("KV_CRASH_ROUNDS", "25"))
-SEED = int(os.environ.get("KV_CRASH_SEED", random.SystemRandom().randrange(1 << 32)))
+SEED = one_seed("KV_CRASH_SEED")
 WRITERS, GROUPS, KEYS, VALUE_BYTES_MAX = 3, 5, 12, 2500
 SHORTEST_S, LONGEST_S = 0.02, 0.25
 

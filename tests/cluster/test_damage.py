@@ -12,10 +12,11 @@ import pytest
 
 from disktest import TINY, check, names, ready, restarted
 from kvtest import SLOWNESS, eventually
+from seeds import one_seed
 
 SNAPSHOT_BY_HAND = {**TINY, "snapshot_size": "1GiB"}
 ROUNDS = int(os.environ.get("KV_DAMAGE_ROUNDS", "16"))
-SEED = int(os.environ.get("KV_DAMAGE_SEED", random.SystemRandom().randrange(1 << 32)))
+SEED = one_seed("KV_DAMAGE_SEED")
 KEYS = 800
 
 

@@ -7,7 +7,6 @@ KV_CONFORMANCE_ROUNDS  how many stories (default 8)
 import hashlib
 import itertools
 import os
-import random
 
 import pytest
 
@@ -16,6 +15,7 @@ from disktest import ready
 from kvtest import eventually
 from rediscommands import FORMS, Story, name_of
 from resp import RedisServer, Resp, encode
+from seeds import some_seeds
 
 SETTING = "notify-keyspace-events"
 ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
@@ -95,7 +95,8 @@ def test_the_letters_and_their_errors_are_those_of_redis(kv, redis):
 
 # Random commands on missing keys would seldom do anything.
 FILL = ("FLUSHALL; MSET k1 1 k2 a k3 b num 5 float 1.5; HSET h1 a 1 f1 2; HSET h2 f1 1; RPUSH l1 a b c a; RPUSH l2 a; "
-        "SADD s1 a b c 1; SADD s2 a; ZADD z1 1 a 2 b 3 c; ZADD z2 1 a; GEOADD geo 13.36 38.11 a 15.08 37.5 b")
+        "SADD s1 a b c 1; SADD s2 a; ZADD z1 1 a 2 b 3 c; ZADD z2 1 a; GEOADD geo 13.36 38.11 a 15.08 37.5 b; "
+        "XADD x1 1-1 f v; XADD x1 1-2 f v; XGROUP CREATE x1 g 0; XREADGROUP GROUP g ann COUNT 1 STREAMS x1 >")
 
 
 def writing_commands(conn):
@@ -108,14 +109,19 @@ def writing_commands(conn):
 
 @pytest.mark.parametrize("with_peer", (False, True))
 def test_random_commands_cause_the_events_that_they_cause_in_redis(kv, redis, with_peer):
-    nodes = kv.cluster(2, max_value="512MiB") if with_peer else [kv.node(max_value="512MiB")]
-    writers = [redis.connect(), client(nodes[0])]
-    listeners = [listen(redis.connect(), "__key*"), listen(client(nodes[-1]), "__key*")]
+    if with_peer:  # only the leader port then makes the ids of Redis for XADD
+        nodes = leadertest.start_cluster(kv, 2, max_value="512MiB", leader_timeout="1m", data_dir=None)
+        writer, node = leadertest.connect(leadertest.wait_leader(nodes)), leadertest.followers(nodes)[0]
+    else:
+        node = kv.node(max_value="512MiB")
+        writer = client(node)
+    writers = [redis.connect(), writer]
+    listeners = [listen(redis.connect(), "__key*"), listen(client(node), "__key*")]
     for writer in writers:
         # Not x: Redis stores a key whose time has passed, and lets it expire. simple-kv does not store it.
         configure(writer, "KEg$lshzt")
-    first, count, names = os.environ.get("KV_SEED"), 0, writing_commands(writers[0])
-    for seed in [int(first)] if first else [random.SystemRandom().randrange(1 << 32) for _ in range(ROUNDS)]:
+    count, names = 0, writing_commands(writers[0])
+    for seed in some_seeds(ROUNDS):
         story = Story(seed, 2, False, names=names)
         for number, words in enumerate(words for _, batch, _ in story.batches for words in batch):
             for writer in writers:

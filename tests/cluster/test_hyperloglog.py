@@ -1,12 +1,12 @@
 """HyperLogLogs: compared with a real Redis 7.0, and on nodes that are cut off from each other."""
 
-import os
 import random
 
 import pytest
 
 from relay import Pair
 from resp import RedisServer, Resp
+from seeds import one_seed
 
 KEYS = [b"a", b"b", b"c", b"d"]
 SPARSE = b"HYLL\1\0\0\0" + bytes(7) + b"\x80"  # headers whose count is out of date
@@ -45,7 +45,7 @@ def random_call(rng):
 
 
 def test_random_calls_get_the_replies_of_redis(redis, ours):
-    seed = int(os.environ.get("KV_SEED", random.randrange(1 << 32)))
+    seed = one_seed()
     print(f"KV_SEED={seed}")
     rng = random.Random(seed)
     for _ in range(800):

@@ -12,6 +12,7 @@ import pytest
 
 from kvtest import Conn, eventually
 from securitytest import Authority
+from seeds import one_seed
 
 THREADS = 2
 STORM_S = 60 if os.environ.get("KV_LONG") else 3
@@ -102,7 +103,7 @@ def storm(node, trust, seed, end_s):
 def survive(node, trust=None):
     node.cmd("SET", "small", "value")
     node.cmd("SET", "big", BIG)
-    seed, failures = random.SystemRandom().randrange(1 << 30), []
+    seed, failures = one_seed(), []
     print("seed", seed)
 
     def guarded(number):

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from kvtest import RECORD_HEADER_BYTES, SLOWNESS, eventually
+from seeds import one_seed
 
 HANDSHAKE_AND_HEARTBEAT_BYTES = 64 * 1024
 
@@ -179,7 +180,7 @@ class Writers:
 
 
 def test_kill_9_and_restart_in_any_order_ends_equal(kv):
-    seed = random.SystemRandom().randrange(1 << 32)
+    seed = one_seed()
     print(f"seed {seed}")
     source = random.Random(seed)
     cluster = kv.cluster(3)

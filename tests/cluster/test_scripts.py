@@ -4,7 +4,6 @@ KV_SEED  replays the random scripts of one seed, which a failure shows
 """
 
 import hashlib
-import os
 import random
 from pathlib import Path
 
@@ -13,6 +12,7 @@ import pytest
 from kvtest import eventually
 from rediscommands import forms_of
 from resp import RedisServer, Resp, encode
+from seeds import one_seed
 
 SCRIPTS = [line for line in (Path(__file__).parent / "scripts.lua").read_text().split("\n")[1:] if line]
 WORDS = ("2", "k1", "k2", "a1", "5", "a3")
@@ -70,7 +70,7 @@ def test_scripts_get_the_bytes_that_redis_sends(kv, redis, protocol):
 @pytest.mark.parametrize("protocol", (2, 3))
 def test_random_scripts_get_the_bytes_that_redis_sends(kv, redis, protocol):
     both = Both(redis, kv.node(max_value=512 << 20), protocol)
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("seed:", seed)
     rng = random.Random(seed)
     for _ in range(1000):

@@ -1,12 +1,12 @@
 """Large sorted sets, compared with a real Redis 7.0, which stores them in another way than the small ones of
 test_conformance.py."""
 
-import os
 import random
 
 import pytest
 
 from resp import RedisServer, Resp
+from seeds import one_seed
 
 MEMBERS = 1000
 
@@ -23,7 +23,7 @@ def pair(kv, tmp_path):
 
 @pytest.fixture
 def rng():
-    seed = int(os.environ.get("KV_SEED") or random.SystemRandom().randrange(1 << 32))
+    seed = one_seed()
     print("KV_SEED:", seed)
     return random.Random(seed)
 
