@@ -8,6 +8,8 @@
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 
+#include <inttypes.h>
+
 /* --- waits ----------------------------------------------------------------------------------- */
 
 /* A reply gets a copy of a string with pieces. Other long strings are sent from the store. */
@@ -157,6 +159,26 @@ static bool subscriber_may_run(struct command_call *call)
     return false;
 }
 
+/* A request may write as much as a client may send, all data twice, and this. */
+#define REQUEST_SPARE_BYTES (UINT64_C(64) << 20)
+
+/* The writes of a request wait in memory for the disk and the peers, and a short script can make any number of them. */
+static bool request_may_write_more(struct command_call *call)
+{
+    const struct replica *r = call->replica;
+    if ((call->command->flags & COMMAND_WRITE) == 0 || (!r->outbox.open && !r->has_peers))
+        return true;
+    uint64_t most =
+        r->config.max_query_bytes + 2 * store_memory_bytes(r->store) + REQUEST_SPARE_BYTES;
+    if (r->request.bytes <= most)
+        return true;
+    reply_error(call->reply,
+                "this script or transaction has written over %" PRIu64
+                " bytes, and may write no more; split it, or raise --max-query",
+                most);
+    return false;
+}
+
 static inline bool state_allows(struct command_call *call, unsigned flags)
 {
     bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
@@ -201,6 +223,8 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_WAITS_FOR_LEADER;
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
         !state_allows(call, call->command->flags))
+        return GATE_REFUSED;
+    if (call->in_exec && !request_may_write_more(call))
         return GATE_REFUSED;
     if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
         return GATE_REFUSED;

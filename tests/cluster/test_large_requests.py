@@ -1,12 +1,14 @@
 """Large requests and replies that work with Redis work here, and no limit costs data."""
 
 import hashlib
+import re
 import socket
 
 import pytest
 import redis
 
-from kvtest import MIB
+import leadertest
+from kvtest import MIB, SANITIZED
 from resp import Resp, encode
 
 ITEM = b"x" * MIB
@@ -108,3 +110,28 @@ def test_a_command_may_have_more_than_a_million_words(kv):
     with kv.node().connect(timeout_s=60) as conn:
         conn.send(b"SET k v\n*%d\r\n$6\r\nEXISTS\r\n" % (count + 1) + b"$1\r\nk\r\n" * count)
         assert (conn.line(), conn.line()) == (b"OK", b":%d\r" % count)
+
+
+def test_a_request_that_writes_without_end_takes_bounded_memory(kv):
+    """Each write replaces the one before, so the data stays small. But all of them wait for the disk and the peer."""
+    cluster = leadertest.start_cluster(kv, 2, max_query="8MiB")
+    client = redis.Redis(port=cluster[0].port)
+    limit = r"has written over \d+ bytes.*--max-query"
+    with pytest.raises(redis.ResponseError, match=limit):
+        client.eval("for i = 1, 600 do redis.call('SET', 'k', ARGV[1]) redis.call('INCR', 'n') end", 0, ITEM)
+    assert int(client.get("n")) >= 8 + 64
+    with client.pipeline() as transaction:
+        for _ in range(600):
+            transaction.copy("k", "copy", replace=True)
+        *copies, length = transaction.strlen("copy").execute(raise_on_error=False)
+    assert copies[8 + 64] is True and re.search(limit, str(copies[-1])) and length == MIB
+    assert client.set("next", "request")
+    cluster.wait_equal()
+    assert SANITIZED or all(node.rss_bytes(peak=True) < 400 * MIB for node in cluster)
+
+
+def test_a_request_may_write_all_data_twice(kv):
+    client = redis.Redis(port=kv.node(max_query="16MiB", data_dir=kv.directory / "data").port)
+    fill(client, "a", 100)
+    with client.pipeline() as transaction:
+        assert transaction.rename("a", "b").rename("b", "c").expire("c", 1000).execute() == [True] * 3
