@@ -118,7 +118,7 @@ static bool close_if_over(struct pair *p, struct pair_wire *w, struct pair_end *
     return true;
 }
 
-static bool turn_wires(struct pair *p)
+bool pair_deliver(struct pair *p)
 {
     bool moved = false;
     list_for_each (item, &p->wires) {
@@ -265,7 +265,7 @@ static bool dial(struct pair *p, uint32_t from)
 
 bool pair_turn(struct pair *p)
 {
-    bool moved = turn_wires(p);
+    bool moved = pair_deliver(p);
     for (uint32_t i = 0; i < p->size; i++) {
         struct node *n = p->nodes[i].node;
         if (n == NULL)

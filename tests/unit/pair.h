@@ -67,6 +67,8 @@ void pair_stop(struct pair *p, uint32_t node);
 
 struct moment pair_now(const struct pair *p, uint32_t node);
 
+/* The first half of pair_turn(): the links send, and read what has come. Returns whether anything moved. */
+bool pair_deliver(struct pair *p);
 /* Every node takes one turn of its loop. Returns whether anything moved. */
 bool pair_turn(struct pair *p);
 /* Turns until nothing moves. No time passes. */
