@@ -165,17 +165,20 @@ static bool subscriber_may_run(struct command_call *call)
 /* The writes of a request wait in memory for the disk and the peers, and a short script can make any number of them. */
 static bool request_may_write_more(struct command_call *call)
 {
-    const struct replica *r = call->replica;
+    struct replica *r = call->replica;
     if ((call->command->flags & COMMAND_WRITE) == 0 || (!r->outbox.open && !r->has_peers))
         return true;
-    uint64_t most =
-        r->config.max_query_bytes + 2 * store_memory_bytes(r->store) + REQUEST_SPARE_BYTES;
-    if (r->request.bytes <= most)
+    /* Only once: later, the store also holds what the request has replaced or deleted. */
+    if (r->request.bytes_max == 0)
+        r->request.bytes_max =
+            r->config.max_query_bytes + 2 * store_memory_bytes(r->store) + REQUEST_SPARE_BYTES;
+    if (r->request.bytes <= r->request.bytes_max)
         return true;
-    reply_error(call->reply,
-                "this script or transaction has written over %" PRIu64
-                " bytes, and may write no more; split it, or raise --max-query",
-                most);
+    reply_error(
+        call->reply,
+        "this script or transaction has written over %" PRIu64
+        " bytes. These writes stay, but it may make no more. Split it, or raise --max-query.",
+        r->request.bytes_max);
     return false;
 }
 

@@ -119,7 +119,7 @@ def test_a_request_that_writes_without_end_takes_bounded_memory(kv):
     limit = r"has written over \d+ bytes.*--max-query"
     with pytest.raises(redis.ResponseError, match=limit):
         client.eval("for i = 1, 600 do redis.call('SET', 'k', ARGV[1]) redis.call('INCR', 'n') end", 0, ITEM)
-    assert int(client.get("n")) >= 8 + 64
+    assert int(client.get("n")) == 8 + 64 - 1  # the last SET has passed the limit
     with client.pipeline() as transaction:
         for _ in range(600):
             transaction.copy("k", "copy", replace=True)
@@ -130,8 +130,20 @@ def test_a_request_that_writes_without_end_takes_bounded_memory(kv):
     assert SANITIZED or all(node.rss_bytes(peak=True) < 400 * MIB for node in cluster)
 
 
+@pytest.mark.parametrize("step", ["redis.call('COPY', 'list', 'copy', 'REPLACE')",
+                                  "for k = 1, 20 do redis.call('DEL', i .. ':' .. k .. ARGV[1]) end"])
+def test_what_a_request_replaces_or_deletes_does_not_raise_its_limit(kv, step):
+    client = redis.Redis(port=kv.cluster(2, max_query="8MiB")[0].port)
+    client.rpush("list", *[b"x" * 1000] * 1000)
+    with pytest.raises(redis.ResponseError, match="has written over"):
+        client.eval(f"for i = 1, 150 do {step} end", 0, "k" * 50_000)
+
+
 def test_a_request_may_write_all_data_twice(kv):
     client = redis.Redis(port=kv.node(max_query="16MiB", data_dir=kv.directory / "data").port)
-    fill(client, "a", 100)
+    for i in range(100):
+        client.set(f"a{i}", ITEM)
     with client.pipeline() as transaction:
-        assert transaction.rename("a", "b").rename("b", "c").expire("c", 1000).execute() == [True] * 3
+        for i in range(100):
+            transaction.rename(f"a{i}", "b").rename("b", "c").delete("c")
+        assert all(transaction.execute())
