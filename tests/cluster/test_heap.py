@@ -12,6 +12,16 @@ def test_the_pages_of_a_deleted_list_go_back_to_the_kernel(kv):
     eventually(lambda: node.rss_bytes() < 40 * MIB, 20, "the process gets smaller")
 
 
+def test_a_small_gap_at_the_end_of_the_heap_does_not_keep_the_other_pages(kv):
+    """malloc hands out the smallest gap first."""
+    node = kv.node(binary=PLAIN_BINARY)
+    with node.connect(timeout_s=60) as conn:
+        for key in [b"l"] * 1000 + [b"after"] * 5 + [b"gap"] * 3 + [b"after"]:
+            conn.pipeline([b"RPUSH %s %s" % (key, b"x" * 100_000)])
+        assert node.rss_bytes() > 90 * MIB and conn.cmd("DEL", "gap") == conn.cmd("DEL", "l") == "1"
+        eventually(lambda: node.rss_bytes() < 40 * MIB, 20, "the process gets smaller")
+
+
 def test_pages_go_back_to_the_kernel_when_the_last_keys_between_them_expire(kv):
     """The pass after most keys have expired finds only small pieces, and the rest frees little."""
     node = kv.node(binary=PLAIN_BINARY)

@@ -44,19 +44,37 @@ void heap_sort_freed(struct heap *h)
     allocator_free(h->allocator, allocator_alloc(h->allocator, 4096u + 64u * (h->ticks++ % 64u)));
 }
 
-/* Returns false if there is no more free memory: the block is at the end of the heap, or not in it. */
+/* Frees a block for which the heap has grown. Otherwise each pass would make the heap longer. */
+static void heap_shrink(struct heap *h, struct heap_block *block)
+{
+#ifdef __GLIBC__
+    mallopt(M_TRIM_THRESHOLD, 0);
+#endif
+    allocator_free(h->allocator, block);
+#ifdef __GLIBC__
+    mallopt(M_TRIM_THRESHOLD, -1);
+#endif
+}
+
+/* Returns false if there is no more free memory: the block is not in the heap as it was before. */
 static bool heap_return_block(struct heap *h)
 {
+    uintptr_t heap_end = (uintptr_t)sbrk(0);
     struct heap_block *block = allocator_alloc(h->allocator, BLOCK_BYTES);
     if (block == NULL)
         return false;
+    if ((uintptr_t)block < (uintptr_t)&end || (uintptr_t)block >= heap_end ||
+        (uintptr_t)sbrk(0) != heap_end) {
+        heap_shrink(h, block);
+        return false;
+    }
     block->next = h->held;
     h->held = block;
     uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), begin = (uintptr_t)(block + 1);
     uintptr_t first = (begin + page - 1) / page * page;
     uintptr_t last = ((uintptr_t)block + BLOCK_BYTES) / page * page;
     (void)madvise((void *)first, last - first, MADV_DONTNEED); /* if it fails, the pages stay */
-    return (uintptr_t)&end < first && last + 2 * BLOCK_BYTES < (uintptr_t)sbrk(0);
+    return true;
 }
 
 static void heap_return_some(struct heap *h)
