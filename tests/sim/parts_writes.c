@@ -327,7 +327,9 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
         !may_be_hidden(s, w->key, expiry, sim_now(s, n).wall_ms))
         sim_fail(s, 22, "%s ends what others may have written to %s since it has expired", n->name,
                  parts_name(w->key));
-    if (!expired && !goes_on && w->kind != RECORD_KEY && w->since >= part_writes_end(expiry))
+    /* A tombstone keeps no key alive. It must win against its part, which the vector may not cover yet. */
+    if (!expired && !goes_on && w->kind != RECORD_KEY && !w->tombstone &&
+        w->since >= part_writes_end(expiry))
         sim_fail(s, 23, "%s wrote a part of %s that will outlive its expiry", n->name,
                  parts_name(w->key));
 }
