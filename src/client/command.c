@@ -6,7 +6,6 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -338,16 +337,6 @@ bool command_refuse_unwritable(struct command_call *call)
     snprintf(known, sizeof known, "MISCONF Errors writing to the AOF file: %s", error);
     reply_known_error(call->reply, known, "%s; reads go on, and writes as soon as it does again",
                       clients_state_reason(call->clients, reason));
-    return true;
-}
-
-bool command_refuse_unstorable(struct command_call *call, unsigned format)
-{
-    char reason[NODE_REASON_BYTES];
-    if (versions_allow(call->clients->mesh, format, reason, sizeof reason))
-        return false;
-    call->refused = true;
-    reply_error(call->reply, "%s", reason);
     return true;
 }
 

@@ -110,11 +110,8 @@ static bool is_well_formed(struct command_call *call)
     return c->subcommands == NULL || subcommand_is_well_formed(call);
 }
 
-/* Checks the size of a key, and that all members can store it. */
 static inline bool key_is_valid(struct command_call *call, struct bytes key)
 {
-    if (key.size == 0 && (call->command->flags & COMMAND_WRITE) != 0)
-        return !command_refuse_unstorable(call, record_format(&(struct record){.key = key}));
     if (key.size <= RECORD_KEY_BYTES_MAX)
         return true;
     reply_error(call->reply, "key of %zu bytes; a key takes at most %u", key.size,

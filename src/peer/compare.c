@@ -143,12 +143,10 @@ static bool may_be_deleted(const struct link *l, uint64_t since)
     return l->delta_in.behind || since <= l->replica->unconfirmed_stamp;
 }
 
-/* Returns true if this is a key's own record with an expiry that ends parts of the key. 0.1.0 does not show whether it
- * has such a record as a tombstone. */
+/* Returns true if this is a key's own record with an expiry that ends parts of the key. */
 static bool expires_parts(const struct link *l, const struct record *rec)
 {
-    return rec->expires_ms != 0 && l->member->format > 3 &&
-           store_parts_newest(l->replica->store, rec) != 0;
+    return rec->expires_ms != 0 && store_parts_newest(l->replica->store, rec) != 0;
 }
 
 static void compare_record(struct link *l, const struct record *rec, bool listed,

@@ -335,11 +335,9 @@ void link_on_delta_end(struct link *l, struct moment now, struct frame_reader *p
         payload->failed = true;
         return;
     }
-    if (!link_read_vector(l, payload, &d->dropped) || !link_stamp_fits(l, now, unconfirmed_stamp))
+    if (!link_read_vector(l, payload, &d->dropped) || !link_vector_fits(l, now, &d->dropped) ||
+        !link_stamp_fits(l, now, unconfirmed_stamp))
         return;
-    /* 0.1.0 can have put the time of a future expiry there. */
-    uint64_t latest_ms = link_own_ms(l->mesh, now) + l->replica->config.max_clock_drift_ms;
-    vector_lower_to(&d->dropped, stamp_of_wall(latest_ms + 1) - 1, &l->vector);
     d->unconfirmed_stamp = unconfirmed_stamp;
     delta_in_finish(l, now);
 }

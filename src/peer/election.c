@@ -203,9 +203,7 @@ static void name_missing(const struct mesh *mesh, struct moment now, char *text)
         size_t used = strlen(text);
         if (!member_counts(m) || candidate_reaches(m, now))
             continue;
-        const char *why = !mesh_hears(m)                    ? ""
-                          : m->format < ELECTION_FORMAT_MIN ? " (an older version)"
-                                                            : " (linked, but not ready)";
+        const char *why = mesh_hears(m) ? " (linked, but not ready)" : "";
         snprintf(text + used, ELECTION_TEXT_BYTES - used, "%s%s%s", before, m->name, why);
         before = ", ";
     }

@@ -4,9 +4,6 @@
 
 #include "link_internal.h"
 
-/* The oldest format whose version knows the election. */
-#define ELECTION_FORMAT_MIN 4u
-
 /* Rule 4: by how much a leader's stamps may be ahead of the last request that was answered. */
 static inline uint64_t election_window(const struct replica *r)
 {
@@ -56,8 +53,7 @@ static inline bool candidate_has_to_ask(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
     return l->vote.asked <= e->wanted && e->self.leader_port != 0 &&
-           (l->state == LINK_HOLD || l->state == LINK_LIVE) &&
-           l->member->format >= ELECTION_FORMAT_MIN;
+           (l->state == LINK_HOLD || l->state == LINK_LIVE);
 }
 /* Sends a CANDIDATE. */
 void candidate_ask(struct link *l);

@@ -16,8 +16,8 @@
 #define HELLO_REFILLING  2u
 #define HELLO_IS_NEW     4u
 #define HELLO_SEARCHES   16u
-#define HELLO_FORMAT_3   (8u | 32u | 64u) /* can store these records: versions.h */
-#define HELLO_FORMAT_4   128u
+#define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
+#define HELLO_FORMAT_5   256u
 
 /* If a member was not heard from for this long, another run may take its name, even if the old
  * connections still seem to stand. Heartbeats come every second. */
@@ -45,8 +45,8 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_u16(&l->out, (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
                                       (l->replica->refilling ? HELLO_REFILLING : 0) |
                                       (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_3 |
-                                      HELLO_FORMAT_4));
+                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
+                                      HELLO_FORMAT_5));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -107,9 +107,9 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
 /* Returns the newest format that the other end's version can store. */
 static unsigned handshake_format(const struct hello *h)
 {
-    if ((h->flags & HELLO_FORMAT_3) != HELLO_FORMAT_3)
-        return 2;
-    return (h->flags & HELLO_FORMAT_4) != 0 ? 4 : 3;
+    if ((h->flags & HELLO_FORMAT_4) != HELLO_FORMAT_4)
+        return 3;
+    return (h->flags & HELLO_FORMAT_5) != 0 ? 5 : 4;
 }
 
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */

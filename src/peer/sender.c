@@ -46,7 +46,7 @@ static void send_records(struct link *l)
     if (buffer_failed(&l->out))
         return;
     put_u64(l->out.data + l->out.start + through_at, l->reader.after);
-    l->in_request = stop == BACKLOG_IN_REQUEST && l->member->format > 3;
+    l->in_request = stop == BACKLOG_IN_REQUEST;
     frame_end(&l->out, begun, l->in_request ? FRAME_RECORDS_UNFINISHED : FRAME_RECORDS);
 }
 

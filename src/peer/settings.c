@@ -82,7 +82,7 @@ void link_send_settings(struct link *l)
     if (l->state != LINK_HOLD && l->state != LINK_LIVE)
         return;
     l->settings_told = s->generation;
-    for (uint32_t id = 0; id < SETTING_IDS && l->member->format >= SETTINGS_FORMAT; id++) {
+    for (uint32_t id = 0; id < SETTING_IDS; id++) {
         if (s->all[id].stamp == 0)
             continue;
         size_t begun = frame_begin(&l->out);

@@ -30,8 +30,7 @@ bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size
     const struct member *m = versions_find_older(mesh, format);
     if (m != NULL)
         snprintf(reason, size,
-                 "%s %s simple-kv 0.1.0, which cannot store the empty key, streams or "
-                 "HyperLogLogs: upgrade it, or send "
+                 "%s %s simple-kv 0.2.0, which cannot store this write: upgrade it, or send "
                  "FORGET %s if it is gone for good",
                  m->name, m->format == 0 ? "may run" : "runs", m->name);
     return m == NULL;
@@ -42,30 +41,15 @@ bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, c
 {
     if (format < VERSIONS_FORMAT_MIN)
         snprintf(reason, size,
-                 "%.*s runs a version of simple-kv before 0.1.0: upgrade all nodes to 0.1.0 first",
+                 "%.*s runs a version of simple-kv before 0.2.0: upgrade all nodes to 0.2.0 first",
                  (int)name.size, (const char *)name.data);
     else if (format < store_format(mesh->replica->store))
         snprintf(
             reason, size,
-            "%.*s runs simple-kv 0.1.0, which cannot store all records that %s has: upgrade %.*s",
+            "%.*s runs simple-kv 0.2.0, which cannot store all records that %s has: upgrade %.*s",
             (int)name.size, (const char *)name.data, mesh->replica->config.name, (int)name.size,
             (const char *)name.data);
     else
         return true;
     return false;
-}
-
-/* The record must win against tombstones that this node has dropped, because other nodes can still have them. But it
- * ends all parts that began before it. So it must not be newer than a part here, or than one that is still to come. */
-uint64_t versions_life(const struct mesh *mesh, const struct record *key)
-{
-    const struct replica *r = mesh->replica;
-    uint64_t life = vector_greatest(&r->dropped, UINT64_MAX);
-    uint64_t oldest = store_parts_oldest(r->store, key);
-    life = oldest < life ? oldest : life;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        uint64_t heard = vector_get(&r->vector, mesh->members.list[i]->run);
-        life = heard < life ? heard : life;
-    }
-    return life == 0 ? 1 : life;
 }

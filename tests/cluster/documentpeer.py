@@ -24,7 +24,7 @@ PARTITIONS, GROUPS = 4096, 64
  REFUSED_CLOCK) = range(1, 7)
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
 EXPIRY, SHARE = 6, 128
-KEEPS_DISK, FORMAT_3, FORMAT_4 = 1, 8 + 32 + 64, 128
+KEEPS_DISK, FORMAT_4, FORMAT_5 = 1, 8 + 32 + 64 + 128, 256
 REQUEST_EMPTY, REQUEST_SCRUB = 1, 2
 BEGIN_CHECKED, BEGIN_BEHIND = 1, 2
 U64 = (1 << 64) - 1
@@ -212,7 +212,7 @@ class Peer:
     """What a node needs to know of itself to take part."""
 
     def __init__(self, name=b"python", cluster=b"simple-kv", origin=0x70797468, version=3,
-                 flags=FORMAT_3 | FORMAT_4):
+                 flags=FORMAT_4 | FORMAT_5):
         self.name, self.cluster, self.origin, self.version = name, cluster, origin, version
         self.flags = flags
         self.vector, self.durable = {}, {}

@@ -2,19 +2,25 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format4
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format5
 
-Two directories are from 0.1.0, and have other contents:
+These directories have other contents:
 
-    format3        all types in four databases. expected.json has what Redis 7.0 held after the same commands, with one
-                   character for each byte (Latin-1)
-    future-stamp   a dropped vector with the time of a future expiry. The command above writes it, if it gets this name
+    format3        0.1.0: all types in four databases. expected.json has what Redis 7.0 held after the same commands,
+                   with one character for each byte (Latin-1)
+    future-stamp   0.1.0: a dropped vector with the time of a future expiry. The command above writes it, if it gets
+                   this name
+    format4        0.2.0: one of three nodes after kill -9, with all types, written through both ports. expected.json
+                   has what all_types_of() read from that version
 """
 
+import json
 import shutil
 import sys
 import tempfile
 from pathlib import Path
+
+import redis
 
 from disktest import ready
 from kvtest import Lab, eventually
@@ -46,6 +52,38 @@ def live():
     kept = {key: value for key, value in EARLY.items() if key not in DELETED}
     late = {key.encode() if isinstance(key, str) else key: value for key, value in LATE.items()}
     return {**kept, **late, **EXPIRING}
+
+
+def stream_of(client, key):
+    groups = {group["name"].decode(): [group["last-delivered-id"],
+                                       [[entry["message_id"], entry["consumer"], entry["times_delivered"]]
+                                        for entry in client.xpending_range(key, group["name"], "-", "+", 1000)]]
+              for group in client.xinfo_groups(key)}
+    return [[[entry, sorted(fields.items())] for entry, fields in client.xrange(key)], groups]
+
+
+def string_of(client, key):
+    value = client.get(key)
+    return ["count", client.pfcount(key)] if value.startswith(b"HYLL") else value
+
+
+READERS = {b"string": string_of, b"stream": stream_of,
+           b"hash": lambda client, key: sorted(client.hgetall(key).items()),
+           b"set": lambda client, key: sorted(client.smembers(key)),
+           b"list": lambda client, key: client.lrange(key, 0, -1),
+           b"zset": lambda client, key: client.zrange(key, 0, -1, withscores=True)}
+
+
+def all_types_of(node):
+    """Returns the keys of a node in the form of data/format4/expected.json."""
+    found = {}
+    for database in range(16):
+        with redis.Redis(node.host, node.port, database) as client:
+            for key in client.keys():
+                found[f"{database} {key.decode('latin1')}"] = {
+                    "value": READERS[client.type(key)](client, key),
+                    "expires_ms": client.execute_command("PEXPIRETIME", key)}
+    return json.loads(json.dumps(found, default=lambda data: data.decode("latin1")))
 
 
 def wait_linked(nodes):

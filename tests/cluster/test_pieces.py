@@ -6,7 +6,6 @@ from contextlib import ExitStack
 
 import pytest
 
-from documentpeer import FORMAT_3, Peer
 from kvtest import PLAIN_BINARY, eventually
 from relay import Pair
 from resp import RedisServer, Resp, encode
@@ -123,13 +122,6 @@ def test_pieces_keep_to_the_limits(kv):
         replies = [conn.ask("APPEND", "k", b"x" * 65536) for _ in range(16)]
         assert not replies[0].is_error and replies[-1].raw.startswith(b"-OOM")
         assert conn.value("SETBIT", "k", 8 * MIB, 1) == 0  # needs no more memory
-
-
-def test_a_long_string_is_written_whole_while_a_member_cannot_store_pieces(kv):
-    node = kv.node()
-    with Peer(b"older", flags=FORMAT_3) as peer, peer.dialled(node)[0]:
-        assert [node.cmd("SETBIT k 100000 1"), node.cmd("APPEND k x")] == ["0", "12502"]
-        assert "cannot store" in node.cmd('SET "" v')  # so the node has no record of the newer format
 
 
 def test_changes_of_different_pieces_on_two_nodes_both_stay(kv):

@@ -8,7 +8,7 @@ import pytest
 
 from documentpeer import (ACK_WANTED, BEGIN_BEHIND, BEGIN_CHECKED, DELTA_BEGIN, DELTA_END,
                           DELTA_LIST, DELTA_MARK, DELTA_RECORDS, DELTA_REQUEST, DIGEST,
-                          DIGESTS_WANTED, EXPIRES, EXPIRY, FORMAT_3, FORMAT_4, GAP, GROUPS, HEARTBEAT,
+                          DIGESTS_WANTED, EXPIRES, EXPIRY, FORMAT_4, FORMAT_5, GAP, GROUPS, HEARTBEAT,
                           KEEPS_DISK, MEMBERS, PARTITIONS, RECORDS,
                           REQUEST_EMPTY, REQUEST_SCRUB, SINCE, STREAM, TOMBSTONE,
                           Delta, Peer, delta_begin, delta_end, delta_mark, delta_request,
@@ -33,7 +33,7 @@ def test_a_node_says_who_it_is(kv, peer):
     node = kv.node_with_data("first", peers=peer.address, join_timeout="100ms")
     link, said = peer.accept()
     with link:
-        assert (said["version"], said["flags"], said["cluster"]) == (3, KEEPS_DISK | FORMAT_3 | FORMAT_4, b"simple-kv")
+        assert (said["version"], said["flags"], said["cluster"]) == (3, KEEPS_DISK | FORMAT_4 | FORMAT_5, b"simple-kv")
         assert (said["name"], said["host"], said["port"]) == (b"first", b"", node.port)
         assert said["origin"] == int(node.info()["run_id"][:16], 16)
         assert abs(said["wall_ms"] - time.time() * 1000) < 5000 * SLOWNESS
@@ -74,20 +74,18 @@ def test_a_string_keeps_its_since_when_it_gets_an_expiry(kv, peer):
         assert 0 < since < stamp
 
 
-@pytest.mark.parametrize("flags", (FORMAT_3, FORMAT_3 | FORMAT_4))
-def test_the_expiry_of_a_hash_is_a_part_only_if_all_members_can_store_that(kv, flags):
+def test_the_expiry_of_a_hash_is_a_part(kv):
     node = kv.node()
     expires_ms = int(time.time() * 1000) + 100_000
-    with Peer(flags=flags) as peer, peer.dialled(node)[0], peer.accept()[0] as link:
+    with Peer() as peer, peer.dialled(node)[0], peer.accept()[0] as link:
         node.cmd("HSET", "h", "f", "v")
         node.cmd("PEXPIREAT", "h", expires_ms)
         link.send(DELTA_REQUEST, delta_request({}))
         delta = Delta(link)
         field, expiry = (b"h", 2, b"f", 0), (b"h", EXPIRY, b"", 0)
-        assert set(delta.records) == {field, expiry if flags & FORMAT_4 else b"h"}
-        if flags & FORMAT_4:
-            said_ms, begun = struct.unpack("<QQ", delta.records[expiry][0])
-            assert said_ms == expires_ms and begun <= delta.records[field][1]
+        assert set(delta.records) == {field, expiry}
+        said_ms, begun = struct.unpack("<QQ", delta.records[expiry][0])
+        assert said_ms == expires_ms and begun <= delta.records[field][1]
         assert list(struct.unpack(f"<{GROUPS}Q", link.wait_for(DIGEST)[1])) == group_digests(delta.live)
 
 
@@ -380,7 +378,7 @@ def test_digests_that_differ_are_answered_by_a_scrub(kv, peer):
 def test_only_what_is_durable_lets_tombstones_of_a_member_with_a_disk_go(kv):
     node = kv.node(max_clock_drift=f"{DRIFT_MS}ms")
     node.cmd("SET", "k", "v")
-    with Peer(flags=KEEPS_DISK | FORMAT_3 | FORMAT_4) as peer:
+    with Peer(flags=KEEPS_DISK | FORMAT_4 | FORMAT_5) as peer:
         sender, said = peer.dialled(node)
         receiver, _ = peer.accept()
         with sender, receiver:

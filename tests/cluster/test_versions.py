@@ -13,11 +13,11 @@ import olddata
 from applications import Application, content, wait_for_visits
 from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
-from documentpeer import FORMAT_3, Peer, checksum
+from documentpeer import checksum
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
 from resp import RedisServer, Resp
 
-RELEASED = "8cf296392d94"  # 0.1.0
+RELEASED = "916bd44e"  # 0.2.0
 
 
 # --- files ----------------------------------------------------------------------------------------
@@ -102,27 +102,36 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
     line = f"other {other.host} {other.port}\n".encode()
     (data / "members").write_bytes(line + b"checksum=%08x\n" % checksum(line))
     node = kv.node(data_dir=data, join_timeout="100ms")
-    assert "other may run simple-kv 0.1.0" in node.cmd('SET "" v')
     Cluster([node, other.start()]).wait_linked()
-    assert node.cmd('SET "" v') == "OK"
-    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 4\n"), 10, "the format is noted")
+    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 5\n"), 10, "the format is noted")
+
+
+OF_0_2_0 = olddata.DATA / "format4"
+
+
+def test_the_data_directory_of_0_2_0_opens_whole(kv, tmp_path):
+    data = tmp_path / "data"
+    shutil.copytree(OF_0_2_0, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    assert check(data).returncode == 0
+    expected = json.loads((OF_0_2_0 / "expected.json").read_text())
+    node = kv.node(data_dir=data)
+    assert olddata.all_types_of(node) == expected
+    assert node.cmd("SNAPSHOT") == "OK"
+    eventually(lambda: node.number("snapshots") == 1, 10, "the snapshot is made")
+    assert olddata.all_types_of(node.stop().start().wait_ready()) == expected
+    assert olddata.all_types_of(kv.node(peers=node.address)) == expected
+    assert "damaged" not in node.log() and "torn" not in node.log()
+
+
+@pytest.mark.parametrize("words", [("restore", "--yes", OF_0_2_0 / "backup"), ("import", OF_0_2_0 / "export.jsonl")],
+                         ids=["backup", "export"])
+def test_the_backup_and_the_export_of_0_2_0_open_whole(kv, words):
+    node = kv.node()
+    assert Cli([node], KV_BINARY=BINARY).out(*words) == b"OK 49 keys\n"
+    assert olddata.all_types_of(node) == json.loads((OF_0_2_0 / "expected.json").read_text())
 
 
 # --- one cluster ------------------------------------------------------------------------------------
-
-def test_the_empty_key_is_not_written_while_a_member_cannot_store_it(kv):
-    source, node = kv.node("source"), kv.node("node")
-    with source.connect() as conn:
-        assert conn.cmd('SET "" v') == "OK"
-        conn.send(b"BACKUP\n")
-        backup = conn.rest()
-    refusal = "older runs simple-kv 0.1.0, which cannot store the empty key"
-    with Peer(b"older", flags=FORMAT_3) as peer, peer.dialled(node)[0], node.connect() as conn:
-        conn.send(b"RESTORE\n" + backup)
-        assert refusal in conn.rest().decode()
-        assert refusal in node.cmd('SET "" v')
-        assert node.cmd('GET ""') == "NOT_FOUND"
-
 
 @pytest.fixture(scope="module")
 def released():
@@ -243,9 +252,6 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, r
     for number in range(3):
         cluster.go_on()
         cluster.replace(number)
-        older = tuple(f"ERROR node{i + 1} runs simple-kv 0.1.0" for i in range(number + 1, 3))
-        assert cluster.nodes[0].cmd('SET "" v').startswith(older or "OK")
-    assert cluster.nodes[0].cmd('DEL ""') == "1"
     cluster.go_on()
     cluster.end()
     cluster.check_data()

@@ -167,20 +167,6 @@ static bool none_waits(struct sim *s)
     return true;
 }
 
-/* Upgrades nodes until most run this version. Older nodes do not vote, so no leader is elected before. */
-static void upgrade_enough(struct sim *s)
-{
-    uint32_t old = 0;
-    for (uint32_t i = 0; i < s->size; i++) {
-        struct sim_node *n = &s->nodes[i];
-        for (uint32_t k = 0; k < 3 && n->is_old && (old + 1) * 2 >= s->size - 1; k++) {
-            operator_calm(s);
-            operator_upgrade(s, n);
-        }
-        old += n->is_old;
-    }
-}
-
 static void ask_last(struct sim *s, enum request_kind kind)
 {
     const struct history *h = &s->leader->history;
@@ -197,7 +183,6 @@ static void ask_last(struct sim *s, enum request_kind kind)
 
 static void end_run(struct sim *s)
 {
-    upgrade_enough(s);
     if (s->leader->outside != NULL)
         operator_change_members(s);
     if (s->leader->outside != NULL)

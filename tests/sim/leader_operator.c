@@ -20,7 +20,7 @@ static bool is_settled(struct sim *s)
             mesh_linked_count(&n->node->mesh) + 1 + (outside != NULL) != s->size)
             return false;
         const struct member *followed = n->node->mesh.election.leader;
-        if (!n->is_old && (followed == NULL || strcmp(followed->name, leader->name) != 0))
+        if (followed == NULL || strcmp(followed->name, leader->name) != 0)
             return false;
     }
     return leader != NULL;
@@ -71,14 +71,11 @@ static bool may_lead(const struct sim *s, const struct sim_node *n)
                 3 * DIAL_BACKOFF_CANDIDATE_MS + 2 * NODE_TICK_MS);
 }
 
-/* If a node cannot vote, the next leader must wait for the floors. */
 static bool has_successor(const struct sim *s, const struct sim_node *n)
 {
     bool found = false;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *m = &s->nodes[i];
-        if (m->is_old)
-            return false;
         found = found || (m != n && may_lead(s, m));
     }
     return found;

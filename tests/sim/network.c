@@ -15,7 +15,7 @@
 #define SEGMENTS_MAX      4u
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
-#define HELLO_FORMAT_4 128u /* docs/protocol.md */
+#define HELLO_FORMAT_5 256u /* docs/protocol.md */
 
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {
@@ -100,14 +100,14 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     frame_end(out, begun, FRAME_HELLO);
 }
 
-/* Takes from the HELLO, with which `out` begins, the flag that 0.1.0 does not have. */
+/* Takes from the HELLO, with which `out` begins, the flag that 0.2.0 does not have. */
 static void lower_format(const struct wire_end *e, struct buffer *out)
 {
     size_t begun = e->link.role == LINK_SENDER ? FRAME_MAGIC_BYTES : 0, end = out->end;
     uint8_t *header = out->data + out->start + begun, *flags = header + FRAME_HEADER_BYTES + 2;
     if (buffer_failed(out) || header[8] != FRAME_HELLO)
         return;
-    put_u16(flags, (uint16_t)(get_u16(flags) & ~HELLO_FORMAT_4));
+    put_u16(flags, (uint16_t)(get_u16(flags) & ~HELLO_FORMAT_5));
     out->end = out->start + begun + FRAME_HEADER_BYTES + get_u32(header + 4);
     frame_end(out, begun, FRAME_HELLO);
     out->end = end;

@@ -184,7 +184,7 @@ struct sim_node {
     uint32_t peers; /* bits: whose addresses it is given */
     bool exists; /* has been started before, or will be when it joins */
     bool keeps_disk;
-    bool is_old; /* tells its peers that it runs 0.1.0 */
+    bool is_old; /* tells its peers that it runs 0.2.0 */
     enum stranger stranger; /* holds nothing of ours */
     uint64_t paused_until_ms;
     uint64_t tick_ms; /* when it shall be ticked next */

@@ -77,29 +77,11 @@ TEST(link_takes_what_is_as_far_ahead_as_clocks_may_differ)
     }
 }
 
-/* 0.1.0 can have put the time of a future expiry there. */
-COMPARING_TEST(link_lowers_a_dropped_stamp_that_lies_in_the_future)
-{
-    struct comparing *c = *state;
-    struct vector dropped;
-    comparing_ask(c);
-    peer_delta_begin(&c->f.x, PEER_CHECKED | PEER_BEHIND, NULL);
-    peer_mark(&c->f.x, STORE_PARTITIONS);
-    comparing_vector(c, &dropped, ahead(c, UINT64_C(2592000000)), 0);
-    peer_delta_end(&c->f.x, &dropped, 0);
-    vector_close(&dropped);
-    assert_int_equal(c->f.x.link.state, LINK_LIVE);
-    assert_in_range(vector_get(&c->f.node->replica.dropped, FIRST_ORIGIN), 1,
-                    ahead(c, DRIFT_MS + 1));
-}
-
 TEST(link_refuses_what_is_further_ahead_and_merges_nothing_of_it)
 {
     for (enum way way = 0; way < WAYS; way++) {
         struct comparing c;
         struct frame_reader payload;
-        if (way == BY_DELTA_DROPPED) /* such a stamp is lowered */
-            continue;
         comparing_open(&c);
         uint64_t far = ahead(&c, DRIFT_MS + 1);
         send_ahead(&c, way, DRIFT_MS + 1);

@@ -16,18 +16,3 @@ CLIENT_TEST(hyperloglog_writes_nothing_unless_a_register_rises)
     assert_resp(p, "PFCOUNT k", ":3");
     assert_true(r->last_write == written);
 }
-
-PAIR_TEST(1, hyperloglog_is_not_written_while_a_member_cannot_store_it)
-{
-    struct pair *p = *state;
-    struct peer x;
-    pair_start(p, 0);
-    peer_open(&x, p->nodes[0].node, p->now, LINK_RECEIVER);
-    x.format = 3;
-    peer_hello(&x, NULL, 0);
-    assert_true(client_is_refused(p, "PFADD k a", "0.1.0"));
-    assert_true(client_is_refused(p, "PFMERGE k", "0.1.0"));
-    assert_answer(p, "PFCOUNT k", "0");
-    assert_answer(p, "EXISTS k", "0");
-    peer_close(&x);
-}

@@ -250,10 +250,6 @@ bool command_refuse_endless_reply(struct command_call *call, const struct reply_
 /* If the disk accepts no writes, replies with an error and returns true. */
 bool command_refuse_unwritable(struct command_call *call);
 
-/* If a member runs an older version, which cannot store records of this format (record_format()), replies with an
- * error and returns true. */
-bool command_refuse_unstorable(struct command_call *call, unsigned format);
-
 /* With --rmw reject: replies with an error and returns true. For commands that read first only with
  * some options. For COMMAND_READS_FIRST, the gate checks this. */
 bool command_refuse_rmw(struct command_call *call);

@@ -59,7 +59,7 @@ enum record_flag {
 };
 
 /* The newest format of files, and of the records in them. docs/file-format.md says what each one has added. */
-#define RECORD_FORMAT 4u
+#define RECORD_FORMAT 5u
 
 struct record {
     struct bytes key; /* borrowed */
@@ -80,10 +80,10 @@ struct record {
     bool drop; /* the node has dropped this tombstone: see replica_drop() */
 };
 
-/* Returns the oldest format that can have the record, if that is 3 or more: see peer/versions.h. */
+/* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
-    return rec->key.size == 0 && !rec->flush ? 4 : record_kinds[rec->kind].format;
+    return record_kinds[rec->kind].format;
 }
 
 /* Returns true if the key holds a hash, a list, a set, a sorted set or a stream. key: from the store. */

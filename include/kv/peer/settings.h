@@ -16,9 +16,6 @@ enum setting_id { SETTING_EVENTS, SETTING_EVICTION, SETTING_IDS };
 /* Maximum bytes of a name, and of a text. A text is printable ASCII. */
 #define SETTING_TEXT_BYTES 255u
 
-/* Nodes of an older format do not know the frame. */
-#define SETTINGS_FORMAT 4u
-
 struct shared_setting {
     uint64_t stamp; /* 0 = it was never set */
     char text[SETTING_TEXT_BYTES + 1];

@@ -1,9 +1,9 @@
-/* Nodes of 0.1.0 and of this version in one cluster.
+/* Nodes of 0.2.0 and of this version in one cluster.
  *
- * 0.1.0 stores the records of format 3, and cannot store those of format 4. HELLO shows which format a node can store
+ * 0.2.0 stores the records of format 4, and cannot store those of format 5. HELLO shows which format a node can store
  * (member.format), and two rules keep the data of all nodes equal:
  *
- *   - While a member cannot store a record, commands do not write it. They write the same in format 3 if that is
+ *   - While a member cannot store a record, commands do not write it. They write the same in format 4 if that is
  *     possible (versions_know()), and otherwise fail (versions_allow()). A member that is away counts as it was.
  *     Otherwise it could not link when it returns, and its clients would read old values. An upgrade of the member ends
  *     this, and so does FORGET.
@@ -17,7 +17,7 @@
 #include "kv/data/record.h"
 
 /* The oldest format that a peer must be able to store. */
-#define VERSIONS_FORMAT_MIN 3u
+#define VERSIONS_FORMAT_MIN 4u
 
 struct mesh;
 
@@ -31,9 +31,5 @@ bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size
  * name: the other node's. */
 bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, char *reason,
                   size_t size);
-
-/* In format 3, the expiry of a key with parts is in the key's own record. Returns `since` for this record if the key has
- * none yet. key: only its key and database are used. */
-uint64_t versions_life(const struct mesh *mesh, const struct record *key);
 
 #endif

@@ -165,8 +165,7 @@ static int restore_check(void *context, struct record *rec)
         r->bytes = rec->value.size;
         return command_admits_value(call, rec->value.size) ? 0 : ANSWERED;
     }
-    if (!command_admits_part(call, rec->part, rec->value) ||
-        (r->bytes == 0 && command_refuse_unstorable(call, record_kinds[rec->kind].format)))
+    if (!command_admits_part(call, rec->part, rec->value))
         return ANSWERED;
     r->bytes += PARTS_HEAD_BYTES + rec->part.size + rec->value.size;
     if (r->bytes <= most)

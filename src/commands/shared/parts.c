@@ -6,7 +6,6 @@
 #include "kv/client/events.h"
 #include "kv/commands/values.h"
 #include "kv/data/replica.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 
@@ -136,14 +135,13 @@ bool command_insert(struct command_call *call, struct bytes key, struct parts *l
 }
 
 /* A key without parts of its kind loses what another node has put there as another type. Its expiry stays for what other
- * nodes add meanwhile, unless a member would give it to the next life of the key, as 0.1.0 does. */
+ * nodes add meanwhile. */
 static int forget_key(struct command_call *call, struct bytes key)
 {
     struct record rec = {.key = key, .database = call->database, .tombstone = true}, other;
     if (command_look(call, key, &other))
         return replica_write(call->replica, call->now, &rec);
-    if (call->replica->has_peers &&
-        versions_know(call->clients->mesh, record_kinds[RECORD_EXPIRY].format))
+    if (call->replica->has_peers)
         return 0;
     return replica_clear_expiry(call->replica, call->now, &rec);
 }

@@ -6,7 +6,6 @@
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -241,8 +240,7 @@ static bool change_own_expiry(struct command_call *call, const struct record *ow
 {
     struct buffer copy;
     struct record rec = new_record(call, call->words[1], own->value, expires_ms);
-    rec.since = own->stamp != 0 ? record_since(own) : versions_life(call->clients->mesh, &rec);
-    rec.tombstone = own->tombstone;
+    rec.since = record_since(own);
     bool copied = command_copy(call, own->value, &copy);
     rec.value = buffer_bytes(&copy);
     bool written = copied && put_or_answer(call, &rec);
@@ -269,9 +267,10 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
     struct replica *r = call->replica;
     struct record key = new_record(call, call->words[1], bytes_of(NULL, 0), expires_ms), own;
     struct expiry x;
+    if (record_expired(&key, call->now.wall_ms))
+        return command_delete(call, key.key) >= 0;
     store_find_expiry(r->store, &key, &x);
-    if ((old->holds != 0 || x.is_part) && !record_expired(&key, call->now.wall_ms) &&
-        versions_know(call->clients->mesh, record_kinds[RECORD_EXPIRY].format)) {
+    if (old->holds != 0 || x.is_part) {
         if (replica_set_expiry(r, call->now, &key) != 0) {
             reply_error(call->reply, OUT_OF_MEMORY_TEXT);
             return false;

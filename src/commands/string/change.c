@@ -5,7 +5,6 @@
 #include "kv/commands/values.h"
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
-#include "kv/peer/versions.h"
 
 /* The record of each piece repeats the key. If the records take this much more than the whole string, that is written
  * instead. */
@@ -101,8 +100,7 @@ static bool takes_pieces(const struct change *c)
 {
     uint64_t each = RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
                     c->call->words[1].size;
-    return c->size > PIECE_SHORT_STRING_BYTES && c->pieces * each <= c->size + EXCESS_BYTES_MAX &&
-           versions_know(c->call->clients->mesh, record_kinds[RECORD_PIECE].format);
+    return c->size > PIECE_SHORT_STRING_BYTES && c->pieces * each <= c->size + EXCESS_BYTES_MAX;
 }
 
 static bool begin_whole(struct change *c)

@@ -174,8 +174,7 @@ static bool own_share_write(struct command_call *call, const struct own_share *o
 static bool hll_admits(struct command_call *call, size_t shares)
 {
     uint64_t each = PARTS_HEAD_BYTES + REGISTERS_NAME_BYTES + REGISTERS_DENSE_BYTES;
-    return !command_refuse_unstorable(call, record_kinds[RECORD_REGISTERS].format) &&
-           command_admits_parts(call, call->words[1],
+    return command_admits_parts(call, call->words[1],
                                 each * (shares < REGISTERS_PAGES ? shares : REGISTERS_PAGES));
 }
 

@@ -232,7 +232,7 @@ static void add(struct command_call *call)
     bool trims =
         o.trim == TRIM_BY_ID ||
         (o.trim == TRIM_BY_LENGTH && trim_count_by_length(&o, parts_count(&s.entries) + 1) > 0);
-    if (!xstream_may_exist(&s) || !choose_id(&s, &o, &id) || !put_entry(&s, &o, id))
+    if (!choose_id(&s, &o, &id) || !put_entry(&s, &o, id))
         return;
     command_notify(call, EVENT_STREAM, "xadd", s.key);
     if (!trims || (xstream_refresh(&s) && trim_stream(&s, &o) >= 0))

@@ -89,7 +89,7 @@ static void create(struct command_call *call)
     }
     g.position = position;
     /* Another node may have used an earlier group of this name while this node destroyed it. */
-    if (!xstream_may_exist(&s) || !command_admits_part(call, name, bytes_text("")) ||
+    if (!command_admits_part(call, name, bytes_text("")) ||
         !command_admits_parts(call, s.key, PARTS_HEAD_BYTES + name.size + XGROUP_BYTES) ||
         !keep_stream(&s) || !clear_group(&g) || !group_put(&g))
         return;

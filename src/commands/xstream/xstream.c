@@ -22,12 +22,6 @@ bool xstream_refresh(struct xstream *s)
     return command_parts(s->call, s->key, RECORD_XENTRY, &s->entries);
 }
 
-bool xstream_may_exist(const struct xstream *s)
-{
-    return xstream_exists(s) ||
-           !command_refuse_unstorable(s->call, record_kinds[RECORD_XENTRY].format);
-}
-
 uint64_t xstream_before(struct xstream *s, struct xid id)
 {
     uint8_t name[XID_BYTES];

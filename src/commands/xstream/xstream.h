@@ -48,9 +48,6 @@ static inline bool xstream_exists(const struct xstream *s)
     return s->entries.root != NULL;
 }
 
-/* Replies with an error and returns false if the stream is missing, and a member could not store it. */
-bool xstream_may_exist(const struct xstream *s);
-
 /* Return how many entries have a smaller id, or one that is not greater. */
 uint64_t xstream_before(struct xstream *s, struct xid id);
 uint64_t xstream_up_to(struct xstream *s, struct xid id);
