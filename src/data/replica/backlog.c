@@ -8,7 +8,7 @@
 #include <errno.h>
 
 /* Set in the flags of a record, but only here: it belongs to the same request as the one before. */
-#define SAME_REQUEST (2u * RECORD_DROP)
+#define SAME_REQUEST 0x80u
 
 int backlog_init(struct backlog *j, struct allocator *allocator, uint64_t capacity_bytes)
 {
