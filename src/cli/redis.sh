@@ -78,6 +78,16 @@ require_whole_redis() { # ends the script unless the server has all data
     fi
 }
 
+# A node keeps the settings with which it was started, and one without a password accepts any login.
+mind_protection() { # of data that Redis has behind a password
+    needs_login || return 0
+    KV_PASSWORD_FILE='' ask "$NODE" COUNT && [[ ${ANSWER[0]} != ERROR* ]] || return 0
+    [[ -z $(login) ]] || die 1 "$FILE has a password, but $NODE runs without the one in KV_PASSWORD_FILE" \
+        "(./kv-cli.sh restart applies it); nothing was written"
+    say "$FILE has a password, but $NODE has none: every program that reaches it can read the copy." \
+        "docs/moving.md shows how to set one."
+}
+
 keys_in_info() {
     local count sum=0
     while read -r count; do
@@ -121,6 +131,7 @@ fetch_redis() { # the server at FILE: sets SOURCE to its dump.rdb
     local status
     parse_address
     require_whole_redis
+    mind_protection
     SOURCE=$WORK/dump.rdb
     mkfifo "$WORK/requests" "$WORK/replies" "$WORK/to-dump"
     at_redis connect_redis
@@ -140,6 +151,7 @@ fetch_redis() { # the server at FILE: sets SOURCE to its dump.rdb
     REASON=$(tail -n 1 "$WORK/fetch.err")
     case $REASON in
         *' was refused: '*) REASON="${REASON#* was refused: }" && redis_failed "$EXIT_SERVER" ;;
+        'it is a replica'*) die "$EXIT_SERVER" "cannot copy $FILE: $REASON; nothing was written" ;;
         'cannot write'*) cannot_copy "$FILE" "; nothing was written" ;;
         *) die "$EXIT_CONNECT" "the copy of $FILE was not complete: $REASON; nothing was written" ;;
     esac

@@ -31,6 +31,14 @@
 #define VALKEY_VERSION_MIN 80u
 #define OLDEST_VERSION     9u
 
+/* Unread replies count for the maxmemory of Redis, which evicts keys to make room for them. So the values that are
+ * requested at once take only a part of its free memory, within these limits. */
+#define VALUES_BYTES_MIN (16u << 10)
+#define VALUES_BYTES_MAX (1u << 20)
+#define VALUES_PART      8u
+/* Values that are requested at once if the server does not say how large they are. */
+#define UNKNOWN_VALUES 4u
+
 enum { OPCODE_EXPIRY = 252, OPCODE_DATABASE = 254, OPCODE_END = 255 };
 
 struct fetch {
@@ -40,8 +48,10 @@ struct fetch {
     struct allocator allocator;
     struct buffer input;
     size_t parsed; /* bytes of `input` that belong to the last reply */
-    struct buffer keyspace; /* the reply of INFO */
+    struct buffer info; /* the reply of INFO before the copy */
     struct buffer keys; /* of the last SCAN: each a size of 8 bytes, and the name */
+    struct buffer sizes; /* of the values of one window of keys, 8 bytes each */
+    uint64_t values_bytes_max; /* see VALUES_BYTES_MIN */
     void *seen; /* tsearch() tree of such names, because SCAN can return a key twice */
     const char *expiry_command;
     bool absolute; /* expiry_command returns a Unix time */
@@ -309,21 +319,64 @@ static int receive_key(struct fetch *f, struct bytes name)
     return fresh < 0 ? -1 : 0;
 }
 
-static int copy_keys(struct fetch *f)
+/* Takes as many names as WINDOW_BYTES allows, and at least one. */
+static struct bytes take_window(struct bytes *keys)
 {
-    struct bytes unasked = buffer_bytes(&f->keys), unanswered = unasked;
+    struct bytes all = *keys;
+    size_t window = 0;
+    do
+        window += 2 * take_name(keys).size + REQUESTS_BYTES;
+    while (keys->size > 0 && window + 2 * name_at(keys->data).size < WINDOW_BYTES);
+    return bytes_of(all.data, all.size - keys->size);
+}
+
+/* Sets f->sizes. By default, Redis would estimate the size of a collection from five elements. */
+static int measure_values(struct fetch *f, struct bytes keys)
+{
+    struct answer a;
+    uint8_t size[8];
+    for (struct bytes rest = keys; rest.size > 0;)
+        ask(f, 5,
+            (struct bytes[]){bytes_text("MEMORY"), bytes_text("USAGE"), take_name(&rest),
+                             bytes_text("SAMPLES"), bytes_text("0")});
+    buffer_truncate(&f->sizes, 0);
+    for (; keys.size > 0; take_name(&keys)) {
+        if (read_answer(f, &a) != 0)
+            return -1;
+        bool is_known = a.kind == ':' && a.number >= 0;
+        put_u64(size, is_known ? (uint64_t)a.number : f->values_bytes_max / UNKNOWN_VALUES);
+        buffer_append(&f->sizes, bytes_of(size, sizeof size));
+    }
+    return buffer_failed(&f->sizes) ? fail(f, "out of memory") : 0;
+}
+
+/* Redis evicts only when a command begins. So a value above the limit does no harm if no request follows its DUMP. */
+static int copy_window(struct fetch *f, struct bytes unasked)
+{
+    struct bytes unanswered = unasked, sizes = buffer_bytes(&f->sizes);
     while (unasked.size > 0) {
-        size_t window = 0;
+        uint64_t bytes = 0;
         do {
             struct bytes name = take_name(&unasked);
             ask_about(f, f->expiry_command, name);
             ask_about(f, "DUMP", name);
-            window += 2 * name.size + REQUESTS_BYTES;
-        } while (unasked.size > 0 && window + 2 * name_at(unasked.data).size < WINDOW_BYTES);
+            bytes += get_u64(sizes.data);
+            sizes = bytes_after(sizes, 8);
+        } while (unasked.size > 0 && bytes + get_u64(sizes.data) <= f->values_bytes_max);
         while (unanswered.size > unasked.size) {
             if (receive_key(f, take_name(&unanswered)) != 0)
                 return -1;
         }
+    }
+    return 0;
+}
+
+static int copy_keys(struct fetch *f)
+{
+    for (struct bytes keys = buffer_bytes(&f->keys); keys.size > 0;) {
+        struct bytes window = take_window(&keys);
+        if (measure_values(f, window) != 0 || copy_window(f, window) != 0)
+            return -1;
     }
     return 0;
 }
@@ -391,6 +444,80 @@ static bool take_database(struct bytes *info, uint64_t *database, uint64_t *keys
     return false;
 }
 
+/* Returns the value of a line of INFO; empty if there is none. */
+static struct bytes info_text(struct bytes info, const char *field)
+{
+    while (info.size > 0) {
+        struct bytes line = bytes_take_until(&info, '\n');
+        if (bytes_equal(bytes_take_until(&line, ':'), bytes_text(field)))
+            return bytes_take_until(&line, '\r');
+    }
+    return info;
+}
+
+static uint64_t info_number(struct bytes info, const char *field)
+{
+    uint64_t number = 0;
+    return bytes_parse_u64(info_text(info, field), &number) ? number : 0;
+}
+
+static bool is_cut_off_replica(struct bytes info)
+{
+    return bytes_equal(info_text(info, "master_link_status"), bytes_text("down"));
+}
+
+static int ask_for_info(struct fetch *f, struct answer *a)
+{
+    ask(f, 1, (struct bytes[]){bytes_text("INFO")});
+    return expect(f, "INFO", '$', a);
+}
+
+static uint64_t values_bytes_max(struct bytes info)
+{
+    uint64_t limit = info_number(info, "maxmemory"), used = info_number(info, "used_memory");
+    uint64_t part = limit > used ? (limit - used) / VALUES_PART : 0;
+    if (limit == 0 || part > VALUES_BYTES_MAX)
+        return VALUES_BYTES_MAX;
+    return part < VALUES_BYTES_MIN ? VALUES_BYTES_MIN : part;
+}
+
+static int look_at_server(struct fetch *f)
+{
+    struct answer a;
+    uint64_t database, keys;
+    if (ask_for_info(f, &a) != 0)
+        return -1;
+    if (is_cut_off_replica(a.text))
+        return fail(f, "it is a replica whose link to its primary is down, so it may lack writes. "
+                       "Copy from the primary; if that is lost, run REPLICAOF NO ONE on the "
+                       "replica first");
+    f->values_bytes_max = values_bytes_max(a.text);
+    for (struct bytes info = a.text; take_database(&info, &database, &keys);)
+        f->total += keys;
+    buffer_append(&f->info, a.text);
+    return buffer_failed(&f->info) ? fail(f, "out of memory") : 0;
+}
+
+/* Only warns, because the keys that were read are worth having. */
+static int tell_losses(struct fetch *f)
+{
+    struct answer a;
+    if (ask_for_info(f, &a) != 0)
+        return -1;
+    uint64_t before = info_number(buffer_bytes(&f->info), "evicted_keys");
+    uint64_t after = info_number(a.text, "evicted_keys");
+    if (after > before)
+        fprintf(f->messages,
+                "The source is full (maxmemory), and has evicted %" PRIu64
+                " %s during the copy. The copy may lack evicted keys.\n",
+                after - before, after - before == 1 ? "key" : "keys");
+    if (is_cut_off_replica(a.text))
+        fputs("The source is a replica, and has lost the link to its primary during the copy. The "
+              "copy may lack writes.\n",
+              f->messages);
+    return 0;
+}
+
 /* PEXPIRETIME is exact, but Redis has it only from version 7. */
 static int choose_expiry_command(struct fetch *f)
 {
@@ -424,24 +551,17 @@ static int copy_functions(struct fetch *f)
 
 static int copy_server(struct fetch *f)
 {
-    struct answer a;
     uint64_t database, keys;
-    ask_about(f, "INFO", bytes_text("keyspace"));
-    if (expect(f, "INFO", '$', &a) != 0)
+    if (look_at_server(f) != 0)
         return -1;
-    buffer_append(&f->keyspace, a.text);
-    if (buffer_failed(&f->keyspace))
-        return fail(f, "out of memory");
-    for (struct bytes info = a.text; take_database(&info, &database, &keys);)
-        f->total += keys;
     /* Database 0 is scanned in any case: a proxy may list no databases. */
     if (choose_expiry_command(f) != 0 || copy_functions(f) != 0 || copy_database(f, 0) != 0)
         return -1;
-    for (struct bytes info = buffer_bytes(&f->keyspace); take_database(&info, &database, &keys);) {
+    for (struct bytes info = buffer_bytes(&f->info); take_database(&info, &database, &keys);) {
         if (database != 0 && copy_database(f, database) != 0)
             return -1;
     }
-    return put_end(f);
+    return tell_losses(f) != 0 ? -1 : put_end(f);
 }
 
 int fetch_run(const char *part, int replies, FILE *out, FILE *messages)
@@ -459,13 +579,15 @@ int fetch_run(const char *part, int replies, FILE *out, FILE *messages)
         return 2;
     }
     buffer_init(&f.input, &f.allocator);
-    buffer_init(&f.keyspace, &f.allocator);
+    buffer_init(&f.info, &f.allocator);
+    buffer_init(&f.sizes, &f.allocator);
     buffer_init(&f.keys, &f.allocator);
     int result = copy_server(&f);
     ask(&f, 1, (struct bytes[]){bytes_text("QUIT")});
     forget_names(&f);
     buffer_close(&f.input);
-    buffer_close(&f.keyspace);
+    buffer_close(&f.info);
+    buffer_close(&f.sizes);
     buffer_close(&f.keys);
     return result == 0 ? 0 : 1;
 }

@@ -165,7 +165,9 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     celery(app.replace(f":{leader}/", f":{source.port}/"), PRODUCER)
     expected = contents(source.port, "swordfish")
 
+    tree.run("./kv-cli.sh up")  # the quick start
     assert "3 of 3 up" in guide.run(guide.next("bash"))
+    assert all(tree.ask(name, "COUNT").startswith("ERROR log in first") for name in tree.ports)
     guide.type()
     for port in tree.ports.values():
         eventually(lambda port=port: contents(port, "swordfish") == expected, 30, "the node has all data")
@@ -179,6 +181,11 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
             os.kill(int((tree.root / "redis.pid").read_text()), signal.SIGKILL)
     assert not guide.blocks
     assert celery(app, WORKER) == "ran 0\nran 1\nran 2\n"
+
+
+def test_the_guide_also_starts_nodes_that_have_never_run(tree):
+    guide = Guide(tree, {6379: 0, 6380: 0, 8071: 0})
+    assert "3 of 3 up" in guide.run(guide.next("bash"))
 
 
 def test_a_file_is_restored_and_imported_unless_it_is_damaged(cli, node, start_redis, tmp_path):
@@ -218,12 +225,74 @@ def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, st
     tell(source, "ACL", "SETUSER", "a@b", "on", f">{password}", *rights.split())
     address = f"127.0.0.1:{source.port}"
     told = f"1 key came; redis://{address} has 1\n".encode()
-    assert cli.out("import", f"redis://a%40b:{quote(password, safe='@:/')}@{address}") == told
-    assert cli.out("import", f"redis://a%40b:@{address}/", env={"REDIS_PASSWORD": password}) == told
+    assert cli("import", f"redis://a%40b:{quote(password, safe='@:/')}@{address}").stdout == told
+    assert cli("import", f"redis://a%40b:@{address}/", env={"REDIS_PASSWORD": password}).stdout == told
     value, expiry = contents(node.port)[0, b"key"]
     assert value == b"value" and abs(expiry - LATER_MS) < 60000
     tell(source, "ACL", "SETUSER", "a@b", "-dump")
     fails(cli("import", f"redis://a%40b:@{address}", env={"REDIS_PASSWORD": password}), SERVER, "NOPERM", rights)
+
+
+def info_number(server, field):
+    return int(re.search(rb"^%s:(\d+)" % field.encode(), tell(server, "INFO"), re.M)[1])
+
+
+@pytest.mark.parametrize("options", [(), ("--rename-command", "MEMORY", "")], ids=["sizes", "no sizes"])
+def test_a_cache_that_is_almost_full_keeps_its_keys(cli, node, start_redis, options):
+    source = start_redis("--maxmemory-policy", "allkeys-lru", *options)
+    with source.connect() as conn:
+        pipeline(conn, [("SET", f"small:{i}", i) for i in range(200)])
+        for i in range(60):
+            run(conn, "SET", f"page:{i}", os.urandom(80000))
+    tell(source, "CONFIG", "SET", "maxmemory", info_number(source, "used_memory") + (1 << 20))
+    done = cli("import", f"redis://127.0.0.1:{source.port}")
+    assert done.stdout.startswith(b"260 keys came") and b"evicted" not in done.stderr, done
+    assert tell(source, "DBSIZE") == 260
+
+
+def test_keys_that_the_source_evicts_during_the_copy_are_counted(cli, start_redis):
+    source = start_redis("--maxmemory-policy", "volatile-lru")
+
+    def evict(*keys):
+        for key in keys:
+            tell(source, "SET", key, "value", "EX", 3600)
+        tell(source, "CONFIG", "SET", "maxmemory", 1)
+        eventually(lambda: tell(source, "DBSIZE") == 1, 20, "Redis has evicted the keys")
+        tell(source, "CONFIG", "SET", "maxmemory", 0)
+
+    def interfere(data):
+        if b"precious" in data:
+            evict("b", "c")
+        return data
+
+    tell(source, "SET", "key", "precious")
+    evict("a")
+    with relay(source.port, interfere) as port:
+        done = cli("import", f"redis://127.0.0.1:{port}")
+    assert done.returncode == 0 and b"has evicted 2 keys during the copy" in done.stderr, done
+
+
+def test_a_replica_without_its_link_is_refused_until_it_is_promoted(cli, node, start_redis):
+    source = start_redis()
+    tell(source, "SET", "key", "old")
+    tell(source, "REPLICAOF", "127.0.0.1", free_ports(1)[0])
+    address = f"redis://127.0.0.1:{source.port}"
+    fails(cli("import", address), SERVER, "link to its primary is down", "REPLICAOF NO ONE", "nothing was written")
+    assert contents(node.port) == {}
+    tell(source, "REPLICAOF", "NO", "ONE")
+    assert cli.out("import", address).startswith(b"1 key came")
+
+
+def test_protected_data_does_not_get_into_an_open_node_unnoticed(cli, node, start_redis, tmp_path):
+    source, secret = start_redis(), tmp_path / "kv.secret"
+    tell(source, "SET", "key", "value")
+    tell(source, "CONFIG", "SET", "requirepass", "hush")
+    secret.write_text("a password that the node lacks\n")
+    address = f"redis://:hush@127.0.0.1:{source.port}"
+    fails(cli("import", address, env={"KV_PASSWORD_FILE": secret}), 1, "kv-cli.sh restart", "nothing was written")
+    assert contents(node.port) == {}
+    done = cli("import", address)
+    assert done.returncode == 0 and b"has none" in done.stderr, done
 
 
 def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):

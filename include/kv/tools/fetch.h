@@ -10,8 +10,9 @@
 
 /* part      "requests" or "dump": what to write to `out`.
  * replies   a descriptor with the replies of a connection that has logged in.
- * messages  gets lines "progress COPIED TOTAL", which count keys, and the reason of a failure.
- * Returns   the exit status: 0; 1 if the dump is incomplete; 2 for another `part`.
+ * messages  gets lines "progress COPIED TOTAL", which count keys, warnings, and the reason of a failure.
+ * Returns   the exit status: 0; 1 if the dump is incomplete, or the server is a replica without a link;
+ *           2 for another `part`.
  * Cost      memory for the names of one database's keys, and for the largest value. */
 int fetch_run(const char *part, int replies, FILE *out, FILE *messages);
 
