@@ -2,6 +2,7 @@
 #include "link_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/rdb_once.h"
 
 #include <inttypes.h>
 
@@ -116,6 +117,10 @@ void link_on_delta_begin(struct link *l, struct moment now, struct frame_reader 
     uint16_t flags = frame_read_u16(payload);
     if (!link_read_vector(l, payload, &d->vector) || !link_vector_fits(l, now, &d->vector))
         return;
+    if (rdb_once_delta_begins(l, &d->vector) != 0) {
+        link_fail(l, LINK_VECTOR_FULL);
+        return;
+    }
     d->begun = true;
     l->replica->claim = (struct claim){&d->vector, d->first, d->partitions};
     d->checked = (flags & LINK_BEGIN_CHECKED) != 0;

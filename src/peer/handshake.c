@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
+#include "kv/peer/rdb_once.h"
 #include "kv/peer/versions.h"
 
 #include <inttypes.h>
@@ -287,7 +288,8 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
         return;
     }
     /* A peer that must be refilled serves no deltas, so a joining node does not wait for it. */
-    if ((h.flags & HELLO_REFILLING) == 0 && join_link_made(l) != 0) {
+    if (rdb_once_judge(l, &l->vector) != 0 ||
+        ((h.flags & HELLO_REFILLING) == 0 && join_link_made(l) != 0)) {
         link_fail(l, LINK_VECTOR_FULL);
         return;
     }

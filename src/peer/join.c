@@ -5,6 +5,7 @@
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/rdb_once.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -367,16 +368,16 @@ static void join_begin(struct mesh *mesh, struct moment now)
 {
     const struct store *store = mesh->replica->store;
     mesh->join_log_mono_ms = now.mono_ms;
-    mesh->is_new = !has_data(mesh->replica);
-    mesh->has_part = mesh->is_new && (!store_is_empty(store) || store_tombstone_count(store) > 0);
+    bool has_dump = rdb_once_has_fresh(mesh->replica); /* the cluster may have newer data */
+    mesh->is_new = has_dump || !has_data(mesh->replica);
+    mesh->has_part =
+        mesh->is_new && !has_dump && (!store_is_empty(store) || store_tombstone_count(store) > 0);
     for (uint32_t i = 0; i < mesh->members.count && mesh->has_part; i++)
         mesh->members.list[i]->had_data = true; /* one of them had, and it is not known which */
 }
 
-void join_step(struct mesh *mesh, struct moment now)
+static void go_on_joining(struct mesh *mesh, struct moment now)
 {
-    if (!mesh->replica->joining || mesh->replica->loading)
-        return;
     if (mesh->join_log_mono_ms == 0)
         join_begin(mesh, now);
     note_data(mesh);
@@ -385,6 +386,14 @@ void join_step(struct mesh *mesh, struct moment now)
         log_progress(mesh, now);
     else
         become_ready(mesh, now);
+}
+
+void join_step(struct mesh *mesh, struct moment now)
+{
+    if (mesh->replica->joining && !mesh->replica->loading)
+        go_on_joining(mesh, now);
+    if (!mesh->replica->joining)
+        rdb_once_serve(mesh);
 }
 
 /* --- descriptions -------------------------------------------------------------------------- */

@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 import subprocess
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -146,3 +147,97 @@ def test_append_only_files_are_refused_with_the_way_that_works(kv, tmp_path, red
     said = refusal(kv, directory_with(tmp_path / "data", {name: commands, "dump.rdb": redis[0]}))
     assert name.split("/")[0] in said and "redis-cli SAVE" in said
     assert "redis-cli SAVE" in convert(commands)[2]
+
+
+def dump_of(keys, **facts):
+    """keys: {name: a string, or a list of them}; all are short."""
+    def text(word):
+        return bytes([len(word)]) + word.encode()
+    parts = [b"\xfa" + text(name.replace("_", "-")) + text(value) for name, value in facts.items()]
+    for name, value in keys.items():
+        if isinstance(value, str):
+            parts.append(b"\x00" + text(name) + text(value))
+        else:
+            parts.append(b"\x01" + text(name) + bytes([len(value)]) + b"".join(map(text, value)))
+    return b"REDIS0009" + b"".join(parts) + b"\xff" + bytes(8)
+
+
+def prepare_from(kv, tmp_path, name, dump, **options):
+    return kv.prepare(name, data_dir=directory_with(tmp_path / f"{name}.data", {"dump.rdb": dump}), **options)
+
+
+def values_of(node):
+    with Resp(node.host, node.port) as conn:
+        return {key.decode(): conn.value("GET", key) if conn.value("TYPE", key) == b"string"
+                else conn.value("LRANGE", key, "0", "-1") for key in conn.value("KEYS", "*")}
+
+
+def test_the_dumps_of_a_master_and_its_replica_come_once(kv, tmp_path):
+    (tmp_path / "master").mkdir()
+    (tmp_path / "replica").mkdir()
+    with ExitStack() as stack:
+        master = stack.enter_context(closing(RedisServer(tmp_path / "master", "--repl-diskless-sync-delay", "0")))
+        replica = stack.enter_context(
+            closing(RedisServer(tmp_path / "replica", "--replicaof", master.host, str(master.port))))
+        to_master, to_replica = stack.enter_context(master.connect()), stack.enter_context(replica.connect())
+        to_master.value("RPUSH", "queue", "a", "b", "c")
+        to_master.value("SET", "later", "1")
+        eventually(lambda: to_replica.value("EXISTS", "later") == 1, 20, "the replica has all keys")
+        to_replica.value("SAVE")
+        to_master.value("DEL", "later")
+        to_master.value("SAVE")
+    first = prepare_from(kv, tmp_path, "a", (tmp_path / "master/dump.rdb").read_bytes()).start().wait_ready()
+    second = prepare_from(kv, tmp_path, "b", (tmp_path / "replica/dump.rdb").read_bytes(), peers=first.address)
+    second.start().wait_ready().wait_log("dump.rdb that this node has read is not loaded")
+    assert values_of(first) == values_of(second) == {"queue": [b"a", b"b", b"c"]}
+    first.stop()
+    assert values_of(second.stop().start().wait_ready()) == {"queue": [b"a", b"b", b"c"]}
+
+
+@pytest.mark.parametrize("facts", [{"repl_id": "1" * 40, "ctime": "4102444800"}, {}], ids=["replica", "unknown"])
+def test_a_later_dump_undoes_no_write_and_no_delete(kv, tmp_path, facts):
+    keys = {"queue": ["a", "b"], "orders": "10", "session": "1"}
+    first = prepare_from(kv, tmp_path, "a", dump_of(keys, repl_id="1" * 40), max_clock_drift="200ms")
+    first.start().wait_ready()
+    assert [first.cmd("LPOP", "queue"), first.cmd("INCR", "orders"), first.cmd("DEL", "session")] == ["a", "11", "1"]
+    eventually(lambda: first.number("tombstones_dropped") >= 1, 20, "the tombstone is dropped")
+    first.stop().options["max_clock_drift"] = None
+    first.start().wait_ready()
+    second = prepare_from(kv, tmp_path, "b", dump_of(keys, **facts), peers=first.address)
+    second.start().wait_ready().wait_log("dump.rdb that this node has read is not loaded")
+    assert values_of(first) == values_of(second) == {"queue": [b"b"], "orders": b"11"}
+
+
+def test_nodes_that_link_later_keep_the_pops_of_both(kv, tmp_path):
+    keys = {"queue": ["a", "b", "c"], "key": "1"}
+    nodes = [prepare_from(kv, tmp_path, name, dump_of(dict(order(keys.items())), repl_id="1" * 40)).start().wait_ready()
+             for name, order in (("a", list), ("b", reversed))]
+    assert [nodes[0].cmd("RPOP", "queue"), nodes[1].cmd("LPOP", "queue")] == ["c", "a"]
+    nodes[1].stop().options["peers"] = nodes[0].address
+    nodes[1].start().wait_ready()
+    expected = {"queue": [b"b"], "key": b"1"}
+    eventually(lambda: values_of(nodes[0]) == values_of(nodes[1]) == expected, 20, "one item is left")
+
+
+def test_the_dumps_of_two_servers_add_up(kv, tmp_path):
+    first = prepare_from(kv, tmp_path, "a", dump_of({"a": "1", "both": ["a"]})).start().wait_ready()
+    second = prepare_from(kv, tmp_path, "b", dump_of({"b": "2", "both": ["b"]}), peers=first.address)
+    second.start().wait_ready()
+    expected = {"a": b"1", "b": b"2", "both": [b"a"]}
+    eventually(lambda: values_of(first) == values_of(second) == expected, 20, "both nodes have both dumps")
+
+
+def test_a_field_that_has_expired_since_the_dump_is_gone_and_no_obstacle(kv, tmp_path):
+    made_s = 1700000000
+    fields = (made_s * 1000 + 1).to_bytes(8, "little") + b"\x02\x00\x05stays\x011\x01\x05token\x012"
+    dump = dump_of({}, ctime=str(made_s))[:-9] + b"\x18\x04hash" + fields + b"\xff" + bytes(8)
+    node = prepare_from(kv, tmp_path, "a", dump).start().wait_ready()
+    assert [node.cmd("HEXISTS", "hash", field) for field in ("stays", "token")] == ["1", "0"]
+
+
+def test_a_dump_with_too_long_a_value_is_refused_with_the_limit_that_it_needs(kv, tmp_path):
+    strings = b"".join(b"\x00\x01" + name + b"\x80" + size.to_bytes(4, "big") + b"\x01" * size
+                       for name, size in ((b"a", 70000), (b"b", 90000), (b"c", 80000)))
+    path = directory_with(tmp_path / "data", {"dump.rdb": b"REDIS0009" + strings + b"\xff" + bytes(8)})
+    assert 'key "b" has a value of 90000 bytes, but --max-value is 65536' in refusal(kv, path, "--max-value", "65536")
+    assert kv.node(data_dir=path, max_value=90000).cmd("GETBIT", "b", 8 * 90000 - 1) == "1"

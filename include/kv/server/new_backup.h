@@ -12,6 +12,10 @@ struct new_backup {
     struct buffer buffer; /* unwritten output */
     struct stamp_clock clock;
     uint64_t origin, created_ms;
+    /* The caller may set it before the header: all records get this stamp, and the vector covers them. For a dump in a
+     * data directory: see kv/data/rdb_origin.h. */
+    uint64_t dump_stamp;
+    uint64_t items; /* of the list that is being added */
     uint64_t offset; /* bytes written */
     uint64_t records;
 };

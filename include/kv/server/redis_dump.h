@@ -21,9 +21,8 @@ struct redis_dump {
     uint32_t databases; /* that the node has, 1 to 256 */
     bool skip_unsupported;
     uint64_t origin;
-    /* The same file and origin give the same backup, whose stamps are as old as the dump. Otherwise the stamps begin
-     * now. */
-    bool repeatable;
+    uint64_t stamp; /* of all records, from rdb_stamp(); 0 = the stamps begin now */
+    uint64_t max_value_bytes; /* a dump with a longer value is refused; 0 = no limit */
     /* Gets a line for each thing that simple-kv lacks. */
     void (*warn)(void *context, const char *line);
     void *context;

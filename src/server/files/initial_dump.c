@@ -1,19 +1,22 @@
 /* Converts the dump.rdb from which a node starts.
  *
- * Operators give the same file to several nodes, or to one that joins days later. So the records depend only on the
- * file, and are as old as the dump: as with a backup, all nodes get equal records, and later writes win. */
+ * Operators give dumps of the same data to several nodes, or to one that joins days later. So the origin of the records
+ * says which data they are, and their stamp is older than all writes: see kv/data/rdb_origin.h. */
 #include "initial_dump.h"
 
 #include "kv/base/hash.h"
+#include "kv/data/rdb_origin.h"
+#include "kv/rdb/read_file.h"
+#include "kv/server/plain.h"
 #include "kv/server/redis_dump.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
-#define FILE_MODE  0640
-#define READ_BYTES (64u << 10)
+#define FILE_MODE 0640
 
 static bool has_suffix(const char *name, const char *suffix)
 {
@@ -36,13 +39,93 @@ static void warn_in_log(void *log, const char *line)
     log_write(log, LOG_LEVEL_WARN, "%s", line);
 }
 
-/* Identifies the contents, and returns to the beginning. Returns 0 or an error. */
-static int find_origin(FILE *dump, uint64_t *origin)
+/* --- the origin ---------------------------------------------------------------------------- */
+
+struct survey {
+    struct plain plain;
+    uint64_t redis; /* hash of the repl-id; 0 = the dump has none */
+    uint64_t
+        names; /* a sum of hashes, because two servers save the same keys in different orders */
+    uint64_t key; /* hash of the key that is being read */
+    uint64_t items; /* of this key */
+};
+
+static int64_t survey_read(void *context, uint8_t *at, size_t size)
 {
-    uint8_t bytes[READ_BYTES];
-    for (size_t got; (got = fread(bytes, 1, sizeof bytes, dump)) > 0;)
-        *origin = hash_mix(*origin, hash_key(bytes_of(bytes, got)));
+    struct survey *s = context;
+    return (int64_t)plain_read(&s->plain, at, size);
+}
+
+static void survey_fact(void *context, struct bytes name, struct bytes value)
+{
+    struct survey *s = context;
+    if (bytes_equal(name, bytes_text("repl-id")))
+        s->redis = hash_key(value);
+}
+
+static int survey_key(void *context, const struct rdb_key *key)
+{
+    struct survey *s = context;
+    s->key = hash_mix(record_hash((uint8_t)key->database, key->name), key->expires_ms);
+    s->items = 0;
+    return 0;
+}
+
+/* The name of an item is its position, which follows from its index and its value. */
+static int survey_record(void *context, struct record *rec)
+{
+    struct survey *s = context;
+    uint64_t name = rec->kind == RECORD_ITEM  ? hash_mix(++s->items, hash_key(rec->value))
+                    : rec->kind == RECORD_KEY ? 0
+                                              : hash_key(rec->part);
+    s->names += hash_mix(s->key, hash_mix(rec->kind, name));
+    return 0;
+}
+
+static void survey_lack(void *context, const struct rdb_key *key, const char *what,
+                        struct bytes name)
+{
+    (void)context;
+    (void)key;
+    (void)what;
+    (void)name;
+}
+
+/* Reads the whole dump, and returns to its beginning. Expired keys count, so the result does not depend on the time.
+ * *origin: 0 if the dump has no keys. Damage is no error here, because the conversion explains it. */
+static int find_origin(FILE *dump, uint64_t *origin, struct allocator *allocator)
+{
+    struct survey s = {0};
+    struct rdb_outcome outcome;
+    const uint64_t no_time = 0;
+    const struct rdb_source source = {.read = survey_read, .context = &s};
+    const struct rdb_visitor visitor = {.fact = survey_fact,
+                                        .key = survey_key,
+                                        .sink = {.take = survey_record, .context = &s},
+                                        .lacks = survey_lack,
+                                        .now_ms = &no_time};
+    int error = plain_open(&s.plain, dump, allocator);
+    if (error == 0)
+        error = rdb_read_file(&source, &visitor, allocator, &outcome);
+    plain_close(&s.plain);
+    /* Redis writes no repl-id unless it has had a replica. */
+    *origin = s.names == 0 ? 0 : rdb_origin(s.redis != 0 ? s.redis : s.names, s.names);
+    if (error == -ENOMEM)
+        return error;
     return ferror(dump) || fseeko(dump, 0, SEEK_SET) != 0 ? -EIO : 0;
+}
+
+/* --- the conversion ------------------------------------------------------------------------ */
+
+static int choose_stamp(struct redis_dump *r)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    r->stamp = rdb_stamp((uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000);
+    if (r->stamp != 0)
+        return 0;
+    snprintf(r->reason, sizeof r->reason, "the clock of this machine is wrong by years; set it");
+    return -ERANGE;
 }
 
 static int convert_into(struct redis_dump *r, FILE *dump, int fd, struct allocator *allocator)
@@ -52,7 +135,9 @@ static int convert_into(struct redis_dump *r, FILE *dump, int fd, struct allocat
         close(fd);
         return -ENOMEM;
     }
-    int error = find_origin(dump, &r->origin);
+    int error = find_origin(dump, &r->origin, allocator);
+    if (error == 0 && r->origin != 0)
+        error = choose_stamp(r);
     if (error == 0)
         error = redis_dump_convert(r, dump, out, allocator);
     if (error == 0 && fdatasync(fd) != 0)
@@ -66,7 +151,7 @@ bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
 {
     struct redis_dump r = {.databases = o->databases,
                            .skip_unsupported = o->skip_unsupported,
-                           .repeatable = true,
+                           .max_value_bytes = o->max_value_bytes,
                            .warn = warn_in_log,
                            .context = log};
     log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",

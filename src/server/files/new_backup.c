@@ -36,13 +36,17 @@ static int write_buffer(struct new_backup *b)
     return 0;
 }
 
-static void put_mark(struct new_backup *b, enum mark_type type)
+static int put_mark(struct new_backup *b, enum mark_type type)
 {
-    struct vector none;
+    struct vector none, covered;
     struct mark mark = {
         .type = type, .position = b->offset + buffer_size(&b->buffer), .records = b->records};
     vector_init(&none, b->buffer.allocator);
-    mark_encode(&mark, &none, &none, &b->buffer);
+    vector_init(&covered, b->buffer.allocator);
+    int error = type == MARK_VECTOR ? vector_advance(&covered, b->origin, b->dump_stamp) : 0;
+    mark_encode(&mark, &covered, &none, &b->buffer);
+    vector_close(&covered);
+    return buffer_failed(&b->buffer) ? -ENOMEM : error;
 }
 
 int new_backup_begin(struct new_backup *b, uint64_t origin, uint64_t created_ms)
@@ -56,8 +60,7 @@ int new_backup_begin(struct new_backup *b, uint64_t origin, uint64_t created_ms)
         return -ENOMEM;
     segment_header_encode(&header, at);
     buffer_added(&b->buffer, SEGMENT_HEADER_BYTES);
-    put_mark(b, MARK_VECTOR);
-    return buffer_failed(&b->buffer) ? -ENOMEM : 0;
+    return put_mark(b, MARK_VECTOR);
 }
 
 int new_backup_add(struct new_backup *b, const struct record *given)
@@ -65,8 +68,12 @@ int new_backup_add(struct new_backup *b, const struct record *given)
     struct record rec = *given;
     uint8_t position[POSITION_BYTES];
     rec.origin = b->origin;
-    rec.stamp = stamp_next(&b->clock, b->created_ms, 0);
-    if (rec.kind == RECORD_ITEM)
+    rec.stamp = b->dump_stamp != 0 ? b->dump_stamp : stamp_next(&b->clock, b->created_ms, 0);
+    b->items = rec.kind == RECORD_ITEM ? b->items + 1 : 0;
+    /* An item has the same position in all dumps of a list, so a pop on one node removes it from all of them. */
+    if (rec.kind == RECORD_ITEM && b->dump_stamp != 0)
+        rec.part = position_of_push(POSITION_RIGHT, b->items, hash_key(rec.value), position);
+    else if (rec.kind == RECORD_ITEM)
         rec.part = position_of_push(POSITION_RIGHT, rec.stamp, rec.origin, position);
     uint8_t *at = buffer_reserve(&b->buffer, record_bytes(&rec));
     if (at == NULL)
@@ -87,7 +94,8 @@ int new_backup_add_collection(struct new_backup *b, const struct record *key)
 
 int new_backup_end(struct new_backup *b)
 {
-    put_mark(b, MARK_END);
-    int error = write_buffer(b);
+    int error = put_mark(b, MARK_END);
+    if (error == 0)
+        error = write_buffer(b);
     return error != 0 || b->out == NULL || fflush(b->out) == 0 ? error : write_error();
 }

@@ -28,6 +28,7 @@ struct converting {
     struct record key; /* its name, database and expiry */
     bool key_counted, key_expired;
     uint64_t lacks;
+    uint64_t longest_bytes; /* of a value, if one is too long; the reason then names its key */
 };
 
 __attribute__((format(printf, 3, 4))) static int refuse(struct converting *c, int error,
@@ -66,13 +67,13 @@ static int after_writing(struct converting *c, int error)
                                           : refuse(c, -EIO, "cannot write: %s", strerror(-error));
 }
 
-/* The header waits for the first key, because the time of the dump comes before it. */
+/* The header waits for the first key, so that nothing is written for a file that is no dump. */
 static int begin_once(struct converting *c)
 {
     if (c->begun)
         return 0;
     c->begun = true;
-    return new_backup_begin(&c->backup, hash_mix(c->d->origin, c->now_ms), c->now_ms);
+    return new_backup_begin(&c->backup, c->d->origin, c->now_ms);
 }
 
 static void take_fact(void *context, struct bytes name, struct bytes value)
@@ -81,8 +82,6 @@ static void take_fact(void *context, struct bytes name, struct bytes value)
     uint64_t number = 0;
     if (c->begun || !bytes_parse_u64(value, &number) || number == 0)
         return;
-    if (c->d->repeatable && bytes_equal(name, bytes_text("ctime")) && number <= c->now_ms / 1000)
-        c->now_ms = number * 1000;
     if (bytes_equal(name, bytes_text("aof-base")))
         c->d->warn(c->d->context, "this is the base of an append-only file, and lacks all later "
                                   "writes; " REDIS_DUMP_INSTEAD_OF_AOF);
@@ -114,12 +113,26 @@ static int take_key(void *context, const struct rdb_key *key)
                       : "--databases is at most 256, so MOVE such keys in Redis first");
 }
 
+/* The reading goes on, so that the reason names a limit that is enough for all values. */
+static void note_length(struct converting *c, uint64_t bytes)
+{
+    char name[SHOWN_BYTES];
+    if (c->d->max_value_bytes == 0 || bytes <= c->d->max_value_bytes || bytes <= c->longest_bytes)
+        return;
+    c->longest_bytes = bytes;
+    refuse(c, 0,
+           "the key \"%s\" has a value of %" PRIu64 " bytes, but --max-value is %" PRIu64
+           "; raise --max-value on all nodes, with room for the value to grow",
+           shown(c->key.key, name), bytes, c->d->max_value_bytes);
+}
+
 static int take_record(void *context, struct record *rec)
 {
     struct converting *c = context;
     int error = 0;
     if (has_expired(c))
         return 0;
+    note_length(c, rec->value.size);
     if (!c->key_counted && rec->kind != RECORD_KEY)
         error = new_backup_add_collection(&c->backup, &c->key);
     c->d->keys += !c->key_counted;
@@ -197,6 +210,8 @@ static int convert(struct converting *c, struct allocator *allocator)
     c->d->records = c->backup.records;
     if (error == 0 && c->lacks > 0 && !c->d->skip_unsupported)
         return refuse_lacks(c);
+    if (error == 0 && c->longest_bytes != 0)
+        return -E2BIG;
     if (error == 0)
         error = begin_once(c);
     if (error == 0)
@@ -211,6 +226,7 @@ int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocat
     struct converting c = {.d = d,
                            .now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000};
     new_backup_init(&c.backup, out, allocator);
+    c.backup.dump_stamp = d->stamp;
     int error = plain_open(&c.plain, in, allocator);
     error = error == 0 ? convert(&c, allocator) : refuse(&c, error, "out of memory");
     plain_close(&c.plain);
