@@ -3,6 +3,8 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/rdb_origin.h"
+#include "kv/peer/rdb_once.h"
 
 #include <errno.h>
 
@@ -82,8 +84,9 @@ static int merge_record(struct link *l, struct moment now, const struct record *
     }
     int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
     if (error == 0)
-        error = of_delta && l->delta_in.whole ? replica_repair(l->replica, rec)
-                                              : replica_receive(l->replica, rec);
+        error = of_delta && l->delta_in.whole          ? replica_repair(l->replica, rec)
+                : rdb_is_dump(rec->origin, rec->stamp) ? rdb_once_receive(l->replica, now, rec)
+                                                       : replica_receive(l->replica, rec);
     /* Other tombstones are not compared. A queue has millions of them in one partition. */
     if (error == 0 && of_delta && (!rec->tombstone || rec->expires_ms != 0))
         note_seen(l, rec);

@@ -195,6 +195,46 @@ DUMP_TEST(rdb_once_a_dump_to_which_clients_have_written_survives_a_stray_node)
     assert_everywhere(p, "EXISTS x y k set", "4");
 }
 
+DUMP_TEST(rdb_once_copies_that_link_later_keep_the_deletes_of_both)
+{
+    struct pair *p = *state;
+    start_from_dump(p, A, REDIS, "xyz");
+    start_from_dump(p, B, REDIS, "xyz");
+    delete_x_for_good(p, B);
+    assert_string_equal(pair_command(p, A, "DEL z"), "1");
+    assert_string_equal(pair_command(p, A, "RPOP queue"), "z");
+    pair_run(p, SETTLE_MS);
+    add_peer(p, B, A);
+    pair_run(p, SETTLE_MS);
+    assert_everywhere(p, "EXISTS x z", "0");
+    assert_everywhere(p, "EXISTS y", "1");
+    assert_everywhere(p, "LLEN queue", "1");
+    assert_everywhere(p, "HGET session user", "old");
+    assert_everywhere(p, "PEXPIRETIME session", "4102444800000");
+}
+
+DUMP_TEST(rdb_once_writes_to_a_dump_that_is_left_out_later_stay)
+{
+    struct pair *p = *state;
+    p->nodes[B].peers = 1u << A;
+    start_from_dump(p, A, REDIS, "xyz");
+    start_from_dump(p, B, REDIS, "xyw");
+    pair_cut(p, A, B);
+    pair_run(p, PAIR_STEP_MS);
+    p->nodes[B].node->replica.joining = p->nodes[B].node->mesh.is_new = false;
+    assert_string_equal(pair_command(p, B, "DEL x"), "1");
+    assert_string_equal(pair_command(p, B, "LPOP queue"), "x");
+    assert_string_equal(pair_command(p, B, "HSET session user new"), "0");
+    assert_string_equal(pair_command(p, B, "PEXPIREAT y 4102444800000"), "1");
+    pair_run(p, SETTLE_MS);
+    pair_heal(p, A, B);
+    pair_run(p, SETTLE_MS);
+    assert_everywhere(p, "EXISTS w x", "0");
+    assert_everywhere(p, "LLEN queue", "2");
+    assert_everywhere(p, "HGET session user", "new");
+    assert_everywhere(p, "PEXPIRETIME y", "4102444800000");
+}
+
 DUMP_TEST(rdb_once_a_node_that_has_fetched_the_later_dump_drops_it_too)
 {
     struct pair *p = *state;

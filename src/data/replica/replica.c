@@ -2,6 +2,7 @@
 #include "kv/data/replica.h"
 
 #include "kv/base/check.h"
+#include "kv/data/rdb_origin.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -232,6 +233,11 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
     if (rec->kind == RECORD_ITEM && rec->part.size < POSITION_BYTES)
         rec->part = position_of_push((enum position_end)rec->part.size, rec->stamp, rec->origin,
                                      r->position);
+    /* A write that continues the life of a dump's record must also win against other dumps. The key's own tombstone
+     * keeps its `since`: a greater one would delete the elements. */
+    if (rec->since != 0 && rec->since < RDB_STAMPS_END && rec->stamp > RDB_STAMPS_END &&
+        (rec->kind != RECORD_KEY || !rec->tombstone))
+        rec->since = RDB_STAMPS_END + rec->since % 2; /* odd: see piece.h */
     if (rec->since != 0 && rec->since < store_flushed(r->store, rec->database))
         rec->since = store_flushed(r->store, rec->database);
     if (rec->since >= rec->stamp)
