@@ -15,9 +15,9 @@ TEST(stamp_next_counts_within_a_millisecond_and_when_the_clock_falls_back)
 {
     struct stamp_clock clock = {0};
     uint64_t first = stamp_next(&clock, 1000, 0);
-    assert_true(stamp_next(&clock, 1000, 0) == first + 1);
-    assert_true(stamp_next(&clock, 500, 0) == first + 2);
-    assert_true(stamp_next(&clock, 0, 0) == first + 3);
+    assert_true(stamp_next(&clock, 1000, 0) == first + 2);
+    assert_true(stamp_next(&clock, 500, 0) == first + 4);
+    assert_true(stamp_next(&clock, 0, 0) == first + 6);
 }
 
 TEST(stamp_next_carries_into_the_milliseconds)
@@ -25,16 +25,16 @@ TEST(stamp_next_carries_into_the_milliseconds)
     struct stamp_clock clock = {.last = (UINT64_C(1000) << 16) | 0xffff};
     uint64_t stamp = stamp_next(&clock, 1000, 0);
     assert_int_equal(stamp_wall_ms(stamp), 1001);
-    assert_true(stamp_next(&clock, 1001, 0) == stamp + 1);
+    assert_true(stamp_next(&clock, 1001, 0) == stamp + 2);
 }
 
 TEST(stamp_observe_makes_later_stamps_greater)
 {
     struct stamp_clock clock = {0};
     stamp_observe(&clock, UINT64_C(5000) << 16);
-    assert_true(stamp_next(&clock, 1000, 0) == (UINT64_C(5000) << 16) + 1);
-    stamp_observe(&clock, 3);
     assert_true(stamp_next(&clock, 1000, 0) == (UINT64_C(5000) << 16) + 2);
+    stamp_observe(&clock, 3);
+    assert_true(stamp_next(&clock, 1000, 0) == (UINT64_C(5000) << 16) + 4);
 }
 
 TEST(stamp_next_always_increases)
@@ -50,7 +50,7 @@ TEST(stamp_next_always_increases)
             last = seen > last ? seen : last;
         }
         uint64_t stamp = stamp_next(&clock, random_below(&random, 2000), 0);
-        assert_true(stamp > last);
+        assert_true(stamp > last && stamp % 2 == 0);
         last = stamp;
     }
 }
@@ -77,7 +77,7 @@ TEST(stamp_next_begins_at_the_fraction_of_the_millisecond)
 {
     struct stamp_clock early = {0}, late = {0};
     uint64_t first = 0;
-    for (int i = 0; i < 50; i++)
+    for (int i = 0; i < 25; i++)
         first = stamp_next(&early, 1000, 998);
     uint64_t second = stamp_next(&late, 1000, 999);
     assert_true(first < second);

@@ -27,6 +27,13 @@ struct stamp_clock {
 /* Returns a stamp greater than all issued or seen before, even if the wall clock was set back. */
 uint64_t stamp_next(struct stamp_clock *clock, uint64_t wall_ms, uint32_t fraction_us);
 
+/* Returns the least `since` with which a delete ends all that began at this stamp. It is even, as stamps are: a full
+ * piece of a string can have the odd number between (piece.h). */
+static inline uint64_t stamp_following(uint64_t stamp)
+{
+    return (stamp | 1) + 1;
+}
+
 /* Notes a stamp from elsewhere, so that later stamps are greater. */
 static inline void stamp_observe(struct stamp_clock *clock, uint64_t stamp)
 {

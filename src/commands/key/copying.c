@@ -107,7 +107,7 @@ static bool copy_parts(struct command_call *call, const struct destination *to)
 {
     /* Elements that other nodes have added later than any that is copied stay in the old key. */
     struct record gone = {.key = call->words[1],
-                          .since = call->replica->clock.stamps.last + 1,
+                          .since = stamp_following(call->replica->clock.stamps.last),
                           .database = call->database,
                           .tombstone = true};
     struct copier copier = {.store = call->replica->store,

@@ -1,6 +1,7 @@
-/* Changes a string in place: as a whole if it is short, and otherwise in pieces. */
+/* Changes a string in place: in pieces, or as a whole if it is short and has only one writer. */
 #include "change.h"
 
+#include "kv/base/check.h"
 #include "kv/client/events.h"
 #include "kv/commands/values.h"
 #include "kv/data/piece.h"
@@ -20,7 +21,7 @@ bool change_open(struct command_call *call, struct change *c)
 {
     c->call = call;
     c->string.copy.data = NULL;
-    c->pieces = c->added_bytes = 0;
+    c->pieces = c->added_bytes = c->life = 0;
     c->undo = (struct buffer){.allocator = call->replica->allocator};
     c->replaces = c->torn = c->whole = c->stale = c->changed = false;
     if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
@@ -42,9 +43,39 @@ void change_refuse(const struct change *c)
                 c->torn ? "not everything" : "nothing");
 }
 
-/* value: empty = removes the piece. False if out of memory. */
-static bool put_piece(const struct command_call *call, uint64_t offset, struct bytes value)
+/* Returns true if another node can change the string at the same time. */
+static bool has_rivals(const struct change *c)
 {
+    return c->call->replica->has_peers && !c->call->session->of_leader_port;
+}
+
+/* Returns the `since` with which the string began, or 0 if the key is missing. */
+static uint64_t find_life(const struct change *c)
+{
+    struct store *s = c->call->replica->store;
+    struct record own;
+    if (c->key.holds == RECORD_KEY)
+        return record_since(&c->key);
+    CHECK(store_find_in(s, c->call->database, c->call->words[1], &own));
+    uint64_t oldest = own.tombstone ? store_parts_oldest(s, &own) : 0;
+    oldest -= oldest % 2;
+    return oldest > record_since(&own) ? oldest : record_since(&own);
+}
+
+/* The rules are in piece.h. Among the writes of leaders, the newest must win, whatever its length. And if stamps lead
+ * the clock, the odd number can be the first one that outlives the expiry. */
+static uint64_t since_of_piece(const struct change *c, const struct record *piece)
+{
+    uint64_t replaced = store_part_since(c->call->replica->store, piece);
+    uint64_t since = replaced > c->life ? replaced : c->life;
+    bool may_outlive = c->key.expires_ms != 0 && since >= stamp_of_wall(c->key.expires_ms);
+    return piece->value.size == PIECE_BYTES && has_rivals(c) && !may_outlive ? since | 1 : since;
+}
+
+/* value: empty = removes the piece. False if out of memory. */
+static bool put_piece(struct change *c, uint64_t offset, struct bytes value)
+{
+    const struct command_call *call = c->call;
     uint8_t name[PIECE_NAME_BYTES];
     struct record rec = {.key = call->words[1],
                          .value = value,
@@ -52,7 +83,12 @@ static bool put_piece(const struct command_call *call, uint64_t offset, struct b
                          .database = call->database,
                          .tombstone = value.size == 0,
                          .kind = RECORD_PIECE};
-    return replica_write_part(call->replica, call->now, &rec) == 0;
+    rec.since = c->life == 0 ? 0 : since_of_piece(c, &rec);
+    if (replica_write_part(call->replica, call->now, &rec) != 0)
+        return false;
+    if (c->life == 0)
+        c->life = record_since(&rec);
+    return true;
 }
 
 /* Restores the pieces that were written, so that no half of an APPEND stays. */
@@ -61,7 +97,7 @@ static void undo_pieces(struct change *c)
     struct old_piece old;
     for (size_t end = buffer_size(&c->undo); end > 0; end -= sizeof old) {
         memcpy(&old, c->undo.data + end - sizeof old, sizeof old);
-        c->torn = !put_piece(c->call, old.offset, bytes_of(old.data, old.size)) || c->torn;
+        c->torn = !put_piece(c, old.offset, bytes_of(old.data, old.size)) || c->torn;
     }
 }
 
@@ -96,11 +132,19 @@ void change_plan(struct change *c, uint64_t offset, uint64_t size)
     }
 }
 
+/* Pieces overlay only a plain value, and no counter or HyperLogLog. */
+static bool is_plain(const struct change *c)
+{
+    return c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE;
+}
+
+/* However short the string is here, another node may just be making it longer. A whole value would delete that. */
 static bool takes_pieces(const struct change *c)
 {
     uint64_t each = RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
                     c->call->words[1].size;
-    return c->size > PIECE_SHORT_STRING_BYTES && c->pieces * each <= c->size + EXCESS_BYTES_MAX;
+    return (c->size > PIECE_SHORT_STRING_BYTES || (has_rivals(c) && is_plain(c))) &&
+           c->pieces * each <= c->size + EXCESS_BYTES_MAX;
 }
 
 static bool begin_whole(struct change *c)
@@ -146,11 +190,12 @@ bool change_begin(struct change *c)
         change_refuse(c);
         return false;
     }
-    if (c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE)
-        return true;
-    /* Pieces overlay only a plain value, and no counter or HyperLogLog. */
-    c->stale = true;
-    return command_rewrite(call, call->words[1], c->string.base, c->key.expires_ms);
+    c->stale = !is_plain(c);
+    if (c->stale &&
+        !(command_rewrite(call, call->words[1], c->string.base, c->key.expires_ms) && refresh(c)))
+        return false;
+    c->life = find_life(c);
+    return true;
 }
 
 /* --- writing --------------------------------------------------------------------------------- */
@@ -181,7 +226,7 @@ static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
     if (c->pieces > 1)
         memcpy(old.data, piece, found.size);
     memcpy(piece + skip, bytes.data, bytes.size);
-    if (!put_piece(c->call, offset, bytes_of(piece, size > old.size ? size : old.size))) {
+    if (!put_piece(c, offset, bytes_of(piece, size > old.size ? size : old.size))) {
         undo_pieces(c);
         change_refuse(c);
         return false;

@@ -1,4 +1,4 @@
-/* Changes the string in words[1] in place. A long string gets only the pieces that change: piece.h.
+/* Changes the string in words[1] in place. Usually it writes only the pieces that change: piece.h.
  *
  * A command calls change_open(), change_plan() for each range that it may write, change_begin(), change_write() for
  * each range that it does write, and change_end(). If one of them returns false, it has replied with an error.
@@ -14,6 +14,7 @@ struct change {
     struct string_view string;
     uint64_t size; /* of the string after the change */
     uint64_t pieces; /* how many the planned ranges touch */
+    uint64_t life; /* `since` of the string; 0 = it has not begun yet */
     uint64_t added_bytes; /* memory that these pieces need; only with --max-memory */
     struct buffer undo; /* if there are several pieces: those that were replaced so far */
     bool

@@ -5,6 +5,7 @@
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
 #include "kv/commands/values.h"
+#include "kv/data/piece.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 
@@ -373,11 +374,18 @@ static bool is_of_earlier_leader(const struct command_call *call, const struct c
            record_since(&c->key) < call->clients->mesh->election.began;
 }
 
+/* If two nodes begin a text at once, one must win whole: the shorter text would leave a gap in the pieces of the longer
+ * one. And the first piece would only repeat a value that is shorter than a piece. */
+static bool begins_text(const struct change *c)
+{
+    return c->key.holds == RECORD_KEY && c->size < PIECE_BYTES;
+}
+
 static void append(struct command_call *call)
 {
     struct change c;
     bool open = change_open(call, &c);
-    c.replaces = open && is_of_earlier_leader(call, &c);
+    c.replaces = open && (begins_text(&c) || is_of_earlier_leader(call, &c));
     if (open && change_range(&c, c.size, call->words[2], "append"))
         reply_number(call->reply, (int64_t)c.size);
     change_close(&c);

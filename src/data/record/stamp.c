@@ -10,6 +10,7 @@ uint64_t stamp_next(struct stamp_clock *clock, uint64_t wall_ms, uint32_t fracti
      * is shorter than a turn, so stamps do not run away. */
     if (stamp <= clock->last)
         stamp = clock->last + 1 + (fraction_us == clock->fraction_us ? 0 : fraction_us / 4);
+    stamp += stamp % 2; /* the odd number after a stamp is for full pieces: piece.h */
     clock->fraction_us = fraction_us;
     CHECK(stamp > clock->last); /* no overflow: stamps from outside are at most STAMP_MAX */
     clock->last = stamp;

@@ -29,6 +29,13 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+/* Returns `since` for a part that goes on with the life of the key's own record. */
+static uint64_t since_within(struct replica *r, const struct record *own, const struct record *part)
+{
+    uint64_t replaced = store_part_since(r->store, part);
+    return replaced > record_since(own) ? replaced : record_since(own);
+}
+
 int replica_set_expiry(struct replica *r, struct moment now, const struct record *key)
 {
     struct record own;
@@ -39,6 +46,12 @@ int replica_set_expiry(struct replica *r, struct moment now, const struct record
         x.begun = least(x.begun, record_since(&own));
     if (store_find_expiry(r->store, key, &old))
         x.begun = least(x.begun, old.begun);
+    /* If this expiry outlived a SET … EX of another node, the new value would expire before its pieces. */
+    if (!own.tombstone && store_get_in(r->store, key->database, key->key, now.wall_ms, &own) &&
+        own.holds == RECORD_PIECE) {
+        struct record part = about_key(key, RECORD_EXPIRY);
+        x.since = since_within(r, &own, &part);
+    }
     return write_expiry(r, now, key, &x);
 }
 
@@ -125,20 +138,6 @@ static int move_end(struct replica *r, struct moment now, const struct record *p
     return replica_write(r, now, &own);
 }
 
-/* A piece repeats bytes of the piece or the value that it replaces, so it goes on with their life. Otherwise these bytes
- * would outlive a DEL or SET that is on its way from another node. since: from since_under(). */
-static uint64_t since_of_piece(struct replica *r, const struct record *piece, uint64_t since)
-{
-    struct record own = {.tombstone = true};
-    uint64_t replaced = store_part_since(r->store, piece);
-    bool has_own = store_find_in(r->store, piece->database, piece->key, &own);
-    uint64_t begun = has_own ? record_since(&own) : 0;
-    if (own.tombstone && (replaced == 0 || replaced < begun))
-        return since;
-    since = since > replaced ? since : replaced;
-    return since > begun ? since : begun;
-}
-
 int replica_write_part(struct replica *r, struct moment now, struct record *rec)
 {
     struct expiry x;
@@ -146,18 +145,27 @@ int replica_write_part(struct replica *r, struct moment now, struct record *rec)
     int error = prepare_key(r, now, rec, &x);
     if (error != 0)
         return error;
-    rec->since = since_under(r, rec, &x);
-    if (rec->kind == RECORD_PIECE)
-        rec->since = since_of_piece(r, rec, rec->since);
+    if (rec->kind != RECORD_PIECE || rec->since == 0) /* pieces share a life: piece.h */
+        rec->since = since_under(r, rec, &x);
     if (x.expires_ms != 0 && rec->since >= expiry_end(x.expires_ms, x.stamp) && !rec->tombstone)
         error = move_end(r, now, rec, &x);
     return error != 0 ? error : replica_write(r, now, rec);
 }
 
+/* The pieces of a copy share the life of the key's own record, which comes before them: piece.h. */
+static uint64_t since_of_copied_piece(struct replica *r, const struct record *piece)
+{
+    struct record own;
+    bool found = store_find_in(r->store, piece->database, piece->key, &own) && own.stamp != 0;
+    return found ? since_within(r, &own, piece) : 0;
+}
+
 int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
 {
     struct expiry x;
-    if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))
+    if (rec->kind == RECORD_PIECE)
+        rec->since = since_of_copied_piece(r, rec);
+    else if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))
         rec->since = since_under(r, rec, &x);
     if (rec->kind == RECORD_XENTRY) /* clients may know its id */
         rec->value = xentry_without_mark(rec->value);
