@@ -137,21 +137,44 @@ def contents(client, keys):
     return {key: (readers[client.type(key)](key), 0 < client.ttl(key) <= 1000) for key in keys}
 
 
+def direct(shards):
+    """A client of each cluster. nutcracker knows no commands for streams."""
+    return [redis.Redis("127.0.0.1", cluster[0].port) for cluster in shards.clusters]
+
+
+def write_streams(shards):
+    """Each in the cluster in which the proxy looks for it."""
+    keys = [f"{i}:stream" for i in range(20)]
+    for key in keys:
+        shards.client().set(key, "here")
+        home, = [client for client in direct(shards) if client.getdel(key)]
+        home.xadd(key, {"of": key})
+        home.xgroup_create(key, "group", 0)
+        home.xreadgroup("group", "worker", {key: ">"})
+    return keys
+
+
+def streams(shards, keys):
+    return [[(client.xrange(key), client.xpending(key, "group")) for client in direct(shards) if client.exists(key)]
+            for key in keys]
+
+
 def test_a_cluster_is_added_without_losing_a_key(shards):
-    keys = write_all_types(shards.client())
-    before = contents(shards.client(), keys)
+    keys, logs = write_all_types(shards.client()), write_streams(shards)
+    before = contents(shards.client(), keys), streams(shards, logs)
     shards.add_cluster("c")
     shards.stop_proxies()
     line = re.search(r"`(- [\d.]+:)7003(:1 c)`", PAGE)
     shards.start_proxies(f"{line[1]}{shards.ports[7003]}{line[2]}")
     assert not shards.has_all()
-    moving = [key for key in keys if not shards.client().exists(key)]
-    assert len({key.partition(":")[2] for key in moving}) == 6
+    moving = [key for key in keys + logs if not shards.client().exists(key)]
+    assert len({key.partition(":")[2] for key in moving}) == 7
     shards.client().rpush(next(key for key in moving if key.endswith("list")), "of an interrupted run")
     program, = shards.blocks("python")
     for _ in range(2):
         subprocess.run(["/usr/bin/python3", "-c", program], check=True, timeout=DEADLINE_S)
         assert shards.has_all()
-        assert contents(shards.client(), keys) == before
+        assert (contents(shards.client(), keys), streams(shards, logs)) == before
+        assert all(shards.client().exists(key) for key in logs)
     counts = shards.counts()
-    assert sum(counts) == len(PAIRS) + len(keys) and min(counts) > 20, counts
+    assert sum(counts) == len(PAIRS) + len(keys + logs) and min(counts) > 20, counts
