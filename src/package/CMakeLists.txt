@@ -18,10 +18,13 @@ install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/simple-kv RENA
 install(CODE "if(NOT CMAKE_INSTALL_PREFIX MATCHES \"^/usr(/local)?$\")
                   return()
               endif()")
-# An edited configuration stays as it is. If the file were to change with each version, an upgrade of the
-# package would ask which one to keep.
-install(CODE "if(NOT EXISTS \$ENV{DESTDIR}/etc/simple-kv/simple-kv.conf)
-                  file(INSTALL \"${CMAKE_CURRENT_SOURCE_DIR}/simple-kv.conf\" DESTINATION /etc/simple-kv)
+# The configuration is only made if it is missing. The package does not own it: dpkg would stop an upgrade with a question
+# whenever this template differs from that of the version with which an edited file was installed. postinst makes it.
+install(FILES simple-kv.conf DESTINATION share/simple-kv)
+install(CODE "if(NOT CMAKE_INSTALL_PREFIX STREQUAL \"/usr\" OR \"\$ENV{DESTDIR}\" STREQUAL \"\")
+                  if(NOT EXISTS \$ENV{DESTDIR}/etc/simple-kv/simple-kv.conf)
+                      file(INSTALL \"${CMAKE_CURRENT_SOURCE_DIR}/simple-kv.conf\" DESTINATION /etc/simple-kv)
+                  endif()
               endif()")
 install(FILES simple-kv.service DESTINATION lib/systemd/system)
 install(FILES simple-kv.sysusers DESTINATION lib/sysusers.d RENAME simple-kv.conf)
@@ -44,6 +47,5 @@ set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4, systemd | systemd-standalone-sysuser
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
-    ${CMAKE_CURRENT_SOURCE_DIR}/conffiles ${CMAKE_CURRENT_SOURCE_DIR}/postinst
-    ${CMAKE_CURRENT_SOURCE_DIR}/prerm ${CMAKE_CURRENT_SOURCE_DIR}/postrm)
+    ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CMAKE_CURRENT_SOURCE_DIR}/prerm ${CMAKE_CURRENT_SOURCE_DIR}/postrm)
 include(CPack)

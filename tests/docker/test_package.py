@@ -123,6 +123,19 @@ def test_remove_keeps_the_data_and_purge_deletes_it():
     assert on_machine("ls -A /var/lib/simple-kv; ls /etc | grep simple-kv", 1) == ""
 
 
+@pytest.mark.parametrize("old", ["0.1.0", "0.2.0"])
+def test_an_upgrade_asks_nothing_about_the_edited_file_of_an_old_package(old):
+    """These packages had it as a conffile, each with another text."""
+    control = f"Package: simple-kv\\nVersion: {old}\\nArchitecture: all\\nMaintainer: -\\nDescription: -\\n"
+    on_machine(f"mkdir -p /root/{old}/DEBIAN /root/{old}/etc/simple-kv && cd /root/{old} && "
+               f"printf '{control}' >DEBIAN/control && echo {CONFIGURATION} >DEBIAN/conffiles && "
+               f"echo '# {old}' >.{CONFIGURATION} && dpkg-deb -b . ../old.deb && dpkg -i ../old.deb && "
+               f"echo 'name = edited' >>{CONFIGURATION}")
+    on_machine(f"dpkg --refuse-confold --refuse-confdef -i /root/simple-kv_{VERSIONS[1]}_*.deb </dev/null")
+    assert on_machine(f"cat {CONFIGURATION}") == f"# {old}\nname = edited\n"
+    on_machine("dpkg --purge simple-kv && test ! -e /etc/simple-kv")
+
+
 def test_an_installation_from_source_runs_as_a_service_too(tmp_path):
     """With the commands that it prints."""
     kv.run("env", f"DESTDIR={tmp_path}", "cmake", "--install", BUILD, "--prefix", "/usr/local")
