@@ -84,14 +84,22 @@ static void keep_word(struct slow_command *slow, size_t *at, struct bytes word)
     *at += kept + added;
 }
 
+/* A refused CONFIG SET is often one of requirepass or masterauth. No setting that it accepts is a secret. */
+static bool has_secret_values(const struct command_call *call)
+{
+    return call->word_count > 3 && call->reply->errors != call->reply->errors_counted &&
+           command_word_is(call, 0, "CONFIG");
+}
+
 static void keep_words(struct slow_command *slow, const struct command_call *call)
 {
     size_t at = 0;
     bool all = call->word_count <= SLOWLOG_WORDS_MAX;
     size_t count = all ? call->word_count : SLOWLOG_WORDS_MAX - 1;
     char left_out[LEFT_OUT_BYTES];
+    size_t shown = has_secret_values(call) ? 3 : count;
     for (size_t i = 0; i < count; i++)
-        keep_word(slow, &at, call->words[i]);
+        keep_word(slow, &at, i < shown ? call->words[i] : bytes_text("(redacted)"));
     if (all)
         return;
     snprintf(left_out, sizeof left_out, "... (%zu more arguments)", call->word_count - count);

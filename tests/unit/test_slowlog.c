@@ -41,6 +41,20 @@ CLIENT_TEST(slowlog_takes_no_time_of_what_is_quick)
     assert_answer(p, "SLOWLOG LEN", "1");
 }
 
+CLIENT_TEST(slowlog_keeps_no_value_of_a_refused_config_set)
+{
+    struct pair *p = *state;
+    struct stopwatch clock = {.step_us = 20000};
+    start(p, &clock)->threshold_us = 0;
+    pair_command(p, 0, "CONFIG SET requirepass tiger\nCONFIG SET maxmemory 0 masterauth tiger");
+    pair_command(p, 0, "CONFIG SET requirepass my tiger\nCONFIG SET maxmemory 123456");
+    pair_command(p, 0, "AUTH tiger\nHELLO 2 AUTH bob tiger\nACL SETUSER bob >tiger");
+    const char *log = pair_command(p, 0, "SLOWLOG GET -1");
+    assert_null(strstr(log, "tiger"));
+    assert_non_null(strstr(log, "requirepass"));
+    assert_non_null(strstr(log, "123456"));
+}
+
 CLIENT_TEST(slowlog_takes_the_time_of_what_may_be_slow)
 {
     struct pair *p = *state;
