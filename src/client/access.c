@@ -148,11 +148,15 @@ static bool access_read_user(struct users *u, struct bytes text, size_t line,
     struct user user = {.name = line_first_word(text)};
     struct bytes rest = text, word;
     size_t words = 0;
-    for (; (word = line_first_word(rest)).size > 0; words++) {
+    for (; (word = line_first_word(rest)).size > 0 && !bytes_equal(word, bytes_text("#"));
+         words++) {
         rest = bytes_after(rest, (size_t)(word.data - rest.data) + word.size);
+        /* The error does not quote the word, which may be a password. */
         if (words == 1 && !access_read_class(word, &user.may))
-            return fail(error, "line %zu: class '%.*s'; expected monitor, read, write or admin",
-                        line, (int)(word.size < 32 ? word.size : 32), (const char *)word.data);
+            return fail(
+                error,
+                "line %zu: the second word is no class; expected monitor, read, write or admin",
+                line);
         if (words == 2 && !read_digest(word, user.digests[0]))
             return fail(error,
                         "line %zu: the third word is no SHA-256; expected 64 hexadecimal digits, "
@@ -203,6 +207,15 @@ void users_add_passwords(struct users *u, const struct passwords *passwords)
                user->digests[user->digest_count++]);
 }
 
+/* Some programs end lines with \r alone. The next user's line would then count as prefixes of keys. */
+static void mend_line_ends(struct buffer *text)
+{
+    for (size_t i = text->start; i + 1 < text->end; i++) {
+        if (text->data[i] == '\r' && text->data[i + 1] != '\n')
+            text->data[i] = '\n';
+    }
+}
+
 bool users_read(struct users *u, struct allocator *allocator, const struct passwords *passwords,
                 struct bytes text, char error[ACCESS_ERROR_BYTES])
 {
@@ -215,16 +228,16 @@ bool users_read(struct users *u, struct allocator *allocator, const struct passw
     buffer_init(&u->prefixes, allocator);
     if (text.size >= strlen(BOM) && memcmp(text.data, BOM, strlen(BOM)) == 0)
         text = bytes_after(text, strlen(BOM));
+    if (text.size > 0 && memchr(text.data, 0, text.size) != NULL)
+        return fail(error, "it has NUL bytes, as UTF-16 does; expected a text file in UTF-8");
     buffer_append(&u->text, text);
+    mend_line_ends(&u->text);
     struct bytes rest = buffer_bytes(&u->text);
     for (size_t line = 1; rest.size > 0; line++) {
         struct bytes words = take_line(&rest), first = line_first_word(words);
         if (first.size > 0 && first.data[0] != '#' && !access_read_user(u, words, line, error))
             return false;
     }
-    /* If the end of a line is missing, its user could access more keys than intended. */
-    if (text.size > 0 && text.data[text.size - 1] != '\n')
-        return fail(error, "the last line does not end with a newline; is the file complete?");
     if (buffer_failed(&u->text) || buffer_failed(&u->list) || buffer_failed(&u->prefixes))
         return fail(error, "out of memory");
     set_prefixes(u);
@@ -378,6 +391,12 @@ bool access_has_key(const struct user *u, struct bytes key)
     return u->prefix_count == 0;
 }
 
+static bool needs_all_keys(const struct command_call *call)
+{
+    const struct command *row = command_row_of(call);
+    return ((call->command->flags | (row != NULL ? row->flags : 0)) & COMMAND_ALL_KEYS) != 0;
+}
+
 static bool has_keys(const struct command_call *call)
 {
     const struct user *u = call->session->user;
@@ -388,7 +407,7 @@ static bool has_keys(const struct command_call *call)
         if (!access_has_key(u, call->words[at]))
             return false;
     }
-    return (call->command->flags & COMMAND_ALL_KEYS) == 0;
+    return !needs_all_keys(call);
 }
 
 static void refuse_command(struct command_call *call)

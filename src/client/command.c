@@ -75,7 +75,7 @@ static void command_add(struct command_index *index, const struct command *c)
         struct command *subcommand = add_row(index, next);
         subcommand->parent = row;
         subcommand->group = row->group;
-        subcommand->flags = row->flags;
+        subcommand->flags |= row->flags;
     } while (next++->name != NULL);
 }
 

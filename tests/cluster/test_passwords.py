@@ -346,7 +346,7 @@ UNUSABLE = {  # what the log says of each
                       f"{PASSWORD} \n": "begins or ends with a blank",
                       f"\ufeff{PASSWORD}\n": "a byte order mark"},
     "users_path": {"app write\n": "line 1: expected: name class sha256-of-password",
-                   "# comment\n" + user_line("app", "root"): "line 2: class 'root'",
+                   "# comment\n" + user_line("app", "root"): "line 2: the second word is no class",
                    user_line("app", "read") * 2: "line 2: user 'app' exists already",
                    user_line("default", "read"): "line 1: user 'default' exists already",
                    "app write secret\n": "line 1: the third word is no SHA-256"},

@@ -106,11 +106,10 @@ CLIENT_TEST(users_read_says_what_is_wrong_and_keeps_the_old_ones)
     } wrong[] = {
         {"a read", "line 1: expected: name class sha256"},
         {"# x\na reed " CLIENT_DIGEST,
-         "line 2: class 'reed'; expected monitor, read, write or admin"},
+         "line 2: the second word is no class; expected monitor, read, write or admin"},
         {"a read 123", "line 1: the third word is no SHA-256"},
         {"default read " CLIENT_DIGEST, "its password is in --password-file"},
-        {"a read " CLIENT_DIGEST "\na read " CLIENT_DIGEST, "line 2: user 'a' exists already"},
-        {"a read " CLIENT_DIGEST, "the last line does not end with a newline"}};
+        {"a read " CLIENT_DIGEST "\na read " CLIENT_DIGEST, "line 2: user 'a' exists already"}};
     struct pair *p = start(state);
     char error[ACCESS_ERROR_BYTES];
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -338,6 +337,46 @@ CLIENT_TEST(key_prefixes_hold_for_every_key)
     assert_resp(p, "MULTI", "+OK");
     assert_resp(p, "GET other", NO_KEY);
     assert_true(strncmp(client_send(p, "EXEC"), "-EXECABORT", 10) == 0);
+}
+
+CLIENT_TEST(key_prefixes_keep_an_administrator_from_the_keys_and_clients_of_others)
+{
+    struct pair *p = start(state);
+    struct session other;
+    char line[64];
+    session_init(&other, &p->nodes[0].node->clients);
+    session_read(&other, p->now, bytes_text("AUTH " SECRET "\nBLPOP jobs 0\n"));
+    client_log_in(p, "bob");
+    assert_resp(p, "CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru", NO_KEY);
+    assert_resp(p, "SHUTDOWN NOSAVE", NO_KEY);
+    assert_resp(p, "FORGET b", NO_KEY);
+    assert_resp(p, "CONFIG GET maxmemory", "*2\r\n$9\r\nmaxmemory\r\n$1\r\n0");
+    snprintf(line, sizeof line, "CLIENT UNBLOCK %u", (unsigned)other.id);
+    assert_resp(p, line, ":0");
+    assert_resp(p, "CLIENT KILL TYPE normal", ":0");
+    client_log_in(p, "boss");
+    assert_resp(p, line, ":1");
+    assert_resp(p, "CLIENT KILL TYPE normal", ":1");
+    session_close(&other);
+}
+
+#define ANN "ann read " CLIENT_DIGEST " a:"
+#define BOB "bob read " CLIENT_DIGEST
+
+CLIENT_TEST(users_are_read_as_editors_save_them)
+{
+    static const char *const FILES[] = {ANN "\n" BOB, ANN "\r" BOB "\r",
+                                        "\xef\xbb\xbf" ANN "\r\n" BOB,
+                                        ANN " # the shop\n\t" BOB "\t# reports\n"};
+    struct pair *p = start(state);
+    const struct users *users = &p->nodes[0].node->clients.users;
+    for (size_t i = 0; i < sizeof FILES / sizeof FILES[0]; i++) {
+        use(p, SECRET, FILES[i]);
+        assert_int_equal(users_count(users), 2);
+        assert_int_equal(users_list(users)[0].prefix_count, 1);
+        assert_bytes_are(users_list(users)[0].prefixes[0], "a:");
+        assert_int_equal(users_list(users)[1].prefix_count, 0);
+    }
 }
 
 /* A backup contains values, which may look like commands. */

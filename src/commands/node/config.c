@@ -388,7 +388,7 @@ static const struct command subcommands_config[] = {
     {"HELP", config_help, .access = ACCESS_MONITOR, .arity = 2},
     {"RESETSTAT", config_reset_statistics, .access = ACCESS_ADMIN, .arity = 2},
     {"REWRITE", rewrite, .access = ACCESS_ADMIN, .arity = 2},
-    {"SET", config_set, .access = ACCESS_ADMIN, .arity = -4},
+    {"SET", config_set, .access = ACCESS_ADMIN, .arity = -4, .flags = ALL_KEYS},
     {0},
 };
 

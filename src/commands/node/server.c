@@ -67,7 +67,7 @@ const struct command commands_server[] = {
      .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
      .info = "+@dangerous"},
     {"SHUTDOWN", shut_down, "server", ACCESS_ADMIN, .arity = -1,
-     .flags = ADMIN | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
+     .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
      .summary =
          "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
          "discarded"},

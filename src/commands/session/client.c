@@ -201,13 +201,19 @@ static void client_list(struct command_call *call)
 
 /* --- KILL ----------------------------------------------------------------------------------- */
 
+/* A user with prefixes must not disturb the users of other keys. */
+static bool may_disturb(const struct command_call *call, const struct session *s)
+{
+    return call->session->user->prefix_count == 0 || s->user == call->session->user;
+}
+
 static bool is_meant(const struct command_call *call, const struct session *s,
                      const struct client_filter *filter)
 {
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
     if (!is_of_type(s, filter->type) || s->killed || (filter->skips_self && s == call->session) ||
         (filter->id != 0 && s->id != (uint64_t)filter->id) ||
-        (filter->user != NULL && s->user != filter->user))
+        (filter->user != NULL && s->user != filter->user) || !may_disturb(call, s))
         return false;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
     return (filter->theirs == NULL || bytes_equal(*filter->theirs, bytes_text(theirs))) &&
@@ -320,7 +326,7 @@ static void unblock(struct command_call *call)
     if (!command_integer(call, 2, &id))
         return;
     struct session *s = id <= 0 ? NULL : find_client(call->clients, (uint64_t)id);
-    bool blocked = s != NULL && blocking_is_blocked(s);
+    bool blocked = s != NULL && blocking_is_blocked(s) && may_disturb(call, s);
     if (blocked)
         blocking_end(s, call->now, with_error ? BLOCKING_ERROR : BLOCKING_TIMEOUT);
     reply_number(call->reply, blocked);

@@ -11,9 +11,11 @@
 #include <openssl/sha.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <time.h>
 #include <unistd.h>
 
 static const char *const OPTION_NAMES[] = {
@@ -570,6 +572,13 @@ void credentials_begin(struct credentials *c)
         start_deriving(c);
 }
 
+/* Half a line of the users file could lack its prefixes, and its user could then access all keys. */
+static bool may_be_half_written(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && llabs((long long)(time(NULL) - status.st_mtime)) <= 1;
+}
+
 void credentials_tick(struct credentials *c, bool now)
 {
     uint64_t mono_ms = uv_now(&c->loop->uv);
@@ -577,6 +586,9 @@ void credentials_tick(struct credentials *c, bool now)
         c->checked_mono_ms = 0;
     if (c->deriving ||
         (c->checked_mono_ms != 0 && mono_ms - c->checked_mono_ms < CREDENTIALS_CHECK_MS))
+        return;
+    if (c->checked_mono_ms != 0 &&
+        may_be_half_written(path_of(c->loop->options, CREDENTIALS_USERS)))
         return;
     c->checked_mono_ms = mono_ms;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
