@@ -165,7 +165,7 @@ static int set_from_file(void *user, int line, const char *key, const char *valu
         if (nearest != NULL)
             snprintf(advice, sizeof advice, "did you mean %s?", nearest->name);
         return fail(p, SHOWN ":%d: \"" SHOWN "\" = \"" SHOWN "\" is no option here: %s", p->path,
-                    line, key, value, advice);
+                    line, key, variables_is_secret(key) ? "..." : value, advice);
     }
     p->above = option;
     if (!continues || option->kind == OPTION_PEERS)
@@ -326,6 +326,7 @@ static int read_redis_settings(struct parser *p)
     bool given[OPTION_COUNT];
     for (size_t i = 0; i < OPTION_COUNT; i++)
         given[i] = p->sources[i].kind == SOURCE_COMMAND_LINE;
+    p->o->policy_is_given = p->sources[OPTION_MAX_MEMORY_POLICY_ID].kind != SOURCE_DEFAULT;
     if (p->redis.is_server && p->sources[OPTION_PORT_ID].kind == SOURCE_DEFAULT &&
         p->o->leader_port == 0)
         p->o->port = REDIS_PORT;

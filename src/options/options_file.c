@@ -2,12 +2,15 @@
 #include "kv/options/options_file.h"
 
 #include "kv/options/value.h"
+#include "kv/options/variables.h"
 
 #include <ctype.h>
 #include <errno.h>
 #include <ini.h>
 #include <stdio.h>
 #include <string.h>
+
+#define QUOTED_BYTES_MAX 60
 
 #define WHITE_SPACE " \t\r\f\v"
 
@@ -26,9 +29,11 @@ struct reader {
 
 static void malformed(struct reader *r, const char *text, const char *expected)
 {
+    char name[QUOTED_BYTES_MAX + 1];
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(text, WHITE_SPACE "=:"), text);
     r->result = -EBADMSG;
-    snprintf(r->error, r->error_bytes, "%s:%d: \"%.60s\": expected %s", r->path, r->line, text,
-             expected);
+    snprintf(r->error, r->error_bytes, "%s:%d: \"%.*s\": expected %s", r->path, r->line,
+             QUOTED_BYTES_MAX, variables_is_secret(name) ? name : text, expected);
 }
 
 /* Reads a line without its line end: \n, \r\n or \r. Returns its length, or -1 at the end or after

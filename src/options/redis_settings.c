@@ -271,7 +271,11 @@ static int take_setting(struct redis_translation *t, const struct redis_setting 
     char values[OPTIONS_TEXT_MAX];
     switch (s->kind) {
     case REDIS_NO_EFFECT:
-        redis_note(t, "%s has no effect: %s", name, s->text);
+        join_values(line, values);
+        if (s->values != NULL && find_value(s->values, values) == NULL)
+            redis_ignore(t, name, s->text);
+        else
+            redis_note(t, "%s has no effect: %s", name, s->text);
         return 0;
     case REDIS_LACKING:
         join_values(line, values);

@@ -23,6 +23,11 @@
     {                                                                                              \
         .names = (names_), .kind = REDIS_NO_EFFECT, .text = (why)                                  \
     }
+/* The same, but any other value than those that Redis comes with is a problem: somebody relies on it. */
+#define MISSED(why, names_, usual)                                                                 \
+    {                                                                                              \
+        .names = (names_), .kind = REDIS_NO_EFFECT, .values = (usual), .text = (why)               \
+    }
 
 static const struct redis_setting REDIS_TABLE[] = {
     BECOMES("maxmemory", SIZE, MAX_MEMORY, NULL),
@@ -84,11 +89,12 @@ static const struct redis_setting REDIS_TABLE[] = {
               "logfile syslog-enabled syslog-ident syslog-facility log-timestamp-format "
               "always-show-logo hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
               "ignore-warnings acllog-max-len"),
-    NO_EFFECT("the node does not close idle clients", "timeout"),
-    NO_EFFECT("CONFIG SET changes it while the node runs",
-              "slowlog-log-slower-than slowlog-max-len latency-monitor-threshold"),
-    NO_EFFECT("see --max-output and --max-output-total",
-              "client-output-buffer-limit maxmemory-clients"),
+    MISSED("the node does not close idle clients", "timeout", "0"),
+    MISSED("CONFIG SET changes it while the node runs",
+           "slowlog-log-slower-than slowlog-max-len latency-monitor-threshold", "10000|128|0"),
+    MISSED("see --max-output and --max-output-total",
+           "client-output-buffer-limit maxmemory-clients",
+           "0|normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60"),
     NO_EFFECT("the node has its own journal and snapshots",
               "stop-writes-on-bgsave-error rdbcompression rdbchecksum rdb-del-sync-files "
               "rdb-save-incremental-fsync rdb-version-check sanitize-dump-payload "

@@ -35,6 +35,16 @@ void redis_note(struct redis_translation *t, const char *format, ...)
         snprintf(notes + used, sizeof t->o->notes - used, "%s\n", note);
 }
 
+void redis_ignore(struct redis_translation *t, const char *name, const char *why)
+{
+    char sentence[NOTE_BYTES_MAX], *ignored = t->o->ignored;
+    const size_t used = strlen(ignored);
+    snprintf(sentence, sizeof sentence, "Redis setting %s has no effect: %s", name, why);
+    if (strstr(ignored, sentence) == NULL)
+        snprintf(ignored + used, sizeof t->o->ignored - used, "%s%s", used == 0 ? "" : ". ",
+                 sentence);
+}
+
 int redis_set(struct redis_translation *t, const char *origin, enum option_id id, const char *value)
 {
     const struct option *option = &OPTION_TABLE[id];
@@ -43,6 +53,7 @@ int redis_set(struct redis_translation *t, const char *origin, enum option_id id
         redis_note(t, "%s has no effect: --%s overrides it", origin, option->name);
         return 0;
     }
+    t->o->policy_is_given = t->o->policy_is_given || id == OPTION_MAX_MEMORY_POLICY_ID;
     if (option_store(t->o, option, value) == 0)
         return 0;
     option_describe_expected(option, expected);
@@ -133,7 +144,7 @@ static int finish_tls(struct redis_translation *t)
         set_tls_file(t, REDIS_SLOT_TLS_KEY, OPTION_TLS_KEY_ID, "tls-key-file, too") != 0)
         return -EINVAL;
     if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional"))
-        redis_note(t, "tls-auth-clients optional: the node asks no client for a certificate");
+        redis_ignore(t, "tls-auth-clients optional", "the node asks no client for a certificate");
     if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional") || kept_is(t, REDIS_SLOT_TLS_CLIENTS, "no"))
         return 0;
     return set_tls_file(t, REDIS_SLOT_TLS_CA, OPTION_TLS_CA_ID,

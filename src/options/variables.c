@@ -56,7 +56,7 @@ static bool is_secret_word(const char *word, size_t bytes)
            option_distance(word, bytes, "secret") <= 1;
 }
 
-static bool is_secret(const char *words)
+bool variables_is_secret(const char *words)
 {
     for (size_t i = 0; i < sizeof SECRETS / sizeof SECRETS[0]; i++) {
         if (strstr(words, SECRETS[i]) != NULL)
@@ -130,7 +130,7 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
         if (variables_are_strict(meant))
             return VARIABLES_REFUSED;
     }
-    if (is_secret(words)) {
+    if (variables_is_secret(words)) {
         snprintf(text, VARIABLES_TEXT_BYTES,
                  "environment variable %s: expected the password in a file, and the path of the "
                  "file in KV_PASSWORD_FILE or --password-file",

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/server/conn.h"
+#include "kv/server/ignored.h"
 #include "kv/server/neighbour.h"
 
 #include <dirent.h>
@@ -65,6 +66,7 @@ static void tell_process(void *owner, struct node_process *process)
                                      .commands_per_s = last.commands_per_s,
                                      .p50_us = last.p50_us,
                                      .p99_us = last.p99_us};
+    ignored_settings(h->loop, process->ignored_settings, sizeof process->ignored_settings);
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         process->max_files = (uint32_t)files.rlim_cur;
     if (getrusage(RUSAGE_SELF, &usage) == 0) {

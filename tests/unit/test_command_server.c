@@ -48,7 +48,7 @@ static const char INFO_FIELDS[] =
     "master_replid master_repl_offset used_cpu_sys used_cpu_user cluster_enabled version name "
     "cluster uptime_seconds clients keys tombstones tombstone_bytes "
     "tombstones_dropped tombstones_dropped_unconfirmed memory_bytes digest state "
-    "state_reason ready backlog_bytes output_bytes commands loop_turn_max_us "
+    "state_reason ready ignored_settings backlog_bytes output_bytes commands loop_turn_max_us "
     "request_p50_us request_p99_us members "
     "members_forgotten "
     "peers_linked peers_expected look_ups_failing lag_ms peer_bytes_sent peer_bytes_received "

@@ -158,6 +158,8 @@ FIXTURE_TEST(options_parse_names_the_line_of_a_bad_setting)
         {"peers = a:1,\n  b\n", 2, "wrong from \"b\" on"},
         {"port = 1\n  2\n", 2, "expected no indent"},
         {"port = 1\n[simple-kv]\n  whatever\n", 3, "whatever"},
+        {"requirepass tiger\n", 1, "\"requirepass\": expected option = value"},
+        {"requirepass = tiger\n", 1, "\"requirepass\" = \"...\" is no option here"},
         {"= 1\n", 1, "is no option here"},
     };
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {

@@ -29,6 +29,7 @@ struct node_process {
     uint32_t open_files, max_files;
     bool stopping;
     bool credentials_invalid; /* a changed password, users or certificate file cannot be used */
+    char ignored_settings[512]; /* sentences about settings that have no effect; "" = none */
     uint32_t io_threads; /* I/O threads besides the main one */
     uint64_t certificate_expires_s; /* Unix time; 0 = there is no certificate */
     uint64_t loop_turn_max_us; /* since the start or the last CONFIG RESETSTAT */

@@ -99,7 +99,9 @@ struct options {
     bool healthcheck, show_version, show_help;
     bool export_json, export_rdb, import_json;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
-    char ignored[OPTIONS_ERROR_BYTES]; /* variables with unusable values, for the log; "" = none */
+    bool policy_is_given; /* max_memory_policy is not just the default */
+    char ignored
+        [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */
     char notes[OPTIONS_NOTES_BYTES]; /* on settings of Redis, for the log; each ends with \n */
 };
 

@@ -35,6 +35,9 @@ __attribute__((format(printf, 3, 4))) int redis_fail(struct redis_translation *t
 __attribute__((format(printf, 2, 3))) void redis_note(struct redis_translation *t,
                                                       const char *format, ...);
 
+/* Notes a setting without effect that clients or operators would miss. The node shows it as a problem. */
+void redis_ignore(struct redis_translation *t, const char *name, const char *why);
+
 /* Sets our option, unless it is on the command line. Returns 0 or -EINVAL. */
 int redis_set(struct redis_translation *t, const char *origin, enum option_id id,
               const char *value);

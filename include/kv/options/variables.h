@@ -25,6 +25,9 @@ bool variables_are_strict(const struct option *option);
 /* Checks one variable. entry: "NAME=value". text: for the last two results, the reason. */
 enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES]);
 
+/* True if a name in lower case, such as "requirepass", is probably that of a password. No message may quote its value. */
+bool variables_is_secret(const char *words);
+
 /* True if Kubernetes has set the variable for a service. A service "kv" gives
  * KV_PORT=tcp://10.0.0.1:80, which is not the option --port. */
 bool variables_is_service(const char *entry);

@@ -246,6 +246,11 @@ static void tell_state(const struct facts *f)
                   ? "the memory is full: writes that add data are refused (--max-memory)"
                   : reason);
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
+    fact_text(f, "ignored_settings", "%s",
+              f->process.ignored_settings[0] != 0 ? f->process.ignored_settings
+              : f->process.credentials_invalid
+                  ? "a changed file of passwords, users or certificates cannot be used: see the log"
+                  : "-");
 }
 
 static void tell_peers(const struct facts *f)

@@ -4,6 +4,7 @@
 #include "kv/data/replica.h"
 #include "kv/peer/election.h"
 #include "kv/server/credentials.h"
+#include "kv/server/ignored.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -440,6 +441,15 @@ static void check_access(struct page *p)
                "`./kv-cli.sh secret FILE`, and give it to all nodes with `--password-file FILE`.");
 }
 
+static void check_settings(struct page *p)
+{
+    char text[HTML_TEXT_BYTES / 2];
+    ignored_settings(p->loop, text, sizeof text);
+    if (text[0] != 0)
+        report(p, false, "A setting has no effect",
+               "%s. Correct or remove the setting, and restart the node.", text);
+}
+
 void page_find_problems(struct page *p)
 {
     check_state(p);
@@ -455,4 +465,5 @@ void page_find_problems(struct page *p)
     check_backups(p);
     check_certificate(p);
     check_access(p);
+    check_settings(p);
 }
