@@ -210,7 +210,7 @@ static uint64_t tombstone_since(struct replica *r, const struct eviction_run *ru
     uint64_t had = store_parts_newest(r->store, key);
     if (had < record_since(key))
         had = record_since(key);
-    return (had > run->heard ? had : run->heard) + 1;
+    return stamp_following(had > run->heard ? had : run->heard);
 }
 
 bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone)
