@@ -718,10 +718,10 @@ status_row() { # NODE: its row, fields parted by tabs
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
             "${INFO[version]}" "${INFO[digest]:--}"
-        printf '%s\t%s\n' "$reason" "$leader"
+        printf '%s\t%s\t%s\n' "$reason" "${INFO[ignored_settings]:--}" "$leader"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client
-        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
+        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
     fi
 }
 
@@ -744,7 +744,7 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
 }
 
 print_status() { # a table of SELECTED; false if one of them is not up
-    local node colour state loose=0 fields width=10 leader=''
+    local node colour state loose=0 ignoring=0 fields width=10 leader=''
     local -A digests=() counts=([up]=0)
     local -a reasons=()
     write_rows status_row
@@ -758,6 +758,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
         state=${fields[2]} colour=$GREEN
         ((counts[$state] += 1))
         [[ ${fields[8]} == - ]] || reasons+=("$node: ${fields[8]}")
+        [[ ${fields[9]} == - ]] || { reasons+=("$node: ${fields[9]}") && colour=$YELLOW && ((ignoring += 1)); }
         if [[ $state != up ]]; then
             colour=$YELLOW
             [[ $state != down ]] || colour=$RED
@@ -765,7 +766,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
             digests[${fields[7]}]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
         fi
-        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
+        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[10]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
@@ -773,6 +774,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
         [[ -z ${counts[$state]-} ]] || printf ', %s %s' "${counts[$state]}" "$state"
     done
     ((loose == 0)) || printf ', %s not linked to all peers' "$loose"
+    ((ignoring == 0)) || printf ', %s with a setting that has no effect' "$ignoring"
     ((${#digests[@]} < 2)) || printf ', data not equal yet'
     [[ ${counts[down]-} != "${#SELECTED[@]}" ]] ||
         printf ' (%s starts the nodes of this machine; KV_NODES names others)' "$START"
