@@ -84,7 +84,7 @@ static bool read_passwords(struct passwords *p, struct bytes text, unsigned byte
     *p = (struct passwords){0};
     while (text.size > 0) {
         struct bytes line = take_line(&text);
-        if (line.size > 0 && !read_password(p, line, bytes_min, error))
+        if (line_first_word(line).size > 0 && !read_password(p, line, bytes_min, error))
             return false;
     }
     return true;

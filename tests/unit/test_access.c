@@ -59,7 +59,7 @@ TEST(passwords_read_takes_one_password_or_two)
     struct passwords p;
     char error[ACCESS_ERROR_BYTES];
     (void)state;
-    assert_true(passwords_read(&p, bytes_text("\n" SECRET "\r\n\n" OTHER), error));
+    assert_true(passwords_read(&p, bytes_text("\n" SECRET "\r\n \t\n" OTHER), error));
     assert_int_equal(p.count, 2);
     assert_false(p.none);
     assert_true(bytes_equal(p.list[0], bytes_text(SECRET)));
