@@ -148,7 +148,7 @@ struct changes {
     struct vector vector, dropped;
 };
 
-/* Returns the size of the records that are to be written, if the batch has no mark yet. */
+/* Returns the size of the records that are to be written. */
 static size_t ready_bytes(const struct storage *s)
 {
     return buffer_size(&s->outbox->batch) - s->outbox->withheld_bytes;
@@ -165,9 +165,9 @@ static int shift_changes(const struct storage *s, struct changes *c)
                                        stamp_shifted(shift, s->replica->clock.stamps.last));
 }
 
-/* Appends a mark with the changes since the last one. Also reserves the memory for batch_written():
+/* Makes a mark with the changes since the last one. Also reserves the memory for batch_written():
  * a mark that is on the disk but not noted could leave clients without a reply. */
-static int append_mark(struct storage *s, struct changes *c)
+static int make_mark(struct storage *s, struct changes *c)
 {
     const struct replica *replica = s->replica;
     struct stamp_shift shift = s->shift.by != 0 ? s->shift : replica->clock.due;
@@ -190,10 +190,10 @@ static int append_mark(struct storage *s, struct changes *c)
         error = vector_reserve_merge(&s->marked_dropped, &c->dropped);
     if (error != 0)
         return error;
-    mark_encode(&mark, &c->vector, &c->dropped, &s->outbox->batch);
-    if (!buffer_failed(&s->outbox->batch))
+    mark_encode(&mark, &c->vector, &c->dropped, &s->mark);
+    if (!buffer_failed(&s->mark))
         return 0;
-    s->outbox->batch.failed = false;
+    buffer_close(&s->mark);
     return -ENOMEM;
 }
 
@@ -207,7 +207,7 @@ static void batch_written(struct storage *s, const struct changes *c, struct mom
     s->outbox->records = 0;
     if (buffer_size(&s->outbox->batch) == 0 && s->outbox->batch.capacity > BATCH_BYTES_KEPT)
         buffer_close(&s->outbox->batch);
-    CHECK(vector_merge(&s->marked, &c->vector) == 0); /* append_mark() reserved memory */
+    CHECK(vector_merge(&s->marked, &c->vector) == 0); /* make_mark() reserved memory */
     CHECK(vector_merge(&s->marked_dropped, &c->dropped) == 0);
     s->stamp_written = s->replica->last_write;
     s->mark_mono_ms = now.mono_ms;
@@ -226,16 +226,21 @@ static void note_mark(struct storage *s, struct bytes mark)
         s->lost.first = *m;
 }
 
-/* Writes the ready records, and the mark at the end of the batch. Withheld records may lie between them. */
+/* Writes the ready records and their mark, if possible with one call. The batch must not grow for the mark: after a
+ * request that has used up the memory, it could never be written. */
 static int write_marked(struct storage *s, size_t ready, struct bytes mark)
 {
-    struct bytes batch = buffer_bytes(&s->outbox->batch);
-    if (s->outbox->withheld_bytes == 0)
-        return storage_write_all(s, s->current.file, s->current.bytes, batch);
-    int error =
-        storage_write_all(s, s->current.file, s->current.bytes, bytes_of(batch.data, ready));
-    return error != 0 ? error
-                      : storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
+    struct buffer *batch = &s->outbox->batch;
+    size_t records_bytes = buffer_size(batch);
+    bool joined = ready == records_bytes && batch->capacity - batch->end >= mark.size;
+    if (joined)
+        buffer_append(batch, mark);
+    struct bytes first = bytes_of(buffer_bytes(batch).data, joined ? ready + mark.size : ready);
+    int error = storage_write_all(s, s->current.file, s->current.bytes, first);
+    buffer_truncate(batch, records_bytes);
+    if (error != 0 || joined)
+        return error;
+    return storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
 }
 
 static int write_batch(struct storage *s, struct moment now)
@@ -247,21 +252,18 @@ static int write_batch(struct storage *s, struct moment now)
     }
     CHECK(s->current.file != NULL);
     struct changes c;
-    struct buffer *batch = &s->outbox->batch;
-    size_t records_bytes = buffer_size(batch), ready = ready_bytes(s);
+    size_t ready = ready_bytes(s);
+    buffer_truncate(&s->mark, 0);
     vector_init(&c.vector, s->allocator);
     vector_init(&c.dropped, s->allocator);
-    int error = append_mark(s, &c);
-    struct bytes mark = bytes_after(buffer_bytes(batch), records_bytes);
+    int error = make_mark(s, &c);
+    struct bytes mark = buffer_bytes(&s->mark);
     if (error == 0)
         error = write_marked(s, ready, mark);
     if (error == 0) {
         s->current.bytes += ready + mark.size;
         note_mark(s, mark);
-    }
-    buffer_truncate(batch, records_bytes); /* the next try makes a new mark */
-    if (error == 0) {
-        buffer_consume(batch, ready);
+        buffer_consume(&s->outbox->batch, ready);
         batch_written(s, &c, now);
     } else { /* if this fails, the next try overwrites the old part */
         (void)s->disk->truncate(s->disk, s->current.file, s->current.bytes);

@@ -22,6 +22,7 @@ struct storage *storage_new(struct replica *r, struct disk *d, const struct stor
     s->allocator = r->allocator;
     s->config = *config;
     buffer_init(&s->files, s->allocator);
+    buffer_init(&s->mark, s->allocator);
     vector_init(&s->marked, s->allocator);
     vector_init(&s->marked_dropped, s->allocator);
     vector_init(&s->syncing, s->allocator);
@@ -44,6 +45,7 @@ void storage_free(struct storage *s)
     storage_close_file(s, &s->ended.file);
     storage_close_file(s, &s->next);
     buffer_close(&s->files);
+    buffer_close(&s->mark);
     buffer_close(&s->lost.expected);
     vector_close(&s->marked);
     vector_close(&s->marked_dropped);

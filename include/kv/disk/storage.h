@@ -219,6 +219,7 @@ struct storage {
     struct disk *disk; /* borrowed */
     struct allocator *allocator;
     struct storage_config config;
+    struct buffer mark; /* of the batch that is being written */
     struct buffer files; /* of struct storage_file; oldest first in each kind */
     struct recovery recovery;
 
