@@ -27,6 +27,9 @@
 /* Entries that node_free_some() removes after a FLUSHALL, or pages of deleted collections that it frees. */
 #define FREE_ENTRIES 8u
 
+/* Minimum time between two heartbeats while memory is short. */
+#define HURRIED_HEARTBEAT_MS 20u
+
 static void apply_settings(struct node *n)
 {
     events_configure(&n->clients);
@@ -149,6 +152,36 @@ static void follow_settings(struct node *n)
         mesh_note_members(&n->mesh);
 }
 
+/* Advances this node's entry in its own vector and those of its peers, also without writes. */
+static void send_heartbeats(struct node *n, struct moment now)
+{
+    struct replica *r = &n->replica;
+    n->heartbeat_mono_ms = now.mono_ms;
+    n->heartbeat_crowded = n->mesh.is_crowded;
+    n->heartbeat_tombstones = tombstone_gc_made(&n->mesh);
+    if (!replica_is_paused(r))
+        CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
+    list_for_each (item, &n->mesh.links) {
+        struct link *l = container_of(item, struct link, all);
+        if (l->state == LINK_HOLD || l->state == LINK_LIVE)
+            link_send_heartbeat(l, now);
+    }
+}
+
+/* Keeps the node within its headroom. Heartbeats carry what the peers must know for this: the confirmations that let
+ * tombstones go, and whether this node is crowded. */
+static void limit_memory(struct node *n, struct moment now)
+{
+    tombstone_gc_hurry(&n->mesh, now);
+    throttle_turn(&n->clients, now);
+    if (now.mono_ms - n->heartbeat_mono_ms < HURRIED_HEARTBEAT_MS || n->replica.loading)
+        return;
+    if (n->heartbeat_crowded != n->mesh.is_crowded ||
+        (tombstone_gc_wants_news(&n->mesh) &&
+         n->heartbeat_tombstones != tombstone_gc_made(&n->mesh)))
+        send_heartbeats(n, now);
+}
+
 void node_turn(struct node *n, struct moment now)
 {
     if (n->mesh.settings_noted != n->mesh.settings.generation)
@@ -160,6 +193,7 @@ void node_turn(struct node *n, struct moment now)
     scripts_turn(&n->clients, now);
     if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
+    limit_memory(n, now);
     if (store_has_expired(n->replica.store)) /* before a peer's event about the key's next life */
         events_send_expired(&n->clients, now, NULL);
     pubsub_turn(&n->clients, now);
@@ -181,20 +215,6 @@ void node_end_turn(struct node *n, struct moment now)
 }
 
 /* --- a tick -------------------------------------------------------------------------------- */
-
-/* Advances this node's entry in its own vector and those of its peers, also without writes. */
-static void send_heartbeats(struct node *n, struct moment now)
-{
-    struct replica *r = &n->replica;
-    n->heartbeat_mono_ms = now.mono_ms;
-    if (!replica_is_paused(r))
-        CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
-    list_for_each (item, &n->mesh.links) {
-        struct link *l = container_of(item, struct link, all);
-        if (l->state == LINK_HOLD || l->state == LINK_LIVE)
-            link_send_heartbeat(l, now);
-    }
-}
 
 /* Moves back the stamps that this node made while its clock was ahead; see shift.h. If this is not
  * possible yet, the next tick tries again. */
@@ -269,7 +289,7 @@ static void tick(struct node *n, struct moment now)
     guests_tick(&n->clients, now);
     if (replica_is_paused(&n->replica))
         return;
-    link_end_overflow(&n->mesh);
+    link_tidy_backlog(&n->mesh);
     catch_up_tick(&n->mesh, now);
     if (clocks_check(&n->mesh, now))
         move_stamps(n, now);
@@ -338,5 +358,6 @@ bool node_is_busy(const struct node *n)
         return true;
     return n->clients.script_session != NULL || blocking_is_due(&n->clients) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||
-           store_has_expired(n->replica.store);
+           store_has_expired(n->replica.store) || n->mesh.pass.hurries ||
+           throttle_has_turn(&n->clients);
 }

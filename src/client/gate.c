@@ -159,24 +159,38 @@ static bool subscriber_may_run(struct command_call *call)
 /* A request may write as much as a client may send, all data twice, and this. */
 #define REQUEST_SPARE_BYTES (UINT64_C(64) << 20)
 
+/* With --max-memory, a script may write all data twice, and as much as the limit, but at least this. */
+#define SCRIPT_SPARE_BYTES_MIN (UINT64_C(16) << 20)
+
+static bool refuse_more_writes(struct command_call *call, uint64_t most_bytes, const char *option)
+{
+    reply_error(call->reply,
+                "this script or transaction has written over %" PRIu64
+                " bytes. These writes stay, but it may make no more. Split it, or raise %s.",
+                most_bytes, option);
+    return false;
+}
+
 /* The writes of a request wait in memory for the disk and the peers, and a short script can make any number of them. */
 static bool request_may_write_more(struct command_call *call)
 {
     struct replica *r = call->replica;
+    struct replica_request *q = &r->request;
     if ((call->command->flags & COMMAND_WRITE) == 0 || (!r->outbox.open && !r->has_peers))
         return true;
     /* Only once: later, the store also holds what the request has replaced or deleted. */
-    if (r->request.bytes_max == 0)
-        r->request.bytes_max =
-            r->config.max_query_bytes + 2 * store_memory_bytes(r->store) + REQUEST_SPARE_BYTES;
-    if (r->request.bytes <= r->request.bytes_max)
-        return true;
-    reply_error(
-        call->reply,
-        "this script or transaction has written over %" PRIu64
-        " bytes. These writes stay, but it may make no more. Split it, or raise --max-query.",
-        r->request.bytes_max);
-    return false;
+    if (q->written == 0)
+        q->store_bytes = store_memory_bytes(r->store);
+    uint64_t most = r->config.max_query_bytes + 2 * q->store_bytes + REQUEST_SPARE_BYTES;
+    if (q->bytes > most)
+        return refuse_more_writes(call, most, "--max-query");
+    /* The client has sent each command of a transaction, so only a script can run away. Removed elements do not count:
+     * each record repeats the key, so they can take many times the memory of their collection. */
+    uint64_t limit = r->config.max_memory_bytes;
+    most = 2 * q->store_bytes + (limit > SCRIPT_SPARE_BYTES_MIN ? limit : SCRIPT_SPARE_BYTES_MIN);
+    if (call->in_script && limit != 0 && q->bytes - q->removal_bytes > most)
+        return refuse_more_writes(call, most, "--max-memory");
+    return true;
 }
 
 static inline bool state_allows(struct command_call *call, unsigned flags)
@@ -215,6 +229,8 @@ enum gate_verdict gate_check(struct command_call *call)
     }
     if (outbox_is_full(&call->replica->outbox) && !call->in_exec)
         return GATE_WAITS_FOR_JOURNAL;
+    if (clients->throttle.is_on && !call->in_exec && throttle_holds(call))
+        return GATE_WAITS_FOR_HEADROOM;
     if (clients->script_session != NULL && !clients->script_is_late && !call->in_exec)
         return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))

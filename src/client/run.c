@@ -151,7 +151,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
 bool session_may_run(const struct session *s)
 {
     return !s->closing && !s->failed && !s->killed && s->job == NULL && !s->waits_for_memory &&
-           !s->waits_for_leader && !session_output_is_full(s);
+           !s->waits_for_leader && !s->is_throttled && !session_output_is_full(s);
 }
 
 /* --- input that is no command ---------------------------------------------------------------- */

@@ -72,7 +72,7 @@ void session_refuse_output(struct session *s, const char *reason)
 
 bool session_wants_input(const struct session *s)
 {
-    if (s->closing || s->input_ended)
+    if (s->closing || s->input_ended || s->is_throttled)
         return false;
     if (route_is_remote(s))
         return route_wants_input(s);
@@ -160,7 +160,7 @@ static bool can_resume(const struct session *s)
     if (pending == 0 && s->job == NULL)
         return false; /* the usual case */
     if (s->closing || s->failed || s->killed || s->waits_for_memory || s->waits_for_leader ||
-        session_output_is_full(s) || route_is_remote(s))
+        s->is_throttled || session_output_is_full(s) || route_is_remote(s))
         return false;
     if (s->job != NULL)
         return !s->job->reads && !s->job->waits && !session_has_pending(s);

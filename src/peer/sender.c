@@ -2,6 +2,7 @@
 #include "link_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/data/headroom.h"
 
 static void send_gap(struct link *l)
 {
@@ -35,6 +36,7 @@ static void send_records(struct link *l)
     uint64_t until = vector_get(&r->vector, r->origin);
     size_t begun = frame_begin(&l->out);
     frame_put_u64(&l->out, l->reader.after);
+    l->streamed_mono_ms = l->now.mono_ms;
     size_t through_at = buffer_size(&l->out);
     frame_put_u64(&l->out, 0);
     enum backlog_stop stop =
@@ -50,16 +52,62 @@ static void send_records(struct link *l)
     frame_end(&l->out, begun, l->in_request ? FRAME_RECORDS_UNFINISHED : FRAME_RECORDS);
 }
 
-void link_end_overflow(struct mesh *mesh)
+static bool is_streaming(const struct link *l)
 {
-    struct backlog *backlog = &mesh->replica->backlog;
+    return l->role == LINK_SENDER && l->state == LINK_LIVE;
+}
+
+/* Returns the stamp up to which all streams have sent this node's writes. */
+static uint64_t sent_by_all(const struct mesh *mesh)
+{
+    uint64_t least = STAMP_MAX;
     list_for_each (item, &mesh->links) {
         const struct link *l = container_of(item, struct link, all);
-        if (l->role == LINK_SENDER && l->state == LINK_LIVE &&
-            l->reader.after < backlog->overflow.last)
-            return;
+        if (is_streaming(l) && l->reader.after < least)
+            least = l->reader.after;
     }
-    backlog_end_overflow(backlog);
+    return least;
+}
+
+/* Returns the stamp up to which no member will ask for this node's writes again, even after a crash. */
+static uint64_t kept_by_all(const struct mesh *mesh)
+{
+    uint64_t least = STAMP_MAX;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        uint64_t stamp = vector_get(member_kept(m), mesh->replica->origin);
+        if (m->forgotten_ms == 0 && stamp < least)
+            least = stamp;
+    }
+    return least;
+}
+
+void link_tidy_backlog(struct mesh *mesh)
+{
+    struct backlog *backlog = &mesh->replica->backlog;
+    uint64_t sent = sent_by_all(mesh), kept = kept_by_all(mesh);
+    uint64_t capacity = headroom_backlog_bytes(&mesh->replica->config);
+    if (sent >= backlog->overflow.last)
+        backlog_end_overflow(backlog);
+    if (mesh->members.count > 0)
+        backlog_trim(backlog, sent < kept ? sent : kept);
+    if (capacity != backlog->capacity && sent >= backlog->last)
+        (void)backlog_resize(backlog, capacity); /* if out of memory, the next tick tries again */
+}
+
+uint64_t link_streams_unsent_bytes(const struct mesh *mesh, uint64_t patience_ms)
+{
+    const struct backlog *j = &mesh->replica->backlog;
+    uint64_t most = 0;
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        bool stuck = l->unsent > 0 && l->now.mono_ms - l->streamed_mono_ms >= patience_ms;
+        if (!is_streaming(l) || stuck || backlog_overtaken(j, &l->reader))
+            continue;
+        uint64_t bytes = backlog_unread_bytes(j, &l->reader);
+        most = bytes > most ? bytes : most;
+    }
+    return most;
 }
 
 /* Asks for a confirmation if a client waits for it. Asks for the other writes, too, because the lag

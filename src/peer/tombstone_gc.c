@@ -2,6 +2,7 @@
 #include "kv/peer/tombstone_gc.h"
 
 #include "kv/base/check.h"
+#include "kv/data/headroom.h"
 #include "kv/data/replica.h"
 #include "kv/data/walk.h"
 #include "kv/peer/link.h"
@@ -10,11 +11,18 @@
 /* Entries checked per call, so that a call stays short. */
 #define GC_ENTRIES 600u
 
+/* New tombstones that one turn makes up for. A single command, or the load from the disk, can leave millions. */
+#define HURRY_TOMBSTONES_MAX 8192u
+
+/* Entries that a turn checks for each new tombstone, even if it finds none to drop. */
+#define HURRY_ENTRIES 16u
+
 /* Stamps that limit what a call may drop; 0 = nothing. */
 struct collection {
     uint64_t confirmed; /* below it, drop what all members have confirmed */
     uint64_t forced; /* below it, drop everything: too much memory is used */
     uint64_t stranded; /* below it, drop what no vector will ever cover */
+    bool early; /* see may_go_early() */
     struct moment now;
     uint64_t gone; /* tombstones and expiries, in this call */
     uint64_t shared; /* see shared_stamp(); UINT64_MAX = not computed yet */
@@ -71,37 +79,55 @@ static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombs
 }
 
 /* Returns true if a delta being served still needs the tombstone: see tombstone_gc.h. */
-static bool is_promised(const struct mesh *mesh, const struct record *rec)
+static bool is_promised(const struct mesh *mesh, uint32_t partition, const struct record *rec)
 {
     list_for_each (item, &mesh->links) {
-        if (delta_out_promises(container_of(item, struct link, all), mesh->pass.partition, rec))
+        if (delta_out_promises(container_of(item, struct link, all), partition, rec))
             return true;
     }
     return false;
 }
 
 /* Returns true if a snapshot or backup being written still needs the tombstone. */
-static bool is_awaited(const struct mesh *mesh, const struct record *rec)
+static bool is_awaited(const struct mesh *mesh, uint32_t partition, const struct record *rec)
 {
     list_for_each (item, &mesh->replica->walks) {
         const struct walk *w = container_of(item, struct walk, all);
-        if (walk_awaits(w, mesh->pass.partition, rec->stamp))
+        if (walk_awaits(w, partition, rec->stamp))
             return true;
     }
     return false;
 }
 
+/* The age of a tombstone stands for older writes that may still be on their way. None can come from a member that has
+ * confirmed the tombstone. An absent member can have such writes, but then waiting does not help. */
+static bool may_go_early(const struct mesh *mesh, const struct record *rec)
+{
+    if (rec->expires_ms != 0 || !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+        return false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (mesh_hears(m) && !vector_covers(&m->agreed, rec->origin, rec->stamp))
+            return false;
+    }
+    return !is_promised(mesh, mesh->pass.partition, rec);
+}
+
 static enum verdict tombstone_gc_judge(const struct mesh *mesh, const struct record *rec,
                                        const struct collection *c)
 {
-    if (is_awaited(mesh, rec))
+    if (is_awaited(mesh, mesh->pass.partition, rec))
         return STAYS;
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
+    if (c->early && may_go_early(mesh, rec))
+        return c->confirmed != 0 && confirmed_by_all(mesh, rec) ? GOES : GOES_UNCONFIRMED;
     if (record_ended(rec) < c->stranded &&
         !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
         return GOES_STRANDED;
-    return record_ended(rec) < c->forced && !is_promised(mesh, rec) ? GOES_UNCONFIRMED : STAYS;
+    return record_ended(rec) < c->forced && !is_promised(mesh, mesh->pass.partition, rec)
+               ? GOES_UNCONFIRMED
+               : STAYS;
 }
 
 /* Returns true if a member was forgotten: tombstones are then dropped without its confirmation. */
@@ -232,9 +258,8 @@ static bool somebody_is_unknown(const struct mesh *mesh)
 
 static bool is_over_limit(const struct mesh *mesh)
 {
-    return mesh->replica->config.tombstone_memory_bytes != 0 &&
-           store_tombstone_bytes(mesh->replica->store) >
-               mesh->replica->config.tombstone_memory_bytes;
+    uint64_t limit = headroom_tombstone_bytes(&mesh->replica->config);
+    return limit != 0 && store_tombstone_bytes(mesh->replica->store) > limit;
 }
 
 static struct collection plan(const struct mesh *mesh, struct moment now)
@@ -248,6 +273,7 @@ static struct collection plan(const struct mesh *mesh, struct moment now)
         c.stranded = stamp_before(mesh, now, mesh->replica->config.forget_after_ms);
     if (is_over_limit(mesh))
         c.forced = old_enough;
+    c.early = c.forced != 0 && mesh->replica->config.max_memory_bytes != 0;
     return c;
 }
 
@@ -258,6 +284,7 @@ static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_
     struct store *store = mesh->replica->store;
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
     below = c->forced > below ? c->forced : below;
+    below = c->early ? STAMP_MAX : below;
     uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);
     if (skipped == 0) {
         pass_begin(mesh);
@@ -287,4 +314,50 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
             return false; /* below the limit again: no more unconfirmed drops */
     }
     return seen >= GC_ENTRIES && c.gone > 0;
+}
+
+/* --- many tombstones ----------------------------------------------------------------------- */
+
+uint64_t tombstone_gc_made(const struct mesh *mesh)
+{
+    return store_tombstone_count(mesh->replica->store) + mesh->replica->counters.tombstones_dropped;
+}
+
+void tombstone_gc_hurry(struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    uint64_t made = tombstone_gc_made(mesh), dropped = r->counters.tombstones_dropped;
+    uint64_t fresh = made > mesh->pass.made ? made - mesh->pass.made : 0;
+    fresh = fresh < HURRY_TOMBSTONES_MAX ? fresh : HURRY_TOMBSTONES_MAX;
+    mesh->pass.made = made;
+    mesh->pass.hurries = false;
+    if (r->loading || replica_is_paused(r))
+        return;
+    for (uint64_t seen = GC_ENTRIES; is_over_limit(mesh); seen += GC_ENTRIES) {
+        bool finds = tombstone_gc(mesh, now);
+        mesh->pass.hurries = finds && is_over_limit(mesh);
+        /* Twice as many as have come, to make up for the turns in which none could go. */
+        if (r->counters.tombstones_dropped - dropped >= 2 * fresh ||
+            (!finds && seen >= HURRY_ENTRIES * fresh))
+            return;
+    }
+}
+
+void tombstone_gc_compared(struct mesh *mesh, const struct record *rec)
+{
+    const struct replica *r = mesh->replica;
+    if (r->config.max_memory_bytes == 0 || !is_over_limit(mesh) || rec->expires_ms != 0 ||
+        !vector_covers(&r->vector, rec->origin, rec->stamp) ||
+        (rec->kind == RECORD_KEY && store_parts_newest(r->store, rec) != 0))
+        return;
+    uint32_t partition = store_partition_in(rec->database, rec->key);
+    if (!is_awaited(mesh, partition, rec) && !is_promised(mesh, partition, rec))
+        (void)drop(mesh, rec, GOES_UNCONFIRMED); /* otherwise the search finds it later */
+}
+
+bool tombstone_gc_wants_news(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    return r->config.max_memory_bytes != 0 && r->config.tombstone_memory_bytes != 0 &&
+           store_tombstone_bytes(r->store) > headroom_tombstone_bytes(&r->config) / 2;
 }

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/headroom.h"
 #include "kv/server/conn.h"
 #include "kv/server/dial.h"
 #include "kv/server/listeners.h"
@@ -29,6 +30,11 @@
 
 /* The same for each turn while a collection is trimmed. It cannot wait for ticks, because some commands wait for it. */
 #define TRIM_NS 250000u
+
+/* Of the backlog, a tick returns at most so much to the kernel. A busy node soon needs these pages again. */
+#define DISCARD_BYTES (2u << 20)
+
+_Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" on as it is");
 
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
@@ -150,7 +156,9 @@ static void note_history(struct server *s, struct moment now)
 /* Returns when the next tick is due. */
 static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
 {
-    const struct node *n = s->loop.node;
+    struct node *n = s->loop.node;
+    if (now.mono_ms == n->tick_mono_ms)
+        heap_discard(backlog_take_unused(&n->replica.backlog, DISCARD_BYTES));
     /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
     if (n->replica.loading || free_removed(s, FREE_NS))
         return due;

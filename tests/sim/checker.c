@@ -360,6 +360,19 @@ static void note_forced_drop(struct sim *s, const struct sim_node *n, uint32_t k
     }
 }
 
+/* Whether some delete is greater: dropped by force before a vector covered it, it still counts. */
+static bool is_beaten_by_delete(const struct sim *s, uint32_t key, const struct issued *x)
+{
+    const struct key_history *h = &s->checker->keys[key];
+    for (uint32_t i = 0; i < h->count && &h->records[i] != x; i++) {
+        const struct issued *z = &h->records[i];
+        if (z->since <= s->checker->unseen_below[key] &&
+            (z->tombstone || z->killed || has_expired(s, z)))
+            return true;
+    }
+    return false;
+}
+
 /* The node has dropped a tombstone. No member that it waits for may still need it. */
 static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
 {
@@ -369,10 +382,15 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
     const struct issued *x = issued_find(c, key, was->stamp, was->origin);
     /* An expired record may become a tombstone and be dropped in one go. */
     if (!was->tombstone && (x == NULL || !has_expired(s, x))) {
-        sim_fail(s, 9, "%s lost k%u, which was not deleted", n->name, key);
+        /* So may a record that a comparison has deleted, beyond --tombstone-memory. */
+        if (x != NULL && n->config.tombstone_memory_bytes != 0 && is_beaten_by_delete(s, key, x))
+            note_forced_drop(s, n, key);
+        else
+            sim_fail(s, 9, "%s lost k%u, which was not deleted", n->name, key);
         return;
     }
-    if (stamp_wall_ms(was->stamp) + n->config.max_clock_drift_ms >= stamp_ms)
+    bool may_be_early = n->config.tombstone_memory_bytes != 0 && n->config.max_memory_bytes != 0;
+    if (!may_be_early && stamp_wall_ms(was->stamp) + n->config.max_clock_drift_ms >= stamp_ms)
         sim_fail(s, 9, "%s dropped the tombstone of k%u too early", n->name, key);
     if (c->views[n->index].forces)
         note_forced_drop(s, n, key);
@@ -442,19 +460,6 @@ static bool was_beaten(const struct sim *s, const struct sim_node *n, uint32_t k
     const struct issued *g = issued_find(s->checker, key, greatest->stamp, greatest->origin);
     bool dead = greatest->tombstone || (g != NULL && has_expired(s, g));
     return dead && issued_compare(greatest, x) >= 0;
-}
-
-/* Whether some delete is greater: dropped by force before a vector covered it, it still counts. */
-static bool is_beaten_by_delete(const struct sim *s, uint32_t key, const struct issued *x)
-{
-    const struct key_history *h = &s->checker->keys[key];
-    for (uint32_t i = 0; i < h->count && &h->records[i] != x; i++) {
-        const struct issued *z = &h->records[i];
-        if (z->since <= s->checker->unseen_below[key] &&
-            (z->tombstone || z->killed || has_expired(s, z)))
-            return true;
-    }
-    return false;
 }
 
 /* Whether the delete that the node's vector covers was made by somebody who had the record, and all to

@@ -26,12 +26,12 @@ FIXTURE_TEST(options_parse_gives_every_option_its_default)
     assert_int_equal(o->min_acks, 0);
     assert_int_equal(o->ack_timeout_ms, 1000);
     assert_int_equal(o->max_clock_drift_ms, 5000);
-    assert_int_equal(o->tombstone_memory_bytes, 64 * MIB);
+    assert_int_equal(o->tombstone_memory_bytes, OPTIONS_NO_NUMBER);
     assert_int_equal(o->forget_after_ms, 7 * UINT64_C(24) * 3600 * 1000);
     assert_int_equal(o->max_memory_bytes, 0);
     assert_int_equal(o->max_value_bytes, 16 * MIB);
     assert_int_equal(o->max_clients, 10000);
-    assert_int_equal(o->replication_backlog_bytes, 64 * MIB);
+    assert_int_equal(o->replication_backlog_bytes, OPTIONS_NO_NUMBER);
     assert_int_equal(o->keys_limit, OPTIONS_NO_NUMBER);
     assert_int_equal(o->max_reply_bytes, OPTIONS_NO_NUMBER);
     assert_int_equal(o->max_query_bytes, 1024 * MIB);

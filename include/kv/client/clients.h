@@ -10,6 +10,7 @@
 #include "kv/client/route.h"
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
+#include "kv/client/throttle.h"
 #include "kv/peer/join.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/tunnel.h"
@@ -30,6 +31,7 @@ struct clients {
     struct statistics statistics;
     struct error_counts errors;
     struct users users;
+    struct throttle throttle;
     struct slowlog *slowlog; /* owned */
     struct scripts *scripts; /* owned by scripts.h; NULL = no script has run */
     struct session *script_session; /* of a script that has paused (scripts.h); NULL = none */

@@ -39,6 +39,7 @@ struct backlog {
     uint64_t lap_start; /* position at which this lap began; the ring is unused between the two */
     uint64_t last; /* stamp of the newest record; without records, the floor */
     uint64_t records; /* number appended so far */
+    uint64_t unused_from; /* position up to which backlog_take_unused() has returned the ring */
     struct backlog_mark *marks; /* owned; a ring of `mark_capacity`, oldest at mark_first */
     uint32_t mark_capacity;
     uint32_t mark_first;
@@ -77,6 +78,17 @@ void backlog_end_overflow(struct backlog *j);
 /* Empties the ring, and sets the floor to `stamp`. Every reader is overtaken. */
 void backlog_skip(struct backlog *j, uint64_t stamp);
 
+/* Drops the oldest records, up to a stamp. The newest BACKLOG_BYTES_MIN stay. */
+void backlog_trim(struct backlog *j, uint64_t stamp);
+
+/* Returns a piece of the ring whose records were dropped, each piece once; empty if there is none. The caller may
+ * discard its contents, until the next append. */
+struct bytes backlog_take_unused(struct backlog *j, size_t most_bytes);
+
+/* Replaces the ring by an empty one. Readers that have read everything stay valid. There must be no overflow.
+ * Returns 0, or -ENOMEM with the backlog unchanged. */
+int backlog_resize(struct backlog *j, uint64_t capacity_bytes);
+
 /* Places a reader after a stamp. False if the ring no longer has all later records. */
 bool backlog_seek(const struct backlog *j, uint64_t after, struct backlog_reader *reader);
 
@@ -96,6 +108,9 @@ static inline bool backlog_has_more(const struct backlog *j, const struct backlo
 {
     return reader->position < j->head || reader->after < j->overflow.last;
 }
+
+/* Returns about how many bytes a reader has not read. It must not be overtaken. */
+uint64_t backlog_unread_bytes(const struct backlog *j, const struct backlog_reader *reader);
 
 enum backlog_stop {
     BACKLOG_ALL_READ, /* up to `until` */

@@ -48,7 +48,7 @@ struct node_config {
     uint64_t max_clock_drift_ms; /* > 0; maximum difference between clocks */
     uint64_t join_timeout_ms; /* maximum wait for a silent peer; 0 = start alone */
     uint64_t max_value_bytes;
-    uint64_t backlog_bytes;
+    uint64_t backlog_bytes; /* read this and tombstone_memory_bytes through headroom.h */
     uint64_t keys_limit;
     uint32_t max_clients;
     uint32_t databases; /* SELECT takes 0 to this - 1 */

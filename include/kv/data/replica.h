@@ -63,7 +63,8 @@ struct replica_request {
     bool paused; /* see replica_pause() */
     uint64_t written; /* stamp of its last write; 0 = none */
     uint64_t records, bytes; /* what it has written, encoded */
-    uint64_t bytes_max; /* of a transaction or a script; 0 until its first command that writes */
+    uint64_t removal_bytes; /* the part of `bytes` for tombstones of parts */
+    uint64_t store_bytes; /* of a transaction or a script: the memory before its first write */
     uint64_t first; /* stamp of its first write */
     uint64_t write_before; /* `last_write` before that */
 };
@@ -152,7 +153,7 @@ static inline uint64_t replica_commit(struct replica *r)
     if (r->request.paused)
         return 0;
     r->request.open = false;
-    r->request.written = r->request.records = r->request.bytes = r->request.bytes_max = 0;
+    r->request.written = r->request.records = r->request.bytes = r->request.removal_bytes = 0;
     return written;
 }
 

@@ -17,6 +17,10 @@
 /* A walk fails if its changes exceed the size of the data by this many bytes. */
 #define WALK_SPARE_BYTES (64u << 20)
 
+/* A walk is stalled if its reader has not taken a change for so long. With --max-memory, it then fails as soon as its
+ * changes fill the headroom. */
+#define WALK_STALLED_MS 5000u
+
 struct record;
 struct replica;
 
@@ -27,6 +31,7 @@ struct walk {
     uint64_t stamp_begun; /* the greatest stamp merged at the beginning */
     struct buffer changes; /* encoded records that the file does not have yet */
     uint64_t change_count;
+    uint64_t stamp_changed; /* the greatest stamp merged when the first of them was noted */
     size_t noted_bytes; /* what the last walks_note() has added */
     int error; /* -ENOMEM or -ENOBUFS: changes are lost, so the file must not get an end mark */
 };
@@ -42,6 +47,9 @@ bool walk_awaits(const struct walk *w, uint32_t partition, uint64_t stamp);
 /* Adds a record or a drop to the changes of all walks that need it. A walk that cannot keep the record fails, with a
  * notice. rec: copied. */
 void walks_note(struct replica *r, const struct record *rec);
+
+/* Returns the size of the changes of all walks that are not stalled. */
+uint64_t walks_moving_bytes(const struct replica *r);
 
 /* Undoes the last walks_note(). */
 void walks_take_back(struct replica *r);

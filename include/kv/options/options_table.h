@@ -109,7 +109,7 @@ enum option_kind {
     X(MAX_CLOCK_DRIFT, "max-clock-drift", TIME, 10, OPTIONS_DAY_MS, OPTION_AT(max_clock_drift_ms), \
       "5000ms", "TIME", "maximum clock difference; peers further ahead are refused")               \
     X(TOMBSTONE_MEMORY, "tombstone-memory", SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
-      OPTION_AT(tombstone_memory_bytes), "64MiB", "SIZE",                                          \
+      OPTION_AT(tombstone_memory_bytes), "auto", "SIZE",                                           \
       "maximum memory for deletes that some node has not confirmed")                               \
     X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
       "7d", "TIME", "time for which deletes are kept for an absent node")                          \
@@ -139,7 +139,7 @@ enum option_kind {
     X(IO_THREADS, "io-threads", NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads), "0",     \
       "N", "number of threads that do the socket work and TLS of clients")                         \
     X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
-      OPTION_AT(replication_backlog_bytes), "64MiB", "SIZE",                                       \
+      OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
       "memory for recent writes that peers may still need")                                        \
     X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
       "number of databases that SELECT chooses from")                                              \

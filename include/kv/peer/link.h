@@ -217,6 +217,7 @@ struct link {
     struct backlog_reader reader;
     bool in_request; /* the last frame of the stream was RECORDS_UNFINISHED */
     uint64_t acks_asked; /* the stamp of the last ACK_WANTED */
+    uint64_t streamed_mono_ms; /* when the stream last sent a frame */
     uint64_t asked_mono_ms; /* when it was sent; 0 = never */
     struct delta_out delta_out;
     uint64_t digest_mono_ms; /* when digests were last sent; 0 = due now */
@@ -266,8 +267,12 @@ struct buffer *link_output(struct link *l, struct moment now);
 void link_dial_failed(struct mesh *mesh, struct address *a, struct moment now, const char *reason);
 void link_dial_refused(struct mesh *mesh, struct address *a, struct moment now, const char *reason);
 
-/* Frees the overflow of the backlog if no link is going to read it. */
-void link_end_overflow(struct mesh *mesh);
+/* Drops what no link is going to read from the backlog, and gives the backlog the size that --max-memory asks for. */
+void link_tidy_backlog(struct mesh *mesh);
+
+/* Returns the most bytes of the backlog that one stream has not sent. Ignores a stream that has been stuck for
+ * patience_ms. */
+uint64_t link_streams_unsent_bytes(const struct mesh *mesh, uint64_t patience_ms);
 
 /* Ends all links without logging it. The nodes then link again. */
 void link_end_all(struct mesh *mesh);

@@ -35,6 +35,10 @@
  * See join.h. */
 #define MEMBER_SEARCHES 8u
 
+/* A flag that heartbeats carry with those above, from this format on: see member.is_crowded. */
+#define MEMBER_IS_CROWDED     16u
+#define MEMBER_CROWDED_FORMAT 5u
+
 struct link;
 struct address;
 
@@ -68,6 +72,7 @@ struct member {
         still_counts; /* it was forgotten only by --forget-after, so the majority stays as it was */
     uint64_t forgotten_by_peer_ms; /* when a peer forgot it, the latest such time; 0 = never */
     unsigned refusals; /* why it refuses writes, as it last said: enum replica_refusal */
+    bool is_crowded; /* it has last said that the writes of its peers fill its headroom */
     uint64_t clock_refused_mono_ms; /* when a link last ended over the clocks; 0 = never */
     uint64_t clock_ms; /* its wall clock, when last sent; 0 = never */
     int64_t clock_difference_ms; /* the same minus this node's wall clock */

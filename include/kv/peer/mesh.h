@@ -15,6 +15,8 @@ struct tombstone_pass {
     uint32_t partition; /* being searched, or next */
     struct store_cursor cursor; /* open while `partition` is being searched */
     uint64_t least; /* the least stamp of the tombstones kept in it so far */
+    uint64_t made; /* tombstone_gc_made() at the last tombstone_gc_hurry() */
+    bool hurries; /* that call has dropped some, and there are still too many */
 };
 
 struct link;
@@ -27,6 +29,7 @@ struct mesh {
     struct link *delta_source; /* the link that receives a delta, or NULL */
     uint32_t deltas_out; /* number of deltas being served */
     bool clock_disagrees; /* with most peers: this node refuses writes */
+    bool is_crowded; /* peers should slow down their writers: client/throttle.h */
     uint64_t clock_leaps; /* clock.leaps when links were last ended because of a leap */
     bool looks_up; /* the peers are looked up in DNS or etcd */
     uint32_t look_ups; /* look-ups that have not answered yet: a joining node waits for them */

@@ -7,6 +7,7 @@
 #define KV_SERVER_HEAP_H
 
 #include "kv/base/allocator.h"
+#include "kv/base/bytes.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -27,6 +28,9 @@ void heap_init(struct heap *h, struct allocator *allocator);
 /* Does one step. Call it after each tick of the node, which frees what was deleted. used_bytes: the memory of the
  * store and the replies; the rest counts as spare. Returns true if the next step should come soon. */
 bool heap_tick(struct heap *h, uint64_t mono_ms, uint64_t used_bytes);
+
+/* Returns the whole pages within allocated memory to the kernel. Their contents are lost. */
+void heap_discard(struct bytes unused);
 
 /* Lets malloc sort what was freed, so that no later allocation has to sort much. heap_tick() does this, too. */
 void heap_sort_freed(struct heap *h);

@@ -80,6 +80,42 @@ void backlog_skip(struct backlog *j, uint64_t stamp)
     j->lap_end = j->lap_start = 0;
 }
 
+void backlog_trim(struct backlog *j, uint64_t stamp)
+{
+    while (j->mark_count > 1 && mark_at(j, 1)->after <= stamp &&
+           j->head - mark_at(j, 1)->position >= BACKLOG_BYTES_MIN)
+        drop_block(j);
+}
+
+struct bytes backlog_take_unused(struct backlog *j, size_t most_bytes)
+{
+    if (j->head > j->capacity && j->unused_from < j->head - j->capacity)
+        j->unused_from = j->head - j->capacity; /* newer records are there now */
+    uint64_t offset = j->unused_from % j->capacity, oldest = oldest_position(j);
+    uint64_t size = oldest > j->unused_from ? oldest - j->unused_from : 0;
+    if (size < BACKLOG_BLOCK_BYTES)
+        return bytes_of(NULL, 0);
+    size = size < j->capacity - offset ? size : j->capacity - offset;
+    size = size < most_bytes ? size : most_bytes;
+    j->unused_from += size;
+    return bytes_of(j->ring + offset, size);
+}
+
+int backlog_resize(struct backlog *j, uint64_t capacity_bytes)
+{
+    struct backlog fresh;
+    CHECK(j->overflow.last == 0);
+    if (backlog_init(&fresh, j->allocator, capacity_bytes) != 0)
+        return -ENOMEM;
+    fresh.head = fresh.unused_from = j->head;
+    fresh.last = j->last;
+    fresh.records = j->records;
+    fresh.overflow.earlier_bytes = j->overflow.earlier_bytes;
+    backlog_close(j);
+    *j = fresh;
+    return 0;
+}
+
 /* Moves the head to where `size` bytes fit in one piece. Drops the blocks that they overwrite. */
 static void backlog_make_room(struct backlog *j, uint64_t size)
 {
@@ -268,6 +304,12 @@ struct backlog_reader backlog_end(const struct backlog *j)
 bool backlog_overtaken(const struct backlog *j, const struct backlog_reader *reader)
 {
     return reader->position < oldest_position(j) || reader->after < backlog_floor(j);
+}
+
+uint64_t backlog_unread_bytes(const struct backlog *j, const struct backlog_reader *reader)
+{
+    return j->head - reader->position +
+           (reader->after < j->overflow.last ? buffer_size(&j->overflow.records) : 0);
 }
 
 enum backlog_stop backlog_read(const struct backlog *j, struct backlog_reader *reader,

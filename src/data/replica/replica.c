@@ -2,6 +2,7 @@
 #include "kv/data/replica.h"
 
 #include "kv/base/check.h"
+#include "kv/data/headroom.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/data/walk.h"
 
@@ -32,7 +33,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     r->store = store_new(allocator, random_next(&r->random));
     if (r->store == NULL)
         return -ENOMEM;
-    int error = backlog_init(&r->backlog, allocator, config->backlog_bytes);
+    int error = backlog_init(&r->backlog, allocator, headroom_backlog_bytes(config));
     return error != 0 ? error : vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now));
 }
 
@@ -261,6 +262,7 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         }
         r->request.written = rec->stamp;
         r->request.bytes += size;
+        r->request.removal_bytes += rec->tombstone && rec->kind != RECORD_KEY ? size : 0;
     }
     /* The vector already contains this node's origin, so this needs no memory. */
     CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);

@@ -2,6 +2,7 @@
 #include "kv/data/walk.h"
 
 #include "kv/base/check.h"
+#include "kv/data/headroom.h"
 #include "kv/data/replica.h"
 
 #include <errno.h>
@@ -54,10 +55,35 @@ static void walk_fail(struct walk *w, struct replica *r, int error)
     buffer_close(&w->changes);
 }
 
+static bool walk_is_stalled(const struct walk *w, const struct replica *r)
+{
+    return stamp_wall_ms(r->clock.stamps.last) > stamp_wall_ms(w->stamp_changed) + WALK_STALLED_MS;
+}
+
+static bool walk_is_full(const struct walk *w, const struct replica *r)
+{
+    if (r->config.max_memory_bytes != 0 && walk_is_stalled(w, r) &&
+        buffer_size(&w->changes) > 2 * headroom_waiting_bytes(&r->config))
+        return true;
+    return buffer_size(&w->changes) > WALK_SPARE_BYTES + store_live_bytes(r->store);
+}
+
+uint64_t walks_moving_bytes(const struct replica *r)
+{
+    uint64_t bytes = 0;
+    list_for_each (item, &r->collectors) {
+        const struct walk *w = container_of(item, struct walk, collecting);
+        bytes += walk_is_stalled(w, r) ? 0 : buffer_size(&w->changes);
+    }
+    return bytes;
+}
+
 static void walk_note(struct walk *w, struct replica *r, const struct record *rec)
 {
     size_t size = record_bytes(rec);
-    bool full = buffer_size(&w->changes) > WALK_SPARE_BYTES + store_live_bytes(r->store);
+    if (w->change_count == 0)
+        w->stamp_changed = rec->stamp > r->clock.stamps.last ? rec->stamp : r->clock.stamps.last;
+    bool full = walk_is_full(w, r);
     uint8_t *at = full ? NULL : buffer_reserve(&w->changes, size);
     if (at == NULL) {
         walk_fail(w, r, full ? -ENOBUFS : -ENOMEM);

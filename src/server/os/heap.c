@@ -56,6 +56,14 @@ static void heap_shrink(struct heap *h, struct heap_block *block)
 #endif
 }
 
+void heap_discard(struct bytes unused)
+{
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), begin = (uintptr_t)unused.data;
+    uintptr_t first = (begin + page - 1) / page * page, last = (begin + unused.size) / page * page;
+    if (first < last) /* if it fails, the pages stay */
+        (void)madvise((void *)first, last - first, MADV_DONTNEED);
+}
+
 /* Returns false if there is no more free memory: the block is not in the heap as it was before. */
 static bool heap_return_block(struct heap *h)
 {
@@ -70,10 +78,7 @@ static bool heap_return_block(struct heap *h)
     }
     block->next = h->held;
     h->held = block;
-    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), begin = (uintptr_t)(block + 1);
-    uintptr_t first = (begin + page - 1) / page * page;
-    uintptr_t last = ((uintptr_t)block + BLOCK_BYTES) / page * page;
-    (void)madvise((void *)first, last - first, MADV_DONTNEED); /* if it fails, the pages stay */
+    heap_discard(bytes_of(block + 1, BLOCK_BYTES - sizeof *block));
     return true;
 }
 

@@ -1,0 +1,43 @@
+/* The throttle: slows down the writers of a node with --max-memory, if their writes would fill the headroom
+ * (data/headroom.h). It refuses nothing, and it does not delay the records of peers.
+ *
+ * - Tombstones must wait for peers, and the changes of a backup for its reader. If they take too much memory, they may
+ *   grow only a little in each period of 100 ms. After that, a client that has written in this period waits.
+ * - A backlog that follows --max-memory is small, and clients can fill it in one turn. So writers wait until the links
+ *   have sent most of it, but they keep a minimum rate, and do not wait for a silent peer.
+ * - If the records of peers fill the headroom, the node says in its heartbeats that it is crowded. The writers on all
+ *   other nodes then get only the minimum rate.
+ *
+ * Each wait ends by itself, so the node stays writable whatever its peers do. */
+#ifndef KV_CLIENT_THROTTLE_H
+#define KV_CLIENT_THROTTLE_H
+
+#include "kv/base/moment.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct clients;
+struct command_call;
+
+struct throttle {
+    bool is_on; /* the node has --max-memory */
+    bool holds; /* a session waits: see session.is_throttled */
+    uint64_t period_mono_ms; /* when the period began */
+    uint64_t period_write; /* replica.last_write at that time */
+    uint64_t period_written_bytes; /* replica.written_bytes at that time */
+    uint64_t waiting_bytes_max; /* of tombstones and changes, in this period */
+    uint64_t written_bytes_max; /* of replica.written_bytes, in this turn */
+    uint64_t waits; /* how often a command had to wait; for INFO */
+};
+
+/* Sets the limits for this turn, and wakes the sessions that may go on. Called once per turn. */
+void throttle_turn(struct clients *clients, struct moment now);
+
+/* Returns true if the call must wait. Its session then runs and reads nothing until throttle_turn() wakes it. */
+bool throttle_holds(const struct command_call *call);
+
+/* True if the next throttle_turn() will wake a session. Otherwise it can wait for the next tick. */
+bool throttle_has_turn(const struct clients *clients);
+
+#endif

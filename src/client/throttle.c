@@ -1,0 +1,148 @@
+/* Decides which writers wait for headroom, and wakes them in turn. */
+#include "kv/client/throttle.h"
+
+#include "kv/base/check.h"
+#include "kv/client/clients.h"
+#include "kv/data/headroom.h"
+#include "kv/data/replica.h"
+#include "kv/data/walk.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+/* A period gets this part of the room that is left. So the room lasts for the 5 s after which a silent peer no longer
+ * keeps tombstones. */
+#define PERIOD_PART 16u
+
+/* Without any room, a period still gets this part of headroom_waiting_bytes(). */
+#define LEAST_PART 256u
+
+/* A backup copies its changes to its output, and adds as many bytes of its walk. */
+#define CHANGE_COPIES 3u
+
+/* Writers wait while a link has not sent this part of the backlog. The rest is for the last request. */
+#define UNSENT_PART 4u
+
+/* Writers do not wait for a link that has sent nothing for so long. */
+#define PATIENCE_MS 500u
+
+/* However slow or crowded a peer is, clients may write this much in each period. */
+#define PERIOD_WRITTEN_BYTES (256u << 10)
+
+/* What the buffers of the kernel can still bring after the peers have slowed down. */
+#define IN_FLIGHT_BYTES (12u << 20)
+
+static uint64_t waiting_bytes(const struct replica *r)
+{
+    return store_tombstone_bytes(r->store) + CHANGE_COPIES * walks_moving_bytes(r);
+}
+
+static void begin_period(struct throttle *t, const struct replica *r, struct moment now)
+{
+    uint64_t free_bytes = headroom_waiting_bytes(&r->config), used = waiting_bytes(r);
+    uint64_t from = used > free_bytes ? used : free_bytes;
+    uint64_t most = free_bytes + free_bytes / 2, room = from < most ? most - from : 0;
+    t->period_mono_ms = now.mono_ms;
+    t->period_write = r->last_write;
+    t->period_written_bytes = r->written_bytes;
+    t->waiting_bytes_max = from + room / PERIOD_PART + free_bytes / LEAST_PART;
+}
+
+/* During a delta, new keys arrive at once, but the deletes of old ones only with their partition. */
+static bool is_crowded(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    const struct link *source = clients->mesh->delta_source;
+    uint64_t free_bytes = headroom_waiting_bytes(&r->config);
+    if (source != NULL && !source->delta_in.scrub &&
+        store_data_bytes(r->store) + IN_FLIGHT_BYTES > r->config.max_memory_bytes + free_bytes / 2)
+        return true;
+    return waiting_bytes(r) > free_bytes + free_bytes / 4 && !r->outbox.blocked;
+}
+
+static bool a_peer_is_crowded(const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        if (mesh->members.list[i]->is_crowded && mesh_hears(mesh->members.list[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the value of replica.written_bytes from which writers wait for peers. */
+static uint64_t written_bytes_max(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    uint64_t least = clients->throttle.period_written_bytes + PERIOD_WRITTEN_BYTES;
+    if (a_peer_is_crowded(clients->mesh))
+        return least;
+    if (!r->has_peers || r->config.backlog_bytes != HEADROOM_AUTO ||
+        r->backlog.capacity >= HEADROOM_SHARE_BYTES_MAX)
+        return UINT64_MAX;
+    uint64_t unsent = link_streams_unsent_bytes(clients->mesh, PATIENCE_MS);
+    uint64_t most = r->backlog.capacity / UNSENT_PART;
+    uint64_t fitting = r->written_bytes + (unsent < most ? most - unsent : 0);
+    return fitting > least ? fitting : least;
+}
+
+/* The first session may use up all the room. So each round begins after the session that has written last. */
+static void wake_in_turn(struct clients *clients)
+{
+    const struct session *last = NULL;
+    list_for_each (item, &clients->sessions) {
+        const struct session *s = container_of(item, struct session, all);
+        if (s->is_throttled && (last == NULL || s->last_write > last->last_write))
+            last = s;
+    }
+    for (int lap = 0; lap < 2 && last != NULL; lap++) {
+        list_for_each (item, &clients->sessions) {
+            struct session *s = container_of(item, struct session, all);
+            if (!s->is_throttled || (lap == 0 && s->id <= last->id))
+                continue;
+            s->is_throttled = false;
+            session_wake(s);
+        }
+    }
+    clients->throttle.holds = false;
+}
+
+static bool has_room(const struct clients *clients, uint64_t written_max)
+{
+    return clients->replica->written_bytes < written_max &&
+           waiting_bytes(clients->replica) <= clients->throttle.waiting_bytes_max;
+}
+
+void throttle_turn(struct clients *clients, struct moment now)
+{
+    struct throttle *t = &clients->throttle;
+    const struct replica *r = clients->replica;
+    bool begins = !t->is_on || now.mono_ms - t->period_mono_ms >= NODE_TICK_MS;
+    t->is_on = r->config.max_memory_bytes != 0;
+    clients->mesh->is_crowded = t->is_on && is_crowded(clients);
+    if (t->is_on && begins)
+        begin_period(t, r, now);
+    if (t->is_on)
+        t->written_bytes_max = written_bytes_max(clients);
+    if (t->holds && (!t->is_on || begins || has_room(clients, t->written_bytes_max)))
+        wake_in_turn(clients);
+}
+
+bool throttle_has_turn(const struct clients *clients)
+{
+    return clients->throttle.holds && has_room(clients, written_bytes_max(clients));
+}
+
+bool throttle_holds(const struct command_call *call)
+{
+    struct throttle *t = &call->clients->throttle;
+    const struct replica *r = call->replica;
+    /* The flags do not tell whether a script or a transaction will write. */
+    bool has_written = call->session->last_write > t->period_write;
+    bool writes = call->command != NULL && (call->command->flags & COMMAND_WRITE) != 0;
+    bool for_peers = (has_written || writes) && r->written_bytes >= t->written_bytes_max;
+    if (call->served != NULL ||
+        (!for_peers && (!has_written || waiting_bytes(r) <= t->waiting_bytes_max)))
+        return false;
+    call->session->is_throttled = t->holds = true;
+    t->waits++;
+    return true;
+}
