@@ -3,6 +3,7 @@
 
 #include "kv/client/events.h"
 #include "kv/data/replica.h"
+#include "kv/peer/frequencies.h"
 #include "kv/peer/mesh.h"
 
 /* Entries that a call may visit. In a store with few keys, this must allow some rounds over the empty partitions. */
@@ -18,7 +19,7 @@ void evict_set_policy(struct clients *clients, struct moment now, enum eviction_
     evict_configure(clients);
 }
 
-void evict_configure(struct clients *clients)
+static void adopt_policy(struct clients *clients)
 {
     const struct shared_setting *set = &clients->mesh->settings.all[SETTING_EVICTION];
     struct replica *r = clients->replica;
@@ -31,6 +32,13 @@ void evict_configure(struct clients *clients)
                "maxmemory-policy has set it for the whole cluster, and only that can change it",
                eviction_policy_name(policy), eviction_policy_name(r->config.eviction_policy));
     r->config.eviction_policy = policy;
+}
+
+void evict_configure(struct clients *clients)
+{
+    struct replica *r = clients->replica;
+    adopt_policy(clients);
+    store_count_frequency(r->store, eviction_is_by_frequency(&r->config));
 }
 
 static uint64_t heard_from_all(const struct mesh *mesh)
@@ -57,6 +65,8 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
 {
     struct replica *r = clients->replica;
     struct record gone;
+    if (running == NULL)
+        frequencies_send(clients->mesh);
     if (!eviction_is_due(r) || !may_write(clients))
         return false;
     struct eviction_run run = {.now = now,

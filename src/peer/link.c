@@ -70,6 +70,8 @@ static const struct rule rules[] = {
     {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
     {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
+    {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
+     link_on_frequencies},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=

@@ -99,6 +99,9 @@ void messages_begin(struct link *l);
 bool messages_step(struct link *l);
 bool messages_can_step(const struct link *l);
 
+/* frequencies.c */
+link_handler link_on_frequencies;
+
 /* tunnel.c */
 link_handler link_on_tunnel_open, link_on_tunnel;
 static inline bool tunnels_can_step(const struct link *l)

@@ -108,6 +108,11 @@ static void send_frame(struct peer *x, enum frame_type type)
         frame_put_text(&x->frame, bytes_text("gxE"));
         peer_send(x, FRAME_SETTING);
         break;
+    case FRAME_FREQUENCIES:
+        frame_put_u16(peer_begin(x), 9 << 8);
+        frame_put_text(&x->frame, bytes_text("key"));
+        peer_send(x, FRAME_FREQUENCIES);
+        break;
     }
 }
 
@@ -132,6 +137,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_RECORDS_UNFINISHED:
         return receiver && situation_state(s) == LINK_LIVE;
     case FRAME_ACK_WANTED:
+    case FRAME_FREQUENCIES:
     case FRAME_DIGEST:
     case FRAME_SUBSCRIBERS:
     case FRAME_MESSAGE:
@@ -212,7 +218,8 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN, 1024},
                  {SENDER_LIVE, FRAME_TUNNEL, 15 + TUNNEL_PIECE_BYTES},
-                 {SENDER_LIVE, FRAME_SETTING, 13 + 2 * SETTING_TEXT_BYTES}};
+                 {SENDER_LIVE, FRAME_SETTING, 13 + 2 * SETTING_TEXT_BYTES},
+                 {RECEIVER_LIVE, FRAME_FREQUENCIES, 1u << 20}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f;
         situation_open(&f, CASES[i].situation);
@@ -266,7 +273,7 @@ TEST(link_ends_at_every_payload_that_is_cut_short)
                  {RECEIVER_LIVE, FRAME_DELTA_RECORDS}, {RECEIVER_LIVE, FRAME_DIGEST},
                  {RECEIVER_LIVE, FRAME_CANDIDATE},     {SENDER_LIVE, FRAME_VOTE},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN},     {SENDER_LIVE, FRAME_TUNNEL},
-                 {RECEIVER_LIVE, FRAME_SETTING}};
+                 {RECEIVER_LIVE, FRAME_SETTING}, {RECEIVER_LIVE, FRAME_FREQUENCIES}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f, full;
         situation_open(&full, CASES[i].situation);

@@ -7,7 +7,8 @@
 
 /* Evicts keys until the data fits --max-memory, but does not keep clients waiting for long.
  *
- * running        the session whose request has just ended, or NULL
+ * running        the session whose request has just ended. NULL in each turn: the peers then get the new
+ *                frequencies of keys
  * written_bytes  by this request: a large write may take longer to make room
  * Returns        true if there is more to evict. */
 bool evict_some(struct clients *clients, struct moment now, struct session *running,

@@ -11,6 +11,9 @@
 /* Origins whose recent writes are counted. The keys of any other origin count as abandoned. */
 #define EVICTION_WRITERS 16u
 
+/* The hand remembers when so many keys were written. */
+#define EVICTION_RECENT 64u
+
 struct replica;
 
 /* Both counts are halved from time to time, so only their ratios mean something. */
@@ -24,6 +27,8 @@ struct eviction {
     struct eviction_writer writers[EVICTION_WRITERS]; /* the first one is this node */
     uint64_t added_bytes; /* the sum over all writers */
     uint32_t passed; /* keys since held_bytes were halved */
+    uint64_t recent[EVICTION_RECENT]; /* the stamps of the keys that the hand has passed last */
+    uint64_t lowest; /* the worth of the key that a sample has chosen last */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
     struct buffer key; /* that was chosen last */
@@ -49,6 +54,12 @@ enum eviction_policy eviction_policy_named(const char *name);
 static inline bool eviction_is_on(const struct node_config *config)
 {
     return config->eviction_policy != EVICTION_NONE && config->max_memory_bytes != 0;
+}
+
+static inline bool eviction_is_by_frequency(const struct node_config *config)
+{
+    return config->eviction_policy == EVICTION_ALLKEYS_LFU ||
+           config->eviction_policy == EVICTION_VOLATILE_LFU;
 }
 
 /* Returns the memory that counts for --max-memory. With eviction, tombstones do not count. */

@@ -48,9 +48,10 @@ enum frame_type {
     FRAME_VOTE,
     FRAME_TUNNEL_OPEN,
     FRAME_TUNNEL,
-    FRAME_SETTING
+    FRAME_SETTING,
+    FRAME_FREQUENCIES
 };
-#define FRAME_TYPE_LAST FRAME_SETTING
+#define FRAME_TYPE_LAST FRAME_FREQUENCIES
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

@@ -255,17 +255,20 @@ static void object_encoding(struct command_call *call)
 static void object_frequency(struct command_call *call)
 {
     struct record rec;
-    if (find_object(call, &rec))
+    if (!find_object(call, &rec))
+        return;
+    if (eviction_is_by_frequency(&call->replica->config))
+        reply_number(call->reply, store_frequency(call->replica->store, &rec, call->now.wall_ms));
+    else
         reply_error(call->reply, NO_FREQUENCY_TEXT);
 }
 
 static void object_idle_time(struct command_call *call)
 {
     struct record rec;
-    if (!find_object(call, &rec))
-        return;
-    uint64_t used_s = store_used_s(call->replica->store, &rec), now_s = call->now.wall_ms / 1000;
-    reply_number(call->reply, used_s > now_s ? 0 : (int64_t)(now_s - used_s));
+    if (find_object(call, &rec))
+        reply_number(call->reply,
+                     (int64_t)store_idle_s(call->replica->store, &rec, call->now.wall_ms));
 }
 
 static void object_references(struct command_call *call)

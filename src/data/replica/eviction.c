@@ -15,8 +15,16 @@
 #define HELD_KEYS  2048u
 #define ADDED_PART 4u
 
-/* Keys of which find_oldest() chooses one. */
-#define SAMPLE_KEYS 16u
+/* find_least_worth() looks at so many keys, and at more while it has found only precious ones. */
+#define SAMPLE_KEYS     16u
+#define SAMPLE_KEYS_MAX 128u
+#define SAMPLE_ENTRIES  ((uint64_t)2 * STORE_PARTITIONS)
+
+/* A key is fresh if less than this part of the keys are newer. */
+#define FRESH_PART 8u
+
+/* After so many keys, find_unused() also takes a key of another writer. */
+#define SEARCH_KEYS 64u
 
 /* Entries or pages that are freed at a time. */
 #define FREE_STEP 64u
@@ -129,10 +137,11 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
 }
 
 /* w: NULL for a writer that is not counted. */
-static void note_held(struct eviction *e, struct eviction_writer *w, uint64_t bytes)
+static void note_passed(struct eviction *e, struct eviction_writer *w, const struct store_candidate *c)
 {
     if (w != NULL)
-        w->held_bytes += bytes;
+        w->held_bytes += c->bytes;
+    e->recent[e->passed % EVICTION_RECENT] = c->written;
     if (++e->passed < HELD_KEYS)
         return;
     e->passed = 0;
@@ -153,6 +162,11 @@ static bool is_left_to_writer(const struct eviction *e, const struct eviction_wr
 
 /* --- evicting ------------------------------------------------------------------------------ */
 
+static void spend(struct eviction_run *run, uint64_t entries)
+{
+    run->budget -= run->budget < entries ? run->budget : entries;
+}
+
 /* The parts that are still to come could outlive the tombstone, as a fragment of the key. */
 static bool may_be_incomplete(const struct replica *r, const struct eviction_run *run,
                               const struct record *key)
@@ -169,36 +183,86 @@ static bool next_candidate(struct replica *r, struct eviction_run *run, struct s
     return false;
 }
 
+/* The hand can come round before clients have had the time to use a new key: on a node that writes little, or that
+ * evicts the keys of another writer. The hand passes the keys in a random order, so the last ones are a fair sample. */
+static bool is_fresh(const struct eviction *e, const struct store_candidate *c)
+{
+    unsigned newer = 0;
+    for (uint32_t i = 0; i < EVICTION_RECENT; i++)
+        newer += e->recent[i] > c->written;
+    return newer < EVICTION_RECENT / FRESH_PART;
+}
+
+/* If all keys of this node are fresh or in use, the oldest key that is left to another writer goes instead. In a store
+ * with few keys, all can seem fresh, so a search spares them for only about one round. */
 static bool find_unused(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
-    while (next_candidate(r, run, c)) {
+    struct eviction *e = &r->eviction;
+    struct store_candidate oldest = {.written = UINT64_MAX};
+    uint64_t budget = run->budget;
+    for (uint32_t passed = 1; next_candidate(r, run, c); passed++) {
         struct eviction_writer *w = find_writer(r, c->writer);
-        note_held(&r->eviction, w, c->bytes);
-        if (!is_left_to_writer(&r->eviction, w) && !store_hand_spares(c))
+        note_passed(e, w, c);
+        bool is_left = is_left_to_writer(e, w);
+        bool may_go = is_left ? c->written < oldest.written : !store_hand_spares(c);
+        may_go = may_go && (budget - run->budget > STORE_PARTITIONS || !is_fresh(e, c));
+        if (may_go && !is_left)
             return true;
+        if (may_go)
+            oldest = *c;
+        if (passed >= SEARCH_KEYS && oldest.entry != NULL) {
+            *c = oldest;
+            return true;
+        }
     }
     return false;
 }
 
-static bool find_oldest(struct replica *r, struct eviction_run *run, struct store_candidate *oldest)
+/* Returns a number that is about the same on all nodes. The key with the least one goes first. */
+static uint64_t worth_of(struct replica *r, const struct eviction_run *run,
+                         const struct store_candidate *c)
+{
+    if (r->config.eviction_policy == EVICTION_VOLATILE_TTL)
+        return c->key.expires_ms - run->now.wall_ms;
+    return eviction_is_by_frequency(&r->config) ? store_hand_frequency(r->store, c, run->now.wall_ms) : 0;
+}
+
+/* Of keys with the same worth, chooses the one with the oldest write. If most keys are precious, a small sample often
+ * has no other. So the search goes on until a key is about as cheap as the last one that was evicted. The sample has
+ * a budget of its own, because the rest of the run's budget could leave it no choice. */
+static bool find_least_worth(struct replica *r, struct eviction_run *run, struct store_candidate *least)
 {
     struct store_candidate c;
-    if (!next_candidate(r, run, oldest))
+    struct eviction_run sample = *run;
+    if (!next_candidate(r, run, least))
         return false;
-    for (uint32_t i = 1; i < SAMPLE_KEYS && next_candidate(r, run, &c); i++) {
-        if (c.written < oldest->written)
-            *oldest = c;
+    const struct entry *first = least->entry;
+    uint64_t lowest = worth_of(r, run, least), cheap = r->eviction.lowest;
+    if (r->config.eviction_policy == EVICTION_VOLATILE_TTL)
+        cheap *= 2;
+    sample.budget = SAMPLE_ENTRIES;
+    for (uint32_t i = 1; i < (lowest > cheap ? SAMPLE_KEYS_MAX : SAMPLE_KEYS); i++) {
+        if (!next_candidate(r, &sample, &c) || c.entry == first)
+            break;
+        uint64_t worth = worth_of(r, run, &c);
+        if (worth < lowest || (worth == lowest && c.written < least->written)) {
+            *least = c;
+            lowest = worth;
+        }
     }
+    spend(run, SAMPLE_ENTRIES - sample.budget);
+    r->eviction.lowest = lowest;
     return true;
 }
 
-/* If merges have filled this node, its peers are probably full, too. Then all must choose about the same keys, so only
- * stamps may decide. With their own counters, the two sides of a split would evict all keys between them. */
+/* If merges have filled this node, its peers are probably full, too. Then all must choose about the same keys. By the
+ * uses that each has seen, the two sides of a split would evict all keys between them. */
 static bool find_victim(struct replica *r, struct eviction_run *run, struct store_candidate *c)
 {
     bool by_merges = r->has_peers && store_data_bytes(r->store) >
                                          r->config.max_memory_bytes + r->eviction.owed_bytes;
-    return by_merges ? find_oldest(r, run, c) : find_unused(r, run, c);
+    bool by_worth = r->config.eviction_policy == EVICTION_VOLATILE_TTL || eviction_is_by_frequency(&r->config);
+    return by_merges || by_worth ? find_least_worth(r, run, c) : find_unused(r, run, c);
 }
 
 /* The tombstone ends what this node has of the key, and loses against a new value that is on its way. It also ends all
@@ -221,7 +285,7 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
     /* What is deleted already must not cost further keys. */
     while (store_has_removed(r->store) && run->budget > 0 && eviction_is_due(r)) {
         store_free_removed(r->store, FREE_STEP);
-        run->budget -= run->budget < FREE_STEP ? run->budget : FREE_STEP;
+        spend(run, FREE_STEP);
     }
     if (!eviction_is_due(r) || !find_victim(r, run, &c))
         return false;

@@ -59,7 +59,7 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
     struct entry *e = store_read_key(parts->store, database, key, &rec);
     if (e == NULL || rec.tombstone || record_expired(&rec, wall_ms))
         return true;
-    entry_note_read(e, wall_ms);
+    store_note_read(parts->store, e, wall_ms);
     return rec.holds == parts->kind && find_root(parts, e);
 }
 

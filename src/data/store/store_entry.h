@@ -42,31 +42,26 @@ enum entry_flag {
 #define ENTRY_GRAIN       16u
 #define ENTRY_GRAIN_SPARE 8u
 
-/* The low bits of `used` are those of the Unix time of the last read; 0 = none. The two high bits count uses for the
- * hand: 0 to 3, less 1, so that a new entry has one use. */
-#define ENTRY_TIME_BITS 30
+/* The low bits of `used` are those of the Unix time of the last use; 0 = none. The high bits are a counter, less
+ * ENTRY_COUNT_NEW: see store_uses.c. */
+#define ENTRY_TIME_BITS 26
 #define ENTRY_TIME_MASK ((UINT32_C(1) << ENTRY_TIME_BITS) - 1)
-#define ENTRY_USES_MAX  3u
+#define ENTRY_COUNT_NEW 5u
+#define ENTRY_COUNT_MAX (UINT32_MAX >> ENTRY_TIME_BITS)
 
-static inline unsigned entry_uses(const struct entry *e)
+static inline unsigned entry_count(const struct entry *e)
 {
-    return ((e->used >> ENTRY_TIME_BITS) + 1) & ENTRY_USES_MAX;
+    return ((e->used >> ENTRY_TIME_BITS) + ENTRY_COUNT_NEW) & ENTRY_COUNT_MAX;
 }
 
-static inline void entry_set_uses(struct entry *e, unsigned uses)
+static inline void entry_set_count(struct entry *e, unsigned count)
 {
-    e->used = (e->used & ENTRY_TIME_MASK) | ((uses - 1) & ENTRY_USES_MAX) << ENTRY_TIME_BITS;
+    e->used = (e->used & ENTRY_TIME_MASK) | (count - ENTRY_COUNT_NEW) << ENTRY_TIME_BITS;
 }
 
-static inline void entry_count_use(struct entry *e)
-{
-    e->used += (uint32_t)(entry_uses(e) < ENTRY_USES_MAX) << ENTRY_TIME_BITS;
-}
-
-static inline void entry_note_read(struct entry *e, uint64_t wall_ms)
+static inline void entry_set_time(struct entry *e, uint64_t wall_ms)
 {
     e->used = (e->used & ~ENTRY_TIME_MASK) | ((uint32_t)(wall_ms / 1000) & ENTRY_TIME_MASK);
-    entry_count_use(e);
 }
 
 /* Returns the flags for a record. origin: its index. */

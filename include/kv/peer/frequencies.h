@@ -1,0 +1,14 @@
+/* Shares the frequencies of keys, so that an -lfu policy keeps a key that is popular on any node.
+ *
+ * If a use has raised a frequency, the node sends the new one to its linked peers, and these keep the greater one. So
+ * the uses on all nodes add up. A frequency is a logarithm, so few uses cause a message. A peer that misses one gets
+ * the next. */
+#ifndef KV_PEER_FREQUENCIES_H
+#define KV_PEER_FREQUENCIES_H
+
+struct mesh;
+
+/* Sends the frequencies that have risen since the last call. */
+void frequencies_send(struct mesh *mesh);
+
+#endif
