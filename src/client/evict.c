@@ -5,6 +5,7 @@
 #include "kv/data/replica.h"
 #include "kv/peer/frequencies.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
 
 /* Entries that a call may visit. In a store with few keys, this must allow some rounds over the empty partitions. */
 #define EVICT_ENTRIES (5u * STORE_PARTITIONS)
@@ -71,6 +72,8 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         return false;
     struct eviction_run run = {.now = now,
                                .heard = heard_from_all(clients->mesh),
+                               .marks = r->has_peers &&
+                                        versions_know(clients->mesh, RECORD_EVICTED_FORMAT),
                                .receives_delta = clients->mesh->delta_source != NULL,
                                .budget = EVICT_ENTRIES + written_bytes};
     while (eviction_next(r, &run, &gone) && replica_write(r, now, &gone) == 0) {

@@ -7,6 +7,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/peer/fragments.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -111,10 +112,10 @@ static void compare_delete_record(struct link *l, const struct record *rec)
 {
     CHECK(!rec->tombstone);
     bool divergence = is_divergence(l, rec), expiring = is_expiring(l, rec);
-    int outcome = 0;
-    if (rec->kind == RECORD_EXPIRY)
+    int outcome = fragments_before_delete(l, rec);
+    if (outcome == 0 && rec->kind == RECORD_EXPIRY)
         delete_expiry_later(l, rec);
-    else
+    else if (outcome == 0)
         outcome = delete_now(l, rec, expiring);
     if (outcome < 0) {
         link_fail_merge(l, outcome);

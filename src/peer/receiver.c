@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/rdb_origin.h"
+#include "kv/peer/fragments.h"
 #include "kv/peer/rdb_once.h"
 
 #include <errno.h>
@@ -83,6 +84,8 @@ static int merge_record(struct link *l, struct moment now, const struct record *
             late_entries_note(l->mesh, now, rec);
     }
     int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
+    if (rec->evicted)
+        error = fragments_before_eviction(l, now, rec);
     if (error == 0)
         error = of_delta && l->delta_in.whole          ? replica_repair(l->replica, rec)
                 : rdb_is_dump(rec->origin, rec->stamp) ? rdb_once_receive(l->replica, now, rec)

@@ -68,3 +68,36 @@ def test_a_volatile_policy_keeps_keys_without_an_expiry(kv, policy):
             assert kept < 1000
         assert client.value("DBSIZE") == client.value("EXISTS", *(f"kept{i}" for i in range(kept))) == kept
     assert node.number("evicted_keys") == 1000
+
+
+def write_pages(client, *options):
+    """Writes three times the limit, in requests that take the peers over it."""
+    for batch in range(3 * LIMIT // len(VALUE) // 50):
+        script = "for i = 1, 50 do redis.call('SET', KEYS[1] .. i, unpack(ARGV)) end"
+        client.value("EVAL", script, 1, f"page{batch}:", VALUE, *options)
+
+
+def test_volatile_ttl_keeps_the_sessions_of_another_node(kv):
+    a, b, c = cluster = kv.cluster(3, **{**CACHE, "max_memory_policy": "volatile-ttl"})
+    sessions = [f"session{i}" for i in range(100)]
+    with Resp(a.host, a.port) as first, Resp(b.host, b.port) as second:
+        for key in sessions:
+            first.value("SET", key, VALUE, "EX", 14 * 86400)
+        write_pages(second, "EX", 600)
+        assert_settled(cluster, 0.5)
+        assert first.value("EXISTS", *sessions) == len(sessions)
+
+
+def test_lfu_keeps_keys_that_are_read_on_another_node(kv):
+    a, b, c = cluster = kv.cluster(3, **{**CACHE, "max_memory_policy": "allkeys-lfu"})
+    popular = [f"popular{i}" for i in range(100)]
+    with Resp(a.host, a.port) as reader, Resp(b.host, b.port) as crawler:
+        for key in popular:
+            crawler.value("SET", key, VALUE)
+        cluster.wait_equal()
+        for _ in range(1000):
+            reader.value("TOUCH", *popular)
+        eventually(lambda: min(crawler.value("OBJECT", "FREQ", key) for key in popular) > 8, 10, "the uses are known")
+        write_pages(crawler)
+        assert_settled(cluster, 0.5)
+        assert reader.value("EXISTS", *popular) == len(popular)

@@ -31,7 +31,8 @@
  *  27 no node, disk or backup has half of a request, unless the node catches up by a delta
  *
  * With streams, HyperLogLogs and bitmaps (visits.h):
- *  33 what any node has added is on all nodes, and clients read the same on all of them
+ *  33 what any node has added is on all nodes, and clients read the same on all of them; an evicted key goes whole
+ *     (evictions.h)
  *
  * With a leader port (leader.h):
  *  28 a command sees all that were answered before it; one without a reply runs at most once, and loses against the

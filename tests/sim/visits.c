@@ -2,6 +2,7 @@
  * renamed and given another type. They must only end up equal. */
 #include "visits.h"
 
+#include "evictions.h"
 #include "parts_internal.h"
 
 #include "kv/data/piece.h"
@@ -29,9 +30,7 @@ static unsigned draw(struct sim *s, unsigned bound)
     return (unsigned)random_below(&s->work, bound);
 }
 
-/* Runs a line as a client of the node. Its reply is in s->scratch, with a NUL. Returns the stamp of its last write. */
-__attribute__((format(printf, 3, 4))) static uint64_t ask(struct sim *s, struct sim_node *n,
-                                                          const char *format, ...)
+uint64_t visits_ask(struct sim *s, struct sim_node *n, const char *format, ...)
 {
     char line[TEXT_BYTES];
     struct session client;
@@ -67,11 +66,11 @@ static void note_visit(struct sim *s, struct sim_node *n)
         v.number =
             (FIRST_PIECE + n->runs * SIM_NODES_MAX + n->index) * PIECE_BITS + draw(s, PIECE_BITS);
     if (v.way == VISIT_ENTRY)
-        v.stamp = ask(s, n, "XADD log * visit %u\n", v.number);
+        v.stamp = visits_ask(s, n, "XADD log * visit %u\n", v.number);
     else if (v.way == VISIT_ELEMENT)
-        v.stamp = ask(s, n, "PFADD visitors %u\n", v.number);
+        v.stamp = visits_ask(s, n, "PFADD visitors %u\n", v.number);
     else
-        v.stamp = ask(s, n, "SETBIT days %u 1\n", v.number);
+        v.stamp = visits_ask(s, n, "SETBIT days %u 1\n", v.number);
     snprintf(v.id, sizeof v.id, "%.*s", (int)strcspn(reply_of(s), "\n"), reply_of(s));
     sim_tell(s, "%s: visit %u of way %d: %s", n->name, v.number, (int)v.way, v.id);
     if (v.stamp != 0 && strncmp(v.id, "ERROR", 5) != 0)
@@ -108,7 +107,7 @@ static void vary_limit(struct sim *s, struct sim_node *n)
     config->eviction_policy = EVICTION_VOLATILE_LRU;
     config->max_memory_bytes = draw(s, 8) == 0 ? 1000 + draw(s, 4000) : UINT32_MAX;
     if (draw(s, 4) == 0)
-        ask(s, n, "EXPIRE c%u 1000\n", draw(s, CHANGED_KEYS));
+        visits_ask(s, n, "EXPIRE c%u 1000\n", draw(s, CHANGED_KEYS));
     sim_tell(s, "%s: has evicted %llu keys", n->name,
              (unsigned long long)n->node->replica.counters.evicted);
 }
@@ -116,6 +115,10 @@ static void vary_limit(struct sim *s, struct sim_node *n)
 void visits_step(struct sim *s, struct sim_node *n)
 {
     char line[TEXT_BYTES];
+    if (evictions_planned(s)) {
+        evictions_step(s, n);
+        return;
+    }
     if (s->plan.parts == PARTS_CACHE)
         vary_limit(s, n);
     if (draw(s, 2) == 0) {
@@ -126,7 +129,7 @@ void visits_step(struct sim *s, struct sim_node *n)
     unsigned key = draw(s, CHANGED_KEYS), number = draw(s, 4);
     snprintf(line, sizeof line, change, key, number);
     sim_tell(s, "%s: %.*s", n->name, (int)strlen(line) - 1, line);
-    ask(s, n, "%s", line);
+    visits_ask(s, n, "%s", line);
 }
 
 /* --- checks ---------------------------------------------------------------------------------- */
@@ -135,11 +138,11 @@ static bool has_visit(struct sim *s, struct sim_node *n, const struct visit *v)
 {
     char end[TEXT_BYTES];
     if (v->way == VISIT_ELEMENT)
-        return ask(s, n, "PFADD visitors %u\n", v->number) == 0;
+        return visits_ask(s, n, "PFADD visitors %u\n", v->number) == 0;
     if (v->way == VISIT_BIT)
-        ask(s, n, "GETBIT days %u\n", v->number);
+        visits_ask(s, n, "GETBIT days %u\n", v->number);
     else
-        ask(s, n, "XRANGE log %s %s\n", v->id, v->id);
+        visits_ask(s, n, "XRANGE log %s %s\n", v->id, v->id);
     snprintf(end, sizeof end, "visit\n%u\n", v->number);
     return v->way == VISIT_BIT ? strcmp(reply_of(s), "1\n") == 0 : strstr(reply_of(s), end) != NULL;
 }
@@ -164,12 +167,12 @@ static uint64_t read_key(struct sim *s, struct sim_node *n, unsigned key)
                                         "XINFO STREAM c%u FULL COUNT 0\n"};
     char line[TEXT_BYTES];
     uint64_t hash = 1;
-    ask(s, n, "PTTL c%u\n", key);
+    visits_ask(s, n, "PTTL c%u\n", key);
     if (reply_of(s)[0] != '-')
         return 0;
     for (size_t i = 0; i < sizeof READS / sizeof READS[0]; i++) {
         snprintf(line, sizeof line, READS[i], key);
-        ask(s, n, "%s", line);
+        visits_ask(s, n, "%s", line);
         hash = hash_mix(hash, hash_key(buffer_bytes(&s->scratch)));
     }
     return hash;
@@ -177,6 +180,10 @@ static uint64_t read_key(struct sim *s, struct sim_node *n, unsigned key)
 
 void visits_check(struct sim *s)
 {
+    if (evictions_planned(s)) {
+        evictions_check(s);
+        return;
+    }
     if (s->plan.parts < PARTS_VISITS || parts_excused(s))
         return;
     for (uint32_t i = 0; i < s->size; i++) {

@@ -2,6 +2,7 @@
 #include "client.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #define LIMIT_BYTES 100000u
 
@@ -176,4 +177,251 @@ PAIR_TEST(1, eviction_during_a_delta_spares_only_the_key_that_arrives)
     assert_true(bytes_equal(gone.key, bytes_text("other")));
     assert_int_equal(replica_write(r, run.now, &gone), 0);
     assert_false(eviction_next(r, &run, &gone));
+}
+
+/* --- which keys stay --- */
+
+static void use_keys(struct pair *p, uint32_t node, const char *format, unsigned count)
+{
+    char line[64];
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(line, sizeof line, format, i);
+        assert_null(strstr(pair_command(p, node, line), "ERR"));
+        pair_settle(p);
+    }
+}
+
+static unsigned count_keys(struct pair *p, uint32_t node, const char *prefix)
+{
+    char line[64];
+    snprintf(line, sizeof line, "KEYS %s*", prefix);
+    return (unsigned)strtoul(pair_command(p, node, line), NULL, 10);
+}
+
+PAIR_TEST(2, eviction_spares_the_newest_keys_of_a_node_that_writes_little)
+{
+    struct pair *p = *state;
+    char text[64];
+    start_caches(p, EVICTION_ALLKEYS_LRU);
+    write_keys(p, 1, "page", 400);
+    for (unsigned step = 0; step < 200; step++) {
+        use_keys(p, 0, "SETNX hot%u 1", 20);
+        use_keys(p, 0, "GET hot%u", 20);
+        snprintf(text, sizeof text, "page%u:", step);
+        write_keys(p, 1, text, 4);
+        snprintf(text, sizeof text, "SET lock%u me", step);
+        assert_answer(p, text, "OK");
+        snprintf(text, sizeof text, "DEL lock%u", step - 2);
+        assert_answer(p, text, step < 2 ? "0" : "1");
+    }
+}
+
+PAIR_TEST(3, eviction_by_ttl_takes_the_keys_that_expire_first)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_VOLATILE_TTL);
+    use_keys(p, 0, "SETEX session%u 100000 v", 100);
+    use_keys(p, 0, "HSET cart%u f v", 50);
+    use_keys(p, 0, "EXPIRE cart%u 100000", 50);
+    use_keys(p, 1, "SETEX page%u 600 v", 600);
+    use_keys(p, 0, "SETEX image%u 600 v", 600);
+    assert_true(pair_info(p, 1, "evicted_keys") > 300);
+    assert_int_equal(count_keys(p, 2, "session") + count_keys(p, 2, "cart"), 150);
+}
+
+PAIR_TEST(3, eviction_by_frequency_keeps_keys_that_are_popular_on_another_node)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_ALLKEYS_LFU);
+    use_keys(p, 0, "SET popular%u v", 100);
+    use_keys(p, 0, "HSET popular:%u f v", 100);
+    use_keys(p, 1, "GET popular%u", 100);
+    use_keys(p, 1, "HGET popular:%u f", 100);
+    use_keys(p, 2, "SET crawled%u v", 1000);
+    assert_true(pair_info(p, 2, "evicted_keys") > 800);
+    assert_int_equal(count_keys(p, 0, "popular"), 200);
+}
+
+PAIR_TEST(1, eviction_by_frequency_forgets_what_was_popular_long_ago)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_VOLATILE_LFU);
+    use_keys(p, 0, "SET kept%u v", 10);
+    use_keys(p, 0, "SETEX popular%u 100000 v", 50);
+    use_keys(p, 0, "GET popular%u", 50);
+    p->now.wall_ms += UINT64_C(10) * 60 * 1000;
+    use_keys(p, 0, "SETEX new%u 100000 v", 1000);
+    assert_int_equal(count_keys(p, 0, "popular"), 0);
+    assert_int_equal(count_keys(p, 0, "kept"), 10);
+}
+
+static unsigned frequency_of(struct pair *p, uint32_t node)
+{
+    return (unsigned)strtoul(pair_command(p, node, "OBJECT FREQ k"), NULL, 10);
+}
+
+/* Redis counts 10 after 100 uses, and 18 after 1,000. */
+PAIR_TEST(2, eviction_frequency_is_the_logarithm_of_the_recent_uses_on_all_nodes)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_ALLKEYS_LRU);
+    assert_answer(p, "CONFIG SET maxmemory-policy allkeys-lfu", "OK");
+    pair_run(p, 60000 - p->now.wall_ms % 60000);
+    assert_answer(p, "SET k v", "OK");
+    assert_answer(p, "OBJECT FREQ k", "5");
+    assert_answer(p, "GET k", "v");
+    pair_settle(p);
+    client_assert_both(p, "OBJECT FREQ k", "6");
+    use_keys(p, 0, "GET k", 500);
+    use_keys(p, 1, "GET k", 500);
+    unsigned frequency = frequency_of(p, 0);
+    assert_in_range(frequency, 14, 26);
+    assert_int_equal(frequency_of(p, 1), frequency);
+    p->now.wall_ms += UINT64_C(3) * 60 * 1000;
+    assert_int_equal(frequency_of(p, 0), frequency - 3);
+    assert_answer(p, "DEL k", "1");
+    assert_answer(p, "HSET k f v", "1");
+    assert_answer(p, "OBJECT FREQ k", "5");
+}
+
+/* --- an evicted key goes whole --- */
+
+static void cut_with_a_hash(struct pair *p, enum eviction_policy policy)
+{
+    start_caches(p, policy);
+    assert_answer(p, "HSET user name n role r seen 0", "3");
+    if (policy != EVICTION_ALLKEYS_LRU)
+        assert_answer(p, "EXPIRE user 1000", "1");
+    pair_run(p, 2000);
+    pair_cut(p, 0, 1);
+}
+
+static void heal(struct pair *p)
+{
+    pair_heal(p, 0, 1);
+    pair_run(p, 8000);
+    assert_true(pair_is_equal(p));
+}
+
+/* Lets the node drop its tombstones unconfirmed. */
+static void drop_tombstones(struct pair *p, uint32_t node)
+{
+    replica_at(p, node)->config.tombstone_memory_bytes = 1;
+    pair_run(p, 8000);
+    assert_true(replica_at(p, node)->counters.tombstones_unconfirmed > 0);
+}
+
+PAIR_TEST(2, eviction_takes_the_rest_of_every_type_that_a_peer_has_added_to)
+{
+    struct pair *p = *state;
+    static const char *const writes[] = {"HSET h f%u 1", "RPUSH l %u",    "SADD s %u",
+                                         "ZADD z 1 m%u", "XADD x * f %u", "PFADD p %u"};
+    char line[64];
+    start_caches(p, EVICTION_ALLKEYS_LRU);
+    assert_answer(p, "SET stock 100", "OK");
+    for (unsigned round = 0; round < 2; round++) {
+        for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++) {
+            snprintf(line, sizeof line, writes[i], round);
+            assert_null(strstr(pair_command(p, 0, line), "ERR"));
+        }
+        pair_run(p, 200);
+        pair_cut(p, 0, 1);
+    }
+    assert_answer(p, "DECR stock", "99");
+    evict_all(p, 1);
+    heal(p);
+    client_assert_both(p, "KEYS *", "0");
+}
+
+PAIR_TEST(2, eviction_takes_the_rest_after_a_delta)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_VOLATILE_LRU);
+    evict_all(p, 1);
+    assert_answer(p, "PERSIST user", "1");
+    assert_answer(p, "HSET user seen 1", "0");
+    pair_reset(p, 0, 1);
+    use_keys(p, 1, "DEL other%u", (unsigned)(replica_at(p, 1)->config.backlog_bytes / 30));
+    uint64_t deltas = replica_at(p, 0)->counters.deltas_received;
+    heal(p);
+    assert_true(replica_at(p, 0)->counters.deltas_received > deltas);
+    client_assert_both(p, "EXISTS user", "0");
+}
+
+PAIR_TEST(2, eviction_takes_a_fragment_that_the_evicting_node_has_written_to)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_ALLKEYS_LRU);
+    evict_all(p, 1);
+    assert_answer(p, "HSET user seen 1", "0");
+    p->stalled[0][1] = false;
+    pair_run(p, 200);
+    assert_string_equal(pair_command(p, 1, "HSET user seen 2"), "0");
+    p->stalled[0][1] = true;
+    p->stalled[1][0] = false;
+    pair_run(p, 200);
+    heal(p);
+    client_assert_both(p, "EXISTS user", "0");
+}
+
+PAIR_TEST(2, eviction_takes_the_rest_after_a_comparison)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_VOLATILE_LRU);
+    evict_all(p, 1);
+    assert_answer(p, "HSET user seen 1", "0");
+    drop_tombstones(p, 1);
+    /* The peer gets the new field before this node compares. */
+    p->unreachable[0][1] = p->stalled[0][1] = p->stalled[1][0] = false;
+    pair_run(p, 8000);
+    assert_string_equal(pair_command(p, 1, "HLEN user"), "1");
+    heal(p);
+    client_assert_both(p, "EXISTS user", "0");
+}
+
+PAIR_TEST(2, eviction_leaves_what_follows_a_delete)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_ALLKEYS_LRU);
+    assert_string_equal(pair_command(p, 1, "DEL user"), "1");
+    pair_run(p, 200);
+    assert_answer(p, "HSET user seen 1", "0");
+    heal(p);
+    client_assert_both(p, "HKEYS user", "1\nseen");
+}
+
+PAIR_TEST(2, eviction_leaves_a_key_from_which_a_comparison_removes_a_field_on_an_idle_node)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_ALLKEYS_LRU);
+    assert_string_equal(pair_command(p, 1, "HDEL user name"), "1");
+    assert_string_equal(pair_command(p, 1, "HSET user seen 1"), "0");
+    drop_tombstones(p, 1);
+    heal(p);
+    client_assert_both(p, "HLEN user", "2");
+}
+
+PAIR_TEST(3, eviction_leaves_the_next_life_that_an_idle_node_gets_first)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_ALLKEYS_LRU);
+    evict_all(p, 1);
+    assert_string_equal(pair_command(p, 2, "HSET user name m"), "1");
+    pair_settle(p);
+    heal(p);
+    client_assert_both(p, "HKEYS user", "1\nname");
+}
+
+PAIR_TEST(2, eviction_sends_nothing_new_to_a_member_of_an_older_version)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_ALLKEYS_LFU);
+    p->nodes[0].node->mesh.members.list[0]->format = 4;
+    assert_answer(p, "SET k v", "OK");
+    assert_answer(p, "GET k", "v");
+    pair_settle(p);
+    assert_int_equal(frequency_of(p, 1), 5);
+    evict_all(p, 0);
+    client_assert_both(p, "DBSIZE", "0");
+    assert_true(store_format(replica_at(p, 1)->store) < 5);
 }

@@ -273,7 +273,7 @@ TEST(link_ends_at_every_payload_that_is_cut_short)
                  {RECEIVER_LIVE, FRAME_DELTA_RECORDS}, {RECEIVER_LIVE, FRAME_DIGEST},
                  {RECEIVER_LIVE, FRAME_CANDIDATE},     {SENDER_LIVE, FRAME_VOTE},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN},     {SENDER_LIVE, FRAME_TUNNEL},
-                 {RECEIVER_LIVE, FRAME_SETTING}, {RECEIVER_LIVE, FRAME_FREQUENCIES}};
+                 {RECEIVER_LIVE, FRAME_SETTING},       {RECEIVER_LIVE, FRAME_FREQUENCIES}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
         struct fixture f, full;
         situation_open(&full, CASES[i].situation);

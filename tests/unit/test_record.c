@@ -212,6 +212,23 @@ TEST(record_decode_tells_a_flush_from_the_empty_key_and_a_drop_from_a_tombstone)
     }
 }
 
+TEST(record_keeps_the_flag_of_an_eviction)
+{
+    struct record back;
+    size_t size;
+    uint8_t *bytes = encode(&(struct record){.key = bytes_text("k"),
+                                             .stamp = 2,
+                                             .since = 1,
+                                             .origin = 1,
+                                             .tombstone = true,
+                                             .evicted = true},
+                            &size);
+    assert_int_equal(record_decode(&back, bytes_of(bytes, size)), size);
+    assert_true(back.evicted);
+    assert_int_equal(record_format(&back), 5);
+    free(bytes);
+}
+
 TEST(record_decode_refuses_flags_that_contradict_the_record)
 {
     static const uint8_t OF_A_VALUE[] = {RECORD_EMPTY_KEY, RECORD_DROP, 64};

@@ -31,6 +31,7 @@ struct eviction {
     uint64_t lowest; /* the worth of the key that a sample has chosen last */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
+    uint64_t settles_until; /* a stamp: see eviction_join_life() */
     struct buffer key; /* that was chosen last */
 };
 
@@ -38,6 +39,7 @@ struct eviction {
 struct eviction_run {
     struct moment now;
     uint64_t heard; /* this node has all writes of all members up to this stamp */
+    bool marks; /* there are peers, and all know the flag `evicted` */
     bool receives_delta; /* so one key may have arrived only in part */
     uint64_t budget; /* entries that the run may still visit */
 };
@@ -77,5 +79,18 @@ bool eviction_is_due(struct replica *r);
 /* Chooses a key to evict. Call it only between requests. Returns false if no eviction is due, if the budget is used up,
  * or if out of memory. *tombstone: for replica_write(); its key is borrowed until the next call. */
 bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone);
+
+/* True if the policy allows to evict the key. key: with the expiry that counts. */
+bool eviction_may_take(const struct replica *r, const struct record *key);
+
+/* Makes the tombstone for the rest of a key of which another node has evicted some elements. key: its own record.
+ * Returns false if out of memory. *tombstone: as for eviction_next(). */
+bool eviction_take_rest(struct replica *r, const struct eviction_run *run, const struct record *key,
+                        struct record *tombstone);
+
+/* Call it for a part that is written with a stamp below eviction.settles_until. If its key was just evicted, the part
+ * gets the `since` of this eviction, so that the next eviction ends it. Otherwise two nodes that write to the key all
+ * the time would answer each other's evictions for ever. */
+void eviction_join_life(struct replica *r, struct record *part);
 
 #endif

@@ -8,7 +8,8 @@
  *          4      4  value_bytes  0 … RECORD_VALUE_BYTES_MAX; 0 for a tombstone
  *          8      2  key_bytes    0 … RECORD_KEY_BYTES_MAX
  *         10      1  flags        1 = tombstone; 2 = has an expiry; 4 = says when its value began; 8 = a part;
- *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in files
+ *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in files;
+ *                                 64 = an eviction: only in the tombstone of a key, with flag 4
  *         11      1  database
  *         12      8  stamp        > 0, at most STAMP_MAX
  *         20      8  origin       > 0
@@ -55,7 +56,8 @@ enum record_flag {
     RECORD_SINCE = 4,
     RECORD_PART = 8,
     RECORD_EMPTY_KEY = 16,
-    RECORD_DROP = 32
+    RECORD_DROP = 32,
+    RECORD_EVICTED = 64
 };
 
 /* The newest format of files, and of the records in them. docs/file-format.md says what each one has added. */
@@ -78,12 +80,23 @@ struct record {
     uint8_t holds; /* from the store: what the living parts of this key say, see kind.h; 0 = none */
     bool flush; /* the tombstone of all keys of the database; its key is empty */
     bool drop; /* the node has dropped this tombstone: see replica_drop() */
+    bool
+        evicted; /* the key goes whole: see peer/fragments.h. Only in the tombstone of a key, with a `since` */
 };
+
+/* The oldest format that has the flag of an eviction. */
+#define RECORD_EVICTED_FORMAT 5u
 
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
-    return record_kinds[rec->kind].format;
+    return rec->evicted ? RECORD_EVICTED_FORMAT : record_kinds[rec->kind].format;
+}
+
+/* A record that was made from another one can have `evicted` without the rest. */
+static inline bool record_is_eviction(const struct record *rec)
+{
+    return rec->since != 0 && rec->tombstone && rec->kind == RECORD_KEY && rec->evicted;
 }
 
 /* Returns true if the key holds a hash, a list, a set, a sorted set or a stream. key: from the store. */

@@ -112,12 +112,13 @@ void record_encode(const struct record *rec, uint8_t *at)
     size_t size = record_bytes(rec);
     put_u32(at + AT_VALUE_BYTES, (uint32_t)(record_part_bytes(rec) + rec->value.size));
     put_u16(at + AT_KEY_BYTES, (uint16_t)rec->key.size);
-    at[AT_FLAGS] = (uint8_t)((rec->tombstone ? RECORD_TOMBSTONE : 0) |
-                             (rec->expires_ms != 0 ? RECORD_EXPIRES : 0) |
-                             (rec->since != 0 ? RECORD_SINCE : 0) |
-                             (rec->kind != RECORD_KEY ? RECORD_PART : 0) |
-                             (rec->key.size == 0 && !rec->flush ? RECORD_EMPTY_KEY : 0) |
-                             (rec->drop ? RECORD_DROP : 0));
+    at[AT_FLAGS] =
+        (uint8_t)((rec->tombstone ? RECORD_TOMBSTONE : 0) |
+                  (rec->expires_ms != 0 ? RECORD_EXPIRES : 0) |
+                  (rec->since != 0 ? RECORD_SINCE : 0) |
+                  (rec->kind != RECORD_KEY ? RECORD_PART : 0) |
+                  (rec->key.size == 0 && !rec->flush ? RECORD_EMPTY_KEY : 0) |
+                  (rec->drop ? RECORD_DROP : 0) | (record_is_eviction(rec) ? RECORD_EVICTED : 0));
     at[AT_DATABASE] = rec->database;
     put_u64(at + AT_STAMP, rec->stamp);
     put_u64(at + AT_ORIGIN, rec->origin);
@@ -166,7 +167,11 @@ uint64_t record_stamp_at(const uint8_t *from)
 static bool flags_are_valid(uint8_t flags, size_t key_bytes)
 {
     bool is_empty = (flags & RECORD_EMPTY_KEY) != 0, is_flush = flags == RECORD_TOMBSTONE;
-    return flags < 2 * RECORD_DROP && (key_bytes == 0 ? is_empty || is_flush : !is_empty) &&
+    if ((flags & RECORD_EVICTED) != 0 &&
+        (flags & (RECORD_TOMBSTONE | RECORD_SINCE | RECORD_PART)) !=
+            (RECORD_TOMBSTONE | RECORD_SINCE))
+        return false;
+    return flags < 2 * RECORD_EVICTED && (key_bytes == 0 ? is_empty || is_flush : !is_empty) &&
            (flags & (RECORD_PART | RECORD_EXPIRES)) != (RECORD_PART | RECORD_EXPIRES) &&
            (flags & (RECORD_DROP | RECORD_TOMBSTONE)) != RECORD_DROP;
 }
@@ -189,7 +194,8 @@ int64_t record_read(struct record *rec, struct bytes from)
                            .database = at[AT_DATABASE],
                            .tombstone = (flags & RECORD_TOMBSTONE) != 0,
                            .flush = key_bytes == 0 && flags == RECORD_TOMBSTONE,
-                           .drop = (flags & RECORD_DROP) != 0};
+                           .drop = (flags & RECORD_DROP) != 0,
+                           .evicted = (flags & RECORD_EVICTED) != 0};
     /* Checked first: with a damaged size, the caller would wait forever for the rest. */
     if (!flags_are_valid(flags, key_bytes) || value_bytes > RECORD_VALUE_BYTES_MAX ||
         (rec->tombstone && (flags & RECORD_PART) == 0 && value_bytes != 0) || rec->stamp == 0 ||

@@ -26,6 +26,9 @@
 /* After so many keys, find_unused() also takes a key of another writer. */
 #define SEARCH_KEYS 64u
 
+/* How long nodes may take to answer each other's evictions of one key. */
+#define SETTLE_MS 2000u
+
 /* Entries or pages that are freed at a time. */
 #define FREE_STEP 64u
 
@@ -137,7 +140,8 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
 }
 
 /* w: NULL for a writer that is not counted. */
-static void note_passed(struct eviction *e, struct eviction_writer *w, const struct store_candidate *c)
+static void note_passed(struct eviction *e, struct eviction_writer *w,
+                        const struct store_candidate *c)
 {
     if (w != NULL)
         w->held_bytes += c->bytes;
@@ -224,13 +228,16 @@ static uint64_t worth_of(struct replica *r, const struct eviction_run *run,
 {
     if (r->config.eviction_policy == EVICTION_VOLATILE_TTL)
         return c->key.expires_ms - run->now.wall_ms;
-    return eviction_is_by_frequency(&r->config) ? store_hand_frequency(r->store, c, run->now.wall_ms) : 0;
+    return eviction_is_by_frequency(&r->config)
+               ? store_hand_frequency(r->store, c, run->now.wall_ms)
+               : 0;
 }
 
 /* Of keys with the same worth, chooses the one with the oldest write. If most keys are precious, a small sample often
  * has no other. So the search goes on until a key is about as cheap as the last one that was evicted. The sample has
  * a budget of its own, because the rest of the run's budget could leave it no choice. */
-static bool find_least_worth(struct replica *r, struct eviction_run *run, struct store_candidate *least)
+static bool find_least_worth(struct replica *r, struct eviction_run *run,
+                             struct store_candidate *least)
 {
     struct store_candidate c;
     struct eviction_run sample = *run;
@@ -261,7 +268,8 @@ static bool find_victim(struct replica *r, struct eviction_run *run, struct stor
 {
     bool by_merges = r->has_peers && store_data_bytes(r->store) >
                                          r->config.max_memory_bytes + r->eviction.owed_bytes;
-    bool by_worth = r->config.eviction_policy == EVICTION_VOLATILE_TTL || eviction_is_by_frequency(&r->config);
+    bool by_worth =
+        r->config.eviction_policy == EVICTION_VOLATILE_TTL || eviction_is_by_frequency(&r->config);
     return by_merges || by_worth ? find_least_worth(r, run, c) : find_unused(r, run, c);
 }
 
@@ -277,9 +285,29 @@ static uint64_t tombstone_since(struct replica *r, const struct eviction_run *ru
     return stamp_following(had > run->heard ? had : run->heard);
 }
 
+/* The flag needs a `since`, which must be less than the stamp of the write. */
+static bool make_tombstone(struct replica *r, const struct eviction_run *run,
+                           const struct record *key, struct record *tombstone)
+{
+    struct buffer *name = &r->eviction.key;
+    buffer_truncate(name, 0);
+    buffer_append(name, key->key);
+    if (buffer_failed(name)) {
+        name->failed = false;
+        return false;
+    }
+    *tombstone = (struct record){.key = buffer_bytes(name),
+                                 .database = key->database,
+                                 .since = tombstone_since(r, run, key),
+                                 .tombstone = true,
+                                 .evicted = run->marks};
+    uint64_t latest = run->marks ? clock_stamp(&r->clock, run->now) : STAMP_MAX;
+    tombstone->since = tombstone->since < latest ? tombstone->since : latest;
+    return true;
+}
+
 bool eviction_next(struct replica *r, struct eviction_run *run, struct record *tombstone)
 {
-    struct buffer *key = &r->eviction.key;
     struct store_candidate c;
     CHECK(!r->request.open);
     /* What is deleted already must not cost further keys. */
@@ -287,17 +315,33 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
         store_free_removed(r->store, FREE_STEP);
         spend(run, FREE_STEP);
     }
-    if (!eviction_is_due(r) || !find_victim(r, run, &c))
-        return false;
-    buffer_truncate(key, 0);
-    buffer_append(key, c.key.key);
-    if (buffer_failed(key)) {
-        key->failed = false;
-        return false;
-    }
-    *tombstone = (struct record){.key = buffer_bytes(key),
-                                 .database = c.key.database,
-                                 .since = tombstone_since(r, run, &c.key),
-                                 .tombstone = true};
-    return true;
+    return eviction_is_due(r) && find_victim(r, run, &c) &&
+           make_tombstone(r, run, &c.key, tombstone);
+}
+
+/* --- the rest of an evicted key ------------------------------------------------------------ */
+
+bool eviction_may_take(const struct replica *r, const struct record *key)
+{
+    return r->config.eviction_policy != EVICTION_NONE && (!needs_expiry(r) || key->expires_ms != 0);
+}
+
+bool eviction_take_rest(struct replica *r, const struct eviction_run *run, const struct record *key,
+                        struct record *tombstone)
+{
+    r->eviction.settles_until = clock_stamp(&r->clock, run->now) + stamp_of_wall(SETTLE_MS);
+    return make_tombstone(r, run, key, tombstone);
+}
+
+/* As under an expiry, the part must win against what it replaces, and against the tombstones that were dropped. */
+void eviction_join_life(struct replica *r, struct record *part)
+{
+    struct record own;
+    if (part->since != 0 || !store_find_in(r->store, part->database, part->key, &own) ||
+        !own.evicted || own.stamp + stamp_of_wall(SETTLE_MS) < part->stamp)
+        return;
+    uint64_t replaced = store_part_since(r->store, part),
+             dropped = vector_greatest(&r->dropped, UINT64_MAX);
+    part->since = own.since > replaced ? own.since : replaced;
+    part->since = part->since > dropped ? part->since : dropped;
 }

@@ -37,6 +37,10 @@ enum entry_flag {
 };
 #define ENTRY_WIDE_BYTES 8u
 
+/* In `since`: the tombstone is that of an eviction. */
+#define ENTRY_EVICTED (UINT64_C(1) << 63)
+_Static_assert(ENTRY_EVICTED > STAMP_MAX, "no stamp has this bit");
+
 /* malloc rounds up to a multiple of 16 bytes, of which it needs 8. Entries use all the rest, so
  * that more values can be updated in place. */
 #define ENTRY_GRAIN       16u
@@ -173,18 +177,20 @@ static inline void entry_record(const struct entry *e, const uint64_t *origins, 
     rec->stamp = e->stamp;
     rec->origin = origins[entry_origin(e)];
     rec->expires_ms = rec->since = 0;
+    rec->flush = rec->drop = rec->evicted = false;
     if ((flags & (ENTRY_EXPIRES | ENTRY_SINCE)) != 0) {
         const uint8_t *at = e->data + ((flags & ENTRY_WIDE) != 0 ? ENTRY_WIDE_BYTES : 0);
         if ((flags & ENTRY_EXPIRES) != 0) {
             rec->expires_ms = get_u64(at);
             at += RECORD_EXPIRY_BYTES;
         }
-        rec->since = (flags & ENTRY_SINCE) != 0 ? get_u64(at) : 0;
+        uint64_t since = (flags & ENTRY_SINCE) != 0 ? get_u64(at) : 0;
+        rec->since = since & ~ENTRY_EVICTED;
+        rec->evicted = (since & ENTRY_EVICTED) != 0;
     }
     rec->database = entry_database(e);
     rec->tombstone = (flags & ENTRY_TOMBSTONE) != 0;
     rec->kind = rec->holds = 0;
-    rec->flush = rec->drop = false;
 }
 
 /* Returns true if entry_write() can put a record of the same key into this entry. */
@@ -220,7 +226,7 @@ static inline void entry_write(struct entry *e, const struct record *rec, uint32
         at += RECORD_EXPIRY_BYTES;
     }
     if (rec->since != 0)
-        put_u64(at, rec->since);
+        put_u64(at, rec->since | (record_is_eviction(rec) ? ENTRY_EVICTED : 0));
     if (rec->database != 0)
         key[-1] = rec->database;
 }
