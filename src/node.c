@@ -266,8 +266,7 @@ static void sweep(struct node *n, struct moment now)
     n->sweep_mono_ms = 0;
     if (replica_is_paused(r))
         return;
-    bool more =
-        store_expire(r->store, clock_expiry_ms(&r->clock, now, r->has_peers), EXPIRE_ENTRIES);
+    bool more = store_expire(r->store, clocks_expiry_ms(&n->mesh, now), EXPIRE_ENTRIES);
     r->counters.expired += live - store_live_count(r->store);
     more = tombstone_gc(&n->mesh, now) || more;
     more = node_free_some(n) || more;

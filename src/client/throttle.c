@@ -33,7 +33,7 @@
 
 static uint64_t waiting_bytes(const struct replica *r)
 {
-    return store_tombstone_bytes(r->store) + CHANGE_COPIES * walks_moving_bytes(r);
+    return replica_surplus_bytes(r) + CHANGE_COPIES * walks_moving_bytes(r);
 }
 
 static void begin_period(struct throttle *t, const struct replica *r, struct moment now)

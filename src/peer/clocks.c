@@ -42,6 +42,20 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
     return o;
 }
 
+uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    uint64_t own_ms = clock_expiry_ms(&r->clock, now, r->has_peers), lag_ms = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        uint64_t behind_ms = (uint64_t)-m->clock_difference_ms;
+        if (m->forgotten_ms == 0 && behind_ms <= r->config.max_clock_drift_ms &&
+            behind_ms > lag_ms && now.mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS)
+            lag_ms = behind_ms;
+    }
+    return own_ms > lag_ms ? own_ms - lag_ms : 0;
+}
+
 /* The journal keeps due.by, in case the clock is corrected while the node is down. The smallest
  * value is the most exact: a delayed message makes its sender's clock look further behind. */
 void clocks_refused(struct mesh *mesh, const struct member *m)

@@ -52,6 +52,12 @@ static bool is_divergence(const struct link *l, const struct record *rec)
            vector_covers(&l->delta_in.asked, rec->origin, rec->stamp);
 }
 
+/* Returns true if this is a key's own record with an expiry that ends parts of the key. */
+static bool expires_parts(const struct link *l, const struct record *rec)
+{
+    return rec->expires_ms != 0 && store_parts_newest(l->replica->store, rec) != 0;
+}
+
 /* The sender no longer has this expiry: it has dropped the expired key, or a delete has ended the expiry. In the second
  * case, the key can have newer parts, which must not expire here. The expiry goes last, so that no client sees an
  * expired part again. */
@@ -91,7 +97,8 @@ static int delete_now(struct link *l, const struct record *rec, bool expiring)
     struct buffer *names = &l->delta_in.names;
     struct record gone = *rec;
     gone.tombstone = true;
-    if (!expiring) /* else the parts must end, too */
+    /* With its expiry, the tombstone hides the parts. But it would not end the value before its time. */
+    if (!expiring || !(record_expired(rec, l->now.wall_ms) || expires_parts(l, rec)))
         gone.expires_ms = 0;
     gone.value = bytes_of(NULL, 0);
     /* Copy them: the merge frees the entry that contains them. */
@@ -134,6 +141,8 @@ static int compare_listed(const struct list_entry *e, const struct record *rec)
         return e->since > since ? 1 : -1;
     if (e->stamp != rec->stamp)
         return e->stamp > rec->stamp ? 1 : -1;
+    if (e->origin == LIST_ORIGIN_EXPIRED)
+        return 0;
     return (e->origin > rec->origin) - (e->origin < rec->origin);
 }
 
@@ -144,10 +153,12 @@ static bool may_be_deleted(const struct link *l, uint64_t since)
     return l->delta_in.behind || since <= l->replica->unconfirmed_stamp;
 }
 
-/* Returns true if this is a key's own record with an expiry that ends parts of the key. */
-static bool expires_parts(const struct link *l, const struct record *rec)
+/* Returns true if only a clock that was ahead has turned the value into this tombstone, and the sender still has it. */
+static bool has_expired_early(const struct link *l, const struct record *tombstone,
+                              const struct list_entry *e)
 {
-    return rec->expires_ms != 0 && store_parts_newest(l->replica->store, rec) != 0;
+    return e != NULL && e->origin == tombstone->origin && e->stamp == tombstone->stamp &&
+           !record_expired(tombstone, l->now.wall_ms);
 }
 
 static void compare_record(struct link *l, const struct record *rec, bool listed,
@@ -161,8 +172,10 @@ static void compare_record(struct link *l, const struct record *rec, bool listed
     const struct list_entry *e = find_entry(entries, count, record_identity(rec));
     if (e == NULL && expires_parts(l, rec) && (rec->tombstone || is_expiring(l, rec)))
         delete_expiry_later(l, rec);
-    if (rec->tombstone)
+    if (rec->tombstone) {
+        l->scrub.whole = l->scrub.whole || (d->scrub && has_expired_early(l, rec, e));
         return;
+    }
     if (e == NULL || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
         compare_delete_record(l, rec);
     } else if (compare_listed(e, rec) > 0 && vector_covers(&d->asked, e->origin, e->stamp) &&

@@ -236,6 +236,9 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
             continue;
         }
         silent = false;
+        rec.first = rec.kind != RECORD_KEY && !rec.tombstone &&
+                    l->member->format >= RECORD_FORMAT &&
+                    store_cursor_is_first(&scan->cursor, &rec);
         uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
         if (at == NULL)
             return true; /* link_output ends the link */

@@ -230,6 +230,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     if (m->run != h->origin || m->format != handshake_format(h)) {
         m->run = h->origin;
         m->format = handshake_format(h);
+        versions_update(mesh);
         mesh->members.generation++;
     }
     m->run_stamp = vector_get(&l->vector, h->origin);

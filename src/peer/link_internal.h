@@ -13,6 +13,9 @@
 /* Handles one frame. On errors it calls link_fail, or sets payload->failed if it is malformed. */
 typedef void link_handler(struct link *l, struct moment now, struct frame_reader *payload);
 
+/* In the place of the origin, only at the receiver: the sender has sent the tombstone of an expired value. */
+#define LIST_ORIGIN_EXPIRED 0u
+
 /* Names a live record in a list, as sent. */
 struct list_entry {
     uint64_t key_hash, origin, stamp;

@@ -5,6 +5,7 @@
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
+#include "kv/peer/versions.h"
 
 #include <stdio.h>
 
@@ -66,6 +67,7 @@ void mesh_restore_members(struct mesh *mesh)
                    "disk: the list of members has lines of another form; they are left out");
     r->has_peers = r->has_peers || mesh->members.count > 0;
     mesh->members_noted = mesh->members.generation;
+    versions_update(mesh);
 }
 
 void mesh_note_members(struct mesh *mesh)
@@ -75,6 +77,7 @@ void mesh_note_members(struct mesh *mesh)
     bool has_set = mesh->settings_noted != mesh->settings.generation;
     if (mesh->members_noted == mesh->members.generation && !has_set)
         return;
+    versions_update(mesh);
     buffer_init(&text, r->allocator);
     members_print(&mesh->members, &text);
     settings_print(&mesh->settings, &text);
@@ -188,7 +191,7 @@ void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
 {
     CHECK(!mesh_hears(m));
     m->forgotten_ms = wall_ms;
-    m->still_counts = false;
+    m->still_counts = m->is_dismissed = false;
     mesh->members.generation++;
     notice_add(&mesh->replica->notices, NOTICE_WARN,
                "forgot member %s: deletes are no longer kept for it; it can still return", m->name);

@@ -42,7 +42,8 @@ void link_on_gap(struct link *l, struct moment now, struct frame_reader *payload
 
 static void note_seen(struct link *l, const struct record *rec)
 {
-    struct list_entry e = {record_identity(rec), rec->origin, rec->stamp, record_since(rec)};
+    uint64_t origin = rec->tombstone ? LIST_ORIGIN_EXPIRED : rec->origin;
+    struct list_entry e = {record_identity(rec), origin, rec->stamp, record_since(rec)};
     if (buffer_size(&l->delta_in.seen) < LINK_LIST_ENTRIES_MAX * sizeof e)
         buffer_append(&l->delta_in.seen, bytes_of((const uint8_t *)&e, sizeof e));
     else
@@ -71,7 +72,7 @@ static bool is_left_to_stream(struct link *l, const struct record *rec)
     return true;
 }
 
-static int merge_record(struct link *l, struct moment now, const struct record *rec, bool of_delta)
+static int merge_record(struct link *l, struct moment now, struct record *rec, bool of_delta)
 {
     if (of_delta && eviction_is_on(&l->replica->config))
         l->replica->eviction.arriving = record_hash(rec->database, rec->key);
@@ -83,7 +84,10 @@ static int merge_record(struct link *l, struct moment now, const struct record *
         if (rec->kind == RECORD_XENTRY)
             late_entries_note(l->mesh, now, rec);
     }
-    int error = rec->kind == RECORD_EXPIRY ? replica_expiry_arrives(l->replica, now, rec) : 0;
+    int error = 0;
+    if (rec->kind == RECORD_EXPIRY || rec->first)
+        error = replica_life_arrives(l->replica, now, rec, of_delta ? &l->delta_in.vector : NULL);
+    rec->first = false; /* this node may have older parts, and peers that do not know the flag */
     if (rec->evicted)
         error = fragments_before_eviction(l, now, rec);
     if (error == 0)

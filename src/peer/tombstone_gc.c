@@ -7,6 +7,7 @@
 #include "kv/data/walk.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/renewals.h"
 
 /* Entries checked per call, so that a call stays short. */
 #define GC_ENTRIES 600u
@@ -17,10 +18,17 @@
 /* Entries that a turn checks for each new tombstone, even if it finds none to drop. */
 #define HURRY_ENTRIES 16u
 
+/* Pages of a key that are freed with its drop. */
+#define FREE_PAGES 256u
+
+/* A client's write can take about so many times its encoded size in the store. */
+#define BYTES_PER_REQUESTED 2u
+
 /* Stamps that limit what a call may drop; 0 = nothing. */
 struct collection {
     uint64_t confirmed; /* below it, drop what all members have confirmed */
     uint64_t forced; /* below it, drop everything: too much memory is used */
+    uint64_t old; /* below it, tombstones are older than clocks may differ */
     uint64_t stranded; /* below it, drop what no vector will ever cover */
     bool early; /* see may_go_early() */
     struct moment now;
@@ -28,7 +36,7 @@ struct collection {
     uint64_t shared; /* see shared_stamp(); UINT64_MAX = not computed yet */
 };
 
-enum verdict { STAYS, GOES, GOES_STRANDED, GOES_UNCONFIRMED };
+enum verdict { STAYS, GOES, GOES_STRANDED, GOES_UNCONFIRMED, GOES_FOR_ROOM };
 
 static uint64_t stamp_before(const struct mesh *mesh, struct moment now, uint64_t age_ms)
 {
@@ -113,11 +121,58 @@ static bool may_go_early(const struct mesh *mesh, const struct record *rec)
     return !is_promised(mesh, mesh->pass.partition, rec);
 }
 
+static bool exceeds_limit(const struct mesh *mesh, uint64_t bytes)
+{
+    uint64_t limit = headroom_tombstone_bytes(&mesh->replica->config);
+    return limit != 0 && bytes > limit;
+}
+
+static bool is_over_limit(const struct mesh *mesh)
+{
+    return exceeds_limit(mesh, replica_surplus_bytes(mesh->replica));
+}
+
+/* Returns the part of the clients' writes for which dropping the key makes room. */
+static uint64_t price_of(const struct mesh *mesh, const struct record *expired)
+{
+    return store_key_bytes(mesh->replica->store, expired) / BYTES_PER_REQUESTED;
+}
+
+/* A member may have renewed the key. A minority gives it up only for its own clients, so a node without clients never does. */
+static enum verdict judge_renewable(const struct mesh *mesh, const struct record *rec,
+                                    enum renewal renewal)
+{
+    const struct replica *r = mesh->replica;
+    if (replica_expired_excess(r) == 0 || !is_over_limit(mesh) || store_has_removed(r->store) ||
+        is_promised(mesh, mesh->pass.partition, rec))
+        return STAYS;
+    return renewal == RENEWAL_BY_MINORITY ||
+                   r->requested_bytes >= mesh->pass.paid_bytes + price_of(mesh, rec)
+               ? GOES_FOR_ROOM
+               : STAYS;
+}
+
+/* An expiry must not hide the parts of a later life for as long as a member is away. */
+static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *expired,
+                               const struct collection *c)
+{
+    struct store *store = mesh->replica->store;
+    bool is_overdue = record_ended(expired) + stamp_of_wall(LINK_SILENCE_MS) < c->old;
+    return exceeds_limit(mesh, store_tombstone_bytes(store)) ||
+           (is_overdue && store_parts_newest(store, expired) >= record_end(expired));
+}
+
 static enum verdict tombstone_gc_judge(const struct mesh *mesh, const struct record *rec,
                                        const struct collection *c)
 {
     if (is_awaited(mesh, mesh->pass.partition, rec))
         return STAYS;
+    bool is_expired = rec->expires_ms != 0;
+    if (is_expired && record_ended(rec) >= c->old)
+        return STAYS;
+    enum renewal renewal = is_expired ? renewals_unheard(mesh, c->now, rec) : RENEWAL_NONE;
+    if (renewal != RENEWAL_NONE)
+        return judge_renewable(mesh, rec, renewal);
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
     if (c->early && may_go_early(mesh, rec))
@@ -125,9 +180,8 @@ static enum verdict tombstone_gc_judge(const struct mesh *mesh, const struct rec
     if (record_ended(rec) < c->stranded &&
         !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
         return GOES_STRANDED;
-    return record_ended(rec) < c->forced && !is_promised(mesh, mesh->pass.partition, rec)
-               ? GOES_UNCONFIRMED
-               : STAYS;
+    bool is_due = is_expired ? is_due_unconfirmed(mesh, rec, c) : record_ended(rec) < c->forced;
+    return is_due && !is_promised(mesh, mesh->pass.partition, rec) ? GOES_UNCONFIRMED : STAYS;
 }
 
 /* Returns true if a member was forgotten: tombstones are then dropped without its confirmation. */
@@ -156,8 +210,14 @@ static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdi
         return false;
     if ((verdict != GOES || somebody_is_forgotten(mesh)) && r->unconfirmed_stamp < rec->stamp)
         r->unconfirmed_stamp = rec->stamp;
+    uint64_t price = verdict == GOES_FOR_ROOM ? price_of(mesh, rec) : 0;
     if (replica_drop(r, rec) != 0)
         return false;
+    if (verdict == GOES_FOR_ROOM) {
+        mesh->pass.paid_bytes += price;
+        r->counters.expired_forced++;
+        store_free_removed(r->store, FREE_PAGES); /* until then, the pages count as data */
+    }
     r->counters.tombstones_unconfirmed += verdict != GOES;
     r->counters.tombstones_dropped++;
     return true;
@@ -256,16 +316,11 @@ static bool somebody_is_unknown(const struct mesh *mesh)
     return members_expected(&mesh->members) > known;
 }
 
-static bool is_over_limit(const struct mesh *mesh)
-{
-    uint64_t limit = headroom_tombstone_bytes(&mesh->replica->config);
-    return limit != 0 && store_tombstone_bytes(mesh->replica->store) > limit;
-}
-
 static struct collection plan(const struct mesh *mesh, struct moment now)
 {
     struct collection c = {.now = now, .shared = UINT64_MAX};
     uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
+    c.old = old_enough;
     bool delta = mesh->deltas_out > 0 || mesh->delta_source != NULL;
     if (!delta && !somebody_is_unknown(mesh))
         c.confirmed = old_enough;
@@ -283,7 +338,7 @@ static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_
 {
     struct store *store = mesh->replica->store;
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
-    below = c->forced > below ? c->forced : below;
+    below = c->forced != 0 || store_expired_bytes(store) != 0 ? c->old : below;
     below = c->early ? STAMP_MAX : below;
     uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);
     if (skipped == 0) {
@@ -297,6 +352,9 @@ static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_
 
 bool tombstone_gc(struct mesh *mesh, struct moment now)
 {
+    if (replica_expired_excess(mesh->replica) == 0 ||
+        mesh->pass.paid_bytes > mesh->replica->requested_bytes)
+        mesh->pass.paid_bytes = mesh->replica->requested_bytes;
     if (store_tombstone_count(mesh->replica->store) == 0)
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++)
@@ -359,5 +417,5 @@ bool tombstone_gc_wants_news(const struct mesh *mesh)
 {
     const struct replica *r = mesh->replica;
     return r->config.max_memory_bytes != 0 && r->config.tombstone_memory_bytes != 0 &&
-           store_tombstone_bytes(r->store) > headroom_tombstone_bytes(&r->config) / 2;
+           replica_surplus_bytes(r) > headroom_tombstone_bytes(&r->config) / 2;
 }

@@ -25,6 +25,11 @@ bool versions_know(const struct mesh *mesh, unsigned format)
     return versions_find_older(mesh, format) == NULL;
 }
 
+void versions_update(struct mesh *mesh)
+{
+    mesh->replica->marks_first = mesh->members.count > 0 && versions_know(mesh, RECORD_FORMAT);
+}
+
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size)
 {
     const struct member *m = versions_find_older(mesh, format);

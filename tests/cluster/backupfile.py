@@ -31,7 +31,7 @@ class Record:
     def __init__(self, data):
         self.value_bytes, self.key_bytes, self.flags, self.database, self.stamp, self.origin = \
             struct.unpack_from("<IHBBQQ", data, 4)
-        require(self.flags < 64 and self.flags & (PART | EXPIRES) != PART | EXPIRES, "flags")
+        require(self.flags < 128 and self.flags & (PART | EXPIRES) != PART | EXPIRES, "flags")
         require(self.flags & (DROP | TOMBSTONE) != DROP, "a drop is a tombstone")
         self.flush = self.key_bytes == 0 and self.flags == TOMBSTONE
         require(self.flush or (self.key_bytes == 0) == bool(self.flags & EMPTY_KEY), "size of the key")
@@ -63,7 +63,7 @@ class Record:
         require(bool(share) == bool(kind & SHARE), "share")
         require(not share or self.tombstone or len(self.value) == 8, "size of a share")
         require(kind != ITEM or name_bytes >= 16, "position")
-        require(kind != EXPIRY or self.tombstone or (name_bytes, len(self.value)) == (0, 16), "expiry")
+        require(kind != EXPIRY or self.tombstone or (name_bytes, len(self.value)) in ((0, 16), (0, 32)), "expiry")
         return kind & ~SHARE, name, share
 
 

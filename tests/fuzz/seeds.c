@@ -214,8 +214,8 @@ static void write_other_forms(struct stored *t)
     struct record gone = {.key = bytes_text("gone"), .tombstone = true};
     CHECK(replica_write(r, t->now, &flush) == 0);
     CHECK(replica_write_part(r, t->now, &field) == 0);
-    CHECK(replica_set_expiry(r, t->now, &(struct record){.expires_ms = t->now.wall_ms + 100000}) ==
-          0);
+    CHECK(replica_set_expiry(r, t->now, &(struct record){.expires_ms = t->now.wall_ms + 100000},
+                             &field) == 0);
     CHECK(replica_write(r, t->now, &gone) == 0);
     CHECK(replica_drop(r, &gone) == 0);
 }

@@ -46,7 +46,7 @@ static const char INFO_FIELDS[] =
     "keyspace_hits keyspace_misses pubsub_channels pubsub_patterns pubsubshard_channels "
     "latest_fork_usec total_forks total_error_replies role connected_slaves "
     "master_replid master_repl_offset used_cpu_sys used_cpu_user cluster_enabled version name "
-    "cluster uptime_seconds clients keys tombstones tombstone_bytes "
+    "cluster uptime_seconds clients keys tombstones tombstone_bytes expired_forced_out "
     "tombstones_dropped tombstones_dropped_unconfirmed memory_bytes digest state "
     "state_reason ready ignored_settings backlog_bytes output_bytes commands loop_turn_max_us "
     "request_p50_us request_p99_us members "

@@ -420,8 +420,9 @@ TEST(nodes_of_different_clocks_see_no_divergence_in_what_expires)
         pair_run(&p, 1000);
         assert_int_equal(repaired(&p), 0);
     }
-    assert_true(
-        p.nodes[0].node->replica.counters.scrubs + p.nodes[1].node->replica.counters.scrubs > 0);
+    /* Both sweep by the slower clock. */
+    assert_int_equal(
+        p.nodes[0].node->replica.counters.scrubs + p.nodes[1].node->replica.counters.scrubs, 0);
     assert_true(pair_is_equal(&p));
     assert_int_equal(pair_info(&p, 0, "keys"), 0);
     pair_close(&p);

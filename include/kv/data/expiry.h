@@ -7,6 +7,10 @@
  *     offset  bytes
  *          0      8  expires_ms  0 = never; at most RECORD_EXPIRES_MAX
  *          8      8  begun       at most the record's stamp
+ *        (16      8  the origin of the witness)
+ *        (24      8  its stamp)
+ *
+ * The witness is an element that the writer had, and that other nodes may get only after the expiry.
  */
 #ifndef KV_DATA_EXPIRY_H
 #define KV_DATA_EXPIRY_H
@@ -14,31 +18,47 @@
 #include "kv/base/bytes.h"
 #include "kv/data/stamp.h"
 
-#define EXPIRY_VALUE_BYTES 16u
+#define EXPIRY_VALUE_BYTES     16u
+#define EXPIRY_WITNESSED_BYTES 32u
 
 /* The expiry that counts for a key. All zeros = it has none. */
 struct expiry {
     uint64_t expires_ms; /* Unix ms; 0 = never */
     uint64_t since, stamp, origin; /* of the record that has it */
     uint64_t begun; /* no element of the key that the writer knew had begun before this stamp */
+    uint64_t witness_origin, witness_stamp; /* 0 = it has no witness */
     bool is_part;
     bool is_hidden; /* the sweep has found the key expired */
     bool is_left_over; /* the key has neither a value nor an element */
 };
 
-/* Sets expires_ms and begun from the value of the part. */
+/* Sets expires_ms, begun and the witness from the value of the part. */
 static inline void expiry_read(struct expiry *x, struct bytes value)
 {
     x->expires_ms = get_u64(value.data);
     x->begun = get_u64(value.data + sizeof x->expires_ms);
+    bool has_witness = value.size == EXPIRY_WITNESSED_BYTES;
+    x->witness_origin = has_witness ? get_u64(value.data + EXPIRY_VALUE_BYTES) : 0;
+    x->witness_stamp =
+        has_witness ? get_u64(value.data + EXPIRY_VALUE_BYTES + sizeof x->witness_origin) : 0;
 }
 
-/* Writes the value of the part to `at`, and returns it. */
+/* Writes the value of the part to `at`, without a witness, and returns it. */
 static inline struct bytes expiry_write(const struct expiry *x, uint8_t at[EXPIRY_VALUE_BYTES])
 {
     put_u64(at, x->expires_ms);
     put_u64(at + sizeof x->expires_ms, x->begun);
     return bytes_of(at, EXPIRY_VALUE_BYTES);
+}
+
+/* The same with the witness, if there is one. */
+static inline struct bytes expiry_write_witnessed(const struct expiry *x,
+                                                  uint8_t at[EXPIRY_WITNESSED_BYTES])
+{
+    put_u64(at + EXPIRY_VALUE_BYTES, x->witness_origin);
+    put_u64(at + EXPIRY_VALUE_BYTES + sizeof x->witness_origin, x->witness_stamp);
+    struct bytes value = expiry_write(x, at);
+    return x->witness_origin == 0 ? value : bytes_of(at, EXPIRY_WITNESSED_BYTES);
 }
 
 /* Returns the least `since` of a part that outlives an expiry. stamp: of the record with the expiry. Stamps can be

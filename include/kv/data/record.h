@@ -9,7 +9,8 @@
  *          8      2  key_bytes    0 … RECORD_KEY_BYTES_MAX
  *         10      1  flags        1 = tombstone; 2 = has an expiry; 4 = says when its value began; 8 = a part;
  *                                 16 = the key is empty, so this is no flush; 32 = a drop, only in files;
- *                                 64 = an eviction: only in the tombstone of a key, with flag 4
+ *                                 64 = in the tombstone of a key, with flag 4: an eviction. In a living part:
+ *                                 the first one of its key
  *         11      1  database
  *         12      8  stamp        > 0, at most STAMP_MAX
  *         20      8  origin       > 0
@@ -57,7 +58,8 @@ enum record_flag {
     RECORD_PART = 8,
     RECORD_EMPTY_KEY = 16,
     RECORD_DROP = 32,
-    RECORD_EVICTED = 64
+    RECORD_EVICTED = 64, /* of a key */
+    RECORD_FIRST = 64 /* of a part */
 };
 
 /* The newest format of files, and of the records in them. docs/file-format.md says what each one has added. */
@@ -82,6 +84,8 @@ struct record {
     bool drop; /* the node has dropped this tombstone: see replica_drop() */
     bool
         evicted; /* the key goes whole: see peer/fragments.h. Only in the tombstone of a key, with a `since` */
+    /* Of a living part: its sender has nothing older of the key. The store does not keep this. */
+    bool first;
 };
 
 /* The oldest format that has the flag of an eviction. */
@@ -90,7 +94,8 @@ struct record {
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
-    return rec->evicted ? RECORD_EVICTED_FORMAT : record_kinds[rec->kind].format;
+    bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;
+    return rec->evicted || rec->first || has_witness ? 5 : record_kinds[rec->kind].format;
 }
 
 /* A record that was made from another one can have `evicted` without the rest. */

@@ -48,6 +48,7 @@ struct counters {
     uint64_t divergence_repaired; /* records that differed between two nodes for no valid reason */
     uint64_t wrong_port_uses; /* see wrong_port.h */
     uint64_t tombstones_dropped; /* including unconfirmed ones */
+    uint64_t expired_forced; /* expired keys that max_memory has forced out: see peer/renewals.h */
     uint64_t tombstones_unconfirmed; /* dropped without every member's confirmation */
 };
 
@@ -102,10 +103,12 @@ struct replica {
     uint8_t position[POSITION_BYTES]; /* of the item that was pushed last */
     uint64_t last_write; /* stamp of this node's newest write */
     uint64_t written_bytes; /* encoded size of all writes of this node */
+    uint64_t requested_bytes; /* the same, only of the requests of clients */
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */
     bool notes_expired; /* for keyspace events: see store_merge_noting() */
+    bool marks_first; /* all members know the flag `first` of a record */
     bool has_peers; /* if false, nothing reads the backlog */
 
     bool joining; /* clients are not served yet; always true while loading or refilling */
@@ -184,15 +187,19 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
  * score the bits of a double. */
 int replica_add(struct replica *r, struct moment now, struct record *rec, int64_t delta);
 
-/* Writes the expiry part of a key that exists. key: with key, database and expires_ms. */
-int replica_set_expiry(struct replica *r, struct moment now, const struct record *key);
+/* Writes the expiry part of a key that exists. key: with key, database and expires_ms. witness: an element that another
+ * node may get later than the expiry, or NULL. Only its origin and stamp are used. */
+int replica_set_expiry(struct replica *r, struct moment now, const struct record *key,
+                       const struct record *witness);
 
 /* Deletes the expiry of a key that has neither a value nor an element. Does nothing to other keys. */
 int replica_clear_expiry(struct replica *r, struct moment now, const struct record *key);
 
-/* Call before an expiry part of a peer is merged. If it belongs to a later life of a key that has expired here, deletes
- * the expired life first. Otherwise the new expiry would bring that back. */
-int replica_expiry_arrives(struct replica *r, struct moment now, const struct record *rec);
+/* Call before an expiry part or a first part of a peer is merged. If it belongs to a later life of a key that has expired
+ * here, deletes the expired life first. Otherwise a new expiry would bring that life back, and the old expiry would hide a
+ * new part. delta: the vector of the delta that brings the record, or NULL. */
+int replica_life_arrives(struct replica *r, struct moment now, const struct record *rec,
+                         const struct vector *delta);
 
 /* Like store_drop(), but also tells the journal. Otherwise the tombstone would be back after a restart, and would delete
  * older writes that have arrived since the drop. Can also return -ENOSPC. */
@@ -206,6 +213,12 @@ bool replica_admits_memory(const struct replica *r, const struct record *rec);
 
 /* True if --max-memory allows so many bytes more, perhaps with eviction. */
 bool replica_admits_bytes(const struct replica *r, uint64_t bytes);
+
+/* Returns the memory of the expired keys for which --max-memory has no room beside the data. */
+uint64_t replica_expired_excess(const struct replica *r);
+
+/* Returns the memory of tombstones, without the expired keys for which there is room. */
+uint64_t replica_surplus_bytes(const struct replica *r);
 
 /* Merges a record from a peer. Returns 0 even if it loses. Returns -ENOMEM, or -ENOSPC if the
  * outbox is full, with the data unchanged. */

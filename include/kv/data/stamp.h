@@ -47,6 +47,11 @@ static inline uint64_t stamp_of_wall(uint64_t wall_ms)
     return wall_ms > STAMP_MAX >> STAMP_COUNTER_BITS ? STAMP_MAX : wall_ms << STAMP_COUNTER_BITS;
 }
 
+static inline uint64_t stamp_greater(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static inline uint64_t stamp_wall_ms(uint64_t stamp)
 {
     return stamp >> STAMP_COUNTER_BITS;

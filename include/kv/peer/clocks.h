@@ -23,6 +23,10 @@ void clocks_told(struct mesh *mesh, struct member *m, struct moment now, uint64_
 /* Call it when the clocks end a link: notes how far this node's clock is ahead, if it is. */
 void clocks_refused(struct mesh *mesh, const struct member *m);
 
+/* Returns the time up to which the sweep may end values: that of the slowest clock among the nodes that agree. A node that
+ * gets a tombstone instead of the value would otherwise see the key expire by another node's clock. */
+uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now);
+
 /* Compares the clocks at every tick. Returns true if this node's clock was ahead and is right now:
  * then the stamps made meanwhile may be moved back (shift.h). */
 bool clocks_check(struct mesh *mesh, struct moment now);

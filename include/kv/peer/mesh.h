@@ -17,6 +17,8 @@ struct tombstone_pass {
     uint64_t least; /* the least stamp of the tombstones kept in it so far */
     uint64_t made; /* tombstone_gc_made() at the last tombstone_gc_hurry() */
     bool hurries; /* that call has dropped some, and there are still too many */
+    uint64_t
+        paid_bytes; /* replica.requested_bytes for which expired keys were forced out, or that had room */
 };
 
 struct link;

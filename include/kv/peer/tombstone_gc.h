@@ -16,6 +16,8 @@
  * A node with --max-memory has no room for the tombstones of some seconds. So beyond --tombstone-memory, the
  * tombstone of a delete also counts as old enough once all linked members have confirmed it.
  *
+ * An expired key that an absent member may have renewed stays (renewals.h), unless --max-memory has no room for it.
+ *
  * Some drops must wait. The receiver of a delta takes over the vector that the sender had when the
  * delta began. If this vector covers a tombstone, the delta must pass its partition before the drop,
  * because the tombstone may have beaten a record that came meanwhile. Newer tombstones need not wait.

@@ -24,7 +24,10 @@ struct mesh;
 /* Returns true if clients may write records of this format: record_format(). */
 bool versions_know(const struct mesh *mesh, unsigned format);
 
-/* The same. If not, `reason` names a member that could not store them, and says what to do. */
+/* Tells the replica what it may write. Call it when the members or their versions may have changed. */
+void versions_update(struct mesh *mesh);
+
+/* The same as versions_know(). If not, `reason` names a member that could not store them, and says what to do. */
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size);
 
 /* Returns true if this node may be linked to another one that can store this format. Otherwise, `reason` says why not.

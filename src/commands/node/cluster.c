@@ -162,8 +162,10 @@ static void cluster_forget(struct command_call *call)
     if (unmet != NULL) {
         unmet->forgotten = true;
         unmet->still_counts = false;
-    } else if (member_counts(m)) {
-        mesh_forget(clients->mesh, m, call->now.wall_ms);
+    } else {
+        if (member_counts(m))
+            mesh_forget(clients->mesh, m, call->now.wall_ms);
+        m->is_dismissed = true;
     }
     reply_ok(call->reply);
 }

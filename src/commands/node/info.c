@@ -370,6 +370,9 @@ static void tell_tombstones(const struct facts *f)
                 "Deleted keys that the node still remembers");
     fact_number(f, "tombstone_bytes", store_tombstone_bytes(r->store), "tombstone_bytes",
                 "Memory of the tombstones, a part of memory_bytes");
+    fact_number(f, "expired_forced_out", r->counters.expired_forced,
+                "keys_expired_forced_out_total",
+                "Expired keys dropped for room, although an absent member may have renewed them");
     fact_number(f, "tombstones_dropped", r->counters.tombstones_dropped, "tombstones_dropped_total",
                 "Tombstones that are no longer needed, or no longer kept");
     fact_number(f, "tombstones_dropped_unconfirmed", r->counters.tombstones_unconfirmed,

@@ -6,6 +6,7 @@
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -262,6 +263,32 @@ static bool long_value_stays(const struct mesh *mesh, const struct record *own)
     return true;
 }
 
+static bool is_everywhere(const struct mesh *mesh, const struct record *rec)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->forgotten_ms == 0 && !vector_covers(&m->confirmed, rec->origin, rec->stamp))
+            return false;
+    }
+    return true;
+}
+
+/* Finds an element of the key. Returns true if a member may get it only after this node's next write. */
+static bool find_witness(const struct mesh *mesh, const struct record *key, struct record *element)
+{
+    const struct replica *r = mesh->replica;
+    struct store_cursor c;
+    uint32_t work = 0;
+    bool found = false;
+    if (mesh->members.count < 2 || !versions_know(mesh, RECORD_FORMAT))
+        return false;
+    store_cursor_open_parts(&c, r->store, key->database, key->key, 0);
+    while (!found && store_pass_next(&c, &work, UINT32_MAX, element))
+        found = element->kind != RECORD_EXPIRY;
+    store_cursor_close(&c);
+    return found && element->origin != r->origin && !is_everywhere(mesh, element);
+}
+
 bool command_change_expiry(struct command_call *call, const struct record *old, uint64_t expires_ms)
 {
     struct replica *r = call->replica;
@@ -271,7 +298,9 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
         return command_delete(call, key.key) >= 0;
     store_find_expiry(r->store, &key, &x);
     if (old->holds != 0 || x.is_part) {
-        if (replica_set_expiry(r, call->now, &key) != 0) {
+        struct record element;
+        bool witnessed = find_witness(call->clients->mesh, &key, &element);
+        if (replica_set_expiry(r, call->now, &key, witnessed ? &element : NULL) != 0) {
             reply_error(call->reply, OUT_OF_MEMORY_TEXT);
             return false;
         }

@@ -63,7 +63,7 @@ static uint8_t *put_part(const struct record *rec, uint8_t *at)
 static bool expiry_is_valid(const struct record *rec)
 {
     struct expiry x;
-    if (rec->value.size != EXPIRY_VALUE_BYTES)
+    if (rec->value.size != EXPIRY_VALUE_BYTES && rec->value.size != EXPIRY_WITNESSED_BYTES)
         return false;
     expiry_read(&x, rec->value);
     return x.expires_ms <= RECORD_EXPIRES_MAX && x.begun <= rec->stamp;
@@ -118,7 +118,8 @@ void record_encode(const struct record *rec, uint8_t *at)
                   (rec->since != 0 ? RECORD_SINCE : 0) |
                   (rec->kind != RECORD_KEY ? RECORD_PART : 0) |
                   (rec->key.size == 0 && !rec->flush ? RECORD_EMPTY_KEY : 0) |
-                  (rec->drop ? RECORD_DROP : 0) | (record_is_eviction(rec) ? RECORD_EVICTED : 0));
+                  (rec->drop ? RECORD_DROP : 0) | (record_is_eviction(rec) ? RECORD_EVICTED : 0) |
+                  (rec->first ? RECORD_FIRST : 0));
     at[AT_DATABASE] = rec->database;
     put_u64(at + AT_STAMP, rec->stamp);
     put_u64(at + AT_ORIGIN, rec->origin);
@@ -167,9 +168,10 @@ uint64_t record_stamp_at(const uint8_t *from)
 static bool flags_are_valid(uint8_t flags, size_t key_bytes)
 {
     bool is_empty = (flags & RECORD_EMPTY_KEY) != 0, is_flush = flags == RECORD_TOMBSTONE;
-    if ((flags & RECORD_EVICTED) != 0 &&
-        (flags & (RECORD_TOMBSTONE | RECORD_SINCE | RECORD_PART)) !=
-            (RECORD_TOMBSTONE | RECORD_SINCE))
+    bool may_be_eviction = (flags & (RECORD_TOMBSTONE | RECORD_SINCE | RECORD_PART)) ==
+                           (RECORD_TOMBSTONE | RECORD_SINCE);
+    bool may_be_first = (flags & (RECORD_TOMBSTONE | RECORD_PART)) == RECORD_PART;
+    if ((flags & RECORD_EVICTED) != 0 && !may_be_eviction && !may_be_first)
         return false;
     return flags < 2 * RECORD_EVICTED && (key_bytes == 0 ? is_empty || is_flush : !is_empty) &&
            (flags & (RECORD_PART | RECORD_EXPIRES)) != (RECORD_PART | RECORD_EXPIRES) &&
@@ -195,7 +197,9 @@ int64_t record_read(struct record *rec, struct bytes from)
                            .tombstone = (flags & RECORD_TOMBSTONE) != 0,
                            .flush = key_bytes == 0 && flags == RECORD_TOMBSTONE,
                            .drop = (flags & RECORD_DROP) != 0,
-                           .evicted = (flags & RECORD_EVICTED) != 0};
+                           .evicted = (flags & (RECORD_EVICTED | RECORD_PART)) == RECORD_EVICTED,
+                           .first = (flags & (RECORD_FIRST | RECORD_PART)) ==
+                                    (RECORD_FIRST | RECORD_PART)};
     /* Checked first: with a damaged size, the caller would wait forever for the rest. */
     if (!flags_are_valid(flags, key_bytes) || value_bytes > RECORD_VALUE_BYTES_MAX ||
         (rec->tombstone && (flags & RECORD_PART) == 0 && value_bytes != 0) || rec->stamp == 0 ||

@@ -208,6 +208,21 @@ bool replica_admits_bytes(const struct replica *r, uint64_t bytes)
            eviction_can_make_room(r, bytes);
 }
 
+uint64_t replica_expired_excess(const struct replica *r)
+{
+    uint64_t limit = r->config.max_memory_bytes, expired = store_expired_bytes(r->store);
+    if (limit == 0 || expired == 0)
+        return 0;
+    uint64_t data = store_data_bytes(r->store), room = limit > data ? limit - data : 0;
+    return expired > room ? expired - room : 0;
+}
+
+uint64_t replica_surplus_bytes(const struct replica *r)
+{
+    return store_tombstone_bytes(r->store) - store_expired_bytes(r->store) +
+           replica_expired_excess(r);
+}
+
 /* Merges the record of a client. No other node has what a node without peers removes from a key. So it leaves no
  * tombstone, but notes the removal in `dropped`, for nodes that link later. In its first seconds it does leave them:
  * nodes that have this one in their --peers may have the same data, and are about to link. */
@@ -263,6 +278,7 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         r->request.written = rec->stamp;
         r->request.bytes += size;
         r->request.removal_bytes += rec->tombstone && rec->kind != RECORD_KEY ? size : 0;
+        r->requested_bytes += size;
     }
     /* The vector already contains this node's origin, so this needs no memory. */
     CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);

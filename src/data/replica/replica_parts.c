@@ -17,10 +17,10 @@ static struct record about_key(const struct record *of, enum record_kind kind)
 static int write_expiry(struct replica *r, struct moment now, const struct record *key,
                         const struct expiry *x)
 {
-    uint8_t value[EXPIRY_VALUE_BYTES];
+    uint8_t value[EXPIRY_WITNESSED_BYTES];
     struct record rec = about_key(key, RECORD_EXPIRY);
     rec.since = x->since;
-    rec.value = expiry_write(x, value);
+    rec.value = expiry_write_witnessed(x, value);
     return replica_write(r, now, &rec);
 }
 
@@ -36,10 +36,15 @@ static uint64_t since_within(struct replica *r, const struct record *own, const 
     return replaced > record_since(own) ? replaced : record_since(own);
 }
 
-int replica_set_expiry(struct replica *r, struct moment now, const struct record *key)
+int replica_set_expiry(struct replica *r, struct moment now, const struct record *key,
+                       const struct record *witness)
 {
     struct record own;
     struct expiry old, x = {.expires_ms = key->expires_ms};
+    if (witness != NULL) {
+        x.witness_origin = witness->origin;
+        x.witness_stamp = witness->stamp;
+    }
     CHECK(store_find_in(r->store, key->database, key->key, &own));
     x.begun = store_parts_oldest(r->store, key);
     if (!own.tombstone)
@@ -85,28 +90,43 @@ static int end_life(struct replica *r, struct moment now, const struct record *k
     return replica_write(r, now, &gone);
 }
 
-/* Rule 6. The stamp of the new expiry would not do: a node that was away gets only the last of many extensions. */
-int replica_expiry_arrives(struct replica *r, struct moment now, const struct record *rec)
+/* Rule 6. The stamp of the new expiry would not do: a node that was away gets only the last of many extensions. The sender
+ * of a delta can have a part of any age without the rest of its key, unless it has had the old expiry. */
+int replica_life_arrives(struct replica *r, struct moment now, const struct record *rec,
+                         const struct vector *delta)
 {
-    struct expiry here, arriving;
+    struct expiry here, arriving = {.begun = record_since(rec)};
     if (rec->tombstone || !store_find_expiry(r->store, rec, &here) || !has_passed(&here, now))
         return 0;
-    expiry_read(&arriving, rec->value);
+    if (rec->kind == RECORD_EXPIRY)
+        expiry_read(&arriving, rec->value);
+    else if (delta != NULL && !vector_covers(delta, here.origin, here.stamp))
+        return 0;
     return arriving.begun < expiry_end(here.expires_ms, here.stamp) ? 0
                                                                     : end_life(r, now, rec, &here);
 }
 
 /* --- parts --------------------------------------------------------------------------------- */
 
-/* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes. */
-static int prepare_key(struct replica *r, struct moment now, const struct record *part,
-                       struct expiry *x)
+/* Rule 5: a key without elements is not empty if they are still on their way. */
+static bool is_emptied(const struct replica *r, const struct expiry *x)
 {
-    if (!store_find_expiry(r->store, part, x) || !(has_passed(x, now) || x->is_left_over))
-        return 0;
-    int error = has_passed(x, now) ? end_life(r, now, part, x)
-                                   : replica_clear_expiry(r, now, part); /* rule 5 */
-    *x = (struct expiry){0};
+    return x->is_left_over && vector_covers(&r->vector, x->origin, x->stamp) &&
+           vector_covers(&r->vector, x->witness_origin, x->witness_stamp);
+}
+
+/* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes. */
+static int prepare_key(struct replica *r, struct moment now, struct record *part, struct expiry *x)
+{
+    int error = 0;
+    bool has_expiry = store_find_expiry(r->store, part, x);
+    if (has_expiry && (has_passed(x, now) || is_emptied(r, x))) {
+        error = has_passed(x, now) ? end_life(r, now, part, x) : replica_clear_expiry(r, now, part);
+        *x = (struct expiry){0};
+        has_expiry = false;
+    }
+    part->first =
+        r->marks_first && !has_expiry && !part->tombstone && store_is_vacant(r->store, part);
     return error;
 }
 
@@ -163,6 +183,7 @@ static uint64_t since_of_copied_piece(struct replica *r, const struct record *pi
 int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
 {
     struct expiry x;
+    rec->first = false; /* a backup can have the flag */
     if (rec->kind == RECORD_PIECE)
         rec->since = since_of_copied_piece(r, rec);
     else if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))

@@ -59,6 +59,11 @@ uint64_t store_tombstone_bytes(const struct store *s)
     return s->tombstone_memory;
 }
 
+uint64_t store_expired_bytes(const struct store *s)
+{
+    return s->expired_memory;
+}
+
 uint64_t store_entries_bytes(const struct store *s)
 {
     return store_counted(s->forest.memory.bytes - s->table_memory - s->tombstone_memory);

@@ -251,6 +251,7 @@ static bool enter_parts(struct store_cursor *c, struct entry *e)
     c->changes = c->store->changes;
     c->key_hash = hash;
     c->database = entry_database(e);
+    c->first_since = 0;
     store_cursor_seek(c, 0);
     return true;
 }
@@ -269,6 +270,18 @@ void store_cursor_open_parts(struct store_cursor *c, struct store *s, uint8_t da
 bool store_cursor_next_part(struct store_cursor *c, struct record *rec)
 {
     return c->in_parts && next_part(c, rec);
+}
+
+bool store_cursor_is_first(struct store_cursor *c, const struct record *part)
+{
+    bool hidden;
+    struct entry *e = c->entry;
+    if (!c->in_parts || entry_has_expiry_part(e) ||
+        (e->size_and_flags & (ENTRY_TOMBSTONE | ENTRY_EXPIRES)) != ENTRY_TOMBSTONE)
+        return false;
+    if (c->first_since == 0)
+        c->first_since = tree_sum(&(struct tree){&c->store->forest, entry_root(e, &hidden)}).oldest;
+    return record_since(part) == c->first_since;
 }
 
 /* --- all records --------------------------------------------------------------------------- */

@@ -177,7 +177,7 @@ static inline void entry_record(const struct entry *e, const uint64_t *origins, 
     rec->stamp = e->stamp;
     rec->origin = origins[entry_origin(e)];
     rec->expires_ms = rec->since = 0;
-    rec->flush = rec->drop = rec->evicted = false;
+    rec->flush = rec->drop = rec->first = rec->evicted = false;
     if ((flags & (ENTRY_EXPIRES | ENTRY_SINCE)) != 0) {
         const uint8_t *at = e->data + ((flags & ENTRY_WIDE) != 0 ? ENTRY_WIDE_BYTES : 0);
         if ((flags & ENTRY_EXPIRES) != 0) {

@@ -1,0 +1,39 @@
+"""A key that has expired on one node is not taken for deleted: docs/convergence.md ("Expired is not deleted")."""
+
+import time
+
+from kvtest import eventually
+from leadertest import connect, followers, start_cluster, wait_leader
+from relay import Pair, run
+
+SESSIONS = [f"session:{i}" for i in range(50)]
+
+
+def test_a_node_without_clients_deletes_no_renewed_session_when_it_returns(kv):
+    with Pair(kv, max_clock_drift="300ms", tombstone_memory="1KiB") as pair:
+        a, b = pair.nodes
+        pair.a(*(f"HSET {key} user 1 cart {'c' * 500}" for key in SESSIONS))
+        expires_ms = int(time.time() * 1000) + 8000
+        pair.a(*(f"PEXPIREAT {key} {expires_ms}" for key in SESSIONS))
+        with pair.cut():
+            assert pair.a(*(f"EXPIRE {key} 1000" for key in SESSIONS)) == 1
+            eventually(lambda: b.number("expired_keys") == len(SESSIONS), 30, "the sessions expire on b")
+            # A tombstone that is newer than the expiry shows that the search for tombstones has run.
+            pair.b(f"DEL {'x' * 2000}")
+            eventually(lambda: b.number("tombstones_dropped_unconfirmed") > 0, 20, "b drops what it may")
+        assert [pair.both(f"HLEN {key}") for key in SESSIONS] == [2] * len(SESSIONS)
+
+
+def test_a_restarted_node_does_not_hide_the_next_life_of_an_expired_key(kv):
+    nodes = start_cluster(kv, max_clock_drift="500ms")
+    leader, (heir, third) = wait_leader(nodes), followers(nodes)
+    with connect(third) as conn:
+        for line in "INCR n", "HSET h owner eve", "PEXPIRE n 300", "PEXPIRE h 300":
+            conn.value(*line.split())
+    nodes.wait_equal()
+    heir.stop().start().wait_ready()  # for some seconds, it does not sweep
+    eventually(lambda: leader.number("tombstones_dropped") == 2, 20, "the leader drops the expired keys")
+    with connect(leader) as conn:
+        assert [conn.value("INCR", "n"), conn.value("HSETNX", "h", "owner", "ann")] == [1, 1]
+        assert conn.value("WAIT", 2, 0) == 2
+    assert [run(heir, "INCR n"), run(heir, "HSETNX h owner bob")] == [2, 0]
