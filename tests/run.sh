@@ -269,6 +269,8 @@ run_sim() {
     check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 6 \
         --seed $((first + 1000000)) --seeds 10
     check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --parts 7 --seed "$first" --seeds 20
+    check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --parts 8 --seed "$first" "${extra_amount[@]}"
+    check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 8 --seed $((first + 1000000)) --seeds 5
     check "sim compilers" sim_compilers
     check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"
 }

@@ -218,6 +218,7 @@ static struct seen seen_of(struct checker *c, uint32_t key, bool found, const st
     const struct issued *x = issued_find(c, key, rec->stamp, rec->origin);
     return (struct seen){.present = true,
                          .tombstone = rec->tombstone,
+                         .swept = rec->tombstone && rec->expires_ms != 0,
                          .since = x != NULL ? x->since : rec->stamp,
                          .stamp = rec->stamp,
                          .origin = rec->origin};
@@ -309,6 +310,11 @@ static void check_growth(struct sim *s, const struct sim_node *n, uint32_t key,
     struct node_view *v = &s->checker->views[n->index];
     const struct seen *was = &v->now[key], *greatest = &v->greatest[key];
     uint64_t stamp_ms = sim_now(s, n).wall_ms + n->node->replica.clock.lead_ms;
+    /* A value comes back if a clock that was ahead has ended it. */
+    if (was->swept && was->stamp == is->stamp && was->origin == is->origin) {
+        v->greatest[key] = seen_compare(greatest, was) == 0 ? *is : *greatest;
+        return;
+    }
     if (was->present && is->since < was->since && is->stamp > was->stamp)
         sim_fail(s, 21, "%s: an EXPIRE has brought back the k%u from before a SET or DEL", n->name,
                  key);
@@ -547,14 +553,8 @@ static void note_forced(struct sim *s, const struct sim_node *n)
     struct node_view *v = &s->checker->views[n->index];
     uint64_t forced = n->node->replica.counters.tombstones_unconfirmed;
     /* A node that the others do not wait for can bring back what they have dropped. */
-    v->forces = forced != v->forced || plan_has(&s->plan, FAULT_JOIN) ||
-                plan_has(&s->plan, FAULT_SAME_NAME);
+    v->forces = forced != v->forced || excuses_is_unawaited(s, n);
     v->forced = forced;
-    const struct members *members = &n->node->mesh.members;
-    for (uint32_t i = 0; i < members->count && !v->forces; i++)
-        v->forces = members->list[i]->forgotten_ms != 0;
-    for (uint32_t i = 0; i < members->address_count && !v->forces; i++)
-        v->forces = members->addresses[i]->forgotten;
 }
 
 static void note_turn(struct sim *s, const struct sim_node *n)

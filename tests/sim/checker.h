@@ -34,6 +34,12 @@
  *  33 what any node has added is on all nodes, and clients read the same on all of them; an evicted key goes whole
  *     (evictions.h)
  *
+ * With short lives of keys (lives.h):
+ *  35 a key that is renewed in time lives, whole, on every node that has the renewal
+ *  36 a key from which no client removes anything keeps its elements and its expiry
+ *  37 a key that is created again after its expiry is visible, without anything of its old life
+ *  38 a key that clients write as all types is the same on all nodes
+ *
  * With a leader port (leader.h):
  *  28 a command sees all that were answered before it; one without a reply runs at most once, and loses against the
  *     values of the next leader; a refused one never runs

@@ -1,5 +1,6 @@
 /* What holds when all is calm. */
 #include "checker_internal.h"
+#include "lives.h"
 #include "parts.h"
 #include "visits.h"
 
@@ -206,5 +207,6 @@ void checker_quiescent(struct sim *s)
         check_digests(s, &s->nodes[i]);
     parts_check(s);
     visits_check(s);
+    lives_check(s);
     check_laws(s, (uint32_t)random_below(&s->faults, s->plan.keys));
 }

@@ -33,6 +33,7 @@ struct key_history {
 /* A key as a node has it. `since` is that of the issued record. */
 struct seen {
     bool present, tombstone;
+    bool swept; /* a clock has made the tombstone */
     uint64_t since, stamp, origin;
 };
 

@@ -32,7 +32,8 @@ static int usage(void)
         "1000000],\n"
         "                    5 = clients of the leader port, 6 = streams, HyperLogLogs and "
         "bitmaps,\n"
-        "                    7 = the same with eviction; these three are never drawn\n"
+        "                    7 = the same with eviction, 8 = short lives of keys that expire;\n"
+        "                    these four are never drawn\n"
         "  --events N        of the phase under faults [10000]\n"
         "  --nodes N         instead of what the seed draws; likewise\n"
         "  --keys N, --clients N, --min-acks N, --faults BITS (hexadecimal)\n"
@@ -73,6 +74,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
 struct tally {
     uint64_t seeds, failures, events;
     uint64_t trace; /* of all their traces, in order */
+    struct excuse_counts excuses;
 };
 
 static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally)
@@ -80,6 +82,7 @@ static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally
     struct sim_plan plan = plan_of(o, seed);
     struct sim_result result = sim_run(&plan, o->verbose ? stdout : NULL);
     tally->events += result.events;
+    excuses_add(&tally->excuses, &result.excuses);
     tally->trace = hash_mix(tally->trace, result.trace);
     /* Every 16th is told twice. */
     if (result.passed && (o->once || seed % 16 == 0)) {
@@ -120,6 +123,7 @@ static int run(const struct options *o)
         if (t.failures >= 5)
             break;
     }
+    excuses_print(&t.excuses);
     printf("%llu seeds from %llu, %llu events, trace %016llx, %.0f seeds a minute, %llu failed\n",
            (unsigned long long)t.seeds, (unsigned long long)o->seed, (unsigned long long)t.events,
            (unsigned long long)t.trace, (double)t.seeds * 60 / (spent > 0 ? spent : 1),

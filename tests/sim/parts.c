@@ -33,23 +33,11 @@ uint32_t parts_drawn(uint64_t seed)
      1u << FAULT_TOMBSTONES | 1u << FAULT_AWAY | 1u << FAULT_CLOCK | 1u << FAULT_DISK_ERRORS |     \
      1u << FAULT_FAILED_SYNC | 1u << FAULT_BIT_FLIP | 1u << FAULT_LOST_FILE)
 
-bool parts_excused(const struct sim *s)
-{
-    return (s->plan.faults & EXCUSES) != 0 ||
-           (s->plan.story != STORY_NONE && s->plan.story < STORY_SHARE);
-}
-
-bool parts_have_wrong_clocks(const struct sim *s)
-{
-    return plan_has(&s->plan, FAULT_CLOCK) || s->plan.story == STORY_AHEAD ||
-           s->plan.story == STORY_BEHIND;
-}
-
 void parts_plan(struct sim_plan *plan)
 {
     if (plan->parts == PARTS_LEADER)
         return;
-    if (plan->parts >= PARTS_VISITS)
+    if (plan->parts == PARTS_VISITS || plan->parts == PARTS_CACHE)
         plan->events = BANK_EVENTS;
     if (plan->parts == PARTS_BANK) {
         plan->events = BANK_EVENTS;
@@ -152,8 +140,8 @@ static void read_number(struct sim *s, struct sim_node *n, uint32_t key, uint32_
     bool replied = run_lines(s, n, line, reply);
     bool missing = strcmp(reply, kind == RECORD_MEMBER ? "0" : "NOT_FOUND") == 0;
     struct shown is = part_writes_shown(s, n, key, field_of(s, key, field));
-    if (!replied || parts_excused(s) || !is.sure ||
-        (!missing && (reply[0] < '0' || reply[0] > '9')))
+    if (!replied || !is.sure || (!missing && (reply[0] < '0' || reply[0] > '9')) ||
+        excused(s, CHECK_READ, parts_excuses(s, key)))
         return;
     int64_t number = kind == RECORD_MEMBER  ? 0
                      : kind == RECORD_SCORE ? llround(strtod(reply, NULL) * 10)
@@ -191,11 +179,12 @@ static bool note_writes(struct sim *s, struct sim_node *n, const struct order *o
                  n->name, w->tombstone ? "a tombstone" : "a value", w->kind, parts_name(w->key),
                  (unsigned long long)w->since, (unsigned long long)w->stamp,
                  (unsigned long long)(w->expires_ms == 0 ? 0 : w->expires_ms - SIM_START_WALL_MS));
+        parts_note_write(s, n, w);
         if (o->lines[0] == 0 && w->kind == RECORD_KEY)
             part_writes_check_own(s, n, w);
-        else if (!parts_excused(s))
+        else if (!excused(s, CHECK_WRITE, parts_excuses(s, w->key)))
             part_writes_check_new(s, n, w);
-        if (w->key == KEY_QUEUE && !parts_excused(s))
+        if (w->key == KEY_QUEUE)
             parts_check_popped(s, n, w, reply);
         part_writes_add(s->parts, w);
     }
@@ -278,6 +267,8 @@ void parts_turn(struct sim *s, struct sim_node *n)
     if (n->node == NULL)
         return;
     note_own_writes(s, n);
+    if (n->counts)
+        parts_note_turn(s, n);
     if (n->counts && store_is_trimming(n->node->replica.store))
         read_by_name(s, n);
 }
@@ -380,9 +371,9 @@ static bool may_have_ended(const struct sim *s, const struct part_write *w)
         const struct part_write *x = &s->parts->list[i];
         if (x->key != w->key && x->key != KEY_ALL)
             continue;
-        bool over =
-            x->expires_ms != 0 && x->expires_ms < latest_ms && part_writes_end(x) > w->since;
-        if ((x->kind == RECORD_KEY && x->way == WAY_ENDS && x->since > w->since) || over)
+        bool over = x->expires_ms != 0 && x->expires_ms < latest_ms &&
+                    part_writes_end(x) > w->since && !part_writes_is_renewed(s, x);
+        if ((x->kind == RECORD_KEY && x->way != WAY_KEEPS && x->since > w->since) || over)
             return true;
         if (w->share && !x->share && x->identity == w->of && x->since > w->since)
             return true;
@@ -411,7 +402,7 @@ static void check_not_back(struct sim *s, const struct part_write *w,
         /* (An expired key keeps its parts for a while.) */
         bool ended = w->kind == RECORD_KEY && w->expires_ms == 0 &&
                      (x->key == w->key || w->key == KEY_ALL) && x->kind != RECORD_KEY &&
-                     !x->tombstone && x->since < w->since;
+                     !x->tombstone && x->since < w->since && parts_excuses(s, x->key) == 0;
         if (ended)
             sim_fail(s, 23, "%s has a part back that was deleted", parts_name(w->key));
     }
@@ -426,8 +417,7 @@ static void check_not_lost(struct sim *s, const struct part_write *w,
                            const struct part_writes *have)
 {
     const struct part_write *found = find_part(have, w->identity);
-    if (w->kind != RECORD_KEY && !w->tombstone && !may_have_ended(s, w) &&
-        (found == NULL || part_writes_compare(found, w) < 0))
+    if (found == NULL || part_writes_compare(found, w) < 0)
         sim_fail(s, 22, "%s has lost %s that was written at %llx", parts_name(w->key),
                  w->share ? "an increment" : "a part", (unsigned long long)w->stamp);
 }
@@ -445,28 +435,14 @@ static bool is_ending(const struct sim *s, uint32_t key)
     return false;
 }
 
-/* True if a node hides the parts of the key because it has expired. Another one can have dropped the tombstone, and
- * then got new parts. */
-static bool is_hidden(const struct sim *s, uint32_t key)
-{
-    const struct record rec = {.key = bytes_text(parts_name(key)), .database = PARTS_DATABASE};
-    struct expiry x;
-    for (uint32_t i = 0; i < s->size; i++) {
-        const struct sim_node *n = &s->nodes[i];
-        if (store_find_expiry(n->node->replica.store, &rec, &x) && x.expires_ms != 0 &&
-            x.expires_ms <= sim_now(s, n).wall_ms)
-            return true;
-    }
-    return false;
-}
-
 /* Clients of all nodes read the same. */
 static void check_reads(struct sim *s, uint32_t key, uint32_t field)
 {
     char first[32], reply[32];
     for (uint32_t i = 0; i < s->size; i++) {
         read_part(s, &s->nodes[i], key, field, i == 0 ? first : reply);
-        if (i > 0 && strcmp(first, reply) != 0 && !is_ending(s, key) && !is_hidden(s, key))
+        if (i > 0 && !excused(s, CHECK_EQUAL, is_ending(s, key) ? EXCUSE_BIT(ENDING) : 0) &&
+            strcmp(first, reply) != 0)
             sim_fail(s, 1, "clients read %s of %s f%u on %s, and %s on %s", first, parts_name(key),
                      field, s->nodes[0].name, reply, s->nodes[i].name);
     }
@@ -490,9 +466,11 @@ void parts_check(struct sim *s)
     part_writes_read(&s->nodes[0], &have);
     for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *w = &s->parts->list[i];
-        if (!w->maybe_lost && !parts_excused(s))
+        unsigned excuses = parts_excuses(s, w->key) | (w->maybe_lost ? EXCUSE_BIT(CRASHED) : 0);
+        if ((w->tombstone || w->kind == RECORD_KEY) && !excused(s, CHECK_NOT_BACK, excuses))
             check_not_back(s, w, &have);
-        if (!w->maybe_lost && !parts_have_wrong_clocks(s))
+        if (w->kind != RECORD_KEY && !w->tombstone && !may_have_ended(s, w) &&
+            !excused(s, CHECK_NOT_LOST, excuses & ~EXCUSE_BIT(UNSEEN_WRITE)))
             check_not_lost(s, w, &have);
     }
     free(have.list);

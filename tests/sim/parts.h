@@ -13,6 +13,7 @@ enum parts_kinds {
     PARTS_LEADER, /* leader.h, beside the strings; only with --parts */
     PARTS_VISITS, /* visits.h, instead of all other requests; only with --parts */
     PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --parts */
+    PARTS_LIVES, /* lives.h, instead of all other requests; only with --parts */
     PARTS_KINDS
 };
 
@@ -46,6 +47,9 @@ void parts_read(struct sim *s, struct sim_node *n);
 void parts_turn(struct sim *s, struct sim_node *n);
 
 void parts_close(struct sim_node *n);
+
+/* The node has moved its stamps back. */
+void parts_shifted(struct sim *s, const struct sim_node *n);
 
 /* The node is about to end. */
 void parts_stopped(struct sim *s, struct sim_node *n);

@@ -149,8 +149,9 @@ static void check_elements(struct sim *s, struct sim_node *n, enum application a
 static void check(struct sim *s, struct sim_node *n, enum application a)
 {
     struct record rec;
-    if (a == CART || parts_excused(s) || s->parts->torn[a] || !is_delivered(s, KEYS[a]) ||
-        !find_key(s, n, a, &rec))
+    if (a == CART || !is_delivered(s, KEYS[a]) || !find_key(s, n, a, &rec) ||
+        excused(s, CHECK_APPLICATION,
+                parts_excuses(s, KEYS[a]) | (s->parts->torn[a] ? EXCUSE_BIT(TORN) : 0)))
         return;
     if (rec.expires_ms == 0)
         sim_fail(s, 26, "%s on %s never expires", parts_name(KEYS[a]), n->name);

@@ -44,14 +44,16 @@ struct part_write {
     int64_t number; /* the value; of a share, what this write has added; of scores, in tenths */
     enum part_way way;
     uint8_t kind;
-    bool tombstone, share;
+    bool tombstone, share, first;
     bool maybe_lost; /* when its node ended, no other one had it */
+    bool was_forced; /* a tombstone or an expiry that a node may have dropped unconfirmed */
 };
 
 struct part_writes {
     struct part_write *list; /* owned */
     uint32_t count, capacity;
     uint32_t pushed; /* the last item of the queue */
+    unsigned excuses[KEY_ALL]; /* bits of enum excuse */
     /* parts_applications.c: */
     uint64_t session_used_ms, session_begun_ms;
     bool torn[4]; /* by application: a request has failed after its first write */
@@ -71,11 +73,14 @@ uint32_t parts_end(const struct sim *s);
 const char *parts_name(uint32_t key);
 enum record_kind parts_kind(uint32_t key);
 
-/* True if the rules make exceptions in this run. */
-bool parts_excused(const struct sim *s);
+/* --- parts_excuses.c ----------------------------------------------------------------------- */
 
-/* True if stamps can move in this run. The checker then does not know which of two writes of parts is the later one. */
-bool parts_have_wrong_clocks(const struct sim *s);
+/* Returns what has happened to the key so far: bits of enum excuse. */
+unsigned parts_excuses(const struct sim *s, uint32_t key);
+
+/* Call them after each turn of a node, and before a new write is checked. */
+void parts_note_turn(struct sim *s, struct sim_node *n);
+void parts_note_write(struct sim *s, const struct sim_node *n, const struct part_write *w);
 
 /* --- parts_writes.c ------------------------------------------------------------------------ */
 
@@ -93,6 +98,9 @@ int part_writes_compare(const struct part_write *a, const struct part_write *b);
 /* Returns the least `since` of a part that outlives the expiry. The stamps may be ahead of the clock by which the key
  * expires. */
 uint64_t part_writes_end(const struct part_write *base);
+
+/* True if a client has replaced the expiry in time, with a write that no crash has taken. */
+bool part_writes_is_renewed(const struct sim *s, const struct part_write *expiry);
 
 /* Returns what a client of the node may read of a part. part: its identity, or that of the shares of a counter. */
 struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, uint32_t key,

@@ -66,7 +66,7 @@ static void read_items(struct sim *s, struct sim_node *n, uint32_t key, struct p
         read->hash = hash_mix(read->hash, hash_mix(identity, (uint64_t)number));
         if (push != NULL)
             read->items[read->count++] = push;
-        else if (!parts_excused(s))
+        else if ((parts_excuses(s, key) & EXCUSE_BIT(WRONG_CLOCK)) == 0)
             sim_fail(s, 23, "%s has an item %lld in %s that no client has pushed", n->name,
                      (long long)number, parts_name(key));
     }
@@ -80,7 +80,7 @@ static void check_item(struct sim *s, struct sim_node *n, const struct part_writ
     uint32_t i = 0;
     while (i < read->count && read->items[i]->identity != x->identity)
         i++;
-    if (!is.sure)
+    if (!is.sure || excused(s, CHECK_READ, parts_excuses(s, x->key)))
         return;
     if (i == read->count && is.exists)
         sim_fail(s, 22, "a client of %s does not find the item %lld in %s", n->name,
@@ -98,7 +98,8 @@ static void check_order(struct sim *s, const struct sim_node *n, const struct re
             if (read->items[k]->number == read->items[i]->number)
                 sim_fail(s, 23, "%s has the item %lld twice", n->name,
                          (long long)read->items[k]->number);
-            else if (!parts_excused(s) && !is_in_order(read->items[k], read->items[i]))
+            else if ((parts_excuses(s, KEY_QUEUE) & EXCUSE_BIT(WRONG_CLOCK)) == 0 &&
+                     !is_in_order(read->items[k], read->items[i]))
                 sim_fail(s, 23, "%s has the item %lld before %lld", n->name,
                          (long long)read->items[k]->number, (long long)read->items[i]->number);
         }
@@ -113,7 +114,7 @@ void parts_read_list(struct sim *s, struct sim_node *n, uint32_t key, char reply
     if (!parts_use_key(s, n, key, &list))
         return;
     read_items(s, n, key, &list, &read);
-    for (uint32_t i = 0; i < s->parts->count && !parts_excused(s); i++) {
+    for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *x = &s->parts->list[i];
         if (x->key == key && x->kind == RECORD_ITEM && !x->tombstone)
             check_item(s, n, x, &read);

@@ -95,7 +95,8 @@ static void add_record(struct part_writes *to, const struct record *rec)
                             .number = share || is_expiry ? 0 : number_of(rec),
                             .kind = rec->kind,
                             .tombstone = rec->tombstone,
-                            .share = share});
+                            .share = share,
+                            .first = rec->first});
 }
 
 void part_writes_read(const struct sim_node *n, struct part_writes *to)
@@ -224,6 +225,17 @@ static bool is_replaced(const struct sim *s, const struct sim_node *n, const str
     return false;
 }
 
+bool part_writes_is_renewed(const struct sim *s, const struct part_write *expiry)
+{
+    for (uint32_t i = s->parts->count; i > 0; i--) {
+        const struct part_write *x = &s->parts->list[i - 1];
+        if (x->key == expiry->key && x->kind == RECORD_EXPIRY && !x->tombstone && !x->maybe_lost &&
+            x->stamp < stamp_of_wall(expiry->expires_ms) && x->since > expiry->stamp)
+            return true;
+    }
+    return false;
+}
+
 /* Returns the end of the last life that has expired, even if a later life has another expiry now. The node has dropped
  * the older parts, or deleted them, or shows them until the delete of another node arrives. */
 static uint64_t expired_before(const struct sim *s, const struct sim_node *n, uint32_t key,
@@ -334,16 +346,16 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
                  parts_name(w->key));
 }
 
-/* It only clears the expiry of the key's own record, or some node has given an expiry to a later life. */
+/* It only clears the expiry of the key's own record, or some node has begun a later life, or given it an expiry. */
 void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct part_write *w)
 {
     for (uint32_t i = 0; i < s->parts->count; i++) {
         const struct part_write *x = &s->parts->list[i];
-        if (x->key == w->key &&
-            (x->kind == RECORD_KEY ? x->since == w->since && x->expires_ms != 0
-                                   : x->kind == RECORD_EXPIRY && x->begun >= w->since))
+        if (x->key == w->key && (x->kind == RECORD_KEY ? x->since == w->since && x->expires_ms != 0
+                                                       : (x->kind == RECORD_EXPIRY || x->first) &&
+                                                             x->begun >= w->since))
             return;
     }
-    if (!parts_have_wrong_clocks(s))
+    if (!excused(s, CHECK_WRITE, parts_excuses(s, w->key) & EXCUSE_BIT(WRONG_CLOCK)))
         sim_fail(s, 22, "%s has deleted %s, which was still in use", n->name, parts_name(w->key));
 }

@@ -93,6 +93,7 @@ static void run_calm(struct sim *s)
         sim_fail(s, 15, "records still flow though nothing is written");
     /* What expired meanwhile did so by several clocks. */
     run_until_true(s, checker_is_converged, CONVERGE_MS, "the nodes have not stayed equal");
+    s->settled = true;
     checker_quiescent(s);
 }
 
@@ -106,7 +107,7 @@ struct sim_result sim_run(const struct sim_plan *plan, FILE *story)
         run_faults(&s);
     if (!failed(&s))
         run_calm(&s);
-    struct sim_result result = {.trace = s.trace, .events = s.events};
+    struct sim_result result = {.trace = s.trace, .events = s.events, .excuses = s.excuses};
     sim_close(&s);
     result.passed = !failed(&s);
     result.invariant = s.failed_invariant;

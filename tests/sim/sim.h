@@ -6,6 +6,7 @@
 #ifndef SIM_H
 #define SIM_H
 
+#include "excuses.h"
 #include "memory_disk.h"
 
 #include "kv/base/buffer.h"
@@ -202,6 +203,7 @@ struct sim_node {
     bool counts; /* clients write keys with parts: parts.c */
     bool consumes; /* … and this one waits for an item: */
     struct session consumer;
+    struct counters counted; /* at its last turn: they show the checker what it has dropped since */
     struct backlog_reader
         noted; /* the checker knows all parts that the node has written before it */
 };
@@ -248,12 +250,15 @@ struct sim {
     bool clogged[SIM_NODES_MAX][SIM_NODES_MAX]; /* connections stall, and go on later */
     uint32_t drift_ms; /* --max-clock-drift where clocks agree */
     bool healing; /* the faults are over */
+    bool settled; /* … for so long that scrubs have run, and tombstones are dropped */
     struct story story_told;
     struct buffer scratch;
     struct checker *checker;
     struct part_writes *parts; /* owned; what was written to keys with parts */
     struct leader_run *leader; /* owned; NULL = no node has a leader port */
     struct buffer visits; /* that clients have noted: visits.c */
+    struct buffer lives; /* lives.c */
+    struct excuse_counts excuses;
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */
@@ -355,6 +360,7 @@ struct sim_result {
     char failure[512];
     uint64_t trace;
     uint32_t events;
+    struct excuse_counts excuses;
 };
 struct sim_result sim_run(const struct sim_plan *plan, FILE *story);
 

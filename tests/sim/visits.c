@@ -9,8 +9,7 @@
 
 #include <stdarg.h>
 
-#define VISITS_DATABASE 3u
-#define TEXT_BYTES      128u
+#define TEXT_BYTES 128u
 
 /* The newest write of a piece wins, so each run of a node has its own. They lie so far out that the string is long. */
 #define FIRST_PIECE 64u
@@ -32,7 +31,7 @@ static unsigned draw(struct sim *s, unsigned bound)
 
 uint64_t visits_ask(struct sim *s, struct sim_node *n, const char *format, ...)
 {
-    char line[TEXT_BYTES];
+    char line[VISITS_LINE_BYTES];
     struct session client;
     va_list arguments;
     va_start(arguments, format);
@@ -160,16 +159,23 @@ static void check_visits(struct sim *s, struct sim_node *n)
     }
 }
 
-/* Returns a hash of what clients read of a key; 0 if it has an expiry, which passes by each node's own clock. */
+static bool expires_now(struct sim *s, struct sim_node *n, unsigned key)
+{
+    struct expiry x;
+    char name[] = {'c', (char)('0' + key), 0};
+    uint64_t wall_ms = sim_now(s, n).wall_ms;
+    store_find_expiry(n->node->replica.store,
+                      &(struct record){.key = bytes_text(name), .database = VISITS_DATABASE}, &x);
+    return x.expires_ms + CLOCKS_MS > wall_ms && x.expires_ms < wall_ms + CLOCKS_MS;
+}
+
+/* Returns a hash of what clients read of a key. */
 static uint64_t read_key(struct sim *s, struct sim_node *n, unsigned key)
 {
-    static const char *const READS[] = {"TYPE c%u\n", "GET c%u\n", "PFCOUNT c%u\n",
-                                        "XINFO STREAM c%u FULL COUNT 0\n"};
+    static const char *const READS[] = {"TYPE c%u\n", "PEXPIRETIME c%u\n", "GET c%u\n",
+                                        "PFCOUNT c%u\n", "XINFO STREAM c%u FULL COUNT 0\n"};
     char line[TEXT_BYTES];
     uint64_t hash = 1;
-    visits_ask(s, n, "PTTL c%u\n", key);
-    if (reply_of(s)[0] != '-')
-        return 0;
     for (size_t i = 0; i < sizeof READS / sizeof READS[0]; i++) {
         snprintf(line, sizeof line, READS[i], key);
         visits_ask(s, n, "%s", line);
@@ -184,13 +190,14 @@ void visits_check(struct sim *s)
         evictions_check(s);
         return;
     }
-    if (s->plan.parts < PARTS_VISITS || parts_excused(s))
+    if (s->plan.parts != PARTS_VISITS && s->plan.parts != PARTS_CACHE)
         return;
     for (uint32_t i = 0; i < s->size; i++) {
         check_visits(s, &s->nodes[i]);
         for (unsigned key = 0; key < CHANGED_KEYS; key++) {
-            uint64_t first = read_key(s, &s->nodes[0], key), other = read_key(s, &s->nodes[i], key);
-            if (first != other && first != 0 && other != 0)
+            bool is_ending = expires_now(s, &s->nodes[0], key) || expires_now(s, &s->nodes[i], key);
+            if (!excused(s, CHECK_EQUAL, is_ending ? EXCUSE_BIT(ENDING) : 0) &&
+                read_key(s, &s->nodes[0], key) != read_key(s, &s->nodes[i], key))
                 sim_fail(s, 33, "%s and %s differ in c%u", s->nodes[0].name, s->nodes[i].name, key);
         }
     }

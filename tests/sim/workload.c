@@ -3,6 +3,7 @@
 
 #include "bank.h"
 #include "checker.h"
+#include "lives.h"
 #include "parts.h"
 #include "stories.h"
 #include "visits.h"
@@ -214,7 +215,9 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     bool reads = random_below(&s->work, 100) >= s->plan.write_percent;
     messages_publish(s, n);
     if (s->plan.parts == PARTS_BANK || s->plan.parts >= PARTS_VISITS) {
-        (s->plan.parts == PARTS_BANK ? bank_step : visits_step)(s, n);
+        (s->plan.parts == PARTS_BANK    ? bank_step
+         : s->plan.parts == PARTS_LIVES ? lives_step
+                                        : visits_step)(s, n);
         messages_publish(s, n);
         c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);
         return;
@@ -269,6 +272,7 @@ void workload_replies(struct sim *s, struct sim_node *n)
 {
     messages_read_news(s, n);
     parts_turn(s, n);
+    lives_turn(s, n);
     for (uint32_t i = 0; i < SIM_CLIENTS_MAX; i++) {
         struct sim_client *c = &n->clients[i];
         if (!c->open)

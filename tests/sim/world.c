@@ -4,6 +4,7 @@
 #include "bank.h"
 #include "checker.h"
 #include "leader.h"
+#include "lives.h"
 #include "parts.h"
 
 #include "kv/base/check.h"
@@ -112,6 +113,7 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
         return false;
     }
     n->exists = true;
+    n->counted = n->node->replica.counters;
     n->restart_ms = 0;
     n->tick_ms = s->now_ms;
     sim_tell(s, "%s: starts, run %u, %s", n->name, n->runs,
@@ -246,8 +248,11 @@ static void tick_node(struct sim *s, struct sim_node *n)
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
     uint64_t agreed = n->node->replica.clock.due.after;
     uint64_t due = node_tick(n->node, now);
-    if (n->node->replica.origin != n->config.origin)
+    if (n->node->replica.origin != n->config.origin) {
+        parts_shifted(s, n);
+        lives_shifted(s, n);
         checker_shifted(s, n, agreed);
+    }
     uint64_t in_ms = due > now.mono_ms ? due - now.mono_ms : 1;
     n->tick_ms = s->now_ms + in_ms;
 }
@@ -342,6 +347,7 @@ void sim_open(struct sim *s, const struct sim_plan *plan, FILE *story)
     random_init(&s->disks, hash_mix(plan->seed, 5));
     buffer_init(&s->scratch, &s->plain);
     buffer_init(&s->visits, &s->plain);
+    buffer_init(&s->lives, &s->plain);
     list_init(&s->wires);
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
         init_node(s, i);
@@ -362,6 +368,7 @@ void sim_close(struct sim *s)
                  (unsigned long long)s->allocator.live);
     buffer_close(&s->scratch);
     buffer_close(&s->visits);
+    buffer_close(&s->lives);
     checker_close(s);
     parts_free(s);
     leader_free(s);

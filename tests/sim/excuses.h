@@ -1,0 +1,77 @@
+/* The rules make a few exceptions. A check excuses a key only for something that has happened to this key, and counts how
+ * often. The simulator prints the counts, so that a check cannot be switched off unnoticed. */
+#ifndef EXCUSES_H
+#define EXCUSES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define EXCUSED_CHECKS(X)                                                                          \
+    X(READ, "reads of parts (22, 23)")                                                             \
+    X(WRITE, "writes of parts (22, 23)")                                                           \
+    X(NOT_LOST, "no part is lost (22)")                                                            \
+    X(NOT_BACK, "no part is back (23)")                                                            \
+    X(APPLICATION, "applications (26)")                                                            \
+    X(EQUAL, "equal reads (1, 33)")                                                                \
+    X(RENEWED, "a renewed key lives (35)")                                                         \
+    X(EXPIRES, "an expiry stays (36)")                                                             \
+    X(REBORN, "a new life is visible (37)")
+
+#define EXCUSE_REASONS(X)                                                                          \
+    /* A node has dropped a tombstone unconfirmed, before a write that loses against it came. */   \
+    X(UNSEEN_WRITE, "unseen write")                                                                \
+    /* A node did not wait for a member: it had forgotten it, or did not know it. */               \
+    X(UNAWAITED, "member not awaited")                                                             \
+    /* --max-memory has forced the expired key out. */                                             \
+    X(FORCED_OUT, "full memory")                                                                   \
+    /* A wrong clock has stamped a write to the key, or has made the key expire. */                \
+    X(WRONG_CLOCK, "wrong clock")                                                                  \
+    /* The key expires just now, by one clock before another. */                                   \
+    X(ENDING, "expires now")                                                                       \
+    /* A write to the key was only on nodes that have crashed. */                                  \
+    X(CRASHED, "lost in a crash")                                                                  \
+    /* A request on the key has failed in its middle, for lack of memory. */                       \
+    X(TORN, "failed allocation")                                                                   \
+    /* A client has created the key on a node that had not heard of its earlier life. */           \
+    X(UNAWARE, "writer unaware")
+
+enum check {
+#define CHECK_NAME(name, text) CHECK_##name,
+    EXCUSED_CHECKS(CHECK_NAME)
+#undef CHECK_NAME
+        CHECK_COUNT
+};
+
+enum excuse {
+#define EXCUSE_NAME(name, text) EXCUSE_##name,
+    EXCUSE_REASONS(EXCUSE_NAME)
+#undef EXCUSE_NAME
+        EXCUSE_COUNT
+};
+
+#define EXCUSE_BIT(name) (1u << EXCUSE_##name)
+
+struct excuse_counts {
+    uint64_t due[CHECK_COUNT]; /* made or excused */
+    uint64_t excused[CHECK_COUNT][EXCUSE_COUNT]; /* by the first reason */
+};
+
+struct sim;
+struct sim_node;
+
+/* Counts a check that is due. reasons: bits of enum excuse that hold for its key. Returns true if there is one. */
+bool excused(struct sim *s, enum check check, unsigned reasons);
+
+void excuses_add(struct excuse_counts *to, const struct excuse_counts *counts);
+
+/* Prints a line for each check that was due. */
+void excuses_print(const struct excuse_counts *counts);
+
+/* True if the node drops tombstones without waiting for a node that has run: it has forgotten that node, does not know it,
+ * or can take it for another one with the same name. */
+bool excuses_is_unawaited(const struct sim *s, const struct sim_node *n);
+
+/* True if the clock of the node, or the time of its stamps, is further from the right time than clocks may differ. */
+bool excuses_clock_is_wrong(const struct sim *s, const struct sim_node *n);
+
+#endif

@@ -1,0 +1,418 @@
+/* Four ways to use a key, and what an application relies on for each of them. */
+#include "lives.h"
+
+#include "parts.h"
+#include "visits.h"
+
+#include "kv/base/check.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define WRITES_MAX 24u
+
+/* Clients use so many of the newest keys. A new key comes at most every BIRTH_MS. */
+#define ACTIVE_LIVES 24u
+#define BIRTH_MS     700u
+
+#define SESSION_MS UINT64_C(3000)
+#define SHORT_MS   UINT64_C(300)
+#define LONG_MS    UINT64_C(1000000) /* longer than a run, and less than a wrong clock is ahead */
+
+/* Two clocks differ by less than this, unless one is wrong. */
+#define SKEW_MS 4300u
+
+enum use {
+    USE_SESSION, /* is written once, and then only renewed. 35: it lives, whole, until its last expiry */
+    USE_CART, /* gets elements on all nodes, and an expiry once. 36: the elements and the expiry stay */
+    USE_REBORN, /* expires, and is created again without an expiry. 37: clients see the new life, and only that */
+    USE_MIXED, /* is written as every type. 38: all nodes show the same */
+    USES
+};
+
+/* In the formats, the first number is that of the key. The second one is that of the write. */
+struct type {
+    const char *add; /* adds one to what `count` answers */
+    const char *count;
+    bool adds_up; /* the adds of two nodes both stay */
+};
+
+static const struct type TYPES[] = {
+    {"HSET life%u f%u v\n", "HLEN life%u\n", true},
+    {"INCR life%u\n", "GET life%u\n", true},
+    {"RPUSH life%u %u\n", "LLEN life%u\n", true},
+    {"ZINCRBY life%u 1 m%u\n", "ZCARD life%u\n", true},
+    {"SETBIT life%u 1%02u0000 1\n", "BITCOUNT life%u\n", true},
+    {"APPEND life%u x\n", "STRLEN life%u\n", false},
+};
+#define TYPE_COUNT (unsigned)(sizeof TYPES / sizeof TYPES[0])
+
+struct life_write {
+    uint64_t origin, stamp;
+    uint64_t expires_ms; /* 0 = the write adds an element */
+};
+
+struct life {
+    unsigned number;
+    enum use use;
+    unsigned type;
+    uint32_t home; /* the only node that renews a session; SIM_NODES_MAX = any */
+    unsigned excuses; /* bits of enum excuse */
+    uint32_t
+        seen_early; /* bits: the nodes whose wrong clocks have been past an expiry of the key */
+    uint64_t next_ms;
+    unsigned count;
+    struct life_write writes[WRITES_MAX]; /* the first one creates the key */
+};
+
+static unsigned draw(struct sim *s, unsigned bound)
+{
+    return (unsigned)random_below(&s->work, bound);
+}
+
+static unsigned life_count(const struct sim *s)
+{
+    return (unsigned)(buffer_size(&s->lives) / sizeof(struct life));
+}
+
+static struct life *life_at(const struct sim *s, unsigned number)
+{
+    return (struct life *)(void *)s->lives.data + number;
+}
+
+static const char *reply_of(const struct sim *s)
+{
+    return (const char *)buffer_bytes(&s->scratch).data;
+}
+
+static bool covers(const struct sim_node *n, const struct life_write *w)
+{
+    return vector_covers(&n->node->replica.vector, w->origin, w->stamp);
+}
+
+/* --- writes ---------------------------------------------------------------------------------- */
+
+static void write_lines(struct sim *s, struct sim_node *n, struct life *l, const char *lines,
+                        uint64_t expires_ms)
+{
+    struct replica *r = &n->node->replica;
+    uint64_t before = r->last_write, errors = error_counts_sum(&n->node->clients.errors);
+    sim_tell(s, "%s: life%u: %.*s", n->name, l->number, (int)strcspn(lines, "\n") % 100, lines);
+    visits_ask(s, n, "%s", lines);
+    if (r->last_write == before)
+        return;
+    l->writes[l->count++] = (struct life_write){r->origin, r->last_write, expires_ms};
+    if (excuses_clock_is_wrong(s, n))
+        l->excuses |= EXCUSE_BIT(WRONG_CLOCK);
+    if (error_counts_sum(&n->node->clients.errors) != errors &&
+        (s->allocator.fail_one_in != 0 || r->config.max_memory_bytes != 0))
+        l->excuses |= EXCUSE_BIT(TORN);
+}
+
+static void add(struct sim *s, struct sim_node *n, struct life *l)
+{
+    char line[VISITS_LINE_BYTES];
+    snprintf(line, sizeof line, TYPES[l->type].add, l->number, l->count + 2);
+    write_lines(s, n, l, line, 0);
+}
+
+static void expire(struct sim *s, struct sim_node *n, struct life *l, uint64_t in_ms)
+{
+    char line[VISITS_LINE_BYTES];
+    uint64_t expires_ms = sim_now(s, n).wall_ms + in_ms;
+    snprintf(line, sizeof line, "PEXPIREAT life%u %" PRIu64 "\n", l->number, expires_ms);
+    write_lines(s, n, l, line, expires_ms);
+}
+
+/* Two elements and an expiry, in one request. */
+static void create(struct sim *s, struct sim_node *n, struct life *l, uint64_t in_ms)
+{
+    char lines[VISITS_LINE_BYTES] = "MULTI\n";
+    uint64_t expires_ms = sim_now(s, n).wall_ms + in_ms;
+    size_t size = strlen(lines);
+    for (unsigned i = 0; i < 2; i++)
+        size +=
+            (size_t)snprintf(lines + size, sizeof lines - size, TYPES[l->type].add, l->number, i);
+    snprintf(lines + size, sizeof lines - size, "PEXPIREAT life%u %" PRIu64 "\nEXEC\n", l->number,
+             expires_ms);
+    write_lines(s, n, l, lines, expires_ms);
+}
+
+static void use_session(struct sim *s, struct sim_node *n, struct life *l)
+{
+    if (l->count == 0)
+        create(s, n, l, SESSION_MS);
+    else if (l->writes[l->count - 1].expires_ms < sim_now(s, n).wall_ms + 2 * SESSION_MS &&
+             (l->home == SIM_NODES_MAX || l->home == n->index))
+        expire(s, n, l, l->count + 1 == WRITES_MAX || draw(s, 12) == 0 ? LONG_MS : SESSION_MS);
+    l->next_ms = s->now_ms + (l->home == n->index ? SESSION_MS / 3 : draw(s, 200));
+}
+
+static bool has_expiry(const struct life *l)
+{
+    for (unsigned i = 0; i < l->count; i++) {
+        if (l->writes[i].expires_ms != 0)
+            return true;
+    }
+    return false;
+}
+
+static void use_cart(struct sim *s, struct sim_node *n, struct life *l)
+{
+    if (l->count > 0 && !has_expiry(l))
+        expire(s, n, l, LONG_MS);
+    else if (l->count < 5)
+        add(s, n, l);
+}
+
+static void use_reborn(struct sim *s, struct sim_node *n, struct life *l)
+{
+    if (l->count == 0) {
+        create(s, n, l, SHORT_MS);
+        bool is_skewed = plan_has(&s->plan, FAULT_SKEW) || plan_has(&s->plan, FAULT_CLOCK);
+        l->next_ms = s->now_ms + 2 * SHORT_MS + (is_skewed ? SKEW_MS : 0) +
+                     draw(s, (unsigned)n->config.max_clock_drift_ms + 3000);
+    } else if (l->count < 4) {
+        if (!covers(n, &l->writes[0]))
+            l->excuses |= EXCUSE_BIT(UNAWARE);
+        add(s, n, l);
+    }
+}
+
+/* The long values give the key several pages. */
+static void use_mixed(struct sim *s, struct sim_node *n, struct life *l)
+{
+    static const char *const COMMANDS[] = {"ZADD life%u 5 m\n",
+                                           "ZADD life%u 1 %0300u\n",
+                                           "ZINCRBY life%u 1 m\n",
+                                           "ZINCRBY life%u 1 m\n",
+                                           "ZREM life%u m\n",
+                                           "SET life%u 1\n",
+                                           "SET life%u 1\n",
+                                           "DEL life%u\n",
+                                           "INCR life%u\n",
+                                           "HINCRBY life%u m 1\n",
+                                           "HSET life%u f %0900u\n",
+                                           "SADD life%u m\n",
+                                           "RPUSH life%u %0900u\n",
+                                           "SETBIT life%u 90000 1\n",
+                                           "PFADD life%u %u\n",
+                                           "XADD life%u * f %0900u\n",
+                                           "XADD life%u * f %0900u\n",
+                                           "XADD life%u * f %0900u\n",
+                                           "XGROUP CREATE life%u g 0 MKSTREAM\n",
+                                           "PEXPIRE life%u 1000000\n"};
+    char line[VISITS_LINE_BYTES];
+    for (unsigned i = 0; i < 4 && l->count < WRITES_MAX; i++) {
+        snprintf(line, sizeof line, COMMANDS[draw(s, sizeof COMMANDS / sizeof COMMANDS[0])],
+                 l->number, l->count);
+        write_lines(s, n, l, line, 0);
+    }
+}
+
+static void begin_life(struct sim *s, const struct sim_node *n)
+{
+    struct life l = {.number = life_count(s), .use = (enum use)draw(s, USES)};
+    l.type = draw(s, l.use == USE_SESSION ? TYPE_COUNT : TYPE_COUNT - 1);
+    l.home = draw(s, 4) == 0 ? SIM_NODES_MAX : n->index;
+    buffer_append(&s->lives, bytes_of(&l, sizeof l));
+}
+
+/* --- checks ---------------------------------------------------------------------------------- */
+
+/* Returns the number in the reply, which is 0 for a missing key, or -1 if the node has refused the command. */
+static int64_t count_of(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    char line[VISITS_LINE_BYTES];
+    snprintf(line, sizeof line, TYPES[l->type].count, l->number);
+    visits_ask(s, n, "%s", line);
+    if (strncmp(reply_of(s), "NOT_FOUND", 9) == 0)
+        return 0;
+    return reply_of(s)[0] >= '0' && reply_of(s)[0] <= '9' ? strtoll(reply_of(s), NULL, 10) : -1;
+}
+
+static bool never_expires(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    visits_ask(s, n, "PTTL life%u\n", l->number);
+    return strcmp(reply_of(s), "-1\n") == 0;
+}
+
+/* Returns the earliest expiry that can count on the node: the newest one that it surely has, or a newer one. */
+static uint64_t sure_until_ms(const struct sim_node *n, const struct life *l)
+{
+    uint64_t newest = 0, until_ms = UINT64_MAX;
+    for (unsigned i = 0; i < l->count; i++) {
+        if (covers(n, &l->writes[i]))
+            newest = stamp_greater(newest, l->writes[i].stamp);
+    }
+    for (unsigned i = 0; i < l->count; i++) {
+        if (l->writes[i].stamp >= newest && l->writes[i].expires_ms < until_ms)
+            until_ms = l->writes[i].expires_ms;
+    }
+    return until_ms;
+}
+
+static void check_session(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    /* A node whose clock was ahead shows the key again after it has moved its stamps, and after a scrub. */
+    bool was_early = !s->settled && (TYPES[l->type].adds_up ? (l->seen_early >> n->index) & 1
+                                                            : l->seen_early) != 0;
+    uint64_t until_ms = sure_until_ms(n, l);
+    if (until_ms <= sim_now(s, n).wall_ms || until_ms <= SIM_START_WALL_MS + s->now_ms ||
+        excused(s, CHECK_RENEWED, l->excuses | (was_early ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
+        return;
+    int64_t count = count_of(s, n, l);
+    if (count >= 0 && count != 2)
+        sim_fail(s, 35, "life%u was renewed in time, and %s has %" PRId64 " of its 2 elements",
+                 l->number, n->name, count);
+}
+
+static void check_cart(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    for (unsigned i = 0; i < l->count; i++) {
+        if (!covers(n, &l->writes[i]))
+            return;
+    }
+    bool is_early = excuses_clock_is_wrong(s, n) || (!s->settled && l->seen_early != 0);
+    if (!has_expiry(l) ||
+        excused(s, CHECK_EXPIRES, l->excuses | (is_early ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
+        return;
+    int64_t count = count_of(s, n, l);
+    if (count >= 0 && count != l->count - 1)
+        sim_fail(s, 36, "%s has %" PRId64 " of the %u elements of life%u", n->name, count,
+                 l->count - 1, l->number);
+    if (never_expires(s, n, l))
+        sim_fail(s, 36, "life%u has lost its expiry on %s", l->number, n->name);
+}
+
+static void check_reborn(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    unsigned excuses = s->settled ? l->excuses & ~EXCUSE_BIT(UNAWARE) : l->excuses;
+    int64_t least = 0;
+    while (least + 1 < l->count && covers(n, &l->writes[least + 1]))
+        least++;
+    if (least == 0 ||
+        excused(s, CHECK_REBORN,
+                excuses | (excuses_clock_is_wrong(s, n) ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
+        return;
+    int64_t count = count_of(s, n, l);
+    if (count >= 0 && (count < least || count >= l->count))
+        sim_fail(s, 37,
+                 "life%u was created again, and %s shows %" PRId64 " elements instead of %" PRId64,
+                 l->number, n->name, count, least);
+}
+
+static uint64_t read_mixed(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    static const char *const READS[] = {"TYPE life%u\n",
+                                        "PEXPIRETIME life%u\n",
+                                        "GET life%u\n",
+                                        "HGETALL life%u\n",
+                                        "SMEMBERS life%u\n",
+                                        "LRANGE life%u 0 -1\n",
+                                        "ZRANGE life%u 0 -1 WITHSCORES\n",
+                                        "ZSCORE life%u m\n",
+                                        "XRANGE life%u - +\n"};
+    char line[VISITS_LINE_BYTES];
+    uint64_t hash = 0;
+    for (size_t i = 0; i < sizeof READS / sizeof READS[0]; i++) {
+        snprintf(line, sizeof line, READS[i], l->number);
+        visits_ask(s, n, "%s", line);
+        hash = hash_mix(hash, hash_key(buffer_bytes(&s->scratch)));
+    }
+    return hash;
+}
+
+static void check_life(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    if (l->count == 0 || !covers(n, &l->writes[0]))
+        return;
+    if (l->use == USE_SESSION)
+        check_session(s, n, l);
+    else if (l->use == USE_CART)
+        check_cart(s, n, l);
+    else if (l->use == USE_REBORN)
+        check_reborn(s, n, l);
+}
+
+void lives_check(struct sim *s)
+{
+    for (unsigned i = 0; i < life_count(s); i++) {
+        const struct life *l = life_at(s, i);
+        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != NULL; n++) {
+            check_life(s, n, l);
+            if (l->use == USE_MIXED && read_mixed(s, n, l) != read_mixed(s, s->nodes, l))
+                sim_fail(s, 38, "%s and %s differ in life%u", s->nodes->name, n->name, l->number);
+        }
+    }
+}
+
+void lives_step(struct sim *s, struct sim_node *n)
+{
+    static void (*const USE[USES])(struct sim *, struct sim_node *,
+                                   struct life *) = {use_session, use_cart, use_reborn, use_mixed};
+    if (life_count(s) <= s->now_ms / BIRTH_MS)
+        begin_life(s, n);
+    unsigned count = life_count(s), active = count < ACTIVE_LIVES ? count : ACTIVE_LIVES;
+    check_life(s, n, life_at(s, draw(s, count)));
+    for (unsigned i = count - active; i < count; i++) {
+        struct life *l = life_at(s, i);
+        check_life(s, n, l);
+        if (l->count < WRITES_MAX && l->next_ms <= s->now_ms && draw(s, 2) == 0)
+            USE[l->use](s, n, l);
+    }
+}
+
+/* --- excuses --------------------------------------------------------------------------------- */
+
+/* Returns true if an expiry of the key is later than after_ms, and has passed by until_ms. */
+static bool expires_within(const struct life *l, uint64_t after_ms, uint64_t until_ms)
+{
+    for (unsigned i = 0; i < l->count; i++) {
+        if (l->writes[i].expires_ms > after_ms && l->writes[i].expires_ms <= until_ms)
+            return true;
+    }
+    return false;
+}
+
+/* True if the node has had the key, and has nothing of it now. */
+static bool has_dropped(const struct sim_node *n, const struct life *l)
+{
+    char name[16];
+    struct record rec;
+    snprintf(name, sizeof name, "life%u", l->number);
+    return l->count > 0 && covers(n, &l->writes[0]) &&
+           !store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec);
+}
+
+void lives_turn(struct sim *s, struct sim_node *n)
+{
+    const struct counters *now = &n->node->replica.counters, *before = &n->counted;
+    if (s->plan.parts != PARTS_LIVES || n->stranger)
+        return;
+    unsigned excuses = now->expired_forced != before->expired_forced ? EXCUSE_BIT(FORCED_OUT) : 0;
+    if (now->tombstones_dropped != before->tombstones_dropped && excuses_is_unawaited(s, n))
+        excuses |= EXCUSE_BIT(UNAWAITED);
+    n->counted = *now;
+    uint64_t right_ms = SIM_START_WALL_MS + s->now_ms, own_ms = sim_now(s, n).wall_ms;
+    bool is_ahead = own_ms > right_ms && excuses_clock_is_wrong(s, n);
+    for (unsigned i = 0; i < life_count(s) && (excuses != 0 || is_ahead); i++) {
+        struct life *l = life_at(s, i);
+        if (is_ahead && expires_within(l, right_ms, own_ms))
+            l->seen_early |= 1u << n->index;
+        if (excuses != 0 && expires_within(l, 0, own_ms) && has_dropped(n, l))
+            l->excuses |= excuses;
+    }
+}
+
+void lives_shifted(struct sim *s, const struct sim_node *n)
+{
+    for (unsigned i = 0; i < life_count(s); i++) {
+        struct life *l = life_at(s, i);
+        for (unsigned k = 0; k < l->count; k++) {
+            if (l->writes[k].stamp > n->node->replica.clock.done.after &&
+                l->writes[k].origin == n->config.origin)
+                l->excuses |= EXCUSE_BIT(WRONG_CLOCK);
+        }
+    }
+}
