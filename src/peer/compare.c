@@ -8,6 +8,7 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/peer/fragments.h"
+#include "kv/peer/tombstone_gc.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -112,7 +113,10 @@ static int delete_now(struct link *l, const struct record *rec, bool expiring)
     }
     gone.key = bytes_of(buffer_bytes(names).data, rec->key.size);
     gone.part = bytes_after(buffer_bytes(names), rec->key.size);
-    return replica_merge(l->replica, &gone, false);
+    int outcome = replica_merge(l->replica, &gone, false);
+    if (outcome == STORE_MERGED)
+        tombstone_gc_compared(l->mesh, &gone);
+    return outcome;
 }
 
 static void compare_delete_record(struct link *l, const struct record *rec)

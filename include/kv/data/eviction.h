@@ -64,7 +64,7 @@ static inline bool eviction_is_by_frequency(const struct node_config *config)
            config->eviction_policy == EVICTION_VOLATILE_LFU;
 }
 
-/* Returns the memory that counts for --max-memory. With eviction, tombstones do not count. */
+/* Returns the memory that counts for --max-memory. Tombstones do not count. */
 uint64_t eviction_counted_bytes(const struct replica *r);
 
 /* True if eviction can make room for a write of this size after the write. */

@@ -83,12 +83,13 @@ static void tell_memory(const struct facts *f)
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
     fact_number(f, NULL, r->counters.memory_refusals, "memory_refusals_total",
                 "Writes refused because the memory is full");
+    fact_number(f, NULL, f->clients->throttle.waits, "memory_waits_total",
+                "Commands that had to wait, because writes came faster than memory was freed");
     fact_text(f, "maxmemory_policy", "%s", eviction_policy_name(r->config.eviction_policy));
     uint64_t counted = eviction_counted_bytes(r);
-    fact_number(
-        f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
-        "memory_not_counted_bytes",
-        "Part of memory_bytes that does not count for the limit: tombstones, with eviction");
+    fact_number(f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
+                "memory_not_counted_bytes",
+                "Part of memory_bytes that does not count for the limit: tombstones");
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
     if (used > 0)

@@ -77,7 +77,7 @@ static bool needs_expiry(const struct replica *r)
 
 uint64_t eviction_counted_bytes(const struct replica *r)
 {
-    return eviction_is_on(&r->config) ? store_data_bytes(r->store) : store_memory_bytes(r->store);
+    return store_data_bytes(r->store);
 }
 
 bool eviction_can_make_room(const struct replica *r, uint64_t bytes)
