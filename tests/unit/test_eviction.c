@@ -425,3 +425,23 @@ PAIR_TEST(2, eviction_sends_nothing_new_to_a_member_of_an_older_version)
     client_assert_both(p, "DBSIZE", "0");
     assert_true(store_format(replica_at(p, 1)->store) < 5);
 }
+
+/* In each step, the records of the last step are on their way while both nodes write. */
+PAIR_TEST(2, eviction_of_a_key_that_all_nodes_write_to_comes_to_an_end)
+{
+    struct pair *p = *state;
+    char line[64];
+    cut_with_a_hash(p, EVICTION_ALLKEYS_LRU);
+    evict_all(p, 1);
+    pair_heal(p, 0, 1);
+    for (unsigned step = 0; step < 200; step++) {
+        for (uint32_t node = 0; node < 2; node++) {
+            snprintf(line, sizeof line, "HSET user f%u:%u 1", node, step);
+            assert_string_equal(pair_command(p, node, line), "1");
+        }
+        pair_tick(p);
+        pair_turn(p);
+    }
+    pair_run(p, 200);
+    assert_in_range(strtoul(pair_command(p, 0, "HLEN user"), NULL, 10), 380, 400);
+}

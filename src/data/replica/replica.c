@@ -246,6 +246,8 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
     CHECK(!r->loading && !r->request.paused); /* the disk may have a newer record of the key */
     rec->origin = r->origin;
     rec->stamp = clock_stamp(&r->clock, now);
+    if (rec->stamp < r->eviction.settles_until && rec->kind != RECORD_KEY)
+        eviction_join_life(r, rec);
     if (rec->kind == RECORD_ITEM && rec->part.size < POSITION_BYTES)
         rec->part = position_of_push((enum position_end)rec->part.size, rec->stamp, rec->origin,
                                      r->position);
