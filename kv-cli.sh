@@ -274,7 +274,7 @@ login() { # prints the line that logs in, if there is a password
     [[ -n ${KV_PASSWORD_FILE-} && $KV_PASSWORD_FILE != none ]] || return 0
     while IFS= read -r line || [[ -n $line ]]; do
         line=${line%$'\r'}
-        [[ -n $line && $line != none ]] || continue
+        [[ $line == *[![:blank:]]* && $line != none ]] || continue
         printf 'AUTH %s %s\n' "$(wire_word "${KV_USER:-default}")" "$(wire_word "$line")"
         return
     done <"$KV_PASSWORD_FILE"

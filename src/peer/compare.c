@@ -137,6 +137,39 @@ static void compare_delete_record(struct link *l, const struct record *rec)
     l->replica->counters.divergence_repaired += divergence;
 }
 
+/* If the sender has deleted a value with pieces, those that were written meanwhile must end on all nodes, as by the
+ * tombstone that was dropped. Otherwise they would stay, with zeros before them. False if `rec` is not of such a value. */
+static bool end_string(struct link *l, const struct record *rec)
+{
+    struct buffer *name = &l->delta_in.names;
+    struct store_cursor c;
+    struct record own, part = {.kind = RECORD_EXPIRY};
+    uint32_t work = 0;
+    if ((rec->kind != RECORD_KEY && rec->kind != RECORD_PIECE) ||
+        !store_find_in(l->replica->store, rec->database, rec->key, &own) || own.tombstone ||
+        record_since(rec) >= stamp_following(record_since(&own)) ||
+        store_parts_newest(l->replica->store, rec) == 0 || is_divergence(l, rec) ||
+        is_expiring(l, rec))
+        return false;
+    store_cursor_open_parts(&c, l->replica->store, rec->database, rec->key, 0);
+    for (bool more = true; more && part.kind == RECORD_EXPIRY;)
+        more = store_pass_next(&c, &work, UINT32_MAX, &part);
+    store_cursor_close(&c);
+    if (part.kind != RECORD_PIECE)
+        return false;
+    buffer_truncate(name, 0);
+    buffer_append(name, rec->key);
+    struct record gone = {.key = buffer_bytes(name),
+                          .database = rec->database,
+                          .since = stamp_following(record_since(&own)),
+                          .tombstone = true};
+    int error = buffer_failed(name) ? -ENOMEM : replica_write(l->replica, l->now, &gone);
+    if (error != 0)
+        link_fail_merge(l, error);
+    l->delta_in.deleted += error == 0;
+    return true;
+}
+
 /* Returns the same as record_compare() for two records with values. */
 static int compare_listed(const struct list_entry *e, const struct record *rec)
 {
@@ -181,7 +214,8 @@ static void compare_record(struct link *l, const struct record *rec, bool listed
         return;
     }
     if (e == NULL || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
-        compare_delete_record(l, rec);
+        if (!end_string(l, rec))
+            compare_delete_record(l, rec);
     } else if (compare_listed(e, rec) > 0 && vector_covers(&d->asked, e->origin, e->stamp) &&
                !may_be_deleted(l, e->since)) {
         /* The vector covers the newer record, but it is missing here: fetch the whole group. */

@@ -88,6 +88,27 @@ PAIR_TEST(2, pieces_of_an_append_end_with_the_text_before_them)
     }
 }
 
+PAIR_TEST(2, pieces_end_with_their_text_also_if_its_tombstone_was_dropped)
+{
+    struct pair *p = *state;
+    p->nodes[0].config.tombstone_memory_bytes = 1;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    send_text(p, 1, "APPEND k", 'a', 1500);
+    pair_settle(p);
+    pair_cut(p, 0, 1);
+    pair_reset(p, 0, 1);
+    pair_command(p, 0, "DEL k");
+    for (size_t sent = 0; sent < 2 * p->nodes[0].config.backlog_bytes; sent += 1500)
+        send_text(p, 0, "SET other", 'x', 1500); /* so that the backlog loses the DEL */
+    pair_run(p, 20000);
+    assert_int_equal(pair_info(p, 0, "tombstones_dropped_unconfirmed"), 1);
+    send_text(p, 1, "APPEND k", 'b', 1500);
+    pair_heal(p, 0, 1);
+    pass(p, 10000);
+    client_assert_both(p, "STRLEN k", "0");
+}
+
 PAIR_TEST(2, pieces_of_a_long_append_win_against_a_newer_short_one)
 {
     struct pair *p = *state;
@@ -134,6 +155,20 @@ PAIR_TEST(2, pieces_of_a_short_string_stay_if_another_node_changes_its_expiry)
     meet(p);
     client_assert_both(p, "GET k", "aXc");
     client_assert_both(p, "TTL k", "1000");
+}
+
+PAIR_TEST(2, pieces_of_a_new_value_keep_its_expiry_if_another_node_changes_the_old_one)
+{
+    struct pair *p = *state;
+    start(p);
+    pair_command(p, 0, "SET k old\nSETRANGE k 0 O");
+    pair_settle(p);
+    pair_command(p, 0, "SETEX k 10 new\nSETRANGE k 0 N");
+    pair_tick(p);
+    pair_command(p, 1, "EXPIRE k 1000");
+    meet(p);
+    client_assert_both(p, "GET k", "New");
+    client_assert_both(p, "TTL k", "10");
 }
 
 /* Changes the text, but never asks for zeros: no range begins after its end. */
