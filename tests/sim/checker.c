@@ -579,16 +579,23 @@ static void look_at_impostor(struct sim *s, const struct sim_node *n)
     }
 }
 
-void checker_look(struct sim *s, struct sim_node *n)
+void checker_look_at_keys(struct sim *s, struct sim_node *n)
 {
     if (n->node != NULL && n->stranger == STRANGER_NAME)
         look_at_impostor(s, n);
     if (n->stranger || n->node == NULL)
         return;
     note_forced(s, n);
-    note_turn(s, n);
     for (uint32_t k = 0; k < s->plan.keys; k++)
         look_at_key(s, n, k);
+}
+
+void checker_look(struct sim *s, struct sim_node *n)
+{
+    checker_look_at_keys(s, n);
+    if (n->stranger || n->node == NULL)
+        return;
+    note_turn(s, n);
     CHECK(vector_copy(&s->checker->views[n->index].before, &n->node->replica.vector) == 0);
     checker_note_durable(s, n);
     checker_look_at_refilling(s, n);

@@ -92,6 +92,9 @@ void checker_disk_void(struct sim *s, const struct sim_node *n);
 /* Something has happened at the node: what holds at any moment is checked. */
 void checker_look(struct sim *s, struct sim_node *n);
 
+/* Before a turn: a node that has too many tombstones can drop one in the turn after it has merged it. */
+void checker_look_at_keys(struct sim *s, struct sim_node *n);
+
 /* What a node holds and whom it counts among its members, as one number that is not 0; and that a
  * peer was refused since, which shall have changed nothing of it. */
 uint64_t checker_state(const struct sim_node *n);

@@ -50,13 +50,16 @@ void evictions_step(struct sim *s, struct sim_node *n)
         return;
     }
     /* Only an element that is written after a new expiry outlives the old one. */
+    uint64_t before = n->node->replica.last_write;
     if (hit)
         visits_ask(s, n, "MULTI\nEXPIRE u%u %u\nHSET u%u seen%u 1\nEXEC\n", user, life_s, user,
                    choice % 2);
     else
         visits_ask(s, n, "MULTI\nHSET u%u name n role r\nEXPIRE u%u %u\nEXEC\n", user, user,
                    life_s);
-    bool failed = strstr((const char *)buffer_bytes(&s->scratch).data, "ERROR") != NULL;
+    if (n->node->replica.last_write == before)
+        return;
+    bool failed = strstr((const char *)buffer_bytes(&s->scratch).data, "memory") != NULL;
     struct user_write w = {user, failed ? 0 : n->node->replica.origin};
     buffer_append(&s->visits, bytes_of(&w, sizeof w));
 }
@@ -70,16 +73,16 @@ static bool still_runs(const struct sim *s, uint64_t origin)
     return false;
 }
 
-/* A writer that has ended may never have heard of the eviction. A transaction goes on if one of its commands fails. */
-static bool is_excused(const struct sim *s, unsigned user)
+static unsigned excuses_of(const struct sim *s, unsigned user)
 {
     struct bytes all = buffer_bytes(&s->visits);
+    unsigned excuses = 0;
     for (struct user_write w; all.size > 0; all = bytes_after(all, sizeof w)) {
         memcpy(&w, all.data, sizeof w);
         if (w.user == user && !still_runs(s, w.origin))
-            return true;
+            excuses |= w.origin == 0 ? EXCUSE_BIT(TORN) : EXCUSE_BIT(WRITER_GONE);
     }
-    return false;
+    return excuses;
 }
 
 void evictions_check(struct sim *s)
@@ -87,10 +90,12 @@ void evictions_check(struct sim *s)
     static const char *const NEEDED[] = {"name", "role"};
     struct sim_node *n = &s->nodes[0];
     for (unsigned user = 0; user < USERS; user++) {
+        if (excused(s, CHECK_WHOLE, excuses_of(s, user)))
+            continue;
         visits_ask(s, n, "EXISTS u%u\n", user);
         for (size_t i = 0; is_yes(s) && i < sizeof NEEDED / sizeof NEEDED[0]; i++) {
             visits_ask(s, n, "HEXISTS u%u %s\n", user, NEEDED[i]);
-            if (!is_yes(s) && !is_excused(s, user))
+            if (!is_yes(s))
                 sim_fail(s, 33, "%s has a fragment of u%u, without its %s", n->name, user,
                          NEEDED[i]);
         }

@@ -13,6 +13,7 @@
     X(NOT_BACK, "no part is back (23)")                                                            \
     X(APPLICATION, "applications (26)")                                                            \
     X(EQUAL, "equal reads (1, 33)")                                                                \
+    X(WHOLE, "an evicted key goes whole (33)")                                                     \
     X(RENEWED, "a renewed key lives (35)")                                                         \
     X(EXPIRES, "an expiry stays (36)")                                                             \
     X(REBORN, "a new life is visible (37)")
@@ -32,6 +33,8 @@
     X(CRASHED, "lost in a crash")                                                                  \
     /* A request on the key has failed in its middle, for lack of memory. */                       \
     X(TORN, "failed allocation")                                                                   \
+    /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \
+    X(WRITER_GONE, "writer gone")                                                                  \
     /* A client has created the key on a node that had not heard of its earlier life. */           \
     X(UNAWARE, "writer unaware")
 

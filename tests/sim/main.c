@@ -6,9 +6,11 @@
 
 #include "kv/base/hash.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 struct options {
     uint64_t seed, seeds, seconds;
@@ -77,9 +79,20 @@ struct tally {
     struct excuse_counts excuses;
 };
 
+/* A failed CHECK aborts the simulator, which must still name the seed. */
+static char last_words[80];
+
+static void on_abort(int number)
+{
+    (void)number;
+    _exit(write(STDOUT_FILENO, last_words, strlen(last_words)) < 0 ? 2 : 1);
+}
+
 static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally)
 {
     struct sim_plan plan = plan_of(o, seed);
+    snprintf(last_words, sizeof last_words, "seed %llu FAILED, invariant 0: a CHECK has failed\n",
+             (unsigned long long)seed);
     struct sim_result result = sim_run(&plan, o->verbose ? stdout : NULL);
     tally->events += result.events;
     excuses_add(&tally->excuses, &result.excuses);
@@ -119,7 +132,6 @@ static int run(const struct options *o)
         t.failures += !run_seed(o, o->seed + t.seeds, &t);
         t.seeds++;
         spent = seconds_now() - begin;
-        fflush(stdout);
         if (t.failures >= 5)
             break;
     }
@@ -198,5 +210,7 @@ int main(int count, char **words)
         return usage();
     o.once = o.seeds == 1;
     o.seeds = o.seeds == 0 ? 100 : o.seeds;
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    signal(SIGABRT, on_abort);
     return run(&o);
 }

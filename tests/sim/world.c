@@ -185,6 +185,8 @@ void sim_turn(struct sim *s, struct sim_node *n)
 {
     bool slow = plan_has(&s->plan, FAULT_BUSY) && !s->healing;
     for (uint32_t i = 0; i < (slow ? 1 : TURNS_MAX); i++) {
+        if (n->config.tombstone_memory_bytes != 0)
+            checker_look_at_keys(s, n);
         if (!take_turn(s, n)) {
             die(s, n);
             return;
