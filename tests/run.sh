@@ -181,17 +181,9 @@ shells_checked() {
     git ls-files '*.sh' .ci/run tests/fuzz/run 'src/package/p*' | xargs shellcheck -x
 }
 
-# Files that this old commit does not have. More linters check them; older files stay as they are.
+# More linters check the files that tests/unlinted.txt does not list. It names the oldest ones, which stay as they are.
 new_files() { # PATTERNS...
-    local old=53dbfabdd5c3
-    if ! git cat-file -e "$old^{commit}" 2>/dev/null; then
-        echo "cannot tell which files are new without commit $old; get it with git fetch --unshallow" >&2
-        return 1
-    fi
-    # A file that has only moved into a subfolder of its folder is not new.
-    git diff --name-only --no-renames --diff-filter=A "$old" -- "$@" | while read -r file; do
-        [[ $file == src/*/*/* ]] && git cat-file -e "$old:${file%/*/*}/${file##*/}" 2>/dev/null || echo "$file"
-    done
+    git ls-files -- "$@" | grep -v -x -F -f tests/unlinted.txt
 }
 
 tidy() {
