@@ -13,7 +13,7 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
-PURE = ("base", "data", "disk", "rdb", "peer", "client", "script", "commands", "node")  # these call nothing outside …
+PURE = ("base", "data", "disk", "rdb", "peer", "client", "db", "script", "commands", "node")  # these call nothing outside …
 ROOMS = PURE + ("options", "server", "tools")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h"}
@@ -22,12 +22,12 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
-    "client/command": {"qsort"}, "commands/collection/algebra": {"qsort"}, "commands/collection/some_parts": {"qsort"},
-    "commands/xstream/group": {"qsort"}, "rdb/write_groups": {"qsort"},
-    "commands/collection/sort": {"qsort", "__errno_location"},
+    "client/command": {"qsort"}, "commands/zset/algebra": {"qsort"}, "commands/shared/some_parts": {"qsort"},
+    "commands/stream/group": {"qsort"}, "rdb/write_groups": {"qsort"},
+    "commands/key/sort": {"qsort", "__errno_location"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
-    "commands/collection/sorted_set_algebra": {"qsort"}, "commands/collection/geo_search": {"qsort"}, "commands/collection/geo": {"llrint"},
-    "commands/collection/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
+    "commands/zset/sorted_set_algebra": {"qsort"}, "commands/geo/geo_search": {"qsort"}, "commands/geo/geo": {"llrint"},
+    "commands/geo/geohash": {"asin", "cos", "fmax", "fmin", "sin", "sqrt"},
     "commands/string/hyperloglog_math": {"llround", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
     "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"}, "rdb/read_xstream": {"qsort"},

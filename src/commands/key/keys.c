@@ -2,10 +2,10 @@
 #include "kv/client/keys.h"
 #include "kv/client/command.h"
 #include "kv/client/events.h"
-#include "kv/commands/copying.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/copying.h"
+#include "kv/db/key.h"
 
 /* --- existence ----------------------------------------------------------------------------- */
 

@@ -3,10 +3,10 @@
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/parts.h"
 #include "kv/data/replica.h"
 #include "kv/data/scan.h"
+#include "kv/db/key.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,10 +1,10 @@
 /* SWAPDB: exchanges the keys of two databases. */
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
-#include "kv/commands/copying.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/copying.h"
+#include "kv/db/key.h"
 
 /* Copies the live records of a database, encoded: the writes that follow free them. */
 static void swapdb_copy(struct command_call *call, uint8_t database, struct buffer *copy)

@@ -1,6 +1,6 @@
 /* Reads the cursor and the options of SCAN, HSCAN and similar commands. */
 #include "internal.h"
-#include "kv/commands/values.h"
+#include "kv/db/key.h"
 
 /* Default COUNT of SCAN. */
 #define SCAN_COUNT_USUAL 10

@@ -1,9 +1,9 @@
 /* BITFIELD: integers of 1 to 64 bits at any bit offset of a value, in big-endian order. */
 #include "../shared/internal.h"
-#include "change.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/key.h"
+#include "kv/db/string_change.h"
 
 #define TYPE_TEXT                                                                                  \
     "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."

@@ -1,11 +1,11 @@
 /* Commands on the bits of values. */
 #include "../shared/internal.h"
-#include "change.h"
 #include "kv/client/events.h"
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/key.h"
+#include "kv/db/string_change.h"
 
 #include <inttypes.h>
 

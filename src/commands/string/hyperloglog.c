@@ -1,11 +1,11 @@
 /* PFADD, PFCOUNT and PFMERGE. registers.h says how a HyperLogLog is stored. */
 #include "hyperloglog_math.h"
 #include "kv/client/events.h"
-#include "kv/commands/parts.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/registers.h"
 #include "kv/data/replica.h"
+#include "kv/db/elements.h"
+#include "kv/db/key.h"
 
 /* A PFADD with more elements than this collects them first, so that it writes each page only once. */
 #define ONE_BY_ONE_MAX REGISTERS_PAGES

@@ -6,10 +6,10 @@
  * Crochemore et al., "A fast and practical bit-vector algorithm for the longest common subsequence
  * problem", 2001. Backtracking through the same bits finds the subsequence. */
 #include "kv/client/command.h"
-#include "kv/commands/string_view.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/key.h"
+#include "kv/db/string_view.h"
 
 /* Maximum cells, with a row and a column of zeros: Redis' default. The table takes up to 64 MiB.
  * Filling it takes tens of ms, or hundreds if one value has only a few bytes. */

@@ -2,11 +2,11 @@
 #include "../shared/internal.h"
 #include "kv/client/command.h"
 #include "kv/client/events.h"
-#include "kv/commands/parts.h"
-#include "kv/commands/string_view.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/replica.h"
+#include "kv/db/elements.h"
+#include "kv/db/key.h"
+#include "kv/db/string_view.h"
 
 /* Like command_look_old(), but old->value is the whole string, perhaps in `text`. It is empty if the string is too long
  * for a number. */

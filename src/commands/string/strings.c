@@ -1,12 +1,12 @@
 /* Commands that read and write values. */
-#include "change.h"
 #include "kv/client/command.h"
 #include "kv/client/events.h"
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
-#include "kv/commands/values.h"
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
+#include "kv/db/key.h"
+#include "kv/db/string_change.h"
 #include "kv/peer/mesh.h"
 
 /* --- reading ------------------------------------------------------------------------------- */

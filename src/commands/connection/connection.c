@@ -1,0 +1,258 @@
+/* Commands about the client's connection. */
+#include "../shared/internal.h"
+#include "kv/client/clients.h"
+#include "kv/client/command.h"
+#include "kv/client/pubsub.h"
+#include "kv/client/transaction.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/db/key.h"
+
+#define NO_PASSWORD_TEXT                                                                           \
+    "AUTH <password> called without any password configured for the default user. Are you sure "   \
+    "your configuration is correct?"
+
+#define HELLO_STRANGER_TEXT                                                                        \
+    "HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> " \
+    "<pass> option can be used to authenticate the client and select the RESP protocol version "   \
+    "at the same time"
+
+/* In RESP3, PING answers a subscriber as usual, because messages have a mark of their own. */
+static void pong_to_subscriber(struct command_call *call)
+{
+    reply_list(call->reply, 2);
+    reply_value_text(call->reply, "pong");
+    reply_value(call->reply, call->word_count == 2 ? call->words[1] : bytes_of(NULL, 0));
+}
+
+static void ping(struct command_call *call)
+{
+    /* In the line protocol, a space after PING is a typing slip, not an empty text. */
+    bool typed = call->session->form == REPLY_LINE && call->words[call->word_count - 1].size == 0;
+    if (call->word_count > 2)
+        command_refuse_arity(call);
+    else if (call->reply->form != REPLY_RESP3 && pubsub_is_subscribed(call->session))
+        pong_to_subscriber(call);
+    else if (call->word_count == 2 && !typed)
+        reply_value(call->reply, call->words[1]);
+    else
+        reply_pong(call->reply);
+}
+
+static void echo(struct command_call *call)
+{
+    reply_value(call->reply, call->words[1]);
+}
+
+static void quit(struct command_call *call)
+{
+    reply_goodbye(call->reply);
+    call->quit = true;
+}
+
+static void select_database(struct command_call *call)
+{
+    int64_t number;
+    if (command_database(call, 1, &call->session->database)) {
+        call->session->database_refused = false;
+        reply_ok(call->reply);
+    } else if (command_parse_integer(call->words[1], &number)) {
+        call->session->database_refused = true;
+    }
+}
+
+static void auth(struct command_call *call)
+{
+    const struct user *standard = &call->clients->users.standard;
+    struct bytes name = call->word_count == 2 ? standard->name : call->words[1];
+    if (call->word_count > 3)
+        reply_error_syntax(call->reply);
+    else if (call->word_count == 2 && standard->digest_count == 0)
+        reply_error(call->reply, NO_PASSWORD_TEXT);
+    else if (access_log_in(call, name, call->words[call->word_count - 1]))
+        /* Load balancers' checks for Redis end a line with \r\n, and look for the +. */
+        reply_known_status(call->reply, "OK", call->reply->returns ? "+OK\r" : "OK");
+}
+
+/* --- ACL ----------------------------------------------------------------------------------- */
+
+static void acl_whoami(struct command_call *call)
+{
+    reply_value(call->reply, call->session->user->name);
+}
+
+static void acl_users(struct command_call *call)
+{
+    const struct users *users = &call->clients->users;
+    const struct user *list = users_list(users);
+    reply_list(call->reply, users_count(users) + 1);
+    reply_value(call->reply, users->standard.name);
+    for (size_t i = 0; i < users_count(users); i++)
+        reply_value(call->reply, list[i].name);
+}
+
+static void acl_help(struct command_call *call)
+{
+    static const char *const lines[] = {
+        "USERS",
+        "    List all the registered usernames.",
+        "WHOAMI",
+        "    Return the current connection username.",
+    };
+    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
+}
+
+static const struct command subcommands_acl[] = {
+    {"HELP", acl_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"USERS", acl_users, .access = ACCESS_ADMIN, .arity = 2,
+     .info = "+admin +@admin +@slow +@dangerous -@fast -fast"},
+    {"WHOAMI", acl_whoami, .access = ACCESS_MONITOR, .arity = 2, .info = "+@slow -@fast -fast"},
+    {0},
+};
+
+/* --- HELLO --------------------------------------------------------------------------------- */
+
+static void greet(struct command_call *call)
+{
+    struct reply *r = call->reply;
+    reply_map(r, 7);
+    reply_value_text(r, "server");
+    reply_value_text(r, "redis");
+    reply_value_text(r, "version");
+    reply_value_text(r, REDIS_VERSION);
+    reply_value_text(r, "proto");
+    reply_number(r, call->session->form == REPLY_RESP3 ? 3 : 2);
+    reply_value_text(r, "id");
+    reply_number(r, (int64_t)call->session->id);
+    reply_value_text(r, "mode");
+    reply_value_text(r, "standalone");
+    reply_value_text(r, "role");
+    reply_value_text(r, "master");
+    reply_value_text(r, "modules");
+    reply_list(r, 0);
+}
+
+/* The options of HELLO. Data that is NULL = not given. */
+struct greeting {
+    struct bytes name, user, password;
+};
+
+/* Reads the options, or replies with an error. */
+static bool connection_read_hello(struct command_call *call, struct greeting *g)
+{
+    *g = (struct greeting){0};
+    for (size_t i = 2; i < call->word_count; i++) {
+        size_t left = call->word_count - i - 1;
+        if (command_word_is(call, i, "AUTH") && left >= 2) {
+            g->user = call->words[++i];
+            g->password = call->words[++i];
+        } else if (command_word_is(call, i, "SETNAME") && left >= 1) {
+            g->name = call->words[++i];
+            if (!session_label_is_valid(g->name)) {
+                reply_error(call->reply, SESSION_NAME_TEXT);
+                return false;
+            }
+        } else {
+            struct bytes word = call->words[i];
+            reply_error(call->reply, "Syntax error in HELLO option '%.*s'",
+                        (int)(word.size < 128 ? word.size : 128), (const char *)word.data);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* HELLO with a version also switches a connection from the line protocol to RESP. */
+static void hello(struct command_call *call)
+{
+    struct session *s = call->session;
+    struct greeting g;
+    int64_t version = 0;
+    if (call->word_count > 1 && !bytes_parse_i64(call->words[1], &version)) {
+        reply_error(call->reply, "Protocol version is not an integer or out of range");
+        return;
+    }
+    if (call->word_count > 1 && version != 2 && version != 3) {
+        reply_coded_error(call->reply, "NOPROTO", "unsupported protocol version");
+        return;
+    }
+    if (!connection_read_hello(call, &g) ||
+        (g.user.data != NULL && !access_log_in(call, g.user, g.password)))
+        return;
+    if (s->user == NULL) {
+        reply_coded_error(call->reply, "NOAUTH", HELLO_STRANGER_TEXT);
+        return;
+    }
+    if (g.name.data != NULL && !session_set_label(s, SESSION_NAME, g.name)) {
+        reply_error(call->reply, "out of memory");
+        return;
+    }
+    if (version != 0)
+        s->form = call->reply->form = version == 3 ? REPLY_RESP3 : REPLY_RESP2;
+    greet(call);
+}
+
+static void reset(struct command_call *call)
+{
+    struct session *s = call->session;
+    transaction_free(s);
+    pubsub_end(s);
+    session_set_label(s, SESSION_NAME, bytes_of(NULL, 0));
+    if (s->replies != SESSION_SKIPS_THIS) /* which also holds for this reply */
+        s->replies = SESSION_REPLIES;
+    access_log_out(s);
+    s->database = 0;
+    s->database_refused = false;
+    s->stranger_mono_ms = call->now.mono_ms;
+    if (s->form != REPLY_LINE)
+        s->form = call->reply->form = REPLY_RESP2;
+    reply_status(call->reply, "RESET");
+}
+
+static void connection_help(struct command_call *call)
+{
+    const struct command_index *index = &call->clients->commands;
+    const struct command *only = NULL;
+    struct buffer text;
+    if (call->word_count > 2) {
+        command_refuse_arity(call);
+        return;
+    }
+    if (call->word_count == 2 && (only = command_find(index, call->words[1])) == NULL) {
+        reply_error(call->reply, "no such command; HELP lists the commands");
+        return;
+    }
+    buffer_init(&text, call->replica->allocator);
+    command_help(index, &text, only);
+    command_reply_text(call, &text);
+}
+
+const struct command commands_connection[] = {
+    {"ACL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
+     .flags = FAST | LOADING | NO_SCRIPT, .usage = "USERS|WHOAMI|HELP",
+     .summary = "which users there are, and which one this connection is",
+     .subcommands = subcommands_acl},
+    {"AUTH", auth, "connection", ACCESS_ANYBODY, .arity = -2,
+     .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[username] password",
+     .summary = "log in; without a name, as the user \"default\"", .info = "-no_multi"},
+    {"ECHO", echo, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+     .rest_index = 1, .usage = "text", .summary = "the text"},
+    {"HELLO", hello, "connection", ACCESS_ANYBODY, .arity = -1,
+     .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT,
+     .usage = "[version [AUTH username password] [SETNAME name]]",
+     .summary = "choose RESP 2 or 3, and who is there", .info = "-no_multi"},
+    {"HELP", connection_help, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+     .usage = "[command]", .summary = "this list, or one command's line of it"},
+    {"PING", ping, "connection", ACCESS_ANYBODY, .arity = -1, .flags = FAST | HEALTH | SUBSCRIBED,
+     .rest_index = 1, .usage = "[text]", .summary = "+PONG, or the text", .info = "-no_auth"},
+    {"QUIT", quit, "connection", ACCESS_ANYBODY, .arity = -1,
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
+     .summary = "end the connection"},
+    {"RESET", reset, "connection", ACCESS_ANYBODY, .arity = 1,
+     .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
+     .summary = "begin anew: RESP 2, no name, no transaction"},
+    {"SELECT", select_database, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+     .usage = "index",
+     .summary = "choose the database for the next commands of this connection; 0 at first"},
+    {0},
+};

@@ -1,0 +1,56 @@
+/* Facts about the node. Each is written once, as a line of INFO, as a metric for Prometheus, or as
+ * both. */
+#ifndef KV_COMMANDS_SERVER_FACTS_H
+#define KV_COMMANDS_SERVER_FACTS_H
+
+#include "kv/base/buffer.h"
+#include "kv/base/histogram.h"
+#include "kv/base/moment.h"
+#include "kv/client/host.h"
+
+struct clients;
+
+struct facts {
+    const struct clients *clients;
+    struct moment now;
+    struct node_process process; /* zeros if host.process is NULL */
+    struct buffer *out;
+    bool metrics; /* print metrics, not lines of INFO */
+};
+
+/* Begins to print the facts of a node. All arguments are borrowed. */
+struct facts facts_of(const struct clients *clients, struct moment now, struct buffer *out,
+                      bool metrics);
+
+/* Print a fact. field: its name in INFO. metric: its name after "simplekv_"; one that ends with _total
+ * is a counter. Either may be NULL. help: one sentence without a full stop.
+ *
+ * Of a time, INFO has the milliseconds, and the metric has seconds, as Prometheus wants them. */
+void fact_number(const struct facts *f, const char *field, uint64_t value, const char *metric,
+                 const char *help);
+void fact_time(const struct facts *f, const char *field, uint64_t ms, const char *metric,
+               const char *help);
+
+/* Print a fact that is only in INFO. */
+void fact_info(const struct facts *f, const char *field, uint64_t value);
+__attribute__((format(printf, 3, 4))) void fact_text(const struct facts *f, const char *field,
+                                                     const char *format, ...);
+
+/* Print the head of a metric with labels. The caller adds its samples. type: NULL = as above. */
+void metric_begin(struct buffer *out, const char *metric, const char *help, const char *type);
+
+/* Prints the labels of a sample: {name="text",second="its text"}, escaped. Either name may be NULL. */
+void metric_labels(struct buffer *out, const char *name, const char *text, const char *second,
+                   const char *second_text);
+
+/* Prints the samples of a histogram, with every step-th bucket. label: NULL = none. */
+void metric_histogram(struct buffer *out, const char *metric, const char *label, const char *text,
+                      const struct histogram *h, size_t step);
+
+/* info.c: prints those facts of INFO that are metrics. */
+void info_print_metrics(const struct facts *f);
+
+/* leader_port.c: prints the facts about the leader. */
+void leader_port_tell(const struct facts *f);
+
+#endif

@@ -1,0 +1,430 @@
+/* XREAD and XREADGROUP. A reply begins with the number of streams that have something. So a call first notes what each
+ * stream gives, and writes what that changes in the group. Then it replies. */
+#include "kv/client/blocking.h"
+#include "kv/client/session.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/db/stream.h"
+
+/* Without COUNT, a call that has waited gets at most so many entries, as in Redis. */
+#define WOKEN_COUNT_MAX 1000
+
+/* About what an entry takes in a reply, besides its fields and values. */
+#define ENTRY_REPLY_BYTES 48u
+
+struct reading {
+    struct command_call *call;
+    bool of_group, blocks, no_ack;
+    int64_t count, timeout_ms;
+    const struct bytes *group; /* the consumer follows it */
+    const struct bytes *keys; /* the ids follow them */
+    size_t key_count;
+    struct buffer batches; /* each a struct batch and its items */
+    uint64_t batch_count;
+    uint64_t reply_bytes; /* for a group: estimated */
+};
+
+/* What one stream gives. */
+struct batch {
+    size_t key; /* its number */
+    uint64_t first, count; /* first: the rank of an entry, unless `again` */
+    bool again; /* the consumer reads its pending entries */
+};
+
+/* An entry that a consumer gets. */
+struct item {
+    struct xid id;
+    uint64_t deliveries; /* 0 = the entry was deleted */
+};
+
+/* --- words ----------------------------------------------------------------------------------- */
+
+static bool refuse(const struct reading *r, const char *text)
+{
+    reply_error(r->call->reply, "%s", text);
+    return false;
+}
+
+static bool read_timeout(struct reading *r, size_t at)
+{
+    struct command_call *call = r->call;
+    r->blocks = true;
+    if (call->in_script) {
+        reply_error(call->reply, "%.*s command is not allowed with BLOCK option from scripts",
+                    XQUOTED(call->words[0]));
+        return false;
+    }
+    if (!command_parse_integer(call->words[at], &r->timeout_ms))
+        return refuse(r, "timeout is not an integer or out of range");
+    return r->timeout_ms >= 0 || refuse(r, "timeout is negative");
+}
+
+static bool read_keys(struct reading *r, size_t first)
+{
+    r->keys = r->call->words + first;
+    r->key_count = (r->call->word_count - first) / 2;
+    if ((r->call->word_count - first) % 2 != 0)
+        return refuse(r, "Unbalanced XREAD list of streams: for each stream key an ID or '$' must "
+                         "be specified.");
+    return !r->of_group || r->group != NULL || refuse(r, "Missing GROUP option for XREADGROUP");
+}
+
+/* Must find the same STREAMS as keys_search(). */
+static bool read_words(struct reading *r)
+{
+    struct command_call *call = r->call;
+    bool valid = true;
+    for (size_t i = 1; valid && i < call->word_count; i++) {
+        size_t more = call->word_count - i - 1;
+        if (more > 0 && command_word_is(call, i, "STREAMS"))
+            return read_keys(r, i + 1);
+        if (more > 0 && command_word_is(call, i, "BLOCK")) {
+            valid = read_timeout(r, ++i);
+        } else if (more > 0 && command_word_is(call, i, "COUNT")) {
+            valid = command_integer(call, ++i, &r->count);
+        } else if (more > 1 && command_word_is(call, i, "GROUP")) {
+            r->group = call->words + i + 1;
+            i += 2;
+            valid = r->of_group || refuse(r, "The GROUP option is only supported by XREADGROUP. "
+                                             "You called XREAD instead.");
+        } else if (command_word_is(call, i, "NOACK")) {
+            r->no_ack = true;
+            valid = r->of_group || refuse(r, "The NOACK option is only supported by XREADGROUP. "
+                                             "You called XREAD instead.");
+        } else {
+            break;
+        }
+    }
+    if (valid)
+        reply_error_syntax(call->reply);
+    return false;
+}
+
+static bool id_is(const struct reading *r, size_t key, const char *text)
+{
+    return bytes_equal(r->keys[r->key_count + key], bytes_text(text));
+}
+
+/* Returns the id after which the call reads. XID_MAX for $ and >. */
+static struct xid id_of(const struct reading *r, size_t key)
+{
+    struct xid id = XID_ZERO;
+    return xid_parse(r->keys[r->key_count + key], &id) ? id : XID_MAX;
+}
+
+/* Finds a stream and its group, and checks the id. Or replies with an error. */
+static bool check_key(const struct reading *r, size_t key, struct xstream *s, struct group *g)
+{
+    struct xid id;
+    if (!xstream_read(s, r->call, r->keys[key]))
+        return false;
+    if (r->of_group && !group_find(g, s, *r->group)) {
+        reply_coded_error(
+            r->call->reply, "NOGROUP",
+            "No such key '%.*s' or consumer group '%.*s' in XREADGROUP with GROUP option",
+            XQUOTED(s->key), XQUOTED(g->name));
+        return false;
+    }
+    if (id_is(r, key, "$"))
+        return !r->of_group ||
+               refuse(r, "The $ ID is meaningless in the context of XREADGROUP: you want to read "
+                         "the history of this consumer by specifying a proper ID, or use the > ID "
+                         "to get new messages. The $ ID would just return an empty result set.");
+    if (id_is(r, key, ">"))
+        return r->of_group || refuse(r, "The > ID can be specified only when calling XREADGROUP "
+                                        "using the GROUP <group> <consumer> option.");
+    return xid_of_word(r->call, r->keys[r->key_count + key], &id);
+}
+
+/* --- what a stream gives --------------------------------------------------------------------- */
+
+static struct batch batch_after(const struct reading *r, struct xstream *s, size_t key,
+                                struct xid id)
+{
+    uint64_t first = xstream_up_to(s, id), count = parts_count(&s->entries) - first;
+    return (struct batch){key, first, count < (uint64_t)r->count ? count : (uint64_t)r->count};
+}
+
+static void note_item(struct reading *r, struct item item, size_t value_bytes)
+{
+    buffer_append(&r->batches, bytes_of(&item, sizeof item));
+    r->reply_bytes += ENTRY_REPLY_BYTES + value_bytes;
+}
+
+/* Notes the entries of a batch, and moves g->position past them. */
+static void note_new(struct reading *r, struct group *g, const struct batch *b)
+{
+    struct xcounts counts = xcounts_of(g->stream);
+    struct parts_walk w = parts_walk(&g->stream->entries, b->first);
+    struct part entry;
+    for (uint64_t i = 0; i < b->count && parts_next(&w, &entry); i++) {
+        xcounts_advance(&counts, &g->position, xid_read(entry.name.data));
+        note_item(r, (struct item){g->position.delivered, 1}, entry.value.size);
+    }
+}
+
+/* Notes the consumer's pending entries after an id. Returns how many. */
+static uint64_t note_pending(struct reading *r, const struct group *g, struct xid id)
+{
+    struct group_walk w;
+    struct xpending pending;
+    struct part entry;
+    int64_t count = 0;
+    xid_increment(&id);
+    for (group_walk_pending(&w, g, id);
+         count < r->count && group_next_pending(&w, &id, &pending);) {
+        if (!bytes_equal(pending.consumer, r->group[1]))
+            continue;
+        bool found = xstream_find(g->stream, id, &entry);
+        note_item(r, (struct item){id, found ? pending.deliveries + 1 : 0},
+                  found ? entry.value.size : 0);
+        count++;
+    }
+    return (uint64_t)count;
+}
+
+static void take(struct bytes *from, void *into, size_t size)
+{
+    memcpy(into, from->data, size);
+    *from = bytes_after(*from, size);
+}
+
+/* Writes that the consumer has got a batch, or replies with an error. The position goes last: if memory runs out, the
+ * group skips no entry. */
+static bool deliver(struct reading *r, const struct group *g, const struct batch *b,
+                    struct bytes items)
+{
+    struct command_call *call = r->call;
+    struct item item;
+    if (!consumer_touch(g, r->group[1]))
+        return false;
+    while (items.size > 0 && (b->again || !r->no_ack)) {
+        take(&items, &item, sizeof item);
+        struct xpending pending = {call->now.wall_ms, item.deliveries, r->group[1]};
+        if (item.deliveries > 0 && !group_put_pending(g, item.id, &pending))
+            return false;
+    }
+    if (b->again)
+        return true;
+    if (!call->session->of_leader_port)
+        wrong_port_note_read(call->replica, call->database, g->stream->key, g->position.delivered);
+    return group_put(g);
+}
+
+/* Notes what a group gives, and delivers it. False after replying with an error. */
+static bool read_group(struct reading *r, size_t key, struct group *g)
+{
+    struct xid id = id_of(r, key);
+    struct batch b = {.key = key, .again = xid_compare(id, XID_MAX) != 0};
+    size_t before = buffer_size(&r->batches);
+    if (!b.again)
+        b = batch_after(r, g->stream, key, g->position.delivered);
+    if (!b.again && b.count == 0)
+        return true;
+    buffer_append(&r->batches, bytes_of(&b, sizeof b));
+    if (b.again)
+        b.count = note_pending(r, g, id);
+    else
+        note_new(r, g, &b);
+    if (!xstream_has_memory(r->call, &r->batches))
+        return false;
+    if (r->reply_bytes > r->call->replica->config.max_reply_bytes &&
+        r->reply_bytes > command_reply_bytes_max(r->call)) {
+        /* What other streams have delivered must reach the client. Its next call gets the rest. */
+        buffer_truncate(&r->batches, before);
+        if (r->batch_count == 0)
+            command_refuse_reply(r->call);
+        return r->batch_count > 0;
+    }
+    memcpy(r->batches.data + before, &b, sizeof b);
+    r->batch_count++;
+    return deliver(r, g, &b, bytes_after(buffer_bytes(&r->batches), before + sizeof b));
+}
+
+static bool read_stream(struct reading *r, size_t key, struct xstream *s, struct group *g)
+{
+    if (r->of_group)
+        return read_group(r, key, g);
+    struct batch b = batch_after(r, s, key, id_of(r, key));
+    if (b.count == 0)
+        return true;
+    buffer_append(&r->batches, bytes_of(&b, sizeof b));
+    r->batch_count++;
+    return xstream_has_memory(r->call, &r->batches);
+}
+
+static bool read_all(struct reading *r)
+{
+    struct xstream s;
+    struct group g;
+    if (r->of_group && !consumer_is_valid(r->call, r->group[1]))
+        return false;
+    for (size_t key = 0; key < r->key_count; key++) {
+        if (!check_key(r, key, &s, &g))
+            return false;
+    }
+    if (r->key_count == 1)
+        return read_stream(r, 0, &s, &g);
+    for (size_t key = 0; key < r->key_count; key++) {
+        if (!xstream_open(&s, r->call, r->keys[key]))
+            return false;
+        if ((!r->of_group || group_find(&g, &s, *r->group)) && !read_stream(r, key, &s, &g))
+            return false;
+    }
+    return true;
+}
+
+/* Reads the key for which the call was woken. */
+static bool read_served(struct reading *r)
+{
+    struct command_call *call = r->call;
+    struct record rec;
+    struct xstream s;
+    struct group g;
+    size_t key = 0;
+    while (!bytes_equal(r->keys[key], *call->served))
+        key++;
+    if (!command_look(call, r->keys[key], &rec) || rec.holds != RECORD_XENTRY) {
+        if (r->of_group)
+            reply_coded_error(call->reply, "UNBLOCKED", "the stream key no longer exists");
+        return !r->of_group;
+    }
+    if (!xstream_open(&s, call, r->keys[key]))
+        return false;
+    if (!r->of_group || group_find(&g, &s, *r->group))
+        return read_stream(r, key, &s, &g);
+    reply_coded_error(call->reply, "NOGROUP",
+                      "the consumer group this client was blocked on no longer exists");
+    return false;
+}
+
+/* --- the reply ------------------------------------------------------------------------------- */
+
+static void reply_pending(struct xstream *s, struct bytes items, uint64_t count)
+{
+    struct reply *reply = s->call->reply;
+    struct item item;
+    struct part entry;
+    reply_list(reply, count);
+    for (; count > 0; count--) {
+        take(&items, &item, sizeof item);
+        if (xstream_find(s, item.id, &entry)) {
+            reply_xentry(reply, &entry);
+            continue;
+        }
+        reply_list(reply, 2);
+        reply_xid(reply, item.id);
+        reply_missing_list(reply);
+    }
+}
+
+static void reply_batches(const struct reading *r)
+{
+    struct command_call *call = r->call;
+    struct reply_mark begin = reply_mark(call->reply);
+    struct bytes rest = buffer_bytes(&r->batches);
+    bool is_map = call->reply->form == REPLY_RESP3;
+    (is_map ? reply_map : reply_list)(call->reply, r->batch_count);
+    while (rest.size > 0) {
+        struct batch b;
+        struct xstream s;
+        take(&rest, &b, sizeof b);
+        if (!is_map)
+            reply_list(call->reply, 2);
+        reply_key(call->reply, r->keys[b.key]);
+        if (!xstream_open(&s, call, r->keys[b.key])) {
+            reply_take_back(call->reply, &begin);
+            reply_error(call->reply, "out of memory");
+            return;
+        }
+        if (b.again)
+            reply_pending(&s, rest, b.count);
+        else if (!reply_xentries(call, parts_walk(&s.entries, b.first), b.count,
+                                 r->of_group ? NULL : &begin))
+            return;
+        rest = bytes_after(rest, r->of_group ? b.count * sizeof(struct item) : 0);
+    }
+}
+
+/* --- waiting --------------------------------------------------------------------------------- */
+
+/* Lets the call wait with other words: each $ becomes the id that it means now. */
+static void wait_from_now(const struct reading *r)
+{
+    struct command_call *call = r->call;
+    const struct bytes *given = call->words;
+    struct bytes *words = allocator_alloc(
+        call->replica->allocator, call->word_count * sizeof *words + r->key_count * XID_TEXT_BYTES);
+    if (words == NULL) {
+        refuse(r, "out of memory");
+        return;
+    }
+    memcpy(words, given, call->word_count * sizeof *words);
+    struct bytes *keys = words + (r->keys - given);
+    char *texts = (char *)(words + call->word_count);
+    bool known = true;
+    for (size_t key = 0; known && key < r->key_count; key++) {
+        struct xstream s;
+        if (id_is(r, key, "$") && (known = xstream_open(&s, call, keys[key])))
+            keys[r->key_count + key] =
+                xid_text(parts_xstate(&s.entries).last, texts + key * XID_TEXT_BYTES);
+    }
+    call->words = words;
+    if (known)
+        blocking_begin(call, RECORD_XENTRY, keys, r->key_count, (uint64_t)r->timeout_ms);
+    call->words = given;
+    allocator_free(call->replica->allocator, words);
+}
+
+static void reply_or_wait(const struct reading *r)
+{
+    struct command_call *call = r->call;
+    if (r->batch_count > 0) {
+        reply_batches(r);
+    } else if (!r->blocks || call->in_exec) {
+        reply_missing_list(call->reply);
+    } else if (!r->of_group && call->served == NULL) {
+        wait_from_now(r);
+    } else {
+        blocking_begin(call, RECORD_XENTRY, r->keys, r->key_count, (uint64_t)r->timeout_ms);
+        if (r->of_group)
+            blocking_needs_group(call, r->group);
+    }
+}
+
+static void run(struct command_call *call, bool of_group)
+{
+    struct reading r = {.call = call, .of_group = of_group};
+    if (!read_words(&r))
+        return;
+    if (r.count <= 0)
+        r.count = call->served != NULL ? WOKEN_COUNT_MAX : INT64_MAX;
+    buffer_init(&r.batches, call->replica->allocator);
+    if (call->served != NULL ? read_served(&r) : read_all(&r))
+        reply_or_wait(&r);
+    buffer_close(&r.batches);
+}
+
+static void read_alone(struct command_call *call)
+{
+    run(call, false);
+}
+
+static void read_in_group(struct command_call *call)
+{
+    run(call, true);
+}
+
+const struct command commands_xread[] = {
+    {"XREAD", read_alone, "stream", ACCESS_READ, .arity = -4,
+     .keys = {KEYS_OF_STREAMS(1, "RO access")}, .flags = READONLY | LONG | BLOCKS,
+     .usage = "[COUNT number] [BLOCK ms] STREAMS key [key ...] id [id ...]",
+     .summary = "the entries after an id, or after $, the last one; BLOCK waits for them"},
+    {"XREADGROUP", read_in_group, "stream", ACCESS_WRITE, .arity = -7,
+     .keys = {KEYS_OF_STREAMS(4, "RO access")}, .flags = WRITE | READS_FIRST | LONG | BLOCKS,
+     .usage = "GROUP group consumer [COUNT number] [BLOCK ms] [NOACK] STREAMS key [key ...] id "
+              "[id ...]",
+     .summary = "with the id >, take entries that the group has not given out yet; with another "
+                "id, read the consumer's pending entries again"},
+    {0},
+};

@@ -1,0 +1,158 @@
+/* Combines sets: merges all of them, or looks up each member of the first set in the others. */
+#include "algebra.h"
+
+#include "kv/data/replica.h"
+#include "kv/db/key.h"
+
+#include <stdlib.h>
+
+bool algebra_begin(struct command_call *call, struct algebra *a, size_t first, size_t count)
+{
+    struct record rec;
+    buffer_init(&a->found, call->replica->allocator);
+    a->count = count;
+    a->sources = allocator_zalloc(call->replica->allocator, count * sizeof a->sources[0]);
+    if (a->sources == NULL)
+        reply_error(call->reply, "out of memory");
+    for (size_t i = 0; a->sources != NULL && i < count; i++) {
+        struct bytes key = call->words[first + i];
+        bool plain =
+            !a->takes_sorted || (command_look(call, key, &rec) && rec.holds == RECORD_MEMBER);
+        struct source *source = &a->sources[i];
+        if (!command_read_parts(call, key, plain ? RECORD_MEMBER : RECORD_SCORE,
+                                &source->set.parts))
+            return false;
+        parts_count(&source->set.parts);
+        source->set.number = i;
+        source->weight = 1;
+    }
+    return a->sources != NULL;
+}
+
+void algebra_end(struct command_call *call, struct algebra *a)
+{
+    buffer_close(&a->found);
+    allocator_free(call->replica->allocator, a->sources);
+}
+
+/* --- scores -------------------------------------------------------------------------------- */
+
+static double score_in(const struct source *source, const struct part *member)
+{
+    return source->set.parts.kind == RECORD_MEMBER ? 1 : score_read(member->value);
+}
+
+/* The product and the sum of infinite numbers may be none. Then they are 0, as -0 is. */
+static double number_or_zero(double number)
+{
+    return __builtin_isnan(number) || number == 0 ? 0 : number;
+}
+
+static void add_score(enum aggregate aggregate, double *to, double score)
+{
+    if (aggregate == SUM)
+        *to = number_or_zero(*to + score);
+    else if (aggregate == LEAST ? score < *to : score > *to)
+        *to = score;
+}
+
+/* --- operations ---------------------------------------------------------------------------- */
+
+/* Returns the member that was found last if it has this name, or NULL. */
+static struct scored *found_before(const struct algebra *a, struct bytes name)
+{
+    size_t count = scored_count(&a->found);
+    struct scored *last = count > 0 ? scored_list(&a->found) + count - 1 : NULL;
+    return last != NULL && bytes_equal(last->name, name) ? last : NULL;
+}
+
+/* Merges all sources: for members that any of them has, or for those that only the first one has. */
+static void merge(struct algebra *a, struct merging *m)
+{
+    struct merged *next;
+    for (size_t i = 0; i < a->count; i++)
+        merging_add(m, &a->sources[i].set);
+    while ((next = merging_next(m)) != NULL && !buffer_failed(&a->found)) {
+        const struct source *source = (const struct source *)next;
+        struct scored *same = found_before(a, next->member.name);
+        double score = number_or_zero(source->weight * score_in(source, &next->member));
+        if (same == NULL && (a->operation == UNION || next->number == 0))
+            scored_add(&a->found, next->member.name, score);
+        else if (same != NULL && a->operation == UNION)
+            add_score(a->aggregate, &same->score, score);
+        else if (same != NULL)
+            buffer_truncate(&a->found, buffer_size(&a->found) - sizeof *same);
+    }
+}
+
+static bool merge_sources(struct command_call *call, struct algebra *a)
+{
+    struct merging m;
+    bool begun = merging_init(&m, call->replica->allocator, a->count);
+    if (begun)
+        merge(a, &m);
+    merging_end(&m, call->replica->allocator);
+    return begun;
+}
+
+/* Adds the members of the first source that all others have, or that none of them has. */
+static void look_up(struct algebra *a)
+{
+    bool wanted = a->operation == INTERSECTION;
+    struct part member, other;
+    struct parts_walk w = parts_walk(&a->sources[0].set.parts, 0);
+    while (parts_next(&w, &member) && !buffer_failed(&a->found)) {
+        double score = number_or_zero(a->sources[0].weight * score_in(a->sources, &member));
+        size_t i = 1;
+        for (; i < a->count && parts_find(&a->sources[i].set.parts, member.name, &other) == wanted;
+             i++) {
+            if (wanted)
+                add_score(a->aggregate, &score,
+                          a->sources[i].weight * score_in(&a->sources[i], &other));
+        }
+        if (i == a->count)
+            scored_add(&a->found, member.name, number_or_zero(score));
+        if (a->limit > 0 && scored_count(&a->found) == (uint64_t)a->limit)
+            return;
+    }
+}
+
+static int compare_sizes(const void *one, const void *other)
+{
+    const struct merged *a = one, *b = other;
+    uint64_t first = a->parts.count, second = b->parts.count;
+    return first != second ? (first > second) - (first < second)
+                           : (a->number > b->number) - (a->number < b->number);
+}
+
+/* The smallest sources come first, also because Redis adds up the scores in this order. */
+static void sort_sources(struct algebra *a)
+{
+    qsort(a->sources, a->count, sizeof a->sources[0], compare_sizes);
+    for (size_t i = 0; i < a->count; i++)
+        a->sources[i].set.number = i;
+}
+
+/* Returns whether merging all sources takes less than looking for each member of the first one in all others. */
+static bool merging_is_faster(const struct algebra *a)
+{
+    uint64_t all = 0;
+    for (size_t i = 0; i < a->count; i++)
+        all += a->sources[i].set.parts.count;
+    return a->sources[0].set.parts.count * a->count / 2 > all;
+}
+
+bool algebra_operate(struct command_call *call, struct algebra *a)
+{
+    bool done = true;
+    if (a->operation != DIFFERENCE)
+        sort_sources(a);
+    if (a->operation == UNION || (a->operation == DIFFERENCE && merging_is_faster(a)))
+        done = merge_sources(call, a);
+    else
+        look_up(a);
+    if (done && !buffer_failed(&a->found))
+        return true;
+    reply_error(call->reply, "out of memory");
+    return false;
+}

@@ -1,0 +1,279 @@
+/* Changes a string in place: in pieces, or as a whole if it is short and has only one writer. */
+#include "kv/db/string_change.h"
+
+#include "kv/base/check.h"
+#include "kv/client/events.h"
+#include "kv/data/piece.h"
+#include "kv/data/replica.h"
+#include "kv/db/key.h"
+
+/* The record of each piece repeats the key. If the records take this much more than the whole string, that is written
+ * instead. */
+#define EXCESS_BYTES_MAX (1u << 20)
+
+struct old_piece {
+    uint64_t offset;
+    size_t size; /* 0 = there was none */
+    uint8_t data[PIECE_BYTES];
+};
+
+bool change_open(struct command_call *call, struct change *c)
+{
+    c->call = call;
+    c->string.copy.data = NULL;
+    c->pieces = c->added_bytes = c->life = 0;
+    c->undo = (struct buffer){.allocator = call->replica->allocator};
+    c->replaces = c->torn = c->whole = c->stale = c->changed = false;
+    if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
+        return false;
+    c->size = c->string.size;
+    return true;
+}
+
+void change_close(struct change *c)
+{
+    string_close(&c->string);
+    if (c->undo.data != NULL)
+        buffer_close(&c->undo);
+}
+
+void change_refuse(const struct change *c)
+{
+    reply_error(c->call->reply, "out of memory; %s was written",
+                c->torn ? "not everything" : "nothing");
+}
+
+/* Returns true if another node can change the string at the same time. */
+static bool has_rivals(const struct change *c)
+{
+    return c->call->replica->has_peers && !c->call->session->of_leader_port;
+}
+
+/* Returns the `since` with which the string began, or 0 if the key is missing. */
+static uint64_t find_life(const struct change *c)
+{
+    struct store *s = c->call->replica->store;
+    struct record own;
+    if (c->key.holds == RECORD_KEY)
+        return record_since(&c->key);
+    CHECK(store_find_in(s, c->call->database, c->call->words[1], &own));
+    uint64_t oldest = own.tombstone ? store_parts_oldest(s, &own) : 0;
+    oldest -= oldest % 2;
+    return oldest > record_since(&own) ? oldest : record_since(&own);
+}
+
+/* The rules are in piece.h. Among the writes of leaders, the newest must win, whatever its length. And if stamps lead
+ * the clock, the odd number can be the first one that outlives the expiry. */
+static uint64_t since_of_piece(const struct change *c, const struct record *piece)
+{
+    uint64_t replaced = store_part_since(c->call->replica->store, piece);
+    uint64_t since = replaced > c->life ? replaced : c->life;
+    bool may_outlive = c->key.expires_ms != 0 && since >= stamp_of_wall(c->key.expires_ms);
+    return piece->value.size == PIECE_BYTES && has_rivals(c) && !may_outlive ? since | 1 : since;
+}
+
+/* value: empty = removes the piece. False if out of memory. */
+static bool put_piece(struct change *c, uint64_t offset, struct bytes value)
+{
+    const struct command_call *call = c->call;
+    uint8_t name[PIECE_NAME_BYTES];
+    struct record rec = {.key = call->words[1],
+                         .value = value,
+                         .part = piece_name(offset, name),
+                         .database = call->database,
+                         .tombstone = value.size == 0,
+                         .kind = RECORD_PIECE};
+    rec.since = c->life == 0 ? 0 : since_of_piece(c, &rec);
+    if (replica_write_part(call->replica, call->now, &rec) != 0)
+        return false;
+    if (c->life == 0)
+        c->life = record_since(&rec);
+    return true;
+}
+
+/* Restores the pieces that were written, so that no half of an APPEND stays. */
+static void undo_pieces(struct change *c)
+{
+    struct old_piece old;
+    for (size_t end = buffer_size(&c->undo); end > 0; end -= sizeof old) {
+        memcpy(&old, c->undo.data + end - sizeof old, sizeof old);
+        c->torn = !put_piece(c, old.offset, bytes_of(old.data, old.size)) || c->torn;
+    }
+}
+
+static bool refresh(struct change *c)
+{
+    if (!c->stale)
+        return true;
+    c->stale = false;
+    string_close(&c->string);
+    if (command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string))
+        return true;
+    undo_pieces(c);
+    return false;
+}
+
+/* --- the plan -------------------------------------------------------------------------------- */
+
+void change_plan(struct change *c, uint64_t offset, uint64_t size)
+{
+    uint64_t end = offset + size, first = offset - offset % PIECE_BYTES;
+    c->size = end > c->size ? end : c->size;
+    if (size == 0)
+        return;
+    c->pieces += (end - first + PIECE_BYTES - 1) / PIECE_BYTES;
+    if (c->call->replica->config.max_memory_bytes == 0)
+        return;
+    for (uint64_t at = first; at < end; at += PIECE_BYTES) {
+        uint64_t has = string_piece(&c->string, at).size;
+        uint64_t needs = end - at < PIECE_BYTES ? end - at : PIECE_BYTES;
+        c->added_bytes += has == 0 ? PARTS_HEAD_BYTES + PIECE_NAME_BYTES : 0;
+        c->added_bytes += needs > has ? needs - has : 0;
+    }
+}
+
+/* Pieces overlay only a plain value, and no counter or HyperLogLog. */
+static bool is_plain(const struct change *c)
+{
+    return c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE;
+}
+
+/* However short the string is here, another node may just be making it longer. A whole value would delete that. */
+static bool takes_pieces(const struct change *c)
+{
+    uint64_t each = RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
+                    c->call->words[1].size;
+    return (c->size > PIECE_SHORT_STRING_BYTES || (has_rivals(c) && is_plain(c))) &&
+           c->pieces * each <= c->size + EXCESS_BYTES_MAX;
+}
+
+static bool begin_whole(struct change *c)
+{
+    struct command_call *call = c->call;
+    struct buffer copy;
+    if (!command_admits(call, call->words[1], c->size, c->key.expires_ms))
+        return false;
+    buffer_init(&copy, call->replica->allocator);
+    uint8_t *data = buffer_reserve(&copy, (size_t)c->size);
+    if (data == NULL) {
+        change_refuse(c);
+        return false;
+    }
+    string_read(&c->string, 0, (size_t)c->size, data);
+    buffer_added(&copy, (size_t)c->size);
+    c->changed = c->size > c->string.size;
+    string_close(&c->string);
+    c->string = (struct string_view){.base = buffer_bytes(&copy), .size = c->size, .copy = copy};
+    c->whole = true;
+    return true;
+}
+
+/* Not command_admits_parts(): pieces replace nothing of the key's own value, however large it is. */
+static bool admits_pieces(const struct change *c)
+{
+    struct command_call *call = c->call;
+    if (c->added_bytes == 0 || call->in_exec || replica_admits_bytes(call->replica, c->added_bytes))
+        return true;
+    command_refuse_memory(call, c->added_bytes);
+    return false;
+}
+
+bool change_begin(struct change *c)
+{
+    struct command_call *call = c->call;
+    if (c->replaces || !takes_pieces(c))
+        return begin_whole(c);
+    if (!command_admits_value(call, c->size) || !admits_pieces(c))
+        return false;
+    if (c->pieces > 1 &&
+        buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == NULL) {
+        change_refuse(c);
+        return false;
+    }
+    c->stale = !is_plain(c);
+    if (c->stale &&
+        !(command_rewrite(call, call->words[1], c->string.base, c->key.expires_ms) && refresh(c)))
+        return false;
+    c->life = find_life(c);
+    return true;
+}
+
+/* --- writing --------------------------------------------------------------------------------- */
+
+bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to)
+{
+    if (!refresh(c))
+        return false;
+    string_read(&c->string, offset, size, to);
+    return true;
+}
+
+/* bytes: all within one piece. The piece ends with the last byte that was ever written to it. */
+static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
+{
+    uint8_t piece[PIECE_BYTES];
+    struct old_piece old;
+    size_t skip = (size_t)(offset % PIECE_BYTES), size = skip + bytes.size;
+    if (!refresh(c))
+        return false;
+    struct bytes found = string_piece(&c->string, offset);
+    old.offset = offset - skip;
+    old.size = found.size;
+    if (found.size < skip)
+        string_read(&c->string, old.offset, skip, piece);
+    if (found.size > 0)
+        memcpy(piece, found.data, found.size);
+    if (c->pieces > 1)
+        memcpy(old.data, piece, found.size);
+    memcpy(piece + skip, bytes.data, bytes.size);
+    if (!put_piece(c, offset, bytes_of(piece, size > old.size ? size : old.size))) {
+        undo_pieces(c);
+        change_refuse(c);
+        return false;
+    }
+    if (c->pieces > 1)
+        buffer_append(&c->undo, bytes_of(&old, sizeof old));
+    c->stale = c->changed = true;
+    if (offset + bytes.size > c->string.size)
+        c->string.size = offset + bytes.size;
+    return true;
+}
+
+bool change_write(struct change *c, uint64_t offset, struct bytes bytes)
+{
+    if (c->whole) {
+        if (bytes.size > 0)
+            memcpy(c->string.copy.data + offset, bytes.data, bytes.size);
+        c->changed = true;
+        return true;
+    }
+    while (bytes.size > 0) {
+        size_t room = PIECE_BYTES - (size_t)(offset % PIECE_BYTES);
+        size_t size = bytes.size < room ? bytes.size : room;
+        if (!write_piece(c, offset, bytes_of(bytes.data, size)))
+            return false;
+        offset += size;
+        bytes = bytes_after(bytes, size);
+    }
+    return true;
+}
+
+bool change_end(struct change *c, const char *event)
+{
+    struct command_call *call = c->call;
+    if (c->string.size < c->size && !write_piece(c, c->size - 1, bytes_of("", 1)))
+        return false;
+    if (!c->changed)
+        return true;
+    if (c->whole && !command_put_or_answer(call, call->words[1], c->string.base, c->key.expires_ms))
+        return false;
+    if (event != NULL)
+        command_notify(call, EVENT_STRING, event, call->words[1]);
+    return true;
+}
+
+bool change_range(struct change *c, uint64_t offset, struct bytes bytes, const char *event)
+{
+    change_plan(c, offset, bytes.size);
+    return change_begin(c) && change_write(c, offset, bytes) && change_end(c, event);
+}
