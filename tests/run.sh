@@ -213,8 +213,13 @@ run_lint() {
     pytest_counted "lint rooms" tests/unit
 }
 
+refuses_unknown_filter() {
+    ! "$out/gcc/tests/unit/unit_tests" 'no_such_test*'
+}
+
 run_unit() {
     unit_counted "unit gcc" "$out/gcc"
+    check "unit filter" refuses_unknown_filter
     # Random tests are long enough once. Sanitized ones take ten times as long.
     [ "$long" = 1 ] || local -x KV_ROUNDS=10
     unit_counted "unit clang sanitized" "$out/clang-asan"
@@ -254,15 +259,15 @@ run_sim() {
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
     check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
-    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --parts 5 --seed "$first" "${extra_amount[@]}"
-    check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 5 \
+    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --mode leader --seed "$first" "${extra_amount[@]}"
+    check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode leader \
         --seed $((first + 1000000)) --seeds 10
-    check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --parts 6 --seed "$first" "${extra_amount[@]}"
-    check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 6 \
+    check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --mode visits --seed "$first" "${extra_amount[@]}"
+    check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode visits \
         --seed $((first + 1000000)) --seeds 10
-    check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --parts 7 --seed "$first" --seeds 20
-    check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --parts 8 --seed "$first" "${extra_amount[@]}"
-    check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --parts 8 --seed $((first + 1000000)) --seeds 5
+    check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --mode cache --seed "$first" --seeds 20
+    check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" "${extra_amount[@]}"
+    check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode lives --seed $((first + 1000000)) --seeds 5
     check "sim compilers" sim_compilers
     check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"
 }

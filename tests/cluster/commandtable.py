@@ -1,11 +1,14 @@
-"""The table of all commands in docs/commands.md, as a running node tells it.
+"""The table of all commands in docs/commands.md, as a running node tells it. This command writes it there:
 
-    /usr/bin/python3 tests/cluster/commandtable.py HOST PORT
+    /usr/bin/python3 tests/cluster/commandtable.py build/simple-kv
 """
 
 import re
 import sys
+import tempfile
+from pathlib import Path
 
+from kvtest import REPOSITORY, Lab
 from resp import Resp
 
 GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "hyperloglog", "generic",
@@ -68,10 +71,16 @@ def read(document):
     return [dict(zip(HEADINGS, cells)) for cells in found]
 
 
-class Address:
-    def __init__(self, host, port):
-        self.host, self.port = host, int(port)
+def write(binary):
+    path = REPOSITORY / "docs" / "commands.md"
+    with tempfile.TemporaryDirectory() as directory:
+        lab = Lab(Path(directory))
+        try:
+            tables = of_node(lab.node(binary=binary))
+        finally:
+            lab.close()
+    path.write_text(re.sub(r"(?<=^# All commands\n\n).*?(?=\n\n# )", lambda _: tables, path.read_text(), flags=re.M | re.S))
 
 
 if __name__ == "__main__":
-    print(of_node(Address(*sys.argv[1:3])))
+    write(sys.argv[1]) if len(sys.argv) == 2 else sys.exit(__doc__)

@@ -44,7 +44,7 @@
  *  28 a command sees all that were answered before it; one without a reply runs at most once, and loses against the
  *     values of the next leader; a refused one never runs
  *  29 no id, lock or job is given twice, and only a pop without a reply loses a job
- *  30 a minority gives no answer; a node that is alone refuses in time, and its other port takes writes
+ *  30 a minority gives no answer; a node that is alone refuses in time, and its local port takes writes
  *  31 once all faults are over, the clients of every leader port get answers
  *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
  *  34 the readers of a stream get each entry, under one id. Only in runs in which one leader fails at a time

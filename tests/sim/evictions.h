@@ -4,7 +4,7 @@
 
 #include "sim.h"
 
-/* True if the run has these clients: half of those with --parts 7. */
+/* True if the run has these clients: half of those with --mode cache. */
 bool evictions_planned(const struct sim *s);
 
 /* A client of the node uses a hash, or the node evicts one. */

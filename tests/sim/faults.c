@@ -10,17 +10,6 @@
 
 #include <stdlib.h>
 
-static const char *const fault_names[] = {
-#define FAULT_TEXT(name, text) text,
-    FAULTS(FAULT_TEXT)
-#undef FAULT_TEXT
-};
-
-const char *fault_name(enum fault f)
-{
-    return fault_names[f];
-}
-
 bool plan_has(const struct sim_plan *plan, enum fault f)
 {
     return (plan->faults & (1u << f)) != 0;

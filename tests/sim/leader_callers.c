@@ -128,7 +128,7 @@ static void try_other_port(struct sim *s, struct sim_node *n)
     session_init(&client, &n->node->clients);
     session_read(&client, sim_now(s, n), bytes_text("SET other 1\n"));
     if (client.last_write == 0 && !r->outbox.blocked)
-        sim_fail(s, 30, "without a leader, the other port of %s takes no write", n->name);
+        sim_fail(s, 30, "without a leader, the local port of %s takes no write", n->name);
     session_close(&client);
 }
 

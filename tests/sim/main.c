@@ -1,4 +1,5 @@
 /* simple-kv-sim: runs seeds, and tells what it found. */
+#include "names.h"
 #include "parts.h"
 #include "shrink.h"
 #include "sim.h"
@@ -16,35 +17,39 @@ struct options {
     uint64_t seed, seeds, seconds;
     bool verbose, once, no_shrink;
     struct sim_plan given; /* fields other than 0 were given */
-    bool faults_given, parts_given;
+    bool faults_given, parts_given, story_given;
 };
 
 static int usage(void)
 {
-    fputs(
-        "Usage: simple-kv-sim [OPTION]…\n"
-        "\n"
-        "Runs clusters of simple-kv's core under faults drawn from a seed, and checks them.\n"
-        "\n"
-        "  --seed N          the first seed, or the only one [from the clock]\n"
-        "  --seeds COUNT     how many [1 with --seed, else 100]\n"
-        "  --seconds N       as many as fit\n"
-        "  --parts N         0 = only strings, 1 = also counters and hashes, 2 = sets and lists,\n"
-        "                    3 = applications, 4 = a bank [drawn from the seed; 0 for seeds below "
-        "1000000],\n"
-        "                    5 = clients of the leader port, 6 = streams, HyperLogLogs and "
-        "bitmaps,\n"
-        "                    7 = the same with eviction, 8 = short lives of keys that expire;\n"
-        "                    these four are never drawn\n"
-        "  --events N        of the phase under faults [10000]\n"
-        "  --nodes N         instead of what the seed draws; likewise\n"
-        "  --keys N, --clients N, --min-acks N, --faults BITS (hexadecimal)\n"
-        "  --story N         directed faults: 1 to 14, 0 = none; without it, none with --faults\n"
-        "  --verbose         tell the story of the seed\n"
-        "  --no-shrink       print a failing seed as it is\n"
-        "\n"
-        "Exit status: 0 all passed, 1 one failed, 2 usage.\n",
-        stderr);
+    fputs("Usage: simple-kv-sim [OPTION]…\n"
+          "\n"
+          "Runs clusters of simple-kv's core under faults drawn from a seed, and checks them.\n"
+          "\n"
+          "  --seed N          the first seed, or the only one [from the clock]\n"
+          "  --seeds COUNT     how many [1 with --seed, else 100]\n"
+          "  --seconds N       as many as fit\n"
+          "  --mode NAME       what clients do [drawn from the first five; strings below seed "
+          "1000000]\n"
+          "      strings         only strings\n"
+          "      hashes          also counters and hashes\n"
+          "      sets            also sets, sorted sets and lists\n"
+          "      applications    also a rate limiter, a session, a cached list and a cart\n"
+          "      bank            transfers in transactions and scripts\n"
+          "      leader          clients of the leader port\n"
+          "      visits          streams, HyperLogLogs and bitmaps\n"
+          "      cache           the same with eviction\n"
+          "      lives           many keys that are renewed, expire and return\n"
+          "  --events N        of the phase under faults [10000]\n"
+          "  --nodes N         instead of what the seed draws; likewise\n"
+          "  --keys N, --clients N, --min-acks N\n"
+          "  --faults NAME,…   such as partition,crash; or none. A wrong name lists all\n"
+          "  --story NAME      directed faults, such as late; or none, which --faults implies\n"
+          "  --verbose         tell the story of the seed\n"
+          "  --no-shrink       print a failing seed as it is\n"
+          "\n"
+          "Exit status: 0 all passed, 1 one failed, 2 usage.\n",
+          stderr);
     return 2;
 }
 
@@ -52,9 +57,8 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
 {
     struct sim_plan plan;
     plan_draw(&plan, seed, o->parts_given ? o->given.parts : parts_drawn(seed));
-    if (o->given.story != 0)
-        story_plan(&plan,
-                   o->given.story == UINT32_MAX ? STORY_NONE : (enum story_kind)o->given.story);
+    if (o->story_given)
+        story_plan(&plan, (enum story_kind)o->given.story);
     else if (!o->faults_given)
         story_plan(&plan, story_drawn(&plan));
     if (o->given.events != 0)
@@ -154,9 +158,6 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
         o->seeds = number;
     } else if (strcmp(name, "--seconds") == 0) {
         o->seconds = number;
-    } else if (strcmp(name, "--parts") == 0 && number < PARTS_KINDS) {
-        g->parts = (uint32_t)number;
-        o->parts_given = true;
     } else if (strcmp(name, "--events") == 0) {
         g->events = (uint32_t)number;
     } else if (strcmp(name, "--nodes") == 0 && number >= 3 && number < SIM_NODES_MAX) {
@@ -165,8 +166,6 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
         g->keys = (uint32_t)number;
     } else if (strcmp(name, "--clients") == 0 && number >= 1 && number <= SIM_CLIENTS_MAX) {
         g->clients = (uint32_t)number;
-    } else if (strcmp(name, "--story") == 0 && number < STORY_COUNT) {
-        g->story = number == 0 ? UINT32_MAX : (uint32_t)number;
     } else if (strcmp(name, "--min-acks") == 0) {
         g->min_acks = number == 0 ? UINT32_MAX : (uint32_t)number;
     } else {
@@ -175,27 +174,31 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
     return true;
 }
 
+/* Takes an option that has a value; false if either is wrong. */
+static bool take_value(struct options *o, const char *name, char *value)
+{
+    char *end = NULL;
+    if (strcmp(name, "--mode") == 0)
+        return o->parts_given = names_find(name, mode_names, value, &o->given.parts);
+    if (strcmp(name, "--story") == 0)
+        return o->story_given = names_find(name, story_names, value, &o->given.story);
+    if (strcmp(name, "--faults") == 0)
+        return o->faults_given = names_find_faults(value, &o->given.faults);
+    uint64_t number = strtoull(value, &end, 10);
+    return *value != 0 && *end == 0 && take_number(o, name, number);
+}
+
 static bool parse(struct options *o, int count, char **words)
 {
     for (int i = 1; i < count; i++) {
-        char *end = NULL;
-        if (strcmp(words[i], "--verbose") == 0) {
+        if (strcmp(words[i], "--verbose") == 0)
             o->verbose = true;
-        } else if (strcmp(words[i], "--no-shrink") == 0) {
+        else if (strcmp(words[i], "--no-shrink") == 0)
             o->no_shrink = true;
-        } else if (strcmp(words[i], "--faults") == 0 && i + 1 < count) {
-            o->given.faults = (uint32_t)strtoul(words[++i], &end, 16);
-            o->faults_given = true;
-            if (*end != 0)
-                return false;
-        } else if (i + 1 < count) {
-            uint64_t number = strtoull(words[i + 1], &end, 10);
-            if (*words[i + 1] == 0 || *end != 0 || !take_number(o, words[i], number))
-                return false;
+        else if (i + 1 < count && take_value(o, words[i], words[i + 1]))
             i++;
-        } else {
+        else
             return false;
-        }
     }
     return true;
 }

@@ -10,14 +10,14 @@ enum parts_kinds {
     PARTS_SETS, /* sorted sets and lists */
     PARTS_APPLICATIONS, /* parts_applications.c */
     PARTS_BANK, /* bank.h, instead of all other requests */
-    PARTS_LEADER, /* leader.h, beside the strings; only with --parts */
-    PARTS_VISITS, /* visits.h, instead of all other requests; only with --parts */
-    PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --parts */
-    PARTS_LIVES, /* lives.h, instead of all other requests; only with --parts */
+    PARTS_LEADER, /* leader.h, beside the strings; only with --mode */
+    PARTS_VISITS, /* visits.h, instead of all other requests; only with --mode */
+    PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --mode */
+    PARTS_LIVES, /* lives.h, instead of all other requests; only with --mode */
     PARTS_KINDS
 };
 
-/* Returns which of them a run with this seed has, unless --parts says so: enum parts_kinds. */
+/* Returns which of them a run with this seed has, unless --mode says so: enum parts_kinds. */
 uint32_t parts_drawn(uint64_t seed);
 
 /* In half of the runs with them, takes the faults away for which the rules make exceptions. */

@@ -1,6 +1,8 @@
 /* Greedy: each reduction is kept if the same invariant still fails. */
 #include "shrink.h"
 
+#include "names.h"
+
 /* Takes the candidate if it fails alike. */
 static bool keep(struct sim_plan *plan, struct sim_plan candidate, struct sim_result *result)
 {
@@ -67,12 +69,9 @@ void shrink_print(const struct sim_plan *plan)
 {
     printf(
         "  simple-kv-sim --seed %llu --events %u --nodes %u --keys %u --clients %u --min-acks %u "
-        "--faults %x --story %u --parts %u\n   ",
+        "--mode %s --story %s --faults ",
         (unsigned long long)plan->seed, plan->events, plan->nodes, plan->keys, plan->clients,
-        plan->min_acks, plan->faults, plan->story, plan->parts);
-    for (uint32_t f = 0; f < FAULT_COUNT; f++) {
-        if (plan_has(plan, (enum fault)f))
-            printf(" %s", fault_name((enum fault)f));
-    }
+        plan->min_acks, mode_names[plan->parts], story_names[plan->story]);
+    names_print(stdout, fault_names, plan->faults, ",");
     printf("\n");
 }

@@ -322,7 +322,6 @@ void network_stand(struct sim *s, uint32_t dialer, uint32_t acceptor, bool back,
 /* faults.c */
 /* parts: enum parts_kinds. */
 void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts);
-const char *fault_name(enum fault f);
 bool plan_has(const struct sim_plan *plan, enum fault f);
 void faults_begin(struct sim *s);
 void faults_inject(struct sim *s);

@@ -6,6 +6,7 @@
 #include "stories.h"
 
 #include "checker.h"
+#include "names.h"
 #include "parts.h"
 
 #include "kv/base/hash.h"
@@ -789,10 +790,6 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
     [STORY_APPLICATIONS] = {applications_begin, applications_tell},
 };
 
-static const char *const names[STORY_COUNT] = {
-    "none",     "overtaken", "third", "late",   "forced", "walked", "ahead",       "behind",
-    "together", "confirmed", "share", "hidden", "image",  "reborn", "applications"};
-
 enum story_kind story_drawn(const struct sim_plan *plan)
 {
     uint64_t drawn = hash_mix(plan->seed, 6);
@@ -860,7 +857,7 @@ static void begin(struct sim *s, struct story *t)
 
 static void end(struct sim *s, struct story *t, const char *how)
 {
-    sim_tell(s, "story '%s': %s at step %u", names[s->plan.story], how, t->step);
+    sim_tell(s, "story '%s': %s at step %u", story_names[s->plan.story], how, t->step);
     for (uint32_t i = 0; i < s->size; i++) {
         for (uint32_t k = 0; k < s->size; k++) {
             network_stand(s, i, k, false, false);
@@ -891,7 +888,7 @@ void story_step(struct sim *s)
     if (steps[t->step](s, t)) {
         t->step++;
         t->give_up_ms = s->now_ms + (s->plan.story >= STORY_AHEAD ? MOVED_WITHIN_MS : WAIT_MS);
-        sim_tell(s, "story '%s': step %u", names[s->plan.story], t->step);
+        sim_tell(s, "story '%s': step %u", story_names[s->plan.story], t->step);
     }
     if (steps[t->step] == NULL)
         end(s, t, "told");

@@ -1,6 +1,8 @@
 /* Runs the tests that TEST has defined, in the order of their file; or those whose names match a pattern. */
 #include "unit.h"
 
+#include <fnmatch.h>
+
 #define TESTS_MAX 2000u
 
 static struct CMUnitTest tests[TESTS_MAX];
@@ -15,7 +17,13 @@ void unit_add(const struct CMUnitTest *test)
 
 int main(int argc, char **argv)
 {
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return _cmocka_run_group_tests("tests", tests, test_count, NULL, NULL);
+    size_t count = 0;
+    for (size_t i = 0; i < test_count; i++) {
+        if (argc < 2 || fnmatch(argv[1], tests[i].name, 0) == 0)
+            tests[count++] = tests[i];
+    }
+    if (count > 0)
+        return _cmocka_run_group_tests("tests", tests, count, NULL, NULL);
+    fprintf(stderr, "no test matches \"%s\"; a pattern looks like 'store_*'\n", argv[1]);
+    return 2;
 }

@@ -1,0 +1,59 @@
+/* Reads and prints the names of modes, stories and faults. */
+#include "names.h"
+
+#include "parts.h"
+#include "stories.h"
+
+#include <string.h>
+
+const char *const mode_names[PARTS_KINDS + 1] = {
+    [PARTS_NONE] = "strings",  [PARTS_HASHES] = "hashes",
+    [PARTS_SETS] = "sets",     [PARTS_APPLICATIONS] = "applications",
+    [PARTS_BANK] = "bank",     [PARTS_LEADER] = "leader",
+    [PARTS_VISITS] = "visits", [PARTS_CACHE] = "cache",
+    [PARTS_LIVES] = "lives"};
+
+const char *const story_names[STORY_COUNT + 1] = {
+    "none",     "overtaken", "third", "late",   "forced", "walked", "ahead",       "behind",
+    "together", "confirmed", "share", "hidden", "image",  "reborn", "applications"};
+
+#define FAULT_TEXT(name, text) text,
+const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};
+
+bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place)
+{
+    for (*place = 0; names[*place] != NULL; ++*place) {
+        if (strcmp(names[*place], name) == 0)
+            return true;
+    }
+    fprintf(stderr, "%s \"%s\": expected one of ", option, name);
+    names_print(stderr, names, UINT32_MAX, ", ");
+    fputs("\n", stderr);
+    return false;
+}
+
+bool names_find_faults(char *list, uint32_t *bits)
+{
+    uint32_t fault;
+    *bits = 0;
+    if (strcmp(list, "none") == 0)
+        return true;
+    for (const char *name = strtok(list, ","); name != NULL; name = strtok(NULL, ",")) {
+        if (!names_find("--faults", fault_names, name, &fault))
+            return false;
+        *bits |= 1u << fault;
+    }
+    return true;
+}
+
+void names_print(FILE *to, const char *const *names, uint32_t bits, const char *between)
+{
+    const char *before = "";
+    for (uint32_t i = 0; names[i] != NULL; i++) {
+        if ((bits & (1u << i)) == 0)
+            continue;
+        fprintf(to, "%s%s", before, names[i]);
+        before = between;
+    }
+    fputs(bits == 0 ? "none" : "", to);
+}
