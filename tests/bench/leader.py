@@ -28,7 +28,7 @@ class Row:
 
 ROWS = [Row("leader port of the leader", 0, lambda store: store.leader_port),
         Row("leader port of another node", 0, lambda store: store.peers[0].leader_port),
-        Row("other port", 0, lambda store: store.port),
+        Row("local port", 0, lambda store: store.port),
         Row("`WAIT 1`", 1, lambda store: store.port, waits=True),
         Row("no `WAIT`", 1, lambda store: store.port)]
 

@@ -1,4 +1,4 @@
-"""The leader port of real nodes: it works like the other port, through every node, and survives the leader."""
+"""The leader port of real nodes: it works like the local port, through every node, and survives the leader."""
 
 import signal
 import socket
@@ -29,7 +29,7 @@ def own_address(conn):
     return "{}:{}".format(*conn.sock.getsockname()[:2])
 
 
-# --- like the other port ----------------------------------------------------------------------------
+# --- like the local port ----------------------------------------------------------------------------
 
 def test_a_node_without_peers_leads(kv):
     node = kv.node(leader_port=free_ports(1)[0])

@@ -69,7 +69,7 @@ def use_password(cluster, path):
     cluster.wait_linked()
 
 
-@pytest.mark.parametrize("port, password", [("leader port", False), ("other port", True)])
+@pytest.mark.parametrize("port, password", [("leader port", False), ("local port", True)])
 def test_libraries_survive_a_kill_and_a_stop_of_the_leader(kv, node_packages, tmp_path, port, password):
     cluster = start_cluster(kv, **PATIENT)
     if password:

@@ -69,7 +69,7 @@ struct session {
     struct job *job; /* the next commands wait for it; owned; NULL = none */
     bool waits_for_memory; /* the reply to its next command may be long, and memory is short */
     bool is_throttled; /* its next command waits for headroom: throttle.h */
-    struct route *route; /* of a client of the leader port: route.h; owned; NULL = the other port */
+    struct route *route; /* of a client of the leader port: route.h; owned; NULL = the local port */
     bool of_leader_port; /* also true for the session of such a client's script */
     bool is_guest; /* its client is connected to another node: guests.h */
     bool waits_for_leader; /* its next command waits for a step of the election */

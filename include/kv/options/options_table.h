@@ -36,7 +36,7 @@ enum option_kind {
 /* X(id, name, kind, min, max, field, default, placeholder, help) */
 #define OPTIONS(X)                                                                                 \
     X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
-      "TCP port for clients and peers; 0 picks a free port")                                       \
+      "local port, for clients and peers; 0 picks a free one")                                     \
     X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
       "TCP port where the cluster answers as one Redis; 0 = none; or auto")                        \
     X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \

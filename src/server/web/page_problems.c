@@ -287,7 +287,7 @@ static void check_leader(struct page *p)
     election_describe(mesh, p->now, true, reason);
     report(
         p, true, "There is no leader",
-        "The leader port (%u) refuses clients: %s. The other port is not affected. Start the "
+        "The leader port (%u) refuses clients: %s. The local port is not affected. Start the "
         "missing nodes, or repair the network. If a node is gone for good, send `FORGET NAME` to "
         "each running node.",
         (unsigned)e->self.leader_port, reason);
