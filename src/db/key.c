@@ -3,8 +3,10 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/events.h"
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
+#include "kv/data/type.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
@@ -119,7 +121,7 @@ bool command_database(struct command_call *call, size_t index, uint8_t *database
 
 /* --- writing ------------------------------------------------------------------------------- */
 
-bool command_admits_value(struct command_call *call, uint64_t value_bytes)
+bool db_admits_value(struct command_call *call, uint64_t value_bytes)
 {
     if (value_bytes <= call->replica->config.max_value_bytes)
         return true;
@@ -150,7 +152,7 @@ static bool admits_memory(struct command_call *call, const struct record *rec)
 
 static bool admits_record(struct command_call *call, const struct record *rec)
 {
-    return command_admits_value(call, rec->value.size) && admits_memory(call, rec);
+    return db_admits_value(call, rec->value.size) && admits_memory(call, rec);
 }
 
 bool command_admits(struct command_call *call, struct bytes key, uint64_t value_bytes,
@@ -160,8 +162,8 @@ bool command_admits(struct command_call *call, struct bytes key, uint64_t value_
     return admits_record(call, &rec);
 }
 
-bool command_admits_memory(struct command_call *call, struct bytes key, uint64_t value_bytes,
-                           uint64_t expires_ms)
+bool db_admits_memory(struct command_call *call, struct bytes key, uint64_t value_bytes,
+                      uint64_t expires_ms)
 {
     struct record rec = new_record(call, key, bytes_of(NULL, (size_t)value_bytes), expires_ms);
     return admits_memory(call, &rec);
@@ -216,7 +218,7 @@ bool command_write(struct command_call *call, struct bytes key, struct bytes val
     return admits_record(call, &rec) && put_or_answer(call, &rec);
 }
 
-bool command_copy(struct command_call *call, struct bytes bytes, struct buffer *copy)
+bool db_keep(struct command_call *call, struct bytes bytes, struct buffer *copy)
 {
     buffer_init(copy, call->replica->allocator);
     buffer_append(copy, bytes);
@@ -229,7 +231,7 @@ bool command_rewrite(struct command_call *call, struct bytes key, struct bytes v
                      uint64_t expires_ms)
 {
     struct buffer copy;
-    bool written = command_copy(call, value, &copy) &&
+    bool written = db_keep(call, value, &copy) &&
                    command_put_or_answer(call, key, buffer_bytes(&copy), expires_ms);
     buffer_close(&copy);
     return written;
@@ -242,7 +244,7 @@ static bool change_own_expiry(struct command_call *call, const struct record *ow
     struct buffer copy;
     struct record rec = new_record(call, call->words[1], own->value, expires_ms);
     rec.since = record_since(own);
-    bool copied = command_copy(call, own->value, &copy);
+    bool copied = db_keep(call, own->value, &copy);
     rec.value = buffer_bytes(&copy);
     bool written = copied && put_or_answer(call, &rec);
     buffer_close(&copy);
@@ -295,7 +297,7 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
     struct record key = new_record(call, call->words[1], bytes_of(NULL, 0), expires_ms), own;
     struct expiry x;
     if (record_expired(&key, call->now.wall_ms))
-        return command_delete(call, key.key) >= 0;
+        return db_delete_quietly(call, key.key) >= 0;
     store_find_expiry(r->store, &key, &x);
     if (old->holds != 0 || x.is_part) {
         struct record element;
@@ -314,12 +316,69 @@ bool command_change_expiry(struct command_call *call, const struct record *old, 
     return change_own_expiry(call, &own, expires_ms);
 }
 
-int command_delete(struct command_call *call, struct bytes key)
+int db_delete_quietly(struct command_call *call, struct bytes key)
 {
     int outcome = delete_key(call, key);
     if (outcome < 0)
         reply_error(call->reply, "out of memory; a key was not deleted");
     return outcome;
+}
+
+int db_delete(struct command_call *call, struct bytes name)
+{
+    int outcome = db_delete_quietly(call, name);
+    if (outcome > 0)
+        command_notify(call, EVENT_GENERIC, "del", name);
+    return outcome;
+}
+
+const struct node_config *db_config(const struct command_call *call)
+{
+    return &call->replica->config;
+}
+
+struct allocator *db_allocator(const struct command_call *call)
+{
+    return call->replica->allocator;
+}
+
+struct random *db_random(const struct command_call *call)
+{
+    return &call->replica->random;
+}
+
+bool db_find(const struct command_call *call, struct bytes name, enum db_purpose purpose,
+             struct db_key *key)
+{
+    struct replica *r = call->replica;
+    struct record rec;
+    bool found = (purpose & DB_CHANGE) != 0
+                     ? store_use(r->store, call->database, name, call->now.wall_ms, &rec)
+                     : store_get_in(r->store, call->database, name, call->now.wall_ms, &rec);
+    if ((purpose & DB_INSPECT) != 0)
+        ++*(found ? &r->counters.hits : &r->counters.misses);
+    if (!found) {
+        *key = (struct db_key){.name = name, .type = DB_NONE};
+        return false;
+    }
+    key->name = name;
+    key->type = record_is_collection(&rec) ? (enum db_type)rec.holds : DB_STRING;
+    key->expires_ms = rec.expires_ms;
+    key->inside.base = rec.value;
+    key->inside.holds = rec.holds;
+    return true;
+}
+
+const char *db_type_name(enum db_type type)
+{
+    return type == DB_NONE ? "none" : type_of_kind((uint8_t)type)->name;
+}
+
+void db_refuse_type(struct command_call *call, enum db_type type)
+{
+    reply_known_error(call->reply,
+                      "WRONGTYPE Operation against a key holding the wrong kind of value",
+                      "the key holds a %s", db_type_name(type));
 }
 
 /* --- reading ------------------------------------------------------------------------------- */
@@ -331,14 +390,12 @@ bool command_use(const struct command_call *call, struct bytes key, struct recor
 
 const char *command_type(const struct record *rec)
 {
-    return record_kinds[rec->holds].type;
+    return type_of_kind(rec->holds)->name;
 }
 
 void command_refuse_type(struct command_call *call, const struct record *rec)
 {
-    reply_known_error(call->reply,
-                      "WRONGTYPE Operation against a key holding the wrong kind of value",
-                      "the key holds a %s", command_type(rec));
+    db_refuse_type(call, (enum db_type)rec->holds);
 }
 
 bool command_look_old(struct command_call *call, struct record *old)
