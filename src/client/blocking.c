@@ -6,7 +6,7 @@
 #include "kv/client/job.h"
 #include "kv/client/pubsub.h"
 #include "kv/data/parts.h"
-#include "session_internal.h"
+#include "session/session_internal.h"
 
 /* A command that waits. Its words, and the bytes to which they point, follow the waits. */
 struct blocked {

@@ -1,5 +1,5 @@
 /* Runs a command of a session: asks the gate, calls the function of the row, and settles the reply. */
-#include "session_internal.h"
+#include "session/session_internal.h"
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"

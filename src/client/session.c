@@ -1,5 +1,5 @@
 /* Client sessions: run commands, and keep the replies in order. */
-#include "session_internal.h"
+#include "session/session_internal.h"
 
 #include "kv/client/job.h"
 #include "kv/client/line.h"

@@ -1,5 +1,5 @@
 /* Splits the input of both protocols into commands, and runs them. */
-#include "session_internal.h"
+#include "session/session_internal.h"
 
 #include "kv/client/keys.h"
 #include "kv/client/line.h"

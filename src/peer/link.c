@@ -1,11 +1,12 @@
 /* Frames, states and heartbeats of a link. */
-#include "election_internal.h"
+#include "sync/sync.h"
 
 #include "kv/base/check.h"
+#include "kv/leader/voting.h"
 #include "kv/peer/clocks.h"
-#include "kv/peer/fragments.h"
 #include "kv/peer/messages.h"
 #include "kv/peer/versions.h"
+#include "sync/fragments.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,9 +2,9 @@
 #include "kv/server/process.h"
 
 #include "kv/base/check.h"
-#include "kv/server/conn.h"
-#include "kv/server/ignored.h"
-#include "kv/server/neighbour.h"
+#include "net/conn.h"
+#include "os/ignored.h"
+#include "os/neighbour.h"
 
 #include <dirent.h>
 #include <stdio.h>

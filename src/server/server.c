@@ -4,9 +4,9 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/headroom.h"
-#include "kv/server/conn.h"
-#include "kv/server/dial.h"
-#include "kv/server/listeners.h"
+#include "net/conn.h"
+#include "net/dial.h"
+#include "net/listeners.h"
 #include "version.h"
 
 #include <errno.h>

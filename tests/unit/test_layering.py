@@ -13,7 +13,8 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
-PURE = ("base", "data", "disk", "rdb", "peer", "client", "db", "script", "commands", "node")  # these call nothing outside …
+# These call nothing outside …
+PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node")
 ROOMS = PURE + ("options", "server", "tools")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h"}
@@ -21,8 +22,8 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
                 "strlen", "strncmp", "vsnprintf", "bcmp", "__stack_chk_fail", "_GLOBAL_OFFSET_TABLE_"}
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
-    "client/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/compare": {"qsort"}, "disk/files": {"qsort"},
-    "client/command": {"qsort"}, "commands/zset/algebra": {"qsort"}, "commands/shared/some_parts": {"qsort"},
+    "client/session/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/sync/compare": {"qsort"}, "disk/files": {"qsort"},
+    "client/protocol/command": {"qsort"}, "commands/zset/algebra": {"qsort"}, "commands/shared/some_parts": {"qsort"},
     "commands/stream/group": {"qsort"}, "rdb/write_groups": {"qsort"},
     "commands/key/sort": {"qsort", "__errno_location"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
@@ -61,6 +62,13 @@ def subfolders(root):
                                          re.M)}
 
 
+def exceptions(root):
+    """What the READMEs allow single files: {"peer/link": "leader"}. A file's own room means all of this room."""
+    return {f"{room}/{name}": used for room in ROOMS if room != "node"
+            for name, used in re.findall(r"^\* `(\S+)\.c` may also use: (\w+)$",
+                                         (root / "src" / room / "README.md").read_text(), re.M)}
+
+
 def subfolder_fits(table, user, used):
     """Whether a file, such as "data/tree/cell", may use another one. Files at the top of a room may use all of it."""
     folder, other = posixpath.dirname(user), posixpath.dirname(used)
@@ -68,19 +76,19 @@ def subfolder_fits(table, user, used):
 
 
 def include_faults(root):
-    faults, table = [], subfolders(root)
-    files = [*(root / "include/kv").rglob("*.h"), *(root / "src").rglob("*.c")]
+    faults, table, also = [], subfolders(root), exceptions(root)
+    files = [*(root / "include/kv").rglob("*.h"), *(root / "src").rglob("*.[ch]")]
     for path in sorted(set(files) - {root / "src/main.c"}):
-        room = room_of(str(path.relative_to(root / ("src" if path.suffix == ".c" else "include"))))
-        allowed = may_use(root, room)
+        user = path.relative_to(root / path.relative_to(root).parts[0])
+        room = room_of(str(user))
+        allowed = may_use(root, room) | {also.get(str(user).removesuffix(".c"))}
         for kind, name in re.findall(r'^\s*#\s*include\s*([<"])([^">]+)', path.read_text(), re.M):
             pure = PURE_HEADERS | (LUA_HEADERS if room == "script" else set()) | (
                 FIBER_HEADERS if path.name == "fiber.c" else
                 {"math.h"} if path.name in ("geohash.c", "hyperloglog_math.c") else set())
             fits = name in pure or room not in PURE if kind == "<" else (
                 room_of(name) in allowed if name.startswith("kv/") else not name.startswith("../../"))
-            if name.startswith("../") and path.suffix == ".c":
-                user = path.relative_to(root / "src")
+            if name.startswith("../"):
                 fits = fits and subfolder_fits(table, str(user), posixpath.normpath(user.parent / name))
             faults += [] if fits else [f"{path.relative_to(root)} includes {name}"]
     return faults
@@ -130,9 +138,9 @@ def symbol_faults(symbols):
         if room_of(name) in PURE:
             wants = {symbol for symbol in wants if room_of(name) != "script" or not symbol.startswith("lua")}
             faults += [f"{name} calls {symbol}" for symbol in sorted(wants - PURE_SYMBOLS - SYMBOLS_OF.get(name, set()))]
-    folders = subfolders(ROOT)
+    folders, also = subfolders(ROOT), exceptions(ROOT)
     faults += [f"{name} uses {other}" for name, called in sorted(graph.items()) for other in sorted(called)
-               if not subfolder_fits(folders, name, other)]
+               if not subfolder_fits(folders, name, other) and also.get(name) != room_of(other)]
     faults += [f"{name} calls {symbol} instead of a pass" for name, table in sorted(symbols.items())
                for symbol, _ in table if symbol in CURSOR_STEPS and not name.startswith("data/store/")]
     while leaves := [name for name, called in graph.items() if not called & graph.keys()]:
@@ -175,6 +183,8 @@ def plant(tmp_path, path, line):
     ("src/disk/journal.c", '#include "kv/peer/mesh.h"', "src/disk/journal.c includes kv/peer/mesh.h"),
     ("include/kv/client/session.h", '#include "kv/node.h"', "include/kv/client/session.h includes kv/node.h"),
     ("src/data/tree/cell.c", '#include "../store/store_entry.h"', "src/data/tree/cell.c includes ../store/store_entry.h"),
+    ("src/peer/sync/sender.c", '#include "kv/leader/voting.h"', "src/peer/sync/sender.c includes kv/leader/voting.h"),
+    ("src/peer/sync/sync.h", '#include "kv/client/reply.h"', "src/peer/sync/sync.h includes kv/client/reply.h"),
     ("src/node.c", '#include "kv/server/log.h"', "src/node.c includes kv/server/log.h"),
     ("src/peer/link.c", "#include <sys/socket.h>", "src/peer/link.c includes sys/socket.h"),
 ])
@@ -186,10 +196,10 @@ def test_an_include_that_points_the_wrong_way_is_found(tmp_path, path, line, fau
     ("data/record/stamp", "long time(long *); long a(void); long a(void) { return time((long *)0); }", "data/record/stamp calls time"),
     ("server/os/systemd", "int tls_expiry_s(void); int a(void); int a(void) { return tls_expiry_s(); }",
      "server/os/systemd uses server/net/tls"),
-    ("peer/wire", "void a(struct store *s); void a(struct store *s) { store_flushed_keys(s, 0); }",
-     "peer/wire calls store_flushed_keys instead of a pass"),
-    ("client/reply", "int *a(void); int *a(void) { static int kept; return &kept; }", "has the variable kept"),
-    ("peer/wire", "void a(struct link *l); void a(struct link *l) { link_read(l, l->now, bytes_text(\"\")); }",
+    ("peer/link/wire", "void a(struct store *s); void a(struct store *s) { store_flushed_keys(s, 0); }",
+     "peer/link/wire calls store_flushed_keys instead of a pass"),
+    ("client/protocol/reply", "int *a(void); int *a(void) { static int kept; return &kept; }", "has the variable kept"),
+    ("peer/link/frame", "void link_fail(void); void a(void); void a(void) { link_fail(); }",
      "these need each other: ["),
 ])
 def test_a_call_that_must_not_be_is_found(tmp_path, commands, symbols, name, line, fault):

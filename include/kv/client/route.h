@@ -15,7 +15,7 @@
 #define KV_CLIENT_ROUTE_H
 
 #include "kv/client/session.h"
-#include "kv/peer/election.h"
+#include "kv/leader/election.h"
 
 struct tunnel;
 

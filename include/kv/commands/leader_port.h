@@ -2,7 +2,7 @@
 #ifndef KV_COMMANDS_LEADER_PORT_H
 #define KV_COMMANDS_LEADER_PORT_H
 
-#include "kv/peer/election.h"
+#include "kv/leader/election.h"
 
 /* True if this node has a leader port, and leads or hears the leader. A leader counts as heard until it
  * has been silent for --leader-timeout: until then, clients wait for it and get no error. */

@@ -6,7 +6,7 @@
 #include "kv/client/pubsub.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
-#include "kv/peer/election.h"
+#include "kv/leader/election.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 

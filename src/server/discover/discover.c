@@ -1,9 +1,9 @@
 /* Decides when to look up what, and reports failures. */
 #include "kv/server/discover.h"
 
+#include "../net/dial.h"
 #include "kv/base/check.h"
 #include "kv/options/value.h"
-#include "kv/server/dial.h"
 
 #include <stdio.h>
 

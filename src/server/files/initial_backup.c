@@ -1,6 +1,6 @@
 /* Looks through the data directory before the storage does. */
 #define _GNU_SOURCE /* O_NOFOLLOW */
-#include "kv/server/initial_backup.h"
+#include "initial_backup.h"
 
 #include "initial_dump.h"
 

@@ -2,7 +2,7 @@
 #ifndef KV_SERVER_FILES_INITIAL_DUMP_H
 #define KV_SERVER_FILES_INITIAL_DUMP_H
 
-#include "kv/server/initial_backup.h"
+#include "initial_backup.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Moves bytes between sockets and sessions or links. */
-#include "kv/server/conn.h"
+#include "conn.h"
 
 #include "kv/base/check.h"
 

@@ -1,8 +1,8 @@
 /* Reads the files, and lets them take effect. */
 #include "kv/server/credentials.h"
 
+#include "conn.h"
 #include "kv/base/check.h"
-#include "kv/server/conn.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

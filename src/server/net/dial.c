@@ -1,5 +1,5 @@
 /* Looks up a host name and tries the addresses found, one after another. */
-#include "kv/server/dial.h"
+#include "dial.h"
 
 #include "kv/base/check.h"
 

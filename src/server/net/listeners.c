@@ -1,8 +1,8 @@
 /* Opens and closes the ports of clients and peers. */
-#include "kv/server/listeners.h"
+#include "listeners.h"
 
+#include "conn.h"
 #include "kv/base/check.h"
-#include "kv/server/conn.h"
 
 #include <arpa/inet.h>
 

@@ -1,5 +1,5 @@
 /* Collects the settings that have no effect. */
-#include "kv/server/ignored.h"
+#include "ignored.h"
 
 #include "kv/client/events.h"
 #include "kv/options/variables.h"

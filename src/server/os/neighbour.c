@@ -1,5 +1,5 @@
 /* Compares an IP address with those of the network interfaces. */
-#include "kv/server/neighbour.h"
+#include "neighbour.h"
 
 #include <uv.h>
 

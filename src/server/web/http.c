@@ -5,8 +5,8 @@
 #include "kv/client/clients.h"
 #include "kv/commands/leader_port.h"
 #include "kv/commands/metrics.h"
-#include "kv/server/page.h"
 #include "kv/server/socket.h"
+#include "page.h"
 
 #include <errno.h>
 #include <microhttpd.h>

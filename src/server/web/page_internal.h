@@ -3,8 +3,8 @@
 #define KV_SERVER_PAGE_INTERNAL_H
 
 #include "kv/server/html.h"
-#include "kv/server/page.h"
 #include "kv/server/view.h"
+#include "page.h"
 
 struct page {
     struct buffer *out;

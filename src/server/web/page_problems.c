@@ -1,10 +1,10 @@
 /* What is wrong, in plain words, and what to do about it. */
 #include "page_internal.h"
 
+#include "../os/ignored.h"
 #include "kv/data/replica.h"
-#include "kv/peer/election.h"
+#include "kv/leader/election.h"
 #include "kv/server/credentials.h"
-#include "kv/server/ignored.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

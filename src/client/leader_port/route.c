@@ -1,0 +1,359 @@
+/* Decides who runs a session of the leader port, passes its bytes on, and holds back the leader's replies. */
+#include "kv/client/route.h"
+
+#include "../session/session_internal.h"
+
+#include "kv/base/check.h"
+#include "kv/client/pubsub.h"
+#include "kv/peer/tunnel.h"
+
+/* Input that may wait for a leader. Beyond it, the client is not read. */
+#define WAITING_INPUT_BYTES (16u << 10)
+
+bool route_begin(struct session *s)
+{
+    struct route *r = allocator_zalloc(s->clients->replica->allocator, sizeof *r);
+    if (r == NULL)
+        return false;
+    r->session = s;
+    list_init(&r->waiting);
+    list_push_back(&s->clients->routes, &r->all);
+    buffer_init(&r->held, s->out.allocator);
+    s->route = r;
+    s->of_leader_port = true;
+    return true;
+}
+
+void route_close(struct session *s)
+{
+    struct route *r = s->route;
+    if (r->tunnel != NULL && s->failed)
+        buffer_close(&r->tunnel->out);
+    if (r->tunnel != NULL)
+        tunnel_release(r->tunnel);
+    list_remove(&r->all);
+    list_remove(&r->waiting);
+    buffer_close(&r->held);
+    allocator_free(s->clients->replica->allocator, r);
+    s->route = NULL;
+}
+
+static void route_wait(struct route *r)
+{
+    if (list_is_empty(&r->waiting))
+        list_push_back(&r->session->clients->routes_waiting, &r->waiting);
+}
+
+/* The connection ends once the output that may leave has left. */
+static void route_end(struct route *r)
+{
+    struct session *s = r->session;
+    r->state = ROUTE_ENDED;
+    list_remove(&r->waiting);
+    buffer_close(&s->in);
+    s->closing = true;
+    session_wake(s);
+}
+
+/* --- a session that is passed on -------------------------------------------------------------- */
+
+static void route_pass(struct route *r, struct bytes bytes)
+{
+    struct tunnel *t = r->tunnel;
+    buffer_append(&t->out, bytes);
+    r->session->failed = r->session->failed || buffer_failed(&t->out);
+    t->ends = r->input_stopped;
+    t->awaits_room = buffer_size(&t->out) >= TUNNEL_WINDOW_BYTES;
+    tunnel_send(t);
+}
+
+static void route_open_tunnel(struct route *r, struct link *to_leader)
+{
+    struct session *s = r->session;
+    r->tunnel = tunnel_open(to_leader);
+    if (r->tunnel == NULL) {
+        s->failed = true;
+        return;
+    }
+    r->tunnel->owner = r;
+    r->state = ROUTE_PASSED;
+    session_addresses(s, r->tunnel->client, r->tunnel->entrance, TUNNEL_ADDRESS_BYTES);
+    route_pass(r, buffer_bytes(&s->in));
+    buffer_close(&s->in);
+}
+
+void route_receive(struct session *s)
+{
+    struct tunnel *t = s->route->tunnel;
+    if (session_unsent_bytes(s) < TUNNEL_WINDOW_BYTES || t->link == NULL) {
+        buffer_append(&s->out, buffer_bytes(&t->in));
+        tunnel_take(t);
+        session_note_failure(s);
+    }
+    if (t->link == NULL)
+        route_end(s->route);
+}
+
+void route_stop_input(struct session *s)
+{
+    struct route *r = s->route;
+    r->input_stopped = true;
+    if (r->state == ROUTE_PASSED)
+        route_pass(r, bytes_of(NULL, 0));
+}
+
+bool route_wants_input(const struct session *s)
+{
+    const struct route *r = s->route;
+    if (r->state == ROUTE_PASSED)
+        return buffer_size(&r->tunnel->out) < TUNNEL_WINDOW_BYTES;
+    return buffer_size(&s->in) < WAITING_INPUT_BYTES;
+}
+
+/* --- a session that waits for a leader -------------------------------------------------------- */
+
+/* LOADING is the error that most clients take for a reason to try again. */
+static void route_refuse(struct route *r, struct moment now)
+{
+    struct session *s = r->session;
+    char reason[ELECTION_TEXT_BYTES];
+    struct reply reply = {.out = &s->out,
+                          .form = buffer_bytes(&s->in).data[0] == '*' ? REPLY_RESP2 : REPLY_LINE,
+                          .counts = &s->clients->errors};
+    election_describe(s->clients->mesh, now, s->user != NULL, reason);
+    reply_coded_error(&reply, "LOADING", "no leader: %s", reason);
+    route_end(r);
+}
+
+void route_lead(struct session *s)
+{
+    s->route->state = ROUTE_LED;
+    s->route->began = s->clients->mesh->election.began;
+}
+
+static bool leads(const struct mesh *mesh)
+{
+    return mesh->election.began != 0 && mesh->election.stage == ELECTION_RUNS;
+}
+
+static void route_decide(struct route *r, struct moment now)
+{
+    struct mesh *mesh = r->session->clients->mesh;
+    struct link *to_leader = election_way_to_leader(mesh, now);
+    if (leads(mesh))
+        route_lead(r->session);
+    else if (to_leader != NULL)
+        route_open_tunnel(r, to_leader);
+    else if (election_is_hopeless(mesh, now, r->waits_mono_ms) ||
+             (r->input_stopped && mesh->election.stage == ELECTION_RETIRED &&
+              election_is_handed_over(mesh, now)))
+        route_refuse(r, now);
+    else
+        route_wait(r);
+}
+
+bool route_read(struct session *s, struct moment now, struct bytes bytes)
+{
+    struct route *r = s->route;
+    if (r->state == ROUTE_WAITS && leads(s->clients->mesh))
+        route_lead(s);
+    if (r->state == ROUTE_PASSED) {
+        route_pass(r, bytes);
+    } else if (r->state == ROUTE_WAITS && bytes.size > 0) {
+        r->waits_mono_ms = buffer_size(&s->in) == 0 ? now.mono_ms : r->waits_mono_ms;
+        buffer_append(&s->in, bytes);
+        session_note_failure(s);
+        if (!s->failed)
+            route_decide(r, now);
+    }
+    return r->state == ROUTE_LED;
+}
+
+/* --- a session that this node runs ------------------------------------------------------------ */
+
+bool route_may_run(struct session *s, struct moment now)
+{
+    struct route *r = s->route;
+    struct mesh *mesh = s->clients->mesh;
+    bool gone = s->is_guest && r->tunnel->link == NULL; /* it must not take an item with it */
+    if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
+        s->waits_for_leader = true;
+        route_wait(r);
+        return false;
+    }
+    if (r->newer.claim.first == 0)
+        r->newer.claim.first = mesh->replica->clock.stamps.last;
+    return true;
+}
+
+/* True if a command has run, and its reply is not complete yet. */
+static bool is_in_command(const struct session *s)
+{
+    return session_has_pending(s) || (s->job != NULL && !s->job->waits);
+}
+
+/* Asks for a confirmation of what the session has written since the last call. */
+static void route_claim(struct route *r)
+{
+    struct session *s = r->session;
+    if (buffer_size(&s->out) == 0 && !is_in_command(s))
+        r->newer.claim.first = 0; /* a command that waits for an item runs again */
+    if (r->state != ROUTE_LED || r->newer.bytes == buffer_size(&s->out))
+        return;
+    r->newer.bytes = buffer_size(&s->out);
+    r->newer.confirmed = false;
+    election_claim(s->clients->mesh, &r->newer.claim);
+    route_wait(r);
+}
+
+/* Returns false if the batch is lost. */
+static bool judge(struct route_batch *b, const struct mesh *mesh, struct moment now)
+{
+    if (b->bytes == 0 || b->confirmed)
+        return true;
+    enum election_verdict verdict = election_judge(mesh, &b->claim, now);
+    b->confirmed = verdict == ELECTION_CONFIRMED;
+    return verdict != ELECTION_LOST;
+}
+
+static bool is_settled(const struct route_batch *b)
+{
+    return b->bytes == 0 || b->confirmed;
+}
+
+void route_discard(struct session *s)
+{
+    struct route *r = s->route;
+    s->unsent -= buffer_size(&r->held);
+    buffer_close(&r->held);
+    r->older = r->newer = (struct route_batch){0};
+}
+
+/* Rule 6: closes the connection. Only confirmed replies still leave. */
+static void route_abandon(struct route *r)
+{
+    struct session *s = r->session;
+    bool older = is_settled(&r->older);
+    buffer_truncate(&s->out, older && r->newer.confirmed ? r->newer.bytes : 0);
+    if (!older)
+        route_discard(s);
+    job_end(s);
+    pubsub_end(s);
+    session_close_pending(s);
+    route_end(r);
+}
+
+/* Acts on a step of the election. */
+static void route_settle(struct route *r, struct moment now)
+{
+    struct session *s = r->session;
+    const struct mesh *mesh = s->clients->mesh;
+    if (!judge(&r->older, mesh, now) || !judge(&r->newer, mesh, now)) {
+        route_abandon(r);
+        return;
+    }
+    const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
+    if (next->confirmed || s->waits_for_leader)
+        session_wake(s);
+    s->waits_for_leader = false;
+    if (is_settled(&r->older) && is_settled(&r->newer))
+        list_remove(&r->waiting);
+}
+
+/* Freezes the newer batch. Otherwise a client that keeps sending would never get a reply. */
+static void route_hold(struct route *r)
+{
+    struct session *s = r->session;
+    if (r->older.bytes > 0 || r->newer.bytes == 0)
+        return;
+    s->unsent += r->newer.bytes;
+    s->unsent_capacity = s->out.capacity;
+    buffer_move(&r->held, &s->out);
+    r->older = r->newer;
+    r->newer = (struct route_batch){.claim.first = is_in_command(s) ? r->older.claim.first : 0};
+}
+
+struct buffer *route_output(struct session *s)
+{
+    struct route *r = s->route;
+    struct buffer *none = &s->clients->no_output;
+    if (r->state == ROUTE_PASSED)
+        route_receive(s);
+    if (r->state != ROUTE_LED && buffer_size(&r->held) == 0)
+        return &s->out;
+    if (s->failed)
+        return none;
+    if (r->state == ROUTE_LED) {
+        route_claim(r);
+        route_hold(r);
+    }
+    if (!r->older.confirmed)
+        return none;
+    s->unsent -= r->older.bytes;
+    r->older = (struct route_batch){0};
+    if (buffer_size(&s->out) > 0)
+        session_wake(s);
+    return &r->held;
+}
+
+/* --- all routes ------------------------------------------------------------------------------- */
+
+static void claim_ready(struct list *sessions)
+{
+    list_for_each (item, sessions) {
+        struct session *s = container_of(item, struct session, ready);
+        if (s->route != NULL)
+            route_claim(s->route);
+    }
+}
+
+static bool owes_replies(const struct clients *clients)
+{
+    list_for_each (item, &clients->routes) {
+        const struct route *r = container_of(item, struct route, all);
+        if (r->state == ROUTE_LED &&
+            (!is_settled(&r->older) || !is_settled(&r->newer) || is_in_command(r->session)))
+            return true;
+    }
+    return false;
+}
+
+/* Ends the sessions of a time in which this node has led. */
+static void abandon_all(struct clients *clients)
+{
+    list_for_each (item, &clients->routes) {
+        struct route *r = container_of(item, struct route, all);
+        if (r->state == ROUTE_LED && r->began != clients->mesh->election.began)
+            route_abandon(r);
+    }
+}
+
+bool routes_turn(struct clients *clients, struct moment now)
+{
+    struct mesh *mesh = clients->mesh;
+    if (!list_is_empty(&clients->routes)) {
+        claim_ready(&clients->ready);
+        claim_ready(&clients->guests_ready);
+    }
+    if (!election_step(mesh, now))
+        return false;
+    if (clients->routes_began != mesh->election.began)
+        abandon_all(clients);
+    clients->routes_began = mesh->election.began;
+    list_for_each (item, &clients->routes_waiting) {
+        struct route *r = container_of(item, struct route, waiting);
+        if (r->state == ROUTE_LED) {
+            route_settle(r, now);
+            continue;
+        }
+        if (r->state == ROUTE_WAITS && !r->session->failed)
+            route_decide(r, now);
+        if (r->state != ROUTE_WAITS || r->session->failed) {
+            list_remove(&r->waiting);
+            session_wake(r->session);
+        }
+    }
+    if (mesh->election.stage == ELECTION_RESIGNS && !owes_replies(clients))
+        election_retire(mesh, now);
+    return true;
+}

@@ -1,0 +1,406 @@
+/* The handshake: identifies the other end, and accepts or refuses the link. */
+#include "kv/peer/wire.h"
+
+#include "../members/rdb_once.h"
+#include "kv/base/check.h"
+#include "kv/peer/clocks.h"
+#include "kv/peer/versions.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Maximum bytes of the other end's reason in a log message, so that its name fits, too. */
+#define REASON_SHOWN_BYTES 180u
+
+/* Flags of HELLO. */
+#define HELLO_KEEPS_DISK 1u
+#define HELLO_REFILLING  2u
+#define HELLO_IS_NEW     4u
+#define HELLO_SEARCHES   16u
+#define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
+#define HELLO_FORMAT_5   256u
+
+/* If a member was not heard from for this long, another run may take its name, even if the old
+ * connections still seem to stand. Heartbeats come every second. */
+#define ENDED_RUN_MS (LINK_HEARTBEAT_MS + LINK_HEARTBEAT_MS / 2)
+
+struct hello {
+    uint16_t version, flags;
+    uint64_t origin, wall_ms, floor;
+    struct bytes cluster, name, host; /* borrowed from the payload */
+    uint16_t port;
+    uint16_t leader_port, published_port; /* 0 = none */
+    struct bytes published_host;
+};
+
+void link_send_hello(struct link *l, struct moment now)
+{
+    /* Raise this node's entry to the time of its stamps: a peer that will refuse them then refuses
+     * the link at once. Do not raise it for a peer that is being refused. */
+    if (l->role == LINK_SENDER || l->member != NULL)
+        CHECK(vector_advance(&l->replica->vector, l->replica->origin,
+                             clock_stamp(&l->replica->clock, now)) == 0);
+    size_t begun = frame_begin(&l->out);
+    l->searches_told = link_searches(l);
+    frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
+    frame_put_u16(&l->out, (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
+                                      (l->replica->refilling ? HELLO_REFILLING : 0) |
+                                      (l->mesh->is_new ? HELLO_IS_NEW : 0) |
+                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
+                                      HELLO_FORMAT_5));
+    frame_put_u64(&l->out, l->replica->origin);
+    frame_put_u64(&l->out, now.wall_ms);
+    frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
+    frame_put_text(&l->out, bytes_text(l->replica->config.cluster));
+    frame_put_text(&l->out, bytes_text(l->replica->config.name));
+    frame_put_text(&l->out, bytes_text(l->replica->config.advertise_host));
+    frame_put_u16(&l->out, l->replica->config.advertise_port);
+    vector_encode(&l->replica->vector, &l->out);
+    const struct member *self = &l->mesh->election.self;
+    if (self->leader_port != 0) {
+        frame_put_u16(&l->out, self->leader_port);
+        frame_put_text(&l->out, bytes_text(self->published_host));
+        frame_put_u16(&l->out, self->published_port);
+    }
+    frame_end(&l->out, begun, FRAME_HELLO);
+    if (vector_copy(&l->told, &l->replica->vector) != 0)
+        link_fail(l, LINK_VECTOR_FULL);
+}
+
+static bool name_is_valid(struct bytes name)
+{
+    if (name.size < 1 || name.size > MEMBER_NAME_BYTES)
+        return false;
+    for (size_t i = 0; i < name.size; i++) {
+        if (name.data[i] <= ' ' || name.data[i] > '~' || name.data[i] == '=')
+            return false;
+    }
+    return true;
+}
+
+/* Returns false if malformed. If the version is not this node's, reads nothing else. */
+static bool handshake_read_hello(struct link *l, struct frame_reader *payload, struct hello *h)
+{
+    *h = (struct hello){.version = frame_read_u16(payload)};
+    if (h->version != FRAME_PROTOCOL_VERSION)
+        return !payload->failed;
+    h->flags = frame_read_u16(payload);
+    h->origin = frame_read_u64(payload);
+    h->wall_ms = frame_read_u64(payload);
+    h->floor = frame_read_u64(payload);
+    h->cluster = frame_read_text(payload);
+    h->name = frame_read_text(payload);
+    h->host = frame_read_text(payload);
+    h->port = frame_read_u16(payload);
+    if (payload->failed || h->origin == 0 || !name_is_valid(h->name) ||
+        !name_is_valid(h->cluster) || !address_host_is_valid(h->host))
+        return false;
+    if (!link_read_vector(l, payload, &l->vector))
+        return false;
+    if (payload->rest.size == 0)
+        return true;
+    h->leader_port = frame_read_u16(payload);
+    h->published_host = frame_read_text(payload);
+    h->published_port = frame_read_u16(payload);
+    return !payload->failed && address_host_is_valid(h->published_host);
+}
+
+/* Returns the newest format that the other end's version can store. */
+static unsigned handshake_format(const struct hello *h)
+{
+    if ((h->flags & HELLO_FORMAT_4) != HELLO_FORMAT_4)
+        return 3;
+    return (h->flags & HELLO_FORMAT_5) != 0 ? 5 : 4;
+}
+
+/* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */
+static uint64_t clock_ahead_ms(const struct link *l, const struct hello *h, struct moment now)
+{
+    uint64_t stamp_ms = stamp_wall_ms(vector_greatest(&l->vector, UINT64_MAX));
+    uint64_t own_ms = link_own_ms(l->mesh, now);
+    uint64_t clock_ahead = h->wall_ms > now.wall_ms ? h->wall_ms - now.wall_ms : 0;
+    uint64_t stamp_ahead = stamp_ms > own_ms ? stamp_ms - own_ms : 0;
+    return clock_ahead > stamp_ahead ? clock_ahead : stamp_ahead;
+}
+
+static bool is_heard(const struct link *l, struct moment now)
+{
+    return l != NULL && now.mono_ms - l->heard_mono_ms < ENDED_RUN_MS;
+}
+
+/* Returns why the other end may not link, or 0 if it may. */
+static enum refusal handshake_judge(const struct link *l, const struct hello *h, struct moment now,
+                                    char *reason)
+{
+    const struct mesh *mesh = l->mesh;
+    const size_t size = LINK_REASON_BYTES;
+    if (l->replica->loading) {
+        snprintf(reason, size, "it is still reading its data");
+        return REFUSED_LOADING;
+    }
+    if (h->version != FRAME_PROTOCOL_VERSION) {
+        snprintf(reason, size, "peer protocol version %u, this node speaks %u", h->version,
+                 FRAME_PROTOCOL_VERSION);
+        return REFUSED_VERSION;
+    }
+    if (!bytes_equal(h->cluster, bytes_text(l->replica->config.cluster))) {
+        snprintf(reason, size, "cluster name '%.*s', this node is of cluster '%s'",
+                 (int)h->cluster.size, (const char *)h->cluster.data, l->replica->config.cluster);
+        return REFUSED_CLUSTER;
+    }
+    if (h->origin == l->replica->origin)
+        return REFUSED_SELF;
+    const struct member *m = members_find(&mesh->members, h->name);
+    bool alive = m != NULL && (is_heard(m->sender, now) || is_heard(m->receiver, now));
+    if (bytes_equal(h->name, bytes_text(l->replica->config.name)) ||
+        (alive && m->origin != h->origin)) {
+        snprintf(reason, size, "name '%.*s' is in use by another live node; --name gives another",
+                 (int)h->name.size, (const char *)h->name.data);
+        return REFUSED_NAME;
+    }
+    uint64_t ahead_ms = clock_ahead_ms(l, h, now);
+    if (ahead_ms > l->replica->config.max_clock_drift_ms) {
+        link_clock_reason(l, h->name, ahead_ms, reason);
+        return REFUSED_CLOCK;
+    }
+    if (!versions_fit(mesh, h->name, handshake_format(h), reason, size))
+        return REFUSED_VERSION;
+    return 0;
+}
+
+/* Uses the advertised host; or else the IP from which it connected, or else the dialled host. */
+static void set_address(const struct link *l, struct member *m, const struct hello *h)
+{
+    struct members *members = &l->mesh->members;
+    m->leader_port = h->leader_port;
+    m->published_port = h->published_port;
+    snprintf(m->published_host, sizeof m->published_host, "%.*s", (int)h->published_host.size,
+             h->published_host.size == 0 ? "" : (const char *)h->published_host.data);
+    if (h->host.size > 0)
+        members_set_address(members, m, h->host, h->port);
+    else if (l->role == LINK_RECEIVER)
+        members_set_address(members, m, bytes_text(l->host), h->port);
+    else if (m->host[0] == 0)
+        members_set_address(members, m, bytes_text(l->address->host), h->port);
+}
+
+/* Computes what the member has confirmed. Returns false if out of memory. */
+static bool put_confirmed(struct link *l, const struct hello *h, struct vector *confirmed)
+{
+    const struct member *m = members_find(&l->mesh->members, h->name);
+    bool same_run = m != NULL && m->origin == h->origin;
+    return vector_copy(confirmed, &l->vector) == 0 &&
+           (!same_run || vector_merge(confirmed, &m->confirmed) == 0);
+}
+
+/* Ends the links of the member's previous run. */
+static void end_run(struct member *m)
+{
+    if (m->sender != NULL)
+        link_fail(m->sender, "%s has started again", m->name);
+    if (m->receiver != NULL)
+        link_fail(m->receiver, "%s has started again", m->name);
+    m->sender = m->receiver = NULL;
+}
+
+/* Accepts the other end as a member. If there is no room, returns false and changes nothing. */
+static bool handshake_admit(struct link *l, struct moment now, const struct hello *h)
+{
+    struct mesh *mesh = l->mesh;
+    struct vector confirmed;
+    CHECK(l->state == LINK_HELLO && l->member == NULL);
+    vector_init(&confirmed, l->replica->allocator);
+    struct member *m =
+        put_confirmed(l, h, &confirmed) ? members_add(&mesh->members, h->name) : NULL;
+    if (m == NULL) {
+        vector_close(&confirmed);
+        return false;
+    }
+    vector_close(&m->confirmed);
+    m->confirmed = confirmed;
+    if (m->origin != h->origin) {
+        /* A new run may have lost what the previous one had confirmed. */
+        end_run(m);
+        m->origin = h->origin;
+        vector_close(&m->durable);
+        vector_close(&m->agreed);
+        vector_close(&m->awaited);
+        m->refusals = 0;
+    }
+    if (m->run != h->origin || m->format != handshake_format(h)) {
+        m->run = h->origin;
+        m->format = handshake_format(h);
+        versions_update(mesh);
+        mesh->members.generation++;
+    }
+    m->run_stamp = vector_get(&l->vector, h->origin);
+    if ((h->flags & (HELLO_IS_NEW | HELLO_REFILLING)) != 0)
+        m->refusals |= MEMBER_IS_NEW;
+    if ((h->flags & HELLO_SEARCHES) != 0)
+        m->refusals |= MEMBER_SEARCHES;
+    m->had_data = (m->refusals & MEMBER_IS_NEW) == 0;
+    m->keeps_disk = (h->flags & HELLO_KEEPS_DISK) != 0;
+    if (m->forgotten_ms != 0) {
+        m->forgotten_ms = 0;
+        mesh->members.generation++;
+    }
+    set_address(l, m, h);
+    m->contact_mono_ms = now.mono_ms;
+    clocks_told(mesh, m, now, h->wall_ms, vector_greatest(&l->vector, UINT64_MAX));
+    l->member = m;
+    l->origin = h->origin;
+    l->floor = h->floor;
+    l->state = LINK_HOLD;
+    l->replica->acks_arrived = true;
+    if (l->role == LINK_RECEIVER && m->sender == NULL)
+        members_dial_now(&mesh->members, m);
+    return true;
+}
+
+/* A refused link adds no member. But if the other end is one already, this address is its own:
+ * otherwise it would count, and be shown, as another node. */
+static void handshake_identify(struct link *l, struct bytes name)
+{
+    if (l->address != NULL && l->address->member == NULL)
+        l->address->member = members_find(&l->mesh->members, name);
+}
+
+void link_on_hello(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct hello h;
+    char reason[LINK_REASON_BYTES] = "";
+    if (!handshake_read_hello(l, payload, &h)) {
+        link_fail(l, "it sent a malformed handshake");
+        return;
+    }
+    enum refusal code = handshake_judge(l, &h, now, reason);
+    if (l->state == LINK_CLOSED)
+        return; /* this node's clock has jumped ahead: all links end */
+    if (code == 0 && !handshake_admit(l, now, &h)) {
+        code = REFUSED_FULL;
+        snprintf(reason, sizeof reason, "no room for another member; at most %u", MEMBERS_MAX);
+    }
+    if (code != 0) {
+        if (code == REFUSED_CLOCK && l->role == LINK_RECEIVER)
+            link_send_hello(l, now); /* shows the peer how far the clocks differ */
+        if (code != REFUSED_NAME) /* then it is not the member of this name */
+            handshake_identify(l, h.name);
+        link_refuse(l, now, code, h.name, reason);
+        return;
+    }
+    /* A peer that must be refilled serves no deltas, so a joining node does not wait for it. */
+    if (rdb_once_judge(l, &l->vector) != 0 ||
+        ((h.flags & HELLO_REFILLING) == 0 && join_link_made(l) != 0)) {
+        link_fail(l, LINK_VECTOR_FULL);
+        return;
+    }
+    if (l->role == LINK_RECEIVER) {
+        if (l->member->receiver == NULL)
+            l->member->receiver = l;
+        link_send_hello(l, now);
+        link_send_members(l);
+        return;
+    }
+    l->address->member = l->member;
+    l->address->own = false;
+    if (l->member->sender != NULL) {
+        /* The member is already linked through another address. */
+        link_fail(l, "%s", "");
+        return;
+    }
+    l->member->sender = l;
+    link_send_members(l);
+    messages_begin(l);
+}
+
+void link_on_refused(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct mesh *mesh = l->mesh;
+    enum refusal code = (enum refusal)frame_read_u16(payload);
+    struct bytes text = frame_read_text(payload);
+    struct bytes name = frame_read_text(payload);
+    char reason[LINK_REASON_BYTES];
+    handshake_identify(l, name);
+    if (code == REFUSED_SELF) {
+        if (l->address != NULL)
+            l->address->own = true;
+        link_fail(l, "%s", "");
+        return;
+    }
+    l->refusal = code;
+    if (code == REFUSED_LOADING) {
+        link_fail(l, "it is still reading its data");
+        return;
+    }
+    if (code == REFUSED_CLOCK)
+        link_note_clock(l, now, l->member);
+    snprintf(reason, sizeof reason, "refused by %s: %.*s",
+             l->role == LINK_SENDER ? l->who : l->host,
+             (int)(text.size < REASON_SHOWN_BYTES ? text.size : REASON_SHOWN_BYTES),
+             (const char *)text.data);
+    link_fail(l, "%s", reason);
+    if (l->role == LINK_RECEIVER || code == REFUSED_CLOCK)
+        link_warn_once(mesh, now, code, name, reason);
+    else if (strcmp(l->address->reason, reason) != 0)
+        notice_add(&l->replica->notices, NOTICE_WARN, "%s; trying again within %u s", reason,
+                   DIAL_BACKOFF_MAX_MS / 1000);
+}
+
+/* Only notes it: this node may still have a link to the member. mesh_forget_absent() decides. */
+static void hear_forgotten(struct members *members, struct bytes name, uint64_t forgotten_ms)
+{
+    struct member *m = members_find(members, name);
+    if (m != NULL && forgotten_ms > m->forgotten_by_peer_ms)
+        m->forgotten_by_peer_ms = forgotten_ms;
+}
+
+/* Reads the runs of the members, which follow their list. Older versions do not send them. So this node
+ * learns that a member has started again, even if only the peer can reach it. */
+static void hear_runs(struct members *members, struct frame_reader *list, uint16_t count,
+                      struct frame_reader *payload)
+{
+    for (uint16_t i = 0; i < count && payload->rest.size > 0; i++) {
+        struct member *m = members_find(members, frame_read_text(list));
+        frame_read_text(list); /* host */
+        frame_read_u16(list); /* port */
+        frame_read_u64(list); /* forgotten_ms */
+        uint64_t run = frame_read_u64(payload), stamp = frame_read_u64(payload);
+        if (m == NULL || run == 0 || run == m->run || stamp <= m->run_stamp || payload->failed)
+            continue;
+        m->run = run;
+        m->run_stamp = stamp;
+        members->generation++;
+    }
+}
+
+void link_on_members(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct members *members = &l->mesh->members;
+    uint16_t count = frame_read_u16(payload);
+    struct frame_reader list = *payload;
+    l->target.members_known = true;
+    (void)now;
+    for (uint16_t i = 0; i < count && !payload->failed; i++) {
+        struct bytes name = frame_read_text(payload);
+        struct bytes host = frame_read_text(payload);
+        uint16_t port = frame_read_u16(payload);
+        uint64_t forgotten_ms = frame_read_u64(payload);
+        if (payload->failed || !name_is_valid(name) || !address_host_is_valid(host)) {
+            payload->failed = true;
+            return;
+        }
+        if (bytes_equal(name, bytes_text(l->replica->config.name)))
+            continue;
+        if (forgotten_ms != 0) {
+            hear_forgotten(members, name, forgotten_ms);
+            continue;
+        }
+        struct member *m = members_add(members, name);
+        if (m != NULL && m->origin == 0) /* this run has not met it */
+            m->had_data = m->had_data || l->member->had_data;
+        /* Use this address only if none is known: the one from the member itself is better. */
+        if (m != NULL && m->host[0] == 0)
+            members_set_address(members, m, host, port);
+    }
+    hear_runs(members, &list, count, payload);
+}

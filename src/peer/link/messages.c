@@ -1,0 +1,223 @@
+/* Sends the messages of this node's clients to the peers, and takes theirs. */
+#include "kv/peer/messages.h"
+
+#include "kv/peer/wire.h"
+
+/* SUBSCRIBERS: kind (2), clients (4), name (text)
+ * MESSAGE:     kind (2), channel (text), then the message up to the end of the frame */
+
+/* --- sending --------------------------------------------------------------------------------- */
+
+/* Returns the link on which this node sends to the member. NULL if there is none. */
+static struct link *messages_link(const struct member *m)
+{
+    struct link *l = m->sender;
+    bool open = l != NULL && (l->state == LINK_HOLD || l->state == LINK_LIVE);
+    return open ? l : NULL;
+}
+
+static void put_clients(struct link *l, const struct topic *topic)
+{
+    uint64_t most = MESSAGES_WAITING_BYTES + 2 * l->mesh->topics.bytes;
+    size_t begun = frame_begin(&l->messages);
+    frame_put_u16(&l->messages, (uint16_t)topic->kind);
+    frame_put_u32(&l->messages, topic->clients);
+    frame_put_text(&l->messages, topic_name(topic));
+    frame_end(&l->messages, begun, FRAME_SUBSCRIBERS);
+    /* These frames must not be left out. A new link begins with all topics. */
+    if (buffer_failed(&l->messages) || buffer_size(&l->messages) > most)
+        link_fail(l, buffer_failed(&l->messages) ? "out of memory" : "it does not take messages");
+}
+
+void messages_tell_clients(struct mesh *mesh, const struct topic *topic)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        struct link *l = messages_link(mesh->members.list[i]);
+        if (l != NULL)
+            put_clients(l, topic);
+    }
+}
+
+void messages_begin(struct link *l)
+{
+    for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
+        const struct topic *topic = l->mesh->topics.all[kind];
+        for (; topic != NULL && l->state != LINK_CLOSED; topic = topic->hh.next)
+            put_clients(l, topic);
+    }
+}
+
+/* Returns false if the peer misses the message. */
+static bool put_message(struct link *l, struct moment now, const struct message *m)
+{
+    size_t waiting = buffer_size(&l->messages);
+    if (waiting > 0 && waiting + m->text.size > MESSAGES_WAITING_BYTES) {
+        notice_warn_once(&l->replica->notices, now.mono_ms, NULL,
+                         "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB "
+                         "wait already",
+                         l->member->name, MESSAGES_WAITING_BYTES >> 20);
+        return false;
+    }
+    size_t begun = frame_begin(&l->messages);
+    frame_put_u16(&l->messages, (uint16_t)m->kind);
+    frame_put_text(&l->messages, m->channel);
+    buffer_append(&l->messages, m->text);
+    frame_end(&l->messages, begun, FRAME_MESSAGE);
+    if (buffer_failed(&l->messages))
+        link_fail(l, "out of memory");
+    return l->state != LINK_CLOSED;
+}
+
+uint64_t messages_send(struct mesh *mesh, struct moment now, const struct message *m)
+{
+    uint64_t clients = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *member = mesh->members.list[i];
+        struct link *l = messages_link(member);
+        if (l != NULL && put_message(l, now, m) && member->receiver != NULL)
+            clients += topics_audience(&member->receiver->topics, m->kind, m->channel);
+    }
+    return clients;
+}
+
+/* True if the peer has got the writes that this node has made before the due messages. */
+static bool messages_may_follow(const struct link *l)
+{
+    if (l->state == LINK_LIVE)
+        return l->reader.after >= l->messages_after && !l->in_request;
+    return vector_get(&l->vector, l->replica->origin) >= l->messages_after;
+}
+
+bool messages_can_step(const struct link *l)
+{
+    return l->messages_due > 0 ? messages_may_follow(l)
+                               : buffer_size(&l->messages) > 0 && !replica_is_paused(l->replica);
+}
+
+bool messages_step(struct link *l)
+{
+    if (l->messages_due == 0 && messages_can_step(l)) {
+        l->messages_due = buffer_size(&l->messages);
+        l->messages_after = l->replica->last_write;
+    }
+    if (!messages_can_step(l))
+        return false;
+    struct bytes from = bytes_of(buffer_bytes(&l->messages).data, l->messages_due);
+    struct frame frame;
+    size_t size = 0;
+    while (size < LINK_FRAME_BYTES && frame_header(bytes_after(from, size), &frame) > 0)
+        size += FRAME_HEADER_BYTES + frame.payload_bytes;
+    buffer_append(&l->out, bytes_of(from.data, size));
+    buffer_consume(&l->messages, size);
+    l->messages_due -= size;
+    if (buffer_size(&l->messages) == 0)
+        buffer_close(&l->messages);
+    return true;
+}
+
+/* --- receiving ------------------------------------------------------------------------------- */
+
+void link_on_subscribers(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    uint16_t kind = frame_read_u16(payload);
+    uint32_t clients = frame_read_u32(payload);
+    struct bytes name = frame_read_text(payload);
+    (void)now;
+    payload->failed = payload->failed || kind >= TOPIC_KINDS || payload->rest.size > 0;
+    if (payload->failed)
+        return;
+    struct topic *topic = clients > 0 ? topics_add(&l->topics, (enum topic_kind)kind, name)
+                                      : topics_find(&l->topics, (enum topic_kind)kind, name);
+    if (topic != NULL && clients == 0)
+        topics_remove(&l->topics, topic);
+    else if (topic != NULL)
+        topic->clients = clients;
+    else if (clients > 0)
+        link_fail(l, "out of memory");
+    if (l->topics.bytes > TOPICS_BYTES_MAX)
+        link_fail(l, "its clients have subscribed to too many channels");
+}
+
+/* Keeps the payload for messages_read(), after its size. */
+void link_on_message(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct buffer *arrived = &l->mesh->arrived;
+    struct bytes whole = payload->rest;
+    size_t before = buffer_size(arrived);
+    uint16_t kind = frame_read_u16(payload);
+    frame_read_text(payload);
+    (void)now;
+    payload->failed = payload->failed || (kind != TOPIC_CHANNEL && kind != TOPIC_SHARD);
+    if (payload->failed)
+        return;
+    frame_put_u32(arrived, (uint32_t)whole.size);
+    buffer_append(arrived, whole);
+    if (!buffer_failed(arrived))
+        return;
+    arrived->failed = false; /* the messages before it are intact */
+    buffer_truncate(arrived, before);
+    link_fail(l, "out of memory");
+}
+
+size_t messages_read(struct bytes arrived, struct message *m)
+{
+    struct frame_reader reader = {.rest = arrived};
+    uint32_t size = frame_read_u32(&reader);
+    if (reader.failed)
+        return 0;
+    reader.rest.size = size;
+    m->kind = (enum topic_kind)frame_read_u16(&reader);
+    m->channel = frame_read_text(&reader);
+    m->text = reader.rest;
+    return sizeof size + size;
+}
+
+/* --- the peers' topics ----------------------------------------------------------------------- */
+
+static const struct topics *topics_of_member(const struct mesh *mesh, uint32_t index)
+{
+    const struct link *l = mesh->members.list[index]->receiver;
+    return l == NULL ? NULL : &l->topics;
+}
+
+uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct bytes name)
+{
+    uint64_t clients = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct topics *theirs = topics_of_member(mesh, i);
+        const struct topic *topic = theirs == NULL ? NULL : topics_find(theirs, kind, name);
+        clients += topic == NULL ? 0 : topic->clients;
+    }
+    return clients;
+}
+
+/* Returns true if the topic is one of this node, or of a member before `end`. */
+static bool is_named_before(const struct mesh *mesh, const struct topic *topic, uint32_t end)
+{
+    bool found = topics_find(&mesh->topics, topic->kind, topic_name(topic)) != NULL;
+    for (uint32_t i = 0; i < end && !found; i++) {
+        const struct topics *theirs = topics_of_member(mesh, i);
+        found = theirs != NULL && topics_find(theirs, topic->kind, topic_name(topic)) != NULL;
+    }
+    return found;
+}
+
+static void append_name(struct buffer *names, const struct topic *topic)
+{
+    struct bytes name = topic_name(topic);
+    buffer_append(names, bytes_of(&name, sizeof name));
+}
+
+void messages_topics(const struct mesh *mesh, enum topic_kind kind, struct buffer *names)
+{
+    for (const struct topic *t = mesh->topics.all[kind]; t != NULL; t = t->hh.next)
+        append_name(names, t);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct topics *theirs = topics_of_member(mesh, i);
+        for (const struct topic *t = theirs == NULL ? NULL : theirs->all[kind]; t != NULL;
+             t = t->hh.next) {
+            if (!is_named_before(mesh, t, i))
+                append_name(names, t);
+        }
+    }
+}

@@ -1,0 +1,108 @@
+/* Refusing a peer, most often because of the clocks. */
+#include "kv/peer/wire.h"
+
+#include "kv/base/check.h"
+#include "kv/peer/clocks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Both ends log this text, so it names both. */
+void link_clock_reason(const struct link *l, struct bytes name, uint64_t ahead_ms, char *reason)
+{
+    snprintf(reason, LINK_REASON_BYTES,
+             "the clock of %.*s, or a stamp it sent, is about %" PRIu64 " s ahead of %s's; "
+             "at most %" PRIu64 " ms are allowed (--max-clock-drift)",
+             (int)name.size, (const char *)name.data, (ahead_ms + 500) / 1000,
+             l->replica->config.name, l->replica->config.max_clock_drift_ms);
+}
+
+/* Logs a refusal once, because the refused peer keeps trying. Refusals over the clocks are equal if
+ * the name is, because their text changes with the seconds and the direction of the link. */
+void link_warn_once(struct mesh *mesh, struct moment now, enum refusal code, struct bytes name,
+                    const char *text)
+{
+    char clock[NOTICE_TEXT_BYTES];
+    snprintf(clock, sizeof clock, "clock %.*s", (int)name.size, (const char *)name.data);
+    notice_warn_once(&mesh->replica->notices, now.mono_ms, code == REFUSED_CLOCK ? clock : NULL,
+                     "%s", text);
+}
+
+void link_note_clock(struct link *l, struct moment now, struct member *m)
+{
+    if (m == NULL && l->address != NULL)
+        m = l->address->member;
+    if (m != NULL)
+        clocks_refused(l->mesh, m);
+    if (m != NULL)
+        m->clock_refused_mono_ms = now.mono_ms;
+    else if (l->address != NULL)
+        l->address->clock_refused_mono_ms = now.mono_ms;
+}
+
+void link_refuse(struct link *l, struct moment now, enum refusal code, struct bytes name,
+                 const char *reason)
+{
+    char text[NOTICE_TEXT_BYTES];
+    CHECK(code != REFUSED_NOT);
+    size_t begun = frame_begin(&l->out);
+    frame_put_u16(&l->out, (uint16_t)code);
+    frame_put_text(&l->out, bytes_text(reason));
+    frame_put_text(&l->out, bytes_text(l->replica->config.name));
+    frame_end(&l->out, begun, FRAME_REFUSED);
+    if (l->role == LINK_SENDER && code == REFUSED_SELF)
+        l->address->own = true;
+    l->refusal = code;
+    link_fail(l, "%s", reason);
+    l->finishing = true;
+    if (code == REFUSED_CLOCK)
+        link_note_clock(l, now, l->member);
+    if (code == REFUSED_SELF || code == REFUSED_LOADING)
+        return;
+    snprintf(text, sizeof text, "refused a link %s %s: %s",
+             l->role == LINK_RECEIVER ? "from" : "to", l->host, reason);
+    link_warn_once(l->mesh, now, code, name, text);
+}
+
+void link_refuse_stranger(struct link *l, struct moment now)
+{
+    link_refuse(l, now, REFUSED_PASSWORD, bytes_text(""),
+                "this cluster has a password, and the peer uses none (--password-file)");
+}
+
+void link_refuse_clock(struct link *l, struct moment now, uint64_t ahead_ms)
+{
+    char reason[LINK_REASON_BYTES];
+    CHECK(l->member != NULL); /* before that, handshake_judge() compares the clocks */
+    struct bytes name = bytes_text(l->member->name);
+    link_clock_reason(l, name, ahead_ms, reason);
+    link_send_heartbeat(l, now); /* shows the peer how far the clocks differ */
+    link_refuse(l, now, REFUSED_CLOCK, name, reason);
+}
+
+uint64_t link_own_ms(struct mesh *mesh, struct moment now)
+{
+    struct clock *c = &mesh->replica->clock;
+    uint64_t own_ms = clock_stamp_ms(c, now);
+    if (mesh->clock_leaps != c->leaps) {
+        mesh->clock_leaps = c->leaps;
+        link_end_all(mesh);
+    }
+    return own_ms;
+}
+
+bool link_stamp_fits(struct link *l, struct moment now, uint64_t stamp)
+{
+    uint64_t wall_ms = stamp_wall_ms(stamp), own_ms = link_own_ms(l->mesh, now);
+    if (l->state == LINK_CLOSED)
+        return false; /* this node's clock has jumped ahead: all links end */
+    if (wall_ms <= own_ms + l->replica->config.max_clock_drift_ms)
+        return true;
+    link_refuse_clock(l, now, wall_ms - own_ms);
+    return false;
+}
+
+bool link_vector_fits(struct link *l, struct moment now, const struct vector *v)
+{
+    return link_stamp_fits(l, now, vector_greatest(v, UINT64_MAX));
+}

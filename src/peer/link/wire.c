@@ -1,0 +1,101 @@
+/* What all files of a link use: ending it, and the frames that both ends send. */
+#include "kv/peer/wire.h"
+
+#include "kv/base/check.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+void link_fail(struct link *l, const char *reason, ...)
+{
+    if (l->state == LINK_CLOSED)
+        return;
+    va_list arguments;
+    va_start(arguments, reason);
+    vsnprintf(l->reason, sizeof l->reason, reason, arguments);
+    va_end(arguments);
+    /* The reason may quote the other end, and PEERS shows it in one line. */
+    for (char *c = l->reason; *c != 0; c++) {
+        if ((unsigned char)*c < ' ')
+            *c = '?';
+    }
+    l->state = LINK_CLOSED;
+}
+
+void link_end_all(struct mesh *mesh)
+{
+    list_for_each (item, &mesh->links) {
+        link_fail(container_of(item, struct link, all), "%s", "");
+    }
+}
+
+/* --- frames -------------------------------------------------------------------------------- */
+
+bool link_read_vector(struct link *l, struct frame_reader *payload, struct vector *v)
+{
+    int64_t size = payload->failed ? -EBADMSG : vector_decode(v, payload->rest);
+    if (size >= 0)
+        payload->rest = bytes_after(payload->rest, (size_t)size);
+    else if (size == -EBADMSG)
+        payload->failed = true;
+    else
+        link_fail(l, "out of memory");
+    return size >= 0;
+}
+
+/* Appends the entries of `ours` that the other end does not have yet, and notes them in `told`. */
+static void put_changes(struct link *l, const struct vector *ours, struct vector *told,
+                        struct buffer *out)
+{
+    struct vector changes;
+    vector_init(&changes, l->replica->allocator);
+    /* If memory runs out, the next heartbeat sends the rest. */
+    (void)vector_changes(ours, told, &changes);
+    vector_encode(&changes, out);
+    if (vector_merge(told, &changes) != 0)
+        link_fail(l, LINK_VECTOR_FULL);
+    vector_close(&changes);
+}
+
+bool link_searches(const struct link *l)
+{
+    return l->mesh->searches || (l->mesh->is_new && l->members_told != l->mesh->members.generation);
+}
+
+void link_send_heartbeat(struct link *l, struct moment now)
+{
+    CHECK(l->member != NULL); /* the other end accepts it only after the handshake */
+    size_t begun = frame_begin(&l->out);
+    unsigned state = (l->mesh->is_new || l->replica->refilling ? MEMBER_IS_NEW : 0) |
+                     (link_searches(l) ? MEMBER_SEARCHES : 0);
+    if (l->mesh->is_crowded && l->member->format >= MEMBER_CROWDED_FORMAT)
+        state |= MEMBER_IS_CROWDED;
+    l->searches_told = link_searches(l);
+    frame_put_u64(&l->out, now.wall_ms);
+    frame_put_u16(&l->out, (uint16_t)(replica_refusals(l->replica, now) | state));
+    put_changes(l, &l->replica->vector, &l->told, &l->out);
+    put_changes(l, &l->replica->durable, &l->told_durable, &l->out);
+    frame_end(&l->out, begun, FRAME_HEARTBEAT);
+}
+
+void link_send_members(struct link *l)
+{
+    const struct members *members = &l->mesh->members;
+    CHECK(l->member != NULL);
+    size_t begun = frame_begin(&l->out);
+    frame_put_u16(&l->out, (uint16_t)members->count);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        frame_put_text(&l->out, bytes_text(m->name));
+        frame_put_text(&l->out, bytes_text(m->host));
+        frame_put_u16(&l->out, m->port);
+        frame_put_u64(&l->out, member_counts(m) ? 0 : m->forgotten_ms);
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        frame_put_u64(&l->out, members->list[i]->run);
+        frame_put_u64(&l->out, members->list[i]->run_stamp);
+    }
+    frame_end(&l->out, begun, FRAME_MEMBERS);
+    l->members_told = members->generation;
+}

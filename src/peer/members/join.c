@@ -1,0 +1,491 @@
+/* What a joining node waits for, and for how long. */
+#include "kv/peer/join.h"
+
+#include "kv/base/check.h"
+#include "kv/data/replica.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+#include "rdb_once.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Records that has_data() looks at. */
+#define DATA_RECORDS 1000u
+
+/* After its HELLO, the peer may still refuse the link. So a link counts from the next frame on, and
+ * until it fails. */
+static bool counts(const struct link *l)
+{
+    return l != NULL && l->proven && l->state != LINK_CLOSED;
+}
+
+static bool join_is_linked(const struct member *m)
+{
+    return counts(m->sender) || counts(m->receiver);
+}
+
+/* --- links --------------------------------------------------------------------------------- */
+
+/* Returns a sum that grows whenever this node gets something that the target covers. */
+static uint64_t reached(const struct vector *has, const struct vector *target)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < target->count; i++) {
+        const struct vector_entry *e = &target->entries[i];
+        uint64_t stamp = vector_get(has, e->origin);
+        sum += stamp < e->stamp ? stamp : e->stamp;
+    }
+    return sum;
+}
+
+static int set_target(struct link *l, const struct vector *vector)
+{
+    l->target.reached = reached(&l->mesh->replica->vector, vector);
+    return vector_copy(&l->target.vector, vector);
+}
+
+int join_link_made(struct link *l)
+{
+    if (!l->mesh->replica->joining)
+        return 0;
+    if (l->mesh->is_new)
+        l->member->awaited_mono_ms = l->now.mono_ms; /* however long it was away */
+    return set_target(l, &l->vector);
+}
+
+int join_peer_has_data(struct link *l)
+{
+    int error = 0;
+    list_for_each (item, &l->mesh->links) {
+        struct link *one = container_of(item, struct link, all);
+        if (l->mesh->replica->joining && one->member == l->member && error == 0)
+            error = set_target(one, &l->vector);
+    }
+    return error;
+}
+
+static bool keeps_ending(const struct address *a)
+{
+    return a->ended >= JOIN_ENDED_MAX;
+}
+
+void join_peer_ended(struct mesh *mesh, struct address *a)
+{
+    char name[ADDRESS_TEXT_BYTES];
+    if (!mesh->replica->joining || keeps_ending(a))
+        return;
+    a->ended++;
+    address_text(a->host, a->port, name);
+    if (keeps_ending(a))
+        notice_add(&mesh->replica->notices, NOTICE_WARN,
+                   "%s has gone away %u times while this node was joining; not waiting for it to "
+                   "come back",
+                   name, JOIN_ENDED_MAX);
+}
+
+/* Gives the member time to link again. */
+void join_link_ended(struct link *l)
+{
+    struct members *members = &l->mesh->members;
+    vector_close(&l->target.vector);
+    if (!l->proven)
+        return;
+    if (l->address != NULL)
+        join_peer_ended(l->mesh, l->address);
+    for (uint32_t i = 0; i < members->address_count; i++) {
+        struct address *a = members->addresses[i];
+        if (a->member == l->member && !keeps_ending(a))
+            a->awaited_mono_ms = 0;
+    }
+}
+
+/* Returns true if this node still lacks something that the other end had when the link was made. */
+static bool is_behind(const struct link *l)
+{
+    return counts(l) && (!l->target.members_known ||
+                         !vector_covers_vector(&l->mesh->replica->vector, &l->target.vector));
+}
+
+/* Only one delta is received at a time. Meanwhile, the time of the other members stands still. */
+static void hold_times(struct mesh *mesh, struct moment now)
+{
+    uint64_t passed_ms = mesh->join_step_mono_ms == 0 ? 0 : now.mono_ms - mesh->join_step_mono_ms;
+    mesh->join_step_mono_ms = now.mono_ms;
+    for (uint32_t i = 0; i < mesh->members.count && mesh->delta_source != NULL; i++) {
+        struct member *m = mesh->members.list[i];
+        if (m != mesh->delta_source->member && m->awaited_mono_ms != 0 && !m->given_up)
+            m->awaited_mono_ms += passed_ms;
+    }
+}
+
+/* Returns when the link last brought a part of a frame. On a slow link, a large one takes long. */
+static uint64_t last_part_mono_ms(const struct link *l)
+{
+    if (l->mesh->delta_source == l && l->delta_in.begun)
+        return l->delta_in.mono_ms;
+    return l->role == LINK_RECEIVER && buffer_size(&l->in) > 0 ? l->heard_mono_ms : 0;
+}
+
+static void note_progress(struct link *l, struct moment now)
+{
+    struct member *m = l->member;
+    CHECK(m != NULL && l->mesh->replica->joining);
+    uint64_t sum = reached(&l->mesh->replica->vector, &l->target.vector);
+    if (m->awaited_mono_ms == 0 || sum != l->target.reached)
+        m->awaited_mono_ms = now.mono_ms;
+    l->target.reached = sum;
+    if (last_part_mono_ms(l) > m->awaited_mono_ms)
+        m->awaited_mono_ms = last_part_mono_ms(l);
+}
+
+static bool is_late(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    return m->awaited_mono_ms != 0 &&
+           m->awaited_mono_ms + mesh->replica->config.join_timeout_ms <= now.mono_ms;
+}
+
+/* Returns true if somebody has sent FORGET to this new node, so that it starts without a peer. */
+static bool is_told_to_start(const struct mesh *mesh)
+{
+    bool told = false;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        told = told || mesh->members.list[i]->forgotten_ms != 0;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++)
+        told = told || mesh->members.addresses[i]->forgotten;
+    return told;
+}
+
+/* Returns true if the peer may still find a node that has data, of which this node has not heard. */
+static bool awaits_search(const struct link *l)
+{
+    return l->mesh->is_new && counts(l) && (l->member->refusals & MEMBER_SEARCHES) != 0 &&
+           !is_told_to_start(l->mesh);
+}
+
+static bool awaits_link(struct link *l, struct moment now)
+{
+    struct mesh *mesh = l->mesh;
+    struct member *m = l->member;
+    if (!is_behind(l))
+        return awaits_search(l);
+    note_progress(l, now);
+    if (!is_late(mesh, m, now))
+        return true;
+    if (mesh->is_new) {
+        notice_warn_once(&mesh->replica->notices, now.mono_ms, NULL,
+                         "%s has writes that this new node lacks, but sends none of them. Can %s "
+                         "connect to this node?",
+                         m->name, m->name);
+        return true;
+    }
+    if (!m->given_up)
+        notice_add(&mesh->replica->notices, NOTICE_WARN,
+                   "%s has writes that this node lacks, but sent none of them for %" PRIu64
+                   " ms (--join-timeout); not waiting for them. Can %s connect to this node?",
+                   m->name, mesh->replica->config.join_timeout_ms, m->name);
+    m->given_up = true;
+    return false;
+}
+
+/* --- addresses ----------------------------------------------------------------------------- */
+
+void join_dial_ended(const struct mesh *mesh, struct address *a, struct moment now)
+{
+    bool recent = a->awaited_mono_ms == 0 ||
+                  now.mono_ms - a->awaited_mono_ms < mesh->replica->config.join_timeout_ms;
+    uint64_t pause_ms = recent ? JOIN_DIAL_MS : JOIN_RETRY_MS;
+    if (mesh->replica->joining && a->dial_mono_ms > now.mono_ms + pause_ms)
+        a->dial_mono_ms = now.mono_ms + pause_ms;
+    if (a->refusal != REFUSED_LOADING || keeps_ending(a))
+        return;
+    a->awaited_mono_ms = now.mono_ms;
+    if (a->member != NULL)
+        a->member->awaited_mono_ms = now.mono_ms;
+}
+
+void join_refused_no_more(struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        struct address *a = mesh->members.addresses[i];
+        a->awaited_mono_ms = 0;
+        if (a->member != NULL)
+            a->member->awaited_mono_ms = 0;
+    }
+}
+
+/* Returns true if the peer will accept this node once its stamps have moved back. */
+static bool is_moving_stamps(const struct mesh *mesh, const struct address *a)
+{
+    return a->refusal == REFUSED_CLOCK && mesh->replica->clock.lead_ms != 0;
+}
+
+/* Returns true if this new node has met a node with data there, which has to come back. */
+static bool had_data(const struct mesh *mesh, const struct address *a)
+{
+    const struct member *m = a->member;
+    return mesh->is_new && (m != NULL ? m->had_data || m->sent_data : mesh->has_part);
+}
+
+/* Returns true if no node runs at the address, as far as this node knows. A peer may have started there since the last
+ * dial, and be in its handshake. A new node waits for that peer, because the peer may know a node with data. */
+static bool is_absent(const struct mesh *mesh, const struct address *a)
+{
+    bool links = mesh->is_new && a->member != NULL && a->member->receiver != NULL;
+    return a->absent && a->state != ADDRESS_LINKED && !links;
+}
+
+/* Returns how long to wait for an address, depending on how the last attempt ended. */
+static uint64_t patience_ms(const struct mesh *mesh, const struct address *a)
+{
+    if (a->refusal == REFUSED_CLUSTER)
+        return 0;
+    if (is_absent(mesh, a) && !had_data(mesh, a))
+        return mesh->is_new && a->was_unreachable ? JOIN_BOOT_MS : JOIN_RETRY_MS;
+    if (mesh->is_new)
+        return UINT64_MAX;
+    if (a->refusal == REFUSED_VERSION)
+        return 0;
+    if (a->refusal == REFUSED_LOADING)
+        return keeps_ending(a) ? 0 : UINT64_MAX;
+    if (is_moving_stamps(mesh, a))
+        return CLOCK_SETTLED_UNSURE_MS + mesh->replica->config.join_timeout_ms;
+    return mesh->replica->config.join_timeout_ms;
+}
+
+static bool awaits_address(const struct mesh *mesh, struct address *a, struct moment now)
+{
+    const struct member *m = a->member;
+    if (a->own || a->forgotten)
+        return false;
+    if (m != NULL && (m->forgotten_ms != 0 || join_is_linked(m)))
+        return false; /* awaits_link() decides */
+    if (a->awaited_mono_ms == 0)
+        a->awaited_mono_ms = now.mono_ms;
+    if (m != NULL && !mesh->is_new && a->refusal != REFUSED_LOADING && !is_moving_stamps(mesh, a) &&
+        is_late(mesh, m, now))
+        return false; /* it links again and again, but sends nothing that is missing */
+    return now.mono_ms - a->awaited_mono_ms < patience_ms(mesh, a);
+}
+
+/* --- the node ------------------------------------------------------------------------------ */
+
+/* Waits for the first answers of DNS and etcd. If these list no other node, waits a little longer: one that
+ * starts at the same time may not be listed yet. A new node also waits until etcd lists the nodes that run:
+ * it may have lost them. */
+static bool awaits_look_ups(const struct mesh *mesh, struct moment now)
+{
+    uint64_t passed_ms = now.mono_ms - mesh->replica->started.mono_ms;
+    if (mesh->look_ups > 0)
+        return mesh->is_new || passed_ms < mesh->replica->config.join_timeout_ms;
+    if (mesh->is_new && now.mono_ms < mesh->listed_mono_ms)
+        return true;
+    return mesh->looks_up && members_expected(&mesh->members) == 0 && passed_ms < JOIN_RETRY_MS;
+}
+
+static bool awaits_somebody(struct mesh *mesh, struct moment now)
+{
+    bool awaits = awaits_look_ups(mesh, now);
+    hold_times(mesh, now);
+    for (uint32_t i = 0; i < mesh->members.address_count; i++)
+        awaits = awaits_address(mesh, mesh->members.addresses[i], now) || awaits;
+    mesh->searches = awaits && mesh->is_new;
+    list_for_each (item, &mesh->links) {
+        awaits = awaits_link(container_of(item, struct link, all), now) || awaits;
+    }
+    return awaits;
+}
+
+static void become_ready(struct mesh *mesh, struct moment now)
+{
+    uint32_t linked = 0, behind = 0;
+    CHECK(!mesh->replica->loading && !mesh->replica->refilling);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        linked += join_is_linked(mesh->members.list[i]);
+        behind += join_is_linked(mesh->members.list[i]) && mesh->members.list[i]->given_up;
+    }
+    /* The disk may be an old image, and the missing peer may have later increments. */
+    if (linked - behind < members_expected(&mesh->members) + mesh->look_ups)
+        replica_continue(mesh->replica, mesh->replica->origin);
+    mesh->replica->joining = mesh->is_new = mesh->searches = false;
+    list_for_each (item, &mesh->links) {
+        vector_close(&container_of(item, struct link, all)->target.vector);
+    }
+    if (linked == 0 && members_expected(&mesh->members) + mesh->look_ups > 0)
+        notice_add(&mesh->replica->notices, NOTICE_WARN,
+                   "no link to any peer: this node serves alone, and catches up as soon as it has "
+                   "one");
+    else
+        notice_add(&mesh->replica->notices, NOTICE_INFO,
+                   "ready: caught up with %" PRIu32 " peers, %" PRIu64 " ms after the start",
+                   linked - behind, now.mono_ms - mesh->replica->started.mono_ms);
+}
+
+static void log_progress(struct mesh *mesh, struct moment now)
+{
+    char text[JOIN_TEXT_BYTES];
+    if (now.mono_ms - mesh->join_log_mono_ms < JOIN_LOG_MS)
+        return;
+    mesh->join_log_mono_ms = now.mono_ms;
+    join_describe(mesh, text);
+    notice_add(&mesh->replica->notices, NOTICE_INFO, "joining: %s", text);
+}
+
+/* Returns true if this node has records that its vector covers. Without these, it has never served clients:
+ * it is new, or it ended while it fetched its first data. */
+static bool has_data(const struct replica *r)
+{
+    struct store_cursor cursor;
+    struct record rec;
+    uint32_t work = 0;
+    bool found = false;
+    store_pass_begin(&cursor, r->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (!found && store_pass_next(&cursor, &work, DATA_RECORDS, &rec))
+        found = vector_covers(&r->vector, rec.origin, rec.stamp);
+    store_cursor_close(&cursor);
+    return found;
+}
+
+/* A new node has data once it has all that one peer had. It then waits for the other peers like any node. */
+static void note_data(struct mesh *mesh)
+{
+    bool found = false;
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        found = found || (counts(l) && !is_behind(l) && (l->member->refusals & MEMBER_IS_NEW) == 0);
+    }
+    if (!mesh->is_new || !found)
+        return;
+    mesh->is_new = false;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        struct address *a = mesh->members.addresses[i];
+        if (!a->absent)
+            a->awaited_mono_ms = 0;
+    }
+}
+
+static void join_begin(struct mesh *mesh, struct moment now)
+{
+    const struct store *store = mesh->replica->store;
+    mesh->join_log_mono_ms = now.mono_ms;
+    bool has_dump = rdb_once_has_fresh(mesh->replica); /* the cluster may have newer data */
+    mesh->is_new = has_dump || !has_data(mesh->replica);
+    mesh->has_part =
+        mesh->is_new && !has_dump && (!store_is_empty(store) || store_tombstone_count(store) > 0);
+    for (uint32_t i = 0; i < mesh->members.count && mesh->has_part; i++)
+        mesh->members.list[i]->had_data = true; /* one of them had, and it is not known which */
+}
+
+static void go_on_joining(struct mesh *mesh, struct moment now)
+{
+    if (mesh->join_log_mono_ms == 0)
+        join_begin(mesh, now);
+    note_data(mesh);
+    bool awaits = mesh->replica->config.join_timeout_ms != 0 && awaits_somebody(mesh, now);
+    if (mesh->replica->refilling || awaits)
+        log_progress(mesh, now);
+    else
+        become_ready(mesh, now);
+}
+
+void join_step(struct mesh *mesh, struct moment now)
+{
+    if (mesh->replica->joining && !mesh->replica->loading)
+        go_on_joining(mesh, now);
+    if (!mesh->replica->joining)
+        rdb_once_serve(mesh);
+}
+
+/* --- descriptions -------------------------------------------------------------------------- */
+
+static const struct link *first_behind(const struct mesh *mesh)
+{
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (is_behind(l))
+            return l;
+    }
+    return NULL;
+}
+
+/* Returns a new peer that this one waits for, because it still looks for other nodes, or NULL. */
+static const struct member *searching_member(const struct mesh *mesh)
+{
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (awaits_search(l))
+            return l->member;
+    }
+    return NULL;
+}
+
+/* Returns an address where a node may run, or else any without a link, or NULL. */
+static const struct address *missing_address(const struct mesh *mesh)
+{
+    const struct address *found = NULL;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        const struct address *a = mesh->members.addresses[i];
+        if ((a->member != NULL && join_is_linked(a->member)) || a->own || a->forgotten)
+            continue;
+        if (found == NULL || (found->absent && !a->absent))
+            found = a;
+    }
+    return found;
+}
+
+static void describe_address(const struct mesh *mesh, const struct address *a, char *text)
+{
+    char name[ADDRESS_TEXT_BYTES];
+    address_text(a->host, a->port, name);
+    if (a->refusal == REFUSED_LOADING)
+        snprintf(text, JOIN_TEXT_BYTES, "%.180s is still reading its data", name);
+    else if (a->reason[0] == 0)
+        snprintf(text, JOIN_TEXT_BYTES, "looking for %.180s", name);
+    else if (mesh->is_new && (!a->absent || had_data(mesh, a)) && a->refusal == REFUSED_NOT)
+        snprintf(text, JOIN_TEXT_BYTES,
+                 "looking for %.70s (%.100s); to start without it, send FORGET %.70s to this node",
+                 name, a->reason, a->member != NULL ? a->member->name : name);
+    else
+        snprintf(text, JOIN_TEXT_BYTES, "looking for %.100s (%.130s)", name, a->reason);
+}
+
+static void describe_missing(const struct mesh *mesh, char *text)
+{
+    const struct address *a = missing_address(mesh);
+    if (a != NULL && (!a->absent || mesh->look_ups == 0))
+        describe_address(mesh, a, text);
+    else if (mesh->look_ups_failing > 0)
+        snprintf(
+            text, JOIN_TEXT_BYTES,
+            "DNS or etcd does not say where the other nodes are; the log says why. If there are "
+            "none, start this node once without --discover and srv:");
+    else
+        snprintf(text, JOIN_TEXT_BYTES, "looking for peers");
+}
+
+void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
+{
+    const struct link *source = mesh->delta_source, *behind = first_behind(mesh);
+    const struct member *searching = mesh->searches ? NULL : searching_member(mesh);
+    if (mesh->replica->loading)
+        snprintf(text, JOIN_TEXT_BYTES, "reading its data from disk, %u %% done",
+                 mesh->replica->loading_percent);
+    else if (source != NULL && !source->delta_in.scrub)
+        snprintf(text, JOIN_TEXT_BYTES, "fetching what it missed from %s, %u %% done",
+                 source->member->name, source->delta_in.partitions * 100 / STORE_PARTITIONS);
+    else if (mesh->replica->refilling)
+        snprintf(text, JOIN_TEXT_BYTES,
+                 "its disk was damaged; waiting for a peer that can bring back what is missing");
+    else if (behind != NULL && mesh->replica->outbox.blocked)
+        snprintf(text, JOIN_TEXT_BYTES,
+                 "its disk takes no writes, and it has missed more than fits in memory meanwhile");
+    else if (behind != NULL)
+        snprintf(text, JOIN_TEXT_BYTES, "waiting for what %s has written", behind->member->name);
+    else if (searching != NULL)
+        snprintf(text, JOIN_TEXT_BYTES,
+                 "%s is new, too, and looks for a node that this one does "
+                 "not know; its log names it",
+                 searching->name);
+    else
+        describe_missing(mesh, text);
+}

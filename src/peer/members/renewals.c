@@ -1,0 +1,73 @@
+/* Compares the life of an expired key with the times at which this node has last heard its members. */
+#include "renewals.h"
+
+#include "kv/data/replica.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+/* Returns a stamp up to which this node has the member's writes to the key. */
+static uint64_t heard_until(const struct replica *r, const struct member *m,
+                            const struct record *key)
+{
+    const struct claim *c = &r->claim;
+    uint64_t heard = vector_get(&r->vector, m->run);
+    if (c->vector == NULL)
+        return heard;
+    uint32_t partition = store_partition_in(key->database, key->key);
+    uint64_t claimed = vector_get(c->vector, m->run);
+    return partition >= c->first && partition < c->end && claimed > heard ? claimed : heard;
+}
+
+/* Returns the stamp of the last moment at which this node may have sent records to a member. contact_mono_ms: 0 = they
+ * have not met in this run. */
+static uint64_t last_contact(const struct replica *r, struct moment now, uint64_t contact_mono_ms)
+{
+    uint64_t ago_ms = now.mono_ms - (contact_mono_ms != 0 ? contact_mono_ms : r->started.mono_ms);
+    uint64_t stamp_ms = now.wall_ms + r->clock.lead_ms;
+    return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
+}
+
+/* True if the key is old enough to have reached a member of which this node has heard nothing after `last`. */
+static bool may_have_reached(const struct replica *r, const struct record *key, uint64_t last)
+{
+    struct expiry x;
+    store_find_expiry(r->store, key, &x);
+    uint64_t oldest = store_parts_oldest(r->store, key);
+    uint64_t begun = x.begun < oldest ? x.begun : oldest;
+    /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
+    return begun <= last + stamp_of_wall(LINK_SILENCE_MS + LINK_AHEAD_MS + LINK_HEARTBEAT_MS +
+                                         2 * r->config.max_clock_drift_ms);
+}
+
+enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
+                              const struct record *expired)
+{
+    const struct replica *r = mesh->replica;
+    /* A member accepts an EXPIRE by its clock, but its stamps follow the fastest clock. */
+    uint64_t after =
+        stamp_of_wall(expired->expires_ms + r->clock.lead_ms + r->config.max_clock_drift_ms);
+    uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
+    uint64_t last = 0, last_of_forgotten = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        uint64_t until = heard_until(r, m, expired);
+        unknown -= m->forgotten_ms == 0;
+        if (m->forgotten_ms != 0 && m->is_dismissed)
+            continue;
+        heard += until >= after;
+        unheard += until < after;
+        uint64_t contact = last_contact(r, now, m->contact_mono_ms);
+        uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
+        if (until < after)
+            *latest = stamp_greater(*latest, stamp_greater(until, contact));
+    }
+    if (unknown > 0)
+        last = stamp_greater(last, last_contact(r, now, 0));
+    bool is_majority = heard > unheard + unknown;
+    /* A node that is cut off forgets all its peers after --forget-after. */
+    if (!is_majority)
+        last = stamp_greater(last, last_of_forgotten);
+    if (last == 0 || !may_have_reached(r, expired, last))
+        return RENEWAL_NONE;
+    return is_majority ? RENEWAL_BY_MINORITY : RENEWAL_BY_MAJORITY;
+}

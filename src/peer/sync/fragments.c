@@ -1,0 +1,149 @@
+/* Finds the keys of which an eviction on another node would leave a fragment, and evicts the rest. */
+#include "fragments.h"
+
+#include "kv/peer/versions.h"
+#include "kv/peer/wire.h"
+
+#include <errno.h>
+
+/* A comparison looks at about so many parts of a key for each one that it deletes. */
+#define PARTS_PER_DELETE 64u
+
+/* A run that is linked hears of the eviction, too, and knows whether it had heard of it before it wrote. */
+static bool is_linked(const struct mesh *mesh, uint64_t origin)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->receiver;
+        if (l != NULL && l->origin == origin)
+            return true;
+    }
+    return false;
+}
+
+/* Finds the own record of a key that has not expired, and sets the expiry that counts. Unlike store_get(), this trims
+ * nothing, so records that point into the store stay valid. */
+static bool find_key(struct store *s, const struct record *of, uint64_t wall_ms, struct record *key)
+{
+    struct expiry x;
+    store_find_expiry(s, of, &x);
+    if (!store_find_in(s, of->database, of->key, key))
+        return false;
+    key->expires_ms = x.expires_ms;
+    return !x.is_hidden && !record_expired(key, wall_ms);
+}
+
+/* An expiry alone is no fragment. */
+static bool next_element(struct store_cursor *c, struct record *part)
+{
+    uint32_t work = 0;
+    while (store_pass_next(c, &work, UINT32_MAX, part)) {
+        if (part->kind != RECORD_EXPIRY)
+            return true;
+    }
+    return false;
+}
+
+static int evict_rest(struct link *l, struct moment now, const struct record *key)
+{
+    struct record gone;
+    struct eviction_run run = {.now = now, .marks = versions_know(l->mesh, RECORD_EVICTED_FORMAT)};
+    return eviction_take_rest(l->replica, &run, key, &gone) ? replica_write(l->replica, now, &gone)
+                                                            : -ENOMEM;
+}
+
+/* --- an eviction arrives ------------------------------------------------------------------- */
+
+/* What a tombstone does to the elements of a key. */
+struct split {
+    bool ends, leaves;
+    bool
+        leaves_unaware; /* an element of a writer that had not heard of the tombstone, or that cannot say so */
+};
+
+static struct split find_split(const struct link *l, const struct record *tombstone)
+{
+    struct split split = {0};
+    struct store_cursor c;
+    struct record part;
+    store_cursor_open_parts(&c, l->replica->store, tombstone->database, tombstone->key, 0);
+    while (!(split.ends && split.leaves_unaware) && next_element(&c, &part)) {
+        bool stays = record_since(&part) >= tombstone->since;
+        split.ends = split.ends || !stays;
+        split.leaves = split.leaves || stays;
+        split.leaves_unaware = split.leaves_unaware || (stays && !is_linked(l->mesh, part.origin));
+    }
+    store_cursor_close(&c);
+    return split;
+}
+
+/* Even if the tombstone ends nothing here, this node's clients may have written to a fragment, and replaced its only
+ * element. And a peer may have replaced the elements of this node's clients. But a node without clients that catches
+ * up can get the next life of a key before the eviction, and must leave it. */
+int fragments_before_eviction(struct link *l, struct moment now, const struct record *tombstone)
+{
+    struct replica *r = l->replica;
+    struct record key;
+    if (store_parts_newest(r->store, tombstone) < tombstone->since ||
+        vector_covers(&r->vector, tombstone->origin, tombstone->stamp) ||
+        !find_key(r->store, tombstone, now.wall_ms, &key) || record_since(&key) >= tombstone->since)
+        return 0;
+    struct split split = find_split(l, tombstone);
+    bool is_fragment = (split.ends || !key.tombstone) && split.leaves
+                           ? split.leaves_unaware || r->last_write >= tombstone->since
+                           : split.leaves_unaware && eviction_may_take(r, &key);
+    return is_fragment ? evict_rest(l, now, &key) : 0;
+}
+
+/* --- a comparison -------------------------------------------------------------------------- */
+
+/* After a cut, the peer may fetch this node's writes before this node compares. So its newest vector says too much. */
+void fragments_note_heartbeat(struct link *l)
+{
+    const struct link *from = l->member->receiver;
+    if (from != NULL && from->state == LINK_LIVE && !from->gap_open && !from->delta_wanted &&
+        (l->mesh->delta_source != from || from->delta_in.scrub))
+        l->member->had_ours = vector_get(&l->vector, l->replica->origin);
+}
+
+/* True if the element was written on this side of a cut. */
+static bool is_unshared(const struct link *l, const struct record *part)
+{
+    if (part->origin == l->replica->origin)
+        return part->stamp > l->member->had_ours;
+    return !vector_covers(&l->delta_in.vector, part->origin, part->stamp) &&
+           !is_linked(l->mesh, part->origin);
+}
+
+static bool has_unshared(struct link *l, const struct record *key)
+{
+    struct delta_in *d = &l->delta_in;
+    struct store_cursor c;
+    struct record part;
+    uint64_t hash = record_hash(key->database, key->key), parts = 0;
+    bool found = false;
+    if (d->whole_key == hash && d->whole_checks > 0) {
+        d->whole_checks--;
+        return false;
+    }
+    store_cursor_open_parts(&c, l->replica->store, key->database, key->key, 0);
+    for (; !found && next_element(&c, &part); parts++)
+        found = is_unshared(l, &part);
+    store_cursor_close(&c);
+    d->whole_key = hash;
+    d->whole_checks = found ? 0 : parts / PARTS_PER_DELETE;
+    return found;
+}
+
+/* If the sender has had all elements, its eviction has ended them all. Then the comparison leaves nothing either, or the
+ * delete was a client's. */
+int fragments_before_delete(struct link *l, const struct record *rec)
+{
+    struct replica *r = l->replica;
+    struct record key;
+    if (r->config.eviction_policy == EVICTION_NONE || l->delta_in.scrub ||
+        !find_key(r->store, rec, l->now.wall_ms, &key) || !eviction_may_take(r, &key) ||
+        !has_unshared(l, &key))
+        return 0;
+    int error = evict_rest(l, l->now, &key);
+    return error != 0 ? error : 1;
+}
