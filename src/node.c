@@ -157,7 +157,7 @@ static void send_heartbeats(struct node *n, struct moment now)
 {
     struct replica *r = &n->replica;
     n->heartbeat_mono_ms = now.mono_ms;
-    n->heartbeat_crowded = n->mesh.is_crowded;
+    n->heartbeat_crowding = n->mesh.crowding;
     n->heartbeat_tombstones = tombstone_gc_made(&n->mesh);
     if (!replica_is_paused(r))
         CHECK(vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now)) == 0);
@@ -176,7 +176,7 @@ static void limit_memory(struct node *n, struct moment now)
     throttle_turn(&n->clients, now);
     if (now.mono_ms - n->heartbeat_mono_ms < HURRIED_HEARTBEAT_MS || n->replica.loading)
         return;
-    if (n->heartbeat_crowded != n->mesh.is_crowded ||
+    if (n->heartbeat_crowding != n->mesh.crowding ||
         (tombstone_gc_wants_news(&n->mesh) &&
          n->heartbeat_tombstones != tombstone_gc_made(&n->mesh)))
         send_heartbeats(n, now);

@@ -23,7 +23,7 @@ struct node {
     uint64_t tick_mono_ms; /* time of the last tick */
     uint64_t heartbeat_mono_ms;
     uint64_t heartbeat_tombstones; /* tombstone_gc_made() at that time */
-    bool heartbeat_crowded; /* mesh.is_crowded at that time */
+    unsigned heartbeat_crowding; /* mesh.crowding at that time */
     uint64_t sweep_mono_ms; /* when to continue a sweep; 0 = at the next tick */
 };
 

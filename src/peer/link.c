@@ -408,8 +408,8 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     uint64_t wall_ms = frame_read_u64(payload);
     bool was_new = (l->member->refusals & MEMBER_IS_NEW) != 0;
     unsigned flags = frame_read_u16(payload);
-    l->member->refusals = flags & ~MEMBER_IS_CROWDED;
-    l->member->is_crowded = (flags & MEMBER_IS_CROWDED) != 0;
+    l->member->crowding = flags & (MEMBER_IS_CROWDED | MEMBER_IS_OVERFULL);
+    l->member->refusals = flags - l->member->crowding;
     clocks_told(l->mesh, l->member, now, wall_ms, vector_greatest(&l->vector, UINT64_MAX));
     if (!clock_fits(l, now, wall_ms))
         return;

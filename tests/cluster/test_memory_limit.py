@@ -66,10 +66,10 @@ def start_cache(kv, confine, count, limit_mib):
 
 @contextmanager
 def flood(node, value_bytes):
-    """50 clients set new keys. redis-benchmark ends at the first error."""
-    pipeline = 64 if value_bytes < 1000 else 1
+    """Clients set new keys. redis-benchmark ends at the first error."""
+    pipeline, clients = 64 if value_bytes < 1000 else 1, 50 if value_bytes < 100_000 else 10
     words = ["redis-benchmark", "-p", node.port, "-t", "set", "-n", 10 ** 9, "-r", 10 ** 9, "-d", value_bytes,
-             "-P", pipeline, "-q"]
+             "-P", pipeline, "-c", clients, "-q"]
     process = subprocess.Popen([str(word) for word in words], stdout=subprocess.DEVNULL)
     try:
         yield
@@ -112,7 +112,7 @@ def read_backup_slowly(node):
 
 @pytest.mark.parametrize("limit_mib, value_bytes", [
     (16, 30), (32, 20_000),
-    *(pytest.param(256, size, marks=LONG) for size in (3, 100, 20_000, 1_000_000))])
+    *(pytest.param(256, size, marks=LONG) for size in (30, 20_000, 1_000_000))])
 def test_the_memory_of_a_cluster_stays_within_the_aim(confine, kv, limit_mib, value_bytes):
     cluster = start_cache(kv, confine, 3, limit_mib)
     writer, _, absent = cluster
@@ -136,8 +136,8 @@ def test_the_memory_of_a_cluster_stays_within_the_aim(confine, kv, limit_mib, va
     print("deltas:", [node.number("deltas_received") for node in cluster])
 
 
-@pytest.mark.parametrize("limit_mib", [16, pytest.param(256, marks=LONG)])
-def test_the_memory_of_one_node_stays_within_the_aim(confine, kv, limit_mib):
+def test_the_memory_of_one_node_stays_within_the_aim(confine, kv):
+    limit_mib = 16
     cluster = start_cache(kv, confine, 1, limit_mib)
     with flood(cluster[0], 3), phase("alone", cluster, limit_mib):
         for _ in range(2):

@@ -268,3 +268,33 @@ TEST(backlog_init_without_memory_leaves_nothing_behind)
         assert_int_equal(allocator.live, 0);
     }
 }
+
+FIXTURE_TEST(backlog_keeps_a_reader_that_waits_at_the_end_of_a_lap)
+{
+    struct fixture *f = *state;
+    struct backlog_reader reader = backlog_end(&f->backlog);
+    for (uint64_t stamp = 1; stamp < 10; stamp++) {
+        append(f, stamp, BACKLOG_BYTES_MIN * 2 / 5 + stamp * 1000);
+        assert_false(backlog_overtaken(&f->backlog, &reader));
+        assert_reads(f, &reader, stamp, stamp, 1);
+    }
+}
+
+FIXTURE_TEST(backlog_returns_as_unused_only_what_no_reader_needs)
+{
+    struct fixture *f = *state;
+    uint64_t unused_bytes = 0;
+    assert_int_equal(backlog_resize(&f->backlog, 3 * (uint64_t)BACKLOG_BYTES_MIN), 0);
+    struct backlog_reader reader = backlog_end(&f->backlog);
+    for (uint64_t stamp = 1; stamp <= 400; stamp++) {
+        append(f, stamp, stamp * 7919 % 50000);
+        backlog_trim(&f->backlog, reader.after);
+        struct bytes unused = backlog_take_unused(&f->backlog, 100000);
+        if (unused.size > 0)
+            memset(f->backlog.ring + (unused.data - f->backlog.ring), 0xff, unused.size);
+        unused_bytes += unused.size;
+        if (stamp % 80 == 0)
+            assert_reads(f, &reader, stamp - 79, stamp, 1);
+    }
+    assert_true(unused_bytes > 3 * (uint64_t)BACKLOG_BYTES_MIN);
+}

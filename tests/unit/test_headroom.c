@@ -173,6 +173,31 @@ PAIR_TEST(2, headroom_a_young_tombstone_stays_without_a_limit_of_memory)
     assert_true(tombstone_bytes(p, A) > 0);
 }
 
+PAIR_TEST(2, headroom_a_comparison_leaves_no_tombstones_even_during_a_snapshot)
+{
+    struct pair *p = *state;
+    struct dump dump;
+    struct buffer file;
+    start(p, LIMIT, 1);
+    pair_command(p, A, "SET one 1\nSET two 2\nSET stays 3");
+    pair_run(p, 500);
+    pair_cut(p, A, B);
+    pair_reset(p, A, B);
+    pair_command(p, A, "DEL one two");
+    pair_run(p, 500);
+    backlog_skip(&replica_of(p, A)->backlog, replica_of(p, A)->last_write);
+    buffer_init(&file, &p->allocator.allocator);
+    dump_begin(&dump, replica_of(p, B),
+               &(struct segment_header){.kind = SEGMENT_SNAPSHOT, .origin = 1});
+    dump_read(&dump, 1, &file);
+    pair_heal(p, A, B);
+    pair_run(p, 6000);
+    assert_string_equal(pair_command(p, B, "DBSIZE"), "1");
+    assert_int_equal(tombstone_bytes(p, B), 0);
+    dump_end(&dump);
+    buffer_close(&file);
+}
+
 /* --- writers wait -------------------------------------------------------------------------- */
 
 PAIR_TEST(2, headroom_a_silent_peer_slows_the_writers_but_never_stops_them)
@@ -239,7 +264,7 @@ PAIR_TEST(2, headroom_a_crowded_node_slows_the_writers_of_its_peers)
         send_until_held(p, "SET k ", 1000);
         next_period(p);
     }
-    assert_true(p->nodes[B].node->mesh.is_crowded);
+    assert_true(p->nodes[B].node->mesh.crowding);
     assert_true(send_until_held(p, "SET k ", 1000) < usual * 2 / 3);
     /* The reader of the backup takes nothing, so the backup fails in the end. */
     for (uint32_t ms = 0; ms < WALK_STALLED_MS + 1000; ms += NODE_TICK_MS) {
@@ -247,7 +272,35 @@ PAIR_TEST(2, headroom_a_crowded_node_slows_the_writers_of_its_peers)
         send_until_held(p, "SET k ", 10);
     }
     assert_int_not_equal(dump.walk.error, 0);
-    assert_false(p->nodes[B].node->mesh.is_crowded);
+    assert_false(p->nodes[B].node->mesh.crowding);
     dump_end(&dump);
     buffer_close(&file);
+}
+
+/* --- scripts ------------------------------------------------------------------------------- */
+
+PAIR_TEST(2, headroom_a_script_may_write_about_as_much_as_the_limit)
+{
+    struct pair *p = *state;
+    start(p, 20 * MIB, HEADROOM_AUTO);
+    const char *reply = pair_command(
+        p, A, "EVAL \"local v = ('x'):rep(100000) while true do redis.call('SET', 'k', v) end\" 0");
+    assert_non_null(strstr(reply, "raise --max-memory"));
+    assert_in_range(replica_of(p, A)->written_bytes, 20 * MIB, 21 * MIB);
+}
+
+PAIR_TEST(2, headroom_a_script_may_remove_all_elements_of_a_key_with_a_long_name)
+{
+    struct pair *p = *state;
+    start(p, LIMIT, HEADROOM_AUTO);
+    for (uint32_t i = 0; i < 4; i++) {
+        pair_command(p, A,
+                     "EVAL \"for i = 1, 500 do redis.call('RPUSH', ('k'):rep(10000), i) end\" 0");
+        pair_run(p, 200);
+    }
+    assert_string_equal(
+        pair_command(p, A,
+                     "EVAL \"local n = 0 while redis.call('LPOP', ('k'):rep(10000)) "
+                     "do n = n + 1 end return n\" 0"),
+        "2000");
 }

@@ -6,7 +6,7 @@
  * - A backlog that follows --max-memory is small, and clients can fill it in one turn. So writers wait until the links
  *   have sent most of it, but they keep a minimum rate, and do not wait for a silent peer.
  * - If the records of peers fill the headroom, the node says in its heartbeats that it is crowded. The writers on all
- *   other nodes then get only the minimum rate.
+ *   other nodes then get only the minimum rate. If that is still too much, it says that it is overfull, and they get less.
  *
  * Each wait ends by itself, so the node stays writable whatever its peers do. */
 #ifndef KV_CLIENT_THROTTLE_H

@@ -35,9 +35,11 @@
  * See join.h. */
 #define MEMBER_SEARCHES 8u
 
-/* A flag that heartbeats carry with those above, from this format on: see member.is_crowded. */
-#define MEMBER_IS_CROWDED     16u
-#define MEMBER_CROWDED_FORMAT 5u
+/* Flags that heartbeats carry with those above, from this format on: the writes of its peers fill the member's
+ * headroom, or have filled it. See client/throttle.h. */
+#define MEMBER_IS_CROWDED      16u
+#define MEMBER_IS_OVERFULL     32u
+#define MEMBER_CROWDING_FORMAT 5u
 
 struct link;
 struct address;
@@ -75,7 +77,7 @@ struct member {
     bool is_dismissed; /* it was forgotten by a FORGET to this node, so it holds no expired keys */
     uint64_t forgotten_by_peer_ms; /* when a peer forgot it, the latest such time; 0 = never */
     unsigned refusals; /* why it refuses writes, as it last said: enum replica_refusal */
-    bool is_crowded; /* it has last said that the writes of its peers fill its headroom */
+    unsigned crowding; /* MEMBER_IS_CROWDED, MEMBER_IS_OVERFULL or 0, as it last said */
     uint64_t clock_refused_mono_ms; /* when a link last ended over the clocks; 0 = never */
     uint64_t clock_ms; /* its wall clock, when last sent; 0 = never */
     int64_t clock_difference_ms; /* the same minus this node's wall clock */

@@ -16,6 +16,7 @@ struct tombstone_pass {
     struct store_cursor cursor; /* open while `partition` is being searched */
     uint64_t least; /* the least stamp of the tombstones kept in it so far */
     uint64_t made; /* tombstone_gc_made() at the last tombstone_gc_hurry() */
+    uint64_t hurried_mono_ms; /* the time of that call */
     bool hurries; /* that call has dropped some, and there are still too many */
     uint64_t
         paid_bytes; /* replica.requested_bytes for which expired keys were forced out, or that had room */
@@ -31,7 +32,7 @@ struct mesh {
     struct link *delta_source; /* the link that receives a delta, or NULL */
     uint32_t deltas_out; /* number of deltas being served */
     bool clock_disagrees; /* with most peers: this node refuses writes */
-    bool is_crowded; /* peers should slow down their writers: client/throttle.h */
+    unsigned crowding; /* like a member's: peers should slow down their writers */
     uint64_t clock_leaps; /* clock.leaps when links were last ended because of a leap */
     bool looks_up; /* the peers are looked up in DNS or etcd */
     uint32_t look_ups; /* look-ups that have not answered yet: a joining node waits for them */

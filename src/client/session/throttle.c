@@ -25,8 +25,12 @@
 /* Writers do not wait for a link that has sent nothing for so long. */
 #define PATIENCE_MS 500u
 
-/* However slow or crowded a peer is, clients may write this much in each period. */
+/* What clients may write in each period if a peer is slow or crowded, and if it is overfull. */
 #define PERIOD_WRITTEN_BYTES (256u << 10)
+#define OVERFULL_BYTES       (32u << 10)
+
+/* A larger command waits while the changes of backups fill the headroom, even if it is the first one of the period. */
+#define SMALL_COMMAND_BYTES 4096u
 
 /* What the buffers of the kernel can still bring after the peers have slowed down. */
 #define IN_FLIGHT_BYTES (12u << 20)
@@ -36,11 +40,23 @@ static uint64_t waiting_bytes(const struct replica *r)
     return replica_surplus_bytes(r) + CHANGE_COPIES * walks_moving_bytes(r);
 }
 
+static uint64_t most_waiting_bytes(const struct replica *r)
+{
+    return headroom_waiting_bytes(&r->config) / 2 * 3;
+}
+
+/* This ends as soon as the reader takes the changes, or counts as stalled. */
+static bool changes_fill_headroom(const struct replica *r)
+{
+    return !list_is_empty(&r->collectors) &&
+           CHANGE_COPIES * walks_moving_bytes(r) > most_waiting_bytes(r);
+}
+
 static void begin_period(struct throttle *t, const struct replica *r, struct moment now)
 {
     uint64_t free_bytes = headroom_waiting_bytes(&r->config), used = waiting_bytes(r);
     uint64_t from = used > free_bytes ? used : free_bytes;
-    uint64_t most = free_bytes + free_bytes / 2, room = from < most ? most - from : 0;
+    uint64_t most = most_waiting_bytes(r), room = from < most ? most - from : 0;
     t->period_mono_ms = now.mono_ms;
     t->period_write = r->last_write;
     t->period_written_bytes = r->written_bytes;
@@ -48,32 +64,37 @@ static void begin_period(struct throttle *t, const struct replica *r, struct mom
 }
 
 /* During a delta, new keys arrive at once, but the deletes of old ones only with their partition. */
-static bool is_crowded(const struct clients *clients)
+static unsigned own_crowding(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
     const struct link *source = clients->mesh->delta_source;
     uint64_t free_bytes = headroom_waiting_bytes(&r->config);
-    if (source != NULL && !source->delta_in.scrub &&
-        store_data_bytes(r->store) + IN_FLIGHT_BYTES > r->config.max_memory_bytes + free_bytes / 2)
-        return true;
-    return waiting_bytes(r) > free_bytes + free_bytes / 4 && !r->outbox.blocked;
+    uint64_t data = source != NULL && !source->delta_in.scrub ? store_data_bytes(r->store) : 0;
+    uint64_t data_max = r->config.max_memory_bytes + free_bytes / 2;
+    uint64_t waiting = r->outbox.blocked ? 0 : waiting_bytes(r);
+    if (data > data_max || waiting > most_waiting_bytes(r))
+        return MEMBER_IS_OVERFULL;
+    if ((data != 0 && data + IN_FLIGHT_BYTES > data_max) || waiting > free_bytes + free_bytes / 4)
+        return MEMBER_IS_CROWDED;
+    return 0;
 }
 
-static bool a_peer_is_crowded(const struct mesh *mesh)
+static unsigned crowding_of_peers(const struct mesh *mesh)
 {
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        if (mesh->members.list[i]->is_crowded && mesh_hears(mesh->members.list[i]))
-            return true;
-    }
-    return false;
+    unsigned all = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        all |= mesh_hears(mesh->members.list[i]) ? mesh->members.list[i]->crowding : 0;
+    return all;
 }
 
 /* Returns the value of replica.written_bytes from which writers wait for peers. */
 static uint64_t written_bytes_max(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
-    uint64_t least = clients->throttle.period_written_bytes + PERIOD_WRITTEN_BYTES;
-    if (a_peer_is_crowded(clients->mesh))
+    unsigned crowding = crowding_of_peers(clients->mesh);
+    uint64_t least = clients->throttle.period_written_bytes +
+                     ((crowding & MEMBER_IS_OVERFULL) != 0 ? OVERFULL_BYTES : PERIOD_WRITTEN_BYTES);
+    if (crowding != 0)
         return least;
     if (!r->has_peers || r->config.backlog_bytes != HEADROOM_AUTO ||
         r->backlog.capacity >= HEADROOM_SHARE_BYTES_MAX)
@@ -108,6 +129,7 @@ static void wake_in_turn(struct clients *clients)
 static bool has_room(const struct clients *clients, uint64_t written_max)
 {
     return clients->replica->written_bytes < written_max &&
+           !changes_fill_headroom(clients->replica) &&
            waiting_bytes(clients->replica) <= clients->throttle.waiting_bytes_max;
 }
 
@@ -117,7 +139,7 @@ void throttle_turn(struct clients *clients, struct moment now)
     const struct replica *r = clients->replica;
     bool begins = !t->is_on || now.mono_ms - t->period_mono_ms >= NODE_TICK_MS;
     t->is_on = r->config.max_memory_bytes != 0;
-    clients->mesh->is_crowded = t->is_on && is_crowded(clients);
+    clients->mesh->crowding = t->is_on ? own_crowding(clients) : 0;
     if (t->is_on && begins)
         begin_period(t, r, now);
     if (t->is_on)
@@ -131,16 +153,31 @@ bool throttle_has_turn(const struct clients *clients)
     return clients->throttle.holds && has_room(clients, written_bytes_max(clients));
 }
 
-bool throttle_holds(const struct command_call *call)
+static bool is_large(const struct command_call *call)
 {
-    struct throttle *t = &call->clients->throttle;
+    size_t bytes = 0;
+    for (size_t i = 0; i < call->word_count; i++)
+        bytes += call->words[i].size;
+    return bytes > SMALL_COMMAND_BYTES;
+}
+
+static bool has_to_wait(const struct throttle *t, const struct command_call *call)
+{
     const struct replica *r = call->replica;
     /* The flags do not tell whether a script or a transaction will write. */
     bool has_written = call->session->last_write > t->period_write;
     bool writes = call->command != NULL && (call->command->flags & COMMAND_WRITE) != 0;
-    bool for_peers = (has_written || writes) && r->written_bytes >= t->written_bytes_max;
-    if (call->served != NULL ||
-        (!for_peers && (!has_written || waiting_bytes(r) <= t->waiting_bytes_max)))
+    if ((has_written || writes) && r->written_bytes >= t->written_bytes_max)
+        return true;
+    if (has_written && waiting_bytes(r) > t->waiting_bytes_max)
+        return true;
+    return changes_fill_headroom(r) && is_large(call);
+}
+
+bool throttle_holds(const struct command_call *call)
+{
+    struct throttle *t = &call->clients->throttle;
+    if (call->served != NULL || !has_to_wait(t, call))
         return false;
     call->session->is_throttled = t->holds = true;
     t->waits++;

@@ -303,7 +303,8 @@ struct backlog_reader backlog_end(const struct backlog *j)
 
 bool backlog_overtaken(const struct backlog *j, const struct backlog_reader *reader)
 {
-    return reader->position < oldest_position(j) || reader->after < backlog_floor(j);
+    uint64_t position = reader->position == j->lap_end ? j->lap_start : reader->position;
+    return position < oldest_position(j) || reader->after < backlog_floor(j);
 }
 
 uint64_t backlog_unread_bytes(const struct backlog *j, const struct backlog_reader *reader)

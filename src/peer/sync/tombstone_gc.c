@@ -24,6 +24,9 @@
 /* A client's write can take about so many times its encoded size in the store. */
 #define BYTES_PER_REQUESTED 2u
 
+/* Time between two such searches while few tombstones come and none can go. */
+#define HURRY_PAUSE_MS 5u
+
 /* Stamps that limit what a call may drop; 0 = nothing. */
 struct collection {
     uint64_t confirmed; /* below it, drop what all members have confirmed */
@@ -97,11 +100,11 @@ static bool is_promised(const struct mesh *mesh, uint32_t partition, const struc
 }
 
 /* Returns true if a snapshot or backup being written still needs the tombstone. */
-static bool is_awaited(const struct mesh *mesh, uint32_t partition, const struct record *rec)
+static bool is_awaited(const struct mesh *mesh, const struct record *rec)
 {
     list_for_each (item, &mesh->replica->walks) {
         const struct walk *w = container_of(item, struct walk, all);
-        if (walk_awaits(w, partition, rec->stamp))
+        if (walk_awaits(w, mesh->pass.partition, rec->stamp))
             return true;
     }
     return false;
@@ -165,7 +168,7 @@ static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *exp
 static enum verdict tombstone_gc_judge(const struct mesh *mesh, const struct record *rec,
                                        const struct collection *c)
 {
-    if (is_awaited(mesh, mesh->pass.partition, rec))
+    if (is_awaited(mesh, rec))
         return STAYS;
     bool is_expired = rec->expires_ms != 0;
     if (is_expired && record_ended(rec) >= c->old)
@@ -386,7 +389,12 @@ void tombstone_gc_hurry(struct mesh *mesh, struct moment now)
     const struct replica *r = mesh->replica;
     uint64_t made = tombstone_gc_made(mesh), dropped = r->counters.tombstones_dropped;
     uint64_t fresh = made > mesh->pass.made ? made - mesh->pass.made : 0;
+    /* A search in each short turn would take most of the time of a delta. */
+    if (!mesh->pass.hurries && HURRY_ENTRIES * fresh < GC_ENTRIES &&
+        now.mono_ms - mesh->pass.hurried_mono_ms < HURRY_PAUSE_MS)
+        return;
     fresh = fresh < HURRY_TOMBSTONES_MAX ? fresh : HURRY_TOMBSTONES_MAX;
+    mesh->pass.hurried_mono_ms = now.mono_ms;
     mesh->pass.made = made;
     mesh->pass.hurries = false;
     if (r->loading || replica_is_paused(r))
@@ -408,9 +416,10 @@ void tombstone_gc_compared(struct mesh *mesh, const struct record *rec)
         !vector_covers(&r->vector, rec->origin, rec->stamp) ||
         (rec->kind == RECORD_KEY && store_parts_newest(r->store, rec) != 0))
         return;
-    uint32_t partition = store_partition_in(rec->database, rec->key);
-    if (!is_awaited(mesh, partition, rec) && !is_promised(mesh, partition, rec))
-        (void)drop(mesh, rec, GOES_UNCONFIRMED); /* otherwise the search finds it later */
+    /* No snapshot or backup needs it: it has the stamp of the deleted record, so their vector covers both or neither. */
+    if (!is_promised(mesh, store_partition_in(rec->database, rec->key), rec) &&
+        drop(mesh, rec, GOES_UNCONFIRMED))
+        mesh->pass.made++; /* no search has to make up for it */
 }
 
 bool tombstone_gc_wants_news(const struct mesh *mesh)
