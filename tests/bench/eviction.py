@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Compares the hits of a cache under a Zipf load: simple-kv, Redis with allkeys-lru, and an exact LRU.
+"""Compares the hits of a cache under a Zipf load: simple-kv, Redis with the same policy, and an exact LRU.
 
-Usage: KV_BINARY=build/simple-kv tests/bench/eviction.py"""
+Usage: KV_BINARY=build/simple-kv tests/bench/eviction.py [POLICY, by default allkeys-lru]"""
 
 import collections
 import itertools
@@ -19,7 +19,8 @@ from resp import RedisServer  # noqa: E402
 
 KEYS, REQUESTS, BATCH, SKEW = 100_000, 240_000, 40, 0.9
 VALUE = b"v" * 200
-CACHE = {"max_memory": "3MiB", "max_value": "1MiB", "max_memory_policy": "allkeys-lru"}
+POLICY = sys.argv[1] if len(sys.argv) > 1 else "allkeys-lru"
+CACHE = {"max_memory": "3MiB", "max_value": "1MiB", "max_memory_policy": POLICY}
 
 Load = list[list[str]]
 
@@ -62,7 +63,7 @@ def exact_hits(load: Load, keys: int) -> float:
 
 
 def redis_hits(load: Load, keys: int, directory: Path) -> tuple[float, int]:
-    server = RedisServer(directory, "--maxmemory-policy", "allkeys-lru")
+    server = RedisServer(directory, "--maxmemory-policy", POLICY)
     try:
         client = redis.Redis(server.host, server.port)
         for first in range(0, keys, BATCH):

@@ -242,6 +242,20 @@ PAIR_TEST(3, eviction_by_frequency_keeps_keys_that_are_popular_on_another_node)
     assert_int_equal(count_keys(p, 0, "popular"), 200);
 }
 
+PAIR_TEST(2, eviction_by_frequency_keeps_popular_keys_after_a_restart)
+{
+    struct pair *p = *state;
+    start_caches(p, EVICTION_ALLKEYS_LFU);
+    use_keys(p, 0, "SET popular%u v", 100);
+    for (unsigned i = 0; i < 100; i++)
+        use_keys(p, 0, "GET popular%u", 100);
+    pair_stop(p, 1);
+    pair_start(p, 1);
+    pair_run(p, 5000);
+    use_keys(p, 1, "SET crawled%u v", 1000);
+    assert_int_equal(count_keys(p, 0, "popular"), 100);
+}
+
 PAIR_TEST(1, eviction_by_frequency_forgets_what_was_popular_long_ago)
 {
     struct pair *p = *state;

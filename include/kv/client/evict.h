@@ -10,7 +10,7 @@
  * running        the session whose request has just ended. NULL in each turn: the peers then get the new
  *                frequencies of keys
  * written_bytes  by this request: a large write may take longer to make room
- * Returns        true if there is more to evict. */
+ * Returns        true if there is more to evict, or to send. */
 bool evict_some(struct clients *clients, struct moment now, struct session *running,
                 uint64_t written_bytes);
 

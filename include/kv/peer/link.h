@@ -226,6 +226,7 @@ struct link {
     struct buffer messages; /* frames of messages.h that wait for room in `out` */
     size_t messages_due; /* so many of its bytes may be sent once the stream has reached … */
     uint64_t messages_after; /* … this stamp */
+    bool has_frequencies; /* the other end has got all, or is getting them: frequencies.h */
     struct vote vote; /* the other end's, for this node */
 
     /* receiver */

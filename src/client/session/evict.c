@@ -66,10 +66,9 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
 {
     struct replica *r = clients->replica;
     struct record gone;
-    if (running == NULL)
-        frequencies_send(clients->mesh);
+    bool more = running == NULL && frequencies_send(clients->mesh, now);
     if (!eviction_is_due(r) || !may_write(clients))
-        return false;
+        return more;
     struct eviction_run run = {.now = now,
                                .heard = heard_from_all(clients->mesh),
                                .marks = r->has_peers &&
@@ -82,5 +81,5 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         if ((clients->events & EVENT_EVICTED) != 0)
             events_send_evicted(clients, now, running, &gone);
     }
-    return eviction_is_due(r);
+    return eviction_is_due(r) || more;
 }

@@ -84,7 +84,7 @@ bool store_raise_frequency(struct store *s, struct entry *e, uint64_t written, u
 /* --- the frequencies of other nodes -------------------------------------------------------- */
 
 /* A key that is left out is noted again when its frequency rises next. */
-void store_note_risen(struct store *s, const struct entry *e)
+void store_note_risen(struct store *s, const struct entry *e, unsigned frequency)
 {
     size_t size = entry_key_bytes(e);
     if (buffer_size(&s->risen) >= STORE_RISEN_BYTES)
@@ -94,7 +94,7 @@ void store_note_risen(struct store *s, const struct entry *e)
     if (at == NULL)
         return;
     at[0] = entry_database(e);
-    at[1] = (uint8_t)entry_count(e);
+    at[1] = (uint8_t)frequency;
     put_u16(at + 2, (uint16_t)size);
     memcpy(at + RISEN_HEAD_BYTES, entry_key(e), size);
     buffer_added(&s->risen, RISEN_HEAD_BYTES + size);
@@ -105,16 +105,45 @@ struct buffer *store_risen(struct store *s)
     return &s->risen;
 }
 
+/* A key without an element uses the counter's bits for something else: see entry_emptied(). */
+static bool has_counter(struct store *s, struct entry *e)
+{
+    struct record rec;
+    if (e == NULL || entry_trim(e) != NULL)
+        return false;
+    entry_record(e, s->forest.origins, &rec);
+    if ((e->size_and_flags & ENTRY_PARTS) != 0)
+        store_show_parts(s, e, &rec);
+    return !rec.tombstone;
+}
+
+/* The pass goes on from where it is, so that frequent calls do not starve the last partitions. */
+void store_recall_frequencies(struct store *s)
+{
+    s->recall_left = s->counts_frequency ? STORE_PARTITIONS + 1 : 0;
+}
+
+bool store_recall_some(struct store *s, uint64_t wall_ms, uint32_t budget)
+{
+    for (; s->recall_left > 0 && budget > 0; budget--) {
+        if (!s->recall.open)
+            store_cursor_open(&s->recall, s, (s->recall.partition + 1) % STORE_PARTITIONS);
+        struct entry *e = store_cursor_next_entry(&s->recall);
+        if (e == NULL) {
+            store_cursor_close(&s->recall);
+            s->recall_left--;
+        } else if ((e->used & ENTRY_TIME_MASK) != 0 && has_counter(s, e)) {
+            store_note_risen(s, e, store_entry_frequency(s, e, wall_ms));
+        }
+    }
+    return s->recall_left > 0;
+}
+
 static void adopt(struct store *s, uint8_t database, struct bytes key, unsigned frequency,
                   uint64_t wall_ms)
 {
-    struct record rec;
     struct entry *e = store_find_entry(s, database, key);
-    if (e == NULL || entry_trim(e) != NULL)
-        return;
-    /* A key without an element uses the counter's bits for something else: see entry_emptied(). */
-    store_read_key(s, database, key, &rec);
-    if (rec.tombstone || store_entry_frequency(s, e, wall_ms) >= frequency)
+    if (!has_counter(s, e) || store_entry_frequency(s, e, wall_ms) >= frequency)
         return;
     entry_set_count(e, frequency < ENTRY_COUNT_MAX ? frequency : ENTRY_COUNT_MAX);
     entry_set_time(e, wall_ms);
