@@ -204,15 +204,14 @@ PAIR_TEST(2, eviction_spares_the_newest_keys_of_a_node_that_writes_little)
     char text[64];
     start_caches(p, EVICTION_ALLKEYS_LRU);
     write_keys(p, 1, "page", 400);
-    for (unsigned step = 0; step < 200; step++) {
-        use_keys(p, 0, "SETNX hot%u 1", 20);
-        use_keys(p, 0, "GET hot%u", 20);
+    for (unsigned step = 0; step < 400; step++) {
         snprintf(text, sizeof text, "page%u:", step);
-        write_keys(p, 1, text, 4);
+        write_keys(p, 1, text, 2);
         snprintf(text, sizeof text, "SET lock%u me", step);
         assert_answer(p, text, "OK");
-        snprintf(text, sizeof text, "DEL lock%u", step - 2);
-        assert_answer(p, text, step < 2 ? "0" : "1");
+        pair_run(p, PAIR_STEP_MS);
+        snprintf(text, sizeof text, "DEL lock%u", step - 3);
+        assert_answer(p, text, step < 3 ? "0" : "1");
     }
 }
 
@@ -317,9 +316,16 @@ static void heal(struct pair *p)
     assert_true(pair_is_equal(p));
 }
 
-/* Lets the node drop its tombstones unconfirmed. */
+static void overflow_backlog(struct pair *p, uint32_t node)
+{
+    pair_reset(p, 0, 1);
+    use_keys(p, node, "DEL other%u", (unsigned)(replica_at(p, node)->config.backlog_bytes / 30));
+}
+
+/* Lets the node drop its tombstones unconfirmed, so that its peer must compare. */
 static void drop_tombstones(struct pair *p, uint32_t node)
 {
+    overflow_backlog(p, node);
     replica_at(p, node)->config.tombstone_memory_bytes = 1;
     pair_run(p, 8000);
     assert_true(replica_at(p, node)->counters.tombstones_unconfirmed > 0);
@@ -354,8 +360,7 @@ PAIR_TEST(2, eviction_takes_the_rest_after_a_delta)
     evict_all(p, 1);
     assert_answer(p, "PERSIST user", "1");
     assert_answer(p, "HSET user seen 1", "0");
-    pair_reset(p, 0, 1);
-    use_keys(p, 1, "DEL other%u", (unsigned)(replica_at(p, 1)->config.backlog_bytes / 30));
+    overflow_backlog(p, 1);
     uint64_t deltas = replica_at(p, 0)->counters.deltas_received;
     heal(p);
     assert_true(replica_at(p, 0)->counters.deltas_received > deltas);
@@ -390,6 +395,7 @@ PAIR_TEST(2, eviction_takes_the_rest_after_a_comparison)
     pair_run(p, 8000);
     assert_string_equal(pair_command(p, 1, "HLEN user"), "1");
     heal(p);
+    assert_int_equal(replica_at(p, 0)->counters.comparisons_received, 1);
     client_assert_both(p, "EXISTS user", "0");
 }
 
@@ -412,6 +418,7 @@ PAIR_TEST(2, eviction_leaves_a_key_from_which_a_comparison_removes_a_field_on_an
     assert_string_equal(pair_command(p, 1, "HSET user seen 1"), "0");
     drop_tombstones(p, 1);
     heal(p);
+    assert_int_equal(replica_at(p, 0)->counters.comparisons_received, 1);
     client_assert_both(p, "HLEN user", "2");
 }
 

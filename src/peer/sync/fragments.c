@@ -77,8 +77,8 @@ static struct split find_split(const struct link *l, const struct record *tombst
 }
 
 /* Even if the tombstone ends nothing here, this node's clients may have written to a fragment, and replaced its only
- * element. And a peer may have replaced the elements of this node's clients. But a node without clients that catches
- * up can get the next life of a key before the eviction, and must leave it. */
+ * element. A peer may have replaced their element in turn, so any write of this node counts. But a node without clients
+ * that catches up can get the next life of a key before the eviction, and must leave it. */
 int fragments_before_eviction(struct link *l, struct moment now, const struct record *tombstone)
 {
     struct replica *r = l->replica;
@@ -88,9 +88,8 @@ int fragments_before_eviction(struct link *l, struct moment now, const struct re
         !find_key(r->store, tombstone, now.wall_ms, &key) || record_since(&key) >= tombstone->since)
         return 0;
     struct split split = find_split(l, tombstone);
-    bool is_fragment = (split.ends || !key.tombstone) && split.leaves
-                           ? split.leaves_unaware || r->last_write >= tombstone->since
-                           : split.leaves_unaware && eviction_may_take(r, &key);
+    bool may_be_ours = split.leaves_unaware || (split.leaves && r->last_write >= tombstone->since);
+    bool is_fragment = may_be_ours && (split.ends || !key.tombstone || eviction_may_take(r, &key));
     return is_fragment ? evict_rest(l, now, &key) : 0;
 }
 
