@@ -54,6 +54,9 @@ static void meet(struct pair *p)
 {
     p->stalled[0][1] = p->stalled[1][0] = false;
     pass(p, 300);
+    /* One node may not have swept a key yet that has just expired. */
+    for (unsigned step = 0; step < 20 && !pair_is_equal(p); step++)
+        pass(p, PAIR_STEP_MS);
     assert_true(pair_is_equal(p));
 }
 
