@@ -3,13 +3,13 @@
 
 #include "kv/data/replica.h"
 
-static struct key_range counted(size_t at, const struct bytes *words, size_t count)
+static struct key_range counted(size_t at, size_t step, const struct bytes *words, size_t count)
 {
     int64_t number;
     if (at >= count || !command_parse_integer(words[at], &number) || number <= 0 ||
-        (uint64_t)number >= count - at)
+        (uint64_t)number > (count - at - 1) / step)
         return (struct key_range){0, 0};
-    return (struct key_range){at + 1, at + 1 + (size_t)number};
+    return (struct key_range){at + 1, at + 1 + (size_t)number * step};
 }
 
 /* Returns how many words belong to an option of SORT or GEORADIUS. Such a word is no option, even if it is "STORE". */
@@ -43,7 +43,7 @@ struct key_range keys_search(const struct key_spec *spec, const struct bytes *wo
 {
     struct key_range found = {0, 0};
     if (spec->search == KEYS_COUNTED)
-        return counted(spec->first, words, count);
+        return counted(spec->first, spec->step, words, count);
     if (spec->search == KEYS_BEFORE_IDS)
         return before_ids(spec->option, words, count);
     if (spec->search == KEYS_BY_PATTERN)

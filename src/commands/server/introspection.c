@@ -187,7 +187,7 @@ static void reply_key_spec(struct reply *r, const struct key_spec *spec, bool un
     if (unknown)
         reply_search(r, "unknown", NULL, "", &first);
     else if (spec->search == KEYS_COUNTED)
-        reply_search(r, "keynum", NULL, "keynumidx firstkey keystep", (int[]){0, 1, 1});
+        reply_search(r, "keynum", NULL, "keynumidx firstkey keystep", (int[]){0, 1, spec->step});
     else
         reply_search(r, "range", NULL, "lastkey keystep limit",
                      (int[]){last, spec->step, spec->search == KEYS_BEFORE_IDS ? 2 : 0});
