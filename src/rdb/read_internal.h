@@ -6,6 +6,7 @@
 #define KV_RDB_READ_INTERNAL_H
 
 #include "kv/base/buffer.h"
+#include "kv/data/type.h"
 #include "kv/rdb/read_file.h"
 
 #define RDB_NUMBER_BYTES (1 + BYTES_DIGITS_MAX)

@@ -17,18 +17,14 @@ static const struct bytes NONE = {NULL, 0};
 
 /* --- elements ------------------------------------------------------------------------------ */
 
-static void emit_single(struct rdb_reader *r, enum record_kind kind, struct bytes text)
-{
-    rdb_emit(r, kind, kind == RECORD_MEMBER ? text : NONE, kind == RECORD_MEMBER ? NONE : text);
-}
-
-static void emit_score(struct rdb_reader *r, struct bytes member, double score)
+static void emit_score(struct rdb_reader *r, enum record_kind kind, struct bytes member,
+                       double score)
 {
     uint8_t stored[SCORE_BYTES];
     if (__builtin_isnan(score))
         rdb_malformed(r);
     else
-        rdb_emit(r, RECORD_SCORE, member, score_write(score, stored));
+        rdb_emit(r, kind, member, score_write(score, stored));
 }
 
 /* Returns NaN if the text is no number. */
@@ -56,25 +52,21 @@ static void emit_field(struct rdb_reader *r, struct bytes name, struct bytes val
 
 /* --- collections with a count: L, and then each element ------------------------------------ */
 
-static void read_item(struct rdb_reader *r)
+/* The plain form of any type: S for the name, and S or a double (8) for the value, if the type has them. */
+static void read_plain(struct rdb_reader *r, const struct type *type)
 {
-    emit_single(r, RECORD_ITEM, rdb_take_string(r));
-}
-
-static void read_member(struct rdb_reader *r)
-{
-    emit_single(r, RECORD_MEMBER, rdb_take_string(r));
-}
-
-static void read_field_until(struct rdb_reader *r, uint64_t expires_ms)
-{
-    struct bytes name = rdb_copy_string(r, &r->name);
-    emit_field(r, name, rdb_take_string(r), expires_ms);
-}
-
-static void read_field(struct rdb_reader *r)
-{
-    read_field_until(r, 0);
+    bool has_value = type->value != TYPE_VALUE_NONE;
+    struct bytes name = NONE;
+    if (type->has_names) /* the next read can overwrite what was only taken */
+        name = has_value ? rdb_copy_string(r, &r->name) : rdb_take_string(r);
+    if (type->value == TYPE_VALUE_SCORE) {
+        uint64_t bits = rdb_take_fixed(r, 8);
+        double score;
+        memcpy(&score, &bits, sizeof score);
+        emit_score(r, type->kind, name, score);
+    } else {
+        rdb_emit(r, type->kind, name, has_value ? rdb_take_string(r) : NONE);
+    }
 }
 
 /* S, S, and the expiry (8); -1 = never. */
@@ -85,31 +77,14 @@ static void read_field_of_valkey(struct rdb_reader *r)
     emit_field(r, name, value, expires_ms == UINT64_MAX ? 0 : expires_ms + (expires_ms == 0));
 }
 
-/* S, and a double (8). */
-static void read_score(struct rdb_reader *r)
-{
-    struct bytes member = rdb_copy_string(r, &r->name);
-    uint64_t bits = rdb_take_fixed(r, 8);
-    double score;
-    memcpy(&score, &bits, sizeof score);
-    emit_score(r, member, score);
-}
-
 /* S, a size (1) and a text. The sizes 253 to 255 stand for NaN, inf and -inf. */
 static void read_score_as_text(struct rdb_reader *r)
 {
     static const char *const special[] = {"nan", "inf", "-inf"};
     struct bytes member = rdb_copy_string(r, &r->name);
     size_t size = (size_t)rdb_take_fixed(r, 1);
-    emit_score(r, member,
+    emit_score(r, RECORD_SCORE, member,
                parse_score(size >= 253 ? bytes_text(special[size - 253]) : rdb_take(r, size)));
-}
-
-/* Each element takes at least a byte, so a false count ends with the input. */
-static void read_counted(struct rdb_reader *r, void (*read_one)(struct rdb_reader *))
-{
-    for (uint64_t left = rdb_take_length(r); left > 0 && r->error == 0; left--)
-        read_one(r);
 }
 
 /* The earliest expiry (8) and L. Before each field an L: 0 = never, otherwise 1 more than the time after the earliest. */
@@ -118,7 +93,8 @@ static void read_expiring_hash(struct rdb_reader *r)
     uint64_t earliest = rdb_take_fixed(r, 8);
     for (uint64_t left = rdb_take_length(r); left > 0 && r->error == 0; left--) {
         uint64_t after = rdb_take_length(r);
-        read_field_until(r, after == 0 ? 0 : earliest + after - 1);
+        struct bytes name = rdb_copy_string(r, &r->name);
+        emit_field(r, name, rdb_take_string(r), after == 0 ? 0 : earliest + after - 1);
     }
 }
 
@@ -126,15 +102,15 @@ static void read_expiring_hash(struct rdb_reader *r)
 
 static void read_packed(struct rdb_reader *r, enum rdb_packing packing, enum record_kind kind)
 {
+    const struct type *type = type_of_kind((uint8_t)kind);
     struct rdb_element first, second;
     for (struct rdb_packed p = rdb_take_packed(r, packing); rdb_packed_has_more(&p);) {
-        struct bytes text = rdb_packed_next(&p, &first);
-        if (kind == RECORD_FIELD)
-            rdb_emit(r, kind, text, rdb_packed_next(&p, &second));
-        else if (kind == RECORD_SCORE)
-            emit_score(r, text, parse_score(rdb_packed_next(&p, &second)));
+        struct bytes name = type->has_names ? rdb_packed_next(&p, &first) : NONE;
+        struct bytes value = type->value == TYPE_VALUE_NONE ? NONE : rdb_packed_next(&p, &second);
+        if (type->value == TYPE_VALUE_SCORE)
+            emit_score(r, kind, name, parse_score(value));
         else
-            emit_single(r, kind, text);
+            rdb_emit(r, kind, name, value);
     }
 }
 
@@ -160,7 +136,7 @@ static void read_node_of_list(struct rdb_reader *r)
 {
     uint64_t form = rdb_take_length(r);
     if (form == 1)
-        read_item(r);
+        rdb_emit(r, RECORD_ITEM, NONE, rdb_take_string(r));
     else if (form == 2)
         read_packed(r, RDB_LISTPACK, RECORD_ITEM);
     else
@@ -209,8 +185,8 @@ static void skip_array(struct rdb_reader *r)
 
 /* --- the types ----------------------------------------------------------------------------- */
 
-/* A row has one of these: `whole`, `each`, `packed` with its packing, or `xstream`. */
-struct type {
+/* A form other than the plain one. A row has one of these: `whole`, `each`, `packed` with its packing, or `xstream`. */
+struct form {
     void (*whole)(struct rdb_reader *);
     void (*each)(struct rdb_reader *);
     enum record_kind packed;
@@ -218,18 +194,8 @@ struct type {
     unsigned xstream; /* its generation */
 };
 
-static void read_string(struct rdb_reader *r)
-{
-    emit_single(r, RECORD_KEY, rdb_take_string(r));
-}
-
-static const struct type TYPES[] = {
-    [0] = {.whole = read_string},
-    [1] = {.each = read_item},
-    [2] = {.each = read_member},
+static const struct form FORMS[] = {
     [3] = {.each = read_score_as_text},
-    [4] = {.each = read_field},
-    [5] = {.each = read_score},
     [7] = {.whole = skip_value_of_module},
     [10] = {.packed = RECORD_ITEM, .packing = RDB_ZIPLIST},
     [11] = {.packed = RECORD_MEMBER, .packing = RDB_INTSET},
@@ -254,29 +220,48 @@ static const struct type TYPES[] = {
 /* Valkey's own type. Those below it are common, and those above it are Redis' own. */
 #define TYPE_OF_VALKEY 22u
 
+/* Returns the type whose plain form has this number, or NULL. */
+static const struct type *plain_type(uint8_t number)
+{
+    const struct type *type = TYPE_TABLE;
+    while (type->name != NULL && type->rdb_type != number)
+        type++;
+    return type->name != NULL ? type : NULL;
+}
+
 bool rdb_knows_type(const struct rdb_reader *r, uint8_t type)
 {
-    if (type >= sizeof TYPES / sizeof *TYPES ||
+    if (type >= sizeof FORMS / sizeof *FORMS ||
         (r->valkey ? type > TYPE_OF_VALKEY : type == TYPE_OF_VALKEY))
         return false;
-    const struct type *t = &TYPES[type];
-    return t->whole != NULL || t->each != NULL || t->packed != RECORD_KEY || t->xstream != 0;
+    const struct form *f = &FORMS[type];
+    return f->whole != NULL || f->each != NULL || f->packed != RECORD_KEY || f->xstream != 0 ||
+           plain_type(type) != NULL;
 }
 
 void rdb_read_value(struct rdb_reader *r, uint8_t type)
 {
-    const struct type *t = &TYPES[type];
+    const struct form *f = &FORMS[type];
+    const struct type *plain = plain_type(type);
     r->records = r->module = 0;
     r->lacks = NULL;
     r->too_large = false;
-    if (t->whole != NULL)
-        t->whole(r);
-    else if (t->each != NULL)
-        read_counted(r, t->each);
-    else if (t->xstream != 0)
-        rdb_read_xstream(r, t->xstream);
-    else
-        read_packed(r, t->packing, t->packed);
+    if (f->whole != NULL) {
+        f->whole(r);
+    } else if (f->xstream != 0) {
+        rdb_read_xstream(r, f->xstream);
+    } else if (f->packed != RECORD_KEY) {
+        read_packed(r, f->packing, f->packed);
+    } else {
+        /* Each element takes at least a byte, so a false count ends with the input. */
+        uint64_t left = plain != NULL && plain->kind == RECORD_KEY ? 1 : rdb_take_length(r);
+        for (; left > 0 && r->error == 0; left--) {
+            if (plain != NULL)
+                read_plain(r, plain);
+            else
+                f->each(r);
+        }
+    }
 }
 
 /* --- replies of DUMP ----------------------------------------------------------------------- */

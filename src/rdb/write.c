@@ -1,28 +1,20 @@
-/* Writes values of all types. A string is a length and its bytes. A collection is a count, and then for each element:
- *
- *     list, set   a string
- *     hash        two strings
- *     sorted set  a string, and a double of 8 bytes, little-endian */
+/* Writes values of all types. A string is a length and its bytes. A collection is a count, and then the name and the
+ * value of each element, if its type has them. Both are strings, but a score is a double of 8 bytes, little-endian. */
 #include "kv/rdb/write.h"
 
 #include "write_basics.h"
 #include "write_stream.h"
 
-#include "kv/data/kind.h"
 #include "kv/data/score.h"
 #include "kv/rdb/crc64.h"
 
 #include <errno.h>
 
-/* By what a key holds. */
-static const uint8_t WRITTEN_TYPES[KINDS] = {
-    [RECORD_KEY] = 0,   [RECORD_ITEM] = 1,  [RECORD_MEMBER] = 2,
-    [RECORD_FIELD] = 4, [RECORD_SCORE] = 5, [RECORD_XENTRY] = 15};
 #define WRITTEN_TYPE_OF_STREAM_7_0 19
 
 void rdb_writer_init(struct rdb_writer *w, struct allocator *allocator)
 {
-    *w = (struct rdb_writer){.holds = RECORD_KEY};
+    *w = (struct rdb_writer){.type = type_of_kind(RECORD_KEY)};
     buffer_init(&w->head, allocator);
     buffer_init(&w->body, allocator);
     buffer_init(&w->stream.node, allocator);
@@ -42,7 +34,7 @@ void rdb_writer_close(struct rdb_writer *w)
 void rdb_writer_reset(struct rdb_writer *w)
 {
     struct rdb_written_stream *s = &w->stream;
-    w->holds = RECORD_KEY;
+    w->type = type_of_kind(RECORD_KEY);
     w->count = 0;
     buffer_truncate(&w->head, 0);
     buffer_truncate(&w->body, 0);
@@ -70,14 +62,14 @@ static void write_element(struct rdb_writer *w, uint8_t kind, struct bytes name,
         drop_element_of_same_name(w, name);
     w->count++;
     w->last_at = buffer_size(&w->body);
-    if (kind != RECORD_ITEM) {
+    if (w->type->has_names) {
         rdb_put_string(&w->body, name);
         w->last_name_at = buffer_size(&w->body) - name.size;
         w->last_name_bytes = name.size;
     }
-    if (kind == RECORD_ITEM || kind == RECORD_FIELD)
+    if (w->type->value == TYPE_VALUE_TEXT)
         rdb_put_string(&w->body, value);
-    if (kind == RECORD_SCORE) {
+    if (w->type->value == TYPE_VALUE_SCORE) {
         double score = score_read(value);
         uint64_t bits;
         memcpy(&bits, &score, sizeof bits);
@@ -87,14 +79,13 @@ static void write_element(struct rdb_writer *w, uint8_t kind, struct bytes name,
 
 void rdb_writer_add(struct rdb_writer *w, uint8_t kind, struct bytes name, struct bytes value)
 {
-    const struct kind *k = &record_kinds[kind];
-    uint8_t holds = k->is_element ? k->holds : RECORD_KEY;
-    if (holds != w->holds || holds == RECORD_KEY)
+    const struct type *type = type_of_kind(kind);
+    if (type != w->type || type->kind == RECORD_KEY)
         rdb_writer_reset(w);
-    w->holds = holds;
-    if (holds == RECORD_KEY)
+    w->type = type;
+    if (type->kind == RECORD_KEY)
         buffer_append(&w->body, value);
-    else if (holds == RECORD_XENTRY)
+    else if (type->value == TYPE_VALUE_STREAM)
         rdb_writer_add_to_stream(w, kind, name, value);
     else
         write_element(w, kind, name, value);
@@ -102,20 +93,21 @@ void rdb_writer_add(struct rdb_writer *w, uint8_t kind, struct bytes name, struc
 
 int rdb_writer_finish(struct rdb_writer *w, unsigned version)
 {
-    if (w->holds == RECORD_XENTRY)
+    if (w->type->value == TYPE_VALUE_STREAM)
         rdb_writer_finish_stream(w, version);
-    rdb_put_length(&w->head, w->holds == RECORD_KEY ? buffer_size(&w->body) : w->count);
+    rdb_put_length(&w->head, w->type->kind == RECORD_KEY ? buffer_size(&w->body) : w->count);
     if (buffer_failed(&w->head) || buffer_failed(&w->body))
         return -ENOMEM;
-    return w->holds == RECORD_XENTRY && version >= RDB_WRITE_VERSION_7_0
+    return w->type->value == TYPE_VALUE_STREAM && version >= RDB_WRITE_VERSION_7_0
                ? WRITTEN_TYPE_OF_STREAM_7_0
-               : WRITTEN_TYPES[w->holds];
+               : w->type->rdb_type;
 }
 
 void rdb_writer_payload(struct rdb_writer *w, struct buffer *out)
 {
     /* The oldest version that has all of the value. */
-    unsigned version = w->holds == RECORD_XENTRY ? RDB_WRITE_VERSION_7_0 : RDB_WRITE_VERSION_6_2;
+    unsigned version =
+        w->type->value == TYPE_VALUE_STREAM ? RDB_WRITE_VERSION_7_0 : RDB_WRITE_VERSION_6_2;
     int type = rdb_writer_finish(w, version);
     out->failed = out->failed || type < 0;
     rdb_put_byte(out, (uint64_t)type);

@@ -7,15 +7,6 @@
 #include <string.h>
 #include <time.h>
 
-const struct exchange_form exchange_forms[RECORD_KIND_MAX + 1] = {
-    [RECORD_KEY] = {{"value", "value_base64"}, "\"text\""},
-    [RECORD_FIELD] = {{"hash", "hash_base64"}, "{\"field\":\"value\"}"},
-    [RECORD_MEMBER] = {{"set", "set_base64"}, "[\"member\",\"member\"]"},
-    [RECORD_ITEM] = {{"list", "list_base64"}, "[\"first\",\"second\"]"},
-    [RECORD_SCORE] = {{"zset", "zset_base64"}, "{\"member\":1.5,\"last\":\"inf\"}"},
-    [RECORD_XENTRY] = {{"stream"}, "[{\"id\":\"1-0\",\"fields\":[\"field\",\"value\"]}]"},
-};
-
 static uint64_t wall_ms(void)
 {
     struct timespec now;

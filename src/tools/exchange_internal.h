@@ -6,18 +6,11 @@
 
 #include "kv/data/position.h"
 #include "kv/data/shown.h"
+#include "kv/data/type.h"
 #include "kv/server/new_backup.h"
 #include "kv/tools/exchange.h"
 
 #include <jansson.h>
-
-/* How a line shows what a key of this kind (enum record_kind) holds. */
-struct exchange_form {
-    const char
-        *names[2]; /* of the field with texts, and of the one with base64; NULL = there is none */
-    const char *example;
-};
-extern const struct exchange_form exchange_forms[RECORD_KIND_MAX + 1];
 
 struct exchange {
     FILE *in, *out, *messages;
@@ -26,7 +19,7 @@ struct exchange {
     struct buffer text; /* base64, or what was decoded from it */
     struct buffer key; /* that was read last */
     uint8_t database; /* … and where it is */
-    uint8_t kind; /* … and what the line holds: enum record_kind */
+    const struct type *type; /* … and what the line holds; NULL = there was no line */
 
     /* For export: */
     struct buffer buffer; /* unwritten output */
@@ -44,6 +37,12 @@ struct exchange {
     struct new_backup made;
     uint64_t line_number; /* from 1 */
 };
+
+/* True if a line shows the elements as an object, and not as an array. */
+static inline bool exchange_is_object(const struct type *type)
+{
+    return type->has_names && type->value != TYPE_VALUE_NONE;
+}
 
 void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages);
 

@@ -33,13 +33,13 @@ static bool is_exact(double score, int digits)
 }
 
 /* Returns how many digits the scores of a line need. */
-static int digits_of(const json_t *line)
+static int digits_of(const json_t *line, const struct type *type)
 {
     int digits = DBL_DIG;
     const char *name;
     json_t *score;
-    for (int i = 0; i < 2; i++) {
-        json_t *scores = json_object_get(line, exchange_forms[RECORD_SCORE].names[i]);
+    for (int i = 0; i < 2 && type->value == TYPE_VALUE_SCORE; i++) {
+        json_t *scores = json_object_get(line, type->json_fields[i]);
         json_object_foreach(scores, name, score)
         {
             while (json_is_real(score) && !is_exact(json_real_value(score), digits))
@@ -62,11 +62,11 @@ static json_t *score_of(double score)
 /* Texts need UTF-8. The names of JSON's objects cannot have a zero byte, either. */
 static bool needs_base64(struct exchange *x, const struct record *rec, struct bytes value)
 {
-    bool is_item = rec->kind == RECORD_ITEM, is_member = rec->kind == RECORD_MEMBER;
-    bool named = !is_item && !is_member && rec->part.size > 0;
-    return (!is_item && !is_text(x, rec->part)) ||
-           (named && memchr(rec->part.data, 0, rec->part.size) != NULL) ||
-           ((is_item || rec->kind == RECORD_FIELD) && !is_text(x, value));
+    const struct type *type = type_of_kind(rec->kind);
+    return (type->has_names && !is_text(x, rec->part)) ||
+           (exchange_is_object(type) && rec->part.size > 0 &&
+            memchr(rec->part.data, 0, rec->part.size) != NULL) ||
+           (type->value == TYPE_VALUE_TEXT && !is_text(x, value));
 }
 
 /* Adds names[0] with a text, or names[1] with base64. False when out of memory. */
@@ -79,17 +79,17 @@ static bool add_text(struct exchange *x, const char *const names[2], struct byte
 /* Adds a part to the list or object that has those of its kind. False when out of memory. */
 static bool add_part(struct exchange *x, const struct record *rec, struct bytes value, bool encoded)
 {
-    const char *kind = exchange_forms[rec->kind].names[encoded];
-    bool is_item = rec->kind == RECORD_ITEM, is_list = is_item || rec->kind == RECORD_MEMBER;
-    json_t *all = json_object_get(x->line, kind);
+    const char *field = x->type->json_fields[encoded];
+    bool is_list = !exchange_is_object(x->type);
+    json_t *all = json_object_get(x->line, field);
     if (all == NULL &&
-        json_object_set_new(x->line, kind, all = is_list ? json_array() : json_object()) != 0)
+        json_object_set_new(x->line, field, all = is_list ? json_array() : json_object()) != 0)
         return false;
-    json_t *text = exchange_text(x, is_item ? value : rec->part, encoded);
+    json_t *text = exchange_text(x, x->type->has_names ? rec->part : value, encoded);
     if (is_list)
         return json_array_append_new(all, text) == 0;
-    json_t *content =
-        rec->kind == RECORD_SCORE ? score_of(score_read(value)) : exchange_text(x, value, encoded);
+    json_t *content = x->type->value == TYPE_VALUE_SCORE ? score_of(score_read(value))
+                                                         : exchange_text(x, value, encoded);
     bool added = text != NULL && json_object_set_new(all, json_string_value(text), content) == 0;
     json_decref(text);
     return added;
@@ -108,12 +108,12 @@ static void drop_line(struct exchange *x)
 static int end_line(struct exchange *x)
 {
     json_t *line = x->line;
-    size_t form = JSON_COMPACT | JSON_REAL_PRECISION((size_t)digits_of(line));
     int result = 0;
     if (line == NULL)
         return 0;
-    if ((x->kind == RECORD_KEY &&
-         !add_text(x, exchange_forms[RECORD_KEY].names, buffer_bytes(&x->string))) ||
+    size_t form = JSON_COMPACT | JSON_REAL_PRECISION((size_t)digits_of(line, x->type));
+    if ((x->type->kind == RECORD_KEY &&
+         !add_text(x, x->type->json_fields, buffer_bytes(&x->string))) ||
         (x->expires_ms != 0 &&
          json_object_set_new(line, "expires_ms", json_integer((json_int_t)x->expires_ms)) != 0) ||
         (x->database != 0 && json_object_set_new(line, "database", json_integer(x->database)) != 0))
@@ -129,15 +129,15 @@ static int end_line(struct exchange *x)
 static int prepare_line(struct exchange *x, const struct record *rec, bool encoded)
 {
     static const char *const names[] = {"key", "key_base64"};
-    uint8_t kind = record_kinds[rec->kind].is_element ? record_kinds[rec->kind].holds : RECORD_KEY;
+    const struct type *type = type_of_kind(rec->kind);
     int result = 0;
-    if (x->line != NULL && x->kind != kind)
+    if (x->line != NULL && x->type != type)
         drop_line(x);
     /* The items of a list are in their order, so texts and base64 take turns. */
     if (x->parts >= LINE_PARTS || x->part_bytes >= LINE_BYTES ||
-        (rec->kind == RECORD_ITEM && encoded != x->encoded))
+        (!type->has_names && encoded != x->encoded))
         result = end_line(x);
-    x->kind = kind;
+    x->type = type;
     x->encoded = encoded;
     if (result != 0 || x->line != NULL)
         return result;
@@ -147,11 +147,11 @@ static int prepare_line(struct exchange *x, const struct record *rec, bool encod
 
 static int export_xstream(struct exchange *x, const struct record *rec)
 {
-    const char *field = exchange_forms[RECORD_XENTRY].names[0];
     json_t *object = NULL;
     int made = xstream_to_json(x, rec, &object);
     int result = made < 0 ? exchange_out_of_memory(x) : made == 0 ? 0 : prepare_line(x, rec, false);
     if (made > 0 && result == 0) {
+        const char *field = x->type->json_fields[0];
         if (x->parts++ == 0)
             json_object_set_new(x->line, field, json_array());
         x->part_bytes += rec->value.size;
@@ -168,7 +168,7 @@ static int export_live(struct exchange *x, const struct record *rec, struct byte
     /* The line gets the string at its end: further records can change it. */
     if (!record_kinds[rec->kind].is_element)
         return prepare_line(x, rec, false);
-    if (record_kinds[rec->kind].holds == RECORD_XENTRY)
+    if (type_of_kind(rec->kind)->value == TYPE_VALUE_STREAM)
         return export_xstream(x, rec);
     bool encoded = needs_base64(x, rec, value);
     int result = prepare_line(x, rec, encoded);

@@ -100,7 +100,7 @@ static int import_value(struct exchange *x, const json_t *object, struct record 
 {
     bool in_text;
     buffer_truncate(&x->text, 0);
-    int result = find_bytes(x, object, exchange_forms[RECORD_KEY].names, &rec->value, &in_text);
+    int result = find_bytes(x, object, x->type->json_fields, &rec->value, &in_text);
     if (result != 0)
         return result;
     if (in_text && rec->value.size > 0)
@@ -115,10 +115,9 @@ static int import_value(struct exchange *x, const json_t *object, struct record 
 /* name: of the part that is wrong, or NULL. */
 static int wrong_part(struct exchange *x, const char *field, const char *name)
 {
-    const struct exchange_form *form = &exchange_forms[x->kind];
     char expected[120];
-    snprintf(expected, sizeof expected, "\"%s\" to look like %s%s", field, form->example,
-             field == form->names[1] ? " with its texts in base64" : "");
+    snprintf(expected, sizeof expected, "\"%s\" to look like %s%s", field, x->type->json_example,
+             field == x->type->json_fields[1] ? " with its texts in base64" : "");
     return wrong_at(x, expected, name);
 }
 
@@ -147,15 +146,15 @@ static bool read_score(const json_t *number, uint8_t *at, struct bytes *bytes)
 /* Decodes the part and its value from base64. False if they are none, or out of memory. */
 static bool decode_part(struct exchange *x, struct record *rec)
 {
-    bool is_score = rec->kind == RECORD_SCORE, is_item = rec->kind == RECORD_ITEM;
+    bool is_score = x->type->value == TYPE_VALUE_SCORE, has_name = x->type->has_names;
     buffer_truncate(&x->text, 0);
-    if (!is_item && base64_decode(rec->part, &x->text) != 0)
+    if (has_name && base64_decode(rec->part, &x->text) != 0)
         return false;
     size_t name_bytes = buffer_size(&x->text);
     if ((!is_score && base64_decode(rec->value, &x->text) != 0) || buffer_failed(&x->text))
         return false;
     struct bytes text = buffer_bytes(&x->text);
-    rec->part = is_item ? rec->part : bytes_of(text.data, name_bytes);
+    rec->part = has_name ? bytes_of(text.data, name_bytes) : rec->part;
     rec->value = is_score ? rec->value : bytes_after(text, name_bytes);
     return true;
 }
@@ -168,17 +167,17 @@ static int import_part(struct exchange *x, struct record *rec, const char *field
                        const json_t *content)
 {
     uint8_t score[SCORE_BYTES];
-    bool valid = rec->kind == RECORD_SCORE ? read_score(content, score, &rec->value)
-                                           : read_text(content, &rec->value);
+    bool valid = x->type->value == TYPE_VALUE_SCORE ? read_score(content, score, &rec->value)
+                                                    : read_text(content, &rec->value);
     if (name != NULL)
         rec->part = bytes_text(name);
-    if (rec->kind == RECORD_MEMBER) {
+    if (x->type->value == TYPE_VALUE_NONE) {
         rec->part = rec->value;
         rec->value = bytes_of(NULL, 0);
     }
-    if (rec->kind == RECORD_ITEM)
+    if (!x->type->has_names)
         rec->part = bytes_of(NULL, POSITION_BYTES); /* the backup sets it */
-    if (!valid || (field == exchange_forms[rec->kind].names[1] && !decode_part(x, rec)))
+    if (!valid || (field == x->type->json_fields[1] && !decode_part(x, rec)))
         return buffer_failed(&x->text) ? exchange_out_of_memory(x) : wrong_part(x, field, name);
     if (rec->part.size > RECORD_PART_BYTES_MAX)
         return wrong(x, "expected names of fields and members of at most 8 MiB");
@@ -194,8 +193,7 @@ static int import_parts(struct exchange *x, struct record *rec, const char *fiel
     json_t *content;
     size_t i;
     int result = 0;
-    bool is_list = rec->kind == RECORD_MEMBER || rec->kind == RECORD_ITEM;
-    if (!(is_list ? json_is_array(parts) : json_is_object(parts)))
+    if (!(exchange_is_object(x->type) ? json_is_object(parts) : json_is_array(parts)))
         return wrong_part(x, field, NULL);
     json_array_foreach(parts, i, content)
     {
@@ -219,7 +217,7 @@ static int import_xstream(struct exchange *x, struct record *rec, const char *fi
             result = wrong(x,
                            "expected \"%s\" to look like %s, or as in docs/file-format.md; see its "
                            "element %zu",
-                           field, exchange_forms[RECORD_XENTRY].example, i + 1);
+                           field, x->type->json_example, i + 1);
         else
             result = error != 0 ? exchange_out_of_memory(x) : add_record(x, rec);
     }
@@ -230,15 +228,15 @@ static int import_xstream(struct exchange *x, struct record *rec, const char *fi
 static int import_key(struct exchange *x, json_t *object, const struct record *key, bool goes_on)
 {
     struct record part = *key;
-    part.kind = x->kind;
+    part.kind = x->type->kind;
     part.expires_ms = 0;
     int result = goes_on ? 0 : tell_if_failed(x, new_backup_add_collection(&x->made, key));
     for (int i = 0; i < 2 && result == 0; i++) {
-        const char *field = exchange_forms[x->kind].names[i];
+        const char *field = x->type->json_fields[i];
         json_t *parts = field == NULL ? NULL : json_object_get(object, field);
         if (parts != NULL)
-            result = x->kind == RECORD_XENTRY ? import_xstream(x, &part, field, parts)
-                                              : import_parts(x, &part, field, parts);
+            result = x->type->value == TYPE_VALUE_STREAM ? import_xstream(x, &part, field, parts)
+                                                         : import_parts(x, &part, field, parts);
     }
     return result;
 }
@@ -271,17 +269,16 @@ static int find_key(struct exchange *x, const json_t *object, struct record *rec
     return buffer_failed(&x->key) ? exchange_out_of_memory(x) : 0;
 }
 
-/* Returns which kind of data a field of the line has; RECORD_COUNT = none. */
-static uint8_t kind_of_field(const char *field)
+/* Returns the type that a field of the line shows, or NULL. */
+static const struct type *type_of_field(const char *field)
 {
-    for (unsigned kind = 0; kind <= RECORD_KIND_MAX; kind++) {
-        const char *const *names = exchange_forms[kind].names;
+    for (const struct type *type = TYPE_TABLE; type->name != NULL; type++) {
         for (int i = 0; i < 2; i++) {
-            if (names[i] != NULL && strcmp(field, names[i]) == 0)
-                return (uint8_t)kind;
+            if (type->json_fields[i] != NULL && strcmp(field, type->json_fields[i]) == 0)
+                return type;
         }
     }
-    return RECORD_COUNT;
+    return NULL;
 }
 
 static bool describes_key(const char *field)
@@ -293,41 +290,53 @@ static bool describes_key(const char *field)
     return i < sizeof fields / sizeof fields[0];
 }
 
-/* Sets x->kind to what the line holds. */
-static int find_kind(struct exchange *x, json_t *object)
+/* field: that is wrong, or NULL. */
+static int wrong_fields(struct exchange *x, const char *field)
 {
-    static const char expected[] = "a \"key\", one of \"value\", \"hash\", \"set\", \"list\", "
-                                   "\"zset\" and \"stream\", and perhaps "
-                                   "\"expires_ms\" and \"database\"";
+    char expected[300] = "a \"key\", one of";
+    for (const struct type *type = TYPE_TABLE; type->name != NULL; type++) {
+        size_t used = strlen(expected);
+        snprintf(expected + used, sizeof expected - used,
+                 type[1].name == NULL ? " and \"%s\", and perhaps \"expires_ms\" and \"database\""
+                 : type == TYPE_TABLE ? " \"%s\""
+                                      : ", \"%s\"",
+                 type->json_fields[0]);
+    }
+    return wrong_at(x, expected, field);
+}
+
+/* Sets x->type to what the line holds. */
+static int find_type(struct exchange *x, json_t *object)
+{
     const char *field;
     json_t *value;
-    x->kind = RECORD_COUNT;
+    x->type = NULL;
     json_object_foreach(object, field, value)
     {
-        uint8_t kind = kind_of_field(field);
-        if (kind == RECORD_COUNT && describes_key(field))
+        const struct type *type = type_of_field(field);
+        if (type == NULL && describes_key(field))
             continue;
         /* With texts and base64, the order of a list would be unknown. */
-        if (kind == RECORD_COUNT ||
-            (x->kind != RECORD_COUNT && (kind != x->kind || kind == RECORD_ITEM)))
-            return wrong_at(x, expected, field);
-        x->kind = kind;
+        bool is_ordered = type != NULL && type->kind != RECORD_KEY && !type->has_names;
+        if (type == NULL || (x->type != NULL && (type != x->type || is_ordered)))
+            return wrong_fields(x, field);
+        x->type = type;
     }
-    return x->kind == RECORD_COUNT ? wrong_at(x, expected, NULL) : 0;
+    return x->type == NULL ? wrong_fields(x, NULL) : 0;
 }
 
 static int import_object(struct exchange *x, json_t *object)
 {
     struct record rec = {.stamp = 0};
     bool same = false;
-    uint8_t before = x->kind;
+    const struct type *before = x->type;
     int result = find_key(x, object, &rec, &same);
     if (result == 0)
-        result = find_kind(x, object);
+        result = find_type(x, object);
     if (result != 0)
         return result;
-    return x->kind == RECORD_KEY ? import_value(x, object, &rec)
-                                 : import_key(x, object, &rec, same && x->kind == before);
+    return x->type->kind == RECORD_KEY ? import_value(x, object, &rec)
+                                       : import_key(x, object, &rec, same && x->type == before);
 }
 
 static int import_line(struct exchange *x, struct bytes line)

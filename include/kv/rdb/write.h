@@ -6,6 +6,7 @@
 #define KV_RDB_WRITE_H
 
 #include "kv/base/buffer.h"
+#include "kv/data/type.h"
 #include "kv/data/xstream.h"
 
 /* Redis 6.2 loads nothing newer. Its streams lack the greatest deleted id, and the numbers of added and read entries. */
@@ -26,7 +27,7 @@ struct rdb_written_stream {
 };
 
 struct rdb_writer {
-    uint8_t holds; /* enum record_kind; RECORD_KEY = a string */
+    const struct type *type;
     struct buffer head, body; /* after rdb_writer_finish(), the value is one after the other */
     uint64_t count; /* of elements in the body, or of a stream's nodes */
     size_t last_at, last_name_at, last_name_bytes; /* the last element in the body */
