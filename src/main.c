@@ -69,7 +69,7 @@ int main(int argc, char **argv)
     if (options.import_json)
         return exchange_import(stdin, stdout, stderr, options.databases);
     if (options.fetch[0] != '\0')
-        return fetch_run(options.fetch, STDIN_FILENO, stdout, stderr);
+        return fetch_run(options.fetch, stdin, stdout, stderr);
     if (options.healthcheck)
         return healthcheck_run(&options);
     warn_of_variables(&options);

@@ -6,6 +6,7 @@
 # beginning and end are looked at.
 # shellcheck disable=SC2153,SC2034
 set -o pipefail
+export -n REDIS_PASSWORD # only simple-kv --fetch gets it
 
 readonly END_BYTES=65536 # of a file, kept to find its end mark in
 
@@ -44,7 +45,7 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
 
 find_program() { # sets PROGRAM to what runs simple-kv; false if nothing does
     local node
-    PROGRAM=()
+    PROGRAM=() CONTAINER=''
     if [[ -n ${KV_BINARY-} ]]; then
         PROGRAM=("$KV_BINARY")
     elif [[ -x $ROOT/build/simple-kv ]]; then
@@ -54,7 +55,7 @@ find_program() { # sets PROGRAM to what runs simple-kv; false if nothing does
     elif command -v docker >/dev/null; then
         for node in "${NAMES[@]}"; do
             docker exec "simple-kv-$node" true 2>/dev/null || continue
-            PROGRAM=(docker exec -i "simple-kv-$node" simple-kv)
+            CONTAINER=simple-kv-$node PROGRAM=(docker exec -i "simple-kv-$node" simple-kv)
             return
         done
     fi
@@ -335,15 +336,80 @@ restore() {
     push
 }
 
+# --- a running Redis ------------------------------------------------------------------------------
+
+# A node's container has another localhost, and none of this machine's files. So a new one is started from its image.
+# Without a log driver, Docker keeps no copy of the data.
+fetch_in_container() {
+    local name image ca=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
+    local -a options=(--rm --init --read-only --network host --log-driver none -e REDIS_PASSWORD -e KV_TIMEOUT)
+    [[ -z ${REDIS_CA-}${REDIS_CERT-} ]] || options+=(--user 0) # these files may be private
+    local REDIS_CA=$ca
+    for name in REDIS_CA ${REDIS_CERT:+REDIS_CERT}; do
+        [[ ${!name} == /* ]] || local "$name=$PWD/${!name}"
+        options+=(-e "$name=${!name}")
+        [[ ! -r ${!name} ]] || options+=(-v "${!name}:${!name}:ro")
+    done
+    image=$(docker inspect -f '{{.Image}}' "$CONTAINER") && docker run "${options[@]}" "$image" "$@"
+}
+
+show_progress() { # ADDRESS: of the messages on stdin; prints the other messages
+    local word copied total line shown='' next=$((SECONDS + 10))
+    while IFS= read -r line; do
+        read -r word copied total <<<"$line"
+        if [[ $word != progress ]]; then
+            printf '%s\n' "$line"
+        elif [[ -t 2 ]]; then
+            printf '\rReading %s: %s of %s keys' "$1" "$copied" "$total" >&2
+            shown=yes
+        elif ((SECONDS >= next)); then # for a log
+            say "Reading $1: $copied of $total keys"
+            next=$((SECONDS + 10))
+        fi
+    done
+    [[ -z $shown ]] || say
+}
+
+# A node keeps the settings with which it was started, and one without a password accepts any login.
+mind_protection() { # of data that Redis has behind a password
+    KV_PASSWORD_FILE='' ask "$NODE" COUNT && [[ ${ANSWER[0]} != ERROR* ]] || return 0
+    [[ -z $(login) ]] || die 1 "$FILE has a password, but $NODE runs without the one in KV_PASSWORD_FILE" \
+        "(./kv-cli.sh restart applies it); nothing was written"
+    say "$FILE has a password, but $NODE has none: every program that reaches it can read the copy." \
+        "docs/moving.md shows how to set one."
+}
+
+import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PASSWORD
+    local address=$FILE status counted came keys=keys
+    local -a fetch=("${PROGRAM[@]}")
+    [[ -z $CONTAINER ]] || fetch=(fetch_in_container)
+    FILE=${FILE/:\/\/*@/://} FILE=${FILE%/} SOURCE=$WORK/dump.rdb
+    [[ $FILE =~ :[0-9]+$ ]] || FILE+=:6379
+    REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
+        show_progress "$FILE" >"$WORK/fetch.err"
+    status=$? REASON=$(tail -n 1 "$WORK/fetch.err") REASON=${REASON#simple-kv: }
+    case $status:$REASON in
+        0:*) counted=$REASON && head -n -1 "$WORK/fetch.err" >&2 ;;
+        2:--fetch*) misused "the address is not valid, or the program simple-kv is older than this script" ;;
+        2:*) misused "$REASON" ;;
+        1:'cannot write'*) cannot_copy "$FILE" "; nothing was written" ;;
+        [34]:*) die "$status" "$REASON; nothing was written" ;;
+        *) die "$EXIT_CONNECT" "the copy of $FILE was not complete: $(<"$WORK/fetch.err"); nothing was written" ;;
+    esac
+    [[ -z ${REDIS_PASSWORD-} && $address != *://?*:@* ]] || mind_protection
+    convert
+    push >/dev/null
+    read -r _ came _ <<<"$REASON" # such as: OK 12 keys
+    [[ $came != 1 ]] || keys=key
+    echo "$came $keys came; $counted"
+}
+
 import_keys() {
     parse_file import "$@"
     require_program import
     require_restore
     if is_address "$FILE"; then
-        part redis.sh && fetch_redis
-        convert
-        push >/dev/null
-        compare_counts "$REASON"
+        import_redis
     else
         unpack
         convert

@@ -17,7 +17,7 @@ void rdb_write_beginning(struct buffer *out)
     buffer_append_text(out, "REDIS0009");
 }
 
-void rdb_write_database(struct buffer *out, uint8_t database)
+void rdb_write_database(struct buffer *out, uint64_t database)
 {
     rdb_put_byte(out, MARK_DATABASE);
     rdb_put_length(out, database);

@@ -1,29 +1,25 @@
 /* Copies a running Redis into a dump.rdb, key by key.
  *
- * A reply of DUMP is a key of a dump.rdb without its name, so this file needs to know no type:
- *
- *   reply of DUMP   type (1) | value | version (2) | CRC-64 (8)
- *   key in a file   [252 | expiry in Unix ms (8)] | type (1) | length of the name | name | value */
+ * A reply of DUMP is type (1), value, version (2) and CRC-64 (8). A file has the same type and value, so this code
+ * needs to know no type. */
 #define _GNU_SOURCE /* tdestroy */
 #include "kv/tools/fetch.h"
 
-#include "kv/base/buffer.h"
+#include "upstream.h"
+
 #include "kv/rdb/crc64.h"
+#include "kv/rdb/write_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <search.h>
-#include <stdarg.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
-#define SILENCE_S_MAX   60
-#define READ_BYTES      65536u
-#define LINE_BYTES_MAX  65536u
-#define SHOWN_BYTES_MAX 200u
-#define SCAN_COUNT      "1000"
+#define TIMEOUT_S     5 /* without KV_TIMEOUT */
+#define TIMEOUT_S_MAX 86400
+#define SCAN_COUNT    "1000"
 /* Requests that are sent before their replies are read must fit into a pipe, or both sides wait. */
 #define WINDOW_BYTES       32768u
 #define REQUESTS_BYTES     64u /* for one key, besides its name */
@@ -39,15 +35,19 @@
 /* Values that are requested at once if the server does not say how large they are. */
 #define UNKNOWN_VALUES 4u
 
-enum { OPCODE_EXPIRY = 252, OPCODE_DATABASE = 254, OPCODE_END = 255 };
+#define REFUSED " was refused: "
+
+/* Those of kv-cli.sh. */
+enum { STATUS_FAILED = 1, STATUS_USAGE, STATUS_CONNECT, STATUS_SERVER };
 
 struct fetch {
-    int replies;
-    FILE *requests, *dump; /* one of them is NULL */
+    struct upstream redis;
+    struct upstream_address address;
+    int status; /* of a failure */
+    FILE *dump; /* NULL = only the requests are wanted */
     FILE *messages;
     struct allocator allocator;
-    struct buffer input;
-    size_t parsed; /* bytes of `input` that belong to the last reply */
+    struct buffer frame; /* what the dump gets before a value, or at its end */
     struct buffer info; /* the reply of INFO before the copy */
     struct buffer keys; /* of the last SCAN: each a size of 8 bytes, and the name */
     struct buffer sizes; /* of the values of one window of keys, 8 bytes each */
@@ -60,111 +60,25 @@ struct fetch {
     uint64_t copied, total, crc;
 };
 
-struct answer {
-    uint8_t kind; /* the first byte */
-    int64_t number; /* of ':', or the size of '$' and '*' */
-    struct bytes text; /* borrowed until the next reply is read */
-};
-
-__attribute__((format(printf, 2, 3))) static int fail(struct fetch *f, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vfprintf(f->messages, format, arguments);
-    va_end(arguments);
-    fputc('\n', f->messages);
-    return -1;
-}
-
-/* --- the connection --------------------------------------------------------------------------- */
-
-static void ask(struct fetch *f, size_t count, const struct bytes *words)
-{
-    if (f->requests == NULL)
-        return;
-    fprintf(f->requests, "*%zu\r\n", count);
-    for (size_t i = 0; i < count; i++) {
-        fprintf(f->requests, "$%zu\r\n", words[i].size);
-        fwrite(words[i].data, 1, words[i].size, f->requests);
-        fputs("\r\n", f->requests);
-    }
-}
+/* --- requests --------------------------------------------------------------------------------- */
 
 static void ask_about(struct fetch *f, const char *command, struct bytes word)
 {
-    ask(f, 2, (struct bytes[]){bytes_text(command), word});
+    upstream_ask(&f->redis, 2, (struct bytes[]){bytes_text(command), word});
 }
 
-static int read_more(struct fetch *f)
+static int expect(struct fetch *f, const char *command, uint8_t kind, struct upstream_reply *a)
 {
-    if (f->requests != NULL && fflush(f->requests) != 0)
-        return fail(f, "the connection ended early");
-    uint8_t *room = buffer_reserve(&f->input, READ_BYTES);
-    if (room == NULL)
-        return fail(f, "out of memory");
-    if (poll(&(struct pollfd){.fd = f->replies, .events = POLLIN}, 1, SILENCE_S_MAX * 1000) == 0)
-        return fail(f, "no answer within %d s", SILENCE_S_MAX);
-    ssize_t size = read(f->replies, room, READ_BYTES);
-    if (size <= 0)
-        return fail(f, "the connection ended early");
-    buffer_added(&f->input, (size_t)size);
-    return 0;
-}
-
-static int read_line(struct fetch *f, struct bytes *line)
-{
-    for (;;) {
-        struct bytes input = buffer_bytes(&f->input);
-        const uint8_t *end = input.size == 0 ? NULL : memchr(input.data, '\n', input.size);
-        if (end != NULL && end - input.data >= 2) {
-            f->parsed = (size_t)(end - input.data) + 1;
-            *line = bytes_of(input.data, f->parsed - 2);
-            return 0;
-        }
-        if (end != NULL || input.size > LINE_BYTES_MAX)
-            return fail(f, "the answer is not in the protocol of Redis");
-        if (read_more(f) != 0)
-            return -1;
-    }
-}
-
-/* Reads one reply; of an array, only its size. */
-static int read_answer(struct fetch *f, struct answer *a)
-{
-    struct bytes line = bytes_text("?");
-    buffer_consume(&f->input, f->parsed);
-    f->parsed = 0;
-    if (read_line(f, &line) != 0)
+    if (upstream_read(&f->redis, a) != 0)
         return -1;
-    *a = (struct answer){.kind = line.data[0], .text = bytes_after(line, 1)};
-    if (a->kind == '+' || a->kind == '-')
-        return 0;
-    if (!bytes_parse_i64(a->text, &a->number))
-        return fail(f, "the answer is not in the protocol of Redis");
-    if (a->kind != '$' || a->number < 0)
-        return 0;
-    size_t start = f->parsed, size = (size_t)a->number;
-    while (buffer_size(&f->input) - start < size + 2) {
-        if (read_more(f) != 0)
-            return -1;
+    if (a->kind == '-') {
+        f->status = STATUS_SERVER;
+        return upstream_fail(&f->redis, "%s" REFUSED "%.*s", command, (int)a->text.size,
+                             a->text.data);
     }
-    a->text = bytes_of(buffer_bytes(&f->input).data + start, size);
-    f->parsed += size + 2;
-    return 0;
-}
-
-static int shown_size(struct bytes text)
-{
-    return (int)(text.size < SHOWN_BYTES_MAX ? text.size : SHOWN_BYTES_MAX);
-}
-
-static int expect(struct fetch *f, const char *command, uint8_t kind, struct answer *a)
-{
-    if (read_answer(f, a) != 0)
-        return -1;
-    if (a->kind == '-')
-        return fail(f, "%s was refused: %.*s", command, shown_size(a->text), a->text.data);
-    return a->kind == kind ? 0 : fail(f, "the answer to %s is not that of a Redis", command);
+    return a->kind == kind
+               ? 0
+               : upstream_fail(&f->redis, "the answer to %s is not that of a Redis", command);
 }
 
 /* --- the dump --------------------------------------------------------------------------------- */
@@ -177,20 +91,13 @@ static void put(struct fetch *f, const void *bytes, size_t size)
     fwrite(bytes, 1, size, f->dump);
 }
 
-static void put_byte(struct fetch *f, uint8_t byte)
+static int put_frame(struct fetch *f)
 {
-    put(f, &byte, 1);
-}
-
-static void put_length(struct fetch *f, uint64_t length)
-{
-    if (length < 0x40) {
-        put_byte(f, (uint8_t)length);
-        return;
-    }
-    uint64_t big_endian = __builtin_bswap64(length);
-    put_byte(f, 0x81);
-    put(f, &big_endian, sizeof big_endian);
+    if (buffer_failed(&f->frame))
+        return upstream_fail(&f->redis, "out of memory");
+    put(f, buffer_bytes(&f->frame).data, buffer_size(&f->frame));
+    buffer_truncate(&f->frame, 0);
+    return 0;
 }
 
 /* Redis and Valkey give different meanings to some types, so the header must name the right one. */
@@ -211,42 +118,41 @@ static void put_header(struct fetch *f, unsigned version)
 static int open_payload(struct fetch *f, struct bytes *payload)
 {
     if (payload->size < FOOTER_BYTES)
-        return fail(f, "an answer to DUMP is not in the format of Redis");
+        return upstream_fail(&f->redis, "an answer to DUMP is not in the format of Redis");
     payload->size -= FOOTER_BYTES;
     const uint8_t *footer = payload->data + payload->size;
     if (f->dump != NULL && crc64_add(0, payload->data, payload->size + 2) != get_u64(footer + 2))
-        return fail(f, "an answer to DUMP is damaged, or not in the format of Redis");
+        return upstream_fail(&f->redis,
+                             "an answer to DUMP is damaged, or not in the format of Redis");
     put_header(f, get_u16(footer));
     return 0;
 }
 
-static void put_key(struct fetch *f, struct bytes name, int64_t expires_ms, struct bytes payload)
+static int put_key(struct fetch *f, struct bytes name, int64_t expires_ms, struct bytes payload)
 {
-    if (f->database != f->database_written) {
-        put_byte(f, OPCODE_DATABASE);
-        put_length(f, f->database);
-        f->database_written = f->database;
-    }
-    if (expires_ms >= 0) {
-        put_byte(f, OPCODE_EXPIRY);
-        put(f, &expires_ms, sizeof expires_ms);
-    }
-    put_byte(f, payload.data[0]);
-    put_length(f, name.size);
-    put(f, name.data, name.size);
+    struct record key = {
+        .key = name, .expires_ms = expires_ms < 0 ? 0 : (uint64_t)expires_ms + (expires_ms == 0)};
+    if (f->database != f->database_written)
+        rdb_write_database(&f->frame, f->database);
+    f->database_written = f->database;
+    rdb_write_key(&f->frame, &key, payload.data[0]);
+    if (put_frame(f) != 0)
+        return -1;
     put(f, payload.data + 1, payload.size - 1);
     f->copied++;
+    return 0;
 }
 
 static int put_end(struct fetch *f)
 {
     put_header(f, OLDEST_VERSION);
-    put_byte(f, OPCODE_END);
-    uint64_t crc = f->crc;
-    put(f, &crc, sizeof crc);
-    if (f->dump != NULL && (fflush(f->dump) != 0 || ferror(f->dump)))
-        return fail(f, "cannot write the copy: %s", strerror(errno));
-    return 0;
+    rdb_write_end(&f->frame, f->crc);
+    if (put_frame(f) != 0)
+        return -1;
+    if (f->dump == NULL || (fflush(f->dump) == 0 && !ferror(f->dump)))
+        return 0;
+    f->status = STATUS_FAILED;
+    return upstream_fail(&f->redis, "cannot write the copy: %s", strerror(errno));
 }
 
 /* --- keys ------------------------------------------------------------------------------------- */
@@ -273,14 +179,14 @@ static int remember(struct fetch *f, struct bytes name)
 {
     uint8_t *copy = malloc(8 + name.size);
     if (copy == NULL)
-        return fail(f, "out of memory");
+        return upstream_fail(&f->redis, "out of memory");
     put_u64(copy, name.size);
     memcpy(copy + 8, name.data, name.size);
     uint8_t **found = tsearch(copy, &f->seen, compare_names);
     if (found != NULL && *found == copy)
         return 1;
     free(copy);
-    return found == NULL ? fail(f, "out of memory") : 0;
+    return found == NULL ? upstream_fail(&f->redis, "out of memory") : 0;
 }
 
 static void forget_names(struct fetch *f)
@@ -298,7 +204,7 @@ static int64_t wall_ms(void)
 
 static int receive_key(struct fetch *f, struct bytes name)
 {
-    struct answer expiry, value;
+    struct upstream_reply expiry, value;
     if (expect(f, f->expiry_command, ':', &expiry) != 0)
         return -1;
     int64_t expires_ms = expiry.number;
@@ -312,11 +218,9 @@ static int receive_key(struct fetch *f, struct bytes name)
     if (open_payload(f, &value.text) != 0)
         return -1;
     if (value.text.size == 0)
-        return fail(f, "an answer to DUMP is not in the format of Redis");
+        return upstream_fail(&f->redis, "an answer to DUMP is not in the format of Redis");
     int fresh = remember(f, name);
-    if (fresh > 0)
-        put_key(f, name, expires_ms, value.text);
-    return fresh < 0 ? -1 : 0;
+    return fresh > 0 ? put_key(f, name, expires_ms, value.text) : fresh;
 }
 
 /* Takes as many names as WINDOW_BYTES allows, and at least one. */
@@ -333,21 +237,21 @@ static struct bytes take_window(struct bytes *keys)
 /* Sets f->sizes. By default, Redis would estimate the size of a collection from five elements. */
 static int measure_values(struct fetch *f, struct bytes keys)
 {
-    struct answer a;
+    struct upstream_reply a;
     uint8_t size[8];
     for (struct bytes rest = keys; rest.size > 0;)
-        ask(f, 5,
-            (struct bytes[]){bytes_text("MEMORY"), bytes_text("USAGE"), take_name(&rest),
-                             bytes_text("SAMPLES"), bytes_text("0")});
+        upstream_ask(&f->redis, 5,
+                     (struct bytes[]){bytes_text("MEMORY"), bytes_text("USAGE"), take_name(&rest),
+                                      bytes_text("SAMPLES"), bytes_text("0")});
     buffer_truncate(&f->sizes, 0);
     for (; keys.size > 0; take_name(&keys)) {
-        if (read_answer(f, &a) != 0)
+        if (upstream_read(&f->redis, &a) != 0)
             return -1;
         bool is_known = a.kind == ':' && a.number >= 0;
         put_u64(size, is_known ? (uint64_t)a.number : f->values_bytes_max / UNKNOWN_VALUES);
         buffer_append(&f->sizes, bytes_of(size, sizeof size));
     }
-    return buffer_failed(&f->sizes) ? fail(f, "out of memory") : 0;
+    return buffer_failed(&f->sizes) ? upstream_fail(&f->redis, "out of memory") : 0;
 }
 
 /* Redis evicts only when a command begins. So a value above the limit does no harm if no request follows its DUMP. */
@@ -384,15 +288,16 @@ static int copy_keys(struct fetch *f)
 /* Sets f->keys to the next keys, and advances the cursor. */
 static int scan(struct fetch *f, uint64_t *cursor)
 {
-    struct answer a;
+    struct upstream_reply a;
     uint8_t digits[BYTES_DIGITS_MAX], size[8];
-    ask(f, 4,
-        (struct bytes[]){bytes_text("SCAN"), bytes_of(digits, bytes_print_u64(*cursor, digits)),
-                         bytes_text("COUNT"), bytes_text(SCAN_COUNT)});
+    upstream_ask(&f->redis, 4,
+                 (struct bytes[]){bytes_text("SCAN"),
+                                  bytes_of(digits, bytes_print_u64(*cursor, digits)),
+                                  bytes_text("COUNT"), bytes_text(SCAN_COUNT)});
     if (expect(f, "SCAN", '*', &a) != 0 || expect(f, "SCAN", '$', &a) != 0)
         return -1;
     if (!bytes_parse_u64(a.text, cursor))
-        return fail(f, "the answer to SCAN is not that of a Redis");
+        return upstream_fail(&f->redis, "the answer to SCAN is not that of a Redis");
     if (expect(f, "SCAN", '*', &a) != 0)
         return -1;
     buffer_truncate(&f->keys, 0);
@@ -403,12 +308,12 @@ static int scan(struct fetch *f, uint64_t *cursor)
         buffer_append(&f->keys, bytes_of(size, sizeof size));
         buffer_append(&f->keys, a.text);
     }
-    return buffer_failed(&f->keys) ? fail(f, "out of memory") : 0;
+    return buffer_failed(&f->keys) ? upstream_fail(&f->redis, "out of memory") : 0;
 }
 
 static int copy_database(struct fetch *f, uint64_t database)
 {
-    struct answer a;
+    struct upstream_reply a;
     uint8_t digits[BYTES_DIGITS_MAX];
     uint64_t cursor = 0;
     if (database != f->database) { /* some services have one database, and no SELECT */
@@ -461,14 +366,27 @@ static uint64_t info_number(struct bytes info, const char *field)
     return bytes_parse_u64(info_text(info, field), &number) ? number : 0;
 }
 
-static bool is_cut_off_replica(struct bytes info)
+static bool info_is(struct bytes info, const char *field, const char *value)
 {
-    return bytes_equal(info_text(info, "master_link_status"), bytes_text("down"));
+    return bytes_equal(info_text(info, field), bytes_text(value));
 }
 
-static int ask_for_info(struct fetch *f, struct answer *a)
+static bool has_mode(struct bytes info, const char *mode)
 {
-    ask(f, 1, (struct bytes[]){bytes_text("INFO")});
+    return info_is(info, "redis_mode", mode) || info_is(info, "server_mode", mode);
+}
+
+static uint64_t count_keys(struct bytes info)
+{
+    uint64_t database, keys, sum = 0;
+    while (take_database(&info, &database, &keys))
+        sum += keys;
+    return sum;
+}
+
+static int ask_for_info(struct fetch *f, struct upstream_reply *a)
+{
+    upstream_ask(&f->redis, 1, (struct bytes[]){bytes_text("INFO")});
     return expect(f, "INFO", '$', a);
 }
 
@@ -481,27 +399,41 @@ static uint64_t values_bytes_max(struct bytes info)
     return part < VALUES_BYTES_MIN ? VALUES_BYTES_MIN : part;
 }
 
+/* Returns why the server lacks data, or NULL. A text that begins with "is" follows the address. */
+static const char *what_lacks(struct bytes info)
+{
+    if (info_is(info, "cluster_enabled", "1") || has_mode(info, "cluster"))
+        return "is a node of a Redis Cluster, and has only a part of the keys. Import the dump.rdb "
+               "of each primary instead (redis-cli --rdb dump.rdb gets it)";
+    if (has_mode(info, "sentinel"))
+        return "is a Sentinel, and has no keys. Use the address of the primary";
+    if (info_is(info, "master_link_status", "down"))
+        return "it is a replica whose link to its primary is down, so it may lack writes. Copy "
+               "from "
+               "the primary; if that is lost, run REPLICAOF NO ONE on the replica first";
+    return NULL;
+}
+
 static int look_at_server(struct fetch *f)
 {
-    struct answer a;
-    uint64_t database, keys;
+    struct upstream_reply a;
     if (ask_for_info(f, &a) != 0)
         return -1;
-    if (is_cut_off_replica(a.text))
-        return fail(f, "it is a replica whose link to its primary is down, so it may lack writes. "
-                       "Copy from the primary; if that is lost, run REPLICAOF NO ONE on the "
-                       "replica first");
+    f->redis.is_known = true;
+    if (what_lacks(a.text) != NULL) {
+        f->status = STATUS_SERVER;
+        return upstream_fail(&f->redis, "%s", what_lacks(a.text));
+    }
     f->values_bytes_max = values_bytes_max(a.text);
-    for (struct bytes info = a.text; take_database(&info, &database, &keys);)
-        f->total += keys;
+    f->total = count_keys(a.text);
     buffer_append(&f->info, a.text);
-    return buffer_failed(&f->info) ? fail(f, "out of memory") : 0;
+    return buffer_failed(&f->info) ? upstream_fail(&f->redis, "out of memory") : 0;
 }
 
 /* Only warns, because the keys that were read are worth having. */
 static int tell_losses(struct fetch *f)
 {
-    struct answer a;
+    struct upstream_reply a;
     if (ask_for_info(f, &a) != 0)
         return -1;
     uint64_t before = info_number(buffer_bytes(&f->info), "evicted_keys");
@@ -511,7 +443,8 @@ static int tell_losses(struct fetch *f)
                 "The source is full (maxmemory), and has evicted %" PRIu64
                 " %s during the copy. The copy may lack evicted keys.\n",
                 after - before, after - before == 1 ? "key" : "keys");
-    if (is_cut_off_replica(a.text))
+    f->total = count_keys(a.text); /* shows if keys were added or deleted during the copy */
+    if (info_is(a.text, "master_link_status", "down"))
         fputs("The source is a replica, and has lost the link to its primary during the copy. The "
               "copy may lack writes.\n",
               f->messages);
@@ -521,9 +454,9 @@ static int tell_losses(struct fetch *f)
 /* PEXPIRETIME is exact, but Redis has it only from version 7. */
 static int choose_expiry_command(struct fetch *f)
 {
-    struct answer a;
+    struct upstream_reply a;
     ask_about(f, "PEXPIRETIME", bytes_text("key"));
-    if (read_answer(f, &a) != 0)
+    if (upstream_read(&f->redis, &a) != 0)
         return -1;
     f->absolute = a.kind == ':';
     f->expiry_command = f->absolute ? "PEXPIRETIME" : "PTTL";
@@ -533,9 +466,9 @@ static int choose_expiry_command(struct fetch *f)
 /* Functions go into the dump, so that --import can name them as something that simple-kv lacks. */
 static int copy_functions(struct fetch *f)
 {
-    struct answer a;
+    struct upstream_reply a;
     ask_about(f, "FUNCTION", bytes_text("DUMP"));
-    if (read_answer(f, &a) != 0)
+    if (upstream_read(&f->redis, &a) != 0)
         return -1;
     if (a.kind == '-' && a.text.size >= 6 && memcmp(a.text.data, "NOPERM", 6) == 0)
         fputs("This user may not run FUNCTION DUMP. If the source has functions, they are left "
@@ -564,30 +497,127 @@ static int copy_server(struct fetch *f)
     return tell_losses(f) != 0 ? -1 : put_end(f);
 }
 
-int fetch_run(const char *part, int replies, FILE *out, FILE *messages)
+/* --- the two ways to a server ----------------------------------------------------------------- */
+
+static int log_in(struct fetch *f)
 {
-    struct fetch f = {.replies = replies,
-                      .requests = strcmp(part, "requests") == 0 ? out : NULL,
-                      .dump = strcmp(part, "dump") == 0 ? out : NULL,
+    struct upstream_reply a;
+    struct bytes user = bytes_text(f->address.user), password = bytes_text(f->address.password);
+    if (user.size + password.size == 0)
+        return 0;
+    upstream_ask(&f->redis, user.size == 0 ? 2 : 3,
+                 (struct bytes[]){bytes_text("AUTH"), user.size == 0 ? password : user, password});
+    return expect(f, "AUTH", '+', &a);
+}
+
+/* Ends a message with what the user can do. */
+static void print_advice(const struct fetch *f, const char *reason)
+{
+    static const char OTHER_SCHEME[] = "redis:// is without TLS, rediss:// with TLS";
+    static const char WRONG_LOGIN[] = "wrong user name or password; in an address, write % as %25";
+    static const char OTHER_CA[] = "REDIS_CA names the authority that has signed it, now ";
+    static const char *const ADVICE[][2] = {
+        {"NOAUTH", "it needs a password: redis://:PASSWORD@HOST, or REDIS_PASSWORD"},
+        {"WRONGPASS", WRONG_LOGIN},
+        {"invalid password", WRONG_LOGIN},
+        {"NOPERM", "the user needs: +@read +info +select +function|dump ~*"},
+        {"certificate required", "REDIS_CERT names a file with a certificate and its key"},
+        {"certificate is not valid", OTHER_CA},
+        {"Connection refused", "no server listens on that port"},
+        {"reset", OTHER_SCHEME},
+        {"connection ended", OTHER_SCHEME},
+        {"wrong version", OTHER_SCHEME},
+        {"no connection", OTHER_SCHEME},
+        {UPSTREAM_NOT_PROTOCOL, OTHER_SCHEME}};
+    for (size_t i = 0; i < sizeof ADVICE / sizeof *ADVICE; i++) {
+        if (strstr(reason, ADVICE[i][0]) != NULL) {
+            bool names_ca = ADVICE[i][1] == OTHER_CA && f->address.ca != NULL;
+            fprintf(f->messages, " (%s%s)", ADVICE[i][1], names_ca ? f->address.ca : "");
+            return;
+        }
+    }
+}
+
+/* A server that does not know AUTH repeats the password. */
+static void print_refusal(const struct fetch *f, char *text)
+{
+    const char *password = f->address.password;
+    char *rest = text + (strncmp(text, "ERR ", 4) == 0 ? 4 : 0), *at = strstr(text, ", with args");
+    if (at != NULL)
+        *at = '\0';
+    fprintf(f->messages, "%s answered: ", f->address.url);
+    bool may_repeat = password[0] != '\0' && strstr(text, "unknown command") != NULL;
+    for (; may_repeat && (at = strstr(rest, password)) != NULL; rest = at + strlen(password))
+        fprintf(f->messages, "%.*s***", (int)(at - rest), rest);
+    fputs(rest, f->messages);
+    print_advice(f, text);
+}
+
+static void print_failure(struct fetch *f)
+{
+    char *reason = f->redis.reason, *refusal = strstr(reason, REFUSED);
+    fputs("simple-kv: ", f->messages);
+    if (f->status == STATUS_SERVER && refusal != NULL) {
+        print_refusal(f, refusal + strlen(REFUSED));
+    } else if (f->status == STATUS_SERVER) {
+        fprintf(f->messages, strncmp(reason, "is ", 3) == 0 ? "%s %s" : "cannot copy %s: %s",
+                f->address.url, reason);
+    } else if (f->status != STATUS_CONNECT) {
+        fputs(reason, f->messages);
+    } else if (f->redis.is_known) {
+        fprintf(f->messages, "the copy of %s was not complete: %s", f->address.url, reason);
+    } else {
+        fprintf(f->messages, "cannot reach %s: %s", f->address.url, reason);
+        print_advice(f, reason);
+    }
+    fputc('\n', f->messages);
+}
+
+static int copy_from_address(struct fetch *f, const char *address)
+{
+    const char *timeout = getenv("KV_TIMEOUT");
+    double timeout_s = timeout == NULL ? 0 : strtod(timeout, NULL);
+    f->redis.timeout_s = timeout_s > TIMEOUT_S_MAX ? TIMEOUT_S_MAX
+                         : timeout_s > 0           ? timeout_s
+                                                   : TIMEOUT_S;
+    f->status = STATUS_CONNECT;
+    if (upstream_parse_address(&f->redis, address, &f->address) != 0) {
+        f->status = STATUS_USAGE;
+    } else if (upstream_connect(&f->redis, &f->address) == 0 && log_in(f) == 0 &&
+               copy_server(f) == 0) {
+        fprintf(f->messages, "%s has %" PRIu64 "\n", f->address.url, f->total);
+        return 0;
+    }
+    print_failure(f);
+    return f->status;
+}
+
+static int copy_for_old_script(struct fetch *f, FILE *replies, FILE *requests)
+{
+    if (upstream_attach(&f->redis, replies, requests) == 0 && copy_server(f) == 0)
+        return 0;
+    fprintf(f->messages, "%s\n", f->redis.reason);
+    return STATUS_FAILED;
+}
+
+int fetch_run(const char *source, FILE *in, FILE *out, FILE *messages)
+{
+    bool only_requests = strcmp(source, "requests") == 0;
+    struct fetch f = {.dump = only_requests ? NULL : out,
                       .messages = messages,
                       .allocator = allocator_of_c_library(),
                       .database_written = UINT64_MAX};
-    if (f.requests == NULL && f.dump == NULL) {
-        fputs("simple-kv: --fetch: expected requests or dump. To copy a running Redis, use "
-              "kv-cli.sh import redis://HOST\n",
-              messages);
-        return 2;
-    }
-    buffer_init(&f.input, &f.allocator);
-    buffer_init(&f.info, &f.allocator);
-    buffer_init(&f.sizes, &f.allocator);
-    buffer_init(&f.keys, &f.allocator);
-    int result = copy_server(&f);
-    ask(&f, 1, (struct bytes[]){bytes_text("QUIT")});
+    struct buffer *buffers[] = {&f.redis.requests, &f.redis.replies, &f.frame, &f.info,
+                                &f.sizes,          &f.keys,          NULL};
+    for (struct buffer **b = buffers; *b != NULL; b++)
+        buffer_init(*b, &f.allocator);
+    signal(SIGPIPE, SIG_IGN);
+    int status = only_requests || strcmp(source, "dump") == 0
+                     ? copy_for_old_script(&f, in, only_requests ? out : NULL)
+                     : copy_from_address(&f, source);
+    upstream_close(&f.redis);
     forget_names(&f);
-    buffer_close(&f.input);
-    buffer_close(&f.info);
-    buffer_close(&f.sizes);
-    buffer_close(&f.keys);
-    return result == 0 ? 0 : 1;
+    for (struct buffer **b = buffers; *b != NULL; b++)
+        buffer_close(*b);
+    return status;
 }

@@ -3,6 +3,7 @@
 import os
 import pty
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -14,7 +15,7 @@ from urllib.parse import quote
 
 import pytest
 
-from clitest import CONNECT, SERVER, USAGE, Cli, fails
+from clitest import CLI, CONNECT, SERVER, USAGE, Cli, fails
 from kvtest import BINARY, REPOSITORY, SLOWNESS, eventually, free_ports
 from resp import RedisServer, Resp, encode
 
@@ -303,7 +304,7 @@ def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
             (f"redis://:hush@127.0.0.1:{source.port}", SERVER, "wrong user name or password"),
             (f"redis://hush@127.0.0.1:{source.port}", SERVER, "wrong user name or password"),
             (f"redis://127.0.0.1:{source.port}", SERVER, "it needs a password"),
-            (f"redis://127.0.0.1:{cluster.port}", SERVER, "Redis Cluster"),
+            (f"redis://127.0.0.1:{cluster.port}", SERVER, f"{cluster.port} is a node of a Redis Cluster"),
             (f"redis://:hush@127.0.0.1:{without_auth.port}", SERVER, "unknown command"),
             (f"redis://:hush@127.0.0.1:{free_ports(1)[0]}", CONNECT, "no server listens"),
             (f"redis://:hush@127.0.0.1:{source.port}/3", USAGE, "leave out /3"),
@@ -313,17 +314,91 @@ def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
     assert b"hush" not in fails(cli("export", f"redis://:hush@127.0.0.1:{source.port}"), USAGE, "only import").stderr
 
 
-def test_tls_verifies_the_server(cli, start_redis, tmp_path):
+@pytest.fixture
+def tls_redis(start_redis, tmp_path):
+    """The TLS port of a filled Redis. Its certificate is redis.crt; it wants the same one from clients: client.pem."""
     certificate, key, [port] = tmp_path / "redis.crt", tmp_path / "redis.key", free_ports(1)
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                     "-subj", "/CN=redis", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key,
                     "-out", certificate], check=True, capture_output=True)
+    (tmp_path / "client.pem").write_bytes(certificate.read_bytes() + key.read_bytes())
     source = start_redis("--tls-port", str(port), "--tls-cert-file", certificate, "--tls-key-file", key,
-                         "--tls-auth-clients", "no")
+                         "--tls-ca-cert-file", certificate)
     fill(source.port)
-    fails(cli("import", f"rediss://127.0.0.1:{port}"), CONNECT, "REDIS_CA")
-    fails(cli("import", f"redis://127.0.0.1:{port}"), CONNECT, "rediss://")
-    assert cli.out("import", f"rediss://127.0.0.1:{port}", env={"REDIS_CA": certificate}).startswith(b"32 keys came")
+    tell(source, "CONFIG", "SET", "requirepass", "hush")
+    return port
+
+
+def test_tls_verifies_the_server(cli, tls_redis, tmp_path):
+    address = f"rediss://:hush@127.0.0.1:{tls_redis}"
+    files = {"REDIS_CA": tmp_path / "redis.crt", "REDIS_CERT": tmp_path / "client.pem"}
+    fails(cli("import", address), CONNECT, "REDIS_CA")
+    fails(cli("import", address.replace("rediss", "redis")), CONNECT, "rediss://")
+    fails(cli("import", address.replace("127.0.0.1", "localhost"), env=files), CONNECT, "hostname mismatch")
+    fails(cli("import", address, env={**files, "REDIS_CERT": ""}), CONNECT, "REDIS_CERT")
+    fails(cli("import", address, env={**files, "REDIS_CERT": tmp_path / "redis.crt"}), CONNECT, "with its key")
+    fails(cli("import", address, env={"REDIS_CA": tmp_path / "missing"}), USAGE, "REDIS_CA: cannot read")
+    assert cli("import", address, env=files).stdout.startswith(b"32 keys came")
+
+
+DOCKER = """#!/bin/bash
+# Gives the program only the variables that the options name, and fails unless their files are mounted.
+case $1 in
+    inspect) echo image ;;
+    exec) while [[ $1 != simple-kv && $1 != true ]]; do shift; done; [[ $1 == true ]] || exec {program} "${{@:2}}" ;;
+    run)
+        all=" $* " variables=()
+        [[ $all == *' --network host '* && $all != *hush* ]] || exit 125
+        while (($# > 0)); do
+            case $1:$2 in
+                image:*) cd / && exec env -i "${{variables[@]}}" {program} "${{@:2}}" ;;
+                -e:*=*) variables+=("$2") && [[ $all == *" -v ${{2#*=}}:${{2#*=}}:ro "* ]] || exit 125 ;;
+                -e:*) variables+=("$2=${{!2}}") ;;
+            esac
+            shift
+        done ;;
+esac
+"""
+
+
+def test_without_the_program_a_new_container_copies(node, tls_redis, tmp_path, monkeypatch):
+    shutil.copy(CLI, tmp_path)
+    shutil.copytree(REPOSITORY / "src/cli", tmp_path / "src/cli")
+    (tmp_path / "docker").write_text(DOCKER.format(program=BINARY))
+    (tmp_path / "docker").chmod(0o755)
+    monkeypatch.chdir(tmp_path)
+    cli = Cli([node], script=tmp_path / "kv-cli.sh", PATH=f"{tmp_path}:{os.environ['PATH']}",
+              REDIS_CA="redis.crt", REDIS_CERT="client.pem")
+    done = cli("import", f"rediss://:hush@127.0.0.1:{tls_redis}")
+    assert done.stdout.startswith(b"32 keys came"), done
+
+
+def fetch(source, **options):
+    return subprocess.run([BINARY, "--fetch", source], capture_output=True, timeout=60 * SLOWNESS, **options)
+
+
+def test_the_program_alone_makes_a_dump_and_takes_no_password_as_an_argument(cli, node, start_redis):
+    source = start_redis()
+    fill(source.port)
+    assert cli.out("import", stdin=fetch(f"redis://localhost:{source.port}").stdout) == b"OK 32 keys\n"
+    assert contents(node.port) == contents(source.port)
+    assert b"hush" not in fails(fetch(f"redis://:hush@127.0.0.1:{source.port}"), USAGE, "REDIS_PASSWORD").stderr
+
+
+def test_the_program_serves_the_script_of_0_2_0_which_connects_by_itself(cli, node, start_redis):
+    source, replies = start_redis(), []
+    fill(source.port)
+    with relay(source.port, lambda data: replies.append(data) or data) as port:
+        with socket.create_connection(("127.0.0.1", port)) as conn:
+            subprocess.run([BINARY, "--fetch", "requests"], stdin=conn, stdout=conn, check=True, timeout=60 * SLOWNESS)
+    assert cli.out("import", stdin=fetch("dump", input=b"".join(replies)).stdout) == b"OK 32 keys\n"
+
+
+def test_a_silent_server_is_given_up():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        for scheme, told in ("redis", "no answer within 0.1 s; KV_TIMEOUT"), ("rediss", "no connection within 0.1 s"):
+            address = f"{scheme}://127.0.0.1:{server.getsockname()[1]}"
+            fails(fetch(address, env={**os.environ, "KV_TIMEOUT": "0.1"}), CONNECT, told)
 
 
 @contextmanager

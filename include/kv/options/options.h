@@ -58,7 +58,7 @@ struct options {
     uint64_t backup_interval_ms; /* at least 1000 */
     uint32_t backup_keep; /* at least 1 */
     char check[OPTIONS_TEXT_MAX]; /* path to verify; "" = no --check */
-    char fetch[OPTIONS_TEXT_MAX]; /* the part to print; "" = no --fetch */
+    char fetch[OPTIONS_TEXT_MAX]; /* the address; "" = no --fetch */
     bool repair_tail; /* only with check */
     uint32_t min_acks; /* at most OPTIONS_PEERS_MAX */
     uint64_t script_timeout_ms; /* at least 1 */

@@ -177,8 +177,8 @@ enum option_kind {
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
     X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
       "leave out the parts of a dump.rdb that simple-kv lacks, and name them")                     \
-    X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "PART",                                  \
-      "for kv-cli.sh import redis://: print the requests, or the dump")                            \
+    X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
+      "copy the Redis at redis://HOST into a dump.rdb on standard output")                         \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
     X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
 

@@ -9,7 +9,7 @@
 void rdb_write_beginning(struct buffer *out);
 
 /* The keys that follow are in this database. A file can return to a database. */
-void rdb_write_database(struct buffer *out, uint8_t database);
+void rdb_write_database(struct buffer *out, uint64_t database);
 
 /* Appends what comes before a value. key: only its name and expiry are used. type: from rdb_writer_finish(). */
 void rdb_write_key(struct buffer *out, const struct record *key, uint8_t type);
