@@ -252,7 +252,7 @@ void scripts_abandon(struct clients *clients)
     }
 }
 
-void scripts_kill(struct command_call *call)
+void cmd_script_kill(struct command_call *call)
 {
     struct scripts *s = call->clients->scripts;
     if (call->clients->script_session == NULL) {
@@ -283,7 +283,7 @@ static int scripts_load_protected(lua_State *lua)
     return 0;
 }
 
-void scripts_load(struct command_call *call)
+void cmd_script_load(struct command_call *call)
 {
     struct script_text t = {.call = call};
     struct scripts *s = scripts_get(call);
@@ -309,7 +309,7 @@ static int scripts_exist_protected(lua_State *lua)
     return 0;
 }
 
-void scripts_exist(struct command_call *call)
+void cmd_script_exists(struct command_call *call)
 {
     struct scripts *s = scripts_get(call);
     if (s == NULL)

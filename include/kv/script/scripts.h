@@ -22,16 +22,16 @@ enum script_how {
 void scripts_run(struct command_call *call, unsigned how);
 
 /* Keeps the script in words[2], and replies with its SHA-1. */
-void scripts_load(struct command_call *call);
+void cmd_script_load(struct command_call *call);
 
 /* Replies whether the scripts with the SHA-1s in words[2] and later are kept. */
-void scripts_exist(struct command_call *call);
+void cmd_script_exists(struct command_call *call);
 
 /* Forgets all scripts. */
 void scripts_flush(struct command_call *call);
 
 /* Ends the script that runs longer than --script-timeout, if it has written nothing. */
-void scripts_kill(struct command_call *call);
+void cmd_script_kill(struct command_call *call);
 
 /* Never continues the script that has paused, and closes the connection of its client. For a node that stops. */
 void scripts_abandon(struct clients *clients);

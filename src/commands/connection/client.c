@@ -1,5 +1,4 @@
 /* CLIENT: lists, closes and names client connections. */
-#include "../shared/internal.h"
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
 #include "kv/client/clients.h"
@@ -115,7 +114,7 @@ static void print_client(const struct command_call *call, const struct session *
     buffer_append_text(out, "\n");
 }
 
-static void client_info(struct command_call *call)
+static void cmd_client_info(struct command_call *call)
 {
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
@@ -184,7 +183,7 @@ static void list_by_id(struct command_call *call)
     command_reply_text(call, &text);
 }
 
-static void client_list(struct command_call *call)
+static void cmd_client_list(struct command_call *call)
 {
     enum client_type type = CLIENT_ANY;
     if (call->word_count > 3 && command_word_is(call, 2, "ID")) {
@@ -291,7 +290,7 @@ static void kill_address(struct command_call *call)
         reply_ok(call->reply);
 }
 
-static void kill(struct command_call *call)
+static void cmd_client_kill(struct command_call *call)
 {
     struct client_filter filter = {.skips_self = true};
     if (call->word_count == 3) {
@@ -311,7 +310,7 @@ static void kill(struct command_call *call)
 
 /* --- UNBLOCK -------------------------------------------------------------------------------- */
 
-static void unblock(struct command_call *call)
+static void cmd_client_unblock(struct command_call *call)
 {
     int64_t id;
     if (call->word_count > 4) {
@@ -334,12 +333,12 @@ static void unblock(struct command_call *call)
 
 /* --- this connection ------------------------------------------------------------------------ */
 
-static void id(struct command_call *call)
+static void cmd_client_id(struct command_call *call)
 {
     reply_number(call->reply, (int64_t)call->session->id);
 }
 
-static void get_name(struct command_call *call)
+static void cmd_client_getname(struct command_call *call)
 {
     struct bytes name = session_label(call->session, SESSION_NAME);
     if (name.size == 0)
@@ -356,7 +355,7 @@ static void set_label(struct command_call *call, enum session_label which, struc
         reply_error(call->reply, "out of memory");
 }
 
-static void set_name(struct command_call *call)
+static void cmd_client_setname(struct command_call *call)
 {
     if (session_label_is_valid(call->words[2]))
         set_label(call, SESSION_NAME, call->words[2]);
@@ -365,7 +364,7 @@ static void set_name(struct command_call *call)
 }
 
 /* From Redis 7.2, because current client libraries send it. */
-static void set_info(struct command_call *call)
+static void cmd_client_setinfo(struct command_call *call)
 {
     bool name = command_word_is(call, 2, "LIB-NAME");
     struct bytes option = call->words[2];
@@ -380,7 +379,7 @@ static void set_info(struct command_call *call)
 }
 
 /* Has no effect: this node has no client eviction (Redis' maxmemory-clients). */
-static void no_evict(struct command_call *call)
+static void cmd_client_no_evict(struct command_call *call)
 {
     if (command_word_is(call, 2, "ON") || command_word_is(call, 2, "OFF"))
         reply_ok(call->reply);
@@ -389,7 +388,7 @@ static void no_evict(struct command_call *call)
 }
 
 /* OFF and SKIP have no reply. */
-static void reply(struct command_call *call)
+static void cmd_client_reply(struct command_call *call)
 {
     struct session *s = call->session;
     if (command_word_is(call, 2, "ON")) {
@@ -405,7 +404,7 @@ static void reply(struct command_call *call)
     }
 }
 
-static void client_help(struct command_call *call)
+static void cmd_client_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "GETNAME",
@@ -451,19 +450,21 @@ static void client_help(struct command_call *call)
 }
 
 static const struct command subcommands_client[] = {
-    {"GETNAME", get_name, .access = ACCESS_MONITOR, .arity = 2},
-    {"HELP", client_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"ID", id, .access = ACCESS_MONITOR, .arity = 2},
-    {"INFO", client_info, .access = ACCESS_MONITOR, .arity = 2},
-    {"KILL", kill, .access = ACCESS_ADMIN, .arity = -3, .info = "+admin +@admin +@dangerous"},
-    {"LIST", client_list, .access = ACCESS_MONITOR, .arity = -2,
+    {"GETNAME", cmd_client_getname, .access = ACCESS_MONITOR, .arity = 2},
+    {"HELP", cmd_client_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"ID", cmd_client_id, .access = ACCESS_MONITOR, .arity = 2},
+    {"INFO", cmd_client_info, .access = ACCESS_MONITOR, .arity = 2},
+    {"KILL", cmd_client_kill, .access = ACCESS_ADMIN, .arity = -3,
      .info = "+admin +@admin +@dangerous"},
-    {"NO-EVICT", no_evict, .access = ACCESS_MONITOR, .arity = 3,
+    {"LIST", cmd_client_list, .access = ACCESS_MONITOR, .arity = -2,
      .info = "+admin +@admin +@dangerous"},
-    {"REPLY", reply, .access = ACCESS_MONITOR, .arity = 3},
-    {"SETINFO", set_info, .access = ACCESS_MONITOR, .arity = 4},
-    {"SETNAME", set_name, .access = ACCESS_MONITOR, .arity = 3},
-    {"UNBLOCK", unblock, .access = ACCESS_WRITE, .arity = -3, .info = "+admin +@admin +@dangerous"},
+    {"NO-EVICT", cmd_client_no_evict, .access = ACCESS_MONITOR, .arity = 3,
+     .info = "+admin +@admin +@dangerous"},
+    {"REPLY", cmd_client_reply, .access = ACCESS_MONITOR, .arity = 3},
+    {"SETINFO", cmd_client_setinfo, .access = ACCESS_MONITOR, .arity = 4},
+    {"SETNAME", cmd_client_setname, .access = ACCESS_MONITOR, .arity = 3},
+    {"UNBLOCK", cmd_client_unblock, .access = ACCESS_WRITE, .arity = -3,
+     .info = "+admin +@admin +@dangerous"},
     {0},
 };
 

@@ -1,5 +1,4 @@
 /* Commands about the client's connection. */
-#include "../shared/internal.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/pubsub.h"
@@ -25,7 +24,7 @@ static void pong_to_subscriber(struct command_call *call)
     reply_value(call->reply, call->word_count == 2 ? call->words[1] : bytes_of(NULL, 0));
 }
 
-static void ping(struct command_call *call)
+static void cmd_ping(struct command_call *call)
 {
     /* In the line protocol, a space after PING is a typing slip, not an empty text. */
     bool typed = call->session->form == REPLY_LINE && call->words[call->word_count - 1].size == 0;
@@ -39,18 +38,18 @@ static void ping(struct command_call *call)
         reply_pong(call->reply);
 }
 
-static void echo(struct command_call *call)
+static void cmd_echo(struct command_call *call)
 {
     reply_value(call->reply, call->words[1]);
 }
 
-static void quit(struct command_call *call)
+static void cmd_quit(struct command_call *call)
 {
     reply_goodbye(call->reply);
     call->quit = true;
 }
 
-static void select_database(struct command_call *call)
+static void cmd_select(struct command_call *call)
 {
     int64_t number;
     if (command_database(call, 1, &call->session->database)) {
@@ -61,7 +60,7 @@ static void select_database(struct command_call *call)
     }
 }
 
-static void auth(struct command_call *call)
+static void cmd_auth(struct command_call *call)
 {
     const struct user *standard = &call->clients->users.standard;
     struct bytes name = call->word_count == 2 ? standard->name : call->words[1];
@@ -76,12 +75,12 @@ static void auth(struct command_call *call)
 
 /* --- ACL ----------------------------------------------------------------------------------- */
 
-static void acl_whoami(struct command_call *call)
+static void cmd_acl_whoami(struct command_call *call)
 {
     reply_value(call->reply, call->session->user->name);
 }
 
-static void acl_users(struct command_call *call)
+static void cmd_acl_users(struct command_call *call)
 {
     const struct users *users = &call->clients->users;
     const struct user *list = users_list(users);
@@ -91,7 +90,7 @@ static void acl_users(struct command_call *call)
         reply_value(call->reply, list[i].name);
 }
 
-static void acl_help(struct command_call *call)
+static void cmd_acl_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "USERS",
@@ -103,10 +102,10 @@ static void acl_help(struct command_call *call)
 }
 
 static const struct command subcommands_acl[] = {
-    {"HELP", acl_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"USERS", acl_users, .access = ACCESS_ADMIN, .arity = 2,
+    {"HELP", cmd_acl_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"USERS", cmd_acl_users, .access = ACCESS_ADMIN, .arity = 2,
      .info = "+admin +@admin +@slow +@dangerous -@fast -fast"},
-    {"WHOAMI", acl_whoami, .access = ACCESS_MONITOR, .arity = 2, .info = "+@slow -@fast -fast"},
+    {"WHOAMI", cmd_acl_whoami, .access = ACCESS_MONITOR, .arity = 2, .info = "+@slow -@fast -fast"},
     {0},
 };
 
@@ -163,7 +162,7 @@ static bool connection_read_hello(struct command_call *call, struct greeting *g)
 }
 
 /* HELLO with a version also switches a connection from the line protocol to RESP. */
-static void hello(struct command_call *call)
+static void cmd_hello(struct command_call *call)
 {
     struct session *s = call->session;
     struct greeting g;
@@ -192,7 +191,7 @@ static void hello(struct command_call *call)
     greet(call);
 }
 
-static void reset(struct command_call *call)
+static void cmd_reset(struct command_call *call)
 {
     struct session *s = call->session;
     transaction_free(s);
@@ -209,7 +208,7 @@ static void reset(struct command_call *call)
     reply_status(call->reply, "RESET");
 }
 
-static void connection_help(struct command_call *call)
+static void cmd_help(struct command_call *call)
 {
     const struct command_index *index = &call->clients->commands;
     const struct command *only = NULL;
@@ -232,26 +231,27 @@ const struct command commands_connection[] = {
      .flags = FAST | LOADING | NO_SCRIPT, .usage = "USERS|WHOAMI|HELP",
      .summary = "which users there are, and which one this connection is",
      .subcommands = subcommands_acl},
-    {"AUTH", auth, "connection", ACCESS_ANYBODY, .arity = -2,
+    {"AUTH", cmd_auth, "connection", ACCESS_ANYBODY, .arity = -2,
      .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[username] password",
      .summary = "log in; without a name, as the user \"default\"", .info = "-no_multi"},
-    {"ECHO", echo, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+    {"ECHO", cmd_echo, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
      .rest_index = 1, .usage = "text", .summary = "the text"},
-    {"HELLO", hello, "connection", ACCESS_ANYBODY, .arity = -1,
+    {"HELLO", cmd_hello, "connection", ACCESS_ANYBODY, .arity = -1,
      .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT,
      .usage = "[version [AUTH username password] [SETNAME name]]",
      .summary = "choose RESP 2 or 3, and who is there", .info = "-no_multi"},
-    {"HELP", connection_help, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+    {"HELP", cmd_help, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[command]", .summary = "this list, or one command's line of it"},
-    {"PING", ping, "connection", ACCESS_ANYBODY, .arity = -1, .flags = FAST | HEALTH | SUBSCRIBED,
-     .rest_index = 1, .usage = "[text]", .summary = "+PONG, or the text", .info = "-no_auth"},
-    {"QUIT", quit, "connection", ACCESS_ANYBODY, .arity = -1,
+    {"PING", cmd_ping, "connection", ACCESS_ANYBODY, .arity = -1,
+     .flags = FAST | HEALTH | SUBSCRIBED, .rest_index = 1, .usage = "[text]",
+     .summary = "+PONG, or the text", .info = "-no_auth"},
+    {"QUIT", cmd_quit, "connection", ACCESS_ANYBODY, .arity = -1,
      .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
      .summary = "end the connection"},
-    {"RESET", reset, "connection", ACCESS_ANYBODY, .arity = 1,
+    {"RESET", cmd_reset, "connection", ACCESS_ANYBODY, .arity = 1,
      .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT | SUBSCRIBED, .usage = "",
      .summary = "begin anew: RESP 2, no name, no transaction"},
-    {"SELECT", select_database, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
+    {"SELECT", cmd_select, "connection", ACCESS_MONITOR, .arity = 2, .flags = FAST | LOADING,
      .usage = "index",
      .summary = "choose the database for the next commands of this connection; 0 at first"},
     {0},

@@ -139,32 +139,32 @@ static void unsubscribe(struct command_call *call, enum topic_kind kind)
         unsubscribe_from(call, r, kind, topic_name(topic));
 }
 
-static void subscribe_channels(struct command_call *call)
+static void cmd_subscribe(struct command_call *call)
 {
     subscribe(call, TOPIC_CHANNEL);
 }
 
-static void subscribe_patterns(struct command_call *call)
+static void cmd_psubscribe(struct command_call *call)
 {
     subscribe(call, TOPIC_PATTERN);
 }
 
-static void subscribe_shards(struct command_call *call)
+static void cmd_ssubscribe(struct command_call *call)
 {
     subscribe(call, TOPIC_SHARD);
 }
 
-static void unsubscribe_channels(struct command_call *call)
+static void cmd_unsubscribe(struct command_call *call)
 {
     unsubscribe(call, TOPIC_CHANNEL);
 }
 
-static void unsubscribe_patterns(struct command_call *call)
+static void cmd_punsubscribe(struct command_call *call)
 {
     unsubscribe(call, TOPIC_PATTERN);
 }
 
-static void unsubscribe_shards(struct command_call *call)
+static void cmd_sunsubscribe(struct command_call *call)
 {
     unsubscribe(call, TOPIC_SHARD);
 }
@@ -183,12 +183,12 @@ static void publish(struct command_call *call, enum topic_kind kind)
     reply_number(call->reply, (int64_t)clients);
 }
 
-static void publish_to_channel(struct command_call *call)
+static void cmd_publish(struct command_call *call)
 {
     publish(call, TOPIC_CHANNEL);
 }
 
-static void publish_to_shard(struct command_call *call)
+static void cmd_spublish(struct command_call *call)
 {
     publish(call, TOPIC_SHARD);
 }
@@ -238,12 +238,12 @@ static void list_topics(struct command_call *call, enum topic_kind kind)
     buffer_close(&names);
 }
 
-static void list_channels(struct command_call *call)
+static void cmd_pubsub_channels(struct command_call *call)
 {
     list_topics(call, TOPIC_CHANNEL);
 }
 
-static void list_shards(struct command_call *call)
+static void cmd_pubsub_shardchannels(struct command_call *call)
 {
     list_topics(call, TOPIC_SHARD);
 }
@@ -263,17 +263,17 @@ static void count_clients(struct command_call *call, enum topic_kind kind)
     }
 }
 
-static void count_subscribers(struct command_call *call)
+static void cmd_pubsub_numsub(struct command_call *call)
 {
     count_clients(call, TOPIC_CHANNEL);
 }
 
-static void count_shard_subscribers(struct command_call *call)
+static void cmd_pubsub_shardnumsub(struct command_call *call)
 {
     count_clients(call, TOPIC_SHARD);
 }
 
-static void count_patterns(struct command_call *call)
+static void cmd_pubsub_numpat(struct command_call *call)
 {
     struct buffer names;
     buffer_init(&names, call->replica->allocator);
@@ -285,7 +285,7 @@ static void count_patterns(struct command_call *call)
     buffer_close(&names);
 }
 
-static void pubsub_help(struct command_call *call)
+static void cmd_pubsub_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "CHANNELS [<pattern>]",
@@ -304,42 +304,42 @@ static void pubsub_help(struct command_call *call)
 }
 
 static const struct command subcommands_pubsub[] = {
-    {"CHANNELS", list_channels, .access = ACCESS_READ, .arity = -2},
-    {"HELP", pubsub_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"NUMPAT", count_patterns, .access = ACCESS_READ, .arity = 2},
-    {"NUMSUB", count_subscribers, .access = ACCESS_READ, .arity = -2},
-    {"SHARDCHANNELS", list_shards, .access = ACCESS_READ, .arity = -2},
-    {"SHARDNUMSUB", count_shard_subscribers, .access = ACCESS_READ, .arity = -2},
+    {"CHANNELS", cmd_pubsub_channels, .access = ACCESS_READ, .arity = -2},
+    {"HELP", cmd_pubsub_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"NUMPAT", cmd_pubsub_numpat, .access = ACCESS_READ, .arity = 2},
+    {"NUMSUB", cmd_pubsub_numsub, .access = ACCESS_READ, .arity = -2},
+    {"SHARDCHANNELS", cmd_pubsub_shardchannels, .access = ACCESS_READ, .arity = -2},
+    {"SHARDNUMSUB", cmd_pubsub_shardnumsub, .access = ACCESS_READ, .arity = -2},
     {0},
 };
 
 const struct command commands_pubsub[] = {
-    {"PSUBSCRIBE", subscribe_patterns, "pubsub", ACCESS_READ, .arity = -2,
+    {"PSUBSCRIBE", cmd_psubscribe, "pubsub", ACCESS_READ, .arity = -2,
      .flags = LOADING | NO_SCRIPT | SUBSCRIBED, .usage = "pattern [pattern ...]",
      .summary = "get the messages of all channels that match a pattern"},
-    {"PUBLISH", publish_to_channel, "pubsub", ACCESS_WRITE, .arity = 3,
+    {"PUBLISH", cmd_publish, "pubsub", ACCESS_WRITE, .arity = 3,
      .flags = FAST | LOADING | PUBLISHES, .rest_index = 2, .usage = "channel message",
      .summary = "send a message to the subscribers on all nodes; how many get it"},
     {"PUBSUB", subcommand_run, "pubsub", ACCESS_READ, .arity = -2, .flags = LOADING,
      .usage = "subcommand [argument ...]",
      .summary = "which channels have subscribers, and how many; PUBSUB HELP",
      .subcommands = subcommands_pubsub},
-    {"PUNSUBSCRIBE", unsubscribe_patterns, "pubsub", ACCESS_READ, .arity = -1,
+    {"PUNSUBSCRIBE", cmd_punsubscribe, "pubsub", ACCESS_READ, .arity = -1,
      .flags = LOADING | NO_SCRIPT | SUBSCRIBED, .usage = "[pattern ...]",
      .summary = "end the subscriptions to these patterns, or to all"},
-    {"SPUBLISH", publish_to_shard, "pubsub", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "not_key")},
+    {"SPUBLISH", cmd_spublish, "pubsub", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "not_key")},
      .flags = FAST | LOADING | PUBLISHES, .rest_index = 2, .usage = "channel message",
      .summary = "the same as PUBLISH, for SSUBSCRIBE"},
-    {"SSUBSCRIBE", subscribe_shards, "pubsub", ACCESS_READ, .arity = -2,
+    {"SSUBSCRIBE", cmd_ssubscribe, "pubsub", ACCESS_READ, .arity = -2,
      .keys = {KEYS(1, -1, 1, "not_key")}, .flags = LOADING | NO_SCRIPT | SUBSCRIBED,
      .usage = "channel [channel ...]", .summary = "the same as SUBSCRIBE, for SPUBLISH"},
-    {"SUBSCRIBE", subscribe_channels, "pubsub", ACCESS_READ, .arity = -2,
+    {"SUBSCRIBE", cmd_subscribe, "pubsub", ACCESS_READ, .arity = -2,
      .flags = LOADING | NO_SCRIPT | SUBSCRIBED, .usage = "channel [channel ...]",
      .summary = "get the messages of these channels"},
-    {"SUNSUBSCRIBE", unsubscribe_shards, "pubsub", ACCESS_READ, .arity = -1,
+    {"SUNSUBSCRIBE", cmd_sunsubscribe, "pubsub", ACCESS_READ, .arity = -1,
      .keys = {KEYS(1, -1, 1, "not_key")}, .flags = LOADING | NO_SCRIPT | SUBSCRIBED,
      .usage = "[channel ...]", .summary = "end the subscriptions of SSUBSCRIBE"},
-    {"UNSUBSCRIBE", unsubscribe_channels, "pubsub", ACCESS_READ, .arity = -1,
+    {"UNSUBSCRIBE", cmd_unsubscribe, "pubsub", ACCESS_READ, .arity = -1,
      .flags = LOADING | NO_SCRIPT | SUBSCRIBED, .usage = "[channel ...]",
      .summary = "end the subscriptions to these channels, or to all"},
     {0},

@@ -3,27 +3,27 @@
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
 
-static void eval(struct command_call *call)
+static void cmd_eval(struct command_call *call)
 {
     scripts_run(call, 0);
 }
 
-static void evalsha(struct command_call *call)
+static void cmd_evalsha(struct command_call *call)
 {
     scripts_run(call, SCRIPT_BY_SHA);
 }
 
-static void eval_ro(struct command_call *call)
+static void cmd_eval_ro(struct command_call *call)
 {
     scripts_run(call, SCRIPT_READ_ONLY);
 }
 
-static void evalsha_ro(struct command_call *call)
+static void cmd_evalsha_ro(struct command_call *call)
 {
     scripts_run(call, SCRIPT_BY_SHA | SCRIPT_READ_ONLY);
 }
 
-static void script_flush(struct command_call *call)
+static void cmd_script_flush(struct command_call *call)
 {
     if (call->word_count == 2 || (call->word_count == 3 && (command_word_is(call, 2, "SYNC") ||
                                                             command_word_is(call, 2, "ASYNC"))))
@@ -32,7 +32,7 @@ static void script_flush(struct command_call *call)
         reply_error(call->reply, "SCRIPT FLUSH only support SYNC|ASYNC option");
 }
 
-static void script_help(struct command_call *call)
+static void cmd_script_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "EXISTS <sha1> [<sha1> ...]",
@@ -48,29 +48,29 @@ static void script_help(struct command_call *call)
 }
 
 static const struct command subcommands_script[] = {
-    {"EXISTS", scripts_exist, .access = ACCESS_READ, .arity = -3, .info = "-allow_busy"},
-    {"FLUSH", script_flush, .access = ACCESS_WRITE, .arity = -2, .info = "-allow_busy"},
-    {"HELP", script_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"KILL", scripts_kill, .access = ACCESS_WRITE, .arity = 2},
-    {"LOAD", scripts_load, .access = ACCESS_READ, .arity = 3, .info = "+stale -allow_busy"},
+    {"EXISTS", cmd_script_exists, .access = ACCESS_READ, .arity = -3, .info = "-allow_busy"},
+    {"FLUSH", cmd_script_flush, .access = ACCESS_WRITE, .arity = -2, .info = "-allow_busy"},
+    {"HELP", cmd_script_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"KILL", cmd_script_kill, .access = ACCESS_WRITE, .arity = 2},
+    {"LOAD", cmd_script_load, .access = ACCESS_READ, .arity = 3, .info = "+stale -allow_busy"},
     {0},
 };
 
 /* Users may run scripts if they may read: each command of the script is checked by itself. */
 const struct command commands_scripts[] = {
-    {"EVAL", eval, "scripting", ACCESS_READ, .arity = -3,
+    {"EVAL", cmd_eval, "scripting", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(2, "RW access update")},
      .flags = READS_FIRST | SLOW | LONG | NO_SCRIPT, .usage = "script numkeys [key ...] [arg ...]",
      .summary = "run a Lua script"},
-    {"EVALSHA", evalsha, "scripting", ACCESS_READ, .arity = -3,
+    {"EVALSHA", cmd_evalsha, "scripting", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(2, "RW access update")},
      .flags = READS_FIRST | SLOW | LONG | NO_SCRIPT, .usage = "sha1 numkeys [key ...] [arg ...]",
      .summary = "run a script that the node knows, by its SHA-1"},
-    {"EVALSHA_RO", evalsha_ro, "scripting", ACCESS_READ, .arity = -3,
+    {"EVALSHA_RO", cmd_evalsha_ro, "scripting", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(2, "RO access")}, .flags = READONLY | SLOW | LONG | NO_SCRIPT,
      .usage = "sha1 numkeys [key ...] [arg ...]",
      .summary = "the same as EVALSHA, but the script may not write", .info = "-@read"},
-    {"EVAL_RO", eval_ro, "scripting", ACCESS_READ, .arity = -3,
+    {"EVAL_RO", cmd_eval_ro, "scripting", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(2, "RO access")}, .flags = READONLY | SLOW | LONG | NO_SCRIPT,
      .usage = "script numkeys [key ...] [arg ...]",
      .summary = "the same as EVAL, but the script may not write", .info = "-@read"},

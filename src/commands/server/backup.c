@@ -330,7 +330,7 @@ static void backup_answer(const struct job *j, struct reply *reply)
 }
 
 /* Replies only if the job cannot start. A started job replies itself. */
-static void restore_backup(struct command_call *call)
+static void cmd_restore_backup(struct command_call *call)
 {
     static const struct job_kind KIND = {.step = begin_turn,
                                          .read = backup_restore,
@@ -346,7 +346,7 @@ static void restore_backup(struct command_call *call)
 }
 
 const struct command command_restore_backup = {
-    "RESTORE",  restore_backup,
+    "RESTORE",  cmd_restore_backup,
     "server",   ACCESS_ADMIN,
     .arity = 1, .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER,
     .usage = ""};

@@ -1,5 +1,4 @@
 /* Commands about the members of the cluster and the writes that they have confirmed. */
-#include "../shared/internal.h"
 #include "kv/client/clients.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -39,7 +38,7 @@ static void cluster_print_peer(struct command_call *call, const char *name, cons
     buffer_printf(out, " reason=%s\n", reason);
 }
 
-static void peers(struct command_call *call)
+static void cmd_peers(struct command_call *call)
 {
     const struct members *members = &call->clients->mesh->members;
     char text[ADDRESS_TEXT_BYTES];
@@ -79,7 +78,7 @@ static bool read_timeout(struct command_call *call, size_t index, const char *pe
     return false;
 }
 
-static void wait_for_peers(struct command_call *call)
+static void cmd_wait(struct command_call *call)
 {
     static const char people[] = "WAIT takes a number of peers and milliseconds up to 4294967295";
     uint64_t timeout_ms, stamp = call->session->last_write;
@@ -102,7 +101,7 @@ static void wait_for_peers(struct command_call *call)
                                        .timeout_ms = timeout_ms};
 }
 
-static void wait_for_disks(struct command_call *call)
+static void cmd_waitaof(struct command_call *call)
 {
     static const char people[] = "WAITAOF takes 0 or 1, a number of peers, and milliseconds up to "
                                  "4294967295";
@@ -142,7 +141,7 @@ static void wait_for_disks(struct command_call *call)
                                        .synced = here == 1};
 }
 
-static void cluster_forget(struct command_call *call)
+static void cmd_forget(struct command_call *call)
 {
     struct clients *clients = call->clients;
     struct bytes name = call->words[1];
@@ -170,32 +169,31 @@ static void cluster_forget(struct command_call *call)
     reply_ok(call->reply);
 }
 
-static void refuse_cluster(struct command_call *call)
+static void cmd_cluster(struct command_call *call)
 {
     reply_error(call->reply, "This instance has cluster support disabled");
 }
 
 const struct command commands_cluster[] = {
-    {"ASKING", refuse_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
+    {"ASKING", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
      .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"CLUSTER", refuse_cluster, "cluster", ACCESS_MONITOR, .arity = -2, .flags = LOADING,
+    {"CLUSTER", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = -2, .flags = LOADING,
      .usage = "subcommand [argument ...]",
      .summary = "refused: there are no slots, every node holds every key; PEERS shows the members",
      .info = "-loading -stale"},
-    {"FORGET", cluster_forget, "server", ACCESS_ADMIN, .arity = 2,
-     .flags = ADMIN | ALL_KEYS | LOADING, .usage = "member",
-     .summary = "keep no deletes for a member that is gone for good"},
-    {"PEERS", peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
+    {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
+     .usage = "member", .summary = "keep no deletes for a member that is gone for good"},
+    {"PEERS", cmd_peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
      .summary = "the other members, as this node sees them"},
-    {"READONLY", refuse_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
+    {"READONLY", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
      .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"READWRITE", refuse_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
+    {"READWRITE", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
      .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"WAIT", wait_for_peers, "generic", ACCESS_MONITOR, .arity = 3, .flags = NO_SCRIPT,
+    {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .flags = NO_SCRIPT,
      .usage = "peers milliseconds",
      .summary = "wait until so many peers have this connection's last write; answers how many do",
      .info = "+@connection -@keyspace"},
-    {"WAITAOF", wait_for_disks, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
+    {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
      .usage = "0|1 peers milliseconds",
      .summary =
          "likewise until it is on this node's disk (1) and on so many peers' disks; answers both"},

@@ -1,6 +1,6 @@
 /* CONFIG: the node's settings under Redis' names. Changes last until the node stops, except those of settings of the whole
  * cluster. */
-#include "../shared/internal.h"
+#include "facts.h"
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
@@ -108,7 +108,7 @@ static const char *append_only(const struct clients *clients)
     return clients->storage != NULL ? "yes" : "no";
 }
 
-const char *command_sync_name(const struct clients *clients)
+const char *config_sync_name(const struct clients *clients)
 {
     static const char *const modes[] = {[STORAGE_SYNC_ALWAYS] = "always",
                                         [STORAGE_SYNC_EVERYSEC] = "everysec",
@@ -117,7 +117,7 @@ const char *command_sync_name(const struct clients *clients)
 }
 
 static const struct setting settings[] = {
-    {.name = "appendfsync", .read_text = command_sync_name},
+    {.name = "appendfsync", .read_text = config_sync_name},
     {.name = "appendonly", .read_text = append_only},
     {.name = "client-query-buffer-limit", .read = max_query},
     {.name = "cluster-enabled", .text = "no"},
@@ -180,7 +180,7 @@ static bool find_asked(const struct command_call *call, bool asked[SETTING_COUNT
     return true;
 }
 
-static void config_get(struct command_call *call)
+static void cmd_config_get(struct command_call *call)
 {
     bool asked[SETTING_COUNT] = {false};
     char text[VALUE_BYTES];
@@ -317,7 +317,7 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
 }
 
 /* Checks all changes before it makes any. */
-static void config_set(struct command_call *call)
+static void cmd_config_set(struct command_call *call)
 {
     struct change changes[SETTABLE_MAX];
     size_t count = 0;
@@ -349,7 +349,7 @@ static void config_set(struct command_call *call)
 /* --- other subcommands ---------------------------------------------------------------------- */
 
 /* Keeps the replication counters: they count since the start of the node. */
-static void config_reset_statistics(struct command_call *call)
+static void cmd_config_resetstat(struct command_call *call)
 {
     struct clients *clients = call->clients;
     struct counters *c = &call->replica->counters;
@@ -363,12 +363,12 @@ static void config_reset_statistics(struct command_call *call)
     reply_ok(call->reply);
 }
 
-static void rewrite(struct command_call *call)
+static void cmd_config_rewrite(struct command_call *call)
 {
     reply_error(call->reply, "The server is running without a config file");
 }
 
-static void config_help(struct command_call *call)
+static void cmd_config_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "GET <pattern>",
@@ -384,11 +384,11 @@ static void config_help(struct command_call *call)
 }
 
 static const struct command subcommands_config[] = {
-    {"GET", config_get, .access = ACCESS_MONITOR, .arity = -3},
-    {"HELP", config_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"RESETSTAT", config_reset_statistics, .access = ACCESS_ADMIN, .arity = 2},
-    {"REWRITE", rewrite, .access = ACCESS_ADMIN, .arity = 2},
-    {"SET", config_set, .access = ACCESS_ADMIN, .arity = -4, .flags = ALL_KEYS},
+    {"GET", cmd_config_get, .access = ACCESS_MONITOR, .arity = -3},
+    {"HELP", cmd_config_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESETSTAT", cmd_config_resetstat, .access = ACCESS_ADMIN, .arity = 2},
+    {"REWRITE", cmd_config_rewrite, .access = ACCESS_ADMIN, .arity = 2},
+    {"SET", cmd_config_set, .access = ACCESS_ADMIN, .arity = -4, .flags = ALL_KEYS},
     {0},
 };
 

@@ -47,6 +47,12 @@ void metric_labels(struct buffer *out, const char *name, const char *text, const
 void metric_histogram(struct buffer *out, const char *metric, const char *label, const char *text,
                       const struct histogram *h, size_t step);
 
+struct command_call;
+void cmd_info(struct command_call *call);
+
+/* config.c: how the journal is synced, as --fsync names it. "no" without a data directory. */
+const char *config_sync_name(const struct clients *clients);
+
 /* info.c: prints those facts of INFO that are metrics. */
 void info_print_metrics(const struct facts *f);
 

@@ -1,6 +1,5 @@
 /* INFO: Redis' sections, with the fields that apply to this node, and one of simple-kv. Many facts are
  * metrics, too: see facts.h. */
-#include "../shared/internal.h"
 #include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/client/statistics.h"
@@ -346,7 +345,7 @@ static void tell_storage(const struct facts *f)
     if (s == NULL)
         return;
     uint64_t end = s->current.start + s->current.bytes;
-    fact_text(f, "fsync", "%s", command_sync_name(f->clients));
+    fact_text(f, "fsync", "%s", config_sync_name(f->clients));
     fact_info(f, "loading_percent",
               f->clients->replica->loading ? storage_recover_percent(s) : 100);
     fact_number(f, "journal_bytes_on_disk", storage_journal_bytes(s), "journal_bytes",
@@ -450,7 +449,7 @@ static bool is_asked_for(const struct command_call *call, const struct section *
     return false;
 }
 
-void command_info(struct command_call *call)
+void cmd_info(struct command_call *call)
 {
     struct buffer text;
     buffer_init(&text, call->replica->allocator);

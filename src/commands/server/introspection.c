@@ -1,5 +1,4 @@
 /* COMMAND: describes the command table in the format of Redis. */
-#include "../shared/internal.h"
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
@@ -241,7 +240,7 @@ static void reply_all(struct command_call *call)
         reply_command(call->reply, index->sorted[i]);
 }
 
-static void introspection_info(struct command_call *call)
+static void cmd_command_info(struct command_call *call)
 {
     if (call->word_count == 2) {
         reply_all(call);
@@ -306,7 +305,7 @@ static void reply_docs(struct command_call *call, const struct command *c)
 }
 
 /* Leaves unknown commands out of the reply. */
-static void docs(struct command_call *call)
+static void cmd_command_docs(struct command_call *call)
 {
     const struct command_index *index = &call->clients->commands;
     size_t named = call->word_count - 2;
@@ -324,7 +323,7 @@ static void docs(struct command_call *call)
 
 /* --- COUNT and LIST ------------------------------------------------------------------------- */
 
-static void count(struct command_call *call)
+static void cmd_command_count(struct command_call *call)
 {
     reply_number(call->reply, (int64_t)call->clients->commands.count);
 }
@@ -370,7 +369,7 @@ static void introspection_list_all(struct command_call *call, const struct filte
     }
 }
 
-static void introspection_list(struct command_call *call)
+static void cmd_command_list(struct command_call *call)
 {
     struct glob glob;
     struct filter filter = {.glob = &glob};
@@ -413,7 +412,7 @@ static const char *keys_refusal(const struct command *c, const struct bytes *wor
     return NULL;
 }
 
-static void get_keys(struct command_call *call)
+static void cmd_command_getkeys(struct command_call *call)
 {
     const struct bytes *words = call->words + 2;
     const struct command *c = command_find(&call->clients->commands, words[0]);
@@ -431,7 +430,7 @@ static void get_keys(struct command_call *call)
         reply_key(call->reply, words[at]);
 }
 
-static void introspection_help(struct command_call *call)
+static void cmd_command_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "(no subcommand)",
@@ -454,16 +453,16 @@ static void introspection_help(struct command_call *call)
 }
 
 static const struct command subcommands_command[] = {
-    {"COUNT", count, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
-    {"DOCS", docs, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
-    {"GETKEYS", get_keys, .access = ACCESS_MONITOR, .arity = -4, .info = "+@connection"},
-    {"HELP", introspection_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
-    {"INFO", introspection_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
-    {"LIST", introspection_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {"COUNT", cmd_command_count, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
+    {"DOCS", cmd_command_docs, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {"GETKEYS", cmd_command_getkeys, .access = ACCESS_MONITOR, .arity = -4, .info = "+@connection"},
+    {"HELP", cmd_command_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
+    {"INFO", cmd_command_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
+    {"LIST", cmd_command_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
     {0},
 };
 
-static void command(struct command_call *call)
+static void cmd_command(struct command_call *call)
 {
     if (call->word_count == 1)
         reply_all(call);
@@ -472,7 +471,7 @@ static void command(struct command_call *call)
 }
 
 const struct command commands_introspection[] = {
-    {"COMMAND", command, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+    {"COMMAND", cmd_command, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[subcommand [argument ...]]",
      .summary = "the commands, for Redis' clients; COMMAND HELP", .info = "+@connection",
      .subcommands = subcommands_command},

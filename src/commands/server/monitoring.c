@@ -1,5 +1,4 @@
 /* SLOWLOG and LATENCY: reports on slow commands. */
-#include "../shared/internal.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
@@ -11,12 +10,12 @@
 
 /* --- SLOWLOG -------------------------------------------------------------------------------- */
 
-static void slowlog_length(struct command_call *call)
+static void cmd_slowlog_len(struct command_call *call)
 {
     reply_number(call->reply, (int64_t)call->clients->slowlog->length);
 }
 
-static void slowlog_forget(struct command_call *call)
+static void cmd_slowlog_reset(struct command_call *call)
 {
     slowlog_reset(call->clients->slowlog);
     reply_ok(call->reply);
@@ -40,7 +39,7 @@ static void reply_slow(struct reply *r, const struct slow_command *slow, bool al
     reply_value_text(r, slow->name);
 }
 
-static void slowlog_get(struct command_call *call)
+static void cmd_slowlog_get(struct command_call *call)
 {
     const struct slowlog *log = call->clients->slowlog;
     int64_t wanted = ENTRIES_DEFAULT;
@@ -62,7 +61,7 @@ static void slowlog_get(struct command_call *call)
     }
 }
 
-static void slowlog_help(struct command_call *call)
+static void cmd_slowlog_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "GET [<count>]",
@@ -79,10 +78,10 @@ static void slowlog_help(struct command_call *call)
 }
 
 static const struct command subcommands_slowlog[] = {
-    {"GET", slowlog_get, .access = ACCESS_MONITOR, .arity = -2},
-    {"HELP", slowlog_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"LEN", slowlog_length, .access = ACCESS_MONITOR, .arity = 2},
-    {"RESET", slowlog_forget, .access = ACCESS_ADMIN, .arity = 2},
+    {"GET", cmd_slowlog_get, .access = ACCESS_MONITOR, .arity = -2},
+    {"HELP", cmd_slowlog_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"LEN", cmd_slowlog_len, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESET", cmd_slowlog_reset, .access = ACCESS_ADMIN, .arity = 2},
     {0},
 };
 
@@ -97,7 +96,7 @@ static const struct latency_sample *sample_at(const struct latency *l, uint32_t 
     return &l->samples[(l->next + LATENCY_SAMPLES_MAX - l->count + i) % LATENCY_SAMPLES_MAX];
 }
 
-static void latency_latest(struct command_call *call)
+static void cmd_latency_latest(struct command_call *call)
 {
     const struct slowlog *log = call->clients->slowlog;
     uint64_t count = 0;
@@ -127,7 +126,7 @@ static struct latency *find_event(struct command_call *call, size_t index)
     return NULL;
 }
 
-static void latency_history(struct command_call *call)
+static void cmd_latency_history(struct command_call *call)
 {
     const struct latency *l = find_event(call, 2);
     uint32_t count = l == NULL ? 0 : l->count;
@@ -140,7 +139,7 @@ static void latency_history(struct command_call *call)
 }
 
 /* Replies with the number of events that had samples. */
-static void latency_reset(struct command_call *call)
+static void cmd_latency_reset(struct command_call *call)
 {
     int64_t count = 0;
     for (size_t i = 2; i < call->word_count || (call->word_count == 2 && i < 2 + LATENCY_EVENTS);
@@ -155,7 +154,7 @@ static void latency_reset(struct command_call *call)
     reply_number(call->reply, count);
 }
 
-static void latency_help(struct command_call *call)
+static void cmd_latency_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "HISTORY <event>",
@@ -170,14 +169,14 @@ static void latency_help(struct command_call *call)
 }
 
 static const struct command subcommands_latency[] = {
-    {"HELP", latency_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"HISTORY", latency_history, .access = ACCESS_MONITOR, .arity = 3},
-    {"LATEST", latency_latest, .access = ACCESS_MONITOR, .arity = 2},
-    {"RESET", latency_reset, .access = ACCESS_ADMIN, .arity = -2},
+    {"HELP", cmd_latency_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"HISTORY", cmd_latency_history, .access = ACCESS_MONITOR, .arity = 3},
+    {"LATEST", cmd_latency_latest, .access = ACCESS_MONITOR, .arity = 2},
+    {"RESET", cmd_latency_reset, .access = ACCESS_ADMIN, .arity = -2},
     {0},
 };
 
-static void monitor(struct command_call *call)
+static void cmd_monitor(struct command_call *call)
 {
     if (call->in_exec)
         reply_error(call->reply, "MONITOR isn't allowed for DENY BLOCKING client");
@@ -188,7 +187,7 @@ static void monitor(struct command_call *call)
 }
 
 const struct command commands_monitoring[] = {
-    {"MONITOR", monitor, "server", ACCESS_ADMIN, .arity = 1,
+    {"MONITOR", cmd_monitor, "server", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | ALL_KEYS | LOADING | NO_SCRIPT, .usage = "",
      .summary = "show each command that this node runs, until RESET"},
     {"LATENCY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,

@@ -1,5 +1,4 @@
 /* Commands for snapshots and backups. */
-#include "../shared/internal.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
@@ -19,7 +18,7 @@ static bool refuse_snapshot(struct command_call *call)
     return true;
 }
 
-static void snapshot(struct command_call *call)
+static void cmd_snapshot(struct command_call *call)
 {
     if (refuse_snapshot(call))
         return;
@@ -30,12 +29,12 @@ static void snapshot(struct command_call *call)
         reply_known_status(call->reply, "Background saving started", "OK");
 }
 
-static void background_save(struct command_call *call)
+static void cmd_bgsave(struct command_call *call)
 {
     bool plain =
         call->word_count == 1 || (call->word_count == 2 && command_word_is(call, 1, "SCHEDULE"));
     if (plain)
-        snapshot(call);
+        cmd_snapshot(call);
     else
         reply_error_syntax(call->reply);
 }
@@ -75,7 +74,7 @@ static void save_close(struct job *j, struct session *s)
     allocator_free(s->clients->replica->allocator, container_of(j, struct save_job, job));
 }
 
-static void save_and_wait(struct command_call *call)
+static void cmd_save(struct command_call *call)
 {
     static const struct job_kind kind = {
         .step = save_step, .answer = save_answer, .close = save_close};
@@ -88,32 +87,32 @@ static void save_and_wait(struct command_call *call)
         job_begin(call->session, &save->job, &kind);
 }
 
-static void last_save(struct command_call *call)
+static void cmd_lastsave(struct command_call *call)
 {
     const struct storage *s = call->clients->storage;
     reply_number(call->reply, s == NULL ? 0 : (int64_t)(s->snapshot.last_saved_ms / 1000));
 }
 
 /* BACKUP replies here only if its job cannot start. A started job replies itself. */
-static void backup(struct command_call *call)
+static void cmd_backup(struct command_call *call)
 {
     if (!backup_begin_job(call->session, call->now))
         reply_error(call->reply, "out of memory");
 }
 
 const struct command commands_saving[] = {
-    {"BACKUP", backup, "server", ACCESS_ADMIN, .arity = 1,
+    {"BACKUP", cmd_backup, "server", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT, .usage = "",
      .summary = "take this connection over and send a backup; it ends with that"},
-    {"BGSAVE", background_save, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
+    {"BGSAVE", cmd_bgsave, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
      .usage = "[SCHEDULE]", .summary = "the same as SNAPSHOT", .info = "+no_async_loading"},
-    {"LASTSAVE", last_save, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
+    {"LASTSAVE", cmd_lastsave, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
      .summary = "when the last snapshot was begun, in Unix seconds; 0 = none by this run",
      .info = "+loading +stale +@admin +@dangerous"},
-    {"SAVE", save_and_wait, "server", ACCESS_ADMIN, .arity = 1,
-     .flags = ADMIN | NO_MULTI | NO_SCRIPT, .usage = "",
-     .summary = "like SNAPSHOT, but answer when it is complete", .info = "+no_async_loading"},
-    {"SNAPSHOT", snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
+    {"SAVE", cmd_save, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN | NO_MULTI | NO_SCRIPT,
+     .usage = "", .summary = "like SNAPSHOT, but answer when it is complete",
+     .info = "+no_async_loading"},
+    {"SNAPSHOT", cmd_snapshot, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN, .usage = "",
      .summary = "write all data to a new file in --data-dir, while all goes on"},
     {0},
 };

@@ -1,7 +1,6 @@
 /* SENTINEL and ROLE, and the messages of a sentinel. */
 #include "kv/commands/sentinel.h"
 
-#include "../shared/internal.h"
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
 #include "kv/commands/table.h"
@@ -144,7 +143,7 @@ static const struct member *master_of(const struct command_call *call)
     return e->leader != NULL ? e->leader : stands_in ? &e->self : NULL;
 }
 
-static void sentinel_address(struct command_call *call)
+static void cmd_sentinel_get_master_addr_by_name(struct command_call *call)
 {
     const struct member *m = master_of(call);
     if (!is_our_name(call) || m == NULL) {
@@ -157,7 +156,7 @@ static void sentinel_address(struct command_call *call)
     reply_value_text(call->reply, p.port);
 }
 
-static void sentinel_master(struct command_call *call)
+static void cmd_sentinel_master(struct command_call *call)
 {
     const struct member *m = master_of(call);
     char reason[ELECTION_TEXT_BYTES] = "this node has no --leader-port, and hears none that leads";
@@ -172,7 +171,7 @@ static void sentinel_master(struct command_call *call)
     reply_coded_error(call->reply, "LOADING", "no leader: %s", reason);
 }
 
-static void sentinel_masters(struct command_call *call)
+static void cmd_sentinel_masters(struct command_call *call)
 {
     const struct member *m = master_of(call);
     reply_list(call->reply, m != NULL);
@@ -181,7 +180,7 @@ static void sentinel_masters(struct command_call *call)
 }
 
 /* Nodes that are down are listed, too. Some clients replace their list of sentinels by this one. */
-static void sentinel_sentinels(struct command_call *call)
+static void cmd_sentinel_sentinels(struct command_call *call)
 {
     if (!name_is_known(call))
         return;
@@ -194,13 +193,13 @@ static void sentinel_sentinels(struct command_call *call)
 }
 
 /* Clients refuse a replica that calls itself a master. */
-static void sentinel_replicas(struct command_call *call)
+static void cmd_sentinel_replicas(struct command_call *call)
 {
     if (name_is_known(call))
         reply_list(call->reply, 0);
 }
 
-static void sentinel_help(struct command_call *call)
+static void cmd_sentinel_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "GET-MASTER-ADDR-BY-NAME <cluster>",
@@ -219,7 +218,7 @@ static void sentinel_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static void role(struct command_call *call)
+static void cmd_role(struct command_call *call)
 {
     reply_list(call->reply, 3);
     reply_value_text(call->reply, "master");
@@ -261,18 +260,19 @@ void sentinel_turn(struct clients *clients, struct moment now)
 }
 
 static const struct command subcommands_sentinel[] = {
-    {"GET-MASTER-ADDR-BY-NAME", sentinel_address, .access = ACCESS_MONITOR, .arity = 3},
-    {"HELP", sentinel_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"MASTER", sentinel_master, .access = ACCESS_MONITOR, .arity = 3},
-    {"MASTERS", sentinel_masters, .access = ACCESS_MONITOR, .arity = 2},
-    {"REPLICAS", sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
-    {"SENTINELS", sentinel_sentinels, .access = ACCESS_MONITOR, .arity = 3},
-    {"SLAVES", sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
+    {"GET-MASTER-ADDR-BY-NAME", cmd_sentinel_get_master_addr_by_name, .access = ACCESS_MONITOR,
+     .arity = 3},
+    {"HELP", cmd_sentinel_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"MASTER", cmd_sentinel_master, .access = ACCESS_MONITOR, .arity = 3},
+    {"MASTERS", cmd_sentinel_masters, .access = ACCESS_MONITOR, .arity = 2},
+    {"REPLICAS", cmd_sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
+    {"SENTINELS", cmd_sentinel_sentinels, .access = ACCESS_MONITOR, .arity = 3},
+    {"SLAVES", cmd_sentinel_replicas, .access = ACCESS_MONITOR, .arity = 3},
     {0},
 };
 
 const struct command commands_sentinel[] = {
-    {"ROLE", role, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
+    {"ROLE", cmd_role, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
      .usage = "", .summary = "answers master, as every node does", .info = "+@admin +@dangerous"},
     {"SENTINEL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = LOADING | BUSY | NO_SCRIPT, .usage = "subcommand [argument ...]",

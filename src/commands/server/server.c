@@ -1,5 +1,5 @@
 /* Commands about the node. */
-#include "../shared/internal.h"
+#include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 /* All commands of a turn have the same call->now. But limiters and queues tell requests apart by this reply. */
-static void tell_time(struct command_call *call)
+static void cmd_time(struct command_call *call)
 {
     char seconds[24], rest[24];
     const struct node_host *host = &call->clients->host;
@@ -24,7 +24,7 @@ static void tell_time(struct command_call *call)
 }
 
 /* The journal has all writes anyway. So NOSAVE only matters to a script that does not end. There is no reply. */
-static void shut_down(struct command_call *call)
+static void cmd_shutdown(struct command_call *call)
 {
     bool discards = call->word_count == 2 && command_word_is(call, 1, "NOSAVE");
     bool saves =
@@ -43,7 +43,7 @@ static void shut_down(struct command_call *call)
 }
 
 /* There are no functions, but tools that empty a server send this with FLUSHALL. */
-static void flush_functions(struct command_call *call)
+static void cmd_function_flush(struct command_call *call)
 {
     if (call->word_count > 3)
         subcommand_refuse(call);
@@ -55,7 +55,7 @@ static void flush_functions(struct command_call *call)
 }
 
 static const struct command subcommands_function[] = {
-    {"FLUSH", flush_functions, .access = ACCESS_WRITE, .arity = -2, .info = "+write +@write"},
+    {"FLUSH", cmd_function_flush, .access = ACCESS_WRITE, .arity = -2, .info = "+write +@write"},
     {0},
 };
 
@@ -63,15 +63,15 @@ const struct command commands_server[] = {
     {"FUNCTION", subcommand_run, "scripting", ACCESS_WRITE, .arity = -2, .flags = NO_SCRIPT,
      .usage = "FLUSH [ASYNC|SYNC]", .summary = "FLUSH: OK, as there are no functions",
      .subcommands = subcommands_function},
-    {"INFO", command_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
+    {"INFO", cmd_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
      .info = "+@dangerous"},
-    {"SHUTDOWN", shut_down, "server", ACCESS_ADMIN, .arity = -1,
+    {"SHUTDOWN", cmd_shutdown, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
      .summary =
          "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
          "discarded"},
-    {"TIME", tell_time, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING, .usage = "",
+    {"TIME", cmd_time, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING, .usage = "",
      .summary = "this node's clock: Unix seconds, and microseconds"},
     {0},
 };
