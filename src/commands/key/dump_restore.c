@@ -4,7 +4,7 @@
 #include "kv/data/replica.h"
 #include "kv/db/elements.h"
 #include "kv/db/key.h"
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 #include "kv/rdb/read_value.h"
 #include "kv/rdb/write.h"
 

@@ -5,7 +5,7 @@
 #include "kv/data/replica.h"
 #include "kv/db/elements.h"
 #include "kv/db/key.h"
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 
 #include <errno.h>
 #include <stdlib.h>

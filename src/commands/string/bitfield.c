@@ -3,7 +3,7 @@
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/db/key.h"
-#include "kv/db/string_change.h"
+#include "kv/db/string_patch.h"
 
 #define TYPE_TEXT                                                                                  \
     "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."

@@ -5,7 +5,7 @@
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/db/key.h"
-#include "kv/db/string_change.h"
+#include "kv/db/string_patch.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,5 @@
 /* PFADD, PFCOUNT and PFMERGE. registers.h says how a HyperLogLog is stored. */
-#include "hyperloglog_math.h"
+#include "../../db/hyperloglog_math.h"
 #include "kv/client/events.h"
 #include "kv/commands/table.h"
 #include "kv/data/registers.h"

@@ -9,7 +9,7 @@
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/db/key.h"
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 
 /* Maximum cells, with a row and a column of zeros: Redis' default. The table takes up to 64 MiB.
  * Filling it takes tens of ms, or hundreds if one value has only a few bytes. */

@@ -6,7 +6,7 @@
 #include "kv/data/replica.h"
 #include "kv/db/elements.h"
 #include "kv/db/key.h"
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 
 /* Like command_look_old(), but old->value is the whole string, perhaps in `text`. It is empty if the string is too long
  * for a number. */

@@ -6,7 +6,7 @@
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
 #include "kv/db/key.h"
-#include "kv/db/string_change.h"
+#include "kv/db/string_patch.h"
 #include "kv/peer/mesh.h"
 
 /* --- reading ------------------------------------------------------------------------------- */

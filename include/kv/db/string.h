@@ -1,6 +1,6 @@
 /* Reads the string of a key: the value of its own record, with the changes that its parts make (piece.h). */
-#ifndef KV_DB_STRING_VIEW_H
-#define KV_DB_STRING_VIEW_H
+#ifndef KV_DB_STRING_H
+#define KV_DB_STRING_H
 
 #include "kv/client/command.h"
 #include "kv/data/parts.h"

@@ -1,5 +1,5 @@
 /* Changes a string in place: in pieces, or as a whole if it is short and has only one writer. */
-#include "kv/db/string_change.h"
+#include "kv/db/string_patch.h"
 
 #include "kv/base/check.h"
 #include "kv/client/events.h"

@@ -3,10 +3,10 @@
  * A command calls change_open(), change_plan() for each range that it may write, change_begin(), change_write() for
  * each range that it does write, and change_end(). If one of them returns false, it has replied with an error.
  * The command always calls change_close(). */
-#ifndef KV_DB_STRING_CHANGE_H
-#define KV_DB_STRING_CHANGE_H
+#ifndef KV_DB_STRING_PATCH_H
+#define KV_DB_STRING_PATCH_H
 
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 
 struct change {
     struct command_call *call;

@@ -1,6 +1,6 @@
 /* The hash and the estimator of HyperLogLogs. Both must give exactly the results of Redis. */
-#ifndef KV_COMMANDS_HYPERLOGLOG_MATH_H
-#define KV_COMMANDS_HYPERLOGLOG_MATH_H
+#ifndef KV_DB_HYPERLOGLOG_MATH_H
+#define KV_DB_HYPERLOGLOG_MATH_H
 
 #include "kv/data/hll_string.h"
 

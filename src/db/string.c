@@ -1,5 +1,5 @@
 /* Reads strings that may have pieces. */
-#include "kv/db/string_view.h"
+#include "kv/db/string.h"
 
 #include "kv/data/piece.h"
 #include "kv/data/replica.h"
