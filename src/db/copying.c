@@ -1,16 +1,14 @@
 /* Copies keys for RENAME, COPY, MOVE and SWAPDB. */
-#include "kv/db/copying.h"
-
+#include "key_record.h"
 #include "kv/base/check.h"
-#include "kv/client/clients.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
+#include "kv/db/keyspace.h"
 
 #include <errno.h>
 
 /* --- records that wait to be written ------------------------------------------------------- */
 
-void copying_add(struct buffer *copy, const struct record *rec)
+/* Appends a record to `copy`, to be written later. Its bytes may belong to the store. */
+static void copying_add(struct buffer *copy, const struct record *rec)
 {
     struct record added = *rec;
     added.stamp = added.origin = 1; /* a record must have them; the write sets others */
@@ -79,7 +77,8 @@ static bool add_parts(struct buffer *copy, struct copier *c, const struct record
     return false;
 }
 
-void copying_add_key(struct buffer *copy, struct store *s, const struct record *rec)
+/* Appends a key as clients see it: one record, or a beginning and its parts. */
+static void copying_add_key(struct buffer *copy, struct store *s, const struct record *rec)
 {
     if (record_has_content_parts(rec))
         add_parts(copy, &(struct copier){.store = s, .to = *rec, .most_bytes = SIZE_MAX}, rec);
@@ -87,7 +86,8 @@ void copying_add_key(struct buffer *copy, struct store *s, const struct record *
         copying_add(copy, rec);
 }
 
-bool copying_next(struct bytes *copy, struct record *rec)
+/* Takes the next record of a copy. Its bytes are borrowed. False at the end. */
+static bool copying_next(struct bytes *copy, struct record *rec)
 {
     int64_t size = copy->size == 0 ? 0 : record_decode(rec, *copy);
     *copy = bytes_after(*copy, (size_t)size);
@@ -103,22 +103,23 @@ bool copying_next(struct bytes *copy, struct record *rec)
 #define BATCH_BYTES (64u << 10)
 
 /* Copies a key with parts, or replies with an error. */
-static bool copy_parts(struct command_call *call, const struct destination *to)
+static bool copy_parts(struct command_call *call, struct bytes name,
+                       const struct db_destination *to)
 {
     /* Elements that other nodes have added later than any that is copied stay in the old key. */
-    struct record gone = {.key = call->words[1],
+    struct record gone = {.key = name,
                           .since = stamp_following(call->replica->clock.stamps.last),
                           .database = call->database,
                           .tombstone = true};
     struct copier copier = {.store = call->replica->store,
-                            .to = {.key = to->key, .database = to->database},
+                            .to = {.key = to->name, .database = to->database},
                             .most_bytes = BATCH_BYTES};
     struct record rec;
     struct buffer batch;
     int error = 0;
     buffer_init(&batch, call->replica->allocator);
     for (bool more = true; more && error == 0;) {
-        CHECK(command_look(call, call->words[1], &rec));
+        CHECK(command_look(call, name, &rec));
         buffer_truncate(&batch, 0);
         more = add_parts(&batch, &copier, &rec);
         error = buffer_failed(&batch) ? -ENOMEM : 0;
@@ -135,23 +136,88 @@ static bool copy_parts(struct command_call *call, const struct destination *to)
 }
 
 /* Copies a string, or replies with an error. */
-static bool copy_value(struct command_call *call, const struct record *rec,
-                       const struct destination *to)
+static bool copy_value(struct command_call *call, const struct db_key *key,
+                       const struct db_destination *to)
 {
-    uint8_t from = call->database;
-    call->database = to->database;
-    bool copied = command_rewrite(call, to->key, rec->value, rec->expires_ms);
-    call->database = from;
-    return copied && (!to->moves || command_delete(call, call->words[1]) == 1);
+    struct record rec = db_new_record(call, to->name, key->inside.base, key->expires_ms);
+    rec.database = to->database;
+    return db_rewrite_record(call, &rec) && (!to->moves || db_delete_quietly(call, key->name) == 1);
 }
 
-void command_copy_key(struct command_call *call, const struct record *rec,
-                      const struct destination *to)
+bool db_copy(struct command_call *call, const struct db_key *key, const struct db_destination *to)
 {
-    if (!(record_has_content_parts(rec) ? copy_parts(call, to) : copy_value(call, rec, to)))
-        return;
-    if (to->says_ok)
-        reply_ok(call->reply);
-    else
-        reply_number(call->reply, 1);
+    if (key->type == DB_STRING && !db_is_patched(key))
+        return (to->moves ||
+                db_string_admits(call, to->name, key->inside.base.size, key->expires_ms)) &&
+               copy_value(call, key, to);
+    return (to->moves ||
+            db_admits_memory(call, to->name, db_memory_bytes(call, key), key->expires_ms)) &&
+           copy_parts(call, key->name, to);
+}
+
+/* --- SWAPDB -------------------------------------------------------------------------------- */
+
+/* Copies the live records of a database, encoded: the writes that follow free them. */
+static void swapdb_copy(struct command_call *call, uint8_t database, struct buffer *copy)
+{
+    struct store_cursor cursor;
+    struct record rec;
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+        if (rec.database != database || rec.tombstone || record_expired(&rec, call->now.wall_ms))
+            continue;
+        /* During a trim, the cursor does not know exactly what the key holds. */
+        if (rec.holds == 0 ||
+            store_get_in(call->replica->store, database, rec.key, call->now.wall_ms, &rec))
+            copying_add_key(copy, call->replica->store, &rec);
+    }
+}
+
+/* Deletes the copied keys that the other database does not have. */
+static bool swapdb_delete(struct command_call *call, struct bytes copy, uint8_t other)
+{
+    struct record rec, found;
+    while (copying_next(&copy, &rec)) {
+        call->database = rec.database;
+        if (rec.kind == RECORD_KEY &&
+            !store_get_in(call->replica->store, other, rec.key, call->now.wall_ms, &found) &&
+            db_delete_quietly(call, rec.key) < 0)
+            return false;
+    }
+    return true;
+}
+
+static bool swapdb_write(struct command_call *call, struct bytes copy, uint8_t other)
+{
+    struct record rec;
+    int error = 0;
+    while (error == 0 && copying_next(&copy, &rec)) {
+        rec.database = other;
+        error = replica_write_copy(call->replica, call->now, &rec);
+    }
+    if (error != 0)
+        reply_error(call->reply, "out of memory; not everything was written");
+    return error == 0;
+}
+
+bool db_swap(struct command_call *call, uint8_t first, uint8_t second)
+{
+    struct buffer one, two;
+    uint8_t selected = call->database;
+    buffer_init(&one, call->replica->allocator);
+    buffer_init(&two, call->replica->allocator);
+    swapdb_copy(call, first, &one);
+    swapdb_copy(call, second, &two);
+    bool copied = !buffer_failed(&one) && !buffer_failed(&two);
+    if (!copied)
+        reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
+    bool swapped = copied && swapdb_delete(call, buffer_bytes(&one), second) &&
+                   swapdb_delete(call, buffer_bytes(&two), first) &&
+                   swapdb_write(call, buffer_bytes(&one), second) &&
+                   swapdb_write(call, buffer_bytes(&two), first);
+    call->database = selected;
+    buffer_close(&one);
+    buffer_close(&two);
+    return swapped;
 }

@@ -1,98 +1,101 @@
-/* Reads strings that may have pieces. */
+/* Reads and writes strings, which may have pieces or shares. */
 #include "kv/db/string.h"
 
+#include "key_record.h"
+#include "kv/client/session.h"
 #include "kv/data/piece.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
 
-static bool open_pieces(struct store *store, const struct record *key, struct string_view *s)
+static bool open_pieces(struct store *store, const struct record *key, struct db_string *s)
 {
     struct part last;
-    if (!parts_of(store, key, RECORD_PIECE, &s->pieces))
+    if (!parts_of(store, key, RECORD_PIECE, &s->inside.pieces))
         return false;
-    if (s->pieces.count == 0)
+    if (s->inside.pieces.count == 0)
         return true;
-    parts_last(&s->pieces, &last);
+    parts_last(&s->inside.pieces, &last);
     if (piece_offset(last.name) + last.value.size > s->size)
         s->size = piece_offset(last.name) + last.value.size;
     return true;
 }
 
 /* The parts of other kinds, such as those of a HyperLogLog, make short strings. */
-static bool open_copy(struct replica *r, const struct record *key, struct string_view *s)
+static bool open_copy(struct store *store, const struct record *key, struct db_string *s)
 {
-    buffer_init(&s->copy, r->allocator);
-    parts_whole_string(r->store, key, &s->copy);
-    s->base = buffer_bytes(&s->copy);
-    s->size = s->base.size;
-    return !buffer_failed(&s->copy);
+    parts_whole_string(store, key, &s->inside.copy);
+    s->inside.base = buffer_bytes(&s->inside.copy);
+    s->size = s->inside.base.size;
+    return !buffer_failed(&s->inside.copy);
 }
 
-bool string_open(struct command_call *call, const struct record *key, struct string_view *s)
+bool db_string_open(struct command_call *call, const struct db_key *key, struct db_string *s)
 {
-    *s = (struct string_view){.base = key->value, .size = key->value.size};
-    if (!string_has_parts(key))
-        return command_is_string(call, key);
-    if (key->holds == RECORD_PIECE ? open_pieces(call->replica->store, key, s)
-                                   : open_copy(call->replica, key, s))
+    *s = (struct db_string){.size = key->inside.base.size,
+                            .inside.base = key->inside.base,
+                            .inside.copy.allocator = call->replica->allocator};
+    if (!db_is_patched(key))
+        return db_check_type(call, key, DB_STRING);
+    struct record rec = db_record_of(call, key);
+    if ((rec.holds == RECORD_PIECE ? open_pieces : open_copy)(call->replica->store, &rec, s))
         return true;
-    string_close(s);
+    db_string_close(s);
     reply_error(call->reply, "out of memory");
     return false;
 }
 
-void string_close(struct string_view *s)
+void db_string_close(struct db_string *s)
 {
-    if (s->copy.data != NULL)
-        buffer_close(&s->copy);
+    if (s->inside.copy.data != NULL)
+        buffer_close(&s->inside.copy);
 }
 
-struct bytes string_piece(struct string_view *s, uint64_t offset)
+struct bytes db_string_piece(struct db_string *s, uint64_t offset)
 {
     uint8_t name[PIECE_NAME_BYTES];
     struct part piece;
     uint64_t end = offset - offset % PIECE_BYTES + PIECE_BYTES;
-    if (s->pieces.count > 0 && s->found_end != end) {
-        s->found_end = end;
-        s->found = parts_find(&s->pieces, piece_name(offset, name), &piece) ? piece.value
-                                                                            : bytes_of(NULL, 0);
+    if (s->inside.pieces.count > 0 && s->inside.found_end != end) {
+        s->inside.found_end = end;
+        s->inside.found = parts_find(&s->inside.pieces, piece_name(offset, name), &piece)
+                              ? piece.value
+                              : bytes_of(NULL, 0);
     }
-    return s->found;
+    return s->inside.found;
 }
 
 /* --- walks ----------------------------------------------------------------------------------- */
 
-static void find_next_piece(struct string_walk *w)
+static void find_next_piece(struct db_string_walk *w)
 {
     struct part part;
     while (w->pieces.parts != NULL && parts_next(&w->pieces, &part)) {
-        w->piece = (struct string_span){piece_offset(part.name), part.value};
+        w->piece = (struct db_span){piece_offset(part.name), part.value};
         if (w->piece.offset + part.value.size > w->at)
             return;
     }
     w->piece.offset = UINT64_MAX;
 }
 
-struct string_walk string_walk(struct string_view *s, uint64_t offset, uint64_t end)
+struct db_string_walk db_string_walk(struct db_string *s, uint64_t offset, uint64_t end)
 {
     uint8_t name[PIECE_NAME_BYTES];
     uint64_t first = offset - offset % PIECE_BYTES;
-    struct string_walk w = {.string = s, .at = offset, .end = end};
+    struct db_string_walk w = {.string = s, .at = offset, .end = end};
     /* To find one piece by its name is faster than by its rank. */
     if (end - first <= PIECE_BYTES) {
-        struct bytes piece = string_piece(s, offset);
-        w.piece = (struct string_span){first + piece.size > offset ? first : UINT64_MAX, piece};
+        struct bytes piece = db_string_piece(s, offset);
+        w.piece = (struct db_span){first + piece.size > offset ? first : UINT64_MAX, piece};
         return w;
     }
-    if (s->pieces.count > 0)
-        w.pieces = parts_walk(&s->pieces, parts_before_name(&s->pieces, piece_name(offset, name)));
+    if (s->inside.pieces.count > 0)
+        w.pieces = parts_walk(&s->inside.pieces,
+                              parts_before_name(&s->inside.pieces, piece_name(offset, name)));
     find_next_piece(&w);
     return w;
 }
 
-bool string_next(struct string_walk *w, struct string_span *span)
+bool db_string_next(struct db_string_walk *w, struct db_span *span)
 {
-    struct bytes base = w->string->base, rest;
+    struct bytes base = w->string->inside.base, rest;
     uint64_t at = w->at, end = w->end;
     if (at >= end)
         return false;
@@ -104,7 +107,7 @@ bool string_next(struct string_walk *w, struct string_span *span)
         rest = at < base.size ? bytes_after(base, (size_t)at) : bytes_of(NULL, (size_t)(end - at));
     }
     rest.size = rest.size < end - at ? rest.size : (size_t)(end - at);
-    *span = (struct string_span){at, rest};
+    *span = (struct db_span){at, rest};
     w->at += rest.size;
     if (in_piece && w->at < w->end)
         find_next_piece(w);
@@ -113,10 +116,11 @@ bool string_next(struct string_walk *w, struct string_span *span)
 
 /* --- copies and replies ---------------------------------------------------------------------- */
 
-void string_read(struct string_view *s, uint64_t offset, size_t size, uint8_t *to)
+void db_string_read(struct db_string *s, uint64_t offset, size_t size, uint8_t *to)
 {
-    struct string_span span;
-    for (struct string_walk w = string_walk(s, offset, offset + size); string_next(&w, &span);) {
+    struct db_span span;
+    for (struct db_string_walk w = db_string_walk(s, offset, offset + size);
+         db_string_next(&w, &span);) {
         if (span.bytes.data == NULL)
             memset(to + (span.offset - offset), 0, span.bytes.size);
         else
@@ -124,21 +128,34 @@ void string_read(struct string_view *s, uint64_t offset, size_t size, uint8_t *t
     }
 }
 
+bool db_string_whole(struct db_string *s, struct bytes *whole)
+{
+    *whole = s->inside.base;
+    if (s->inside.pieces.count == 0)
+        return true;
+    uint8_t *data = buffer_reserve(&s->inside.copy, (size_t)s->size);
+    if (data != NULL)
+        db_string_read(s, 0, (size_t)s->size, data);
+    *whole = bytes_of(data, (size_t)s->size);
+    return data != NULL;
+}
+
 /* Reserves some bytes more, for the end of a reply: to grow for them would double the buffer. */
-static void append_range(struct buffer *to, struct string_view *s, uint64_t offset, size_t size)
+static void append_range(struct buffer *to, struct db_string *s, uint64_t offset, size_t size)
 {
     uint8_t *at = buffer_reserve(to, size + 32);
     if (at == NULL)
         return;
-    string_read(s, offset, size, at);
+    db_string_read(s, offset, size, at);
     buffer_added(to, size);
 }
 
-void string_reply(struct command_call *call, struct string_view *s, uint64_t offset, size_t size)
+void db_string_reply_range(struct command_call *call, struct db_string *s, uint64_t offset,
+                           size_t size)
 {
     struct reply *r = call->reply;
-    if (s->pieces.count == 0) {
-        reply_value(r, bytes_of(size == 0 ? NULL : s->base.data + offset, size));
+    if (s->inside.pieces.count == 0) {
+        reply_value(r, bytes_of(size == 0 ? NULL : s->inside.base.data + offset, size));
     } else if (r->form != REPLY_LINE) {
         reply_begin_value(r, size);
         append_range(r->out, s, offset, size);
@@ -149,20 +166,126 @@ void string_reply(struct command_call *call, struct string_view *s, uint64_t off
     }
 }
 
-void string_reply_whole(struct command_call *call, const struct record *key)
+/* Not inlined: its variables would slow down the reply of every plain string. */
+__attribute__((noinline)) static void reply_any(struct command_call *call, const struct db_key *key,
+                                                bool may_send)
 {
-    struct string_view s;
-    if (!string_open(call, key, &s))
+    struct record rec = db_record_of(call, key);
+    struct db_string s;
+    if (may_send && key->type == DB_STRING && !db_is_patched(key) &&
+        session_begin_value(call, &rec))
         return;
-    string_reply(call, &s, 0, (size_t)s.size);
-    string_close(&s);
+    if (db_string_open(call, key, &s)) {
+        db_string_reply_range(call, &s, 0, (size_t)s.size);
+        db_string_close(&s);
+    }
 }
 
-bool string_copy_whole(struct command_call *call, const struct record *key, struct buffer *copy)
+void db_string_reply(struct command_call *call, const struct db_key *key)
 {
+    if (key->type == DB_NONE)
+        reply_missing(call->reply);
+    else if (key->inside.holds == RECORD_KEY || key->inside.holds == RECORD_COUNT)
+        reply_value(call->reply, key->inside.base);
+    else
+        reply_any(call, key, false);
+}
+
+void db_string_send(struct command_call *call, const struct db_key *key)
+{
+    if (key->inside.base.size < STORE_PIN_BYTES_MIN)
+        db_string_reply(call, key);
+    else
+        reply_any(call, key, true);
+}
+
+bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy)
+{
+    struct record rec = db_record_of(call, key);
     buffer_init(copy, call->replica->allocator);
-    parts_whole_string(call->replica->store, key, copy);
+    if (!db_check_type(call, key, DB_STRING))
+        return false;
+    parts_whole_string(call->replica->store, &rec, copy);
     if (buffer_failed(copy))
-        reply_error(call->reply, "out of memory; nothing was written");
+        reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
     return !buffer_failed(copy);
+}
+
+/* --- writing --------------------------------------------------------------------------------- */
+
+bool db_string_admits(struct command_call *call, struct bytes name, uint64_t value_bytes,
+                      uint64_t expires_ms)
+{
+    return db_admits_value(call, value_bytes) &&
+           db_admits_memory(call, name, value_bytes, expires_ms);
+}
+
+int db_string_put(struct command_call *call, struct bytes name, struct bytes value,
+                  uint64_t expires_ms)
+{
+    struct record rec = db_new_record(call, name, value, expires_ms);
+    return db_put_record(call, &rec);
+}
+
+bool db_string_write(struct command_call *call, struct bytes name, struct bytes value,
+                     uint64_t expires_ms)
+{
+    if (!db_string_admits(call, name, value.size, expires_ms))
+        return false;
+    if (db_string_put(call, name, value, expires_ms) == 0)
+        return true;
+    reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
+    return false;
+}
+
+/* Reads the integer in a key, or replies with an error. */
+static bool read_integer(struct command_call *call, const struct db_key *key, int64_t *number)
+{
+    uint8_t text[1 + BYTES_DIGITS_MAX];
+    struct bytes value = key->inside.base;
+    struct db_string s;
+    if (!db_check_type(call, key, DB_STRING))
+        return false;
+    if (db_is_patched(key)) {
+        if (!db_string_open(call, key, &s))
+            return false;
+        value = bytes_of(text, s.size <= sizeof text ? (size_t)s.size : 0);
+        db_string_read(&s, 0, value.size, text);
+        db_string_close(&s);
+    }
+    if (command_parse_integer(value, number))
+        return true;
+    reply_error_not_integer(call->reply);
+    return false;
+}
+
+/* A node with peers writes only what it has added itself. So no increment on another node is lost. */
+static bool add_share(struct command_call *call, struct bytes name, int64_t delta)
+{
+    struct record rec = {.key = name, .database = call->database, .kind = RECORD_COUNT};
+    if (!db_admits_memory(call, name, PARTS_HEAD_BYTES, 0))
+        return false;
+    if (replica_add(call->replica, call->now, &rec, delta) == 0)
+        return true;
+    reply_error(call->reply, "out of memory; not everything was written");
+    return false;
+}
+
+bool db_string_add(struct command_call *call, struct bytes name, int64_t delta, int64_t *sum)
+{
+    uint8_t text[1 + BYTES_DIGITS_MAX] = "-";
+    struct db_key key;
+    int64_t number = 0;
+    if (db_find(call, name, DB_CHANGE, &key) && !read_integer(call, &key, &number))
+        return false;
+    if (__builtin_add_overflow(number, delta, sum)) {
+        reply_error(call->reply, "increment or decrement would overflow");
+        return false;
+    }
+    if (call->replica->has_peers && !db_is_patched(&key))
+        return add_share(call, name, delta);
+    bool negative = *sum < 0;
+    size_t size =
+        negative + bytes_print_u64(negative ? 0 - (uint64_t)*sum : (uint64_t)*sum, text + negative);
+    return db_string_write(call, name, bytes_of(text, size), key.expires_ms);
 }

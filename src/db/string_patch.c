@@ -1,11 +1,11 @@
 /* Changes a string in place: in pieces, or as a whole if it is short and has only one writer. */
 #include "kv/db/string_patch.h"
 
+#include "key_record.h"
 #include "kv/base/check.h"
 #include "kv/client/events.h"
 #include "kv/data/piece.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
+#include "kv/peer/mesh.h"
 
 /* The record of each piece repeats the key. If the records take this much more than the whole string, that is written
  * instead. */
@@ -17,46 +17,46 @@ struct old_piece {
     uint8_t data[PIECE_BYTES];
 };
 
-bool change_open(struct command_call *call, struct change *c)
+bool db_patch_open(struct command_call *call, struct bytes name, struct db_patch *c)
 {
     c->call = call;
-    c->string.copy.data = NULL;
     c->pieces = c->added_bytes = c->life = 0;
     c->undo = (struct buffer){.allocator = call->replica->allocator};
     c->replaces = c->torn = c->whole = c->stale = c->changed = false;
-    if (!command_look_old(call, &c->key) || !string_open(call, &c->key, &c->string))
+    db_find(call, name, DB_CHANGE, &c->key);
+    if (!db_string_open(call, &c->key, &c->string))
         return false;
     c->size = c->string.size;
     return true;
 }
 
-void change_close(struct change *c)
+void db_patch_close(struct db_patch *c)
 {
-    string_close(&c->string);
+    db_string_close(&c->string);
     if (c->undo.data != NULL)
         buffer_close(&c->undo);
 }
 
-void change_refuse(const struct change *c)
+void db_patch_refuse(const struct db_patch *c)
 {
     reply_error(c->call->reply, "out of memory; %s was written",
                 c->torn ? "not everything" : "nothing");
 }
 
 /* Returns true if another node can change the string at the same time. */
-static bool has_rivals(const struct change *c)
+static bool has_rivals(const struct db_patch *c)
 {
     return c->call->replica->has_peers && !c->call->session->of_leader_port;
 }
 
 /* Returns the `since` with which the string began, or 0 if the key is missing. */
-static uint64_t find_life(const struct change *c)
+static uint64_t find_life(const struct db_patch *c)
 {
     struct store *s = c->call->replica->store;
     struct record own;
-    if (c->key.holds == RECORD_KEY)
-        return record_since(&c->key);
-    CHECK(store_find_in(s, c->call->database, c->call->words[1], &own));
+    if (c->key.inside.holds == RECORD_KEY)
+        return c->key.inside.since;
+    CHECK(store_find_in(s, c->call->database, c->key.name, &own));
     uint64_t oldest = own.tombstone ? store_parts_oldest(s, &own) : 0;
     oldest -= oldest % 2;
     return oldest > record_since(&own) ? oldest : record_since(&own);
@@ -64,7 +64,7 @@ static uint64_t find_life(const struct change *c)
 
 /* The rules are in piece.h. Among the writes of leaders, the newest must win, whatever its length. And if stamps lead
  * the clock, the odd number can be the first one that outlives the expiry. */
-static uint64_t since_of_piece(const struct change *c, const struct record *piece)
+static uint64_t since_of_piece(const struct db_patch *c, const struct record *piece)
 {
     uint64_t replaced = store_part_since(c->call->replica->store, piece);
     uint64_t since = replaced > c->life ? replaced : c->life;
@@ -73,11 +73,11 @@ static uint64_t since_of_piece(const struct change *c, const struct record *piec
 }
 
 /* value: empty = removes the piece. False if out of memory. */
-static bool put_piece(struct change *c, uint64_t offset, struct bytes value)
+static bool put_piece(struct db_patch *c, uint64_t offset, struct bytes value)
 {
     const struct command_call *call = c->call;
     uint8_t name[PIECE_NAME_BYTES];
-    struct record rec = {.key = call->words[1],
+    struct record rec = {.key = c->key.name,
                          .value = value,
                          .part = piece_name(offset, name),
                          .database = call->database,
@@ -92,7 +92,7 @@ static bool put_piece(struct change *c, uint64_t offset, struct bytes value)
 }
 
 /* Restores the pieces that were written, so that no half of an APPEND stays. */
-static void undo_pieces(struct change *c)
+static void undo_pieces(struct db_patch *c)
 {
     struct old_piece old;
     for (size_t end = buffer_size(&c->undo); end > 0; end -= sizeof old) {
@@ -101,13 +101,14 @@ static void undo_pieces(struct change *c)
     }
 }
 
-static bool refresh(struct change *c)
+static bool refresh(struct db_patch *c)
 {
     if (!c->stale)
         return true;
     c->stale = false;
-    string_close(&c->string);
-    if (command_look_old(c->call, &c->key) && string_open(c->call, &c->key, &c->string))
+    db_string_close(&c->string);
+    db_find(c->call, c->key.name, DB_CHANGE, &c->key);
+    if (db_string_open(c->call, &c->key, &c->string))
         return true;
     undo_pieces(c);
     return false;
@@ -115,7 +116,7 @@ static bool refresh(struct change *c)
 
 /* --- the plan -------------------------------------------------------------------------------- */
 
-void change_plan(struct change *c, uint64_t offset, uint64_t size)
+void db_patch_plan(struct db_patch *c, uint64_t offset, uint64_t size)
 {
     uint64_t end = offset + size, first = offset - offset % PIECE_BYTES;
     c->size = end > c->size ? end : c->size;
@@ -125,7 +126,7 @@ void change_plan(struct change *c, uint64_t offset, uint64_t size)
     if (c->call->replica->config.max_memory_bytes == 0)
         return;
     for (uint64_t at = first; at < end; at += PIECE_BYTES) {
-        uint64_t has = string_piece(&c->string, at).size;
+        uint64_t has = db_string_piece(&c->string, at).size;
         uint64_t needs = end - at < PIECE_BYTES ? end - at : PIECE_BYTES;
         c->added_bytes += has == 0 ? PARTS_HEAD_BYTES + PIECE_NAME_BYTES : 0;
         c->added_bytes += needs > has ? needs - has : 0;
@@ -133,43 +134,44 @@ void change_plan(struct change *c, uint64_t offset, uint64_t size)
 }
 
 /* Pieces overlay only a plain value, and no counter or HyperLogLog. */
-static bool is_plain(const struct change *c)
+static bool is_plain(const struct db_patch *c)
 {
-    return c->key.holds == RECORD_KEY || c->key.holds == RECORD_PIECE;
+    return c->key.inside.holds == RECORD_KEY || c->key.inside.holds == RECORD_PIECE;
 }
 
 /* However short the string is here, another node may just be making it longer. A whole value would delete that. */
-static bool takes_pieces(const struct change *c)
+static bool takes_pieces(const struct db_patch *c)
 {
-    uint64_t each = RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES +
-                    c->call->words[1].size;
+    uint64_t each =
+        RECORD_HEADER_BYTES + RECORD_PART_HEAD + PIECE_NAME_BYTES + PIECE_BYTES + c->key.name.size;
     return (c->size > PIECE_SHORT_STRING_BYTES || (has_rivals(c) && is_plain(c))) &&
            c->pieces * each <= c->size + EXCESS_BYTES_MAX;
 }
 
-static bool begin_whole(struct change *c)
+static bool begin_whole(struct db_patch *c)
 {
     struct command_call *call = c->call;
     struct buffer copy;
-    if (!command_admits(call, call->words[1], c->size, c->key.expires_ms))
+    if (!db_string_admits(call, c->key.name, c->size, c->key.expires_ms))
         return false;
     buffer_init(&copy, call->replica->allocator);
     uint8_t *data = buffer_reserve(&copy, (size_t)c->size);
     if (data == NULL) {
-        change_refuse(c);
+        db_patch_refuse(c);
         return false;
     }
-    string_read(&c->string, 0, (size_t)c->size, data);
+    db_string_read(&c->string, 0, (size_t)c->size, data);
     buffer_added(&copy, (size_t)c->size);
     c->changed = c->size > c->string.size;
-    string_close(&c->string);
-    c->string = (struct string_view){.base = buffer_bytes(&copy), .size = c->size, .copy = copy};
+    db_string_close(&c->string);
+    c->string =
+        (struct db_string){.size = c->size, .inside = {.base = buffer_bytes(&copy), .copy = copy}};
     c->whole = true;
     return true;
 }
 
-/* Not command_admits_parts(): pieces replace nothing of the key's own value, however large it is. */
-static bool admits_pieces(const struct change *c)
+/* Not db_admits_memory(): pieces replace nothing of the key's own value, however large it is. */
+static bool admits_pieces(const struct db_patch *c)
 {
     struct command_call *call = c->call;
     if (c->added_bytes == 0 || call->in_exec || replica_admits_bytes(call->replica, c->added_bytes))
@@ -178,49 +180,52 @@ static bool admits_pieces(const struct change *c)
     return false;
 }
 
-bool change_begin(struct change *c)
+bool db_patch_begin(struct db_patch *c)
 {
     struct command_call *call = c->call;
     if (c->replaces || !takes_pieces(c))
         return begin_whole(c);
-    if (!command_admits_value(call, c->size) || !admits_pieces(c))
+    if (!db_admits_value(call, c->size) || !admits_pieces(c))
         return false;
     if (c->pieces > 1 &&
         buffer_reserve(&c->undo, (size_t)c->pieces * sizeof(struct old_piece)) == NULL) {
-        change_refuse(c);
+        db_patch_refuse(c);
         return false;
     }
-    c->stale = !is_plain(c);
-    if (c->stale &&
-        !(command_rewrite(call, call->words[1], c->string.base, c->key.expires_ms) && refresh(c)))
-        return false;
+    if (!is_plain(c)) {
+        struct record rec =
+            db_new_record(call, c->key.name, c->string.inside.base, c->key.expires_ms);
+        c->stale = true;
+        if (!db_rewrite_record(call, &rec) || !refresh(c))
+            return false;
+    }
     c->life = find_life(c);
     return true;
 }
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to)
+bool db_patch_read(struct db_patch *c, uint64_t offset, size_t size, uint8_t *to)
 {
     if (!refresh(c))
         return false;
-    string_read(&c->string, offset, size, to);
+    db_string_read(&c->string, offset, size, to);
     return true;
 }
 
 /* bytes: all within one piece. The piece ends with the last byte that was ever written to it. */
-static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
+static bool write_piece(struct db_patch *c, uint64_t offset, struct bytes bytes)
 {
     uint8_t piece[PIECE_BYTES];
     struct old_piece old;
     size_t skip = (size_t)(offset % PIECE_BYTES), size = skip + bytes.size;
     if (!refresh(c))
         return false;
-    struct bytes found = string_piece(&c->string, offset);
+    struct bytes found = db_string_piece(&c->string, offset);
     old.offset = offset - skip;
     old.size = found.size;
     if (found.size < skip)
-        string_read(&c->string, old.offset, skip, piece);
+        db_string_read(&c->string, old.offset, skip, piece);
     if (found.size > 0)
         memcpy(piece, found.data, found.size);
     if (c->pieces > 1)
@@ -228,7 +233,7 @@ static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
     memcpy(piece + skip, bytes.data, bytes.size);
     if (!put_piece(c, offset, bytes_of(piece, size > old.size ? size : old.size))) {
         undo_pieces(c);
-        change_refuse(c);
+        db_patch_refuse(c);
         return false;
     }
     if (c->pieces > 1)
@@ -239,11 +244,11 @@ static bool write_piece(struct change *c, uint64_t offset, struct bytes bytes)
     return true;
 }
 
-bool change_write(struct change *c, uint64_t offset, struct bytes bytes)
+bool db_patch_write(struct db_patch *c, uint64_t offset, struct bytes bytes)
 {
     if (c->whole) {
         if (bytes.size > 0)
-            memcpy(c->string.copy.data + offset, bytes.data, bytes.size);
+            memcpy(c->string.inside.copy.data + offset, bytes.data, bytes.size);
         c->changed = true;
         return true;
     }
@@ -258,22 +263,47 @@ bool change_write(struct change *c, uint64_t offset, struct bytes bytes)
     return true;
 }
 
-bool change_end(struct change *c, const char *event)
+bool db_patch_end(struct db_patch *c, const char *event)
 {
     struct command_call *call = c->call;
     if (c->string.size < c->size && !write_piece(c, c->size - 1, bytes_of("", 1)))
         return false;
     if (!c->changed)
         return true;
-    if (c->whole && !command_put_or_answer(call, call->words[1], c->string.base, c->key.expires_ms))
+    if (c->whole &&
+        db_string_put(call, c->key.name, c->string.inside.base, c->key.expires_ms) != 0) {
+        db_patch_refuse(c);
         return false;
+    }
     if (event != NULL)
-        command_notify(call, EVENT_STRING, event, call->words[1]);
+        command_notify(call, EVENT_STRING, event, c->key.name);
     return true;
 }
 
-bool change_range(struct change *c, uint64_t offset, struct bytes bytes, const char *event)
+bool db_patch_range(struct db_patch *c, uint64_t offset, struct bytes bytes, const char *event)
 {
-    change_plan(c, offset, bytes.size);
-    return change_begin(c) && change_write(c, offset, bytes) && change_end(c, event);
+    db_patch_plan(c, offset, bytes.size);
+    return db_patch_begin(c) && db_patch_write(c, offset, bytes) && db_patch_end(c, event);
+}
+
+/* An earlier leader may have appended without an answer, and those pieces can still arrive. The last of them would
+ * stay behind what this leader appends. So its first APPEND begins a new life of the string. */
+static bool is_of_earlier_leader(const struct db_patch *c)
+{
+    const struct command_call *call = c->call;
+    return call->session->of_leader_port && call->replica->has_peers &&
+           c->key.inside.since < call->clients->mesh->election.began;
+}
+
+/* If two nodes begin a text at once, one must win whole: the shorter text would leave a gap in the pieces of the longer
+ * one. And the first piece would only repeat a value that is shorter than a piece. */
+static bool begins_text(const struct db_patch *c)
+{
+    return c->key.inside.holds == RECORD_KEY && c->size < PIECE_BYTES;
+}
+
+bool db_patch_append(struct db_patch *c, struct bytes bytes, const char *event)
+{
+    c->replaces = begins_text(c) || is_of_earlier_leader(c);
+    return db_patch_range(c, c->size, bytes, event);
 }

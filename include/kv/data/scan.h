@@ -9,7 +9,8 @@
 
 #include "kv/base/buffer.h"
 #include "kv/base/glob.h"
-#include "kv/data/store.h"
+
+struct store;
 
 /* Positions are cursors of clients, and some clients keep cursors in a double. */
 #define SCAN_POSITION_BITS 53u

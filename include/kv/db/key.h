@@ -29,6 +29,7 @@ struct db_key {
     uint64_t expires_ms; /* Unix ms, 0 = never */
     struct {
         struct bytes base;
+        uint64_t since;
         uint8_t holds;
     } inside; /* only for src/db: it saves a second search */
 };
@@ -68,6 +69,36 @@ int db_delete(struct command_call *call, struct bytes name);
 /* The same without the event. */
 int db_delete_quietly(struct command_call *call, struct bytes name);
 
+/* Sets the expiry of a key that exists, or replies with an error. If the time has passed, deletes the key. Sends the
+ * event `expire`, `persist` or `del`. expires_ms: Unix ms, 0 = never. */
+bool db_expire(struct command_call *call, const struct db_key *key, uint64_t expires_ms);
+
+struct db_destination {
+    struct bytes name;
+    uint8_t database;
+    bool
+        moves; /* deletes the key that was copied. Only a key that stays needs room within --max-memory */
+};
+
+/* Copies a key that exists, with its expiry, or replies with an error. Replaces what the destination holds. */
+bool db_copy(struct command_call *call, const struct db_key *key, const struct db_destination *to);
+
+/* Replies with a key that exists in the format of Redis, as DUMP does, or with an error. */
+void db_dump(struct command_call *call, const struct db_key *key);
+
+/* Checks a reply of DUMP and the size of each element, or replies with an error. *bytes: the memory that it needs. */
+bool db_restore_check(struct command_call *call, struct bytes payload, uint64_t *bytes);
+
+/* Replaces a key by a payload that was checked, or replies with an error. expires_ms: has not passed. */
+bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
+                uint64_t expires_ms);
+
+/* For OBJECT and MEMORY. key: exists. db_frequency() returns -1 unless the node evicts by frequency. */
+const char *db_encoding(const struct command_call *call, const struct db_key *key);
+int64_t db_frequency(const struct command_call *call, const struct db_key *key);
+uint64_t db_idle_s(const struct command_call *call, const struct db_key *key);
+uint64_t db_memory_bytes(const struct command_call *call, const struct db_key *key);
+
 /* --- the node's limits and means ------------------------------------------------------------- */
 
 /* Check a write against --max-value or --max-memory, or reply with an error. expires_ms: Unix ms, 0 = never. */
@@ -89,84 +120,9 @@ bool db_keep(struct command_call *call, struct bytes bytes, struct buffer *copy)
 #define command_copy          db_keep
 #define command_delete        db_delete_quietly
 
-/* How a client gives a time: from now, or as Unix time. */
-enum command_time {
-    COMMAND_SECONDS,
-    COMMAND_MILLISECONDS,
-    COMMAND_UNIX_SECONDS,
-    COMMAND_UNIX_MILLISECONDS
-};
-
-/* Reads a time from words[index], or replies with an error. *when_ms: Unix ms, past ones too. */
-bool command_time(struct command_call *call, size_t index, enum command_time time,
-                  int64_t *when_ms);
-
-/* Reads the expiry of a value from words[index], or replies with an error. Times from now must be
- * positive; a Unix time may be in the past. *expires_ms: Unix ms, never 0. */
-bool command_expiry(struct command_call *call, size_t index, enum command_time time,
-                    uint64_t *expires_ms);
-
-/* Reads the number of a database from words[index], or replies with an error. */
-bool command_database(struct command_call *call, size_t index, uint8_t *database);
-
-/* Checks a write against --max-value and --max-memory, or replies with an error.
- * expires_ms: Unix ms, 0 = never. */
-bool command_admits(struct command_call *call, struct bytes key, uint64_t value_bytes,
-                    uint64_t expires_ms);
-
-/* Writes a value without checking the limits. If it has already expired, deletes the key instead.
- * The bytes must not point into the store. Returns 0, or -ENOMEM with nothing changed. No reply. */
-int command_put(struct command_call *call, struct bytes key, struct bytes value,
-                uint64_t expires_ms);
-
-/* The same as command_put, but replies with an error when out of memory. */
-bool command_put_or_answer(struct command_call *call, struct bytes key, struct bytes value,
-                           uint64_t expires_ms);
-
-/* Writes a value within the limits, or replies with an error. The bytes must not point into the
- * store. */
-bool command_write(struct command_call *call, struct bytes key, struct bytes value,
-                   uint64_t expires_ms);
-
-/* Changes only the expiry of words[1], or replies with an error. A SET or DEL on another node wins against
- * this, even if it was earlier. If the new expiry has passed, deletes the key instead. old: the key as clients
- * see it. */
-bool command_change_expiry(struct command_call *call, const struct record *old,
-                           uint64_t expires_ms);
-
-/* Writes a value from the store with another key, or replies with an error. Copies the value first. Does not
- * check the limits. */
-bool command_rewrite(struct command_call *call, struct bytes key, struct bytes value,
-                     uint64_t expires_ms);
-
-/* Returns the type of a key as TYPE tells it. rec: just found. */
 const char *command_type(const struct record *rec);
-
-/* Replies that the command cannot use such a key. rec: just found. */
 void command_refuse_type(struct command_call *call, const struct record *rec);
-
-/* Returns true if the key holds a string, or a counter. Otherwise replies with an error. rec: just found. */
-static inline bool command_is_string(struct command_call *call, const struct record *rec)
-{
-    if (!record_is_collection(rec))
-        return true;
-    command_refuse_type(call, rec);
-    return false;
-}
-
-/* Reads the string in words[1], to change it. If there is none, *old has no expiry, and an empty value without
- * an address. False after replying with an error, because the key holds something else. */
-bool command_look_old(struct command_call *call, struct record *old);
-
-/* The functions below are the same as command_look, but also note what Redis notes of a command:
- *
- *                    a hit or a miss (INFO)   that the key was used (OBJECT IDLETIME)
- *   command_read     yes                      yes
- *   command_inspect  yes                      no   for EXISTS, TYPE, TTL and OBJECT
- *   command_use      no                       yes  for commands that may write
- */
 bool command_read(const struct command_call *call, struct bytes key, struct record *rec);
-bool command_inspect(const struct command_call *call, struct bytes key, struct record *rec);
-bool command_use(const struct command_call *call, struct bytes key, struct record *rec);
+#define string_has_parts(rec) (record_kinds[(rec)->holds].apply != NULL)
 
 #endif

@@ -1,66 +1,97 @@
-/* Reads the string of a key: the value of its own record, with the changes that its parts make (piece.h). */
+/* Strings: also numbers, bitmaps and HyperLogLogs. The store keeps a string in one of several forms, and these functions
+ * read and write all of them. string_patch.h changes a range of a string.
+ *
+ * A function that takes a `struct db_key` replies with WRONGTYPE if the key holds something else. */
 #ifndef KV_DB_STRING_H
 #define KV_DB_STRING_H
 
-#include "kv/client/command.h"
 #include "kv/data/parts.h"
+#include "kv/db/key.h"
 
-/* Valid until the store changes. All zeros = an empty string. */
-struct string_view {
-    struct bytes base; /* what the pieces overlay */
-    struct parts pieces; /* counted */
+/* --- whole strings --------------------------------------------------------------------------- */
+
+/* Replies with the string, that the key is missing, or with an error. */
+void db_string_reply(struct command_call *call, const struct db_key *key);
+
+/* The same as the last step of a command, and not in a list: sends a long string without copying it. */
+void db_string_send(struct command_call *call, const struct db_key *key);
+
+/* Copies the string, so that it outlives a write, or replies with an error. The caller always closes the copy. */
+bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy);
+
+/* Replaces a key of any type by a string, or replies with an error. value: must not point into the store.
+ * expires_ms: Unix ms, 0 = never. If that has passed, deletes the key. */
+bool db_string_write(struct command_call *call, struct bytes name, struct bytes value,
+                     uint64_t expires_ms);
+
+/* The two steps of db_string_write(), for a command that checks the limits before it has its values, or before it
+ * writes the first one. db_string_put() does not reply: it returns 0, or -ENOMEM with nothing changed. */
+bool db_string_admits(struct command_call *call, struct bytes name, uint64_t value_bytes,
+                      uint64_t expires_ms);
+int db_string_put(struct command_call *call, struct bytes name, struct bytes value,
+                  uint64_t expires_ms);
+
+/* Adds to the integer in a key, or replies with an error. A missing key counts as 0. Increments on several nodes add up. */
+bool db_string_add(struct command_call *call, struct bytes name, int64_t delta, int64_t *sum);
+
+/* --- ranges of a string ---------------------------------------------------------------------- */
+
+/* Valid until the next write. */
+struct db_string {
     uint64_t size;
-    uint64_t
-        found_end; /* string_piece() has last looked for the piece before this offset; 0 = for none */
-    struct bytes found; /* … and has found this */
-    struct buffer copy; /* if it is not empty, it has `base` */
+    struct {
+        struct bytes base; /* what the pieces overlay */
+        struct parts pieces; /* counted */
+        uint64_t found_end; /* of the piece that was last looked for; 0 = none was */
+        struct bytes found;
+        struct buffer copy; /* if it is not empty, it has `base` */
+    } inside; /* only for src/db */
 };
 
-/* Returns true if key->value is not the whole string. key: from the store. */
-static inline bool string_has_parts(const struct record *key)
-{
-    return key->holds != RECORD_KEY && record_kinds[key->holds].apply != NULL;
-}
-
-/* Opens the string of a key that was just found, or replies with an error: the key holds something else, or memory has
- * run out. Copies no pieces. After an error, the view need not be closed. */
-bool string_open(struct command_call *call, const struct record *key, struct string_view *s);
-void string_close(struct string_view *s);
-
-/* Returns the piece that has the byte at `offset`, or would have it. Empty if there is none. */
-struct bytes string_piece(struct string_view *s, uint64_t offset);
+/* Opens a string, or replies with an error. A missing key has an empty one. After an error, it need not be closed. */
+bool db_string_open(struct command_call *call, const struct db_key *key, struct db_string *s);
+void db_string_close(struct db_string *s);
 
 /* Copies bytes of the string. Those after its end are 0. */
-void string_read(struct string_view *s, uint64_t offset, size_t size, uint8_t *to);
+void db_string_read(struct db_string *s, uint64_t offset, size_t size, uint8_t *to);
+
+/* Returns all bytes in one block, which is valid while the string is open. False, without a reply, if out of memory. */
+bool db_string_whole(struct db_string *s, struct bytes *whole);
 
 /* Replies with a range of the string, which must have all of it. */
-void string_reply(struct command_call *call, struct string_view *s, uint64_t offset, size_t size);
+void db_string_reply_range(struct command_call *call, struct db_string *s, uint64_t offset,
+                           size_t size);
 
-/* Replies with the whole string of a key that was just found, or with an error if out of memory. */
-void string_reply_whole(struct command_call *call, const struct record *key);
-
-/* Copies the whole string of a key that was just found, or replies with an error if out of memory. The caller always
- * closes the copy. */
-bool string_copy_whole(struct command_call *call, const struct record *key, struct buffer *copy);
-
-/* --- a walk over a range, without a copy ----------------------------------------------------- */
-
-struct string_span {
+struct db_span {
     uint64_t offset;
     struct bytes bytes; /* not empty. data NULL = so many zeros */
 };
 
-struct string_walk {
-    const struct string_view *string;
+/* A walk over a range, without a copy. Its fields are only for src/db. */
+struct db_string_walk {
+    const struct db_string *string;
     uint64_t at, end;
     struct parts_walk pieces;
-    struct string_span piece; /* the first one that ends after `at`; offset UINT64_MAX = none */
+    struct db_span piece; /* the first one that ends after `at`; offset UINT64_MAX = none */
 };
 
 /* Walks from `offset` to before `end`. Bytes after the end of the string are 0. */
-struct string_walk string_walk(struct string_view *s, uint64_t offset, uint64_t end);
+struct db_string_walk db_string_walk(struct db_string *s, uint64_t offset, uint64_t end);
 
 /* False at the end. */
-bool string_next(struct string_walk *w, struct string_span *span);
+bool db_string_next(struct db_string_walk *w, struct db_span *span);
+
+/* --- HyperLogLogs: each function replies with an error if a key holds another string ---------- */
+
+/* Creates the key if it is missing. Returns 1 if it has changed, 0 if not, or -1 after an error. */
+int db_hll_add(struct command_call *call, struct bytes name, const struct bytes *elements,
+               size_t count);
+
+/* Estimates how many different elements the keys have together. */
+bool db_hll_count(struct command_call *call, const struct bytes *names, size_t count,
+                  int64_t *estimate);
+
+/* Adds the elements of the other keys to names[0], which is created if it is missing. */
+bool db_hll_merge(struct command_call *call, const struct bytes *names, size_t count);
 
 #endif

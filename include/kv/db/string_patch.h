@@ -1,52 +1,52 @@
-/* Changes the string in words[1] in place. Usually it writes only the pieces that change: piece.h.
+/* Changes ranges of a string in place. Nodes that change different ranges at once keep both changes.
  *
- * A command calls change_open(), change_plan() for each range that it may write, change_begin(), change_write() for
- * each range that it does write, and change_end(). If one of them returns false, it has replied with an error.
- * The command always calls change_close(). */
+ * A command calls db_patch_open(), then db_patch_range() or db_patch_append(), and always db_patch_close(). If a
+ * function returns false, it has replied with an error. */
 #ifndef KV_DB_STRING_PATCH_H
 #define KV_DB_STRING_PATCH_H
 
 #include "kv/db/string.h"
 
-struct change {
+struct db_patch {
     struct command_call *call;
-    struct record key; /* as it was last found */
-    struct string_view string;
-    uint64_t size; /* of the string after the change */
+    uint64_t size; /* of the string after the change. The fields below are only for src/db */
+    struct db_key key; /* as it was last found */
+    struct db_string string;
     uint64_t pieces; /* how many the planned ranges touch */
     uint64_t life; /* `since` of the string; 0 = it has not begun yet */
     uint64_t added_bytes; /* memory that these pieces need; only with --max-memory */
     struct buffer undo; /* if there are several pieces: those that were replaced so far */
-    bool
-        replaces; /* the caller sets it before change_begin(): write the whole value, however long it is */
+    bool replaces; /* write the whole value, however long it is */
     bool torn; /* memory has run out, and it was too short even to restore these */
-    bool whole; /* the change is made in string.copy, which replaces the value */
+    bool whole; /* the change is made in the copy of `string`, which replaces the value */
     bool stale; /* a write has made `key` and `string` invalid, except string.size */
     bool changed;
 };
 
-bool change_open(struct command_call *call, struct change *c);
-void change_close(struct change *c);
+bool db_patch_open(struct command_call *call, struct bytes name, struct db_patch *c);
+void db_patch_close(struct db_patch *c);
+
+/* Like db_string_read(), with what was written so far. */
+bool db_patch_read(struct db_patch *c, uint64_t offset, size_t size, uint8_t *to);
+
+/* Write one range, and send the keyspace event. bytes: must not point into the store. */
+bool db_patch_range(struct db_patch *c, uint64_t offset, struct bytes bytes, const char *event);
+bool db_patch_append(struct db_patch *c, struct bytes bytes, const char *event);
+
+/* --- the steps of db_patch_range(), for several ranges ---------------------------------------- */
 
 /* Notes a range that may be written. The string grows to its end in any case. */
-void change_plan(struct change *c, uint64_t offset, uint64_t size);
+void db_patch_plan(struct db_patch *c, uint64_t offset, uint64_t size);
 
 /* Checks the plan against --max-value and --max-memory. */
-bool change_begin(struct change *c);
+bool db_patch_begin(struct db_patch *c);
 
-/* Like string_read(), with what was written so far. */
-bool change_read(struct change *c, uint64_t offset, size_t size, uint8_t *to);
+bool db_patch_write(struct db_patch *c, uint64_t offset, struct bytes bytes);
 
-/* bytes: must not point into the store. */
-bool change_write(struct change *c, uint64_t offset, struct bytes bytes);
+/* event: is sent if the string has changed; NULL = none. */
+bool db_patch_end(struct db_patch *c, const char *event);
 
-/* event: the keyspace event, if the string has changed. */
-bool change_end(struct change *c, const char *event);
-
-/* Replies with the error that change_read(), change_write() and change_end() give. */
-void change_refuse(const struct change *c);
-
-/* All steps between change_open() and change_close(), for one range. */
-bool change_range(struct change *c, uint64_t offset, struct bytes bytes, const char *event);
+/* Replies with the error that db_patch_read(), db_patch_write() and db_patch_end() give. */
+void db_patch_refuse(const struct db_patch *c);
 
 #endif

@@ -1,11 +1,11 @@
 /* Commands about the client's connection. */
+#include "../shared/arguments.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
-#include "kv/db/key.h"
 
 #define NO_PASSWORD_TEXT                                                                           \
     "AUTH <password> called without any password configured for the default user. Are you sure "   \

@@ -1,66 +1,54 @@
 /* Commands on keys: existence, expiry, renaming and copying. */
 #include "kv/client/keys.h"
-#include "kv/client/command.h"
+#include "../shared/arguments.h"
 #include "kv/client/events.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/copying.h"
 #include "kv/db/key.h"
 
 /* --- existence ----------------------------------------------------------------------------- */
 
-static void delete_keys(struct command_call *call)
+static void cmd_del(struct command_call *call)
 {
     int64_t deleted = 0;
     for (size_t i = 1; i < call->word_count; i++) {
         keys_look_ahead(call, i);
-        int outcome = command_delete(call, call->words[i]);
+        int outcome = db_delete(call, call->words[i]);
         if (outcome < 0)
             return;
-        if (outcome > 0)
-            command_notify(call, EVENT_GENERIC, "del", call->words[i]);
         deleted += outcome;
     }
     reply_number(call->reply, deleted);
 }
 
-static void keys_count_keys(struct command_call *call, bool (*look)(const struct command_call *,
-                                                                    struct bytes, struct record *))
+static void keys_count_keys(struct command_call *call, enum db_purpose purpose)
 {
-    struct record rec;
+    struct db_key key;
     int64_t found = 0;
     for (size_t i = 1; i < call->word_count; i++) {
         keys_look_ahead(call, i);
-        found += look(call, call->words[i], &rec);
+        found += db_find(call, call->words[i], purpose, &key);
     }
     reply_number(call->reply, found);
 }
 
-static void count_present(struct command_call *call)
+static void cmd_exists(struct command_call *call)
 {
-    keys_count_keys(call, command_inspect);
+    keys_count_keys(call, DB_INSPECT);
 }
 
-static void touch(struct command_call *call)
+static void cmd_touch(struct command_call *call)
 {
-    keys_count_keys(call, command_read);
+    keys_count_keys(call, DB_READ);
 }
 
-static void tell_type(struct command_call *call)
+static void cmd_type(struct command_call *call)
 {
-    struct record rec;
-    bool found = command_inspect(call, call->words[1], &rec);
-    reply_status(call->reply, found ? command_type(&rec) : "none");
+    struct db_key key;
+    db_find(call, call->words[1], DB_INSPECT, &key);
+    reply_status(call->reply, db_type_name(key.type));
 }
 
 /* --- expiry -------------------------------------------------------------------------------- */
-
-/* Replies that words[1] has changed. */
-static void confirm_change(struct command_call *call, const char *event)
-{
-    command_notify(call, EVENT_GENERIC, event, call->words[1]);
-    reply_number(call->reply, 1);
-}
 
 struct conditions {
     bool none, some, later, sooner; /* NX, XX, GT, LT */
@@ -107,140 +95,129 @@ static bool conditions_hold(const struct conditions *c, uint64_t expires_ms, int
 static void expire(struct command_call *call, enum command_time time)
 {
     struct conditions conditions = {.none = false};
-    struct record rec;
+    struct db_key key;
     int64_t when_ms;
     if (!read_conditions(call, &conditions) || !command_time(call, 2, time, &when_ms))
         return;
-    if (!command_use(call, call->words[1], &rec) ||
-        !conditions_hold(&conditions, rec.expires_ms, when_ms)) {
+    if (!db_find(call, call->words[1], DB_CHANGE, &key) ||
+        !conditions_hold(&conditions, key.expires_ms, when_ms))
         reply_number(call->reply, 0);
-    } else if (when_ms <= (int64_t)call->now.wall_ms) {
-        if (command_delete(call, call->words[1]) == 1)
-            confirm_change(call, "del");
-    } else if (command_change_expiry(call, &rec, (uint64_t)when_ms)) {
-        confirm_change(call, "expire");
-    }
+    else if (db_expire(call, &key, when_ms > 0 ? (uint64_t)when_ms : 1)) /* 0 would be never */
+        reply_number(call->reply, 1);
 }
 
-static void expire_in_seconds(struct command_call *call)
+static void cmd_expire(struct command_call *call)
 {
     expire(call, COMMAND_SECONDS);
 }
 
-static void expire_in_milliseconds(struct command_call *call)
+static void cmd_pexpire(struct command_call *call)
 {
     expire(call, COMMAND_MILLISECONDS);
 }
 
-static void expire_at_seconds(struct command_call *call)
+static void cmd_expireat(struct command_call *call)
 {
     expire(call, COMMAND_UNIX_SECONDS);
 }
 
-static void expire_at_milliseconds(struct command_call *call)
+static void cmd_pexpireat(struct command_call *call)
 {
     expire(call, COMMAND_UNIX_MILLISECONDS);
 }
 
-static void persist(struct command_call *call)
+static void cmd_persist(struct command_call *call)
 {
-    struct record rec;
-    if (!command_use(call, call->words[1], &rec) || rec.expires_ms == 0)
+    struct db_key key;
+    if (!db_find(call, call->words[1], DB_CHANGE, &key) || key.expires_ms == 0)
         reply_number(call->reply, 0);
-    else if (command_change_expiry(call, &rec, 0))
-        confirm_change(call, "persist");
+    else if (db_expire(call, &key, 0))
+        reply_number(call->reply, 1);
 }
 
 /* base_ms: subtracted from the expiry: now for the time left, 0 for the Unix time. */
 static void tell_expiry(struct command_call *call, uint64_t base_ms, bool seconds)
 {
-    struct record rec;
-    if (!command_inspect(call, call->words[1], &rec)) {
+    struct db_key key;
+    if (!db_find(call, call->words[1], DB_INSPECT, &key)) {
         reply_number(call->reply, -2);
-    } else if (rec.expires_ms == 0) {
+    } else if (key.expires_ms == 0) {
         reply_number(call->reply, -1);
     } else {
-        uint64_t ms = rec.expires_ms - base_ms;
+        uint64_t ms = key.expires_ms - base_ms;
         reply_number(call->reply, (int64_t)(seconds ? (ms + 500) / 1000 : ms));
     }
 }
 
-static void tell_seconds_left(struct command_call *call)
+static void cmd_ttl(struct command_call *call)
 {
     tell_expiry(call, call->now.wall_ms, true);
 }
 
-static void tell_milliseconds_left(struct command_call *call)
+static void cmd_pttl(struct command_call *call)
 {
     tell_expiry(call, call->now.wall_ms, false);
 }
 
-static void tell_expiry_seconds(struct command_call *call)
+static void cmd_expiretime(struct command_call *call)
 {
     tell_expiry(call, 0, true);
 }
 
-static void tell_expiry_milliseconds(struct command_call *call)
+static void cmd_pexpiretime(struct command_call *call)
 {
     tell_expiry(call, 0, false);
 }
 
 /* --- renaming and copying ------------------------------------------------------------------ */
 
-static bool find_source(struct command_call *call, struct record *rec)
+static bool find_source(struct command_call *call, struct db_key *key)
 {
-    if (command_use(call, call->words[1], rec))
+    if (db_find(call, call->words[1], DB_CHANGE, key))
         return true;
     reply_error(call->reply, "no such key");
     return false;
 }
 
-/* Runs command_copy_key(), and sends the events about the old key, if there is one, and about the new key. */
-static void copy_and_notify(struct command_call *call, const struct record *rec,
-                            const struct destination *to, const char *event_from,
+/* Runs db_copy(), and sends the events about the old key, if there is one, and about the new key. */
+static bool copy_and_notify(struct command_call *call, const struct db_key *key,
+                            const struct db_destination *to, const char *event_from,
                             const char *event_to)
 {
-    uint64_t errors = call->reply->errors;
     uint8_t from = call->database;
-    command_copy_key(call, rec, to);
-    if (call->reply->errors != errors)
-        return;
+    if (!db_copy(call, key, to))
+        return false;
     if (event_from != NULL)
         command_notify(call, EVENT_GENERIC, event_from, call->words[1]);
     call->database = to->database;
-    command_notify(call, EVENT_GENERIC, event_to, to->key);
+    command_notify(call, EVENT_GENERIC, event_to, to->name);
     call->database = from;
+    return true;
 }
 
-static void move_key(struct command_call *call, const struct record *rec, bool says_ok)
+static bool rename_key_to(struct command_call *call, const struct db_key *key)
 {
-    copy_and_notify(
-        call, rec,
-        &(struct destination){
-            .key = call->words[2], .database = call->database, .moves = true, .says_ok = says_ok},
-        "rename_from", "rename_to");
+    struct db_destination to = {.name = call->words[2], .database = call->database, .moves = true};
+    return copy_and_notify(call, key, &to, "rename_from", "rename_to");
 }
 
-static void rename_key(struct command_call *call)
+static void cmd_rename(struct command_call *call)
 {
-    struct record rec;
-    if (!find_source(call, &rec))
-        return;
-    if (bytes_equal(call->words[1], call->words[2]))
+    struct db_key key;
+    if (find_source(call, &key) &&
+        (bytes_equal(call->words[1], call->words[2]) || rename_key_to(call, &key)))
         reply_ok(call->reply);
-    else
-        move_key(call, &rec, true);
 }
 
-static void rename_new(struct command_call *call)
+static void cmd_renamenx(struct command_call *call)
 {
-    struct record rec, other;
-    if (!find_source(call, &rec))
+    struct db_key key, other;
+    if (!find_source(call, &key))
         return;
-    if (command_use(call, call->words[2], &other)) /* also if it is the same key */
+    if (db_find(call, call->words[2], DB_CHANGE, &other)) /* also if it is the same key */
         reply_number(call->reply, 0);
-    else
-        move_key(call, &rec, false);
+    else if (rename_key_to(call, &key))
+        reply_number(call->reply, 1);
 }
 
 /* *database: out, where to copy to. */
@@ -265,113 +242,100 @@ static bool read_copy_options(struct command_call *call, uint8_t *database, bool
 /* Returns whether the other database has words[index]. */
 static bool is_taken(struct command_call *call, size_t index, uint8_t database)
 {
-    struct record rec;
+    struct db_key key;
     uint8_t from = call->database;
     call->database = database;
-    bool found = command_use(call, call->words[index], &rec);
+    bool found = db_find(call, call->words[index], DB_CHANGE, &key);
     call->database = from;
     return found;
 }
 
-/* Only COPY needs room. RENAME and MOVE free as much memory as they take. */
-static bool admits_copy(struct command_call *call, const struct record *rec, struct bytes key)
+static void cmd_copy(struct command_call *call)
 {
-    if (!record_has_content_parts(rec))
-        return command_admits(call, key, rec->value.size, rec->expires_ms);
-    return command_admits_memory(call, key, store_key_bytes(call->replica->store, rec),
-                                 rec->expires_ms);
-}
-
-static void keys_copy(struct command_call *call)
-{
-    struct record rec;
-    struct destination to = {.key = call->words[2]};
+    struct db_key key;
+    struct db_destination to = {.name = call->words[2]};
     bool replace;
     if (!read_copy_options(call, &to.database, &replace))
         return;
     if (call->database == to.database && bytes_equal(call->words[1], call->words[2]))
         reply_error(call->reply, "source and destination objects are the same");
-    else if (!command_read(call, call->words[1], &rec) ||
+    else if (!db_find(call, call->words[1], DB_READ, &key) ||
              (!replace && is_taken(call, 2, to.database)))
         reply_number(call->reply, 0);
-    else if (admits_copy(call, &rec, to.key))
-        copy_and_notify(call, &rec, &to, NULL, "copy_to");
+    else if (copy_and_notify(call, &key, &to, NULL, "copy_to"))
+        reply_number(call->reply, 1);
 }
 
-static void move_to_database(struct command_call *call)
+static void cmd_move(struct command_call *call)
 {
-    struct record rec;
-    struct destination to = {.key = call->words[1], .moves = true};
+    struct db_key key;
+    struct db_destination to = {.name = call->words[1], .moves = true};
     if (!command_database(call, 2, &to.database))
         return;
     if (call->database == to.database)
         reply_error(call->reply, "source and destination objects are the same");
-    else if (!command_use(call, call->words[1], &rec) || is_taken(call, 1, to.database))
+    else if (!db_find(call, call->words[1], DB_CHANGE, &key) || is_taken(call, 1, to.database))
         reply_number(call->reply, 0);
-    else
-        copy_and_notify(call, &rec, &to, "move_from", "move_to");
+    else if (copy_and_notify(call, &key, &to, "move_from", "move_to"))
+        reply_number(call->reply, 1);
 }
 
 #define CONDITIONS " [NX|XX|GT|LT]"
 
 const struct command commands_keys[] = {
-    {"DEL", delete_keys, "generic", ACCESS_WRITE, .arity = -2,
-     .keys = {KEYS(1, -1, 1, "RM delete")}, .flags = WRITE | BY_NAME, .usage = "key [key ...]",
+    {"DEL", cmd_del, "generic", ACCESS_WRITE, .arity = -2, .keys = {KEYS(1, -1, 1, "RM delete")},
+     .flags = WRITE | BY_NAME, .usage = "key [key ...]",
      .summary = "delete keys; answers how many there were"},
-    {"UNLINK", delete_keys, "generic", ACCESS_WRITE, .arity = -2,
-     .keys = {KEYS(1, -1, 1, "RM delete")}, .flags = WRITE | FAST | BY_NAME,
-     .usage = "key [key ...]", .summary = "the same as DEL"},
-    {"EXISTS", count_present, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+    {"UNLINK", cmd_del, "generic", ACCESS_WRITE, .arity = -2, .keys = {KEYS(1, -1, 1, "RM delete")},
+     .flags = WRITE | FAST | BY_NAME, .usage = "key [key ...]", .summary = "the same as DEL"},
+    {"EXISTS", cmd_exists, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
      .flags = READONLY | FAST | BY_NAME, .usage = "key [key ...]",
      .summary = "how many of the keys there are"},
-    {"TOUCH", touch, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+    {"TOUCH", cmd_touch, "generic", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
      .flags = READONLY | FAST | BY_NAME, .usage = "key [key ...]",
      .summary = "the same as EXISTS, but counts as a use of the keys (OBJECT IDLETIME)"},
-    {"TYPE", tell_type, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+    {"TYPE", cmd_type, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
      .flags = READONLY | FAST | BY_NAME, .usage = "key",
      .summary = "string, hash, set, list, zset, or none"},
-    {"EXPIRE", expire_in_seconds, "generic", ACCESS_WRITE, .arity = -3,
-     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
-     .usage = "key seconds" CONDITIONS,
+    {"EXPIRE", cmd_expire, "generic", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | FAST | BY_NAME, .usage = "key seconds" CONDITIONS,
      .summary = "let a key expire; 1, or 0 if there is no such key"},
-    {"PEXPIRE", expire_in_milliseconds, "generic", ACCESS_WRITE, .arity = -3,
-     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
-     .usage = "key milliseconds" CONDITIONS,
+    {"PEXPIRE", cmd_pexpire, "generic", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | FAST | BY_NAME, .usage = "key milliseconds" CONDITIONS,
      .summary = "let a key expire; 1, or 0 if there is no such key"},
-    {"EXPIREAT", expire_at_seconds, "generic", ACCESS_WRITE, .arity = -3,
-     .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
-     .usage = "key unix-seconds" CONDITIONS,
+    {"EXPIREAT", cmd_expireat, "generic", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
+     .flags = WRITE | READS_FIRST | FAST | BY_NAME, .usage = "key unix-seconds" CONDITIONS,
      .summary = "let a key expire; 1, or 0 if there is no such key"},
-    {"PEXPIREAT", expire_at_milliseconds, "generic", ACCESS_WRITE, .arity = -3,
+    {"PEXPIREAT", cmd_pexpireat, "generic", ACCESS_WRITE, .arity = -3,
      .keys = {KEY(1, "RW update")}, .flags = WRITE | READS_FIRST | FAST | BY_NAME,
      .usage = "key unix-ms" CONDITIONS,
      .summary = "let a key expire; 1, or 0 if there is no such key"},
-    {"PERSIST", persist, "generic", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW update")},
+    {"PERSIST", cmd_persist, "generic", ACCESS_WRITE, .arity = 2, .keys = {KEY(1, "RW update")},
      .flags = WRITE | READS_FIRST | FAST | BY_NAME, .usage = "key",
      .summary = "take a key's expiry away; 1, or 0 if it had none"},
-    {"TTL", tell_seconds_left, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
+    {"TTL", cmd_ttl, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
      .flags = READONLY | FAST | BY_NAME, .usage = "key",
      .summary = "seconds until the key expires; -1 never, -2 no such key"},
-    {"PTTL", tell_milliseconds_left, "generic", ACCESS_READ, .arity = 2,
-     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
+    {"PTTL", cmd_pttl, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST | BY_NAME, .usage = "key",
      .summary = "milliseconds until the key expires; -1 never, -2 no such key"},
-    {"EXPIRETIME", tell_expiry_seconds, "generic", ACCESS_READ, .arity = 2,
+    {"EXPIRETIME", cmd_expiretime, "generic", ACCESS_READ, .arity = 2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
      .summary = "when the key expires, in Unix seconds; -1 never, -2 no such key"},
-    {"PEXPIRETIME", tell_expiry_milliseconds, "generic", ACCESS_READ, .arity = 2,
+    {"PEXPIRETIME", cmd_pexpiretime, "generic", ACCESS_READ, .arity = 2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST | BY_NAME, .usage = "key",
      .summary = "when the key expires, in Unix milliseconds; -1 never, -2 no such key"},
-    {"RENAME", rename_key, "generic", ACCESS_WRITE, .arity = 3,
+    {"RENAME", cmd_rename, "generic", ACCESS_WRITE, .arity = 3,
      .keys = {KEY(1, "RW access delete"), KEY(2, "OW update")}, .flags = WRITE | READS_FIRST,
      .usage = "key new-key", .summary = "give a value another key"},
-    {"RENAMENX", rename_new, "generic", ACCESS_WRITE, .arity = 3,
+    {"RENAMENX", cmd_renamenx, "generic", ACCESS_WRITE, .arity = 3,
      .keys = {KEY(1, "RW access delete"), KEY(2, "OW insert")}, .flags = WRITE | READS_FIRST | FAST,
      .usage = "key new-key",
      .summary = "give a value another key, if there is no such key; 1, or 0"},
-    {"MOVE", move_to_database, "generic", ACCESS_WRITE, .arity = 3,
-     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | FAST,
-     .usage = "key database", .summary = "move a key to another database; 1, or 0"},
-    {"COPY", keys_copy, "generic", ACCESS_WRITE, .arity = -3,
+    {"MOVE", cmd_move, "generic", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RW access update")},
+     .flags = WRITE | READS_FIRST | FAST, .usage = "key database",
+     .summary = "move a key to another database; 1, or 0"},
+    {"COPY", cmd_copy, "generic", ACCESS_WRITE, .arity = -3,
      .keys = {KEY(1, "RO access"), KEY(2, "OW update")}, .flags = WRITE | READS_FIRST | GROWS,
      .usage = "key new-key [DB number] [REPLACE]",
      .summary = "write a value under another key too; 1, or 0"},

@@ -1,8 +1,6 @@
 /* BITFIELD: integers of 1 to 64 bits at any bit offset of a value, in big-endian order. */
 #include "../shared/internal.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
 #include "kv/db/string_patch.h"
 
 #define TYPE_TEXT                                                                                  \
@@ -168,28 +166,29 @@ static bool read_plan(struct command_call *call, struct plan *plan)
 
 static void read_fields(struct command_call *call, const struct plan *plan)
 {
-    struct record rec;
-    struct string_view s = {.size = 0};
+    struct db_key key;
+    struct db_string s;
     struct step step = {.overflow = OVERFLOW_WRAP};
-    if (command_read(call, call->words[1], &rec) && !string_open(call, &rec, &s))
+    db_find(call, call->words[1], DB_READ, &key);
+    if (!db_string_open(call, &key, &s))
         return;
     reply_list(call->reply, plan->count);
     for (size_t index = 2; next_step(call, &index, &step) == 1;) {
         uint8_t near[FIELD_BYTES_MAX] = {0};
-        string_read(&s, step.field.offset / 8, field_bytes(&step.field), near);
+        db_string_read(&s, step.field.offset / 8, field_bytes(&step.field), near);
         reply_number(call->reply, read_number(near, &step.field));
     }
-    string_close(&s);
+    db_string_close(&s);
 }
 
 /* Runs a step and replies to it. False if out of memory. *event: set unless the step only reads or is refused. */
-static bool run_step(struct change *c, const struct step *step, const char **event)
+static bool run_step(struct db_patch *c, const struct step *step, const char **event)
 {
     const struct field *f = &step->field;
     struct reply *reply = c->call->reply;
     uint8_t near[FIELD_BYTES_MAX] = {0};
     int64_t number;
-    if (!change_read(c, f->offset / 8, field_bytes(f), near))
+    if (!db_patch_read(c, f->offset / 8, field_bytes(f), near))
         return false;
     int64_t old = read_number(near, f);
     if (step->operation == FIELD_GET) {
@@ -197,7 +196,7 @@ static bool run_step(struct change *c, const struct step *step, const char **eve
     } else if (new_number(step, old, &number)) {
         *event = "setbit";
         write_number(near, f, number);
-        if (number != old && !change_write(c, f->offset / 8, bytes_of(near, field_bytes(f))))
+        if (number != old && !db_patch_write(c, f->offset / 8, bytes_of(near, field_bytes(f))))
             return false;
         reply_number(reply, step->operation == FIELD_SET ? old : number);
     } else {
@@ -207,7 +206,7 @@ static bool run_step(struct change *c, const struct step *step, const char **eve
 }
 
 /* If memory runs out, an error replaces the whole list. */
-static void run_steps(struct change *c, uint64_t count)
+static void run_steps(struct db_patch *c, uint64_t count)
 {
     struct command_call *call = c->call;
     struct step step = {.overflow = OVERFLOW_WRAP};
@@ -218,31 +217,31 @@ static void run_steps(struct change *c, uint64_t count)
     reply_list(call->reply, count);
     for (size_t index = 2; done && next_step(call, &index, &step) == 1;)
         done = run_step(c, &step, &event);
-    if (done && change_end(c, event)) {
+    if (done && db_patch_end(c, event)) {
         call->reply->counts = before.reply.counts;
         return;
     }
     reply_take_back(call->reply, &before);
-    change_refuse(c);
+    db_patch_refuse(c);
 }
 
 /* Like Redis, extends a short value to the end of the last field even if no field changes. */
 static void write_fields(struct command_call *call, const struct plan *plan)
 {
-    struct change c;
+    struct db_patch c;
     struct step step = {.overflow = OVERFLOW_WRAP};
-    if (!change_open(call, &c))
+    if (!db_patch_open(call, call->words[1], &c))
         return;
     for (size_t index = 2; next_step(call, &index, &step) == 1;) {
         if (step.operation != FIELD_GET)
-            change_plan(&c, step.field.offset / 8, field_bytes(&step.field));
+            db_patch_plan(&c, step.field.offset / 8, field_bytes(&step.field));
     }
-    if (change_begin(&c))
+    if (db_patch_begin(&c))
         run_steps(&c, plan->count);
-    change_close(&c);
+    db_patch_close(&c);
 }
 
-static void use_fields(struct command_call *call)
+static void cmd_bitfield(struct command_call *call)
 {
     struct plan plan;
     if (!read_plan(call, &plan))
@@ -253,7 +252,7 @@ static void use_fields(struct command_call *call)
         write_fields(call, &plan);
 }
 
-static void use_fields_only_to_read(struct command_call *call)
+static void cmd_bitfield_ro(struct command_call *call)
 {
     struct plan plan;
     if (!read_plan(call, &plan))
@@ -265,11 +264,11 @@ static void use_fields_only_to_read(struct command_call *call)
 }
 
 const struct command commands_bitfield[] = {
-    {"BITFIELD", use_fields, "bitmap", ACCESS_WRITE, .arity = -2,
+    {"BITFIELD", cmd_bitfield, "bitmap", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS,
      .usage = "key [GET|SET|INCRBY type offset [number]|OVERFLOW WRAP|SAT|FAIL ...]",
      .summary = "read and change integers of 1 to 64 bits within the value"},
-    {"BITFIELD_RO", use_fields_only_to_read, "bitmap", ACCESS_READ, .arity = -2,
+    {"BITFIELD_RO", cmd_bitfield_ro, "bitmap", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key [GET type offset ...]",
      .summary = "the same as BITFIELD, with GET alone"},
     {0},

@@ -3,8 +3,6 @@
 #include "kv/client/events.h"
 #include "kv/client/keys.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
 #include "kv/db/string_patch.h"
 
 #include <inttypes.h>
@@ -19,7 +17,7 @@ bool command_bit_offset(struct command_call *call, size_t index, unsigned field_
                         uint64_t *offset)
 {
     struct bytes word = call->words[index];
-    uint64_t size_max = call->replica->config.max_value_bytes;
+    uint64_t size_max = db_config(call)->max_value_bytes;
     bool counts_fields = field_bits > 0 && word.size > 0 && word.data[0] == '#';
     int64_t number;
     if (command_parse_integer(bytes_after(word, counts_fields), &number) && number >= 0 &&
@@ -39,27 +37,26 @@ static bool bit_in(uint8_t byte, uint64_t offset)
     return (byte & 0x80u >> offset % 8) != 0;
 }
 
-static void get_bit(struct command_call *call)
+static void cmd_getbit(struct command_call *call)
 {
-    struct record rec;
-    struct string_view s;
+    struct db_key key;
+    struct db_string s;
     uint64_t offset;
     uint8_t byte;
     if (!command_bit_offset(call, 2, 0, &offset))
         return;
-    if (!command_read(call, call->words[1], &rec)) {
-        reply_number(call->reply, 0);
-    } else if (string_open(call, &rec, &s)) {
-        string_read(&s, offset / 8, 1, &byte);
+    db_find(call, call->words[1], DB_READ, &key);
+    if (db_string_open(call, &key, &s)) {
+        db_string_read(&s, offset / 8, 1, &byte);
         reply_number(call->reply, bit_in(byte, offset));
-        string_close(&s);
+        db_string_close(&s);
     }
 }
 
 /* Writes nothing if the bit does not change. */
-static void set_one_bit(struct command_call *call)
+static void cmd_setbit(struct command_call *call)
 {
-    struct change c;
+    struct db_patch c;
     uint64_t offset;
     int64_t bit;
     uint8_t byte;
@@ -69,13 +66,13 @@ static void set_one_bit(struct command_call *call)
         reply_error(call->reply, "bit is not an integer or out of range");
         return;
     }
-    if (change_open(call, &c) && change_read(&c, offset / 8, 1, &byte)) {
+    if (db_patch_open(call, call->words[1], &c) && db_patch_read(&c, offset / 8, 1, &byte)) {
         bool was = bit_in(byte, offset), stays = was == bit && offset / 8 < c.size;
         set_bit(&byte, offset % 8, bit);
-        if (stays || change_range(&c, offset / 8, bytes_of(&byte, 1), "setbit"))
+        if (stays || db_patch_range(&c, offset / 8, bytes_of(&byte, 1), "setbit"))
             reply_number(call->reply, was);
     }
-    change_close(&c);
+    db_patch_close(&c);
 }
 
 /* --- ranges --------------------------------------------------------------------------------- */
@@ -113,13 +110,13 @@ static bool clip(struct range *r, uint64_t value_bytes)
     return true;
 }
 
-static struct string_walk walk_range(struct string_view *s, const struct range *r)
+static struct db_string_walk walk_range(struct db_string *s, const struct range *r)
 {
-    return string_walk(s, (uint64_t)r->first / 8, (uint64_t)r->last / 8 + 1);
+    return db_string_walk(s, (uint64_t)r->first / 8, (uint64_t)r->last / 8 + 1);
 }
 
 /* Returns the bits of a clipped range that are in the span, counted from the span's first bit. */
-static struct range range_in(const struct string_span *span, const struct range *r)
+static struct range range_in(const struct db_span *span, const struct range *r)
 {
     int64_t begin = (int64_t)span->offset * 8, last = (int64_t)span->bytes.size * 8 - 1;
     return (struct range){.first = r->first > begin ? r->first - begin : 0,
@@ -149,11 +146,11 @@ static int64_t count_bits(struct bytes value, const struct range *r)
     return count;
 }
 
-static int64_t count_in_string(struct string_view *s, const struct range *r)
+static int64_t count_in_string(struct db_string *s, const struct range *r)
 {
-    struct string_span span;
+    struct db_span span;
     int64_t count = 0;
-    for (struct string_walk w = walk_range(s, r); string_next(&w, &span);) {
+    for (struct db_string_walk w = walk_range(s, r); db_string_next(&w, &span);) {
         struct range part = range_in(&span, r);
         count += span.bytes.data == NULL ? 0 : count_bits(span.bytes, &part);
     }
@@ -161,17 +158,17 @@ static int64_t count_in_string(struct string_view *s, const struct range *r)
 }
 
 /* Like Redis, checks the other words only if the key exists. */
-static void count_set_bits(struct command_call *call)
+static void cmd_bitcount(struct command_call *call)
 {
     struct range r = {.last = -1};
-    struct record rec;
-    struct string_view s;
+    struct db_key key;
+    struct db_string s;
     size_t words = call->word_count;
-    if (!command_read(call, call->words[1], &rec)) {
+    if (!db_find(call, call->words[1], DB_READ, &key)) {
         reply_number(call->reply, 0);
         return;
     }
-    if (!command_is_string(call, &rec))
+    if (!db_check_type(call, &key, DB_STRING))
         return;
     if (words == 3 || words > 5) {
         reply_error_syntax(call->reply);
@@ -180,10 +177,10 @@ static void count_set_bits(struct command_call *call)
     if (words > 3 && (!command_integer(call, 2, &r.first) || !command_integer(call, 3, &r.last)))
         return;
     bool reversed = r.first < 0 && r.last < 0 && r.first > r.last;
-    if ((words == 5 && !reversed && !read_unit(call, 4, &r)) || !string_open(call, &rec, &s))
+    if ((words == 5 && !reversed && !read_unit(call, 4, &r)) || !db_string_open(call, &key, &s))
         return;
     reply_number(call->reply, !reversed && clip(&r, s.size) ? count_in_string(&s, &r) : 0);
-    string_close(&s);
+    db_string_close(&s);
 }
 
 /* Returns the position of the first bit in the range that equals `bit`, or -1. */
@@ -207,10 +204,10 @@ static int64_t find_bit(struct bytes value, const struct range *r, bool bit)
     return position <= r->last ? position : -1;
 }
 
-static int64_t find_in_string(struct string_view *s, const struct range *r, bool bit)
+static int64_t find_in_string(struct db_string *s, const struct range *r, bool bit)
 {
-    struct string_span span;
-    for (struct string_walk w = walk_range(s, r); string_next(&w, &span);) {
+    struct db_span span;
+    for (struct db_string_walk w = walk_range(s, r); db_string_next(&w, &span);) {
         struct range part = range_in(&span, r);
         int64_t in_zeros = bit ? -1 : part.first;
         int64_t position = span.bytes.data == NULL ? in_zeros : find_bit(span.bytes, &part, bit);
@@ -232,11 +229,11 @@ static bool read_search(struct command_call *call, struct range *r)
            (words < 5 || command_integer(call, 4, &r->last));
 }
 
-static void find_first_bit(struct command_call *call)
+static void cmd_bitpos(struct command_call *call)
 {
     struct range r = {.last = -1};
-    struct record rec;
-    struct string_view s;
+    struct db_key key;
+    struct db_string s;
     int64_t bit;
     if (!command_integer(call, 2, &bit))
         return;
@@ -244,11 +241,12 @@ static void find_first_bit(struct command_call *call)
         reply_error(call->reply, "The bit argument must be 1 or 0.");
         return;
     }
-    if (!command_read(call, call->words[1], &rec)) {
+    if (!db_find(call, call->words[1], DB_READ, &key)) {
         reply_number(call->reply, bit == 1 ? -1 : 0);
         return;
     }
-    if (!command_is_string(call, &rec) || !read_search(call, &r) || !string_open(call, &rec, &s))
+    if (!db_check_type(call, &key, DB_STRING) || !read_search(call, &r) ||
+        !db_string_open(call, &key, &s))
         return;
     bool any = clip(&r, s.size);
     int64_t position = any ? find_in_string(&s, &r, bit) : -1;
@@ -256,7 +254,7 @@ static void find_first_bit(struct command_call *call)
     if (any && position < 0 && bit == 0 && call->word_count < 5)
         position = (int64_t)s.size * 8;
     reply_number(call->reply, position);
-    string_close(&s);
+    db_string_close(&s);
 }
 
 /* --- BITOP ---------------------------------------------------------------------------------- */
@@ -305,15 +303,16 @@ static void combine(enum operation operation, uint8_t *data, struct bytes with)
 /* False after replying with an error, because a key holds no string, or memory has run out. */
 static bool bits_measure(struct command_call *call, struct sources *s)
 {
-    struct record rec;
+    struct db_key key;
     *s = (struct sources){.shortest = SIZE_MAX};
     for (size_t i = 3; i < call->word_count; i++) {
         keys_look_ahead(call, i);
-        struct string_view string = {.size = 0};
-        if (command_read(call, call->words[i], &rec) && !string_open(call, &rec, &string))
+        struct db_string string;
+        db_find(call, call->words[i], DB_READ, &key);
+        if (!db_string_open(call, &key, &string))
             return false;
         size_t size = (size_t)string.size;
-        string_close(&string);
+        db_string_close(&string);
         s->longest = size > s->longest ? size : s->longest;
         s->shortest = size < s->shortest ? size : s->shortest;
         s->bytes += size;
@@ -330,18 +329,19 @@ static bool operate(struct command_call *call, enum operation operation, const s
     memset(data, 0xff, common);
     memset(data + common, 0, s->longest - common);
     for (size_t i = 3; i < call->word_count; i++) {
-        struct record rec;
-        struct string_view string;
-        struct string_span span;
+        struct db_key key;
+        struct db_string string;
+        struct db_span span;
         keys_look_ahead(call, i);
-        if (!command_look(call, call->words[i], &rec))
+        if (!db_find(call, call->words[i], DB_PEEK, &key))
             continue;
-        if (!string_open(call, &rec, &string))
+        if (!db_string_open(call, &key, &string))
             return false;
-        struct string_walk w = string_walk(&string, 0, operation == AND ? common : string.size);
-        while (string_next(&w, &span))
+        struct db_string_walk w =
+            db_string_walk(&string, 0, operation == AND ? common : string.size);
+        while (db_string_next(&w, &span))
             combine(operation, data + span.offset, span.bytes);
-        string_close(&string);
+        db_string_close(&string);
     }
     return true;
 }
@@ -362,7 +362,18 @@ static bool bits_read_operation(struct command_call *call, enum operation *opera
     return false;
 }
 
-static void combine_values(struct command_call *call)
+/* result: data NULL = there was no memory for it. */
+static void write_result(struct command_call *call, struct bytes result)
+{
+    if (result.data == NULL || db_string_put(call, call->words[2], result, 0) != 0) {
+        reply_error(call->reply, "out of memory; nothing was written");
+        return;
+    }
+    command_notify(call, EVENT_STRING, "set", call->words[2]);
+    reply_number(call->reply, (int64_t)result.size);
+}
+
+static void cmd_bitop(struct command_call *call)
 {
     enum operation operation;
     struct buffer result;
@@ -376,41 +387,33 @@ static void combine_values(struct command_call *call)
         return;
     }
     if (s.longest == 0) {
-        int deleted = command_delete(call, key);
-        if (deleted == 1)
-            command_notify(call, EVENT_GENERIC, "del", key);
-        if (deleted >= 0)
+        if (db_delete(call, key) >= 0)
             reply_number(call->reply, 0);
         return;
     }
-    if (!command_admits(call, key, s.longest, 0))
+    if (!db_string_admits(call, key, s.longest, 0))
         return;
-    buffer_init(&result, call->replica->allocator);
+    buffer_init(&result, db_allocator(call));
     uint8_t *data = buffer_reserve(&result, s.longest);
-    if (data == NULL) {
-        reply_error(call->reply, "out of memory; nothing was written");
-    } else if (operate(call, operation, &s, data) &&
-               command_put_or_answer(call, key, bytes_of(data, s.longest), 0)) {
-        command_notify(call, EVENT_STRING, "set", key);
-        reply_number(call->reply, (int64_t)s.longest);
-    }
+    if (data == NULL || operate(call, operation, &s, data))
+        write_result(call, bytes_of(data, s.longest));
     buffer_close(&result);
 }
 
 const struct command commands_bits[] = {
-    {"GETBIT", get_bit, "bitmap", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+    {"GETBIT", cmd_getbit, "bitmap", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | FAST, .usage = "key offset",
      .summary = "a bit of the value; bit 0 is the highest of the first byte"},
-    {"SETBIT", set_one_bit, "bitmap", ACCESS_WRITE, .arity = 4,
-     .keys = {KEY(1, "RW access update")}, .flags = WRITE | READS_FIRST | GROWS,
-     .usage = "key offset 0|1", .summary = "set a bit of the value; answers the old one"},
-    {"BITCOUNT", count_set_bits, "bitmap", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+    {"SETBIT", cmd_setbit, "bitmap", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW access update")},
+     .flags = WRITE | READS_FIRST | GROWS, .usage = "key offset 0|1",
+     .summary = "set a bit of the value; answers the old one"},
+    {"BITCOUNT", cmd_bitcount, "bitmap", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW, .usage = "key [first last [BYTE|BIT]]",
      .summary = "the number of bits that are 1"},
-    {"BITPOS", find_first_bit, "bitmap", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+    {"BITPOS", cmd_bitpos, "bitmap", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW, .usage = "key 0|1 [first [last [BYTE|BIT]]]",
      .summary = "the position of the first bit that is 0, or 1; -1 if none is"},
-    {"BITOP", combine_values, "bitmap", ACCESS_WRITE, .arity = -4,
+    {"BITOP", cmd_bitop, "bitmap", ACCESS_WRITE, .arity = -4,
      .keys = {KEY(2, "OW update"), KEYS(3, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "AND|OR|XOR|NOT new-key key [key ...]",
      .summary = "combine values bit by bit into a new one; answers its size"},

@@ -7,8 +7,6 @@
  * problem", 2001. Backtracking through the same bits finds the subsequence. */
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
 #include "kv/db/string.h"
 
 /* Maximum cells, with a row and a column of zeros: Redis' default. The table takes up to 64 MiB.
@@ -172,7 +170,7 @@ static void reply_text_of(struct command_call *call, const struct table *t)
     struct match m;
     struct buffer text;
     size_t left = t->length;
-    buffer_init(&text, call->replica->allocator);
+    buffer_init(&text, db_allocator(call));
     uint8_t *data = buffer_reserve(&text, left);
     while (data != NULL && left > 0 && previous_match(t, &at, &m)) {
         left -= m.size;
@@ -217,31 +215,15 @@ static void reply_matches(struct reply *r, const struct table *t, const struct l
 }
 
 /* False if the key holds no string. A missing key has an empty value. */
-static bool lcs_read(const struct command_call *call, size_t index, struct record *rec)
+static bool lcs_read(const struct command_call *call, size_t index, struct db_key *key)
 {
-    if (!command_read(call, call->words[index], rec))
-        *rec = (struct record){.key = call->words[index]};
-    return !record_is_collection(rec);
-}
-
-/* Makes s->base the whole string. False if out of memory. */
-static bool join_pieces(struct string_view *s, struct allocator *allocator)
-{
-    if (s->pieces.count == 0)
-        return true;
-    buffer_init(&s->copy, allocator);
-    uint8_t *data = buffer_reserve(&s->copy, (size_t)s->size);
-    if (data == NULL)
-        return false;
-    string_read(s, 0, (size_t)s->size, data);
-    s->base = bytes_of(data, (size_t)s->size);
-    return true;
+    return !db_find(call, call->words[index], DB_READ, key) || key->type == DB_STRING;
 }
 
 static void compare_strings(struct command_call *call, const struct lcs_options *o,
-                            struct string_view *a, struct string_view *b)
+                            struct db_string *a, struct db_string *b)
 {
-    struct allocator *allocator = call->replica->allocator;
+    struct allocator *allocator = db_allocator(call);
     if ((a->size + 1) * (b->size + 1) > LCS_CELLS_MAX) {
         reply_known_error(
             call->reply,
@@ -251,8 +233,8 @@ static void compare_strings(struct command_call *call, const struct lcs_options 
             (size_t)a->size, (size_t)b->size, (unsigned long long)LCS_CELLS_MAX);
         return;
     }
-    bool joined = join_pieces(a, allocator) && join_pieces(b, allocator);
-    struct table t = {.a = a->base, .b = b->base};
+    struct table t = {.length = 0};
+    bool joined = db_string_whole(a, &t.a) && db_string_whole(b, &t.b);
     bool empty = t.a.size == 0 || t.b.size == 0;
     if (!joined || (!empty && !fill(&t, allocator, !o->length)))
         reply_error(call->reply, "out of memory");
@@ -265,26 +247,26 @@ static void compare_strings(struct command_call *call, const struct lcs_options 
     close_table(&t, allocator);
 }
 
-static void find_common(struct command_call *call)
+static void cmd_lcs(struct command_call *call)
 {
     struct lcs_options o;
-    struct record first, second;
-    struct string_view a, b;
+    struct db_key first, second;
+    struct db_string a, b;
     bool strings = lcs_read(call, 1, &first);
     if (!lcs_read(call, 2, &second) || !strings) {
         reply_error(call->reply, "The specified keys must contain string values");
         return;
     }
-    if (!read_options(call, &o) || !string_open(call, &first, &a))
+    if (!read_options(call, &o) || !db_string_open(call, &first, &a))
         return;
-    if (string_open(call, &second, &b))
+    if (db_string_open(call, &second, &b))
         compare_strings(call, &o, &a, &b);
-    string_close(&a);
-    string_close(&b);
+    db_string_close(&a);
+    db_string_close(&b);
 }
 
 const struct command commands_lcs[] = {
-    {"LCS", find_common, "string", ACCESS_READ, .arity = -3, .keys = {KEYS(1, 2, 1, "RO access")},
+    {"LCS", cmd_lcs, "string", ACCESS_READ, .arity = -3, .keys = {KEYS(1, 2, 1, "RO access")},
      .flags = READONLY | SLOW, .usage = "key key [LEN] [IDX] [MINMATCHLEN size] [WITHMATCHLEN]",
      .summary = "the longest common subsequence of two values"},
     {0},

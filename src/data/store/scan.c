@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/store.h"
 
 /* Positions per partition. */
 #define SPAN (SCAN_POSITIONS / STORE_PARTITIONS)

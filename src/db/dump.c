@@ -1,0 +1,158 @@
+/* Turns one key into the format of Redis, and back. */
+#include "key_record.h"
+#include "kv/db/elements.h"
+#include "kv/rdb/read_value.h"
+#include "kv/rdb/write.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+/* False after replying with an error. */
+static bool dump_string(struct command_call *call, const struct db_key *key, struct rdb_writer *w)
+{
+    struct buffer string;
+    bool copied = db_string_copy(call, key, &string);
+    if (copied)
+        rdb_writer_add(w, RECORD_KEY, bytes_of(NULL, 0), buffer_bytes(&string));
+    buffer_close(&string);
+    return copied;
+}
+
+/* False after replying with an error. */
+static bool dump_elements(struct command_call *call, const struct db_key *key, struct rdb_writer *w)
+{
+    struct record rec = db_record_of(call, key);
+    struct parts all;
+    struct part part;
+    if (!parts_of(call->replica->store, &rec, rec.holds, &all)) {
+        reply_error(call->reply, "out of memory");
+        return false;
+    }
+    for (enum record_kind kind = RECORD_KEY; kind <= RECORD_KIND_MAX; kind++) {
+        if (record_kinds[kind].holds != rec.holds)
+            continue;
+        struct parts parts = parts_beside(&all, kind);
+        for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);)
+            rdb_writer_add(w, (uint8_t)kind, part.name, part.value);
+    }
+    return true;
+}
+
+void db_dump(struct command_call *call, const struct db_key *key)
+{
+    struct rdb_writer w;
+    struct buffer payload;
+    rdb_writer_init(&w, call->replica->allocator);
+    buffer_init(&payload, call->replica->allocator);
+    bool read = (key->type == DB_STRING ? dump_string : dump_elements)(call, key, &w);
+    if (read)
+        rdb_writer_payload(&w, &payload);
+    rdb_writer_close(&w);
+    if (buffer_failed(&payload))
+        reply_error(call->reply, "out of memory");
+    else if (buffer_size(&payload) > command_reply_bytes_max(call))
+        command_refuse_reply(call);
+    else if (read)
+        reply_value(call->reply, buffer_bytes(&payload));
+    buffer_close(&payload);
+}
+
+/* --- restoring ------------------------------------------------------------------------------- */
+
+/* The entries of a stream share their field names in a payload, but not in the store. So a few bytes could ask for any
+ * amount of memory and time. */
+#define RESTORED_BYTES_MAX              (UINT64_C(256) << 20)
+#define RESTORED_BYTES_PER_PAYLOAD_BYTE 128u
+
+/* An error of a sink that has already replied. */
+#define ANSWERED (-ECANCELED)
+
+struct restoring {
+    struct command_call *call;
+    struct bytes name, payload;
+    uint64_t expires_ms; /* 0 = never */
+    uint64_t bytes; /* that the value takes in memory */
+    bool begun; /* something was written */
+};
+
+/* The first pass: checks a record against the limits. */
+static int restore_check(void *context, struct record *rec)
+{
+    struct restoring *r = context;
+    struct command_call *call = r->call;
+    uint64_t most = RESTORED_BYTES_MAX + RESTORED_BYTES_PER_PAYLOAD_BYTE * r->payload.size;
+    if (rec->kind == RECORD_KEY) {
+        r->bytes = rec->value.size;
+        return db_admits_value(call, rec->value.size) ? 0 : ANSWERED;
+    }
+    if (!command_admits_part(call, rec->part, rec->value))
+        return ANSWERED;
+    r->bytes += PARTS_HEAD_BYTES + rec->part.size + rec->value.size;
+    if (r->bytes <= most)
+        return 0;
+    reply_error(call->reply,
+                "the payload unpacks to more than %" PRIu64
+                " bytes; copy the key in several steps, or use ./kv-cli.sh import",
+                most);
+    return ANSWERED;
+}
+
+/* The second pass: writes a record. The first one ends what the key has held. */
+static int restore_write(void *context, struct record *read)
+{
+    struct restoring *r = context;
+    struct command_call *call = r->call;
+    struct record rec = {.key = r->name, .database = call->database};
+    if (read->kind == RECORD_KEY)
+        return db_string_put(call, rec.key, read->value, r->expires_ms);
+    if (!r->begun) {
+        struct record beginning = rec;
+        beginning.expires_ms = r->expires_ms;
+        beginning.tombstone = true;
+        int error = replica_write_copy(call->replica, call->now, &beginning);
+        if (error != 0)
+            return error;
+        r->begun = true;
+    }
+    rec.kind = read->kind;
+    rec.part = read->kind == RECORD_ITEM ? bytes_of(NULL, POSITION_RIGHT) : read->part;
+    rec.value = read->value;
+    return replica_write_copy(call->replica, call->now, &rec);
+}
+
+/* Passes the records of the payload to `take`, or replies with an error. */
+static bool restore_pass(struct restoring *r, int (*take)(void *context, struct record *rec))
+{
+    struct command_call *call = r->call;
+    const char *why = "";
+    int error = rdb_read_payload(r->payload, call->replica->allocator,
+                                 &(struct rdb_sink){.take = take, .context = r}, &why);
+    if (error == -EBADMSG)
+        reply_error(call->reply, "Bad data format");
+    else if (error == -ENOTSUP || error == -E2BIG)
+        reply_error(call->reply, "Bad data format: simple-kv cannot store %s", why);
+    else if (error != 0 && error != ANSWERED)
+        reply_error(call->reply, "%s; %s",
+                    error == -ENOMEM ? "out of memory" : "the disk takes no writes",
+                    r->begun ? "the key is incomplete" : "nothing was written");
+    return error == 0;
+}
+
+bool db_restore_check(struct command_call *call, struct bytes payload, uint64_t *bytes)
+{
+    struct restoring r = {.call = call, .payload = payload};
+    if (!rdb_payload_is_intact(payload)) {
+        reply_error(call->reply, "DUMP payload version or checksum are wrong");
+        return false;
+    }
+    bool valid = restore_pass(&r, restore_check);
+    *bytes = r.bytes;
+    return valid;
+}
+
+bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
+                uint64_t expires_ms)
+{
+    struct restoring r = {.call = call, .name = name, .payload = payload, .expires_ms = expires_ms};
+    return restore_pass(&r, restore_write);
+}

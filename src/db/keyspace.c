@@ -1,0 +1,87 @@
+/* Walks over all keys of a database, and flushes them. */
+#include "kv/db/keyspace.h"
+
+#include "kv/data/replica.h"
+
+#include <errno.h>
+
+_Static_assert(GLOB_TEXT_BYTES_MAX >= RECORD_KEY_BYTES_MAX, "a glob can match every key");
+
+uint64_t db_key_count(const struct command_call *call)
+{
+    return store_database(call->replica->store, call->database).live;
+}
+
+static bool keyspace_is_live(const struct command_call *call, const struct record *rec)
+{
+    return rec->database == call->database && !rec->tombstone &&
+           !record_expired(rec, call->now.wall_ms);
+}
+
+void db_keys(const struct command_call *call, const struct glob *glob, uint64_t most_bytes,
+             struct scan_keys *keys)
+{
+    struct record rec;
+    struct store_cursor cursor;
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, 0, STORE_PARTITIONS);
+    while (keys->bytes <= most_bytes && store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+        if (keyspace_is_live(call, &rec) && glob_matches(glob, rec.key))
+            scan_keys_add(keys, rec.key);
+    }
+    store_cursor_close(&cursor);
+}
+
+uint64_t db_scan(const struct command_call *call, uint64_t cursor, uint64_t count,
+                 const struct scan_filter *filter, struct scan_keys *keys)
+{
+    return scan_step(call->replica->store, call->database, call->now.wall_ms, cursor, count, filter,
+                     keys);
+}
+
+/* Continues a reservoir sampling with the partition's live keys: *key can then be any of the *seen
+ * keys so far, with equal chance. */
+static void draw_key(const struct command_call *call, uint32_t partition, uint64_t *seen,
+                     struct bytes *key)
+{
+    struct record rec;
+    struct store_cursor cursor;
+    uint32_t work = 0;
+    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, partition, partition + 1);
+    while (store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+        if (keyspace_is_live(call, &rec) && random_below(&call->replica->random, ++*seen) == 0)
+            *key = rec.key;
+    }
+}
+
+bool db_random_key(const struct command_call *call, struct bytes *name)
+{
+    uint64_t seen = 0;
+    /* With few keys, many partitions are empty, and a key after a gap would be drawn more often.
+     * So draw from all partitions. With many keys, one partition is enough. */
+    bool few = db_key_count(call) <= STORE_PARTITIONS;
+    uint32_t first = (uint32_t)random_below(&call->replica->random, STORE_PARTITIONS);
+    for (uint32_t i = 0; i < STORE_PARTITIONS && (few || seen == 0); i++)
+        draw_key(call, (first + i) % STORE_PARTITIONS, &seen, name);
+    return seen > 0;
+}
+
+/* One record deletes all keys of a database. Their memory is freed step by step. */
+bool db_flush(struct command_call *call, bool all)
+{
+    /* Also databases that are empty here: another node may just have written to them. */
+    uint32_t end = all ? call->replica->config.databases : call->database + 1U;
+    for (uint32_t i = end; all && i < STORE_DATABASES; i++) {
+        if (store_database(call->replica->store, (uint8_t)i).live > 0)
+            end = i + 1;
+    }
+    int error = 0;
+    for (uint32_t i = all ? 0 : call->database; i < end && error == 0; i++) {
+        struct record rec = {.database = (uint8_t)i, .tombstone = true, .flush = true};
+        error = replica_write(call->replica, call->now, &rec);
+    }
+    if (error != 0)
+        reply_error(call->reply, "%s; not everything was deleted",
+                    error == -ENOMEM ? "out of memory" : "the disk takes no writes");
+    return error == 0;
+}
