@@ -211,6 +211,22 @@ bool db_string_copy(struct command_call *call, const struct db_key *key, struct 
     return !buffer_failed(copy);
 }
 
+int db_string_equals(struct command_call *call, const struct db_key *key, struct bytes value)
+{
+    uint8_t some[4 * PIECE_BYTES];
+    struct db_string s;
+    if (!db_string_open(call, key, &s))
+        return -1;
+    bool equal = key->type != DB_NONE && s.size == value.size;
+    for (size_t at = 0; equal && at < value.size; at += sizeof some) {
+        size_t size = value.size - at < sizeof some ? value.size - at : sizeof some;
+        db_string_read(&s, at, size, some);
+        equal = memcmp(some, value.data + at, size) == 0;
+    }
+    db_string_close(&s);
+    return equal;
+}
+
 /* --- writing --------------------------------------------------------------------------------- */
 
 bool db_string_admits(struct command_call *call, struct bytes name, uint64_t value_bytes,

@@ -10,7 +10,9 @@ enum sample_flag {
     SAMPLE_FAILS = 2, /* replies with an error on the node of samples_open() */
     SAMPLE_SCRIPT_WRITES = 4, /* writes, although its command has no COMMAND_WRITE */
     SAMPLE_SHRINKS =
-        8 /* the store moves what is left to a smaller page, but also works without one */
+        8, /* the store moves what is left to a smaller page, but also works without one */
+    SAMPLE_VARIES = 16, /* its outcome depends on peers, or on how the key is stored */
+    SAMPLE_PERSISTS = 32 /* takes the expiry of a key away */
 };
 
 struct sample {

@@ -176,3 +176,71 @@ CLIENT_TEST(what_reads_first_is_refused_with_rmw_reject)
     assert_answer(p, "TTL k", "100");
     assert_answer(p, "DEL k", "1");
 }
+
+/* --- conditions on the value --------------------------------------------------------------- */
+
+CLIENT_TEST(set_ifeq_writes_only_over_this_value)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_resp(p, "SET k v IFEQ ~", "$-1");
+    assert_resp(p, "SET k v", "+OK");
+    assert_resp(p, "SET k w IFEQ x GET", "$1\r\nv");
+    assert_resp(p, "SET k w IFEQ v EX 5", "+OK");
+    assert_resp(p, "SET k x IFEQ w GET KEEPTTL", "$1\r\nw");
+    assert_resp(p, "TTL k", ":5");
+    assert_resp(p, "SET k v IFEQ", "-ERR syntax error");
+    assert_resp(p, "SET k v IFEQ x NX", "-ERR syntax error");
+    assert_resp(p, "SET k v XX IFEQ x", "-ERR syntax error");
+}
+
+CLIENT_TEST(delex_and_delifeq_compare_all_of_a_long_string)
+{
+    static char old[3001], call[sizeof old + 32];
+    struct pair *p = *state;
+    pair_start(p, 0);
+    memset(old, 'x', sizeof old - 1);
+    snprintf(call, sizeof call, "SET k %s", old);
+    assert_resp(p, call, "+OK");
+    assert_resp(p, "APPEND k y", ":3001");
+    snprintf(call, sizeof call, "DELEX k IFEQ %s", old);
+    assert_resp(p, call, ":0");
+    snprintf(call, sizeof call, "DELIFEQ k %sx", old);
+    assert_resp(p, call, ":0");
+    snprintf(call, sizeof call, "DELEX k IFNE %sy", old);
+    assert_resp(p, call, ":0");
+    assert_resp(p, "DELEX k IFDEQ 0", "-ERR Invalid condition. Use IFEQ or IFNE");
+    snprintf(call, sizeof call, "DELIFEQ k %sy", old);
+    assert_resp(p, call, ":1");
+    assert_resp(p, "DELEX k IFNE x", ":0");
+}
+
+CLIENT_TEST(msetex_writes_all_keys_or_none)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_resp(p, "MSETEX 2 a 1 b 2 NX EX 5", ":1");
+    assert_resp(p, "MSETEX 2 c 3 b 3 NX", ":0");
+    assert_resp(p, "MSETEX 2 b 3 c 3 XX", ":0");
+    assert_resp(p, "MSETEX 2 a 4 c 4 KEEPTTL", ":1");
+    assert_resp(p, "MGET a b c", "*3\r\n$1\r\n4\r\n$1\r\n2\r\n$1\r\n4");
+    assert_resp(p, "TTL a", ":5");
+    assert_resp(p, "TTL c", ":-1");
+    assert_resp(p, "MSETEX 1 a 5", ":1");
+    assert_resp(p, "TTL a", ":-1");
+    assert_resp(p, "MSETEX 2 a 1 b", "-ERR wrong number of key-value pairs");
+    assert_resp(p, "MSETEX 0 a 1", "-ERR invalid numkeys value");
+}
+
+CLIENT_TEST(rmw_reject_refuses_the_conditions_on_strings)
+{
+    static const char *const refused[] = {"SET k v IFEQ v", "DELEX k IFNE v", "DELIFEQ k v",
+                                          "MSETEX 1 k v NX", "MSETEX 1 k v KEEPTTL"};
+    struct pair *p = *state;
+    p->nodes[0].config.rmw_reject = true;
+    pair_start(p, 0);
+    assert_resp(p, "MSETEX 1 k v EX 5", ":1");
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
+        assert_non_null(strstr(client_send(p, refused[i]), "(--rmw reject)"));
+    assert_resp(p, "DELEX k", ":1");
+}

@@ -182,12 +182,114 @@ TEST(sample_calls_refuse_a_key_of_another_type)
                 continue; /* k:new stands for any key that is overwritten */
             const char *reply = send_with(&p, s, words[i], words[i].data[2] == 'h' ? "k:n" : "k:h");
             expect(strncmp(reply, "-WRONGTYPE", 10) == 0 ||
-                       strstr(reply, "must contain string") != NULL,
+                       strstr(reply, "must contain string") != NULL ||
+                       strstr(reply, "should be of string type") != NULL,
                    s, reply);
             expect(last_write(&p) == before, s, "has written");
         }
     }
     pair_close(&p);
+}
+
+/* --- the forms of a type ------------------------------------------------------------------------ */
+
+#define EXPIRE_ALL                                                                                 \
+    "EVAL \"for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('EXPIRE', k, 200) end\" 0"
+
+/* Writes each key again as one value, or as elements without shares. */
+#define MAKE_PLAIN                                                                                 \
+    "EVAL \"for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('RESTORE', k, "              \
+    "math.max(redis.call('PTTL', k), 0), redis.call('DUMP', k), 'REPLACE') end\" 0"
+
+/* Replies with a line for each key: its name, its time to live, and a hash of its content. */
+#define SHOW_ALL                                                                                   \
+    "EVAL \"local all = '' for _, k in ipairs(redis.call('KEYS', '*')) do all = all .. k .. ' ' "  \
+    ".. redis.call('PTTL', k) .. ' ' .. redis.sha1hex(redis.call('DUMP', k)) .. ';' end "          \
+    "return all\" 0"
+
+/* The ways in which a node with peers stores the keys of samples_fill(). The value that was last set is never the one
+ * that clients see. */
+static const struct form {
+    const char *name;
+    const char *keys; /* the letters after "k:" of the keys that get this form */
+    const char *setup;
+} FORMS[] = {
+    {"pieces", "ne", "SET k:n 7\nSETRANGE k:n 0 1\nSETEX k:e 100 w\nSETRANGE k:e 0 v"},
+    {"pieces with a gap", "n", "SETRANGE k:n 2000 x\nAPPEND k:n y"},
+    {"shares", "nehz",
+     "SET k:n 7\nDECRBY k:n 6\nSETEX k:e 100 7\nINCR k:e\nHSET k:h a 7\nHINCRBY k:h a -6\n"
+     "ZADD k:z 7 a\nZINCRBY k:z -6 a"},
+    {"registers", "np", "DEL k:n\nPFADD k:n a b\nPFADD k:p x"},
+    {"an expiry", "nehstlmzgxp", EXPIRE_ALL},
+    {"pieces and an expiry", "n", "SET k:n 7\nSETRANGE k:n 0 1\nEXPIRE k:n 200"},
+    {"shares and an expiry", "n", "SET k:n 7\nDECRBY k:n 6\nEXPIRE k:n 200"},
+};
+
+static bool uses_form(const struct sample *s, const struct form *form)
+{
+    struct bytes words[WORDS_MAX];
+    for (size_t i = split(s, words); i-- > 0;) {
+        if (is_key(words[i]) && words[i].size == strlen("k:n") &&
+            strchr(form->keys, words[i].data[2]) != NULL)
+            return true;
+    }
+    return false;
+}
+
+static void open_in_form(struct pair *p, const struct form *form)
+{
+    samples_open(p);
+    p->nodes[0].node->replica.has_peers = true;
+    assert_null(strstr(pair_command(p, 0, form->setup), "-ERR"));
+}
+
+static void expect_same(struct pair *p, struct pair *plain, const char *call,
+                        const struct sample *s, const struct form *form)
+{
+    const char *reply = pair_command(p, 0, call), *wanted = pair_command(plain, 0, call);
+    if (!bytes_equal(buffer_bytes(&p->reply), buffer_bytes(&plain->reply)))
+        fail_msg("%s, on keys with %s: %.900s\ninstead of %.900s", s->call, form->name, reply,
+                 wanted);
+}
+
+/* The reply and all keys afterwards are those of a node without peers, whose keys are plain. */
+TEST(sample_calls_do_the_same_on_every_form_of_a_type)
+{
+    unit_skip_in_valgrind();
+    for_each_sample (s) {
+        for (const struct form *f = FORMS; f < FORMS + sizeof FORMS / sizeof FORMS[0]; f++) {
+            struct pair p, plain;
+            if ((s->flags & SAMPLE_VARIES) != 0 || !uses_form(s, f))
+                continue;
+            open_in_form(&p, f);
+            open_in_form(&plain, f);
+            plain.nodes[0].node->replica.has_peers = false;
+            assert_answer(&plain, MAKE_PLAIN, "$-1\r");
+            plain.nodes[0].node->replica.random = p.nodes[0].node->replica.random;
+            expect_same(&p, &plain, s->call, s, f);
+            expect_same(&p, &plain, SHOW_ALL, s, f);
+            pair_close(&p);
+            pair_close(&plain);
+        }
+    }
+}
+
+TEST(sample_calls_keep_the_expiry_of_their_keys)
+{
+    for_each_sample (s) {
+        struct pair p;
+        bool lost = false;
+        samples_open(&p);
+        if (sample_writes(&p, s)) {
+            pair_command(&p, 0, EXPIRE_ALL);
+            pair_command(&p, 0, s->call);
+            const char *all = pair_command(&p, 0, SHOW_ALL);
+            for (const char *at = all; (at = strstr(at + 1, " -1 ")) != NULL;)
+                lost = lost || at[-2] == ':'; /* k:new had none */
+        }
+        expect(lost == ((s->flags & SAMPLE_PERSISTS) != 0), s, "takes an expiry away, or does not");
+        pair_close(&p);
+    }
 }
 
 /* --- failed allocations ------------------------------------------------------------------------ */

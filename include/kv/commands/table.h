@@ -34,6 +34,7 @@ enum {
 #define KEY(at, use)                  {KEYS_FIXED, at, at, 1, use}
 #define KEYS(first, last, step, use)  {KEYS_FIXED, first, last, step, use}
 #define KEYS_AFTER_COUNT(at, use)     {KEYS_COUNTED, at, 0, 1, use}
+#define PAIRS_AFTER_COUNT(at, use)    {KEYS_COUNTED, at, 0, 2, use}
 #define KEY_AFTER(option, first, use) {KEYS_AFTER_OPTION, first, 0, 1, use, option}
 #define KEYS_OF_STREAMS(first, use)   {KEYS_BEFORE_IDS, first, -1, 1, use, "STREAMS"}
 #define KEYS_OF_PATTERNS(use)         {KEYS_BY_PATTERN, 0, 0, 1, use}

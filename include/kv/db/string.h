@@ -19,6 +19,9 @@ void db_string_send(struct command_call *call, const struct db_key *key);
 /* Copies the string, so that it outlives a write, or replies with an error. The caller always closes the copy. */
 bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy);
 
+/* Returns 1 if the key has this value, 0 if it has another one or is missing, or -1 after replying with an error. */
+int db_string_equals(struct command_call *call, const struct db_key *key, struct bytes value);
+
 /* Replaces a key of any type by a string, or replies with an error. value: must not point into the store.
  * expires_ms: Unix ms, 0 = never. If that has passed, deletes the key. */
 bool db_string_write(struct command_call *call, struct bytes name, struct bytes value,

@@ -74,11 +74,12 @@ static void cmd_getrange(struct command_call *call)
     }
 }
 
-/* --- options of SET and GETEX -------------------------------------------------------------- */
+/* --- options of SET, MSETEX and GETEX ------------------------------------------------------ */
 
 struct set_options {
     bool only_new, only_old; /* NX, XX */
     bool get, keeps_expiry, persists;
+    size_t equal_index; /* of the word after IFEQ; 0 = none */
     size_t time_index; /* of the word with the expiry; 0 = none */
     enum command_time time;
 };
@@ -107,17 +108,28 @@ static bool take_time(const struct command_call *call, size_t *index, struct set
     return false;
 }
 
-static bool take_set_option(const struct command_call *call, size_t *index, struct set_options *o)
+static bool take_msetex_option(const struct command_call *call, size_t *index,
+                               struct set_options *o)
 {
-    if (command_word_is(call, *index, "NX") && !o->only_old)
+    if (command_word_is(call, *index, "NX") && !o->only_old && o->equal_index == 0)
         return o->only_new = true;
-    if (command_word_is(call, *index, "XX") && !o->only_new)
+    if (command_word_is(call, *index, "XX") && !o->only_new && o->equal_index == 0)
         return o->only_old = true;
-    if (command_word_is(call, *index, "GET"))
-        return o->get = true;
     if (command_word_is(call, *index, "KEEPTTL") && o->time_index == 0)
         return o->keeps_expiry = true;
     return take_time(call, index, o);
+}
+
+static bool take_set_option(const struct command_call *call, size_t *index, struct set_options *o)
+{
+    if (take_msetex_option(call, index, o))
+        return true;
+    if (command_word_is(call, *index, "GET"))
+        return o->get = true;
+    if (!command_word_is(call, *index, "IFEQ") || o->only_new || o->only_old || o->equal_index != 0)
+        return false;
+    o->equal_index = ++*index;
+    return *index < call->word_count;
 }
 
 static bool take_getex_option(const struct command_call *call, size_t *index, struct set_options *o)
@@ -125,6 +137,30 @@ static bool take_getex_option(const struct command_call *call, size_t *index, st
     if (command_word_is(call, *index, "PERSIST") && o->time_index == 0)
         return o->persists = true;
     return take_time(call, index, o);
+}
+
+/* Reads the options from words[first] on, or replies with an error. */
+static inline bool read_options(struct command_call *call, size_t first, struct set_options *o,
+                                bool (*take)(const struct command_call *, size_t *,
+                                             struct set_options *))
+{
+    *o = (struct set_options){.time_index = 0};
+    for (size_t i = first; i < call->word_count; i++) {
+        if (!take(call, &i, o)) {
+            reply_error_syntax(call->reply);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reads the expiry of SET or MSETEX, and checks --rmw. Or replies with an error. */
+static inline bool may_set(struct command_call *call, const struct set_options *o,
+                           uint64_t *expires_ms)
+{
+    bool reads = o->only_new || o->only_old || o->get || o->keeps_expiry || o->equal_index != 0;
+    return (o->time_index == 0 || command_expiry(call, o->time_index, o->time, expires_ms)) &&
+           !(reads && command_refuse_rmw(call));
 }
 
 /* --- writing ------------------------------------------------------------------------------- */
@@ -157,23 +193,18 @@ static void exchange(struct command_call *call, uint64_t expires_ms, bool timed,
 
 static void set_with_options(struct command_call *call)
 {
-    struct set_options o = {.time_index = 0};
+    struct set_options o;
     struct db_key old;
     uint64_t expires_ms = 0;
-    for (size_t i = 3; i < call->word_count; i++) {
-        if (!take_set_option(call, &i, &o)) {
-            reply_error_syntax(call->reply);
-            return;
-        }
-    }
-    if (o.time_index != 0 && !command_expiry(call, o.time_index, o.time, &expires_ms))
-        return;
-    if ((o.only_new || o.only_old || o.get || o.keeps_expiry) && command_refuse_rmw(call))
+    if (!read_options(call, 3, &o, take_set_option) || !may_set(call, &o, &expires_ms))
         return;
     bool found = db_find(call, call->words[1], o.get ? DB_READ : DB_CHANGE, &old);
+    int equal = o.equal_index == 0 ? 1 : db_string_equals(call, &old, call->words[o.equal_index]);
+    if (equal < 0)
+        return;
     if (o.keeps_expiry)
         expires_ms = old.expires_ms;
-    if ((o.only_new && found) || (o.only_old && !found)) {
+    if ((o.only_new && found) || (o.only_old && !found) || !equal) {
         if (o.get)
             db_string_reply(call, &old);
         else
@@ -240,6 +271,45 @@ static void cmd_getdel(struct command_call *call)
     buffer_close(&copy);
 }
 
+/* Deletes the key if it has the value, or with `differs` if it has another one. */
+static void delete_if(struct command_call *call, const struct db_key *key, struct bytes value,
+                      bool differs)
+{
+    int equal = db_string_equals(call, key, value);
+    int deleted = equal >= 0 && equal != differs ? db_delete(call, key->name) : 0;
+    if (equal >= 0 && deleted >= 0)
+        reply_number(call->reply, deleted);
+}
+
+static void cmd_delifeq(struct command_call *call)
+{
+    struct db_key key;
+    db_find(call, call->words[1], DB_CHANGE, &key);
+    delete_if(call, &key, call->words[2], false);
+}
+
+static void cmd_delex(struct command_call *call)
+{
+    struct db_key key;
+    if (call->word_count == 2) {
+        int deleted = db_delete(call, call->words[1]);
+        if (deleted >= 0)
+            reply_number(call->reply, deleted);
+    } else if (call->word_count != 4) {
+        command_refuse_arity(call);
+    } else if (command_refuse_rmw(call)) {
+        return;
+    } else if (!db_find(call, call->words[1], DB_CHANGE, &key)) {
+        reply_number(call->reply, 0);
+    } else if (key.type != DB_STRING) {
+        reply_error(call->reply, "Key should be of string type if conditions are specified");
+    } else if (command_word_is(call, 2, "IFEQ") || command_word_is(call, 2, "IFNE")) {
+        delete_if(call, &key, call->words[3], command_word_is(call, 2, "IFNE"));
+    } else {
+        reply_error(call->reply, "Invalid condition. Use IFEQ or IFNE");
+    }
+}
+
 /* Changes the key's expiry (Unix ms, 0 = none), and replies with its value. */
 static void get_and_expire(struct command_call *call, const struct db_key *key, uint64_t expires_ms)
 {
@@ -251,15 +321,11 @@ static void get_and_expire(struct command_call *call, const struct db_key *key, 
 
 static void cmd_getex(struct command_call *call)
 {
-    struct set_options o = {.time_index = 0};
+    struct set_options o;
     struct db_key key;
     uint64_t expires_ms = 0;
-    for (size_t i = 2; i < call->word_count; i++) {
-        if (!take_getex_option(call, &i, &o)) {
-            reply_error_syntax(call->reply);
-            return;
-        }
-    }
+    if (!read_options(call, 2, &o, take_getex_option))
+        return;
     if (!db_find(call, call->words[1], DB_READ, &key)) {
         reply_missing(call->reply);
         return;
@@ -280,56 +346,85 @@ static void cmd_getex(struct command_call *call)
 
 /* --- several keys -------------------------------------------------------------------------- */
 
-/* Checks that each key has a value, or replies with an error. */
-static bool are_pairs(struct command_call *call)
+/* Returns the expiry that a key of the pairs gets. */
+static uint64_t expiry_for(const struct command_call *call, size_t index,
+                           const struct set_options *o, uint64_t expires_ms)
 {
-    bool pairs = call->word_count % 2 == 1;
-    if (!pairs)
-        command_refuse_arity(call);
-    return pairs;
+    struct db_key old;
+    return o->keeps_expiry && db_find(call, call->words[index], DB_PEEK, &old) ? old.expires_ms
+                                                                               : expires_ms;
 }
 
-/* Writes all pairs, or replies with an error. If one exceeds a limit by itself, writes none. */
-static bool write_pairs(struct command_call *call)
+/* Writes all pairs, or none if NX, XX or a limit refuses one. Returns 1, 0 because of NX or XX, or -1 after replying
+ * with an error. */
+static int write_pairs(struct command_call *call, struct key_range pairs,
+                       const struct set_options *o, uint64_t expires_ms)
 {
     const struct bytes *words = call->words;
-    for (size_t i = 1; i < call->word_count; i += 2) {
-        if (!db_string_admits(call, words[i], words[i + 1].size, 0))
-            return false;
-    }
-    for (size_t i = 1; i < call->word_count; i += 2) {
+    struct db_key old;
+    for (size_t i = pairs.first; (o->only_new || o->only_old) && i < pairs.end; i += 2) {
         keys_look_ahead(call, i);
-        if (db_string_put(call, words[i], words[i + 1], 0) == 0) {
-            command_notify(call, EVENT_STRING, "set", words[i]);
-            continue;
-        }
-        reply_error(call->reply, "out of memory; %zu of %zu keys were written", i / 2,
-                    call->word_count / 2);
-        return false;
+        if (db_find(call, words[i], DB_CHANGE, &old) == o->only_new)
+            return 0;
     }
-    return true;
+    for (size_t i = pairs.first; i < pairs.end; i += 2) {
+        if (!db_string_admits(call, words[i], words[i + 1].size,
+                              expiry_for(call, i, o, expires_ms)))
+            return -1;
+    }
+    for (size_t i = pairs.first; i < pairs.end; i += 2) {
+        keys_look_ahead(call, i);
+        if (db_string_put(call, words[i], words[i + 1], expiry_for(call, i, o, expires_ms)) != 0) {
+            reply_error(call->reply, "out of memory; %zu of %zu keys were written",
+                        (i - pairs.first) / 2, (pairs.end - pairs.first) / 2);
+            return -1;
+        }
+        command_notify(call, EVENT_STRING, "set", words[i]);
+        if (o->time_index != 0)
+            command_notify(call, EVENT_GENERIC, "expire", words[i]);
+    }
+    return 1;
+}
+
+/* The same for all words after the name. */
+static int write_words(struct command_call *call, bool only_new)
+{
+    if (call->word_count % 2 == 1)
+        return write_pairs(call, (struct key_range){1, call->word_count},
+                           &(struct set_options){.only_new = only_new}, 0);
+    command_refuse_arity(call);
+    return -1;
 }
 
 static void cmd_mset(struct command_call *call)
 {
-    if (are_pairs(call) && write_pairs(call))
+    if (write_words(call, false) > 0)
         reply_ok(call->reply);
 }
 
 static void cmd_msetnx(struct command_call *call)
 {
-    struct db_key old;
-    if (!are_pairs(call))
-        return;
-    for (size_t i = 1; i < call->word_count; i += 2) {
-        keys_look_ahead(call, i);
-        if (db_find(call, call->words[i], DB_CHANGE, &old)) {
-            reply_number(call->reply, 0);
-            return;
-        }
+    int written = write_words(call, true);
+    if (written >= 0)
+        reply_number(call->reply, written);
+}
+
+static void cmd_msetex(struct command_call *call)
+{
+    struct key_range pairs = keys_search(call->command->keys, call->words, call->word_count);
+    struct set_options o;
+    uint64_t expires_ms = 0;
+    int64_t count;
+    if (!command_parse_integer(call->words[1], &count) || count < 1 || count > INT32_MAX) {
+        reply_error(call->reply, "invalid numkeys value");
+    } else if (pairs.end == 0) {
+        reply_error(call->reply, "wrong number of key-value pairs");
+    } else if (read_options(call, pairs.end, &o, take_msetex_option) &&
+               may_set(call, &o, &expires_ms)) {
+        int written = write_pairs(call, pairs, &o, expires_ms);
+        if (written >= 0)
+            reply_number(call->reply, written);
     }
-    if (write_pairs(call))
-        reply_number(call->reply, 1);
 }
 
 /* --- parts of values ----------------------------------------------------------------------- */
@@ -385,7 +480,7 @@ const struct command commands_strings[] = {
      .flags = READONLY | FAST, .usage = "key", .summary = "the size of the value in bytes"},
     {"SET", cmd_set, "string", ACCESS_WRITE, .arity = -3,
      .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS, .rest_index = 2,
-     .usage = "key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
+     .usage = "key value [NX|XX|IFEQ old-value] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
      .summary = "store a value: on a line, all the rest of it"},
     {"SETNX", cmd_setnx, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "OW insert")},
      .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
@@ -403,6 +498,17 @@ const struct command commands_strings[] = {
      .keys = {KEYS(1, -1, 2, "OW insert")}, .flags = WRITE | READS_FIRST | GROWS,
      .usage = "key value [key value ...]",
      .summary = "store several values if there is none of the keys; 1, or 0"},
+    {"MSETEX", cmd_msetex, "string", ACCESS_WRITE, .arity = -4,
+     .keys = {PAIRS_AFTER_COUNT(1, "OW update")}, .flags = WRITE | GROWS,
+     .usage = "count key value [key value ...] [NX|XX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]",
+     .summary = "store several values with one expiry; 1, or 0 if NX or XX refuses a key"},
+    {"DELEX", cmd_delex, "string", ACCESS_WRITE, .arity = -2,
+     .keys = {KEY(1, "RW delete variable_flags")}, .flags = WRITE | FAST,
+     .usage = "key [IFEQ value|IFNE value]",
+     .summary = "delete a key if it has this value, or another one; 1, or 0"},
+    {"DELIFEQ", cmd_delifeq, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RM delete")},
+     .flags = WRITE | READS_FIRST | FAST, .rest_index = 2, .usage = "key value",
+     .summary = "delete a key if it has this value; 1, or 0"},
     {"APPEND", cmd_append, "string", ACCESS_WRITE, .arity = 3, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | READS_FIRST | GROWS | FAST, .rest_index = 2, .usage = "key value",
      .summary = "add to the end of a value; answers its new size"},

@@ -1,0 +1,55 @@
+"""The commands that Redis 7.0 lacks, compared with the newest Redis and Valkey. tests/run.sh installs both."""
+
+import random
+
+import pytest
+
+from kvtest import REPOSITORY
+from rediscommands import EXPIRY, Some, command, same
+from resp import RedisServer, Resp
+from seeds import one_seed
+
+# Few keys and values, so that conditions often hold. The long value gets pieces with an APPEND.
+KEYS = [b"a", b"b", b"c", b"h"]
+VALUES = [b"", b"1", b"11", b"x" * 2000, b"x" * 2000 + b"1"]
+PAIR = [KEYS, VALUES]
+OPTIONS = [b"NX", b"XX", b"KEEPTTL", b"GET", *EXPIRY]
+
+BOTH = [
+    ("set", PAIR), ("append", [KEYS, b"1"]), ("hset", [b"h", KEYS, VALUES]), ("get", [KEYS]), ("ttl", [KEYS]),
+    ("set", [*PAIR, b"IFEQ", VALUES, Some([b"GET", b"KEEPTTL", *EXPIRY], 0, 2)]),
+    ("msetex", [b"1", *PAIR, Some(OPTIONS, 0, 2)]),
+    ("msetex", [b"2", *PAIR, *PAIR, Some(OPTIONS, 0, 2)]),
+]
+# Where the two differ, simple-kv answers like the server that has the form here.
+FORMS = {
+    "redis": [*BOTH,
+              ("delex", [KEYS, [b"IFEQ", b"ifne"], VALUES]),
+              ("delex", [KEYS, Some([b"IFEQ", (b"IFNE", b"1", b"1")], 0, 1)]),
+              ("msetex", [[b"0", b"-1", b"x", b"2", b"99999999999"], *PAIR, Some(KEYS, 0, 1)])],
+    "valkey": [*BOTH,
+               ("delifeq", PAIR),
+               ("set", [*PAIR, Some([b"NX", b"XX", b"GET", (b"IFEQ", VALUES)], 1, 3)])],
+}
+
+
+@pytest.fixture(params=FORMS)
+def newer(request, tmp_path):
+    """The server, and the forms that are compared with it."""
+    program = REPOSITORY / "build-test" / request.param / "bin" / f"{request.param}-server"
+    if not program.exists():
+        pytest.skip(f"{request.param}-server is not installed in build-test")
+    server = RedisServer(tmp_path, program=str(program))
+    yield server, FORMS[request.param]
+    server.close()
+
+
+def test_newer_commands_get_the_bytes_that_newer_servers_send(kv, newer):
+    server, forms = newer
+    node, seed = kv.node(), one_seed()
+    rng = random.Random(seed)
+    with server.connect() as their_end, Resp(node.host, node.port) as our_end:
+        for _ in range(3000):
+            words = command(*rng.choice(forms), rng)
+            theirs, ours = their_end.ask(*words), our_end.ask(*words)
+            assert same(words, theirs, ours), (f"KV_SEED={seed}", words, theirs, ours)
