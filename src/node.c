@@ -10,6 +10,7 @@
 #include "kv/commands/sentinel.h"
 #include "kv/commands/table.h"
 #include "kv/data/shift.h"
+#include "kv/db/changed.h"
 #include "kv/leader/election.h"
 #include "kv/peer/catch_up.h"
 #include "kv/peer/clocks.h"
@@ -49,6 +50,7 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
         node_free(n);
         return NULL;
     }
+    n->replica.changes = (struct key_changes){.report = db_key_changed, .owner = &n->clients};
     apply_settings(n);
     election_begin(&n->mesh, now);
     return n;
@@ -194,7 +196,7 @@ void node_turn(struct node *n, struct moment now)
     if (evict_some(&n->clients, now, NULL, 0) && n->sweep_mono_ms == 0)
         n->sweep_mono_ms = now.mono_ms + NODE_SWEEP_MS;
     limit_memory(n, now);
-    if (store_has_expired(n->replica.store)) /* before a peer's event about the key's next life */
+    if (buffer_size(&n->clients.expired) > 0) /* before a peer's event about the key's next life */
         events_send_expired(&n->clients, now, NULL);
     pubsub_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
@@ -357,6 +359,6 @@ bool node_is_busy(const struct node *n)
         return true;
     return n->clients.script_session != NULL || blocking_is_due(&n->clients) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||
-           store_has_expired(n->replica.store) || n->mesh.pass.hurries ||
+           buffer_size(&n->clients.expired) > 0 || n->mesh.pass.hurries ||
            throttle_has_turn(&n->clients);
 }

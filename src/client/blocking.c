@@ -84,7 +84,7 @@ static void blocked_step(struct job *j, struct session *s, struct moment now)
 static void blocked_retry(struct blocked *b)
 {
     for (size_t i = 0; b->gated && i < b->wait_count; i++)
-        awaited_note(&b->session->clients->replica->awaited, b->database, b->keys[i]);
+        awaited_note(&b->session->clients->awaited, b->database, b->keys[i]);
     b->gated = false;
 }
 
@@ -94,7 +94,7 @@ static void blocked_close(struct job *j, struct session *s)
     blocked_retry(b);
     list_remove(&b->all);
     while (b->wait_count > 0)
-        awaited_remove(&s->clients->replica->awaited, &b->waits[--b->wait_count].wait);
+        awaited_remove(&s->clients->awaited, &b->waits[--b->wait_count].wait);
     allocator_free(s->clients->replica->allocator, b);
 }
 
@@ -159,7 +159,7 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
     struct blocked *b = blocked_new(call, key_count);
     bool waits = b != NULL;
     for (size_t i = 0; waits && i < key_count; i++)
-        waits = blocked_wait_for(b, &call->replica->awaited, kind, keys[i]);
+        waits = blocked_wait_for(b, &call->clients->awaited, kind, keys[i]);
     if (!waits) {
         if (b != NULL)
             blocked_close(&b->job, call->session);
@@ -193,7 +193,7 @@ static void blocked_finish(struct blocked *b, struct moment now)
         b->stays = false;
         b->served = NULL;
         if (!awaited_is_reader(&b->waits[0].wait))
-            awaited_settle(&s->clients->replica->awaited);
+            awaited_settle(&s->clients->awaited);
         return;
     }
     job_end(s);
@@ -223,7 +223,7 @@ static void blocked_serve(struct blocked *b, struct moment now, const struct byt
 void blocking_serve_all(struct clients *clients, struct moment now)
 {
     struct replica *r = clients->replica;
-    struct awaited *awaited = &r->awaited;
+    struct awaited *awaited = &clients->awaited;
     struct record rec;
     struct bytes key;
     uint8_t database;
@@ -256,7 +256,7 @@ static void blocked_check_group(const struct blocked *b, struct replica *r, stru
         bool found = parts_use(&entries, b->database, b->keys[i], now.wall_ms);
         struct parts groups = parts_beside(&entries, RECORD_XGROUP);
         if (!found || !parts_find(&groups, *b->group, &part))
-            awaited_note(&r->awaited, b->database, b->keys[i]);
+            awaited_note(&b->session->clients->awaited, b->database, b->keys[i]);
     }
 }
 

@@ -30,6 +30,9 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     buffer_init(&clients->scratch, r->allocator);
     buffer_init(&clients->inline_scratch, r->allocator);
     buffer_init(&clients->reader.words, r->allocator);
+    buffer_init(&clients->expired, r->allocator);
+    awaited_init(&clients->awaited, r->allocator, &r->changes,
+                 hash_mix(r->config.random_seed, r->origin));
     list_init(&clients->sessions);
     list_init(&clients->waiting);
     list_init(&clients->monitors);
@@ -217,6 +220,7 @@ void clients_close(struct clients *clients)
 {
     CHECK(list_is_empty(&clients->sessions));
     buffer_close(&clients->scratch);
+    buffer_close(&clients->expired);
     buffer_close(&clients->inline_scratch);
     buffer_close(&clients->reader.words);
     users_close(&clients->users);

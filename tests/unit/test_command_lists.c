@@ -54,19 +54,19 @@ static bool fail_to_wait(uint64_t n)
     p.nodes[0].peers = 0;
     pair_start(&p, 0);
     struct session *s = &p.nodes[0].session;
-    const struct awaited *awaited = &p.nodes[0].node->replica.awaited;
+    const struct key_changes *changes = &p.nodes[0].node->replica.changes;
     client_send(&p, "PING");
     buffer_reserve(session_output(s), 4096);
     failing_allocator_arm(&p.allocator, n);
     session_read(s, p.now, bytes_text("BLPOP a b a 0\r\n"));
     bool failed = failing_allocator_disarm(&p.allocator);
     assert_true(failed != blocking_is_blocked(s));
-    assert_int_equal(awaited->count, failed ? 0 : 3);
+    assert_int_equal(changes->listeners, failed ? 0 : 2);
     if (failed)
         assert_true(s->failed || strstr(pair_replies(&p, 0), "out of memory") != NULL);
     else
         blocking_end(s, p.now, BLOCKING_TIMEOUT);
-    assert_int_equal(awaited->count, 0);
+    assert_int_equal(changes->listeners, 0);
     pair_close(&p);
     return failed;
 }

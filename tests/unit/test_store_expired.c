@@ -1,4 +1,4 @@
-/* The store notes each key that expires once, in whatever order records and sweeps come. */
+/* The store reports each key that expires once, in whatever order records and sweeps come. */
 #include "failing_allocator.h"
 #include "unit.h"
 
@@ -9,7 +9,17 @@
 struct fixture {
     struct failing_allocator allocator;
     struct store *store;
+    struct key_changes changes;
+    unsigned reported;
 };
+
+static void count_report(void *owner, enum key_change change, const struct record *rec)
+{
+    struct fixture *f = owner;
+    assert_true(change == CHANGE_EXPIRED && rec->expires_ms == EXPIRES_MS);
+    assert_true(rec->database == 2 && bytes_equal(rec->key, bytes_text("k")));
+    f->reported++;
+}
 
 static int set_up(void **state)
 {
@@ -17,7 +27,8 @@ static int set_up(void **state)
     assert_non_null(f);
     failing_allocator_init(&f->allocator);
     f->store = store_new(&f->allocator.allocator, 1);
-    store_note_expired_after(f->store, 0);
+    f->changes = (struct key_changes){.report = count_report, .owner = f, .listeners = 1};
+    store_report_expired(f->store, &f->changes);
     *state = f;
     return 0;
 }
@@ -47,13 +58,10 @@ static void merge(struct fixture *f, struct record rec)
 /* Sweeps after the expiry, and returns how often the key was noted. */
 static unsigned sweep(struct fixture *f)
 {
-    unsigned count = 0;
-    uint8_t database;
-    struct bytes key;
     while (store_expire(f->store, 2 * EXPIRES_MS, 100))
         ;
-    for (; store_take_expired(f->store, &database, &key); count++)
-        assert_true(database == 2 && bytes_equal(key, bytes_text("k")));
+    unsigned count = f->reported;
+    f->reported = 0;
     return count;
 }
 

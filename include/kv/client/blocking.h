@@ -27,7 +27,7 @@ void blocking_serve_all(struct clients *clients, struct moment now);
 
 static inline bool blocking_is_due(const struct clients *clients)
 {
-    return !list_is_empty(&clients->replica->awaited.ready);
+    return !list_is_empty(&clients->awaited.ready);
 }
 
 /* Call this before each command, and in every turn. */

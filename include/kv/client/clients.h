@@ -4,6 +4,7 @@
 
 #include "kv/base/list.h"
 #include "kv/client/access.h"
+#include "kv/client/awaited.h"
 #include "kv/client/command.h"
 #include "kv/client/host.h"
 #include "kv/client/resp.h"
@@ -40,6 +41,7 @@ struct clients {
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list monitors; /* struct subscriber: see monitor.h */
+    struct awaited awaited; /* keys that clients watch or wait for */
     struct list blocked; /* commands that wait for an item: blocking.c */
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
@@ -59,6 +61,7 @@ struct clients {
     uint64_t replies_fit_mono_ms; /* when last none had to wait for clients that do not read */
     uint64_t disconnected_mono_ms; /* when --max-output-total last ended connections */
     unsigned events; /* the classes of keyspace events that are sent: events.h */
+    struct buffer expired; /* keys whose event `expired` is not sent yet: events.c */
     uint64_t pushed_bytes; /* messages for subscribers, written in this turn */
     uint32_t values; /* long values being sent from the store */
     uint32_t session_count;

@@ -48,7 +48,10 @@ void events_set(struct clients *clients, struct moment now, unsigned classes);
 /* Makes events_setting() take effect on this node. */
 void events_configure(struct clients *clients);
 
-/* Sends `expired` for the keys that the store has noted. running: the session whose command runs now, or NULL. */
+/* Notes that a key has expired, if its event is wanted. key: with its database and expires_ms. */
+void events_note_expired(struct clients *clients, const struct record *key);
+
+/* Sends `expired` for the keys that were noted. running: the session whose command runs now, or NULL. */
 void events_send_expired(struct clients *clients, struct moment now, struct session *running);
 
 /* Sends `evicted` for a key, to the subscribers of all nodes. */

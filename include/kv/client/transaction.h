@@ -14,7 +14,8 @@ struct transaction {
     unsigned flags; /* of all queued commands */
     size_t count; /* queued commands */
     struct buffer queue; /* per command: word count, then size and bytes of each word */
-    struct buffer watches; /* struct watch and key, one after another */
+    struct buffer watches; /* struct watch, one after another */
+    uint64_t watched_bytes; /* the same with their keys, for --max-query */
 };
 
 /* Returns the session's transaction, which is created if there is none. NULL when out of memory. */
@@ -25,6 +26,13 @@ void transaction_close(struct session *s, struct transaction *t);
 
 /* Forgets the session's queued commands and watched keys. */
 void transaction_free(struct session *s);
+
+/* Watches a key of the call's database. Returns false if out of memory. */
+bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key);
+void transaction_unwatch(struct transaction *t, struct clients *clients);
+
+/* True if a watched key has changed. A key that was missing, and is missing again, has not. */
+bool transaction_is_outdated(const struct transaction *t, const struct command_call *call);
 
 /* Returns the number of queued commands, or -1 outside of MULTI. */
 int64_t transaction_queued(const struct session *s);

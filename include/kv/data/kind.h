@@ -50,7 +50,7 @@ struct kind {
     bool is_element; /* a key that holds this kind is a collection, and not a string */
     bool name_order; /* the parts are in the order of their names, and not of their hashes */
     bool is_sorted; /* the parts belong to a sorted set */
-    bool wakes; /* clients can wait for such a part: awaited.h */
+    bool wakes; /* clients can wait for such a part: db/changed.c */
     /* Checks a part from a disk or a peer. value: NULL for a tombstone. NULL = any name and value is valid. */
     bool (*is_valid)(struct bytes name, const struct bytes *value);
     /* If the part changes the string in the key's own record: makes this change in a copy of the string. */

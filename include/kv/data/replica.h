@@ -13,7 +13,6 @@
 #include "kv/base/moment.h"
 #include "kv/base/notice.h"
 #include "kv/base/random.h"
-#include "kv/data/awaited.h"
 #include "kv/data/backlog.h"
 #include "kv/data/clock.h"
 #include "kv/data/config.h"
@@ -94,7 +93,7 @@ struct replica {
     struct replica_request request;
     struct list walks; /* of struct walk: snapshots and backups in progress */
     struct list collectors; /* the walks of backups, which collect changes */
-    struct awaited awaited; /* keys for which clients wait */
+    struct key_changes changes; /* hears of every key that changes */
     struct wrong_port wrong_port;
     struct eviction eviction;
 

@@ -29,9 +29,9 @@ void events_configure(struct clients *clients)
     struct replica *r = clients->replica;
     unsigned classes = events_setting(clients);
     clients->events = (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT)) != 0 ? classes : 0;
+    r->changes.listeners -= r->notes_expired;
     r->notes_expired = (clients->events & EVENT_EXPIRED) != 0;
-    /* The journal does not say which keys an earlier run has announced. */
-    store_note_expired_after(r->store, r->notes_expired ? r->started.wall_ms : UINT64_MAX);
+    r->changes.listeners += r->notes_expired;
 }
 
 /* --- sending --------------------------------------------------------------------------------- */
@@ -70,12 +70,35 @@ static void send_event(const struct event *e)
         publish_event(e, PUBSUB_KEYEVENT, e->name, e->key);
 }
 
+/* In clients.expired, each key is: database (1), size (4), bytes. */
+#define NOTE_HEAD_BYTES 5u
+
+void events_note_expired(struct clients *clients, const struct record *key)
+{
+    /* The journal does not say which keys an earlier run has announced. */
+    if ((clients->events & EVENT_EXPIRED) == 0 ||
+        key->expires_ms <= clients->replica->started.wall_ms)
+        return;
+    uint8_t head[NOTE_HEAD_BYTES] = {key->database};
+    put_u32(head + 1, (uint32_t)key->key.size);
+    if (buffer_reserve(&clients->expired, sizeof head + key->key.size) != NULL) {
+        buffer_append(&clients->expired, bytes_of(head, sizeof head));
+        buffer_append(&clients->expired, key->key);
+    }
+    clients->expired.failed = false; /* out of memory, only this key is not announced */
+}
+
 void events_send_expired(struct clients *clients, struct moment now, struct session *running)
 {
     struct event e = {
         .clients = clients, .now = now, .running = running, .name = bytes_text("expired")};
-    while (store_take_expired(clients->replica->store, &e.database, &e.key))
+    for (struct bytes rest = buffer_bytes(&clients->expired); rest.size > 0;
+         rest = bytes_after(rest, NOTE_HEAD_BYTES + e.key.size)) {
+        e.database = rest.data[0];
+        e.key = bytes_of(rest.data + NOTE_HEAD_BYTES, get_u32(rest.data + 1));
         send_event(&e);
+    }
+    buffer_close(&clients->expired);
 }
 
 void events_send_evicted(struct clients *clients, struct moment now, struct session *running,

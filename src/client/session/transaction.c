@@ -1,4 +1,4 @@
-/* The commands between MULTI and EXEC. */
+/* Keeps the commands between MULTI and EXEC, and the keys that guard them. */
 #include "kv/client/transaction.h"
 
 #include "kv/client/clients.h"
@@ -22,7 +22,7 @@ struct transaction *transaction_of(struct session *s)
 void transaction_close(struct session *s, struct transaction *t)
 {
     buffer_close(&t->queue);
-    buffer_close(&t->watches);
+    transaction_unwatch(t, s->clients);
     allocator_free(s->clients->replica->allocator, t);
 }
 
@@ -32,6 +32,64 @@ void transaction_free(struct session *s)
         transaction_close(s, s->transaction);
     s->transaction = NULL;
 }
+
+/* --- watched keys -------------------------------------------------------------------------- */
+
+struct watch {
+    struct awaited_watch watch;
+    bool existed;
+};
+
+static bool key_exists(const struct command_call *call, uint8_t database, struct bytes key)
+{
+    struct record rec;
+    return store_get_in(call->replica->store, database, key, call->now.wall_ms, &rec);
+}
+
+static bool take_watch(struct bytes *rest, struct watch *w)
+{
+    if (rest->size == 0)
+        return false;
+    memcpy(w, rest->data, sizeof *w);
+    *rest = bytes_after(*rest, sizeof *w);
+    return true;
+}
+
+bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key)
+{
+    struct watch w = {.existed = key_exists(call, call->database, key)};
+    if (buffer_reserve(&t->watches, sizeof w) == NULL ||
+        awaited_watch(&call->clients->awaited, &w.watch, call->database, key) != 0)
+        return false;
+    buffer_append(&t->watches, bytes_of(&w, sizeof w));
+    t->watched_bytes += sizeof w + key.size;
+    return true;
+}
+
+void transaction_unwatch(struct transaction *t, struct clients *clients)
+{
+    struct watch w;
+    for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);)
+        awaited_unwatch(&clients->awaited, &w.watch);
+    buffer_close(&t->watches);
+    t->watched_bytes = 0;
+}
+
+/* A key is gone at its time of expiry, before the sweep reports that. */
+bool transaction_is_outdated(const struct transaction *t, const struct command_call *call)
+{
+    struct watch w;
+    struct bytes key;
+    uint8_t database;
+    for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);) {
+        bool changed = awaited_has_changed(&w.watch, &database, &key);
+        if ((changed && w.existed) || key_exists(call, database, key) != w.existed)
+            return true;
+    }
+    return false;
+}
+
+/* --- queued commands ----------------------------------------------------------------------- */
 
 int64_t transaction_queued(const struct session *s)
 {

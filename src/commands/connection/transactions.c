@@ -5,30 +5,13 @@
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
-#include "kv/data/store.h"
 #include "kv/peer/mesh.h"
 
 #include <stdio.h>
 
-/* A key at the time of WATCH. A missing key has version 0, not that of its tombstone: dropping the tombstone is
- * not a change. */
-struct watch {
-    uint64_t version;
-    uint8_t database;
-    size_t key_bytes; /* the key follows */
-};
-
 /* --- watching ------------------------------------------------------------------------------ */
 
-static uint64_t transactions_version(const struct command_call *call, uint8_t database,
-                                     struct bytes key)
-{
-    struct store *s = call->replica->store;
-    struct record rec;
-    return store_get_in(s, database, key, call->now.wall_ms, &rec) ? store_version(s, &rec) : 0;
-}
-
-static void watch(struct command_call *call)
+static void cmd_watch(struct command_call *call)
 {
     struct transaction *t = transaction_of(call->session);
     if (t == NULL) {
@@ -40,17 +23,12 @@ static void watch(struct command_call *call)
         return;
     }
     uint64_t most = call->replica->config.max_query_bytes;
-    for (size_t i = 1; i < call->word_count && buffer_size(&t->watches) <= most; i++) {
-        struct bytes key = call->words[i];
-        struct watch w = {.version = transactions_version(call, call->database, key),
-                          .database = call->database,
-                          .key_bytes = key.size};
-        buffer_append(&t->watches, bytes_of(&w, sizeof w));
-        buffer_append(&t->watches, key);
-    }
-    if (buffer_failed(&t->watches)) {
+    bool fits = true;
+    for (size_t i = 1; i < call->word_count && fits && t->watched_bytes <= most; i++)
+        fits = transaction_watch(t, call, call->words[i]);
+    if (!fits) {
         reply_error(call->reply, "out of memory; nothing is watched");
-    } else if (buffer_size(&t->watches) > most) {
+    } else if (t->watched_bytes > most) {
         reply_error(call->reply, "watched keys take at most %llu bytes (--max-query)",
                     (unsigned long long)most);
     } else {
@@ -58,34 +36,19 @@ static void watch(struct command_call *call)
         return;
     }
     /* The client may have sent MULTI and EXEC already. They must not run unguarded. */
-    buffer_close(&t->watches);
+    transaction_unwatch(t, call->clients);
     t->failed = true;
 }
 
-static void unwatch(struct command_call *call)
+static void cmd_unwatch(struct command_call *call)
 {
     transaction_free(call->session);
     reply_ok(call->reply);
 }
 
-static bool watched_changed(struct command_call *call, const struct transaction *t)
-{
-    struct bytes rest = buffer_bytes(&t->watches);
-    while (rest.size > 0) {
-        struct watch was;
-        memcpy(&was, rest.data, sizeof was);
-        rest = bytes_after(rest, sizeof was);
-        struct bytes key = bytes_of(rest.data, was.key_bytes);
-        if (transactions_version(call, was.database, key) != was.version)
-            return true;
-        rest = bytes_after(rest, was.key_bytes);
-    }
-    return false;
-}
-
 /* --- the end ------------------------------------------------------------------------------- */
 
-static void multi(struct command_call *call)
+static void cmd_multi(struct command_call *call)
 {
     struct transaction *t = transaction_of(call->session);
     if (t == NULL) {
@@ -98,7 +61,7 @@ static void multi(struct command_call *call)
     }
 }
 
-static void discard(struct command_call *call)
+static void cmd_discard(struct command_call *call)
 {
     struct transaction *t = call->session->transaction;
     if (t == NULL || !t->open) {
@@ -205,7 +168,7 @@ static void run_all(struct command_call *call, const struct transaction *t)
     buffer_close(&words.words);
 }
 
-static void exec(struct command_call *call)
+static void cmd_exec(struct command_call *call)
 {
     struct session *s = call->session;
     struct transaction *t = s->transaction;
@@ -218,7 +181,7 @@ static void exec(struct command_call *call)
     if (t->failed)
         reply_coded_error(call->reply, "EXECABORT",
                           "Transaction discarded because of previous errors.");
-    else if (watched_changed(call, t))
+    else if (transaction_is_outdated(t, call))
         reply_missing_list(call->reply);
     else if (may_run_all(call, t))
         run_all(call, t);
@@ -235,19 +198,19 @@ static void abort_exec(struct command_call *call)
 }
 
 const struct command commands_transactions[] = {
-    {"DISCARD", discard, "transactions", ACCESS_MONITOR, .arity = 1,
+    {"DISCARD", cmd_discard, "transactions", ACCESS_MONITOR, .arity = 1,
      .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "",
      .summary = "forget the commands since MULTI"},
-    {"EXEC", exec, "transactions", ACCESS_MONITOR, .arity = 1,
+    {"EXEC", cmd_exec, "transactions", ACCESS_MONITOR, .arity = 1,
      .flags = SLOW | LONG | LOADING | BUSY | AT_ONCE | NO_SCRIPT | EXECABORT, .usage = "",
      .summary = "run the commands since MULTI in one go; none if a watched key has changed",
      .info = "+skip_slowlog -allow_busy", .refuse_arity = abort_exec},
-    {"MULTI", multi, "transactions", ACCESS_MONITOR, .arity = 1,
+    {"MULTI", cmd_multi, "transactions", ACCESS_MONITOR, .arity = 1,
      .flags = READS_FIRST | FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "",
      .summary = "queue the commands that follow until EXEC"},
-    {"UNWATCH", unwatch, "transactions", ACCESS_MONITOR, .arity = 1,
+    {"UNWATCH", cmd_unwatch, "transactions", ACCESS_MONITOR, .arity = 1,
      .flags = FAST | LOADING | BUSY | NO_SCRIPT, .usage = "", .summary = "watch no key any more"},
-    {"WATCH", watch, "transactions", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
+    {"WATCH", cmd_watch, "transactions", ACCESS_READ, .arity = -2, .keys = {KEYS(1, -1, 1, "RO")},
      .flags = FAST | LOADING | BUSY | AT_ONCE | NO_SCRIPT, .usage = "key [key ...]",
      .summary = "let the next EXEC do nothing if one of the keys changes before"},
     {0},

@@ -130,7 +130,6 @@ static void destroy(struct command_call *call)
         if (!keep_stream(&s) || !clear_group(&g) || !xstream_remove(&s, RECORD_XGROUP, g.name))
             return;
         command_notify(call, EVENT_STREAM, "xgroup-destroy", s.key);
-        awaited_note(&call->replica->awaited, call->database, s.key);
     }
     reply_number(call->reply, found);
 }

@@ -29,10 +29,10 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     list_init(&r->collectors);
     r->backlog.allocator = allocator;
     clock_begin(&r->clock, &r->notices, config->max_clock_drift_ms, now);
-    awaited_init(&r->awaited, allocator, hash_mix(config->random_seed, config->origin));
     r->store = store_new(allocator, random_next(&r->random));
     if (r->store == NULL)
         return -ENOMEM;
+    store_report_expired(r->store, &r->changes);
     int error = backlog_init(&r->backlog, allocator, headroom_backlog_bytes(config));
     return error != 0 ? error : vector_advance(&r->vector, r->origin, clock_stamp(&r->clock, now));
 }
@@ -75,6 +75,7 @@ int replica_restore_record(struct replica *r, const struct record *rec)
     int outcome = replica_replay(r->store, rec);
     if (outcome < 0)
         return outcome;
+    changes_report(&r->changes, CHANGE_WRITTEN, rec);
     stamp_observe(&r->clock.stamps, rec->stamp);
     return 0;
 }
@@ -165,12 +166,13 @@ __attribute__((always_inline)) static inline int merge(struct replica *r, const 
                                            now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
     if (may_grow && store_entries_bytes(r->store) > before)
         eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
-    if (outcome == STORE_MERGED && r->outbox.open)
+    if (outcome != STORE_MERGED)
+        return outcome;
+    if (r->outbox.open)
         *encoded = outbox_append(&r->outbox, rec);
-    if (!list_is_empty(&r->collectors) && outcome == STORE_MERGED)
+    if (!list_is_empty(&r->collectors))
         walks_note(r, rec);
-    if (r->awaited.count > 0 && record_kinds[rec->kind].wakes && !rec->tombstone)
-        awaited_note(&r->awaited, rec->database, rec->key);
+    changes_report(&r->changes, CHANGE_WRITTEN, rec);
     return outcome;
 }
 
@@ -311,6 +313,8 @@ int replica_drop(struct replica *r, const struct record *tombstone)
     struct record dropped = *tombstone;
     dropped.drop = true;
     walks_note(r, &dropped);
+    if (dropped.kind == RECORD_KEY) /* the drop can remove an expiry, or show parts that it hid */
+        changes_report(&r->changes, CHANGE_WRITTEN, &dropped);
     int error = drop_with_journal(r, tombstone);
     if (error != 0)
         walks_take_back(r);

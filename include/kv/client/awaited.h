@@ -1,21 +1,22 @@
-/* Keys for which clients wait, because they are to take an item from them (BLPOP and similar commands).
+/* Keys whose changes clients await: to take an item (BLPOP and similar commands), or because of WATCH.
  *
- * The replica notes when such a key gets an item: from a client, or from another node. blocking.h then serves the
- * clients. The readers of a stream take nothing away from each other, so each of them is asked once. */
-#ifndef KV_DATA_AWAITED_H
-#define KV_DATA_AWAITED_H
+ * db_key_changed() notes when such a key gets an item, and blocking.h then serves the clients. The readers of a stream
+ * take nothing away from each other, so each of them is asked once. For WATCH, it counts the changes of the key. */
+#ifndef KV_CLIENT_AWAITED_H
+#define KV_CLIENT_AWAITED_H
 
 #include "kv/base/allocator.h"
 #include "kv/base/list.h"
-#include "kv/data/record.h"
+#include "kv/data/change.h"
 
 struct awaited_key;
 
 struct awaited {
     struct allocator *allocator;
+    struct key_changes *changes; /* each key is one of its listeners */
     uint64_t seed; /* for the hashes of keys */
     struct awaited_key *keys[256]; /* a uthash head for each database */
-    uint64_t count; /* of waits */
+    uint64_t watches;
     struct list ready; /* the keys that have got an item, in this order */
 };
 
@@ -31,8 +32,26 @@ static inline bool awaited_is_reader(const struct awaited_wait *wait)
     return wait->kind == RECORD_XENTRY;
 }
 
-/* allocator: borrowed. */
-void awaited_init(struct awaited *a, struct allocator *allocator, uint64_t seed);
+/* A client watches a key. */
+struct awaited_watch {
+    struct awaited_key *key;
+    uint64_t changes; /* of the key, when the watch began */
+};
+
+/* allocator, changes: borrowed. */
+void awaited_init(struct awaited *a, struct allocator *allocator, struct key_changes *changes,
+                  uint64_t seed);
+
+/* Begins a watch, which may be copied. Returns 0 or -ENOMEM. */
+int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,
+                  struct bytes key);
+void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch);
+
+/* Counts a change of the record's key. A flush counts for all keys of its database. */
+void awaited_count_change(struct awaited *a, const struct record *rec);
+
+/* Returns true if a change was counted since the watch began. *key: borrowed from the watch. */
+bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key);
 
 /* Adds a wait after the others for this key. Returns 0 or -ENOMEM. wait: its kind is set. */
 int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, struct bytes key);

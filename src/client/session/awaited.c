@@ -1,4 +1,4 @@
-/* Keeps the keys for which clients wait, in the order in which they came. */
+/* Keeps the keys that clients watch or wait for, and the order of the waits. */
 
 /* If out of memory, uthash must refuse a key and change nothing. The macros below need a `struct awaited *a` and a
  * `bool oom` in scope. */
@@ -6,7 +6,7 @@
 #define uthash_nonfatal_oom(key)   (oom = true)
 #define uthash_malloc(size)        allocator_alloc(a->allocator, size)
 #define uthash_free(pointer, size) allocator_free(a->allocator, pointer)
-#include "kv/data/awaited.h"
+#include "kv/client/awaited.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -17,16 +17,19 @@
 struct awaited_key {
     UT_hash_handle hh;
     struct list waits; /* struct awaited_wait.of_key, the oldest first */
-    struct list readers; /* the same for a stream. One of the two lists has a wait */
+    struct list readers; /* the same for a stream */
     struct list *unasked; /* the next one of `readers`, or their head */
     struct list ready; /* in awaited.ready */
+    uint64_t uses; /* waits and watches */
+    uint64_t changes;
     uint8_t database;
     uint8_t name[];
 };
 
-void awaited_init(struct awaited *a, struct allocator *allocator, uint64_t seed)
+void awaited_init(struct awaited *a, struct allocator *allocator, struct key_changes *changes,
+                  uint64_t seed)
 {
-    *a = (struct awaited){.allocator = allocator, .seed = seed};
+    *a = (struct awaited){.allocator = allocator, .changes = changes, .seed = seed};
     list_init(&a->ready);
 }
 
@@ -58,21 +61,79 @@ static struct awaited_key *awaited_add_key(struct awaited *a, uint8_t database, 
     memcpy(made->name, key.data, key.size);
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, a->keys[database], made->name, (unsigned)key.size,
                                 awaited_hash(a, key), made);
-    if (!oom)
-        return made;
-    allocator_free(a->allocator, made);
-    return NULL;
+    if (oom) {
+        allocator_free(a->allocator, made);
+        return NULL;
+    }
+    a->changes->listeners++;
+    return made;
 }
+
+/* Returns NULL if out of memory. */
+static struct awaited_key *use_key(struct awaited *a, uint8_t database, struct bytes name)
+{
+    struct awaited_key *key = awaited_find(a, database, name);
+    key = key != NULL ? key : awaited_add_key(a, database, name);
+    if (key != NULL)
+        key->uses++;
+    return key;
+}
+
+static void release_key(struct awaited *a, struct awaited_key *key)
+{
+    if (--key->uses > 0)
+        return;
+    a->changes->listeners--;
+    list_remove(&key->ready);
+    HASH_DEL(a->keys[key->database], key);
+    allocator_free(a->allocator, key);
+}
+
+/* --- watches ------------------------------------------------------------------------------- */
+
+int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,
+                  struct bytes key)
+{
+    watch->key = use_key(a, database, key);
+    if (watch->key == NULL)
+        return -ENOMEM;
+    watch->changes = watch->key->changes;
+    a->watches++;
+    return 0;
+}
+
+void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch)
+{
+    a->watches--;
+    release_key(a, watch->key);
+}
+
+void awaited_count_change(struct awaited *a, const struct record *rec)
+{
+    if (a->watches == 0)
+        return;
+    struct awaited_key *key =
+        rec->flush ? a->keys[rec->database] : awaited_find(a, rec->database, rec->key);
+    for (; key != NULL; key = rec->flush ? key->hh.next : NULL)
+        key->changes++;
+}
+
+bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key)
+{
+    *database = watch->key->database;
+    *key = bytes_of(watch->key->name, watch->key->hh.keylen);
+    return watch->key->changes != watch->changes;
+}
+
+/* --- waits --------------------------------------------------------------------------------- */
 
 int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, struct bytes key)
 {
-    struct awaited_key *found = awaited_find(a, database, key);
-    wait->key = found != NULL ? found : awaited_add_key(a, database, key);
+    wait->key = use_key(a, database, key);
     if (wait->key == NULL)
         return -ENOMEM;
     list_push_back(awaited_is_reader(wait) ? &wait->key->readers : &wait->key->waits,
                    &wait->of_key);
-    a->count++;
     return 0;
 }
 
@@ -82,12 +143,7 @@ void awaited_remove(struct awaited *a, struct awaited_wait *wait)
     if (key->unasked == &wait->of_key)
         key->unasked = wait->of_key.next;
     list_remove(&wait->of_key);
-    a->count--;
-    if (!list_is_empty(&key->waits) || !list_is_empty(&key->readers))
-        return;
-    list_remove(&key->ready);
-    HASH_DEL(a->keys[key->database], key);
-    allocator_free(a->allocator, key);
+    release_key(a, key);
 }
 
 void awaited_note(struct awaited *a, uint8_t database, struct bytes key)

@@ -1,0 +1,21 @@
+/* Tells all who care that a key has changed. They only take a note, and act after the request. */
+#include "kv/db/changed.h"
+
+#include "kv/client/awaited.h"
+#include "kv/client/events.h"
+
+/* Not every change may wake clients: XREADGROUP writes to its own stream, and would wake itself for ever. */
+static bool wakes_clients(const struct record *rec)
+{
+    return rec->tombstone ? rec->kind == RECORD_XGROUP : record_kinds[rec->kind].wakes;
+}
+
+void db_key_changed(void *owner, enum key_change change, const struct record *rec)
+{
+    struct clients *clients = owner;
+    awaited_count_change(&clients->awaited, rec); /* WATCH */
+    if (wakes_clients(rec))
+        awaited_note(&clients->awaited, rec->database, rec->key); /* BLPOP, XREAD */
+    if (change == CHANGE_EXPIRED)
+        events_note_expired(clients, rec);
+}
