@@ -50,17 +50,13 @@ void wrong_port_close(struct replica *r);
 void wrong_port_note_taken(struct replica *r, uint8_t database, struct bytes key,
                            struct bytes position);
 
-/* Call before a peer's tombstone of an item is merged, if `taken` is not NULL. Reports the item if a client of this
- * node has taken it, too. */
-void wrong_port_check_removal(struct replica *r, const struct record *tombstone);
-
 /* Remembers that a group has given out the entries up to this id, and not on the leader port. Does nothing without peers,
  * or without memory. key: borrowed. */
 void wrong_port_note_read(struct replica *r, uint8_t database, struct bytes key, struct xid id);
 
-/* Call before a peer's entry is merged that the vector does not cover, if `streams` is not NULL. Reports the entry if a
- * group has read past it on this node. */
-void wrong_port_check_entry(struct replica *r, const struct record *entry);
+/* Call before a peer's record is merged. Reports the tombstone of an item that a client of this node has taken, too,
+ * and an entry that a group has read past on this node. covered: by this node's vector. */
+void wrong_port_check(struct replica *r, const struct record *rec, bool covered);
 
 /* Counts a use of the wrong port, and warns at most once in NOTICE_QUIET_MS.
  * what: what has happened; the key follows it in the message. about: borrowed, has the key and the database. */

@@ -64,4 +64,16 @@ void late_entries_note(struct mesh *mesh, struct moment now, const struct record
 /* Moves the noted entries to the ends of their streams. Call it only when the leader may write. */
 void late_entries_move(struct mesh *mesh, struct moment now);
 
+/* Call before any record of a peer is merged: it may be an unanswered write of an earlier leader. */
+static inline void election_note_record(struct mesh *mesh, struct moment now,
+                                        const struct record *rec)
+{
+    struct election *e = &mesh->election;
+    if (rec->stamp >= e->began || vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+        return;
+    e->basis_grows = true;
+    if (rec->kind == RECORD_XENTRY)
+        late_entries_note(mesh, now, rec);
+}
+
 #endif

@@ -337,10 +337,7 @@ static bool is_covered(const struct replica *r, const struct record *rec)
 
 static int receive(struct replica *r, const struct record *rec, bool covered)
 {
-    if (rec->kind == RECORD_ITEM && rec->tombstone && r->wrong_port.taken != NULL)
-        wrong_port_check_removal(r, rec);
-    if (rec->kind == RECORD_XENTRY && !covered && r->wrong_port.streams != NULL)
-        wrong_port_check_entry(r, rec);
+    wrong_port_check(r, rec, covered);
     int outcome = replica_merge(r, rec, covered);
     if (outcome < 0)
         return outcome;

@@ -76,7 +76,7 @@ void wrong_port_note_taken(struct replica *r, uint8_t database, struct bytes key
     w->taken[hash % WRONG_PORT_SLOTS] = hash;
 }
 
-void wrong_port_check_removal(struct replica *r, const struct record *tombstone)
+static void check_removal(struct replica *r, const struct record *tombstone)
 {
     if (tombstone->origin == r->origin) /* a scrub can bring it back */
         return;
@@ -129,7 +129,7 @@ static bool a_group_is_past(struct replica *r, const struct record *entry, struc
 }
 
 /* The positions in the store are no proof by themselves: a peer's position can arrive before the entries that it has read. */
-void wrong_port_check_entry(struct replica *r, const struct record *entry)
+static void check_entry(struct replica *r, const struct record *entry)
 {
     uint64_t hash = hash_of_stream(entry->database, entry->key);
     const struct wrong_port_stream *slot = &r->wrong_port.streams[hash % WRONG_PORT_STREAMS];
@@ -137,4 +137,12 @@ void wrong_port_check_entry(struct replica *r, const struct record *entry)
     if (!entry->tombstone && slot->hash == hash && xid_compare(id, slot->read) <= 0 &&
         !store_has_live(r->store, entry) && a_group_is_past(r, entry, id))
         wrong_port_report(r, "a group has missed a late entry of the stream", entry);
+}
+
+void wrong_port_check(struct replica *r, const struct record *rec, bool covered)
+{
+    if (rec->kind == RECORD_ITEM && rec->tombstone && r->wrong_port.taken != NULL)
+        check_removal(r, rec);
+    if (rec->kind == RECORD_XENTRY && !covered && r->wrong_port.streams != NULL)
+        check_entry(r, rec);
 }

@@ -1,25 +1,7 @@
-/* The receiver's side of the live stream: merges records, and follows the sender's position. */
+/* The receiver's side of the live stream: follows the sender's position. merge.c merges the records. */
 #include "sync.h"
 
-#include "../members/rdb_once.h"
-#include "fragments.h"
 #include "kv/base/check.h"
-#include "kv/base/hash.h"
-#include "kv/data/rdb_origin.h"
-#include "kv/leader/voting.h"
-
-#include <errno.h>
-
-const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin)
-{
-    list_for_each (item, &mesh->links) {
-        const struct link *l = container_of(item, struct link, all);
-        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
-            !l->gap_open)
-            return l;
-    }
-    return NULL;
-}
 
 void link_open_gap(struct link *l)
 {
@@ -39,101 +21,6 @@ void link_on_gap(struct link *l, struct moment now, struct frame_reader *payload
     if (l->mesh->delta_source == l && !l->delta_in.begun && !l->delta_in.scrub)
         return;
     l->state = LINK_HOLD;
-}
-
-static void note_seen(struct link *l, const struct record *rec)
-{
-    uint64_t origin = rec->tombstone ? LIST_ORIGIN_EXPIRED : rec->origin;
-    struct list_entry e = {record_identity(rec), origin, rec->stamp, record_since(rec)};
-    if (buffer_size(&l->delta_in.seen) < LINK_LIST_ENTRIES_MAX * sizeof e)
-        buffer_append(&l->delta_in.seen, bytes_of((const uint8_t *)&e, sizeof e));
-    else
-        link_fail(l, "it sent more than %u records of one partition", LINK_LIST_ENTRIES_MAX);
-}
-
-void link_fail_merge(struct link *l, int error)
-{
-    if (error == -ENOSPC)
-        link_fail(l, "the disk of %s takes no writes, and too many of its records wait for it",
-                  l->replica->config.name);
-    else
-        link_fail(l, "out of memory while merging its records");
-}
-
-/* A scrub brings single records. If a stream is about to bring one with the rest of its request, the scrub leaves it
- * out, and does not compare its partition. */
-static bool is_left_to_stream(struct link *l, const struct record *rec)
-{
-    struct delta_in *d = &l->delta_in;
-    if (!d->scrub || vector_covers(&l->replica->vector, rec->origin, rec->stamp) ||
-        link_stream_of(l->mesh, rec->origin) == NULL)
-        return false;
-    uint32_t end = rec->flush ? STORE_PARTITIONS : store_partition_in(rec->database, rec->key) + 1;
-    d->skipped_end = end > d->skipped_end ? end : d->skipped_end;
-    return true;
-}
-
-static int merge_record(struct link *l, struct moment now, struct record *rec, bool of_delta)
-{
-    if (of_delta && eviction_is_on(&l->replica->config))
-        l->replica->eviction.arriving = record_hash(rec->database, rec->key);
-    if (of_delta && is_left_to_stream(l, rec))
-        return 0;
-    struct election *e = &l->mesh->election;
-    if (rec->stamp < e->began && !vector_covers(&l->replica->vector, rec->origin, rec->stamp)) {
-        e->basis_grows = true; /* it may be an unanswered write of an earlier leader */
-        if (rec->kind == RECORD_XENTRY)
-            late_entries_note(l->mesh, now, rec);
-    }
-    int error = 0;
-    if (rec->kind == RECORD_EXPIRY || rec->first)
-        error = replica_life_arrives(l->replica, now, rec, of_delta ? &l->delta_in.vector : NULL);
-    rec->first = false; /* this node may have older parts, and peers that do not know the flag */
-    if (rec->evicted)
-        error = fragments_before_eviction(l, now, rec);
-    if (error == 0)
-        error = of_delta && l->delta_in.whole          ? replica_repair(l->replica, rec)
-                : rdb_is_dump(rec->origin, rec->stamp) ? rdb_once_receive(l->replica, now, rec)
-                                                       : replica_receive(l->replica, rec);
-    /* Other tombstones are not compared. A queue has millions of them in one partition. */
-    if (error == 0 && of_delta && (!rec->tombstone || rec->expires_ms != 0))
-        note_seen(l, rec);
-    return error;
-}
-
-bool link_merge_records(struct link *l, struct moment now, struct bytes from,
-                        const struct link_run *run)
-{
-    struct bytes keys[STORE_PREFETCH_MAX];
-    struct outbox *outbox = &l->replica->outbox;
-    struct record rec;
-    CHECK(run != NULL || l->mesh->delta_source == l); /* a record is of the stream or of a delta */
-    /* Damage or a full disk must not end a request in its middle. */
-    bool intact = record_all_intact(from);
-    int error = outbox->open && from.size > 0 ? outbox_reserve(outbox, from.size) : 0;
-    for (size_t ahead = 0; from.size > 0 && error == 0; ahead--) {
-        int64_t size = intact ? record_read(&rec, from) : -EBADMSG;
-        if (size <= 0 || rec.drop) {
-            link_fail(l, "a record arrived damaged");
-            return false;
-        }
-        if (ahead == 0) {
-            ahead = record_keys(from, keys, STORE_PREFETCH_MAX);
-            store_prefetch(l->replica->store, 0, keys, NULL, ahead);
-        }
-        if (run != NULL &&
-            (rec.origin != l->origin || rec.stamp <= run->after || rec.stamp > run->through)) {
-            link_fail(l, "it sent a record that is not of its stream");
-            return false;
-        }
-        if (!link_stamp_fits(l, now, rec.stamp))
-            return false;
-        error = merge_record(l, now, &rec, run == NULL);
-        from = bytes_after(from, (size_t)size);
-    }
-    if (error != 0)
-        link_fail_merge(l, error);
-    return error == 0;
 }
 
 /* Reads the range of a frame of the stream, and joins it to that of the unfinished records. */

@@ -36,17 +36,19 @@ void delta_out_end(struct link *l);
 /* receiver.c */
 link_handler link_on_gap, link_on_records, link_on_records_unfinished, link_on_ack_wanted,
     link_on_digest;
-/* Returns the link that brings this origin's own stream, without a gap before it, or NULL. */
-const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin);
 /* Notes that records before the live stream are missing. */
 void link_open_gap(struct link *l);
+/* Closes the gap before the live stream, after a delta has raised the vector. */
+void link_close_gap(struct link *l);
+
+/* merge.c */
 /* Merges records, which must be in `run` unless it is NULL. Returns false if the link failed. */
 bool link_merge_records(struct link *l, struct moment now, struct bytes from,
                         const struct link_run *run);
 /* Ends the link because a record could not be merged: -ENOMEM or -ENOSPC. */
 void link_fail_merge(struct link *l, int error);
-/* Closes the gap before the live stream, after a delta has raised the vector. */
-void link_close_gap(struct link *l);
+/* Returns the link that brings this origin's own stream, without a gap before it, or NULL. */
+const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin);
 
 /* delta_in.c */
 link_handler link_on_delta_begin, link_on_delta_records, link_on_delta_list, link_on_delta_mark,

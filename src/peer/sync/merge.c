@@ -1,0 +1,135 @@
+/* Merges the records of a peer, from its stream or from a delta. merge_record() has the steps. */
+#include "sync.h"
+
+#include "../members/rdb_once.h"
+#include "fragments.h"
+#include "kv/base/check.h"
+#include "kv/data/rdb_origin.h"
+#include "kv/leader/voting.h"
+
+#include <errno.h>
+
+/* --- one record ---------------------------------------------------------------------------- */
+
+/* The record can show that the key's life on this node is over. Then this node deletes the rest of that life. */
+static int end_earlier_life(struct link *l, struct moment now, const struct record *rec,
+                            const struct delta_in *delta)
+{
+    if (rec->evicted)
+        return fragments_before_eviction(l, now, rec);
+    if (rec->kind == RECORD_EXPIRY || rec->first)
+        return replica_life_arrives(l->replica, now, rec, delta != NULL ? &delta->vector : NULL);
+    return 0;
+}
+
+/* The first two steps need the key as it was before the record. The replica then merges the record like any other, and
+ * reports the change. delta: NULL = the record is of the stream. */
+static int merge_record(struct link *l, struct moment now, struct record *rec,
+                        const struct delta_in *delta)
+{
+    election_note_record(l->mesh, now, rec);
+    int error = end_earlier_life(l, now, rec, delta);
+    if (error != 0)
+        return error;
+    rec->first = false; /* this node may have older parts, and peers that do not know the flag */
+    if (delta != NULL && delta->whole)
+        return replica_repair(l->replica, rec);
+    if (rdb_is_dump(rec->origin, rec->stamp))
+        return rdb_once_receive(l->replica, now, rec);
+    return replica_receive(l->replica, rec);
+}
+
+/* --- what a delta adds --------------------------------------------------------------------- */
+
+const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin)
+{
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
+            !l->gap_open)
+            return l;
+    }
+    return NULL;
+}
+
+/* A scrub brings single records. If a stream is about to bring one with the rest of its request, the scrub leaves it
+ * out, and does not compare its partition. */
+static bool is_left_to_stream(struct link *l, const struct record *rec)
+{
+    struct delta_in *d = &l->delta_in;
+    if (!d->scrub || vector_covers(&l->replica->vector, rec->origin, rec->stamp) ||
+        link_stream_of(l->mesh, rec->origin) == NULL)
+        return false;
+    uint32_t end = rec->flush ? STORE_PARTITIONS : store_partition_in(rec->database, rec->key) + 1;
+    d->skipped_end = end > d->skipped_end ? end : d->skipped_end;
+    return true;
+}
+
+static void note_seen(struct link *l, const struct record *rec)
+{
+    uint64_t origin = rec->tombstone ? LIST_ORIGIN_EXPIRED : rec->origin;
+    struct list_entry e = {record_identity(rec), origin, rec->stamp, record_since(rec)};
+    if (buffer_size(&l->delta_in.seen) < LINK_LIST_ENTRIES_MAX * sizeof e)
+        buffer_append(&l->delta_in.seen, bytes_of((const uint8_t *)&e, sizeof e));
+    else
+        link_fail(l, "it sent more than %u records of one partition", LINK_LIST_ENTRIES_MAX);
+}
+
+static int merge_of_delta(struct link *l, struct moment now, struct record *rec)
+{
+    if (eviction_is_on(&l->replica->config))
+        l->replica->eviction.arriving = record_hash(rec->database, rec->key);
+    if (is_left_to_stream(l, rec))
+        return 0;
+    int error = merge_record(l, now, rec, &l->delta_in);
+    /* Other tombstones are not compared. A queue has millions of them in one partition. */
+    if (error == 0 && (!rec->tombstone || rec->expires_ms != 0))
+        note_seen(l, rec);
+    return error;
+}
+
+/* --- the records of a frame ---------------------------------------------------------------- */
+
+void link_fail_merge(struct link *l, int error)
+{
+    if (error == -ENOSPC)
+        link_fail(l, "the disk of %s takes no writes, and too many of its records wait for it",
+                  l->replica->config.name);
+    else
+        link_fail(l, "out of memory while merging its records");
+}
+
+bool link_merge_records(struct link *l, struct moment now, struct bytes from,
+                        const struct link_run *run)
+{
+    struct bytes keys[STORE_PREFETCH_MAX];
+    struct outbox *outbox = &l->replica->outbox;
+    struct record rec;
+    CHECK(run != NULL || l->mesh->delta_source == l); /* a record is of the stream or of a delta */
+    /* Damage or a full disk must not end a request in its middle. */
+    bool intact = record_all_intact(from);
+    int error = outbox->open && from.size > 0 ? outbox_reserve(outbox, from.size) : 0;
+    for (size_t ahead = 0; from.size > 0 && error == 0; ahead--) {
+        int64_t size = intact ? record_read(&rec, from) : -EBADMSG;
+        if (size <= 0 || rec.drop) {
+            link_fail(l, "a record arrived damaged");
+            return false;
+        }
+        if (ahead == 0) {
+            ahead = record_keys(from, keys, STORE_PREFETCH_MAX);
+            store_prefetch(l->replica->store, 0, keys, NULL, ahead);
+        }
+        if (run != NULL &&
+            (rec.origin != l->origin || rec.stamp <= run->after || rec.stamp > run->through)) {
+            link_fail(l, "it sent a record that is not of its stream");
+            return false;
+        }
+        if (!link_stamp_fits(l, now, rec.stamp))
+            return false;
+        error = run == NULL ? merge_of_delta(l, now, &rec) : merge_record(l, now, &rec, NULL);
+        from = bytes_after(from, (size_t)size);
+    }
+    if (error != 0)
+        link_fail_merge(l, error);
+    return error == 0;
+}
