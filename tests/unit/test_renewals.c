@@ -218,6 +218,51 @@ PAIR_TEST(3, renewals_a_clock_that_was_ahead_during_a_cut_ends_nothing)
         assert_int_equal(each(p, i, "GET t%u", "v"), SESSIONS);
 }
 
+/* B's stream brings B's heartbeats, but not the renewals that B has from A. */
+PAIR_TEST(3, renewals_a_stream_alone_makes_no_majority)
+{
+    struct pair *p = *state;
+    start(p);
+    log_in(p);
+    pair_run(p, 100);
+    p->stalled[A][C] = true;
+    replica_of(p, C)->config.max_clock_drift_ms = 300;
+    each(p, A, "PEXPIRE s%u 100000", "1");
+    p->nodes[C].node->mesh.delta_source =
+        pair_link(p, C, A, LINK_RECEIVER); /* so C asks B for none */
+    pair_run(p, 2100);
+    limit_memory(p, C);
+    pair_run(p, 2000);
+    p->nodes[C].node->mesh.delta_source = NULL;
+    assert_int_equal(replica_of(p, C)->counters.expired_forced, 0);
+}
+
+PAIR_TEST(3, renewals_a_node_that_catches_up_evicts_nothing_for_its_peers)
+{
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < p->size; i++)
+        p->nodes[i].config.eviction_policy = EVICTION_VOLATILE_LRU;
+    start(p);
+    log_in(p);
+    each(p, A, "EXPIRE s%u 1000", "1");
+    for (int round = 0; round < 20; round++)
+        each(p, A, "RPUSH jobs %u%01000u", "");
+    pair_run(p, 1000);
+    for (uint32_t i = 0; i < p->size; i++)
+        replica_of(p, i)->config.max_memory_bytes =
+            store_data_bytes(replica_of(p, A)->store) * 9 / 8;
+    cut_off(p, C);
+    for (int round = 0; round < 20; round++) {
+        each(p, A, "LPOP jobs", "");
+        each(p, A, "RPUSH jobs %u%01000u", "");
+    }
+    pair_run(p, AWAY_MS);
+    p->chunk_bytes = 20000;
+    heal(p, C);
+    pair_run(p, AWAY_MS);
+    assert_sessions_live(p);
+}
+
 /* --- a later life ---------------------------------------------------------------------------- */
 
 /* B keeps the expired keys, as a node does that has just started, while A drops them. */

@@ -30,6 +30,7 @@ struct eviction {
     uint64_t recent[EVICTION_RECENT]; /* the stamps of the keys that the hand has passed last */
     uint64_t lowest; /* the worth of the key that a sample has chosen last */
     uint64_t owed_bytes; /* that this node's clients have added since it last had room */
+    uint64_t unshared_bytes; /* … and since a peer last had all their writes */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
     uint64_t settles_until; /* a stamp: see eviction_join_life() */
     struct buffer key; /* that was chosen last */
@@ -41,6 +42,8 @@ struct eviction_run {
     uint64_t heard; /* this node has all writes of all members up to this stamp */
     bool marks; /* there are peers, and all know the flag `evicted` */
     bool receives_delta; /* so one key may have arrived only in part */
+    /* New keys arrive before the deletes of old ones, so the node may only seem full. It evicts at most unshared_bytes. */
+    bool catches_up;
     uint64_t budget; /* entries that the run may still visit */
 };
 

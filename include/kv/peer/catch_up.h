@@ -9,6 +9,8 @@
 
 #include "kv/base/moment.h"
 
+#include <stdbool.h>
+
 struct link;
 struct mesh;
 struct vector;
@@ -22,5 +24,8 @@ void catch_up_tick(struct mesh *mesh, struct moment now);
 /* Requests a delta without the usual delay, because the election waits for records that no stream brings. from: the
  * link from a node that has them; may be NULL. */
 void catch_up_hurry(struct link *from, const struct vector *wanted, struct moment now);
+
+/* True while the node receives a delta, or waits for one. Scrubs do not count. */
+bool catch_up_is_under_way(const struct mesh *mesh);
 
 #endif

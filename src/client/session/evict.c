@@ -3,7 +3,9 @@
 
 #include "kv/client/events.h"
 #include "kv/data/replica.h"
+#include "kv/peer/catch_up.h"
 #include "kv/peer/frequencies.h"
+#include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
@@ -54,6 +56,16 @@ static uint64_t heard_from_all(const struct mesh *mesh)
     return least;
 }
 
+static bool has_level_peer(const struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (mesh_is_linked(m) && mesh_lag_ms(mesh, m, now) <= LINK_AHEAD_MS)
+            return !catch_up_is_under_way(mesh);
+    }
+    return false;
+}
+
 /* An eviction is a write, so it waits whenever the writes of clients do. */
 static bool may_write(const struct clients *clients)
 {
@@ -67,6 +79,8 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
     struct replica *r = clients->replica;
     struct record gone;
     bool more = running == NULL && frequencies_send(clients->mesh, now);
+    if (running == NULL && r->eviction.unshared_bytes != 0 && has_level_peer(clients->mesh, now))
+        r->eviction.unshared_bytes = 0;
     if (!eviction_is_due(r) || !may_write(clients))
         return more;
     struct eviction_run run = {.now = now,
@@ -74,6 +88,7 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
                                .marks = r->has_peers &&
                                         versions_know(clients->mesh, RECORD_EVICTED_FORMAT),
                                .receives_delta = clients->mesh->delta_source != NULL,
+                               .catches_up = catch_up_is_under_way(clients->mesh),
                                .budget = EVICT_ENTRIES + written_bytes};
     while (eviction_next(r, &run, &gone) && replica_write(r, now, &gone) == 0) {
         r->counters.evicted++;
@@ -81,5 +96,5 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         if ((clients->events & EVENT_EVICTED) != 0)
             events_send_evicted(clients, now, running, &gone);
     }
-    return eviction_is_due(r) || more;
+    return (eviction_is_due(r) && !run.catches_up) || more;
 }

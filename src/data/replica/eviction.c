@@ -130,6 +130,7 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
     if (w == NULL)
         w = replace_idlest_writer(e, origin);
     e->owed_bytes += origin == r->origin ? bytes : 0;
+    e->unshared_bytes += origin == r->origin ? bytes : 0;
     w->added_bytes += bytes;
     e->added_bytes += bytes;
     if (e->added_bytes <= r->config.max_memory_bytes / ADDED_PART)
@@ -315,8 +316,12 @@ bool eviction_next(struct replica *r, struct eviction_run *run, struct record *t
         store_free_removed(r->store, FREE_STEP);
         spend(run, FREE_STEP);
     }
-    return eviction_is_due(r) && find_victim(r, run, &c) &&
-           make_tombstone(r, run, &c.key, tombstone);
+    uint64_t *unshared = &r->eviction.unshared_bytes;
+    if ((run->catches_up && *unshared == 0) || !eviction_is_due(r) || !find_victim(r, run, &c))
+        return false;
+    if (run->catches_up)
+        *unshared -= c.bytes < *unshared ? c.bytes : *unshared;
+    return make_tombstone(r, run, &c.key, tombstone);
 }
 
 /* --- the rest of an evicted key ------------------------------------------------------------ */

@@ -5,19 +5,6 @@
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
-/* Returns a stamp up to which this node has the member's writes to the key. */
-static uint64_t heard_until(const struct replica *r, const struct member *m,
-                            const struct record *key)
-{
-    const struct claim *c = &r->claim;
-    uint64_t heard = vector_get(&r->vector, m->run);
-    if (c->vector == NULL)
-        return heard;
-    uint32_t partition = store_partition_in(key->database, key->key);
-    uint64_t claimed = vector_get(c->vector, m->run);
-    return partition >= c->first && partition < c->end && claimed > heard ? claimed : heard;
-}
-
 /* Returns the stamp of the last moment at which this node may have sent records to a member. contact_mono_ms: 0 = they
  * have not met in this run. */
 static uint64_t last_contact(const struct replica *r, struct moment now, uint64_t contact_mono_ms)
@@ -50,12 +37,14 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
     uint64_t last = 0, last_of_forgotten = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        uint64_t until = heard_until(r, m, expired);
+        uint64_t until = vector_get(&r->vector, m->run);
         unknown -= m->forgotten_ms == 0;
         if (m->forgotten_ms != 0 && m->is_dismissed)
             continue;
-        heard += until >= after;
-        unheard += until < after;
+        /* The member's own stream does not bring the renewals that it has got from other nodes. */
+        bool has_told_all = vector_covers(&m->agreed, m->origin, after);
+        heard += has_told_all;
+        unheard += !has_told_all;
         uint64_t contact = last_contact(r, now, m->contact_mono_ms);
         uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
         if (until < after)

@@ -98,6 +98,17 @@ void catch_up_hurry(struct link *from, const struct vector *wanted, struct momen
         link_fail(source, "it fell silent during a delta, and the election needs another one");
 }
 
+bool catch_up_is_under_way(const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->receiver;
+        if (l != NULL &&
+            (l->gap_open || l->delta_wanted || (mesh->delta_source == l && !l->delta_in.scrub)))
+            return true;
+    }
+    return false;
+}
+
 /* --- scrubs ----------------------------------------------------------------------------------
  *
  * If a digest differs from the sender's, this node compares that group of partitions. Most
