@@ -12,6 +12,7 @@
     X(NOT_LOST, "no part is lost (22)")                                                            \
     X(NOT_BACK, "no part is back (23)")                                                            \
     X(APPLICATION, "applications (26)")                                                            \
+    X(NEW_KEY, "a new key has no expiry (26)")                                                     \
     X(EQUAL, "equal reads (1, 33)")                                                                \
     X(WHOLE, "an evicted key goes whole (33)")                                                     \
     X(RENEWED, "a renewed key lives (35)")                                                         \
@@ -35,7 +36,7 @@
     X(TORN, "failed allocation")                                                                   \
     /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \
     X(WRITER_GONE, "writer gone")                                                                  \
-    /* A client has created the key on a node that had not heard of its earlier life. */           \
+    /* A client has created the key on a node that lacked a write of its earlier life. */          \
     X(UNAWARE, "writer unaware")
 
 enum check {

@@ -55,11 +55,25 @@ __attribute__((format(printf, 3, 4))) static void run(struct request *r, enum pa
         r->failed = true;
 }
 
+/* Then the node may take the expiry of an empty key for one that has overtaken its elements. */
+static bool lacks_writes(const struct sim *s, const struct sim_node *n, uint32_t key)
+{
+    for (uint32_t i = s->parts->count; i > 0; i--) {
+        const struct part_write *w = &s->parts->list[i - 1];
+        if (w->key == key && !vector_covers(&n->node->replica.vector, w->origin, w->stamp))
+            return true;
+    }
+    return false;
+}
+
 static void expire(struct request *r, uint64_t ms)
 {
     struct record rec;
     const char *name = parts_name(KEYS[r->application]);
-    if (r->is_new && find_key(r->sim, r->node, r->application, &rec) && rec.expires_ms != 0)
+    if (r->is_new && find_key(r->sim, r->node, r->application, &rec) &&
+        !excused(r->sim, CHECK_NEW_KEY,
+                 lacks_writes(r->sim, r->node, KEYS[r->application]) ? EXCUSE_BIT(UNAWARE) : 0) &&
+        rec.expires_ms != 0)
         sim_fail(r->sim, 26, "%s on %s is new, and has an old expiry", name, r->node->name);
     run(r, WAY_KEEPS, "PEXPIRE %s %llu\n", name, (unsigned long long)ms);
 }
@@ -104,13 +118,8 @@ static bool is_delivered(const struct sim *s, uint32_t key)
 {
     for (uint32_t k = 0; k < s->size; k++) {
         const struct node *n = s->nodes[k].node;
-        if (n == NULL || n->replica.joining)
+        if (n == NULL || n->replica.joining || lacks_writes(s, &s->nodes[k], key))
             return false;
-        for (uint32_t i = s->parts->count; i > 0; i--) {
-            const struct part_write *w = &s->parts->list[i - 1];
-            if (w->key == key && !vector_covers(&n->replica.vector, w->origin, w->stamp))
-                return false;
-        }
     }
     return true;
 }
