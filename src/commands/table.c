@@ -34,7 +34,7 @@ const struct command *const command_tables[] = {commands_strings,
                                                 commands_geo_search,
                                                 commands_lists,
                                                 commands_list_ends,
-                                                commands_popping,
+
                                                 commands_sentinel,
                                                 commands_hyperloglog,
                                                 commands_xadd,

@@ -1,6 +1,6 @@
 /* Turns one key into the format of Redis, and back. */
+#include "elements_inside.h"
 #include "key_record.h"
-#include "kv/db/elements.h"
 #include "kv/rdb/read_value.h"
 #include "kv/rdb/write.h"
 
@@ -85,7 +85,7 @@ static int restore_check(void *context, struct record *rec)
         r->bytes = rec->value.size;
         return db_admits_value(call, rec->value.size) ? 0 : ANSWERED;
     }
-    if (!command_admits_part(call, rec->part, rec->value))
+    if (!elements_admit_size(call, rec->part, rec->value))
         return ANSWERED;
     r->bytes += PARTS_HEAD_BYTES + rec->part.size + rec->value.size;
     if (r->bytes <= most)

@@ -1,111 +1,131 @@
 /* Reads and writes the entries and the state of a stream. */
 #include "kv/db/stream.h"
 
-#include "kv/data/replica.h"
+#include "elements_inside.h"
+#include "kv/client/session.h"
 
-bool xstream_open(struct xstream *s, struct command_call *call, struct bytes key)
-{
-    s->call = call;
-    s->key = key;
-    return xstream_refresh(s);
-}
+/* With peers, the low bits of a sequence number name the node. Clients in JavaScript keep the number in a double. */
+#define NODE_BITS    32u
+#define SEQUENCE_END (UINT64_C(1) << 53)
 
-bool xstream_read(struct xstream *s, struct command_call *call, struct bytes key)
-{
-    s->call = call;
-    s->key = key;
-    return command_read_parts(call, key, RECORD_XENTRY, &s->entries);
-}
-
-bool xstream_refresh(struct xstream *s)
-{
-    return command_parts(s->call, s->key, RECORD_XENTRY, &s->entries);
-}
-
-uint64_t xstream_before(struct xstream *s, struct xid id)
+bool db_stream_get(struct db_elements *s, struct xid id, struct db_element *entry)
 {
     uint8_t name[XID_BYTES];
-    return parts_before_name(&s->entries, xid_write(id, name));
+    return db_elements_get(s, xid_write(id, name), entry);
 }
 
-uint64_t xstream_up_to(struct xstream *s, struct xid id)
-{
-    return xid_increment(&id) ? xstream_before(s, id) : parts_count(&s->entries);
-}
-
-bool xstream_find(const struct xstream *s, struct xid id, struct part *entry)
+uint64_t db_stream_before(struct db_elements *s, struct xid id)
 {
     uint8_t name[XID_BYTES];
-    return parts_find(&s->entries, xid_write(id, name), entry);
+    return parts_before_name(elements_counted(s), xid_write(id, name));
 }
 
-/* --- writing --------------------------------------------------------------------------------- */
-
-bool xstream_put(struct xstream *s, enum record_kind kind, struct bytes name, struct bytes value)
+uint64_t db_stream_up_to(struct db_elements *s, struct xid id)
 {
-    return command_put_part(s->call, s->key, kind, name, value);
+    return xid_increment(&id) ? db_stream_before(s, id) : db_elements_count(s);
 }
 
-bool xstream_put_state(struct xstream *s, const struct xstate *state)
+struct xstate db_stream_state(struct db_elements *s)
+{
+    return parts_xstate(elements_counted(s));
+}
+
+bool db_stream_put_state(struct db_elements *s, const struct xstate *state)
 {
     uint8_t value[XSTATE_BYTES];
-    return xstream_put(s, RECORD_XSTATE, bytes_text(""), xstate_write(state, value));
+    return elements_write(s, RECORD_XSTATE, bytes_text(""), xstate_write(state, value));
 }
 
-bool xstream_remove(struct xstream *s, enum record_kind kind, struct bytes name)
+/* --- adding ---------------------------------------------------------------------------------- */
+
+/* Raises an id to the next one that no other node makes. Leaves it as it is if there is no such id. */
+static struct xid own_id(const struct replica *r, struct xid least, bool keeps_ms)
 {
-    struct record rec = {.key = s->key,
-                         .part = name,
-                         .database = s->call->database,
-                         .tombstone = true,
-                         .kind = (uint8_t)kind};
-    if (replica_write_part(s->call->replica, s->call->now, &rec) == 0)
-        return true;
-    reply_error(s->call->reply, "out of memory; not everything was written");
-    return false;
+    const uint64_t step = UINT64_C(1) << NODE_BITS;
+    /* The highest bit keeps these ids apart from those of the leader port. */
+    uint64_t node = hash_mix(r->origin, 0) % step | step / 2;
+    uint64_t sequence = least.sequence - least.sequence % step + node;
+    if (least.sequence < SEQUENCE_END && sequence < least.sequence)
+        sequence += step;
+    if (sequence < SEQUENCE_END)
+        return (struct xid){least.ms, sequence};
+    return keeps_ms || least.ms == UINT64_MAX ? least : (struct xid){least.ms + 1, node};
 }
 
-bool xstream_remove_all(struct xstream *s, enum record_kind kind, struct buffer *names)
+/* Raises the id above the last one, or replies with an error. */
+static bool choose_id(struct db_elements *s, enum db_id_given given, struct xid *id)
 {
-    struct bytes rest = buffer_bytes(names), name;
-    bool removed = xstream_has_memory(s->call, names);
-    while (removed && copied_next(&rest, &name))
-        removed = xstream_remove(s, kind, name);
-    buffer_close(names);
-    return removed;
-}
-
-bool xstream_has_memory(struct command_call *call, const struct buffer *b)
-{
-    if (buffer_failed(b))
-        reply_error(call->reply, "out of memory");
-    return !buffer_failed(b);
-}
-
-/* --- replies --------------------------------------------------------------------------------- */
-
-void reply_xentry(struct reply *r, const struct part *entry)
-{
-    struct bytes rest = entry->value, text;
-    uint64_t count = 0;
-    while (xentry_next(&rest, &text))
-        count++;
-    reply_list(r, 2);
-    reply_xid(r, xid_read(entry->name.data));
-    reply_list(r, count);
-    for (rest = entry->value; xentry_next(&rest, &text);)
-        reply_value(r, text);
-}
-
-bool reply_xentries(struct command_call *call, struct parts_walk walk, uint64_t count,
-                    const struct reply_mark *begin)
-{
-    struct part entry;
-    reply_list(call->reply, count);
-    for (; count > 0 && parts_next(&walk, &entry); count--) {
-        reply_xentry(call->reply, &entry);
-        if (begin != NULL && command_refuse_long_reply(call, begin))
-            return false;
+    struct xid next = db_stream_state(s).last;
+    if (!xid_increment(&next)) {
+        reply_error(s->call->reply,
+                    "The stream has exhausted the last possible ID, unable to add more items");
+        return false;
     }
+    if (given == DB_ID_NOTHING)
+        *id = (struct xid){s->call->now.wall_ms, 0};
+    if (xid_compare(*id, next) >= 0)
+        return true;
+    if (given == DB_ID_ALL || (given == DB_ID_MS && id->ms < next.ms)) {
+        reply_error(s->call->reply,
+                    "The ID specified in XADD is equal or smaller than the target stream top item");
+        return false;
+    }
+    *id = next;
     return true;
+}
+
+bool db_stream_add(struct db_elements *s, enum db_id_given given, struct xid *id, size_t first)
+{
+    const struct command_call *call = s->call;
+    uint8_t at[XID_BYTES];
+    struct buffer value;
+    if (!choose_id(s, given, id))
+        return false;
+    buffer_init(&value, call->replica->allocator);
+    for (size_t i = first; i < call->word_count; i++)
+        xentry_append(&value, call->words[i]);
+    if (given != DB_ID_ALL && call->replica->has_peers && !call->session->of_leader_port)
+        *id = own_id(call->replica, *id, given == DB_ID_MS);
+    if (given == DB_ID_NOTHING && call->replica->has_peers && call->session->of_leader_port)
+        xentry_mark_movable(&value);
+    struct bytes name = xid_write(*id, at);
+    bool written = elements_have_memory(s, !buffer_failed(&value)) &&
+                   elements_admit(s, name, buffer_bytes(&value)) &&
+                   elements_write(s, RECORD_XENTRY, name, buffer_bytes(&value));
+    buffer_close(&value);
+    return written;
+}
+
+/* --- removing -------------------------------------------------------------------------------- */
+
+/* The state goes first: without its last entry, the stream would have no part, and lose its expiry. */
+int db_stream_remove(struct db_elements *s, struct xid id)
+{
+    uint8_t name[XID_BYTES];
+    struct db_element entry;
+    if (!db_stream_get(s, id, &entry))
+        return 0;
+    struct xstate state = db_stream_state(s);
+    state.removed++;
+    if (xid_compare(id, state.deleted) > 0)
+        state.deleted = id;
+    return db_stream_put_state(s, &state) && elements_erase(s, RECORD_XENTRY, xid_write(id, name))
+               ? 1
+               : -1;
+}
+
+bool db_stream_trim(struct db_elements *s, uint64_t count)
+{
+    struct xstate state = db_stream_state(s);
+    struct db_walk w = db_elements_walk(s, (struct db_range){0, count}, DB_FORWARD);
+    struct db_element entry;
+    struct buffer copies;
+    buffer_init(&copies, s->call->replica->allocator);
+    while (db_elements_next(&w, &entry))
+        db_copies_add(&copies, entry.name, 0);
+    state.removed += count;
+    bool done = elements_have_memory(s, !buffer_failed(&copies)) &&
+                db_stream_put_state(s, &state) && elements_erase_copies(s, RECORD_XENTRY, &copies);
+    buffer_close(&copies);
+    return done;
 }

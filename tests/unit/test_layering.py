@@ -23,8 +23,8 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "client/session/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/sync/compare": {"qsort"}, "disk/files": {"qsort"},
-    "client/protocol/command": {"qsort"}, "commands/zset/algebra": {"qsort"}, "commands/shared/some_parts": {"qsort"},
-    "commands/stream/group": {"qsort"}, "rdb/write_groups": {"qsort"},
+    "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},
+    "db/stream_group": {"qsort"}, "rdb/write_groups": {"qsort"},
     "commands/key/sort": {"qsort", "__errno_location"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/zset/sorted_set_algebra": {"qsort"}, "commands/geo/geo_search": {"qsort"}, "commands/geo/geo": {"llrint"},

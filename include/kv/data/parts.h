@@ -7,9 +7,12 @@
 #ifndef KV_DATA_PARTS_H
 #define KV_DATA_PARTS_H
 
-#include "kv/data/store.h"
+#include "kv/base/hash.h"
+#include "kv/data/kind.h"
 #include "kv/data/xstream.h"
 
+struct record;
+struct store;
 struct tree_node;
 
 /* The living parts of one kind. */

@@ -1,131 +1,198 @@
-/* Helpers for commands on keys with parts, such as hashes. */
+/* The elements of a collection: the fields of a hash, the members of a set or a sorted set, the items of a list.
+ * The entries of a stream are opened, counted and walked in the same way, but only stream.h writes them.
+ *
+ *     struct db_elements hash;
+ *     struct db_element field;
+ *     if (!db_elements_open(call, call->words[1], DB_HASH, &hash))
+ *         return;
+ *     if (db_elements_get(&hash, call->words[2], &field) && !db_elements_remove(&hash, &field))
+ *         return;
+ *
+ * An open collection stays right across all writes of the command, and need not be closed. Elements and walks are valid
+ * only until the next write, but a function that writes may be given an element that was just read. */
 #ifndef KV_DB_ELEMENTS_H
 #define KV_DB_ELEMENTS_H
 
-#include "kv/client/command.h"
-#include "kv/data/event_classes.h"
 #include "kv/data/parts.h"
-#include "kv/data/position.h"
+#include "kv/db/key.h"
 
-/* Finds the parts of a key: none if it is missing. Replies with an error if the key holds something else. The
- * parts are valid until the next write. */
-bool command_parts(struct command_call *call, struct bytes key, enum record_kind kind,
-                   struct parts *parts);
-
-/* The same, and counts a hit or a miss: for commands that only read. */
-bool command_read_parts(struct command_call *call, struct bytes key, enum record_kind kind,
-                        struct parts *parts);
-
-/* Check what command_put_part() will write, or reply with an error. A command checks all of its parts before it
- * writes the first one: each by itself, and then the size of all together, with PARTS_HEAD_BYTES for each. */
-bool command_admits_part(struct command_call *call, struct bytes name, struct bytes value);
-bool command_admits_parts(struct command_call *call, struct bytes key, uint64_t bytes);
-
-/* The functions below write one part, or reply with an error and return false. The bytes must not point into
- * the store. command_put_part() does not check the limits. */
-bool command_put_part(struct command_call *call, struct bytes key, enum record_kind kind,
-                      struct bytes name, struct bytes value);
-
-/* Adds to a part, or to the value of the key itself (RECORD_COUNT). So increments on several nodes add up. The
- * caller has checked that it is a number, and that the sum fits. */
-bool command_add_to_part(struct command_call *call, struct bytes key, enum record_kind kind,
-                         struct bytes name, int64_t delta);
-
-/* The same for the score of a member of a sorted set. */
-bool command_add_to_score(struct command_call *call, struct bytes key, struct bytes member,
-                          double delta);
-
-/* Adds an item at an end of a list. */
-bool command_push(struct command_call *call, struct bytes key, enum position_end end,
-                  struct bytes value);
-
-/* Inserts an item before the one with this rank; with the count as its rank, at the end. list: of the key. */
-bool command_insert(struct command_call *call, struct bytes key, struct parts *list, uint64_t rank,
-                    struct bytes value);
-
-/* Removes a part that is there. With the last one, the key goes. */
-bool command_remove_part(struct command_call *call, struct bytes key, enum record_kind kind,
-                         struct bytes name);
-
-/* Ends what the key holds, so that the parts that the command writes next begin a new life. */
-bool command_begin_parts(struct command_call *call, struct bytes key);
-
-/* Writes parts of words[1], which words[2] and those after it name. If a limit refuses one, writes none.
- *
- * parts    from command_parts()
- * step     2 = a value follows each name; 1 = the parts have no values
- * Returns  how many parts are new, or -1 after replying with an error */
-int64_t command_put_words(struct command_call *call, struct parts *parts, size_t step);
-
-/* Removes the parts of words[1] that words[2] and those after it name. Replies how many there were, or with an
- * error. If there were any, sends the event. */
-void command_remove_words(struct command_call *call, enum record_kind kind, enum event_class class,
-                          const char *event);
-
-/* Deletes the key in which a command was to store its result, because that is empty. Or replies with an error. */
-bool command_store_nothing(struct command_call *call, struct bytes key);
-
-/* --- copies of names and values, which must outlive a write ---------------------------------- */
-
-void copied_add(struct buffer *copy, struct bytes name);
-
-/* Takes the next one, borrowed. False at the end. */
-bool copied_next(struct bytes *copy, struct bytes *name);
-
-/* --- all parts ----------------------------------------------------------------------------- */
-
-/* Adds all parts to a list that has begun at the mark, or replies with an error. */
-void command_all_parts(struct command_call *call, struct parts *parts,
-                       const struct reply_mark *begin,
-                       void (*reply)(struct reply *r, const struct part *part));
-
-/* --- some of the parts: some_parts.c ------------------------------------------------------- */
-
-/* How a reply shows a part. */
-struct part_form {
-    void (*reply)(struct reply *r, const struct part *part);
-    unsigned elements; /* that it adds to the list */
+struct db_elements {
+    struct command_call *call;
+    struct bytes key; /* borrowed: a word of the call */
+    enum db_type type;
+    struct reply_mark begin; /* the reply so far: "out of memory" replaces what follows */
+    struct {
+        struct parts parts;
+        uint64_t last_write; /* of the node, when `parts` was found */
+        bool admitted, failed;
+    } inside; /* only for src/db */
 };
 
-/* Replies with random parts, or with an error. count: of different ones; negative = they may repeat. */
-void command_random_parts(struct command_call *call, struct parts *parts, int64_t count,
-                          const struct part_form *form);
-
-/* Returns a random part. parts: not empty. */
-struct part command_random_part(struct command_call *call, struct parts *parts);
-
-/* How HRANDFIELD and ZRANDMEMBER reply. */
-struct random_forms {
-    const char *option; /* to have the values, too */
-    struct part_form names, pairs;
-    struct part_form nested; /* pairs in RESP3 */
+struct db_element {
+    struct bytes name; /* of an item: only for the door, and only until another item is read */
+    struct bytes value; /* of a field or an item */
+    double score; /* of a member; 1 in a plain set */
 };
 
-/* Runs them: key [count [option]]. */
-void command_random(struct command_call *call, enum record_kind kind,
-                    const struct random_forms *forms);
+/* Open a collection, or reply with an error. A missing key is an empty collection. db_elements_read() is for commands
+ * that only read it, and counts a hit or a miss. */
+bool db_elements_open(struct command_call *call, struct bytes key, enum db_type type,
+                      struct db_elements *e);
+bool db_elements_read(struct command_call *call, struct bytes key, enum db_type type,
+                      struct db_elements *e);
 
-/* Draws different parts at random. They come in their order. */
-struct drawing {
-    struct random *random;
-    struct parts *parts;
-    struct parts_walk walk;
-    uint64_t rank; /* after the last one that was drawn */
-    uint64_t left; /* how many are still to be drawn */
-    uint64_t *ranks; /* of these, in descending order; NULL = the walk decides at each part */
+/* --- get --------------------------------------------------------------------------------------- */
+
+/* Returns true if the key exists. Only a stream can exist without elements. */
+bool db_elements_exist(struct db_elements *e);
+
+uint64_t db_elements_count(struct db_elements *e);
+
+/* Finds a field or a member. False if there is none. With COMMAND_BY_NAME, the value is only valid until the next call. */
+bool db_elements_get(struct db_elements *e, struct bytes name, struct db_element *element);
+
+/* Finds one field of a hash that db_find() has just found. Never replies. lasting: the value must stay valid while other
+ * fields are read, which can take longer. */
+bool db_hash_get(struct command_call *call, const struct db_key *hash, struct bytes name,
+                 bool lasting, struct bytes *value);
+
+/* Returns the string of a key that db_find() has just found. Never replies. copy: has the string if the store keeps it in
+ * another form, and has failed if out of memory. The caller closes it. */
+struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
+                            struct buffer *copy);
+
+/* --- walk -------------------------------------------------------------------------------------- */
+
+/* The rank of an element says how many come before it: in a sorted set by score and then by name, in a stream by id.
+ * Hashes and sets have an arbitrary order, which is the same on all nodes. */
+struct db_range {
+    uint64_t first, end; /* the ranks first … end - 1 */
 };
 
-/* Begins to draw `count` parts, or all if there are fewer. Replies with an error if out of memory. Call
- * drawing_end() even then. */
-bool drawing_begin(struct drawing *d, struct command_call *call, struct parts *parts,
-                   uint64_t count);
+#define DB_ALL ((struct db_range){0, UINT64_MAX})
+
+enum db_order {
+    DB_FORWARD,
+    DB_BACKWARD,
+    DB_ANY_ORDER /* like DB_FORWARD, but a sorted set has the order of a plain one */
+};
+
+struct db_walk {
+    uint64_t left; /* how many elements are still to come */
+    struct {
+        struct parts parts;
+        struct parts_walk walk;
+    } inside; /* only for src/db */
+};
+
+/* Returns the range between two indexes as clients give them: both are included, and -1 is the last element. */
+struct db_range db_elements_between(struct db_elements *e, int64_t first, int64_t last);
+
+/* Return how many members have a smaller score, or the same score and a smaller name; or no greater score. */
+uint64_t db_zset_before(struct db_elements *e, double score, struct bytes name);
+uint64_t db_zset_up_to(struct db_elements *e, double score);
+
+/* Walks over the elements that exist in a range. The first one takes O(log n), and each further one O(1). */
+struct db_walk db_elements_walk(struct db_elements *e, struct db_range range, enum db_order order);
 
 /* False at the end. */
-bool drawing_next(struct drawing *d, struct part *part);
-void drawing_end(struct drawing *d, struct command_call *call);
+bool db_elements_next(struct db_walk *w, struct db_element *element);
 
-/* Runs HSCAN and similar commands: key cursor [MATCH glob] [COUNT number]. */
-void command_scan_parts(struct command_call *call, enum record_kind kind,
-                        const struct part_form *form);
+/* rank: less than the count. */
+struct db_element db_elements_at(struct db_elements *e, uint64_t rank);
+
+/* --- some of the elements ---------------------------------------------------------------------- */
+
+/* Returns a random element. e: not empty. */
+struct db_element db_elements_random(struct db_elements *e);
+
+/* Draws different elements at random. */
+struct db_drawing {
+    uint64_t left; /* how many are still to be drawn */
+    struct {
+        struct db_elements *elements;
+        struct db_walk walk; /* goes on after the last one that was drawn */
+        uint64_t *ranks; /* of the others, descending; NULL = the walk decides at each element */
+    } inside; /* only for src/db */
+};
+
+/* Begins to draw `count` elements, or all if there are fewer. Replies with an error if out of memory. Call
+ * db_drawing_end() even then. */
+bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count);
+bool db_drawing_next(struct db_drawing *d, struct db_element *element);
+void db_drawing_end(struct db_drawing *d);
+
+struct glob;
+
+/* One step of HSCAN and similar commands. A cursor is valid on every node, whatever is written between the steps. */
+struct db_scan {
+    uint64_t cursor; /* where the step begins; out: where the next one does. 0 = both ends */
+    uint64_t count; /* about how many elements the step looks at */
+    const struct glob *glob; /* for the names; NULL = all */
+    uint64_t matches; /* out: how many elements db_scan_next() will return */
+    struct db_walk walk; /* only for src/db */
+};
+
+void db_scan_begin(struct db_scan *s, struct db_elements *e);
+bool db_scan_next(struct db_scan *s, struct db_element *element);
+
+/* --- put and add ------------------------------------------------------------------------------- */
+
+/* All functions below check --max-value and --max-memory. If they return false or -1, they have replied with an error.
+ * They send no events. */
+
+enum db_end { DB_RIGHT, DB_LEFT };
+
+/* Checks the limits for several elements at once, so that a command writes all or none. Later writes through `e` are not
+ * checked again. The elements are in words[first], words[first + step] and so on; a field's value follows its name. */
+bool db_elements_admit(struct db_elements *e, size_t first, size_t step);
+
+/* Sets a field, adds a member to a plain set, or replaces the item that has this name. */
+bool db_elements_put(struct db_elements *e, struct bytes name, struct bytes value);
+
+/* The same for all words from words[first] on: names and values of fields, or members. Returns how many are new. */
+int64_t db_elements_put_words(struct db_elements *e, size_t first);
+
+/* Pushes all words from words[first] on. */
+bool db_list_push_words(struct db_elements *e, size_t first, enum db_end end);
+
+/* Inserts an item, which then has this rank. rank: at most the count. */
+bool db_list_insert(struct db_elements *e, uint64_t rank, struct bytes value);
+
+/* Adds a member to a sorted set, or changes its score. */
+bool db_zset_put(struct db_elements *e, struct bytes name, double score);
+
+/* Add to a field or a score; a missing one is 0. Unlike a get and a put, these lose no increment on another node. */
+bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_t *sum);
+bool db_zset_add(struct db_elements *e, struct bytes name, double delta, double *sum);
+
+/* --- remove ------------------------------------------------------------------------------------ */
+
+/* Removes an element that was just read. With the last one, the key goes. */
+bool db_elements_remove(struct db_elements *e, const struct db_element *element);
+
+/* The same for an item that the client gets. The node warns the operator if a client of a peer gets it, too. */
+bool db_list_take(struct db_elements *e, const struct db_element *item);
+
+/* Removes the elements of a range, in this order. range: within the count. */
+bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum db_order order);
+
+/* Moves an item that was just read to an end of a list, which may be the same one. Or moves a member to another plain
+ * set, even if the memory is full. */
+bool db_elements_move(struct db_elements *from, const struct db_element *element,
+                      struct db_elements *to, enum db_end end);
+
+/* --- many elements, which must outlive a write ------------------------------------------------- */
+
+/* Appends a copy of a member or an item to a buffer. score: only counts for a sorted set. */
+void db_copies_add(struct buffer *copies, struct bytes text, double score);
+
+/* Removes the members that were copied. They must exist. copies: taken; may have failed. */
+bool db_elements_remove_copies(struct db_elements *e, struct buffer *copies);
+
+/* Replaces a key of any type by a new set, sorted set or list. Without copies, deletes the key like db_delete(). Returns
+ * the number of elements. copies: taken; may have failed. */
+int64_t db_elements_store(struct command_call *call, struct bytes key, enum db_type type,
+                          struct buffer *copies);
 
 #endif

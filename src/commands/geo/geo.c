@@ -2,9 +2,7 @@
 #include "geo.h"
 #include "../shared/internal.h"
 #include "../zset/sorted_sets.h"
-#include "kv/client/clients.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -57,16 +55,16 @@ void geo_reply_place(struct reply *r, struct place at)
 
 /* --- commands ------------------------------------------------------------------------------ */
 
-static bool find_place(const struct parts *set, struct bytes name, struct place *at)
+static bool find_place(struct db_elements *set, struct bytes name, struct place *at)
 {
-    struct part member;
-    bool found = parts_find(set, name, &member);
+    struct db_element member;
+    bool found = db_elements_get(set, name, &member);
     if (found)
-        *at = geohash_place(score_read(member.value));
+        *at = geohash_place(member.score);
     return found;
 }
 
-static void add_places(struct command_call *call)
+static void cmd_geoadd(struct command_call *call)
 {
     struct buffer list;
     struct place at;
@@ -78,7 +76,7 @@ static void add_places(struct command_call *call)
         reply_error_syntax(call->reply);
         return;
     }
-    buffer_init(&list, call->replica->allocator);
+    buffer_init(&list, db_allocator(call));
     for (; index < call->word_count; index += 3) {
         if (!geo_read_place(call, index, &at)) {
             buffer_close(&list);
@@ -86,12 +84,12 @@ static void add_places(struct command_call *call)
         }
         scored_add(&list, call->words[index + 2], geohash_score(at));
     }
-    sorted_set_add(call, options, &list);
+    sorted_set_add(call, options, &list, 3);
 }
 
-static void get_distance(struct command_call *call)
+static void cmd_geodist(struct command_call *call)
 {
-    struct parts set;
+    struct db_elements set;
     struct place a, b;
     double unit = 1;
     if (call->word_count > 5) {
@@ -99,7 +97,7 @@ static void get_distance(struct command_call *call)
         return;
     }
     if ((call->word_count == 5 && !geo_read_unit(call, 4, &unit)) ||
-        !command_read_parts(call, call->words[1], RECORD_SCORE, &set))
+        !db_elements_read(call, call->words[1], DB_ZSET, &set))
         return;
     if (find_place(&set, call->words[2], &a) && find_place(&set, call->words[3], &b))
         geo_reply_distance(call->reply, geohash_distance(a, b) / unit);
@@ -107,12 +105,12 @@ static void get_distance(struct command_call *call)
         reply_missing(call->reply);
 }
 
-static void get_hashes(struct command_call *call)
+static void cmd_geohash(struct command_call *call)
 {
-    struct parts set;
+    struct db_elements set;
     struct place at;
     char text[GEOHASH_TEXT_BYTES];
-    if (!command_read_parts(call, call->words[1], RECORD_SCORE, &set))
+    if (!db_elements_read(call, call->words[1], DB_ZSET, &set))
         return;
     reply_list(call->reply, call->word_count - 2);
     for (size_t i = 2; i < call->word_count; i++) {
@@ -125,11 +123,11 @@ static void get_hashes(struct command_call *call)
     }
 }
 
-static void get_places(struct command_call *call)
+static void cmd_geopos(struct command_call *call)
 {
-    struct parts set;
+    struct db_elements set;
     struct place at;
-    if (!command_read_parts(call, call->words[1], RECORD_SCORE, &set))
+    if (!db_elements_read(call, call->words[1], DB_ZSET, &set))
         return;
     reply_list(call->reply, call->word_count - 2);
     for (size_t i = 2; i < call->word_count; i++) {
@@ -141,16 +139,16 @@ static void get_places(struct command_call *call)
 }
 
 const struct command commands_geo[] = {
-    {"GEOADD", add_places, "geo", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
+    {"GEOADD", cmd_geoadd, "geo", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS,
      .usage = "key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]",
      .summary = "add places to a sorted set, or move them; answers how many are new"},
-    {"GEODIST", get_distance, "geo", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
+    {"GEODIST", cmd_geodist, "geo", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
      .flags = READONLY, .usage = "key member member [M|KM|FT|MI]",
      .summary = "the distance between two places"},
-    {"GEOHASH", get_hashes, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+    {"GEOHASH", cmd_geohash, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
      .flags = READONLY, .usage = "key [member ...]", .summary = "the geohashes of places"},
-    {"GEOPOS", get_places, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
+    {"GEOPOS", cmd_geopos, "geo", ACCESS_READ, .arity = -2, .keys = {KEY(1, "RO access")},
      .flags = READONLY, .usage = "key [member ...]",
      .summary = "longitudes and latitudes of places"},
     {0},

@@ -1,10 +1,8 @@
 /* Commands that find the places in an area. */
+#include "../shared/collections.h"
 #include "../shared/internal.h"
-#include "../zset/sorted_sets.h"
 #include "geo.h"
-#include "kv/client/clients.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
 
 #include <stdlib.h>
 
@@ -21,7 +19,7 @@ enum shown { SHOWN_DISTANCE = 1, SHOWN_HASH = 2, SHOWN_PLACE = 4 };
 
 struct search {
     unsigned grammar;
-    struct parts set;
+    struct db_elements set;
     struct geohash_area area;
     bool from_member, from_place, by_radius, by_box; /* which options GEOSEARCH has had */
     unsigned shown;
@@ -68,11 +66,11 @@ static bool read_box(struct command_call *call, size_t index, struct geohash_are
 /* Without the key, there is no member, and nothing to find. */
 static bool read_member(struct command_call *call, size_t index, struct search *s)
 {
-    struct part member;
-    if (s->set.root == NULL)
+    struct db_element member;
+    if (!db_elements_exist(&s->set))
         return true;
-    if (parts_find(&s->set, call->words[index], &member)) {
-        s->area.center = geohash_place(score_read(member.value));
+    if (db_elements_get(&s->set, call->words[index], &member)) {
+        s->area.center = geohash_place(member.score);
         return true;
     }
     reply_error(call->reply, "could not decode requested zset member");
@@ -199,7 +197,7 @@ static bool may_write(struct command_call *call, const struct search *s)
 static bool read_search(struct command_call *call, struct search *s)
 {
     size_t index = (s->grammar & STORES) != 0 ? 2 : 1;
-    if (!command_read_parts(call, call->words[index], RECORD_SCORE, &s->set))
+    if (!db_elements_read(call, call->words[index], DB_ZSET, &s->set))
         return false;
     s->target = (s->grammar & STORES) != 0 ? 1 : 0;
     index++;
@@ -209,7 +207,7 @@ static bool read_search(struct command_call *call, struct search *s)
             return false;
         index += 4;
     } else if ((s->grammar & BY_MEMBER) != 0) {
-        if (s->set.root != NULL &&
+        if (db_elements_exist(&s->set) &&
             (!read_member(call, index, s) || !read_radius(call, index + 1, &s->area)))
             return false;
         index += 3;
@@ -237,16 +235,14 @@ static size_t found_count(const struct buffer *found)
 }
 
 /* Adds the places of a cell that are in the area. Returns false if there are enough. */
-static bool search_cell(const struct search *s, struct parts *ranked,
-                        const struct geohash_cell *cell, struct buffer *found)
+static bool search_cell(struct search *s, const struct geohash_cell *cell, struct buffer *found)
 {
-    struct part member;
-    uint64_t first = parts_before_score(ranked, score_order(cell->first), bytes_of(NULL, 0)),
-             end = parts_before_score(ranked, score_order(cell->end), bytes_of(NULL, 0));
-    struct parts_walk w = parts_walk(ranked, first);
-    for (; first < end && parts_next(&w, &member) && !buffer_failed(found); first++) {
-        struct found f = {.member = {member.name, score_read(member.value)},
-                          .number = found_count(found)};
+    struct db_element member;
+    struct db_range range = {db_zset_before(&s->set, cell->first, bytes_of(NULL, 0)),
+                             db_zset_before(&s->set, cell->end, bytes_of(NULL, 0))};
+    struct db_walk w = db_elements_walk(&s->set, range, DB_FORWARD);
+    while (db_elements_next(&w, &member) && !buffer_failed(found)) {
+        struct found f = {.member = {member.name, member.score}, .number = found_count(found)};
         f.at = geohash_place(f.member.score);
         if (geohash_contains(&s->area, f.at, &f.distance))
             buffer_append(found, bytes_of(&f, sizeof f));
@@ -271,13 +267,12 @@ static int compare_backwards(const void *one, const void *other)
 }
 
 /* Finds the places, in their order. */
-static void search(const struct search *s, struct buffer *found)
+static void search(struct search *s, struct buffer *found)
 {
     struct geohash_cell cells[GEOHASH_CELLS_MAX];
-    struct parts ranked = parts_by_score(&s->set);
     size_t count = geohash_cover(&s->area, cells);
     size_t searched = 0;
-    while (searched < count && search_cell(s, &ranked, &cells[searched], found))
+    while (searched < count && search_cell(s, &cells[searched], found))
         searched++;
     bool nearest = s->order == 1 || (s->order == 0 && s->count > 0 && !s->any);
     count = found_count(found);
@@ -316,16 +311,15 @@ static void reply_found(struct command_call *call, const struct search *s,
 static void store_found(struct command_call *call, const struct search *s,
                         const struct buffer *found)
 {
-    struct buffer list;
-    buffer_init(&list, call->replica->allocator);
+    struct buffer copies;
+    buffer_init(&copies, db_allocator(call));
     for (size_t i = 0; i < found_count(found); i++) {
         const struct found *f = found_list(found) + i;
-        scored_add(&list, f->member.name,
-                   s->stores_distance ? f->distance / s->area.unit : f->member.score);
+        db_copies_add(&copies, f->member.name,
+                      s->stores_distance ? f->distance / s->area.unit : f->member.score);
     }
-    sorted_set_store(call, call->words[s->target], &list,
-                     (s->grammar & SEARCHES) != 0 ? "geosearchstore" : "georadiusstore");
-    buffer_close(&list);
+    command_store(call, call->words[s->target], DB_ZSET, &copies,
+                  (s->grammar & SEARCHES) != 0 ? "geosearchstore" : "georadiusstore");
 }
 
 static void run(struct command_call *call, unsigned grammar)
@@ -334,8 +328,8 @@ static void run(struct command_call *call, unsigned grammar)
     struct buffer found;
     if (!read_search(call, &s))
         return;
-    buffer_init(&found, call->replica->allocator);
-    if (s.set.root != NULL)
+    buffer_init(&found, db_allocator(call));
+    if (db_elements_exist(&s.set))
         search(&s, &found);
     if (buffer_failed(&found))
         reply_error(call->reply, "out of memory");
@@ -348,32 +342,32 @@ static void run(struct command_call *call, unsigned grammar)
 
 /* --- commands ------------------------------------------------------------------------------ */
 
-static void search_area(struct command_call *call)
+static void cmd_geosearch(struct command_call *call)
 {
     run(call, SEARCHES);
 }
 
-static void store_area(struct command_call *call)
+static void cmd_geosearchstore(struct command_call *call)
 {
     run(call, SEARCHES | STORES);
 }
 
-static void search_around_place(struct command_call *call)
+static void cmd_georadius(struct command_call *call)
 {
     run(call, BY_PLACE | MAY_STORE);
 }
 
-static void search_around_member(struct command_call *call)
+static void cmd_georadiusbymember(struct command_call *call)
 {
     run(call, BY_MEMBER | MAY_STORE);
 }
 
-static void read_around_place(struct command_call *call)
+static void cmd_georadius_ro(struct command_call *call)
 {
     run(call, BY_PLACE);
 }
 
-static void read_around_member(struct command_call *call)
+static void cmd_georadiusbymember_ro(struct command_call *call)
 {
     run(call, BY_MEMBER);
 }
@@ -385,31 +379,31 @@ static void read_around_member(struct command_call *call)
     "unit "
 
 const struct command commands_geo_search[] = {
-    {"GEOSEARCH", search_area, "geo", ACCESS_READ, .arity = -7, .keys = {KEY(1, "RO access")},
+    {"GEOSEARCH", cmd_geosearch, "geo", ACCESS_READ, .arity = -7, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key " AREA SHOW,
      .summary = "the places in a circle or a box; units are M, KM, FT and MI"},
-    {"GEOSEARCHSTORE", store_area, "geo", ACCESS_WRITE, .arity = -8,
+    {"GEOSEARCHSTORE", cmd_geosearchstore, "geo", ACCESS_WRITE, .arity = -8,
      .keys = {KEY(1, "OW update"), KEY(2, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW | LONG,
      .usage = "new-key key " AREA ORDER " [STOREDIST]",
      .summary = "write the result of GEOSEARCH as a sorted set; answers its size"},
-    {"GEORADIUS", search_around_place, "geo", ACCESS_WRITE, .arity = -6,
+    {"GEORADIUS", cmd_georadius, "geo", ACCESS_WRITE, .arity = -6,
      .keys = {KEY(1, "RO access"), KEY_AFTER("STORE", 6, "OW update"),
               KEY_AFTER("STOREDIST", 6, "OW update")},
      .flags = WRITE | GROWS | SLOW | LONG,
      .usage = "key longitude latitude radius unit " SHOW " [STORE|STOREDIST new-key]",
      .summary = "the same as GEOSEARCH or GEOSEARCHSTORE with BYRADIUS"},
-    {"GEORADIUSBYMEMBER", search_around_member, "geo", ACCESS_WRITE, .arity = -5,
+    {"GEORADIUSBYMEMBER", cmd_georadiusbymember, "geo", ACCESS_WRITE, .arity = -5,
      .keys = {KEY(1, "RO access"), KEY_AFTER("STORE", 5, "OW update"),
               KEY_AFTER("STOREDIST", 5, "OW update")},
      .flags = WRITE | GROWS | SLOW | LONG,
      .usage = "key member radius unit " SHOW " [STORE|STOREDIST new-key]",
      .summary = "the same around a member"},
-    {"GEORADIUS_RO", read_around_place, "geo", ACCESS_READ, .arity = -6,
+    {"GEORADIUS_RO", cmd_georadius_ro, "geo", ACCESS_READ, .arity = -6,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "key longitude latitude radius unit " SHOW,
      .summary = "the same as GEORADIUS, without STORE"},
-    {"GEORADIUSBYMEMBER_RO", read_around_member, "geo", ACCESS_READ, .arity = -5,
+    {"GEORADIUSBYMEMBER_RO", cmd_georadiusbymember_ro, "geo", ACCESS_READ, .arity = -5,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "key member radius unit " SHOW,
      .summary = "the same as GEORADIUSBYMEMBER, without STORE"},

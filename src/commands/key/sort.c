@@ -1,16 +1,13 @@
 /* SORT: replies with the items of a list, a set or a sorted set in order, or writes them as a list. */
+#include "../shared/collections.h"
 #include "../shared/internal.h"
-#include "kv/client/events.h"
+#include "kv/client/session.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/elements.h"
-#include "kv/db/key.h"
-#include "kv/db/string.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-/* BY with ALPHA needs copies of all strings that have parts. A sparse bitmap is much larger then. */
+/* BY with ALPHA needs copies of all strings that were changed in place. A sparse bitmap is much larger then. */
 #define STRINGS_BYTES_MAX (256u << 20)
 
 /* What BY and GET name: the key of a string, or a field of a hash. The item takes the place of the star. */
@@ -40,7 +37,7 @@ struct sorting {
     struct bytes new_key; /* to be written; data NULL = reply */
     struct buffer gets; /* struct pattern */
     struct buffer key; /* from a pattern; has room for every key */
-    struct buffer strings; /* struct buffer: copies of strings that have parts */
+    struct buffer strings; /* struct buffer: the copies that db_string_peek() has made */
     uint64_t strings_bytes; /* of these copies */
     bool failed; /* a copy would not fit */
     struct item *items; /* those that were read; the reply has `count` of them from `first` on */
@@ -169,27 +166,26 @@ static void free_strings(struct sorting *s)
     s->strings_bytes = 0;
 }
 
-/* Returns a copy of a string that has parts. It is valid until free_strings(). */
-static struct bytes whole_string(struct sorting *s, const struct record *key)
+/* The string is valid until free_strings(). */
+static struct bytes whole_string(struct sorting *s, const struct db_key *key)
 {
     struct buffer copy;
-    s->failed = s->failed || s->strings_bytes > STRINGS_BYTES_MAX ||
-                buffer_reserve(&s->strings, sizeof copy) == NULL;
+    s->failed = s->failed || buffer_reserve(&s->strings, sizeof copy) == NULL;
     if (s->failed)
         return bytes_of(NULL, 0);
-    buffer_init(&copy, s->call->replica->allocator);
-    parts_whole_string(s->call->replica->store, key, &copy);
-    buffer_append(&s->strings, bytes_of(&copy, sizeof copy));
+    struct bytes whole = db_string_peek(s->call, key, &copy);
+    if (copy.capacity > 0)
+        buffer_append(&s->strings, bytes_of(&copy, sizeof copy));
+    s->failed = buffer_failed(&copy) || (copy.capacity > 0 && s->strings_bytes > STRINGS_BYTES_MAX);
     s->strings_bytes += copy.capacity;
-    s->failed = buffer_failed(&copy);
-    return with_address(buffer_bytes(&copy));
+    return with_address(whole);
 }
 
 /* Returns what the pattern finds for an item. data NULL = nothing. */
 static struct bytes find_value(struct sorting *s, const struct pattern *p, struct bytes item)
 {
-    struct record rec;
-    struct part field;
+    struct db_key key;
+    struct bytes value;
     if (p->is_item)
         return with_address(item);
     if (!p->has_star)
@@ -201,19 +197,14 @@ static struct bytes find_value(struct sorting *s, const struct pattern *p, struc
     buffer_append(&s->key, p->before);
     buffer_append(&s->key, item);
     buffer_append(&s->key, p->after);
-    if (!command_read(s->call, buffer_bytes(&s->key), &rec))
-        return bytes_of(NULL, 0);
-    if (p->field.size == 0 && string_has_parts(&rec))
-        return whole_string(s, &rec);
-    if (p->field.size == 0)
-        return !record_is_collection(&rec) ? with_address(rec.value) : bytes_of(NULL, 0);
-    if (rec.holds != RECORD_FIELD)
-        return bytes_of(NULL, 0);
+    db_find(s->call, buffer_bytes(&s->key), DB_READ, &key);
+    if (p->field.size == 0 && key.type == DB_STRING)
+        return whole_string(s, &key);
     /* ALPHA keeps the values until all are read. */
-    struct parts hash = {
-        .store = s->call->replica->store, .kind = RECORD_FIELD, .by_name = !s->alpha};
-    parts_use(&hash, s->call->database, buffer_bytes(&s->key), s->call->now.wall_ms);
-    return parts_find(&hash, p->field, &field) ? with_address(field.value) : bytes_of(NULL, 0);
+    if (p->field.size > 0 && key.type == DB_HASH &&
+        db_hash_get(s->call, &key, p->field, s->alpha, &value))
+        return with_address(value);
+    return bytes_of(NULL, 0);
 }
 
 /* --- the items --------------------------------------------------------------------------------- */
@@ -228,35 +219,35 @@ static void set_range(struct sorting *s, uint64_t all)
         s->count = (uint64_t)s->limit;
 }
 
-/* Reads items from a rank on, or replies with an error if out of memory. */
-static bool read_items(struct sorting *s, struct parts_walk walk, uint64_t count)
+/* Reads the items of a range, or replies with an error if out of memory. */
+static bool read_items(struct sorting *s, struct db_elements *e, struct db_range range,
+                       enum db_order order)
 {
-    struct part part;
-    bool in_value = walk.parts->kind == RECORD_ITEM;
+    struct db_element element;
+    struct db_walk w = db_elements_walk(e, range, order);
+    uint64_t count = w.left;
     if (count == 0)
         return true;
     s->items = count > SIZE_MAX / sizeof s->items[0]
                    ? NULL
-                   : allocator_alloc(s->call->replica->allocator, count * sizeof s->items[0]);
+                   : allocator_alloc(db_allocator(s->call), count * sizeof s->items[0]);
     if (s->items == NULL) {
         reply_error(s->call->reply, "out of memory");
         return false;
     }
-    for (; s->read < count && parts_next(&walk, &part); s->read++)
-        s->items[s->read] = (struct item){.text = in_value ? part.value : part.name};
+    for (; db_elements_next(&w, &element); s->read++)
+        s->items[s->read] =
+            (struct item){.text = e->type == DB_LIST ? element.value : element.name};
     return true;
 }
 
 /* Reads only the items of the reply, in their own order. */
-static bool read_in_order(struct sorting *s, struct parts *parts)
+static bool read_in_order(struct sorting *s, struct db_elements *e)
 {
-    struct parts ranked = parts->kind == RECORD_SCORE ? parts_by_score(parts) : *parts;
-    uint64_t all = parts_count(&ranked);
-    bool read = read_items(
-        s, s->descending ? parts_walk_back(&ranked, all - s->first) : parts_walk(&ranked, s->first),
-        s->count);
+    uint64_t first = s->descending ? db_elements_count(e) - s->first - s->count : s->first;
     s->first = 0;
-    return read;
+    return read_items(s, e, (struct db_range){first, first + s->count},
+                      s->descending ? DB_BACKWARD : DB_FORWARD);
 }
 
 /* --- sorting ----------------------------------------------------------------------------------- */
@@ -302,9 +293,9 @@ static bool weigh(struct sorting *s)
 }
 
 /* Sorts all items, or replies with an error. */
-static bool sort_items(struct sorting *s, struct parts *parts)
+static bool sort_items(struct sorting *s, struct db_elements *e)
 {
-    if (!read_items(s, parts_walk(parts, 0), parts_count(parts)))
+    if (!read_items(s, e, DB_ALL, DB_ANY_ORDER))
         return false;
     if (!weigh(s) || s->failed) {
         reply_error(s->call->reply, s->failed
@@ -373,86 +364,43 @@ static void reply_result(struct sorting *s)
     }
 }
 
-static bool add_to_copy(struct sorting *s, void *context, struct bytes value)
+static bool add_to_copies(struct sorting *s, void *context, struct bytes value)
 {
-    copied_add(context, value);
-    return command_admits_part(s->call, bytes_of(NULL, POSITION_BYTES), value);
-}
-
-/* Writes the result as a list, or replies with an error. */
-static bool write_list(struct sorting *s)
-{
-    struct command_call *call = s->call;
-    struct buffer copy;
-    struct bytes value;
-    buffer_init(&copy, call->replica->allocator);
-    bool written = each_value(s, &copy, add_to_copy);
-    if (s->failed || (written && buffer_failed(&copy))) {
-        reply_error(call->reply, "out of memory; nothing was written");
-        written = false;
-    }
-    struct bytes rest = buffer_bytes(&copy);
-    written =
-        written &&
-        command_admits_parts(call, s->new_key,
-                             rest.size + value_count(s) * (PARTS_HEAD_BYTES + POSITION_BYTES)) &&
-        command_begin_parts(call, s->new_key);
-    while (written && copied_next(&rest, &value))
-        written = command_push(call, s->new_key, POSITION_RIGHT, value);
-    buffer_close(&copy);
-    return written;
+    (void)s;
+    db_copies_add(context, value, 0);
+    return !buffer_failed(context);
 }
 
 static void store_result(struct sorting *s)
 {
-    uint64_t count = value_count(s);
-    int deleted = count == 0 ? command_delete(s->call, s->new_key) : 0;
-    if (deleted < 0 || (count > 0 && !write_list(s)))
-        return;
-    if (count > 0)
-        command_notify(s->call, EVENT_LIST, "sortstore", s->new_key);
-    else if (deleted == 1)
-        command_notify(s->call, EVENT_GENERIC, "del", s->new_key);
-    reply_number(s->call->reply, (int64_t)count);
+    struct buffer copies;
+    buffer_init(&copies, db_allocator(s->call));
+    copies.failed = !each_value(s, &copies, add_to_copies);
+    command_store(s->call, s->new_key, DB_LIST, &copies, "sortstore");
 }
 
 /* --- the command ------------------------------------------------------------------------------- */
 
-/* Finds the items of words[1], or replies with an error. */
-static bool find_items(struct command_call *call, struct parts *parts)
-{
-    struct record rec;
-    *parts = (struct parts){.store = call->replica->store, .kind = RECORD_ITEM};
-    if (!command_read(call, call->words[1], &rec))
-        return true;
-    if (!record_is_collection(&rec) || rec.holds == RECORD_FIELD || rec.holds == RECORD_XENTRY) {
-        command_refuse_type(call, &rec);
-        return false;
-    }
-    if (parts_of(call->replica->store, &rec, rec.holds, parts))
-        return true;
-    reply_error(call->reply, "out of memory");
-    return false;
-}
-
 static bool find_result(struct sorting *s)
 {
-    struct parts parts;
-    if (!find_items(s->call, &parts))
+    struct db_key key;
+    struct db_elements e;
+    db_find(s->call, s->call->words[1], DB_PEEK, &key);
+    if (!db_elements_read(s->call, key.name,
+                          key.type == DB_SET || key.type == DB_ZSET ? key.type : DB_LIST, &e))
         return false;
-    set_range(s, parts_count(&parts));
+    set_range(s, db_elements_count(&e));
     /* As in Redis, scripts and lists get the members of a set in an order that is always the same. */
-    if (s->keeps_order && parts.kind == RECORD_MEMBER &&
-        (s->call->in_exec || s->new_key.data != NULL)) {
+    if (s->keeps_order && e.type == DB_SET && (s->call->in_exec || s->new_key.data != NULL)) {
         s->keeps_order = s->has_by = false;
         s->alpha = true;
     }
-    return s->keeps_order ? read_in_order(s, &parts) : sort_items(s, &parts);
+    return s->keeps_order ? read_in_order(s, &e) : sort_items(s, &e);
 }
 
-static void sort(struct command_call *call)
+static void cmd_sort(struct command_call *call)
 {
-    struct allocator *allocator = call->replica->allocator;
+    struct allocator *allocator = db_allocator(call);
     struct sorting s = {.call = call, .limit = -1};
     buffer_init(&s.gets, allocator);
     buffer_init(&s.key, allocator);
@@ -471,7 +419,7 @@ static void sort(struct command_call *call)
 }
 
 const struct command commands_sort[] = {
-    {"SORT", sort, "generic", ACCESS_WRITE, .arity = -2,
+    {"SORT", cmd_sort, "generic", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RO access"), KEYS_OF_PATTERNS("RO access"),
               KEY_AFTER("STORE", 2, "OW update")},
      .flags = WRITE | GROWS | SLOW | LONG,
@@ -479,7 +427,7 @@ const struct command commands_sort[] = {
               "new-key]",
      .summary = "the items of a list, a set or a sorted set in order; or write them as a list",
      .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
-    {"SORT_RO", sort, "generic", ACCESS_READ, .arity = -2,
+    {"SORT_RO", cmd_sort, "generic", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access"), KEYS_OF_PATTERNS("RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA]",
      .summary = "the same as SORT, but without STORE",

@@ -1,138 +1,87 @@
-/* Commands on lists, except those that take items away: list_ends.c. Each item is a part of the key (RECORD_ITEM). */
-#include "lists.h"
-#include "kv/base/check.h"
-#include "kv/client/clients.h"
-#include "kv/client/events.h"
+/* Commands on lists, except those that take items away: list_ends.c. */
+#include "../shared/collections.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/elements.h"
-#include "kv/db/key.h"
 
 /* --- pushing ------------------------------------------------------------------------------- */
 
-/* Pushes the words from words[2] on. If a limit refuses one, pushes none. */
-static bool push_words(struct command_call *call, enum position_end end)
+static void push(struct command_call *call, enum db_end end, bool only_existing)
 {
-    uint64_t bytes = 0;
-    for (size_t i = 2; i < call->word_count; i++) {
-        if (!command_admits_part(call, bytes_of(NULL, 0), call->words[i]))
-            return false;
-        bytes += PARTS_HEAD_BYTES + call->words[i].size;
-    }
-    if (!command_admits_parts(call, call->words[1], bytes))
-        return false;
-    for (size_t i = 2; i < call->word_count; i++) {
-        if (!command_push(call, call->words[1], end, call->words[i]))
-            return false;
-    }
-    command_notify(call, EVENT_LIST, end == POSITION_LEFT ? "lpush" : "rpush", call->words[1]);
-    return true;
-}
-
-static void push(struct command_call *call, enum position_end end, bool only_existing)
-{
-    struct parts list;
-    if (!lists_use(call, &list))
+    struct db_elements list;
+    if (!db_elements_open(call, call->words[1], DB_LIST, &list))
         return;
-    uint64_t before = parts_count(&list);
-    if (only_existing && before == 0)
+    uint64_t before = db_elements_count(&list);
+    if (only_existing && before == 0) {
         reply_number(call->reply, 0);
-    else if (push_words(call, end))
+    } else if (db_list_push_words(&list, 2, end)) {
+        command_notify(call, EVENT_LIST, end == DB_LEFT ? "lpush" : "rpush", list.key);
         reply_number(call->reply, (int64_t)(before + call->word_count - 2));
+    }
 }
 
-static void push_left(struct command_call *call)
+static void cmd_lpush(struct command_call *call)
 {
-    push(call, POSITION_LEFT, false);
+    push(call, DB_LEFT, false);
 }
 
-static void push_right(struct command_call *call)
+static void cmd_rpush(struct command_call *call)
 {
-    push(call, POSITION_RIGHT, false);
+    push(call, DB_RIGHT, false);
 }
 
-static void push_left_existing(struct command_call *call)
+static void cmd_lpushx(struct command_call *call)
 {
-    push(call, POSITION_LEFT, true);
+    push(call, DB_LEFT, true);
 }
 
-static void push_right_existing(struct command_call *call)
+static void cmd_rpushx(struct command_call *call)
 {
-    push(call, POSITION_RIGHT, true);
+    push(call, DB_RIGHT, true);
 }
 
 /* --- reading ------------------------------------------------------------------------------- */
 
-static bool read_list(struct command_call *call, struct parts *list)
+static bool read_list(struct command_call *call, struct db_elements *list)
 {
-    return command_read_parts(call, call->words[1], RECORD_ITEM, list);
+    return db_elements_read(call, call->words[1], DB_LIST, list);
 }
 
-struct lists_range lists_range(struct parts *list, int64_t first, int64_t last)
+static void cmd_llen(struct command_call *call)
 {
-    int64_t count = (int64_t)parts_count(list);
-    first = first < 0 ? count + first : first;
-    last = last < 0 ? count + last : last;
-    first = first < 0 ? 0 : first;
-    last = last < count ? last : count - 1;
-    if (first > last)
-        return (struct lists_range){0, 0};
-    return (struct lists_range){(uint64_t)first, (uint64_t)last + 1};
-}
-
-static void count_items(struct command_call *call)
-{
-    struct parts list;
+    struct db_elements list;
     if (read_list(call, &list))
-        reply_number(call->reply, (int64_t)parts_count(&list));
+        reply_number(call->reply, (int64_t)db_elements_count(&list));
 }
 
-static void get_range(struct command_call *call)
+static void cmd_lrange(struct command_call *call)
 {
-    struct parts list;
-    struct part item;
+    struct db_elements list;
     int64_t first, last;
-    struct reply_mark begin = reply_mark(call->reply);
     if (!command_integer(call, 2, &first) || !command_integer(call, 3, &last) ||
         !read_list(call, &list))
         return;
-    struct lists_range range = lists_range(&list, first, last);
-    struct parts_walk w = parts_walk(&list, range.first);
-    reply_list(call->reply, range.end - range.first);
-    while (w.rank < range.end && parts_next(&w, &item)) {
-        reply_value(call->reply, item.value);
-        if (command_refuse_long_reply(call, &begin))
-            return;
-    }
+    struct db_walk w = db_elements_walk(&list, db_elements_between(&list, first, last), DB_FORWARD);
+    reply_list(call->reply, w.left);
+    command_reply_walk(&list, w, reply_element_value);
 }
 
-/* Finds the item with the index in words[2]. Returns false if there is none, or after replying with an error:
- * *known is false then. */
-static bool find_item(struct command_call *call, struct parts *list, struct part *item, bool *known)
+/* Finds the item with an index as clients give it. False if there is none. */
+static bool find_item(struct db_elements *list, int64_t index, struct db_element *item)
 {
-    int64_t index;
-    *known = command_integer(call, 2, &index);
-    if (!*known)
-        return false;
-    int64_t count = (int64_t)parts_count(list);
-    index = index < 0 ? count + index : index;
-    if (index < 0 || index >= count)
-        return false;
-    struct parts_walk w = parts_walk(list, (uint64_t)index);
-    return parts_next(&w, item);
+    struct db_walk w = db_elements_walk(list, db_elements_between(list, index, index), DB_FORWARD);
+    return db_elements_next(&w, item);
 }
 
-static void get_item(struct command_call *call)
+static void cmd_lindex(struct command_call *call)
 {
-    struct parts list;
-    struct part item;
-    bool known = true;
-    if (!read_list(call, &list))
-        return;
+    struct db_elements list;
+    struct db_element item;
+    int64_t index = 0;
     /* Redis does not look at the index if there is no list. */
-    if (parts_count(&list) > 0 && find_item(call, &list, &item, &known))
+    if (!read_list(call, &list) || (db_elements_exist(&list) && !command_integer(call, 2, &index)))
+        return;
+    if (find_item(&list, index, &item))
         reply_value(call->reply, item.value);
-    else if (known)
+    else
         reply_missing(call->reply);
 }
 
@@ -194,13 +143,13 @@ static bool read_search(struct command_call *call, struct search *s)
 }
 
 /* Appends the ranks of the matches to `found`. */
-static void search_list(struct parts *list, struct search s, struct buffer *found)
+static void search_list(struct db_elements *list, struct search s, struct buffer *found)
 {
-    struct part item;
-    uint64_t count = parts_count(list), left = s.count > 0 ? (uint64_t)s.count : UINT64_MAX;
-    struct parts_walk w = s.back ? parts_walk_back(list, count) : parts_walk(list, 0);
+    struct db_element item;
+    uint64_t count = db_elements_count(list), left = s.count > 0 ? (uint64_t)s.count : UINT64_MAX;
+    struct db_walk w = db_elements_walk(list, DB_ALL, s.back ? DB_BACKWARD : DB_FORWARD);
     left = s.count < 0 ? 1 : left;
-    for (uint64_t i = 0; i < s.looks && left > 0 && parts_next(&w, &item); i++) {
+    for (uint64_t i = 0; i < s.looks && left > 0 && db_elements_next(&w, &item); i++) {
         uint64_t rank = s.back ? count - 1 - i : i;
         if (!bytes_equal(item.value, s.value))
             continue;
@@ -227,14 +176,14 @@ static void reply_ranks(struct command_call *call, struct bytes ranks, bool as_l
     }
 }
 
-static void find_position(struct command_call *call)
+static void cmd_lpos(struct command_call *call)
 {
-    struct parts list;
+    struct db_elements list;
     struct search search;
     struct buffer found;
     if (!read_search(call, &search) || !read_list(call, &list))
         return;
-    buffer_init(&found, call->replica->allocator);
+    buffer_init(&found, db_allocator(call));
     search_list(&list, search, &found);
     if (buffer_failed(&found))
         reply_error(call->reply, "out of memory");
@@ -245,102 +194,84 @@ static void find_position(struct command_call *call)
 
 /* --- changing ------------------------------------------------------------------------------ */
 
-/* Checks the limits for one more item, or replies with an error. */
-bool lists_admit(struct command_call *call, struct bytes key, struct bytes value)
+static void cmd_lset(struct command_call *call)
 {
-    return command_admits_part(call, bytes_of(NULL, 0), value) &&
-           command_admits_parts(call, key, PARTS_HEAD_BYTES + value.size);
-}
-
-static void replace_item(struct command_call *call, struct bytes position)
-{
-    struct buffer name;
-    struct bytes key = call->words[1], value = call->words[3];
-    if (command_copy(call, position, &name) && lists_admit(call, key, value) &&
-        command_put_part(call, key, RECORD_ITEM, buffer_bytes(&name), value)) {
-        command_notify(call, EVENT_LIST, "lset", key);
+    struct db_elements list;
+    struct db_element item;
+    int64_t index;
+    if (!db_elements_open(call, call->words[1], DB_LIST, &list))
+        return;
+    if (!db_elements_exist(&list)) {
+        reply_error(call->reply, "no such key");
+    } else if (!command_integer(call, 2, &index)) {
+        return;
+    } else if (!find_item(&list, index, &item)) {
+        reply_error(call->reply, "index out of range");
+    } else if (db_elements_put(&list, item.name, call->words[3])) {
+        command_notify(call, EVENT_LIST, "lset", list.key);
         reply_ok(call->reply);
     }
-    buffer_close(&name);
-}
-
-static void set_item(struct command_call *call)
-{
-    struct parts list;
-    struct part item;
-    bool known;
-    if (!lists_use(call, &list))
-        return;
-    if (parts_count(&list) == 0)
-        reply_error(call->reply, "no such key");
-    else if (find_item(call, &list, &item, &known))
-        replace_item(call, item.name);
-    else if (known)
-        reply_error(call->reply, "index out of range");
 }
 
 /* Returns the rank of the first item with this value, or the count. */
-static uint64_t find_value(struct parts *list, struct bytes value)
+static uint64_t find_value(struct db_elements *list, struct bytes value)
 {
-    struct part item;
-    struct parts_walk w = parts_walk(list, 0);
+    struct db_element item;
+    struct db_walk w = db_elements_walk(list, DB_ALL, DB_FORWARD);
     uint64_t rank = 0;
-    while (parts_next(&w, &item) && !bytes_equal(item.value, value))
+    while (db_elements_next(&w, &item) && !bytes_equal(item.value, value))
         rank++;
     return rank;
 }
 
-static void insert_item(struct command_call *call)
+static void cmd_linsert(struct command_call *call)
 {
-    struct parts list;
-    struct bytes key = call->words[1], value = call->words[4];
+    struct db_elements list;
     bool after = command_word_is(call, 2, "AFTER");
     if (!after && !command_word_is(call, 2, "BEFORE")) {
         reply_error_syntax(call->reply);
         return;
     }
-    if (!lists_use(call, &list))
+    if (!db_elements_open(call, call->words[1], DB_LIST, &list))
         return;
-    uint64_t count = parts_count(&list), rank = find_value(&list, call->words[3]);
+    uint64_t count = db_elements_count(&list), rank = find_value(&list, call->words[3]);
     if (rank == count)
         reply_number(call->reply, count == 0 ? 0 : -1);
-    else if (lists_admit(call, key, value) &&
-             command_insert(call, key, &list, rank + after, value)) {
-        command_notify(call, EVENT_LIST, "linsert", key);
+    else if (db_list_insert(&list, rank + after, call->words[4])) {
+        command_notify(call, EVENT_LIST, "linsert", list.key);
         reply_number(call->reply, (int64_t)count + 1);
     }
 }
 
 const struct command commands_lists[] = {
-    {"LPUSH", push_left, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+    {"LPUSH", cmd_lpush, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | GROWS | FAST, .usage = "key value [value ...]",
      .summary = "add items at the left end; answers how many there are"},
-    {"RPUSH", push_right, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+    {"RPUSH", cmd_rpush, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | GROWS | FAST, .usage = "key value [value ...]",
      .summary = "add items at the right end; answers how many there are"},
-    {"LPUSHX", push_left_existing, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+    {"LPUSHX", cmd_lpushx, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key value [value ...]",
      .summary = "the same as LPUSH, if there is such a list; otherwise 0"},
-    {"RPUSHX", push_right_existing, "list", ACCESS_WRITE, .arity = -3,
-     .keys = {KEY(1, "RW insert")}, .flags = WRITE | READS_FIRST | GROWS | FAST,
-     .usage = "key value [value ...]",
+    {"RPUSHX", cmd_rpushx, "list", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW insert")},
+     .flags = WRITE | READS_FIRST | GROWS | FAST, .usage = "key value [value ...]",
      .summary = "the same as RPUSH, if there is such a list; otherwise 0"},
-    {"LLEN", count_items, "list", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
+    {"LLEN", cmd_llen, "list", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
      .flags = READONLY | FAST, .usage = "key", .summary = "the number of items"},
-    {"LRANGE", get_range, "list", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
+    {"LRANGE", cmd_lrange, "list", ACCESS_READ, .arity = 4, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key first last",
      .summary = "some items: indexes from 0, or from -1 backwards"},
-    {"LINDEX", get_item, "list", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
+    {"LINDEX", cmd_lindex, "list", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
      .flags = READONLY, .usage = "key index",
      .summary = "one item: its index from 0, or from -1 backwards"},
-    {"LPOS", find_position, "list", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+    {"LPOS", cmd_lpos, "list", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG,
      .usage = "key value [RANK number] [COUNT number] [MAXLEN number]",
      .summary = "the index of the first item with this value, or of several; COUNT 0 finds all"},
-    {"LSET", set_item, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
+    {"LSET", cmd_lset, "list", ACCESS_WRITE, .arity = 4, .keys = {KEY(1, "RW update")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key index value",
      .summary = "replace an item"},
-    {"LINSERT", insert_item, "list", ACCESS_WRITE, .arity = 5, .keys = {KEY(1, "RW insert")},
+    {"LINSERT", cmd_linsert, "list", ACCESS_WRITE, .arity = 5, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key BEFORE|AFTER pivot value",
      .summary = "add an item next to the first one with the value `pivot`; answers how many there "
                 "are, or -1"},

@@ -4,12 +4,6 @@
 
 #include "kv/client/command.h"
 
-/* info.c */
-void command_info(struct command_call *call);
-
-/* config.c: how the journal is synced, as --fsync names it. "no" without a data directory. */
-const char *command_sync_name(const struct clients *clients);
-
 /* --- floats.c ------------------------------------------------------------------------------ */
 
 /* Fits every long double without exponent: 4,933 digits before the point, 17 after it. */

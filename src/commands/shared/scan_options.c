@@ -1,6 +1,6 @@
 /* Reads the cursor and the options of SCAN, HSCAN and similar commands. */
 #include "internal.h"
-#include "kv/db/key.h"
+#include "kv/data/type.h"
 
 /* Default COUNT of SCAN. */
 #define SCAN_COUNT_USUAL 10
@@ -10,7 +10,7 @@ static unsigned kinds_of_type(const struct command_call *call, size_t index)
 {
     unsigned kinds = 0;
     for (unsigned kind = 0; kind <= RECORD_KIND_MAX; kind++) {
-        if (command_word_is(call, index, command_type(&(struct record){.holds = (uint8_t)kind})))
+        if (command_word_is(call, index, type_of_kind((uint8_t)kind)->name))
             kinds |= 1u << kind;
     }
     return kinds;

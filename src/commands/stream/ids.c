@@ -1,5 +1,5 @@
 /* Reads the ids of entries from the words of a call. */
-#include "kv/db/stream.h"
+#include "streams.h"
 
 /* Redis refuses longer ones, even if they only begin with zeros. */
 #define ID_WORD_BYTES_MAX 127u
@@ -101,14 +101,4 @@ bool xids_are_valid(struct command_call *call, size_t first)
             return false;
     }
     return true;
-}
-
-/* Formats by hand for speed: every entry of a reply runs this. */
-void reply_xid(struct reply *r, struct xid id)
-{
-    uint8_t text[2 * BYTES_DIGITS_MAX + 1];
-    size_t size = bytes_print_u64(id.ms, text);
-    text[size++] = '-';
-    size += bytes_print_u64(id.sequence, text + size);
-    reply_value(r, bytes_of(text, size));
 }

@@ -1,16 +1,10 @@
 /* Commands that add and remove the entries of a stream. */
-#include "kv/client/session.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
 /* With ~, a trim removes entries in such steps, so that few calls must write the state. */
 #define TRIM_STEP          100u
 #define TRIM_LIMIT_DEFAULT 10000
-
-/* With peers, the low bits of a sequence number name the node. Clients in JavaScript keep the number in a double. */
-#define NODE_BITS    32u
-#define SEQUENCE_END (UINT64_C(1) << 53)
 
 struct options {
     enum { TRIM_NOTHING, TRIM_BY_LENGTH, TRIM_BY_ID } trim;
@@ -18,7 +12,7 @@ struct options {
     int64_t length, limit;
     struct xid least;
     size_t id_at; /* of XADD */
-    enum { GIVEN_NOTHING, GIVEN_MS, GIVEN_ALL } given;
+    enum db_id_given given;
     struct xid id;
 };
 
@@ -53,7 +47,7 @@ static bool read_id(struct command_call *call, struct bytes word, struct options
         return true;
     bool open = word.size > 2 && memcmp(word.data + word.size - 2, "-*", 2) == 0 &&
                 memchr(word.data, '-', word.size - 2) == NULL;
-    o->given = open ? GIVEN_MS : GIVEN_ALL;
+    o->given = open ? DB_ID_MS : DB_ID_ALL;
     return xid_of_word(call, bytes_of(word.data, word.size - (open ? 2 : 0)), &o->id);
 }
 
@@ -115,36 +109,24 @@ static uint64_t trim_count_by_length(const struct options *o, uint64_t length)
 }
 
 /* Returns how many entries it has removed, or -1 after replying with an error. */
-static int64_t trim_stream(struct xstream *s, const struct options *o)
+static int64_t trim_stream(struct db_elements *s, const struct options *o)
 {
-    uint64_t length = parts_count(&s->entries);
-    uint64_t count = o->trim == TRIM_BY_ID ? trim_count(o, length, xstream_before(s, o->least))
+    uint64_t length = db_elements_count(s);
+    uint64_t count = o->trim == TRIM_BY_ID ? trim_count(o, length, db_stream_before(s, o->least))
                                            : trim_count_by_length(o, length);
     if (count == 0)
         return 0;
-    struct xstate state = parts_xstate(&s->entries);
-    struct parts_walk w = parts_walk(&s->entries, 0);
-    struct buffer names;
-    struct part entry;
-    buffer_init(&names, s->call->replica->allocator);
-    for (uint64_t i = 0; i < count && parts_next(&w, &entry); i++)
-        copied_add(&names, entry.name);
-    state.removed += count;
-    if (!xstream_has_memory(s->call, &names) || !xstream_put_state(s, &state)) {
-        buffer_close(&names);
-        return -1;
-    }
-    if (!xstream_remove_all(s, RECORD_XENTRY, &names))
+    if (!db_stream_trim(s, count))
         return -1;
     command_notify(s->call, EVENT_STREAM, "xtrim", s->key);
     return (int64_t)count;
 }
 
-static void trim(struct command_call *call)
+static void cmd_xtrim(struct command_call *call)
 {
     struct options o = {.trim = TRIM_NOTHING};
-    struct xstream s;
-    if (!read_options(call, false, &o) || !xstream_open(&s, call, call->words[1]))
+    struct db_elements s;
+    if (!read_options(call, false, &o) || !db_elements_open(call, call->words[1], DB_STREAM, &s))
         return;
     int64_t removed = trim_stream(&s, &o);
     if (removed >= 0)
@@ -153,120 +135,50 @@ static void trim(struct command_call *call)
 
 /* --- adding ---------------------------------------------------------------------------------- */
 
-/* Raises an id to the next one that no other node makes. Leaves it as it is if there is no such id. */
-static struct xid own_id(const struct replica *r, struct xid least, bool keeps_ms)
-{
-    const uint64_t step = UINT64_C(1) << NODE_BITS;
-    /* The highest bit keeps these ids apart from those of the leader port. */
-    uint64_t node = hash_mix(r->origin, 0) % step | step / 2;
-    uint64_t sequence = least.sequence - least.sequence % step + node;
-    if (least.sequence < SEQUENCE_END && sequence < least.sequence)
-        sequence += step;
-    if (sequence < SEQUENCE_END)
-        return (struct xid){least.ms, sequence};
-    return keeps_ms || least.ms == UINT64_MAX ? least : (struct xid){least.ms + 1, node};
-}
-
-/* Chooses the id of a new entry, or replies with an error. */
-static bool choose_id(struct xstream *s, const struct options *o, struct xid *id)
-{
-    struct command_call *call = s->call;
-    struct xid next = parts_xstate(&s->entries).last;
-    if (!xid_increment(&next))
-        return refuse(call,
-                      "The stream has exhausted the last possible ID, unable to add more items");
-    *id = o->given == GIVEN_NOTHING ? (struct xid){call->now.wall_ms, 0} : o->id;
-    if (xid_compare(*id, next) < 0) {
-        if (o->given == GIVEN_ALL || (o->given == GIVEN_MS && id->ms < next.ms))
-            return refuse(
-                call,
-                "The ID specified in XADD is equal or smaller than the target stream top item");
-        *id = next;
-    }
-    if (o->given != GIVEN_ALL && call->replica->has_peers && !call->session->of_leader_port)
-        *id = own_id(call->replica, *id, o->given == GIVEN_MS);
-    return true;
-}
-
-/* Writes the words after the id as an entry, or replies with an error. */
-static bool put_entry(struct xstream *s, const struct options *o, struct xid id)
-{
-    struct command_call *call = s->call;
-    uint8_t at[XID_BYTES];
-    struct bytes name = xid_write(id, at);
-    struct buffer value;
-    buffer_init(&value, call->replica->allocator);
-    for (size_t i = o->id_at + 1; i < call->word_count; i++)
-        xentry_append(&value, call->words[i]);
-    if (o->given == GIVEN_NOTHING && call->replica->has_peers && call->session->of_leader_port)
-        xentry_mark_movable(&value);
-    bool written =
-        xstream_has_memory(call, &value) && command_admits_part(call, name, buffer_bytes(&value)) &&
-        command_admits_parts(call, s->key, PARTS_HEAD_BYTES + XID_BYTES + buffer_size(&value)) &&
-        xstream_put(s, RECORD_XENTRY, name, buffer_bytes(&value));
-    buffer_close(&value);
-    return written;
-}
-
-static void add(struct command_call *call)
+static void cmd_xadd(struct command_call *call)
 {
     struct options o = {.trim = TRIM_NOTHING};
-    struct xstream s;
-    struct xid id;
+    struct db_elements s;
     if (!read_options(call, true, &o))
         return;
     if (o.id_at + 3 > call->word_count || (call->word_count - o.id_at) % 2 == 0) {
         command_refuse_arity(call);
         return;
     }
-    if (o.given == GIVEN_ALL && xid_compare(o.id, XID_ZERO) == 0) {
+    if (o.given == DB_ID_ALL && xid_compare(o.id, XID_ZERO) == 0) {
         refuse(call, "The ID specified in XADD must be greater than 0-0");
         return;
     }
-    if (!xstream_open(&s, call, call->words[1]))
+    if (!db_elements_open(call, call->words[1], DB_STREAM, &s))
         return;
-    if (o.only_existing && !xstream_exists(&s)) {
+    if (o.only_existing && !db_elements_exist(&s)) {
         reply_missing(call->reply);
         return;
     }
-    bool trims =
-        o.trim == TRIM_BY_ID ||
-        (o.trim == TRIM_BY_LENGTH && trim_count_by_length(&o, parts_count(&s.entries) + 1) > 0);
-    if (!choose_id(&s, &o, &id) || !put_entry(&s, &o, id))
+    bool trims = o.trim == TRIM_BY_ID || (o.trim == TRIM_BY_LENGTH &&
+                                          trim_count_by_length(&o, db_elements_count(&s) + 1) > 0);
+    if (!db_stream_add(&s, o.given, &o.id, o.id_at + 1))
         return;
     command_notify(call, EVENT_STREAM, "xadd", s.key);
-    if (!trims || (xstream_refresh(&s) && trim_stream(&s, &o) >= 0))
-        reply_xid(call->reply, id);
+    if (!trims || trim_stream(&s, &o) >= 0)
+        reply_xid(call->reply, o.id);
 }
 
 /* --- XDEL and XSETID ------------------------------------------------------------------------- */
 
-/* The state goes first: without its last entry, the stream would have no part, and lose its expiry. */
-static bool delete_entry(struct xstream *s, struct xid id)
+static void cmd_xdel(struct command_call *call)
 {
-    uint8_t name[XID_BYTES];
-    struct xstate state = parts_xstate(&s->entries);
-    state.removed++;
-    if (xid_compare(id, state.deleted) > 0)
-        state.deleted = id;
-    return xstream_put_state(s, &state) && xstream_remove(s, RECORD_XENTRY, xid_write(id, name)) &&
-           xstream_refresh(s);
-}
-
-static void delete_entries(struct command_call *call)
-{
-    struct xstream s;
-    struct part entry;
+    struct db_elements s;
     int64_t deleted = 0;
-    if (!xstream_open(&s, call, call->words[1]) || (xstream_exists(&s) && !xids_are_valid(call, 2)))
+    if (!db_elements_open(call, call->words[1], DB_STREAM, &s) ||
+        (db_elements_exist(&s) && !xids_are_valid(call, 2)))
         return;
     for (size_t i = 2; i < call->word_count; i++) {
         struct xid id = XID_ZERO;
-        if (!xid_parse(call->words[i], &id) || !xstream_find(&s, id, &entry))
-            continue;
-        if (!delete_entry(&s, id))
+        int removed = xid_parse(call->words[i], &id) ? db_stream_remove(&s, id) : 0;
+        if (removed < 0)
             return;
-        deleted++;
+        deleted += removed;
     }
     if (deleted > 0)
         command_notify(call, EVENT_STREAM, "xdel", s.key);
@@ -295,44 +207,44 @@ static bool read_state(struct command_call *call, struct xstate *given, int64_t 
     return valid;
 }
 
-static void set_id(struct command_call *call)
+static void cmd_xsetid(struct command_call *call)
 {
     struct xstate given = {.removed = 0};
-    struct xstream s;
+    struct db_elements s;
     int64_t added = -1;
-    if (!read_state(call, &given, &added) || !xstream_open(&s, call, call->words[1]))
+    if (!read_state(call, &given, &added) || !db_elements_open(call, call->words[1], DB_STREAM, &s))
         return;
-    struct xstate old = parts_xstate(&s.entries);
-    uint64_t length = parts_count(&s.entries);
+    struct xstate old = db_stream_state(&s);
+    uint64_t length = db_elements_count(&s);
     given.removed = added < 0 ? old.removed : (uint64_t)added - length;
     if (xid_compare(given.deleted, XID_ZERO) == 0)
         given.deleted = old.deleted;
-    if (!xstream_exists(&s)) {
+    if (!db_elements_exist(&s)) {
         refuse(call, "no such key");
-    } else if (length > 0 && xid_compare(given.last, parts_xid_at(&s.entries, length - 1)) < 0) {
+    } else if (db_stream_up_to(&s, given.last) < length) {
         refuse(call, "The ID specified in XSETID is smaller than the target stream top item");
     } else if (added >= 0 && (uint64_t)added < length) {
         refuse(call,
                "The entries_added specified in XSETID is smaller than the target stream length");
-    } else if (xstream_put_state(&s, &given)) {
+    } else if (db_stream_put_state(&s, &given)) {
         command_notify(call, EVENT_STREAM, "xsetid", s.key);
         reply_ok(call->reply);
     }
 }
 
 const struct command commands_xadd[] = {
-    {"XADD", add, "stream", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
+    {"XADD", cmd_xadd, "stream", ACCESS_WRITE, .arity = -5, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST,
      .usage = "key [NOMKSTREAM] [MAXLEN|MINID [~] threshold [LIMIT number]] *|id field value "
               "[field value ...]",
      .summary = "add an entry to a stream; answers its id"},
-    {"XTRIM", trim, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW delete")},
+    {"XTRIM", cmd_xtrim, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW delete")},
      .flags = WRITE | SLOW, .usage = "key MAXLEN|MINID [~] threshold [LIMIT number]",
      .summary = "remove the oldest entries; answers how many"},
-    {"XDEL", delete_entries, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
+    {"XDEL", cmd_xdel, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
      .flags = WRITE | FAST, .usage = "key id [id ...]",
      .summary = "remove entries; answers how many there were"},
-    {"XSETID", set_id, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
+    {"XSETID", cmd_xsetid, "stream", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST, .usage = "key id [ENTRIESADDED number] [MAXDELETEDID id]",
      .summary = "set the last id of a stream"},
     {0},

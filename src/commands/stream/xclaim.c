@@ -1,7 +1,6 @@
 /* Commands that give pending entries to another consumer. */
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
 /* XAUTOCLAIM looks at so many pending entries for each one that it may claim. The limits are those of Redis. */
 #define ATTEMPTS_PER_CLAIM  10
@@ -10,8 +9,8 @@
 
 struct claiming {
     struct command_call *call;
-    struct xstream stream;
-    struct group group;
+    struct db_elements stream;
+    struct db_group group;
     int64_t idle_ms; /* at least */
     int64_t delivered_ms, deliveries; /* negative = now, and one more */
     bool force, only_ids;
@@ -29,8 +28,8 @@ static bool read_number(struct command_call *call, size_t at, const char *what, 
 static struct claiming claiming_of(struct command_call *call)
 {
     struct claiming c = {.call = call, .delivered_ms = -1, .deliveries = -1};
-    buffer_init(&c.claimed, call->replica->allocator);
-    buffer_init(&c.deleted, call->replica->allocator);
+    buffer_init(&c.claimed, db_allocator(call));
+    buffer_init(&c.deleted, db_allocator(call));
     return c;
 }
 
@@ -46,11 +45,10 @@ static bool claim(struct claiming *c, struct xid id)
 {
     struct command_call *call = c->call;
     struct xpending pending = {.deliveries = 1};
-    struct part entry;
-    bool found = group_find_pending(&c->group, id, &pending);
-    if (!xstream_find(&c->stream, id, &entry))
-        return !found || (note_id(call, &c->deleted, id) && group_remove_pending(&c->group, id) &&
-                          xstream_refresh(&c->stream));
+    struct db_element entry;
+    bool found = db_pending_get(&c->group, id, &pending);
+    if (!db_stream_get(&c->stream, id, &entry))
+        return !found || (note_id(call, &c->deleted, id) && db_pending_remove(&c->group, id));
     if (found ? xidle_ms(call, pending.delivered_ms) < c->idle_ms : !c->force)
         return true;
     bool is_past = c->delivered_ms >= 0 && (uint64_t)c->delivered_ms < call->now.wall_ms;
@@ -58,8 +56,8 @@ static bool claim(struct claiming *c, struct xid id)
     pending.deliveries =
         c->deliveries >= 0 ? (uint64_t)c->deliveries : pending.deliveries + !c->only_ids;
     pending.consumer = call->words[3];
-    return note_id(call, &c->claimed, id) && consumer_touch(&c->group, pending.consumer) &&
-           group_put_pending(&c->group, id, &pending) && xstream_refresh(&c->stream);
+    return note_id(call, &c->claimed, id) && db_consumer_touch(&c->group, pending.consumer) &&
+           db_pending_put(&c->group, id, &pending);
 }
 
 /* Replies with a list of ids or entries. False if the reply since `begin` was too long, and is an error now. The entries
@@ -67,12 +65,12 @@ static bool claim(struct claiming *c, struct xid id)
 static bool reply_ids(struct claiming *c, const struct buffer *ids, bool only_ids,
                       const struct reply_mark *begin)
 {
-    struct part entry;
+    struct db_element entry;
     reply_list(c->call->reply, buffer_size(ids) / XID_BYTES);
     for (struct bytes rest = buffer_bytes(ids); rest.size > 0;
          rest = bytes_after(rest, XID_BYTES)) {
         struct xid id = xid_read(rest.data);
-        if (!only_ids && xstream_find(&c->stream, id, &entry))
+        if (!only_ids && db_stream_get(&c->stream, id, &entry))
             reply_xentry(c->call->reply, &entry);
         else
             reply_xid(c->call->reply, id);
@@ -112,7 +110,7 @@ static bool read_options(struct claiming *c, size_t first, struct xid *last)
     return valid;
 }
 
-static void claim_named(struct command_call *call)
+static void cmd_xclaim(struct command_call *call)
 {
     struct claiming c = claiming_of(call);
     struct xid id = XID_ZERO, last = XID_ZERO;
@@ -121,10 +119,10 @@ static void claim_named(struct command_call *call)
         end++;
     bool done = group_open(&c.group, &c.stream, call) &&
                 read_number(call, 4, "min-idle-time", &c.idle_ms) && read_options(&c, end, &last) &&
-                consumer_is_valid(call, call->words[3]);
+                db_consumer_is_valid(call, call->words[3]);
     if (done && xid_compare(last, c.group.position.delivered) > 0) {
         c.group.position.delivered = last;
-        done = group_put(&c.group) && xstream_refresh(&c.stream);
+        done = db_group_put(&c.group);
     }
     for (size_t i = 5; done && i < end; i++)
         done = xid_of_word(call, call->words[i], &id) && claim(&c, id);
@@ -158,12 +156,12 @@ static bool read_scan_options(struct claiming *c, int64_t *count)
 /* Claims entries from *cursor on, and sets it to where the next call goes on. False after replying with an error. */
 static bool claim_from(struct claiming *c, struct xid *cursor, int64_t count)
 {
-    struct group_walk w;
+    struct db_walk w;
     struct xpending pending;
     for (int64_t attempts = count * ATTEMPTS_PER_CLAIM;; attempts--) {
         size_t found = (buffer_size(&c->claimed) + buffer_size(&c->deleted)) / XID_BYTES;
-        group_walk_pending(&w, &c->group, *cursor);
-        if (!group_next_pending(&w, cursor, &pending))
+        w = db_pending_walk(&c->group, *cursor);
+        if (!db_pending_next(&w, cursor, &pending))
             break;
         if (attempts == 0 || found == (uint64_t)count)
             return true;
@@ -176,14 +174,14 @@ static bool claim_from(struct claiming *c, struct xid *cursor, int64_t count)
     return true;
 }
 
-static void claim_idle(struct command_call *call)
+static void cmd_xautoclaim(struct command_call *call)
 {
     struct claiming c = claiming_of(call);
     struct xid cursor;
     int64_t count = CLAIM_COUNT_DEFAULT;
     if (read_number(call, 4, "min-idle-time", &c.idle_ms) &&
         xid_of_start(call, call->words[5], &cursor) && read_scan_options(&c, &count) &&
-        group_open(&c.group, &c.stream, call) && consumer_is_valid(call, call->words[3]) &&
+        group_open(&c.group, &c.stream, call) && db_consumer_is_valid(call, call->words[3]) &&
         claim_from(&c, &cursor, count)) {
         struct reply_mark begin = reply_mark(call->reply);
         reply_list(call->reply, 3);
@@ -196,13 +194,13 @@ static void claim_idle(struct command_call *call)
 }
 
 const struct command commands_xclaim[] = {
-    {"XCLAIM", claim_named, "stream", ACCESS_WRITE, .arity = -6, .keys = {KEY(1, "RW update")},
+    {"XCLAIM", cmd_xclaim, "stream", ACCESS_WRITE, .arity = -6, .keys = {KEY(1, "RW update")},
      .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key group consumer idle-ms id [id ...] [IDLE ms] [TIME unix-ms] [RETRYCOUNT number] "
               "[FORCE] [JUSTID] [LASTID id]",
      .summary = "give these pending entries to a consumer, if they have been idle for so long"},
-    {"XAUTOCLAIM", claim_idle, "stream", ACCESS_WRITE, .arity = -6, .keys = {KEY(1, "RW delete")},
-     .flags = WRITE | READS_FIRST | FAST | LONG,
+    {"XAUTOCLAIM", cmd_xautoclaim, "stream", ACCESS_WRITE, .arity = -6,
+     .keys = {KEY(1, "RW delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key group consumer idle-ms start [COUNT number] [JUSTID]",
      .summary = "the same as XCLAIM, for the pending entries from an id on"},
     {0},

@@ -1,7 +1,6 @@
 /* XGROUP: creates and removes consumer groups and their consumers. */
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
 /* Reads the options of CREATE or SETID, or replies with an error. makes: NULL = MKSTREAM is no option. */
 static bool read_options(struct command_call *call, int64_t *read, bool *makes)
@@ -23,11 +22,11 @@ static bool read_options(struct command_call *call, int64_t *read, bool *makes)
     return true;
 }
 
-static bool open_stream(struct xstream *s, struct command_call *call, bool may_be_missing)
+static bool open_stream(struct db_elements *s, struct command_call *call, bool may_be_missing)
 {
-    if (!xstream_open(s, call, call->words[2]))
+    if (!db_elements_open(call, call->words[2], DB_STREAM, s))
         return false;
-    if (may_be_missing || xstream_exists(s))
+    if (may_be_missing || db_elements_exist(s))
         return true;
     reply_error(call->reply,
                 "The XGROUP subcommand requires the key to exist. Note that for CREATE you may "
@@ -35,41 +34,20 @@ static bool open_stream(struct xstream *s, struct command_call *call, bool may_b
     return false;
 }
 
-static bool open_group(struct group *g, struct xstream *s, struct command_call *call)
+static bool open_group(struct db_group *g, struct db_elements *s, struct command_call *call)
 {
     if (!open_stream(s, call, false))
         return false;
-    if (group_find(g, s, call->words[3]))
+    if (db_group_find(g, s, call->words[3]))
         return true;
     group_refuse_missing(g);
     return false;
 }
 
-/* Removes the consumers and pending entries of a group, or replies with an error. */
-static bool clear_group(const struct group *g)
+static void cmd_xgroup_create(struct command_call *call)
 {
-    struct group_walk w;
-    struct buffer names;
-    struct part part;
-    if (group_clear_pending(g, NULL) < 0 || !xstream_refresh(g->stream))
-        return false;
-    buffer_init(&names, g->stream->call->replica->allocator);
-    for (group_walk_consumers(&w, g); w.left > 0 && parts_next(&w.walk, &part); w.left--)
-        copied_add(&names, part.name);
-    return xstream_remove_all(g->stream, RECORD_XCONSUMER, &names);
-}
-
-/* Writes the state of a stream without entries, so that it has a part that outlasts its groups. */
-static bool keep_stream(struct xstream *s)
-{
-    struct xstate state = parts_xstate(&s->entries);
-    return parts_count(&s->entries) > 0 || (xstream_put_state(s, &state) && xstream_refresh(s));
-}
-
-static void create(struct command_call *call)
-{
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     struct xgroup position;
     struct bytes name = call->words[3];
     bool makes = false;
@@ -80,27 +58,24 @@ static void create(struct command_call *call)
         return;
     }
     if (command_word_is(call, 4, "$"))
-        position.delivered = parts_xstate(&s.entries).last;
+        position.delivered = db_stream_state(&s).last;
     else if (!xid_of_word(call, call->words[4], &position.delivered))
         return;
-    if (group_find(&g, &s, name)) {
+    if (db_group_find(&g, &s, name)) {
         reply_coded_error(call->reply, "BUSYGROUP", "Consumer Group name already exists");
         return;
     }
     g.position = position;
-    /* Another node may have used an earlier group of this name while this node destroyed it. */
-    if (!command_admits_part(call, name, bytes_text("")) ||
-        !command_admits_parts(call, s.key, PARTS_HEAD_BYTES + name.size + XGROUP_BYTES) ||
-        !keep_stream(&s) || !clear_group(&g) || !group_put(&g))
+    if (!db_group_create(&g))
         return;
     command_notify(call, EVENT_STREAM, "xgroup-create", s.key);
     reply_ok(call->reply);
 }
 
-static void set_id(struct command_call *call)
+static void cmd_xgroup_setid(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     int64_t read;
     if (!read_options(call, &read, NULL) || !open_group(&g, &s, call))
         return;
@@ -110,61 +85,59 @@ static void set_id(struct command_call *call)
     }
     g.position.read = read;
     if (command_word_is(call, 4, "$"))
-        g.position.delivered = parts_xstate(&s.entries).last;
+        g.position.delivered = db_stream_state(&s).last;
     else if (!xid_of_bound(call, call->words[4], &g.position.delivered))
         return;
-    if (!group_put(&g))
+    if (!db_group_put(&g))
         return;
     command_notify(call, EVENT_STREAM, "xgroup-setid", s.key);
     reply_ok(call->reply);
 }
 
-static void destroy(struct command_call *call)
+static void cmd_xgroup_destroy(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     if (!open_stream(&s, call, false))
         return;
-    bool found = group_find(&g, &s, call->words[3]);
+    bool found = db_group_find(&g, &s, call->words[3]);
     if (found) {
-        if (!keep_stream(&s) || !clear_group(&g) || !xstream_remove(&s, RECORD_XGROUP, g.name))
+        if (!db_group_destroy(&g))
             return;
         command_notify(call, EVENT_STREAM, "xgroup-destroy", s.key);
     }
     reply_number(call->reply, found);
 }
 
-static void create_consumer(struct command_call *call)
+static void cmd_xgroup_createconsumer(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     struct bytes name = call->words[4];
-    uint64_t bytes = PARTS_HEAD_BYTES + XGROUP_KEY_BYTES + name.size + XCONSUMER_BYTES;
-    if (!open_group(&g, &s, call) || !consumer_is_valid(call, name))
+    if (!open_group(&g, &s, call) || !db_consumer_is_valid(call, name))
         return;
-    bool is_new = !consumer_exists(&g, name);
-    if (!is_new || (command_admits_parts(call, s.key, bytes) && consumer_touch(&g, name)))
+    bool is_new = !db_consumer_exists(&g, name);
+    if (!is_new || db_consumer_create(&g, name))
         reply_number(call->reply, is_new);
 }
 
-static void delete_consumer(struct command_call *call)
+static void cmd_xgroup_delconsumer(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     struct bytes name = call->words[4];
-    if (!open_group(&g, &s, call) || !consumer_is_valid(call, name))
+    if (!open_group(&g, &s, call) || !db_consumer_is_valid(call, name))
         return;
-    /* An entry that another node delivered at the same time can be pending without its consumer. */
-    bool found = consumer_exists(&g, name);
-    int64_t pending = group_clear_pending(&g, &name);
-    if (pending < 0 || (found && !consumer_remove(&g, name)))
+    bool found = db_consumer_exists(&g, name);
+    int64_t pending = db_consumer_remove(&g, name);
+    if (pending < 0)
         return;
     if (found)
         command_notify(call, EVENT_STREAM, "xgroup-delconsumer", s.key);
     reply_number(call->reply, pending);
 }
 
-static void help(struct command_call *call)
+static void cmd_xgroup_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "CREATE <key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <number>]",
@@ -182,15 +155,16 @@ static void help(struct command_call *call)
 }
 
 static const struct command subcommands_xgroup[] = {
-    {"CREATE", create, .access = ACCESS_WRITE, .arity = -5, .keys = {KEY(2, "RW insert")},
-     .info = "+denyoom"},
-    {"CREATECONSUMER", create_consumer, .access = ACCESS_WRITE, .arity = 5,
+    {"CREATE", cmd_xgroup_create, .access = ACCESS_WRITE, .arity = -5,
      .keys = {KEY(2, "RW insert")}, .info = "+denyoom"},
-    {"DELCONSUMER", delete_consumer, .access = ACCESS_WRITE, .arity = 5,
+    {"CREATECONSUMER", cmd_xgroup_createconsumer, .access = ACCESS_WRITE, .arity = 5,
+     .keys = {KEY(2, "RW insert")}, .info = "+denyoom"},
+    {"DELCONSUMER", cmd_xgroup_delconsumer, .access = ACCESS_WRITE, .arity = 5,
      .keys = {KEY(2, "RW delete")}},
-    {"DESTROY", destroy, .access = ACCESS_WRITE, .arity = 4, .keys = {KEY(2, "RW delete")}},
-    {"HELP", help, .access = ACCESS_MONITOR, .arity = 2},
-    {"SETID", set_id, .access = ACCESS_WRITE, .arity = -5, .keys = {KEY(2, "RW update")}},
+    {"DESTROY", cmd_xgroup_destroy, .access = ACCESS_WRITE, .arity = 4,
+     .keys = {KEY(2, "RW delete")}},
+    {"HELP", cmd_xgroup_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"SETID", cmd_xgroup_setid, .access = ACCESS_WRITE, .arity = -5, .keys = {KEY(2, "RW update")}},
     {0},
 };
 

@@ -1,7 +1,6 @@
 /* XINFO: describes a stream, its groups and their consumers. */
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
 #define FULL_COUNT_DEFAULT 10
 
@@ -35,73 +34,67 @@ static void field_if_known(struct reply *r, const char *name, bool known, int64_
         reply_missing(r);
 }
 
-static void fields_of_position(struct reply *r, const struct group *g)
+static void fields_of_position(struct reply *r, const struct db_group *g)
 {
-    struct xcounts counts = xcounts_of(g->stream);
     int64_t lag;
-    bool known = xcounts_lag(&counts, &g->position, &lag);
-    if (g->stream->call->replica->has_peers) /* merges can leave the counters wrong */
-        lag = (int64_t)(counts.length - xstream_up_to(g->stream, g->position.delivered));
+    bool known = db_group_lag(g, &lag);
     field_id(r, "last-delivered-id", g->position.delivered);
     field_if_known(r, "entries-read", g->position.read != -1, g->position.read);
     field_if_known(r, "lag", known, lag);
 }
 
-static bool open_stream(struct xstream *s, struct command_call *call)
+static bool open_stream(struct db_elements *s, struct command_call *call)
 {
-    if (!xstream_read(s, call, call->words[2]))
+    if (!db_elements_read(call, call->words[2], DB_STREAM, s))
         return false;
-    if (!xstream_exists(s))
+    if (!db_elements_exist(s))
         reply_error(call->reply, "no such key");
-    return xstream_exists(s);
+    return db_elements_exist(s);
 }
 
 /* --- CONSUMERS and GROUPS -------------------------------------------------------------------- */
 
-static void consumers(struct command_call *call)
+static void cmd_xinfo_consumers(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
-    struct xnames owners;
-    struct group_walk w;
+    struct db_elements s;
+    struct db_group g;
+    struct db_names owners;
+    struct db_walk w;
     struct bytes name;
     uint64_t seen_ms;
     if (!open_stream(&s, call))
         return;
-    if (!group_find(&g, &s, call->words[3])) {
+    if (!db_group_find(&g, &s, call->words[3])) {
         group_refuse_missing(&g);
         return;
     }
-    if (xnames_of_owners(&owners, &g)) {
-        group_walk_consumers(&w, &g);
+    if (db_names_of_owners(&owners, &g)) {
+        w = db_consumer_walk(&g);
         reply_list(call->reply, w.left);
-        while (group_next_consumer(&w, &name, &seen_ms)) {
+        while (db_consumer_next(&w, &name, &seen_ms)) {
             reply_map(call->reply, 3);
             field_name(call->reply, name);
-            field_number(call->reply, "pending", xnames_count(&owners, name));
+            field_number(call->reply, "pending", db_names_count(&owners, name));
             field_number(call->reply, "idle", (uint64_t)xidle_ms(call, seen_ms));
         }
     }
     buffer_close(&owners.memory);
 }
 
-static void groups(struct command_call *call)
+static void cmd_xinfo_groups(struct command_call *call)
 {
-    struct xstream s;
-    struct xnames names;
-    struct group g;
-    struct group_walk w;
+    struct db_elements s;
+    struct db_names names;
+    struct db_group g;
     if (!open_stream(&s, call))
         return;
-    if (xnames_of_groups(&names, &s)) {
+    if (db_names_of_groups(&names, &s)) {
         reply_list(call->reply, names.count);
-        for (size_t i = 0; i < names.count && group_find(&g, &s, names.sorted[i]); i++) {
+        for (size_t i = 0; i < names.count && db_group_find(&g, &s, names.sorted[i]); i++) {
             reply_map(call->reply, 6);
             field_name(call->reply, g.name);
-            group_walk_consumers(&w, &g);
-            field_number(call->reply, "consumers", w.left);
-            group_walk_pending(&w, &g, XID_ZERO);
-            field_number(call->reply, "pending", w.left);
+            field_number(call->reply, "consumers", db_consumer_walk(&g).left);
+            field_number(call->reply, "pending", db_pending_walk(&g, XID_ZERO).left);
             fields_of_position(call->reply, &g);
         }
     }
@@ -110,52 +103,56 @@ static void groups(struct command_call *call)
 
 /* --- STREAM ---------------------------------------------------------------------------------- */
 
-static void fields_of_stream(struct reply *r, struct xstream *s)
+static void fields_of_stream(struct reply *r, struct db_elements *s)
 {
-    struct xcounts c = xcounts_of(s);
-    uint64_t tree_keys = (c.length + ENTRIES_PER_TREE_KEY - 1) / ENTRIES_PER_TREE_KEY;
-    field_number(r, "length", c.length);
+    struct xstate state = db_stream_state(s);
+    uint64_t length = db_elements_count(s);
+    struct db_element first;
+    struct db_walk w = db_elements_walk(s, DB_ALL, DB_FORWARD);
+    uint64_t tree_keys = (length + ENTRIES_PER_TREE_KEY - 1) / ENTRIES_PER_TREE_KEY;
+    field_number(r, "length", length);
     field_number(r, "radix-tree-keys", tree_keys);
     field_number(r, "radix-tree-nodes", tree_keys + 1);
-    field_id(r, "last-generated-id", c.state.last);
-    field_id(r, "max-deleted-entry-id", c.state.deleted);
-    field_number(r, "entries-added", c.state.removed + c.length);
-    field_id(r, "recorded-first-entry-id", c.first);
+    field_id(r, "last-generated-id", state.last);
+    field_id(r, "max-deleted-entry-id", state.deleted);
+    field_number(r, "entries-added", state.removed + length);
+    field_id(r, "recorded-first-entry-id",
+             db_elements_next(&w, &first) ? db_entry_id(&first) : XID_ZERO);
 }
 
-static void field_entry(struct reply *r, const char *name, struct parts_walk w)
+static void field_entry(struct reply *r, const char *name, struct db_walk w)
 {
-    struct part entry;
+    struct db_element entry;
     reply_value_text(r, name);
-    if (parts_next(&w, &entry))
+    if (db_elements_next(&w, &entry))
         reply_xentry(r, &entry);
     else
         reply_missing(r);
 }
 
-static void reply_stream(struct reply *r, struct xstream *s)
+static void reply_stream(struct reply *r, struct db_elements *s)
 {
-    struct parts all_groups = parts_beside(&s->entries, RECORD_XGROUP);
+
     reply_map(r, 10);
     fields_of_stream(r, s);
-    field_number(r, "groups", parts_count(&all_groups));
-    field_entry(r, "first-entry", parts_walk(&s->entries, 0));
-    field_entry(r, "last-entry", parts_walk_back(&s->entries, parts_count(&s->entries)));
+    field_number(r, "groups", db_group_count(s));
+    field_entry(r, "first-entry", db_elements_walk(s, DB_ALL, DB_FORWARD));
+    field_entry(r, "last-entry", db_elements_walk(s, DB_ALL, DB_BACKWARD));
 }
 
 /* Describes the `count` pending entries of a consumer, or of the group if it is NULL. Lists at most `most`. */
-static void fields_of_pending(const struct group *g, const struct bytes *consumer, uint64_t count,
-                              uint64_t most)
+static void fields_of_pending(const struct db_group *g, const struct bytes *consumer,
+                              uint64_t count, uint64_t most)
 {
     struct reply *r = g->stream->call->reply;
-    struct group_walk w;
+    struct db_walk w;
     struct xpending pending;
     struct xid id;
     uint64_t left = count < most ? count : most;
     field_number(r, "pel-count", count);
     reply_value_text(r, "pending");
     reply_list(r, left);
-    for (group_walk_pending(&w, g, XID_ZERO); left > 0 && group_next_pending(&w, &id, &pending);) {
+    for (w = db_pending_walk(g, XID_ZERO); left > 0 && db_pending_next(&w, &id, &pending);) {
         if (consumer != NULL && !bytes_equal(pending.consumer, *consumer))
             continue;
         reply_list(r, consumer == NULL ? 4 : 3);
@@ -168,61 +165,55 @@ static void fields_of_pending(const struct group *g, const struct bytes *consume
     }
 }
 
-/* False if out of memory. */
-static bool reply_full_group(struct reply *r, const struct group *g, uint64_t most)
+/* False after replying with an error. */
+static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t most)
 {
-    struct xnames owners;
-    struct group_walk w;
+    struct db_names owners;
+    struct db_walk w;
     struct bytes name;
     uint64_t seen_ms;
-    bool sorted = xnames_of_owners(&owners, g);
+    bool sorted = db_names_of_owners(&owners, g);
     if (sorted) {
         reply_map(r, 7);
         field_name(r, g->name);
         fields_of_position(r, g);
         fields_of_pending(g, NULL, owners.count, most);
         reply_value_text(r, "consumers");
-        group_walk_consumers(&w, g);
+        w = db_consumer_walk(g);
         reply_list(r, w.left);
-        while (group_next_consumer(&w, &name, &seen_ms)) {
+        while (db_consumer_next(&w, &name, &seen_ms)) {
             reply_map(r, 4);
             field_name(r, name);
             field_number(r, "seen-time", seen_ms);
-            fields_of_pending(g, &name, xnames_count(&owners, name), most);
+            fields_of_pending(g, &name, db_names_count(&owners, name), most);
         }
     }
     buffer_close(&owners.memory);
     return sorted;
 }
 
-static void reply_full(struct xstream *s, const struct xnames *names, uint64_t most)
+static void reply_full(struct db_elements *s, const struct db_names *names, uint64_t most)
 {
     struct reply *r = s->call->reply;
-    struct reply_mark begin = reply_mark(r);
-    uint64_t length = parts_count(&s->entries);
-    struct group g;
+    struct db_group g;
     reply_map(r, 9);
     fields_of_stream(r, s);
     reply_value_text(r, "entries");
-    if (!reply_xentries(s->call, parts_walk(&s->entries, 0), length < most ? length : most, &begin))
+    if (!reply_xentries(s->call, db_elements_walk(s, (struct db_range){0, most}, DB_FORWARD),
+                        &s->begin))
         return;
     reply_value_text(r, "groups");
     reply_list(r, names->count);
-    for (size_t i = 0; i < names->count && group_find(&g, s, names->sorted[i]); i++) {
-        if (!reply_full_group(r, &g, most)) {
-            reply_take_back(r, &begin);
-            reply_error(r, "out of memory");
-            return;
-        }
-        if (command_refuse_long_reply(s->call, &begin))
+    for (size_t i = 0; i < names->count && db_group_find(&g, s, names->sorted[i]); i++) {
+        if (!reply_full_group(r, &g, most) || command_refuse_long_reply(s->call, &s->begin))
             return;
     }
 }
 
-static void stream(struct command_call *call)
+static void cmd_xinfo_stream(struct command_call *call)
 {
-    struct xstream s;
-    struct xnames names;
+    struct db_elements s;
+    struct db_names names;
     int64_t count = FULL_COUNT_DEFAULT;
     if (!open_stream(&s, call))
         return;
@@ -239,12 +230,12 @@ static void stream(struct command_call *call)
         return;
     if (count <= 0)
         count = count == 0 ? INT64_MAX : FULL_COUNT_DEFAULT;
-    if (xnames_of_groups(&names, &s))
+    if (db_names_of_groups(&names, &s))
         reply_full(&s, &names, (uint64_t)count);
     buffer_close(&names.memory);
 }
 
-static void help(struct command_call *call)
+static void cmd_xinfo_help(struct command_call *call)
 {
     static const char *const lines[] = {
         "CONSUMERS <key> <group>",
@@ -258,10 +249,11 @@ static void help(struct command_call *call)
 }
 
 static const struct command subcommands_xinfo[] = {
-    {"CONSUMERS", consumers, .access = ACCESS_READ, .arity = 4, .keys = {KEY(2, "RO access")}},
-    {"GROUPS", groups, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO access")}},
-    {"HELP", help, .access = ACCESS_MONITOR, .arity = 2},
-    {"STREAM", stream, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO access")}},
+    {"CONSUMERS", cmd_xinfo_consumers, .access = ACCESS_READ, .arity = 4,
+     .keys = {KEY(2, "RO access")}},
+    {"GROUPS", cmd_xinfo_groups, .access = ACCESS_READ, .arity = 3, .keys = {KEY(2, "RO access")}},
+    {"HELP", cmd_xinfo_help, .access = ACCESS_MONITOR, .arity = 2},
+    {"STREAM", cmd_xinfo_stream, .access = ACCESS_READ, .arity = -3, .keys = {KEY(2, "RO access")}},
     {0},
 };
 

@@ -1,23 +1,23 @@
 /* Commands that list and acknowledge the pending entries of a group. */
 #include "kv/commands/table.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
-static void acknowledge(struct command_call *call)
+static void cmd_xack(struct command_call *call)
 {
-    struct xstream s;
-    struct group g;
+    struct db_elements s;
+    struct db_group g;
     struct xpending pending;
     int64_t count = 0;
-    if (!xstream_open(&s, call, call->words[1]))
+    if (!db_elements_open(call, call->words[1], DB_STREAM, &s))
         return;
-    bool found = group_find(&g, &s, call->words[2]);
+    bool found = db_group_find(&g, &s, call->words[2]);
     if (found && !xids_are_valid(call, 3))
         return;
     for (size_t i = 3; found && i < call->word_count; i++) {
         struct xid id = XID_ZERO;
-        if (!xid_parse(call->words[i], &id) || !group_find_pending(&g, id, &pending))
+        if (!xid_parse(call->words[i], &id) || !db_pending_get(&g, id, &pending))
             continue;
-        if (!group_remove_pending(&g, id) || !xstream_refresh(&s))
+        if (!db_pending_remove(&g, id))
             return;
         count++;
     }
@@ -26,37 +26,37 @@ static void acknowledge(struct command_call *call)
 
 /* --- XPENDING -------------------------------------------------------------------------------- */
 
-static void reply_owners(struct reply *r, const struct xnames *owners)
+static void reply_owners(struct reply *r, const struct db_names *owners)
 {
     uint64_t different = 0;
-    for (size_t i = 0; i < owners->count; i += xnames_count(owners, owners->sorted[i]))
+    for (size_t i = 0; i < owners->count; i += db_names_count(owners, owners->sorted[i]))
         different++;
     reply_list(r, different);
     for (size_t i = 0, count; i < owners->count; i += count) {
         uint8_t digits[BYTES_DIGITS_MAX];
-        count = xnames_count(owners, owners->sorted[i]);
+        count = db_names_count(owners, owners->sorted[i]);
         reply_list(r, 2);
         reply_value(r, owners->sorted[i]);
         reply_value(r, bytes_of(digits, bytes_print_u64(count, digits)));
     }
 }
 
-static void reply_summary(struct reply *r, const struct group *g, const struct xnames *owners)
+static void reply_summary(struct reply *r, const struct db_group *g, const struct db_names *owners)
 {
-    struct group_walk w;
+    struct db_walk w;
     struct xpending pending;
     struct xid id;
     reply_list(r, 4);
     reply_number(r, (int64_t)owners->count);
-    group_walk_pending(&w, g, XID_ZERO);
-    if (!group_next_pending(&w, &id, &pending)) {
+    w = db_pending_walk(g, XID_ZERO);
+    if (!db_pending_next(&w, &id, &pending)) {
         reply_missing(r);
         reply_missing(r);
         reply_missing_list(r);
         return;
     }
     reply_xid(r, id);
-    while (group_next_pending(&w, &id, &pending))
+    while (db_pending_next(&w, &id, &pending))
         continue;
     reply_xid(r, id);
     reply_owners(r, owners);
@@ -86,10 +86,10 @@ static bool read_filter(struct command_call *call, struct filter *f)
 }
 
 /* False at the end. */
-static bool next_match(const struct command_call *call, struct group_walk *w,
-                       const struct filter *f, struct xid *id, struct xpending *pending)
+static bool next_match(const struct command_call *call, struct db_walk *w, const struct filter *f,
+                       struct xid *id, struct xpending *pending)
 {
-    while (group_next_pending(w, id, pending) && xid_compare(*id, f->end) <= 0) {
+    while (db_pending_next(w, id, pending) && xid_compare(*id, f->end) <= 0) {
         if (xidle_ms(call, pending->delivered_ms) >= f->idle_ms &&
             (f->consumer == NULL || bytes_equal(pending->consumer, *f->consumer)))
             return true;
@@ -97,18 +97,19 @@ static bool next_match(const struct command_call *call, struct group_walk *w,
     return false;
 }
 
-static void reply_matches(struct command_call *call, const struct group *g, const struct filter *f)
+static void reply_matches(struct command_call *call, const struct db_group *g,
+                          const struct filter *f)
 {
     struct reply_mark begin = reply_mark(call->reply);
-    struct group_walk w;
+    struct db_walk w;
     struct xpending pending;
     struct xid id;
     int64_t count = 0;
-    group_walk_pending(&w, g, f->start);
+    w = db_pending_walk(g, f->start);
     while (count < f->count && next_match(call, &w, f, &id, &pending))
         count++;
     reply_list(call->reply, (uint64_t)count);
-    group_walk_pending(&w, g, f->start);
+    w = db_pending_walk(g, f->start);
     for (; count > 0 && next_match(call, &w, f, &id, &pending); count--) {
         reply_list(call->reply, 4);
         reply_xid(call->reply, id);
@@ -120,28 +121,28 @@ static void reply_matches(struct command_call *call, const struct group *g, cons
     }
 }
 
-static void list_pending(struct command_call *call)
+static void cmd_xpending(struct command_call *call)
 {
     struct filter f = {.consumer = NULL};
-    struct xstream s;
-    struct group g;
-    struct xnames owners;
+    struct db_elements s;
+    struct db_group g;
+    struct db_names owners;
     if ((call->word_count > 3 && !read_filter(call, &f)) || !group_open(&g, &s, call))
         return;
     if (call->word_count > 3) {
         reply_matches(call, &g, &f);
         return;
     }
-    if (xnames_of_owners(&owners, &g))
+    if (db_names_of_owners(&owners, &g))
         reply_summary(call->reply, &g, &owners);
     buffer_close(&owners.memory);
 }
 
 const struct command commands_xpending[] = {
-    {"XACK", acknowledge, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW update")},
+    {"XACK", cmd_xack, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW update")},
      .flags = WRITE | FAST, .usage = "key group id [id ...]",
      .summary = "mark entries as done; answers how many were pending"},
-    {"XPENDING", list_pending, "stream", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+    {"XPENDING", cmd_xpending, "stream", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key group [[IDLE ms] start end number [consumer]]",
      .summary = "the entries that a group has given out, and that are not done yet"},
     {0},

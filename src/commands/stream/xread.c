@@ -1,10 +1,8 @@
 /* XREAD and XREADGROUP. A reply begins with the number of streams that have something. So a call first notes what each
  * stream gives, and writes what that changes in the group. Then it replies. */
 #include "kv/client/blocking.h"
-#include "kv/client/session.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
-#include "kv/db/stream.h"
+#include "streams.h"
 
 /* Without COUNT, a call that has waited gets at most so many entries, as in Redis. */
 #define WOKEN_COUNT_MAX 1000
@@ -113,12 +111,13 @@ static struct xid id_of(const struct reading *r, size_t key)
 }
 
 /* Finds a stream and its group, and checks the id. Or replies with an error. */
-static bool check_key(const struct reading *r, size_t key, struct xstream *s, struct group *g)
+static bool check_key(const struct reading *r, size_t key, struct db_elements *s,
+                      struct db_group *g)
 {
     struct xid id;
-    if (!xstream_read(s, r->call, r->keys[key]))
+    if (!db_elements_read(r->call, r->keys[key], DB_STREAM, s))
         return false;
-    if (r->of_group && !group_find(g, s, *r->group)) {
+    if (r->of_group && !db_group_find(g, s, *r->group)) {
         reply_coded_error(
             r->call->reply, "NOGROUP",
             "No such key '%.*s' or consumer group '%.*s' in XREADGROUP with GROUP option",
@@ -138,10 +137,10 @@ static bool check_key(const struct reading *r, size_t key, struct xstream *s, st
 
 /* --- what a stream gives --------------------------------------------------------------------- */
 
-static struct batch batch_after(const struct reading *r, struct xstream *s, size_t key,
+static struct batch batch_after(const struct reading *r, struct db_elements *s, size_t key,
                                 struct xid id)
 {
-    uint64_t first = xstream_up_to(s, id), count = parts_count(&s->entries) - first;
+    uint64_t first = db_stream_up_to(s, id), count = db_elements_count(s) - first;
     return (struct batch){key, first, count < (uint64_t)r->count ? count : (uint64_t)r->count};
 }
 
@@ -152,30 +151,28 @@ static void note_item(struct reading *r, struct item item, size_t value_bytes)
 }
 
 /* Notes the entries of a batch, and moves g->position past them. */
-static void note_new(struct reading *r, struct group *g, const struct batch *b)
+static void note_new(struct reading *r, struct db_group *g, const struct batch *b)
 {
-    struct xcounts counts = xcounts_of(g->stream);
-    struct parts_walk w = parts_walk(&g->stream->entries, b->first);
-    struct part entry;
-    for (uint64_t i = 0; i < b->count && parts_next(&w, &entry); i++) {
-        xcounts_advance(&counts, &g->position, xid_read(entry.name.data));
-        note_item(r, (struct item){g->position.delivered, 1}, entry.value.size);
-    }
+    struct db_range range = {b->first, b->first + b->count};
+    struct db_walk w = db_elements_walk(g->stream, range, DB_FORWARD);
+    struct db_element entry;
+    while (db_elements_next(&w, &entry))
+        note_item(r, (struct item){db_entry_id(&entry), 1}, entry.value.size);
+    db_group_advance(g, range);
 }
 
 /* Notes the consumer's pending entries after an id. Returns how many. */
-static uint64_t note_pending(struct reading *r, const struct group *g, struct xid id)
+static uint64_t note_pending(struct reading *r, const struct db_group *g, struct xid id)
 {
-    struct group_walk w;
+    struct db_walk w;
     struct xpending pending;
-    struct part entry;
+    struct db_element entry;
     int64_t count = 0;
     xid_increment(&id);
-    for (group_walk_pending(&w, g, id);
-         count < r->count && group_next_pending(&w, &id, &pending);) {
+    for (w = db_pending_walk(g, id); count < r->count && db_pending_next(&w, &id, &pending);) {
         if (!bytes_equal(pending.consumer, r->group[1]))
             continue;
-        bool found = xstream_find(g->stream, id, &entry);
+        bool found = db_stream_get(g->stream, id, &entry);
         note_item(r, (struct item){id, found ? pending.deliveries + 1 : 0},
                   found ? entry.value.size : 0);
         count++;
@@ -191,28 +188,24 @@ static void take(struct bytes *from, void *into, size_t size)
 
 /* Writes that the consumer has got a batch, or replies with an error. The position goes last: if memory runs out, the
  * group skips no entry. */
-static bool deliver(struct reading *r, const struct group *g, const struct batch *b,
+static bool deliver(struct reading *r, const struct db_group *g, const struct batch *b,
                     struct bytes items)
 {
     struct command_call *call = r->call;
     struct item item;
-    if (!consumer_touch(g, r->group[1]))
+    if (!db_consumer_touch(g, r->group[1]))
         return false;
     while (items.size > 0 && (b->again || !r->no_ack)) {
         take(&items, &item, sizeof item);
         struct xpending pending = {call->now.wall_ms, item.deliveries, r->group[1]};
-        if (item.deliveries > 0 && !group_put_pending(g, item.id, &pending))
+        if (item.deliveries > 0 && !db_pending_put(g, item.id, &pending))
             return false;
     }
-    if (b->again)
-        return true;
-    if (!call->session->of_leader_port)
-        wrong_port_note_read(call->replica, call->database, g->stream->key, g->position.delivered);
-    return group_put(g);
+    return b->again || db_group_put_read(g);
 }
 
 /* Notes what a group gives, and delivers it. False after replying with an error. */
-static bool read_group(struct reading *r, size_t key, struct group *g)
+static bool read_group(struct reading *r, size_t key, struct db_group *g)
 {
     struct xid id = id_of(r, key);
     struct batch b = {.key = key, .again = xid_compare(id, XID_MAX) != 0};
@@ -228,8 +221,7 @@ static bool read_group(struct reading *r, size_t key, struct group *g)
         note_new(r, g, &b);
     if (!xstream_has_memory(r->call, &r->batches))
         return false;
-    if (r->reply_bytes > r->call->replica->config.max_reply_bytes &&
-        r->reply_bytes > command_reply_bytes_max(r->call)) {
+    if (r->reply_bytes > command_reply_bytes_max(r->call)) {
         /* What other streams have delivered must reach the client. Its next call gets the rest. */
         buffer_truncate(&r->batches, before);
         if (r->batch_count == 0)
@@ -241,7 +233,7 @@ static bool read_group(struct reading *r, size_t key, struct group *g)
     return deliver(r, g, &b, bytes_after(buffer_bytes(&r->batches), before + sizeof b));
 }
 
-static bool read_stream(struct reading *r, size_t key, struct xstream *s, struct group *g)
+static bool read_stream(struct reading *r, size_t key, struct db_elements *s, struct db_group *g)
 {
     if (r->of_group)
         return read_group(r, key, g);
@@ -255,9 +247,9 @@ static bool read_stream(struct reading *r, size_t key, struct xstream *s, struct
 
 static bool read_all(struct reading *r)
 {
-    struct xstream s;
-    struct group g;
-    if (r->of_group && !consumer_is_valid(r->call, r->group[1]))
+    struct db_elements s;
+    struct db_group g;
+    if (r->of_group && !db_consumer_is_valid(r->call, r->group[1]))
         return false;
     for (size_t key = 0; key < r->key_count; key++) {
         if (!check_key(r, key, &s, &g))
@@ -266,9 +258,9 @@ static bool read_all(struct reading *r)
     if (r->key_count == 1)
         return read_stream(r, 0, &s, &g);
     for (size_t key = 0; key < r->key_count; key++) {
-        if (!xstream_open(&s, r->call, r->keys[key]))
+        if (!db_elements_open(r->call, r->keys[key], DB_STREAM, &s))
             return false;
-        if ((!r->of_group || group_find(&g, &s, *r->group)) && !read_stream(r, key, &s, &g))
+        if ((!r->of_group || db_group_find(&g, &s, *r->group)) && !read_stream(r, key, &s, &g))
             return false;
     }
     return true;
@@ -278,20 +270,20 @@ static bool read_all(struct reading *r)
 static bool read_served(struct reading *r)
 {
     struct command_call *call = r->call;
-    struct record rec;
-    struct xstream s;
-    struct group g;
+    struct db_key found;
+    struct db_elements s;
+    struct db_group g;
     size_t key = 0;
     while (!bytes_equal(r->keys[key], *call->served))
         key++;
-    if (!command_look(call, r->keys[key], &rec) || rec.holds != RECORD_XENTRY) {
+    if (!db_find(call, r->keys[key], DB_PEEK, &found) || found.type != DB_STREAM) {
         if (r->of_group)
             reply_coded_error(call->reply, "UNBLOCKED", "the stream key no longer exists");
         return !r->of_group;
     }
-    if (!xstream_open(&s, call, r->keys[key]))
+    if (!db_elements_open(call, r->keys[key], DB_STREAM, &s))
         return false;
-    if (!r->of_group || group_find(&g, &s, *r->group))
+    if (!r->of_group || db_group_find(&g, &s, *r->group))
         return read_stream(r, key, &s, &g);
     reply_coded_error(call->reply, "NOGROUP",
                       "the consumer group this client was blocked on no longer exists");
@@ -300,15 +292,15 @@ static bool read_served(struct reading *r)
 
 /* --- the reply ------------------------------------------------------------------------------- */
 
-static void reply_pending(struct xstream *s, struct bytes items, uint64_t count)
+static void reply_pending(struct db_elements *s, struct bytes items, uint64_t count)
 {
     struct reply *reply = s->call->reply;
     struct item item;
-    struct part entry;
+    struct db_element entry;
     reply_list(reply, count);
     for (; count > 0; count--) {
         take(&items, &item, sizeof item);
-        if (xstream_find(s, item.id, &entry)) {
+        if (db_stream_get(s, item.id, &entry)) {
             reply_xentry(reply, &entry);
             continue;
         }
@@ -327,19 +319,20 @@ static void reply_batches(const struct reading *r)
     (is_map ? reply_map : reply_list)(call->reply, r->batch_count);
     while (rest.size > 0) {
         struct batch b;
-        struct xstream s;
+        struct db_elements s;
         take(&rest, &b, sizeof b);
         if (!is_map)
             reply_list(call->reply, 2);
         reply_key(call->reply, r->keys[b.key]);
-        if (!xstream_open(&s, call, r->keys[b.key])) {
+        if (!db_elements_open(call, r->keys[b.key], DB_STREAM, &s)) {
             reply_take_back(call->reply, &begin);
             reply_error(call->reply, "out of memory");
             return;
         }
+        struct db_range range = {b.first, b.first + b.count};
         if (b.again)
             reply_pending(&s, rest, b.count);
-        else if (!reply_xentries(call, parts_walk(&s.entries, b.first), b.count,
+        else if (!reply_xentries(call, db_elements_walk(&s, range, DB_FORWARD),
                                  r->of_group ? NULL : &begin))
             return;
         rest = bytes_after(rest, r->of_group ? b.count * sizeof(struct item) : 0);
@@ -353,8 +346,8 @@ static void wait_from_now(const struct reading *r)
 {
     struct command_call *call = r->call;
     const struct bytes *given = call->words;
-    struct bytes *words = allocator_alloc(
-        call->replica->allocator, call->word_count * sizeof *words + r->key_count * XID_TEXT_BYTES);
+    struct bytes *words = allocator_alloc(db_allocator(call), call->word_count * sizeof *words +
+                                                                  r->key_count * XID_TEXT_BYTES);
     if (words == NULL) {
         refuse(r, "out of memory");
         return;
@@ -364,16 +357,17 @@ static void wait_from_now(const struct reading *r)
     char *texts = (char *)(words + call->word_count);
     bool known = true;
     for (size_t key = 0; known && key < r->key_count; key++) {
-        struct xstream s;
-        if (id_is(r, key, "$") && (known = xstream_open(&s, call, keys[key])))
+        struct db_elements s;
+        if (id_is(r, key, "$") && (known = db_elements_open(call, keys[key], DB_STREAM, &s)))
             keys[r->key_count + key] =
-                xid_text(parts_xstate(&s.entries).last, texts + key * XID_TEXT_BYTES);
+                xid_text(db_stream_state(&s).last, texts + key * XID_TEXT_BYTES);
     }
     call->words = words;
     if (known)
-        blocking_begin(call, RECORD_XENTRY, keys, r->key_count, (uint64_t)r->timeout_ms);
+        blocking_begin(call, (enum record_kind)DB_STREAM, keys, r->key_count,
+                       (uint64_t)r->timeout_ms);
     call->words = given;
-    allocator_free(call->replica->allocator, words);
+    allocator_free(db_allocator(call), words);
 }
 
 static void reply_or_wait(const struct reading *r)
@@ -386,7 +380,8 @@ static void reply_or_wait(const struct reading *r)
     } else if (!r->of_group && call->served == NULL) {
         wait_from_now(r);
     } else {
-        blocking_begin(call, RECORD_XENTRY, r->keys, r->key_count, (uint64_t)r->timeout_ms);
+        blocking_begin(call, (enum record_kind)DB_STREAM, r->keys, r->key_count,
+                       (uint64_t)r->timeout_ms);
         if (r->of_group)
             blocking_needs_group(call, r->group);
     }
@@ -399,28 +394,28 @@ static void run(struct command_call *call, bool of_group)
         return;
     if (r.count <= 0)
         r.count = call->served != NULL ? WOKEN_COUNT_MAX : INT64_MAX;
-    buffer_init(&r.batches, call->replica->allocator);
+    buffer_init(&r.batches, db_allocator(call));
     if (call->served != NULL ? read_served(&r) : read_all(&r))
         reply_or_wait(&r);
     buffer_close(&r.batches);
 }
 
-static void read_alone(struct command_call *call)
+static void cmd_xread(struct command_call *call)
 {
     run(call, false);
 }
 
-static void read_in_group(struct command_call *call)
+static void cmd_xreadgroup(struct command_call *call)
 {
     run(call, true);
 }
 
 const struct command commands_xread[] = {
-    {"XREAD", read_alone, "stream", ACCESS_READ, .arity = -4,
+    {"XREAD", cmd_xread, "stream", ACCESS_READ, .arity = -4,
      .keys = {KEYS_OF_STREAMS(1, "RO access")}, .flags = READONLY | LONG | BLOCKS,
      .usage = "[COUNT number] [BLOCK ms] STREAMS key [key ...] id [id ...]",
      .summary = "the entries after an id, or after $, the last one; BLOCK waits for them"},
-    {"XREADGROUP", read_in_group, "stream", ACCESS_WRITE, .arity = -7,
+    {"XREADGROUP", cmd_xreadgroup, "stream", ACCESS_WRITE, .arity = -7,
      .keys = {KEYS_OF_STREAMS(4, "RO access")}, .flags = WRITE | READS_FIRST | LONG | BLOCKS,
      .usage = "GROUP group consumer [COUNT number] [BLOCK ms] [NOACK] STREAMS key [key ...] id "
               "[id ...]",

@@ -1,8 +1,7 @@
 /* Commands on several sorted sets: unions, intersections and differences. */
 #include "../shared/internal.h"
-#include "algebra.h"
-#include "kv/client/clients.h"
 #include "kv/commands/table.h"
+#include "sorted_sets.h"
 
 #include <stdlib.h>
 
@@ -10,7 +9,7 @@ enum outcome { REPLIED, STORED, COUNTED };
 
 /* What a command asks for. */
 struct request {
-    struct algebra algebra;
+    struct db_algebra algebra;
     enum outcome outcome;
     bool with_scores;
 };
@@ -37,21 +36,24 @@ static bool read_key_count(struct command_call *call, size_t index, size_t *keys
     return true;
 }
 
-static bool read_weights(struct command_call *call, size_t index, struct algebra *a)
+static bool read_weights(struct command_call *call, size_t index, struct db_algebra *a)
 {
+    double weight;
     for (size_t i = 0; i < a->count; i++) {
-        if (!command_parse_double(call->words[index + i], &a->sources[i].weight)) {
+        if (!command_parse_double(call->words[index + i], &weight)) {
             reply_error(call->reply, "weight value is not a float");
             return false;
         }
+        db_algebra_weigh(a, i, weight);
     }
     return true;
 }
 
-static bool read_aggregate(struct command_call *call, size_t index, struct algebra *a)
+static bool read_aggregate(struct command_call *call, size_t index, struct db_algebra *a)
 {
-    static const char *const names[] = {[SUM] = "SUM", [LEAST] = "MIN", [GREATEST] = "MAX"};
-    for (a->aggregate = SUM; a->aggregate <= GREATEST; a->aggregate++) {
+    static const char *const names[] = {
+        [DB_SUM] = "SUM", [DB_LEAST] = "MIN", [DB_GREATEST] = "MAX"};
+    for (a->aggregate = DB_SUM; a->aggregate <= DB_GREATEST; a->aggregate++) {
         if (command_word_is(call, index, names[a->aggregate]))
             return true;
     }
@@ -59,7 +61,7 @@ static bool read_aggregate(struct command_call *call, size_t index, struct algeb
     return false;
 }
 
-static bool read_limit(struct command_call *call, size_t index, struct algebra *a)
+static bool read_limit(struct command_call *call, size_t index, struct db_algebra *a)
 {
     if (command_parse_integer(call->words[index], &a->limit) && a->limit >= 0)
         return true;
@@ -70,8 +72,8 @@ static bool read_limit(struct command_call *call, size_t index, struct algebra *
 /* Reads the options from words[index] on, or replies with an error. */
 static bool read_options(struct command_call *call, size_t index, struct request *r)
 {
-    struct algebra *a = &r->algebra;
-    bool counts = r->outcome == COUNTED, weighs = a->operation != DIFFERENCE && !counts,
+    struct db_algebra *a = &r->algebra;
+    bool counts = r->outcome == COUNTED, weighs = a->operation != DB_DIFFERENCE && !counts,
          valid = true;
     while (valid && index < call->word_count) {
         size_t left = call->word_count - index, words = 2;
@@ -105,13 +107,13 @@ static int compare_scored(const void *one, const void *other)
 
 static void reply_found(struct command_call *call, const struct request *r)
 {
-    const struct algebra *a = &r->algebra;
+    const struct db_algebra *a = &r->algebra;
     struct reply_mark begin = reply_mark(call->reply);
     size_t count = scored_count(&a->found);
-    reply_scored_list(call->reply, count, r->with_scores);
+    struct element_form form = reply_members(call->reply, count, r->with_scores);
     for (size_t i = 0; i < count; i++) {
         const struct scored *member = scored_list(&a->found) + i;
-        reply_scored(call->reply, member->name, member->score, r->with_scores);
+        form.reply(call->reply, &(struct db_element){member->name, .score = member->score});
         if (command_refuse_long_reply(call, &begin))
             return;
     }
@@ -119,12 +121,12 @@ static void reply_found(struct command_call *call, const struct request *r)
 
 static void finish(struct command_call *call, const struct request *r)
 {
-    const struct algebra *a = &r->algebra;
+    const struct db_algebra *a = &r->algebra;
     size_t count = scored_count(&a->found);
     if (r->outcome == COUNTED) {
         reply_number(call->reply, (int64_t)count);
     } else if (r->outcome == STORED) {
-        sorted_set_store(call, call->words[1], &a->found, NULL);
+        command_store_found(call, a);
     } else {
         if (count > 1)
             qsort(scored_list(&a->found), count, sizeof(struct scored), compare_scored);
@@ -132,84 +134,84 @@ static void finish(struct command_call *call, const struct request *r)
     }
 }
 
-static void run(struct command_call *call, enum operation operation, enum outcome outcome)
+static void run(struct command_call *call, enum db_operation operation, enum outcome outcome)
 {
     struct request r = {.algebra = {.operation = operation, .takes_sorted = true},
                         .outcome = outcome};
     size_t index = outcome == STORED ? 2 : 1, keys;
     if (!read_key_count(call, index, &keys))
         return;
-    if (algebra_begin(call, &r.algebra, index + 1, keys) &&
-        read_options(call, index + 1 + keys, &r) && algebra_operate(call, &r.algebra))
+    if (db_algebra_begin(call, &r.algebra, index + 1, keys) &&
+        read_options(call, index + 1 + keys, &r) && db_algebra_operate(call, &r.algebra))
         finish(call, &r);
-    algebra_end(call, &r.algebra);
+    db_algebra_end(call, &r.algebra);
 }
 
-static void get_union(struct command_call *call)
+static void cmd_zunion(struct command_call *call)
 {
-    run(call, UNION, REPLIED);
+    run(call, DB_UNION, REPLIED);
 }
 
-static void get_intersection(struct command_call *call)
+static void cmd_zinter(struct command_call *call)
 {
-    run(call, INTERSECTION, REPLIED);
+    run(call, DB_INTERSECTION, REPLIED);
 }
 
-static void get_difference(struct command_call *call)
+static void cmd_zdiff(struct command_call *call)
 {
-    run(call, DIFFERENCE, REPLIED);
+    run(call, DB_DIFFERENCE, REPLIED);
 }
 
-static void store_union(struct command_call *call)
+static void cmd_zunionstore(struct command_call *call)
 {
-    run(call, UNION, STORED);
+    run(call, DB_UNION, STORED);
 }
 
-static void store_intersection(struct command_call *call)
+static void cmd_zinterstore(struct command_call *call)
 {
-    run(call, INTERSECTION, STORED);
+    run(call, DB_INTERSECTION, STORED);
 }
 
-static void store_difference(struct command_call *call)
+static void cmd_zdiffstore(struct command_call *call)
 {
-    run(call, DIFFERENCE, STORED);
+    run(call, DB_DIFFERENCE, STORED);
 }
 
-static void count_intersection(struct command_call *call)
+static void cmd_zintercard(struct command_call *call)
 {
-    run(call, INTERSECTION, COUNTED);
+    run(call, DB_INTERSECTION, COUNTED);
 }
 
 const struct command commands_sorted_algebra[] = {
-    {"ZUNION", get_union, "sorted-set", ACCESS_READ, .arity = -3,
+    {"ZUNION", cmd_zunion, "sorted-set", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage =
          "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
      .summary = "the members that any of these sets has, with the sums of their scores"},
-    {"ZUNIONSTORE", store_union, "sorted-set", ACCESS_WRITE, .arity = -4,
+    {"ZUNIONSTORE", cmd_zunionstore, "sorted-set", ACCESS_WRITE, .arity = -4,
      .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW,
      .usage = "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
      .summary = "write the result of ZUNION as a sorted set; answers its size"},
-    {"ZINTER", get_intersection, "sorted-set", ACCESS_READ, .arity = -3,
+    {"ZINTER", cmd_zinter, "sorted-set", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage =
          "numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
      .summary = "the members that all of these sets have, with the sums of their scores"},
-    {"ZINTERSTORE", store_intersection, "sorted-set", ACCESS_WRITE, .arity = -4,
+    {"ZINTERSTORE", cmd_zinterstore, "sorted-set", ACCESS_WRITE, .arity = -4,
      .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW,
      .usage = "new-key numkeys key [key ...] [WEIGHTS number [number ...]] [AGGREGATE SUM|MIN|MAX]",
      .summary = "write the result of ZINTER as a sorted set; answers its size"},
-    {"ZINTERCARD", count_intersection, "sorted-set", ACCESS_READ, .arity = -3,
+    {"ZINTERCARD", cmd_zintercard, "sorted-set", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW,
      .usage = "numkeys key [key ...] [LIMIT number]",
      .summary = "how many members all of these sets have; stops counting at the limit"},
-    {"ZDIFF", get_difference, "sorted-set", ACCESS_READ, .arity = -3,
+    {"ZDIFF", cmd_zdiff, "sorted-set", ACCESS_READ, .arity = -3,
      .keys = {KEYS_AFTER_COUNT(1, "RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "numkeys key [key ...] [WITHSCORES]",
      .summary = "the members of the first set that no other one has"},
-    {"ZDIFFSTORE", store_difference, "sorted-set", ACCESS_WRITE, .arity = -4,
+    {"ZDIFFSTORE", cmd_zdiffstore, "sorted-set", ACCESS_WRITE, .arity = -4,
      .keys = {KEY(1, "OW update"), KEYS_AFTER_COUNT(2, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "new-key numkeys key [key ...]",
      .summary = "write the result of ZDIFF as a sorted set; answers its size"},

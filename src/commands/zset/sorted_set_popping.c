@@ -1,86 +1,34 @@
 /* Commands that remove the members with the smallest or greatest scores, and reply with them. */
-#include "kv/client/clients.h"
-#include "kv/client/events.h"
-#include "kv/commands/popping.h"
+#include "../shared/popping.h"
 #include "kv/commands/table.h"
-#include "kv/data/replica.h"
 #include "sorted_sets.h"
 
-/* Replies with the members, and copies their names. The walk begins with the first one. */
-static bool reply_and_copy(struct command_call *call, struct bytes key, struct parts_walk *w,
-                           const struct score_popping *how, struct buffer *names)
+static void pop_members(struct db_elements *set, const struct popping *p, uint64_t count)
 {
-    struct part member;
-    struct reply_mark begin = reply_mark(call->reply);
-    uint64_t count = how->count;
-    if (how->with_key && how->nested) {
-        reply_list(call->reply, 2);
-        reply_key(call->reply, key);
-        reply_list(call->reply, count);
-    } else {
-        reply_list(call->reply, (how->nested ? count : 2 * count) + how->with_key);
-        if (how->with_key)
-            reply_key(call->reply, key);
+    struct reply *r = set->call->reply;
+    bool nested = p->count > 0 && (p->with_key || r->form == REPLY_RESP3);
+    uint64_t first = p->last ? db_elements_count(set) - count : 0;
+    struct db_range range = {first, first + count};
+    enum db_order order = p->last ? DB_BACKWARD : DB_FORWARD;
+    if (p->with_key) {
+        reply_list(r, nested ? 2 : 3);
+        reply_key(r, set->key);
     }
-    for (; count > 0 && parts_next(w, &member); count--) {
-        if (how->nested)
-            reply_list(call->reply, 2);
-        reply_key(call->reply, member.name);
-        reply_double(call->reply, score_read(member.value));
-        copied_add(names, member.name);
-        if (command_refuse_long_reply(call, &begin))
-            return false;
-    }
-    if (buffer_failed(names)) {
-        reply_take_back(call->reply, &begin);
-        reply_error(call->reply, "out of memory; nothing was removed");
-    }
-    return !buffer_failed(names);
+    if (nested || !p->with_key)
+        reply_list(r, nested ? count : 2 * count);
+    if (command_reply_walk(set, db_elements_walk(set, range, order),
+                           nested ? reply_nested_member : reply_scored_member) &&
+        db_elements_remove_range(set, range, order))
+        command_notify_removal(set->call, EVENT_SORTED, p->last ? "zpopmax" : "zpopmin", set->key);
 }
 
-static void pop(struct command_call *call, struct bytes key, struct parts_walk *w,
-                const struct score_popping *how)
-{
-    struct buffer names;
-    struct bytes name;
-    struct reply_mark begin = reply_mark(call->reply);
-    buffer_init(&names, call->replica->allocator);
-    bool removed = reply_and_copy(call, key, w, how, &names);
-    struct bytes rest = buffer_bytes(&names);
-    while (removed && copied_next(&rest, &name)) {
-        removed = command_remove_part(call, key, RECORD_SCORE, name);
-        if (!removed) {
-            reply_take_back(call->reply, &begin);
-            reply_error(call->reply, "out of memory; not all members were removed");
-        }
-    }
-    if (removed)
-        command_notify_removal(call, EVENT_SORTED, how->greatest ? "zpopmax" : "zpopmin", key);
-    buffer_close(&names);
-}
+static const struct popping SMALLEST = {DB_ZSET, pop_members, .last = false},
+                            GREATEST = {DB_ZSET, pop_members, .last = true};
 
-bool command_pop_scores(struct command_call *call, struct bytes key,
-                        const struct score_popping *how)
+static void pop(struct command_call *call, struct popping p)
 {
-    struct parts set;
-    struct score_popping some = *how;
-    if (!command_parts(call, key, RECORD_SCORE, &set))
-        return true;
-    uint64_t all = parts_count(&set);
-    if (all == 0)
-        return false;
-    struct parts ranked = parts_by_score(&set);
-    struct parts_walk w = how->greatest ? parts_walk_back(&ranked, all) : parts_walk(&ranked, 0);
-    some.count = how->count < all ? how->count : all;
-    pop(call, key, &w, &some);
-    return true;
-}
-
-/* Runs ZPOPMIN and ZPOPMAX. */
-static void pop_from_key(struct command_call *call, bool greatest)
-{
-    struct parts set;
-    int64_t count = 1;
+    struct db_elements set;
+    int64_t count = 0;
     bool counted = call->word_count == 3;
     if (call->word_count > 3) {
         reply_error_syntax(call->reply);
@@ -90,32 +38,71 @@ static void pop_from_key(struct command_call *call, bool greatest)
         reply_error(call->reply, "value is out of range, must be positive");
         return;
     }
-    struct score_popping how = {.greatest = greatest,
-                                .count = (uint64_t)count,
-                                .nested = counted && call->reply->form == REPLY_RESP3};
-    if (count == 0 ? command_parts(call, call->words[1], RECORD_SCORE, &set)
-                   : !command_pop_scores(call, call->words[1], &how))
+    p.count = (uint64_t)count;
+    if (counted && count == 0 ? db_elements_open(call, call->words[1], DB_ZSET, &set)
+                              : !popping_from(call, call->words[1], &p))
         reply_list(call->reply, 0);
 }
 
-static void pop_smallest(struct command_call *call)
+static void cmd_zpopmin(struct command_call *call)
 {
-    pop_from_key(call, false);
+    pop(call, SMALLEST);
 }
 
-static void pop_greatest(struct command_call *call)
+static void cmd_zpopmax(struct command_call *call)
 {
-    pop_from_key(call, true);
+    pop(call, GREATEST);
+}
+
+static void cmd_bzpopmin(struct command_call *call)
+{
+    popping_one_or_wait(call, SMALLEST);
+}
+
+static void cmd_bzpopmax(struct command_call *call)
+{
+    popping_one_or_wait(call, GREATEST);
+}
+
+static void cmd_zmpop(struct command_call *call)
+{
+    popping_some(call, SMALLEST, false);
+}
+
+static void cmd_bzmpop(struct command_call *call)
+{
+    popping_some(call, SMALLEST, true);
 }
 
 const struct command commands_sorted_pops[] = {
-    {"ZPOPMIN", pop_smallest, "sorted-set", ACCESS_WRITE, .arity = -2,
+    {"ZPOPMIN", cmd_zpopmin, "sorted-set", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key [number]",
      .summary = "remove the members with the smallest scores, and answer them"},
-    {"ZPOPMAX", pop_greatest, "sorted-set", ACCESS_WRITE, .arity = -2,
+    {"ZPOPMAX", cmd_zpopmax, "sorted-set", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key [number]",
      .summary = "remove the members with the greatest scores, and answer them"},
+    {"ZMPOP", cmd_zmpop, "sorted-set", ACCESS_WRITE, .arity = -4,
+     .keys = {KEYS_AFTER_COUNT(1, "RW access delete")}, .flags = WRITE | READS_FIRST | LONG,
+     .usage = "numkeys key [key ...] MIN|MAX [COUNT number]",
+     .summary = "take the members with the smallest or greatest scores of the first sorted set "
+                "that has some"},
+    {"BZPOPMIN", cmd_bzpopmin, "sorted-set", ACCESS_WRITE, .arity = -3,
+     .keys = {KEYS(1, -2, 1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS | NO_SCRIPT,
+     .usage = "key [key ...] seconds",
+     .summary = "take the member with the smallest score of the first sorted set that has one; "
+                "wait for it if "
+                "there is none"},
+    {"BZPOPMAX", cmd_bzpopmax, "sorted-set", ACCESS_WRITE, .arity = -3,
+     .keys = {KEYS(1, -2, 1, "RW access delete")},
+     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS | NO_SCRIPT,
+     .usage = "key [key ...] seconds", .summary = "the same as BZPOPMIN, with the greatest score"},
+    {"BZMPOP", cmd_bzmpop, "sorted-set", ACCESS_WRITE, .arity = -5,
+     .keys = {KEYS_AFTER_COUNT(2, "RW access delete")},
+     .flags = WRITE | READS_FIRST | LONG | BLOCKS,
+     .usage = "seconds numkeys key [key ...] MIN|MAX [COUNT number]",
+     .summary = "the same as ZMPOP, but wait for a member if there is none"},
     {0},
 };

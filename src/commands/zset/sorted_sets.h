@@ -2,32 +2,7 @@
 #ifndef KV_COMMANDS_ZSET_SORTED_SETS_H
 #define KV_COMMANDS_ZSET_SORTED_SETS_H
 
-#include "kv/data/score.h"
-#include "kv/db/elements.h"
-
-/* --- members that are not in the store, or not yet ------------------------------------------- */
-
-struct scored {
-    struct bytes name; /* borrowed */
-    double score;
-};
-
-/* Lists of them are in buffers. */
-static inline void scored_add(struct buffer *list, struct bytes name, double score)
-{
-    struct scored member = {.name = name, .score = score};
-    buffer_append(list, bytes_of(&member, sizeof member));
-}
-
-static inline struct scored *scored_list(const struct buffer *list)
-{
-    return (void *)(list->data + list->start);
-}
-
-static inline size_t scored_count(const struct buffer *list)
-{
-    return buffer_size(list) / sizeof(struct scored);
-}
+#include "../shared/collections.h"
 
 /* --- adding: sorted_sets.c ------------------------------------------------------------------- */
 
@@ -44,31 +19,17 @@ enum adding {
 /* Reads those of the given options that the words from *index on have, and moves it after them. */
 unsigned sorted_set_options(const struct command_call *call, unsigned known, size_t *index);
 
-/* Adds members to words[1], or changes their scores, and replies like ZADD. list: of struct scored; closes it. */
-void sorted_set_add(struct command_call *call, unsigned options, struct buffer *list);
-
-/* --- replacing a key: sorted_sets.c ------------------------------------------------------------ */
-
-/* Writes members as a new sorted set, and replies with their number. Without members, deletes the key. list: of
- * struct scored, whose names may point into the store. event: NULL = it has the name of the command. */
-void sorted_set_store(struct command_call *call, struct bytes key, const struct buffer *list,
-                      const char *event);
+/* Adds members to words[1], or changes their scores, and replies like ZADD. list: of struct scored, for the last words
+ * of the call: each member ends `step` words. Closes the list. */
+void sorted_set_add(struct command_call *call, unsigned options, struct buffer *list, size_t step);
 
 /* --- replies --------------------------------------------------------------------------------- */
 
-/* Begins a list of members. RESP3 has a list for each member with its score; RESP2 has all in one. */
-static inline void reply_scored_list(struct reply *r, uint64_t count, bool with_scores)
-{
-    reply_list(r, with_scores && r->form != REPLY_RESP3 ? 2 * count : count);
-}
+/* Reply with a member and its score: as two elements, or in a list of their own. */
+void reply_scored_member(struct reply *r, const struct db_element *member);
+void reply_nested_member(struct reply *r, const struct db_element *member);
 
-static inline void reply_scored(struct reply *r, struct bytes name, double score, bool with_score)
-{
-    if (with_score && r->form == REPLY_RESP3)
-        reply_list(r, 2);
-    reply_key(r, name);
-    if (with_score)
-        reply_double(r, score);
-}
+/* Begins a list of members, and returns how to add one. RESP3 has a list for each member with its score. */
+struct element_form reply_members(struct reply *r, uint64_t count, bool with_scores);
 
 #endif

@@ -1,7 +1,7 @@
 /* Merges the members of several sets. Plain and sorted sets have their members in the same order: parts_order(). So
  * equal members come together, without a table of all members. */
-#ifndef KV_COMMANDS_ZSET_MERGING_H
-#define KV_COMMANDS_ZSET_MERGING_H
+#ifndef KV_DB_MERGING_H
+#define KV_DB_MERGING_H
 
 #include "kv/base/allocator.h"
 #include "kv/data/parts.h"

@@ -1,14 +1,21 @@
 /* Combines sets: merges all of them, or looks up each member of the first set in the others. */
-#include "algebra.h"
+#include "kv/db/algebra.h"
 
-#include "kv/data/replica.h"
-#include "kv/db/key.h"
+#include "elements_inside.h"
+#include "kv/data/score.h"
+#include "merging.h"
 
 #include <stdlib.h>
 
-bool algebra_begin(struct command_call *call, struct algebra *a, size_t first, size_t count)
+struct source {
+    struct merged set; /* must be the first field */
+    double weight;
+};
+
+bool db_algebra_begin(struct command_call *call, struct db_algebra *a, size_t first, size_t count)
 {
-    struct record rec;
+    struct db_key found;
+    struct db_elements set;
     buffer_init(&a->found, call->replica->allocator);
     a->count = count;
     a->sources = allocator_zalloc(call->replica->allocator, count * sizeof a->sources[0]);
@@ -17,25 +24,26 @@ bool algebra_begin(struct command_call *call, struct algebra *a, size_t first, s
     for (size_t i = 0; a->sources != NULL && i < count; i++) {
         struct bytes key = call->words[first + i];
         bool plain =
-            !a->takes_sorted || (command_look(call, key, &rec) && rec.holds == RECORD_MEMBER);
-        struct source *source = &a->sources[i];
-        if (!command_read_parts(call, key, plain ? RECORD_MEMBER : RECORD_SCORE,
-                                &source->set.parts))
+            !a->takes_sorted || (db_find(call, key, DB_PEEK, &found) && found.type == DB_SET);
+        if (!db_elements_read(call, key, plain ? DB_SET : DB_ZSET, &set))
             return false;
-        parts_count(&source->set.parts);
-        source->set.number = i;
-        source->weight = 1;
+        a->sources[i] = (struct source){{.parts = *elements_counted(&set), .number = i}, 1};
     }
     return a->sources != NULL;
 }
 
-void algebra_end(struct command_call *call, struct algebra *a)
+void db_algebra_end(struct command_call *call, struct db_algebra *a)
 {
     buffer_close(&a->found);
     allocator_free(call->replica->allocator, a->sources);
 }
 
 /* --- scores -------------------------------------------------------------------------------- */
+
+void db_algebra_weigh(struct db_algebra *a, size_t set, double weight)
+{
+    a->sources[set].weight = weight;
+}
 
 static double score_in(const struct source *source, const struct part *member)
 {
@@ -48,18 +56,18 @@ static double number_or_zero(double number)
     return __builtin_isnan(number) || number == 0 ? 0 : number;
 }
 
-static void add_score(enum aggregate aggregate, double *to, double score)
+static void add_score(enum db_aggregate aggregate, double *to, double score)
 {
-    if (aggregate == SUM)
+    if (aggregate == DB_SUM)
         *to = number_or_zero(*to + score);
-    else if (aggregate == LEAST ? score < *to : score > *to)
+    else if (aggregate == DB_LEAST ? score < *to : score > *to)
         *to = score;
 }
 
 /* --- operations ---------------------------------------------------------------------------- */
 
 /* Returns the member that was found last if it has this name, or NULL. */
-static struct scored *found_before(const struct algebra *a, struct bytes name)
+static struct scored *found_before(const struct db_algebra *a, struct bytes name)
 {
     size_t count = scored_count(&a->found);
     struct scored *last = count > 0 ? scored_list(&a->found) + count - 1 : NULL;
@@ -67,7 +75,7 @@ static struct scored *found_before(const struct algebra *a, struct bytes name)
 }
 
 /* Merges all sources: for members that any of them has, or for those that only the first one has. */
-static void merge(struct algebra *a, struct merging *m)
+static void merge(struct db_algebra *a, struct merging *m)
 {
     struct merged *next;
     for (size_t i = 0; i < a->count; i++)
@@ -76,16 +84,16 @@ static void merge(struct algebra *a, struct merging *m)
         const struct source *source = (const struct source *)next;
         struct scored *same = found_before(a, next->member.name);
         double score = number_or_zero(source->weight * score_in(source, &next->member));
-        if (same == NULL && (a->operation == UNION || next->number == 0))
+        if (same == NULL && (a->operation == DB_UNION || next->number == 0))
             scored_add(&a->found, next->member.name, score);
-        else if (same != NULL && a->operation == UNION)
+        else if (same != NULL && a->operation == DB_UNION)
             add_score(a->aggregate, &same->score, score);
         else if (same != NULL)
             buffer_truncate(&a->found, buffer_size(&a->found) - sizeof *same);
     }
 }
 
-static bool merge_sources(struct command_call *call, struct algebra *a)
+static bool merge_sources(struct command_call *call, struct db_algebra *a)
 {
     struct merging m;
     bool begun = merging_init(&m, call->replica->allocator, a->count);
@@ -96,9 +104,9 @@ static bool merge_sources(struct command_call *call, struct algebra *a)
 }
 
 /* Adds the members of the first source that all others have, or that none of them has. */
-static void look_up(struct algebra *a)
+static void look_up(struct db_algebra *a)
 {
-    bool wanted = a->operation == INTERSECTION;
+    bool wanted = a->operation == DB_INTERSECTION;
     struct part member, other;
     struct parts_walk w = parts_walk(&a->sources[0].set.parts, 0);
     while (parts_next(&w, &member) && !buffer_failed(&a->found)) {
@@ -126,7 +134,7 @@ static int compare_sizes(const void *one, const void *other)
 }
 
 /* The smallest sources come first, also because Redis adds up the scores in this order. */
-static void sort_sources(struct algebra *a)
+static void sort_sources(struct db_algebra *a)
 {
     qsort(a->sources, a->count, sizeof a->sources[0], compare_sizes);
     for (size_t i = 0; i < a->count; i++)
@@ -134,7 +142,7 @@ static void sort_sources(struct algebra *a)
 }
 
 /* Returns whether merging all sources takes less than looking for each member of the first one in all others. */
-static bool merging_is_faster(const struct algebra *a)
+static bool merging_is_faster(const struct db_algebra *a)
 {
     uint64_t all = 0;
     for (size_t i = 0; i < a->count; i++)
@@ -142,12 +150,12 @@ static bool merging_is_faster(const struct algebra *a)
     return a->sources[0].set.parts.count * a->count / 2 > all;
 }
 
-bool algebra_operate(struct command_call *call, struct algebra *a)
+bool db_algebra_operate(struct command_call *call, struct db_algebra *a)
 {
     bool done = true;
-    if (a->operation != DIFFERENCE)
+    if (a->operation != DB_DIFFERENCE)
         sort_sources(a);
-    if (a->operation == UNION || (a->operation == DIFFERENCE && merging_is_faster(a)))
+    if (a->operation == DB_UNION || (a->operation == DB_DIFFERENCE && merging_is_faster(a)))
         done = merge_sources(call, a);
     else
         look_up(a);

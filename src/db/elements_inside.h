@@ -1,0 +1,40 @@
+/* What the files behind the door share about the parts of keys. */
+#ifndef KV_DB_ELEMENTS_INSIDE_H
+#define KV_DB_ELEMENTS_INSIDE_H
+
+#include "kv/data/replica.h"
+#include "kv/db/elements.h"
+
+/* Finds the parts again. If memory runs out, there are none, further writes fail, and so does the reply. */
+void elements_refresh(struct db_elements *e);
+
+/* Returns the parts as they are now, to find one by its name. */
+static inline struct parts *elements_parts(struct db_elements *e)
+{
+    if (e->inside.last_write != e->call->replica->last_write)
+        elements_refresh(e);
+    return &e->inside.parts;
+}
+
+/* The same, counted and ready for ranks and walks. */
+struct parts *elements_counted(struct db_elements *e);
+
+/* Walks over any parts. range: within their count. */
+struct db_walk elements_walk(struct parts *parts, struct db_range range, bool back);
+
+/* Returns `has_memory`. If it is false, replaces the reply by an error. */
+bool elements_have_memory(struct db_elements *e, bool has_memory);
+
+/* Check one part against the limits of its size, or also against --max-memory. Or reply with an error. */
+bool elements_admit_size(struct command_call *call, struct bytes name, struct bytes value);
+bool elements_admit(struct db_elements *e, struct bytes name, struct bytes value);
+
+/* Write or remove one part of any kind without checks, or reply with an error. The bytes must not point into the store. */
+bool elements_write(struct db_elements *e, enum record_kind kind, struct bytes name,
+                    struct bytes value);
+bool elements_erase(struct db_elements *e, enum record_kind kind, struct bytes name);
+
+/* The same for the names that db_copies_add() has copied. copies: taken. */
+bool elements_erase_copies(struct db_elements *e, enum record_kind kind, struct buffer *copies);
+
+#endif

@@ -1,0 +1,136 @@
+/* Chooses some elements of a collection: random ones, or the next ones of a scan. */
+#include "elements_inside.h"
+
+#include "kv/base/check.h"
+#include "kv/base/glob.h"
+#include "kv/data/scan.h"
+
+#include <stdlib.h>
+
+static struct db_walk walk_from(struct db_elements *e, uint64_t rank)
+{
+    return db_elements_walk(e, (struct db_range){rank, UINT64_MAX}, DB_ANY_ORDER);
+}
+
+/* --- random elements --------------------------------------------------------------------------- */
+
+struct db_element db_elements_random(struct db_elements *e)
+{
+    struct db_element element;
+    struct db_walk w = walk_from(e, random_below(db_random(e->call), db_elements_count(e)));
+    CHECK(db_elements_next(&w, &element));
+    return element;
+}
+
+/* If fewer than one of so many elements is wanted, their ranks are drawn first. Otherwise the walk decides at each
+ * element. */
+#define SPARSE 16u
+
+static int compare_ranks(const void *a, const void *b)
+{
+    uint64_t one, two;
+    memcpy(&one, a, sizeof one);
+    memcpy(&two, b, sizeof two);
+    return (one < two) - (one > two);
+}
+
+/* Draws `count` different numbers below `bound`, in descending order. */
+static void draw_ranks(struct random *r, uint64_t *ranks, uint64_t count, uint64_t bound)
+{
+    for (uint64_t known = 0; known < count;) {
+        for (uint64_t i = known; i < count; i++)
+            ranks[i] = random_below(r, bound);
+        qsort(ranks, (size_t)count, sizeof ranks[0], compare_ranks);
+        known = 1;
+        for (uint64_t i = 1; i < count; i++) {
+            if (ranks[i] != ranks[i - 1])
+                ranks[known++] = ranks[i];
+        }
+    }
+}
+
+bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count)
+{
+    uint64_t all = db_elements_count(e);
+    *d = (struct db_drawing){count < all ? count : all, {e, walk_from(e, 0), NULL}};
+    if (d->left == 0 || d->left >= all / SPARSE)
+        return true;
+    d->inside.ranks = allocator_alloc(db_allocator(e->call), (size_t)d->left * sizeof(uint64_t));
+    if (d->inside.ranks != NULL)
+        draw_ranks(db_random(e->call), d->inside.ranks, d->left, all);
+    return elements_have_memory(e, d->inside.ranks != NULL);
+}
+
+bool db_drawing_next(struct db_drawing *d, struct db_element *element)
+{
+    struct db_elements *e = d->inside.elements;
+    if (d->left == 0)
+        return false;
+    uint64_t all = db_elements_count(e), next = all - d->inside.walk.left;
+    uint64_t rank = d->inside.ranks != NULL ? d->inside.ranks[d->left - 1] : next;
+    while (d->inside.ranks == NULL && random_below(db_random(e->call), all - rank) >= d->left)
+        rank++;
+    if (rank != next)
+        d->inside.walk = walk_from(e, rank);
+    d->left--;
+    return db_elements_next(&d->inside.walk, element);
+}
+
+void db_drawing_end(struct db_drawing *d)
+{
+    allocator_free(db_allocator(d->inside.elements->call), d->inside.ranks);
+}
+
+/* --- scans ------------------------------------------------------------------------------------- */
+
+/* Redis replies with all of a key that has so few elements, whatever COUNT is. Some clients rely on it. */
+#define AT_ONCE_ELEMENTS 512u
+
+/* A step ends after so many bytes of names and values. */
+#define STEP_BYTES (1u << 20)
+
+/* glob: NULL = all. A longer name than globs are made for does not match. As in Redis, a star does not match an
+ * empty name. */
+static bool name_matches(const struct glob *glob, struct bytes name)
+{
+    if (glob == NULL)
+        return true;
+    if (name.size == 0)
+        return buffer_size(&glob->elements) == 0;
+    return name.size <= GLOB_TEXT_BYTES_MAX && glob_matches(glob, name);
+}
+
+/* Elements with the same position stay together, because the cursor is a position. */
+void db_scan_begin(struct db_scan *s, struct db_elements *e)
+{
+    struct parts *parts = elements_counted(e);
+    /* Like Redis, begins anew with a cursor that is none of ours. */
+    bool known = s->cursor >> PARTS_POSITION_BITS == 0;
+    struct db_walk w = s->walk = walk_from(e, known ? parts_rank(parts, s->cursor) : 0);
+    struct db_element element;
+    struct bytes last = {0};
+    uint64_t bytes = 0, count = parts->count <= AT_ONCE_ELEMENTS ? AT_ONCE_ELEMENTS : s->count;
+    count = count < SCAN_LOOKS_MAX ? count : SCAN_LOOKS_MAX;
+    s->cursor = s->matches = 0;
+    for (s->walk.left = 0; db_elements_next(&w, &element); s->walk.left++) {
+        if ((s->walk.left >= count || bytes > STEP_BYTES) &&
+            parts_position(parts->kind, element.name) != parts_position(parts->kind, last)) {
+            s->cursor = parts_position(parts->kind, element.name);
+            break;
+        }
+        last = element.name;
+        if (name_matches(s->glob, element.name)) {
+            s->matches++;
+            bytes += element.name.size + element.value.size;
+        }
+    }
+}
+
+bool db_scan_next(struct db_scan *s, struct db_element *element)
+{
+    while (db_elements_next(&s->walk, element)) {
+        if (name_matches(s->glob, element->name))
+            return true;
+    }
+    return false;
+}

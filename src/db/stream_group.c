@@ -1,0 +1,371 @@
+/* Reads and writes a consumer group: its position, its consumers and its pending entries. */
+#include "kv/db/stream.h"
+
+#include "elements_inside.h"
+#include "kv/base/check.h"
+#include "kv/client/events.h"
+
+#include <stdlib.h>
+
+/* Each pending entry repeats the name of its consumer. */
+#define XCONSUMER_NAME_BYTES_MAX 1024u
+
+#define PENDING_NAME_BYTES  (XGROUP_KEY_BYTES + XID_BYTES)
+#define CONSUMER_PART_BYTES (XGROUP_KEY_BYTES + XCONSUMER_NAME_BYTES_MAX)
+
+static bool find_beside(const struct db_group *g, enum record_kind kind, struct bytes name,
+                        struct bytes *value)
+{
+    struct parts parts = parts_beside(elements_parts(g->stream), kind);
+    struct part part;
+    bool found = parts_find(&parts, name, &part);
+    if (found)
+        *value = part.value;
+    return found;
+}
+
+static struct db_walk walk_groups(struct db_elements *s)
+{
+    struct parts groups = parts_beside(elements_counted(s), RECORD_XGROUP);
+    return elements_walk(&groups, (struct db_range){0, parts_count(&groups)}, false);
+}
+
+uint64_t db_group_count(struct db_elements *s)
+{
+    return walk_groups(s).left;
+}
+
+bool db_group_find(struct db_group *g, struct db_elements *s, struct bytes name)
+{
+    struct bytes value;
+    *g = (struct db_group){.stream = s, .name = name};
+    xgroup_key(name, g->key);
+    if (!find_beside(g, RECORD_XGROUP, name, &value))
+        return false;
+    g->position = xgroup_read(value);
+    return true;
+}
+
+bool db_group_put(const struct db_group *g)
+{
+    uint8_t value[XGROUP_BYTES];
+    return elements_write(g->stream, RECORD_XGROUP, g->name, xgroup_write(&g->position, value));
+}
+
+bool db_group_put_read(const struct db_group *g)
+{
+    const struct command_call *call = g->stream->call;
+    if (!call->session->of_leader_port)
+        wrong_port_note_read(call->replica, call->database, g->stream->key, g->position.delivered);
+    return db_group_put(g);
+}
+
+/* --- how much a group has read --------------------------------------------------------------- */
+
+struct xcounts {
+    struct xstate state;
+    struct xid first;
+    uint64_t length;
+};
+
+static struct xcounts xcounts_of(struct db_elements *s)
+{
+    return (struct xcounts){db_stream_state(s), parts_xid_at(elements_counted(s), 0),
+                            db_elements_count(s)};
+}
+
+/* True if XDEL may have left a gap at this id or after it. */
+static bool has_gap_from(const struct xcounts *c, struct xid id)
+{
+    return c->length > 0 && xid_compare(c->first, c->state.deleted) <= 0 &&
+           xid_compare(id, c->state.deleted) <= 0;
+}
+
+/* Returns how many entries were ever added up to this id, or -1 if this is unknown. */
+static int64_t added_up_to(const struct xcounts *c, struct xid id)
+{
+    uint64_t added = c->state.removed + c->length;
+    int to_last = xid_compare(id, c->state.last), to_first = xid_compare(id, c->first);
+    if (added == 0 || to_last == 0 || (c->length == 0 && to_last < 0))
+        return (int64_t)added;
+    if (to_last > 0 || to_first > 0 || has_gap_from(c, XID_ZERO))
+        return -1;
+    return (int64_t)(c->state.removed + (to_first == 0));
+}
+
+void db_group_advance(struct db_group *g, struct db_range read)
+{
+    struct xcounts c = xcounts_of(g->stream);
+    struct xgroup *at = &g->position;
+    struct db_element entry;
+    for (struct db_walk w = db_elements_walk(g->stream, read, DB_FORWARD);
+         db_elements_next(&w, &entry);) {
+        at->delivered = db_entry_id(&entry);
+        bool counts = at->read != -1 && !has_gap_from(&c, at->delivered);
+        at->read = counts ? (int64_t)((uint64_t)at->read + 1) : added_up_to(&c, at->delivered);
+    }
+}
+
+bool db_group_lag(const struct db_group *g, int64_t *lag)
+{
+    struct xcounts c = xcounts_of(g->stream);
+    const struct xgroup *at = &g->position;
+    uint64_t added = c.state.removed + c.length;
+    bool counts = added > 0 && at->read != -1 && !has_gap_from(&c, at->delivered);
+    int64_t read = counts ? at->read : added_up_to(&c, at->delivered);
+    *lag = (int64_t)(added - (uint64_t)read);
+    if (g->stream->call->replica->has_peers) /* merges can leave the counters wrong */
+        *lag = (int64_t)(c.length - db_stream_up_to(g->stream, at->delivered));
+    return read != -1;
+}
+
+/* --- walks ----------------------------------------------------------------------------------- */
+
+static struct bytes pending_name(const struct db_group *g, struct xid id,
+                                 uint8_t at[PENDING_NAME_BYTES])
+{
+    memcpy(at, g->key, XGROUP_KEY_BYTES);
+    xid_write(id, at + XGROUP_KEY_BYTES);
+    return bytes_of(at, PENDING_NAME_BYTES);
+}
+
+static struct db_walk walk_from(const struct db_group *g, enum record_kind kind, struct bytes name)
+{
+    uint8_t next_key[XGROUP_KEY_BYTES];
+    uint64_t number = __builtin_bswap64(get_u64(g->key));
+    put_u64(next_key, __builtin_bswap64(number + 1));
+    struct parts parts = parts_beside(elements_parts(g->stream), kind);
+    uint64_t first = parts_before_name(&parts, name);
+    uint64_t end = number == UINT64_MAX
+                       ? parts_count(&parts)
+                       : parts_before_name(&parts, bytes_of(next_key, sizeof next_key));
+    return elements_walk(&parts, (struct db_range){first, end}, false);
+}
+
+struct db_walk db_consumer_walk(const struct db_group *g)
+{
+    return walk_from(g, RECORD_XCONSUMER, bytes_of(g->key, sizeof g->key));
+}
+
+struct db_walk db_pending_walk(const struct db_group *g, struct xid from)
+{
+    uint8_t name[PENDING_NAME_BYTES];
+    return walk_from(g, RECORD_XPENDING, pending_name(g, from, name));
+}
+
+bool db_consumer_next(struct db_walk *w, struct bytes *name, uint64_t *seen_ms)
+{
+    struct db_element part;
+    if (!db_elements_next(w, &part))
+        return false;
+    *name = bytes_after(part.name, XGROUP_KEY_BYTES);
+    *seen_ms = get_u64(part.value.data);
+    return true;
+}
+
+bool db_pending_next(struct db_walk *w, struct xid *id, struct xpending *pending)
+{
+    struct db_element part;
+    if (!db_elements_next(w, &part))
+        return false;
+    *id = xid_read(part.name.data + XGROUP_KEY_BYTES);
+    *pending = xpending_read(part.value);
+    return true;
+}
+
+/* --- pending entries ------------------------------------------------------------------------- */
+
+bool db_pending_get(const struct db_group *g, struct xid id, struct xpending *pending)
+{
+    uint8_t name[PENDING_NAME_BYTES];
+    struct bytes value;
+    if (!find_beside(g, RECORD_XPENDING, pending_name(g, id, name), &value))
+        return false;
+    *pending = xpending_read(value);
+    return true;
+}
+
+bool db_pending_put(const struct db_group *g, struct xid id, const struct xpending *pending)
+{
+    uint8_t name[PENDING_NAME_BYTES];
+    struct buffer value;
+    buffer_init(&value, g->stream->call->replica->allocator);
+    xpending_append(&value, pending);
+    bool written =
+        elements_have_memory(g->stream, !buffer_failed(&value)) &&
+        elements_write(g->stream, RECORD_XPENDING, pending_name(g, id, name), buffer_bytes(&value));
+    buffer_close(&value);
+    return written;
+}
+
+bool db_pending_remove(const struct db_group *g, struct xid id)
+{
+    uint8_t name[PENDING_NAME_BYTES];
+    return elements_erase(g->stream, RECORD_XPENDING, pending_name(g, id, name));
+}
+
+/* Removes the pending entries of a consumer, or of all if it is NULL. Returns how many, or -1 after an error reply. */
+static int64_t clear_pending(const struct db_group *g, const struct bytes *consumer)
+{
+    struct db_walk w;
+    struct buffer names;
+    struct db_element part;
+    int64_t count = 0;
+    buffer_init(&names, g->stream->call->replica->allocator);
+    for (w = db_pending_walk(g, XID_ZERO); db_elements_next(&w, &part);) {
+        if (consumer == NULL || bytes_equal(xpending_read(part.value).consumer, *consumer)) {
+            db_copies_add(&names, part.name, 0);
+            count++;
+        }
+    }
+    return elements_erase_copies(g->stream, RECORD_XPENDING, &names) ? count : -1;
+}
+
+/* --- consumers ------------------------------------------------------------------------------- */
+
+bool db_consumer_is_valid(struct command_call *call, struct bytes name)
+{
+    if (name.size <= XCONSUMER_NAME_BYTES_MAX)
+        return true;
+    reply_error(call->reply, "name of %zu bytes; a consumer takes at most %u", name.size,
+                XCONSUMER_NAME_BYTES_MAX);
+    return false;
+}
+
+static struct bytes consumer_name(const struct db_group *g, struct bytes name,
+                                  uint8_t at[CONSUMER_PART_BYTES])
+{
+    CHECK(name.size <= XCONSUMER_NAME_BYTES_MAX);
+    memcpy(at, g->key, XGROUP_KEY_BYTES);
+    if (name.size > 0)
+        memcpy(at + XGROUP_KEY_BYTES, name.data, name.size);
+    return bytes_of(at, XGROUP_KEY_BYTES + name.size);
+}
+
+bool db_consumer_exists(const struct db_group *g, struct bytes name)
+{
+    uint8_t at[CONSUMER_PART_BYTES];
+    struct bytes seen;
+    return find_beside(g, RECORD_XCONSUMER, consumer_name(g, name, at), &seen);
+}
+
+bool db_consumer_touch(const struct db_group *g, struct bytes name)
+{
+    struct command_call *call = g->stream->call;
+    uint8_t at[CONSUMER_PART_BYTES], seen[XCONSUMER_BYTES];
+    struct bytes whole = consumer_name(g, name, at), old;
+    bool known = find_beside(g, RECORD_XCONSUMER, whole, &old);
+    if (known && get_u64(old.data) == call->now.wall_ms)
+        return true;
+    put_u64(seen, call->now.wall_ms);
+    if (!elements_write(g->stream, RECORD_XCONSUMER, whole, bytes_of(seen, sizeof seen)))
+        return false;
+    if (!known)
+        command_notify(call, EVENT_STREAM, "xgroup-createconsumer", g->stream->key);
+    return true;
+}
+
+bool db_consumer_create(const struct db_group *g, struct bytes name)
+{
+    uint64_t bytes = PARTS_HEAD_BYTES + XGROUP_KEY_BYTES + name.size + XCONSUMER_BYTES;
+    return db_admits_memory(g->stream->call, g->stream->key, bytes, 0) &&
+           db_consumer_touch(g, name);
+}
+
+/* An entry that another node delivered at the same time can be pending without its consumer. */
+int64_t db_consumer_remove(const struct db_group *g, struct bytes name)
+{
+    uint8_t at[CONSUMER_PART_BYTES];
+    bool found = db_consumer_exists(g, name);
+    int64_t pending = clear_pending(g, &name);
+    if (pending >= 0 && found &&
+        !elements_erase(g->stream, RECORD_XCONSUMER, consumer_name(g, name, at)))
+        return -1;
+    return pending;
+}
+
+/* --- creating and destroying ----------------------------------------------------------------- */
+
+/* Removes the consumers and pending entries of a group, or replies with an error. */
+static bool clear_group(const struct db_group *g)
+{
+    struct db_elements *s = g->stream;
+    struct xstate state = db_stream_state(s);
+    struct db_element part;
+    struct buffer names;
+    /* A stream without entries needs a part that outlasts its groups. */
+    if ((db_elements_count(s) == 0 && !db_stream_put_state(s, &state)) ||
+        clear_pending(g, NULL) < 0)
+        return false;
+    buffer_init(&names, s->call->replica->allocator);
+    for (struct db_walk w = db_consumer_walk(g); db_elements_next(&w, &part);)
+        db_copies_add(&names, part.name, 0);
+    return elements_erase_copies(s, RECORD_XCONSUMER, &names);
+}
+
+/* Another node may have used an earlier group of this name while this node destroyed it. */
+bool db_group_create(const struct db_group *g)
+{
+    struct command_call *call = g->stream->call;
+    return elements_admit_size(call, g->name, bytes_text("")) &&
+           db_admits_memory(call, g->stream->key, PARTS_HEAD_BYTES + g->name.size + XGROUP_BYTES,
+                            0) &&
+           clear_group(g) && db_group_put(g);
+}
+
+bool db_group_destroy(const struct db_group *g)
+{
+    return clear_group(g) && elements_erase(g->stream, RECORD_XGROUP, g->name);
+}
+
+/* --- sorted names ---------------------------------------------------------------------------- */
+
+static int compare_names(const void *left, const void *right)
+{
+    return bytes_compare(*(const struct bytes *)left, *(const struct bytes *)right);
+}
+
+static bool names_sort(struct db_names *names, struct db_elements *s)
+{
+    names->sorted = (const void *)names->memory.data;
+    names->count = buffer_size(&names->memory) / sizeof(struct bytes);
+    if (names->count > 1)
+        qsort(names->memory.data, names->count, sizeof(struct bytes), compare_names);
+    return elements_have_memory(s, !buffer_failed(&names->memory));
+}
+
+bool db_names_of_groups(struct db_names *names, struct db_elements *s)
+{
+
+    struct db_element part;
+    buffer_init(&names->memory, s->call->replica->allocator);
+    for (struct db_walk w = walk_groups(s); db_elements_next(&w, &part);)
+        buffer_append(&names->memory, bytes_of(&part.name, sizeof part.name));
+    return names_sort(names, s);
+}
+
+bool db_names_of_owners(struct db_names *names, const struct db_group *g)
+{
+    struct db_walk w;
+    struct xpending pending;
+    struct xid id;
+    buffer_init(&names->memory, g->stream->call->replica->allocator);
+    for (w = db_pending_walk(g, XID_ZERO); db_pending_next(&w, &id, &pending);)
+        buffer_append(&names->memory, bytes_of(&pending.consumer, sizeof pending.consumer));
+    return names_sort(names, g->stream);
+}
+
+size_t db_names_count(const struct db_names *names, struct bytes name)
+{
+    size_t first = 0, end = names->count;
+    while (first < end) {
+        size_t middle = first + (end - first) / 2;
+        if (bytes_compare(names->sorted[middle], name) < 0)
+            first = middle + 1;
+        else
+            end = middle;
+    }
+    while (end < names->count && bytes_equal(names->sorted[end], name))
+        end++;
+    return end - first;
+}
