@@ -1,5 +1,7 @@
 """kv-cli.sh up, status, logs and down with --docker, on a real engine."""
 
+import shutil
+
 import pytest
 
 import compose_cluster as kv
@@ -60,6 +62,15 @@ def test_one_node_goes_down_and_up():
     assert "2 of 3 up" in kv.cli("status", expect=SOMETHING_DOWN)
     assert kv.cli("up", "--docker", "node2", timeout_s=kv.BUILD_TIMEOUT_S).endswith("1 of 1 up\n")
     kv.wait_value("node2", "kept", "by the others")
+
+
+def test_import_in_a_container_reaches_a_server_on_localhost_of_this_machine(tmp_path):
+    """The copy of the script finds no program beside it. node2 stands in for Redis."""
+    shutil.copy(kv.REPOSITORY / "kv-cli.sh", tmp_path)
+    shutil.copytree(kv.REPOSITORY / "src/cli", tmp_path / "src/cli")
+    kv.cli("-n", "node2", "set", "copied", "value")
+    address = f"redis://localhost:{kv.PORTS['node2']}"
+    assert f" came; {address} has " in kv.run(str(tmp_path / "kv-cli.sh"), "import", address)
 
 
 def test_a_server_that_crashes_is_started_again_and_catches_up():
