@@ -270,7 +270,7 @@ trim() { # SOURCE
 }
 
 count_lines() { # of keys; a large list or hash has several, one after the other
-    LC_ALL=C sed -E 's/,"(value|hash|set|list|zset)(_base64)?":.*//' | uniq | wc -l
+    LC_ALL=C sed -E 's/,"[a-z0-9_]+":.*//' | uniq | wc -l
 }
 
 count_keys() { # of SOURCE: sets KEYS; ends the script if it is damaged, before anything is written

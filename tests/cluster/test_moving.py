@@ -205,6 +205,13 @@ def test_a_file_is_restored_and_imported_unless_it_is_damaged(cli, node, start_r
         assert contents(node.port) == contents(source.port)
 
 
+def test_restore_counts_a_long_stream_as_one_key(cli, node, tmp_path):
+    with connect(node.port) as conn:
+        pipeline(conn, [("XADD", "stream", "*", "field", i) for i in range(1500)])
+    assert cli("backup", tmp_path / "backup").returncode == 0
+    fails(cli("restore", tmp_path / "backup"), USAGE, "restore writes 1 keys over")
+
+
 def test_what_is_not_supported_is_named_and_can_be_skipped(cli, node, start_redis, tmp_path):
     source = start_redis()
     tell(source, "SET", "key", "value")

@@ -5,6 +5,7 @@
 #include "kv/data/position.h"
 #include "kv/data/score.h"
 #include "kv/data/store.h"
+#include "kv/data/type.h"
 
 #include <errno.h>
 
@@ -61,12 +62,25 @@ TEST(kind_with_a_format_is_visited_by_a_cursor)
     store_free(s);
 }
 
+static bool is_known(const struct kind *k)
+{
+    return k->format != 0 || k->place != 0;
+}
+
+TEST(kind_of_an_element_has_a_row_in_the_table_of_types)
+{
+    for (uint8_t kind = 0; kind < KINDS; kind++) {
+        const struct kind *k = &record_kinds[kind];
+        assert_int_equal(type_of_kind(kind)->kind, k->is_element ? k->holds : RECORD_KEY);
+    }
+}
+
 TEST(kind_of_a_part_has_a_place_of_its_own_and_comes_last_without_a_format)
 {
     for (unsigned i = RECORD_KEY + 1; i < KINDS; i++) {
         for (unsigned k = RECORD_KEY + 1; k < KINDS; k++) {
             const struct kind *a = &record_kinds[i], *b = &record_kinds[k];
-            if (i == k || a->type == NULL || b->type == NULL)
+            if (i == k || !is_known(a) || !is_known(b))
                 continue;
             assert_int_not_equal(a->place, b->place);
             assert_true(a->format == 0 || b->format != 0 || a->place < b->place);

@@ -39,7 +39,6 @@ enum kind_merge {
 };
 
 struct kind {
-    const char *type; /* the reply of TYPE for a key that holds this kind */
     /* The oldest file format that has such records. 0 = the kind never leaves the store. */
     uint8_t format;
     /* The order of the kinds among the parts of a key, which is the same on all nodes. If two nodes have created a key
