@@ -1,0 +1,229 @@
+/* Judges whether a tombstone may be dropped. */
+#include "verdict.h"
+
+#include "../members/renewals.h"
+#include "kv/base/check.h"
+#include "kv/data/headroom.h"
+#include "kv/data/replica.h"
+#include "kv/data/walk.h"
+#include "kv/peer/link.h"
+
+/* A client's write can take about so many times its encoded size in the store. */
+#define BYTES_PER_REQUESTED 2u
+
+static uint64_t stamp_before(const struct mesh *mesh, struct moment now, uint64_t age_ms)
+{
+    uint64_t stamp_ms = now.wall_ms + mesh->replica->clock.lead_ms;
+    return stamp_ms > age_ms ? (stamp_ms - age_ms) << STAMP_COUNTER_BITS : 0;
+}
+
+/* A member that has a tombstone writes nothing any more that the tombstone beats. So what it has confirmed
+ * counts once everything is here that it had by then: its own records, and those of a run that has crashed,
+ * which perhaps only this member still has. If there is no memory, it counts later. */
+static void note_agreed(const struct replica *r, struct member *m)
+{
+    /* Twice: what was awaited, and what the member has confirmed since. */
+    for (int i = 0; i < 2 && vector_covers_vector(&r->vector, &m->awaited); i++) {
+        if (vector_merge(&m->agreed, &m->awaited) != 0 ||
+            vector_copy(&m->awaited, &m->confirmed) != 0)
+            return;
+    }
+}
+
+/* A key that has expired hides parts that were written in time, and an EXPIRE that was given in time can bring
+ * them back. Both can still be on their way until everything is here that the member had by then. */
+static bool has_heard_until(const struct member *m, const struct record *tombstone)
+{
+    return tombstone->expires_ms == 0 ||
+           vector_covers(&m->agreed, m->origin, record_ended(tombstone));
+}
+
+static bool confirmed_by(const struct member *m, const struct record *tombstone)
+{
+    return vector_covers(member_kept(m), tombstone->origin, tombstone->stamp) &&
+           vector_covers(&m->agreed, tombstone->origin, tombstone->stamp) &&
+           has_heard_until(m, tombstone);
+}
+
+static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombstone)
+{
+    const struct vector *own =
+        mesh->replica->config.keeps_disk ? &mesh->replica->durable : &mesh->replica->vector;
+    if (!vector_covers(own, tombstone->origin, tombstone->stamp))
+        return false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->forgotten_ms == 0 && !confirmed_by(m, tombstone))
+            return false;
+    }
+    return true;
+}
+
+/* Returns true if a delta being served still needs the tombstone: see tombstone_gc.h. */
+static bool is_promised(const struct mesh *mesh, uint32_t partition, const struct record *rec)
+{
+    list_for_each (item, &mesh->links) {
+        if (delta_out_promises(container_of(item, struct link, all), partition, rec))
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if a snapshot or backup being written still needs the tombstone. */
+static bool is_awaited(const struct mesh *mesh, const struct record *rec)
+{
+    list_for_each (item, &mesh->replica->walks) {
+        const struct walk *w = container_of(item, struct walk, all);
+        if (walk_awaits(w, mesh->pass.partition, rec->stamp))
+            return true;
+    }
+    return false;
+}
+
+/* The age of a tombstone stands for older writes that may still be on their way. None can come from a member that has
+ * confirmed the tombstone. An absent member can have such writes, but then waiting does not help. */
+static bool may_go_early(const struct mesh *mesh, const struct record *rec)
+{
+    if (rec->expires_ms != 0 || !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+        return false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (mesh_hears(m) && !vector_covers(&m->agreed, rec->origin, rec->stamp))
+            return false;
+    }
+    return !is_promised(mesh, mesh->pass.partition, rec);
+}
+
+static bool exceeds_limit(const struct mesh *mesh, uint64_t bytes)
+{
+    uint64_t limit = headroom_tombstone_bytes(&mesh->replica->config);
+    return limit != 0 && bytes > limit;
+}
+
+bool verdict_is_over_limit(const struct mesh *mesh)
+{
+    return exceeds_limit(mesh, replica_surplus_bytes(mesh->replica));
+}
+
+uint64_t verdict_price(const struct mesh *mesh, const struct record *expired)
+{
+    return store_key_bytes(mesh->replica->store, expired) / BYTES_PER_REQUESTED;
+}
+
+/* A member may have renewed the key. A minority gives it up only for its own clients, so a node without clients never does. */
+static enum verdict judge_renewable(const struct mesh *mesh, const struct record *rec,
+                                    enum renewal renewal)
+{
+    const struct replica *r = mesh->replica;
+    if (replica_expired_excess(r) == 0 || !verdict_is_over_limit(mesh) ||
+        store_has_removed(r->store) || is_promised(mesh, mesh->pass.partition, rec))
+        return STAYS;
+    return renewal == RENEWAL_BY_MINORITY ||
+                   r->requested_bytes >= mesh->pass.paid_bytes + verdict_price(mesh, rec)
+               ? GOES_FOR_ROOM
+               : STAYS;
+}
+
+/* An expiry must not hide the parts of a later life for as long as a member is away. */
+static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *expired,
+                               const struct collection *c)
+{
+    struct store *store = mesh->replica->store;
+    bool is_overdue = record_ended(expired) + stamp_of_wall(LINK_SILENCE_MS) < c->old;
+    return exceeds_limit(mesh, store_tombstone_bytes(store)) ||
+           (is_overdue && store_parts_newest(store, expired) >= record_end(expired));
+}
+
+enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
+                        const struct collection *c)
+{
+    if (is_awaited(mesh, rec))
+        return STAYS;
+    bool is_expired = rec->expires_ms != 0;
+    if (is_expired && record_ended(rec) >= c->old)
+        return STAYS;
+    enum renewal renewal = is_expired ? renewals_unheard(mesh, c->now, rec) : RENEWAL_NONE;
+    if (renewal != RENEWAL_NONE)
+        return judge_renewable(mesh, rec, renewal);
+    if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
+        return GOES;
+    if (c->early && may_go_early(mesh, rec))
+        return c->confirmed != 0 && confirmed_by_all(mesh, rec) ? GOES : GOES_UNCONFIRMED;
+    if (record_ended(rec) < c->stranded &&
+        !vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
+        return GOES_STRANDED;
+    bool is_due = is_expired ? is_due_unconfirmed(mesh, rec, c) : record_ended(rec) < c->forced;
+    return is_due && !is_promised(mesh, mesh->pass.partition, rec) ? GOES_UNCONFIRMED : STAYS;
+}
+
+/* No snapshot or backup needs it: it has the stamp of the deleted record, so their vector covers both or neither. */
+bool verdict_drops_compared(const struct mesh *mesh, const struct record *rec)
+{
+    const struct replica *r = mesh->replica;
+    return r->config.max_memory_bytes != 0 && verdict_is_over_limit(mesh) && rec->expires_ms == 0 &&
+           vector_covers(&r->vector, rec->origin, rec->stamp) &&
+           (rec->kind != RECORD_KEY || store_parts_newest(r->store, rec) == 0) &&
+           !is_promised(mesh, store_partition_in(rec->database, rec->key), rec);
+}
+
+/* Returns true if an expected node was never identified: it has confirmed no tombstone. */
+static bool somebody_is_unknown(const struct mesh *mesh)
+{
+    uint32_t known = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        known += mesh->members.list[i]->forgotten_ms == 0;
+    return members_expected(&mesh->members) > known;
+}
+
+struct collection verdict_plan(struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        note_agreed(mesh->replica, mesh->members.list[i]);
+    struct collection c = {.now = now, .shared = UINT64_MAX};
+    uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
+    c.old = old_enough;
+    bool delta = mesh->deltas_out > 0 || mesh->delta_source != NULL;
+    if (!delta && !somebody_is_unknown(mesh))
+        c.confirmed = old_enough;
+    if (!delta && mesh->replica->config.forget_after_ms != 0)
+        c.stranded = stamp_before(mesh, now, mesh->replica->config.forget_after_ms);
+    if (verdict_is_over_limit(mesh))
+        c.forced = old_enough;
+    c.early = c.forced != 0 && mesh->replica->config.max_memory_bytes != 0;
+    return c;
+}
+
+/* --- expiries of empty keys ---------------------------------------------------------------- */
+
+/* Returns a stamp up to which every member has what any member has written. This node has all that they had by then. */
+static uint64_t shared_stamp(const struct mesh *mesh)
+{
+    uint64_t least = STAMP_MAX;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        for (uint32_t k = 0; k <= mesh->members.count && m->forgotten_ms == 0; k++) {
+            const struct member *of = k < mesh->members.count ? mesh->members.list[k] : NULL;
+            uint64_t stamp =
+                vector_get(&m->agreed, of != NULL ? of->origin : mesh->replica->origin);
+            if ((of == NULL || of->forgotten_ms == 0) && stamp < least)
+                least = stamp;
+        }
+    }
+    return least;
+}
+
+/* The expiry of an empty key is there for elements that a member adds before it knows that the key is empty. Once no
+ * such element can come, this node deletes the expiry. */
+bool verdict_clears_left_over(const struct mesh *mesh, const struct record *rec,
+                              struct collection *c)
+{
+    const struct replica *r = mesh->replica;
+    struct expiry x;
+    if (c->shared == UINT64_MAX)
+        c->shared = shared_stamp(mesh);
+    if (rec->stamp >= c->confirmed || rec->stamp > c->shared || r->joining || r->outbox.blocked ||
+        !store_find_expiry(r->store, rec, &x))
+        return false;
+    /* An expiry that is so close goes by itself. */
+    return x.expires_ms == 0 || x.expires_ms > c->now.wall_ms + r->config.max_clock_drift_ms;
+}
