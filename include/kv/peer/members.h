@@ -60,7 +60,7 @@ struct member {
     unsigned format; /* the newest one that its version can store: versions.h; 0 = unknown */
     bool keeps_disk; /* that run has a data directory: a crash may undo `confirmed` … */
     struct vector durable; /* … but not this; empty without a data directory */
-    /* For tombstone_gc.c: the last state of `confirmed` for which everything that the member had by then is
+    /* For verdict.c: the last state of `confirmed` for which everything that the member had by then is
      * here; and a later state, for which this node waits. */
     struct vector agreed, awaited;
     struct link *sender; /* the link to it, after the handshake; borrowed, or NULL */
