@@ -201,7 +201,8 @@ void node_turn(struct node *n, struct moment now)
     pubsub_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
         guests_read(&n->clients, now);
-    blocking_serve(&n->clients, now);
+    if (awaited_has_ready(&n->clients.awaited))
+        blocking_serve(&n->clients, now);
     release_acknowledged(n, now);
     write_journal(n, now);
     if (routes_turn(&n->clients, now))
@@ -357,7 +358,7 @@ bool node_is_busy(const struct node *n)
     if (!list_is_empty(&n->clients.guests_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
         n->replica.outbox.mark_wanted || election_is_busy(&n->mesh))
         return true;
-    return n->clients.script_session != NULL || blocking_is_due(&n->clients) ||
+    return n->clients.script_session != NULL || awaited_has_ready(&n->clients.awaited) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||
            buffer_size(&n->clients.expired) > 0 || n->mesh.pass.hurries ||
            throttle_has_turn(&n->clients);

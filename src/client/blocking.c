@@ -220,7 +220,7 @@ static void blocked_serve(struct blocked *b, struct moment now, const struct byt
     blocked_finish(b, now);
 }
 
-void blocking_serve_all(struct clients *clients, struct moment now)
+void blocking_serve(struct clients *clients, struct moment now)
 {
     struct replica *r = clients->replica;
     struct awaited *awaited = &clients->awaited;

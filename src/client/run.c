@@ -100,7 +100,8 @@ static inline uint64_t commit(const struct command_call *call)
 bool session_run(struct session *s, struct moment now, const struct command *command,
                  const struct bytes *words, size_t count)
 {
-    blocking_serve(s->clients, now); /* the command before may have written what they wait for */
+    if (awaited_has_ready(&s->clients->awaited)) /* the command before has written an item */
+        blocking_serve(s->clients, now);
     struct buffer *out = session_reply_buffer(s);
     size_t before = buffer_size(out);
     struct reply reply;

@@ -1,7 +1,7 @@
 /* Tells all who care that a key has changed. They only take a note, and act after the request. */
 #include "kv/db/changed.h"
 
-#include "kv/client/awaited.h"
+#include "kv/client/clients.h"
 #include "kv/client/events.h"
 
 /* Not every change may wake clients: XREADGROUP writes to its own stream, and would wake itself for ever. */

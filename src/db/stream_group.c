@@ -4,6 +4,7 @@
 #include "elements_inside.h"
 #include "kv/base/check.h"
 #include "kv/client/events.h"
+#include "kv/client/session.h"
 
 #include <stdlib.h>
 

@@ -3,6 +3,7 @@
 
 #include "key_record.h"
 #include "kv/base/check.h"
+#include "kv/client/clients.h"
 #include "kv/client/events.h"
 #include "kv/data/piece.h"
 #include "kv/peer/mesh.h"

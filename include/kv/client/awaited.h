@@ -60,6 +60,11 @@ void awaited_remove(struct awaited *a, struct awaited_wait *wait);
 /* Notes that a key has got an item. */
 void awaited_note(struct awaited *a, uint8_t database, struct bytes key);
 
+static inline bool awaited_has_ready(const struct awaited *a)
+{
+    return !list_is_empty(&a->ready);
+}
+
 /* Returns the first key that is ready; false if there is none. It is borrowed until a wait is removed. */
 bool awaited_ready(const struct awaited *a, uint8_t *database, struct bytes *key);
 

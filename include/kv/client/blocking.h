@@ -6,9 +6,8 @@
 #ifndef KV_CLIENT_BLOCKING_H
 #define KV_CLIENT_BLOCKING_H
 
-#include "kv/client/clients.h"
-#include "kv/data/record.h"
-#include "kv/data/replica.h"
+#include "kv/client/command.h"
+#include "kv/data/kind.h"
 
 /* Lets the command wait, or replies with an error.
  *
@@ -22,20 +21,9 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
  * group: a word of the call. */
 void blocking_needs_group(struct command_call *call, const struct bytes *group);
 
-/* Runs the waiting commands whose keys have got something. */
-void blocking_serve_all(struct clients *clients, struct moment now);
-
-static inline bool blocking_is_due(const struct clients *clients)
-{
-    return !list_is_empty(&clients->awaited.ready);
-}
-
-/* Call this before each command, and in every turn. */
-static inline void blocking_serve(struct clients *clients, struct moment now)
-{
-    if (blocking_is_due(clients))
-        blocking_serve_all(clients, now);
-}
+/* Runs the waiting commands whose keys have got something. If awaited_has_ready(), call it before each command, and in
+ * every turn. */
+void blocking_serve(struct clients *clients, struct moment now);
 
 /* Has blocking_serve() try the woken commands again that the gate has let wait. */
 void blocking_retry(struct clients *clients);

@@ -5,39 +5,23 @@
 #ifndef KV_CLIENT_EVENTS_H
 #define KV_CLIENT_EVENTS_H
 
-#include "kv/client/clients.h"
+#include "kv/client/command.h"
 #include "kv/data/event_classes.h"
 
-/* For the functions below. */
-void events_send(const struct command_call *call, const char *event, struct bytes key);
-void events_send_removal(const struct command_call *call, enum event_class class, const char *event,
-                         struct bytes key);
+struct record;
 
 /* Tells the subscribers of all nodes what the call has done to a key of its database. key: must not point into the
- * store. Inline, so that events cost nothing while they are off. */
-static inline void command_notify(const struct command_call *call, enum event_class class,
-                                  const char *event, struct bytes key)
-{
-    if ((call->clients->events & class) != 0)
-        events_send(call, event, key);
-}
+ * store. */
+void command_notify(const struct command_call *call, enum event_class class, const char *event,
+                    struct bytes key);
 
 /* The same for an event that has the name of the command. */
-static inline void command_notify_by_name(const struct command_call *call, enum event_class class,
-                                          struct bytes key)
-{
-    char name[COMMAND_FULL_NAME_BYTES];
-    if ((call->clients->events & class) != 0)
-        events_send(call, command_name(call->command, name), key);
-}
+void command_notify_by_name(const struct command_call *call, enum event_class class,
+                            struct bytes key);
 
 /* The same after the call has removed elements. If the key has gone with them, `del` follows. */
-static inline void command_notify_removal(const struct command_call *call, enum event_class class,
-                                          const char *event, struct bytes key)
-{
-    if (call->clients->events != 0)
-        events_send_removal(call, class, event, key);
-}
+void command_notify_removal(const struct command_call *call, enum event_class class,
+                            const char *event, struct bytes key);
 
 /* Returns notify-keyspace-events: that of the cluster, or the option if no client has set it. */
 unsigned events_setting(const struct clients *clients);

@@ -158,7 +158,7 @@ void awaited_note(struct awaited *a, uint8_t database, struct bytes key)
 
 static struct awaited_key *first_ready(const struct awaited *a)
 {
-    return list_is_empty(&a->ready) ? NULL : container_of(a->ready.next, struct awaited_key, ready);
+    return !awaited_has_ready(a) ? NULL : container_of(a->ready.next, struct awaited_key, ready);
 }
 
 bool awaited_ready(const struct awaited *a, uint8_t *database, struct bytes *key)

@@ -1,6 +1,7 @@
 /* Publishes keyspace events. */
 #include "kv/client/events.h"
 
+#include "kv/client/clients.h"
 #include "kv/client/pubsub.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -113,7 +114,9 @@ void events_send_evicted(struct clients *clients, struct moment now, struct sess
                                .travels = true});
 }
 
-void events_send(const struct command_call *call, const char *event, struct bytes key)
+/* Not inlined, so that command_notify() is a few instructions while events are off. */
+__attribute__((noinline)) static void send_of_call(const struct command_call *call,
+                                                   const char *event, struct bytes key)
 {
     struct session *caller = call->session->caller; /* of a script */
     struct event e = {.clients = call->clients,
@@ -127,12 +130,26 @@ void events_send(const struct command_call *call, const char *event, struct byte
     send_event(&e);
 }
 
-void events_send_removal(const struct command_call *call, enum event_class class, const char *event,
-                         struct bytes key)
+void command_notify(const struct command_call *call, enum event_class class, const char *event,
+                    struct bytes key)
+{
+    if ((call->clients->events & class) != 0)
+        send_of_call(call, event, key);
+}
+
+void command_notify_by_name(const struct command_call *call, enum event_class class,
+                            struct bytes key)
+{
+    char name[COMMAND_FULL_NAME_BYTES];
+    if ((call->clients->events & class) != 0)
+        send_of_call(call, command_name(call->command, name), key);
+}
+
+void command_notify_removal(const struct command_call *call, enum event_class class,
+                            const char *event, struct bytes key)
 {
     struct record rec;
-    if ((call->clients->events & class) != 0)
-        events_send(call, event, key);
+    command_notify(call, class, event, key);
     if ((call->clients->events & EVENT_GENERIC) != 0 && !command_look(call, key, &rec))
-        events_send(call, "del", key);
+        send_of_call(call, "del", key);
 }
