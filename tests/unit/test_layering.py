@@ -39,6 +39,9 @@ FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_inter
 # Outside the store, store_pass_next() takes their place.
 CURSOR_STEPS = {"store_cursor_open", "store_cursor_next", "store_cursor_next_key", "store_cursor_next_part",
                 "store_flushed_keys"}
+# The commands in all other subfolders are those of a type. They reach the data only through the door, src/db.
+COMMANDS_OF_THE_NODE = {"connection", "server"}
+BEHIND_THE_DOOR = ("kv/data/store.h", "kv/data/replica.h", "kv/peer/", "kv/leader/")
 
 
 def room_of(name):
@@ -92,6 +95,22 @@ def include_faults(root):
                 fits = fits and subfolder_fits(table, str(user), posixpath.normpath(user.parent / name))
             faults += [] if fits else [f"{path.relative_to(root)} includes {name}"]
     return faults
+
+
+def headers_behind_the_door(root, path, seen):
+    """Yields those that a file includes, also through other headers."""
+    for name in re.findall(r'^\s*#\s*include\s*"([^"]+)', path.read_text(), re.M):
+        header = (root / "include" / name if name.startswith("kv/") else path.parent / name).resolve()
+        if name.startswith(BEHIND_THE_DOOR):
+            yield name
+        elif header not in seen:
+            seen.add(header)
+            yield from (f"{name} > {other}" for other in headers_behind_the_door(root, header, seen))
+
+
+def door_faults(root):
+    return [f"{path.relative_to(root)} includes {name}" for path in sorted((root / "src/commands").glob("*/*.c"))
+            if path.parent.name not in COMMANDS_OF_THE_NODE for name in headers_behind_the_door(root, path, set())]
 
 
 def symbols_of(*paths):
@@ -165,6 +184,10 @@ def test_every_subfolder_has_a_row_and_may_use_only_the_rows_above_it():
         assert uses <= set(list(table)[:index]), folder
 
 
+def test_the_commands_of_a_type_see_neither_the_store_nor_peers():
+    assert door_faults(ROOT) == []
+
+
 def test_files_need_each_other_in_one_direction_and_call_nothing_outside(symbols):
     assert symbol_faults(symbols) == []
 
@@ -190,6 +213,12 @@ def plant(tmp_path, path, line):
 ])
 def test_an_include_that_points_the_wrong_way_is_found(tmp_path, path, line, fault):
     assert include_faults(plant(tmp_path, path, line)) == [fault]
+
+
+@pytest.mark.parametrize("header, reached", [("kv/data/store.h", ""), ("kv/client/pubsub.h", " > kv/peer/messages.h")])
+def test_a_way_past_the_door_is_found(tmp_path, header, reached):
+    path = "src/commands/string/lcs.c"
+    assert door_faults(plant(tmp_path, path, f'#include "{header}"')) == [f"{path} includes {header}{reached}"]
 
 
 @pytest.mark.parametrize("name, line, fault", [
