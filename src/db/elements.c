@@ -72,7 +72,7 @@ bool elements_have_memory(struct db_elements *e, bool has_memory)
 
 /* --- get --------------------------------------------------------------------------------------- */
 
-static void show(enum record_kind kind, const struct part *part, struct db_element *element)
+static inline void show(enum record_kind kind, const struct part *part, struct db_element *element)
 {
     element->name = part->name;
     element->value = part->value;
