@@ -139,7 +139,7 @@ static bool copy_parts(struct command_call *call, struct bytes name,
 static bool copy_value(struct command_call *call, const struct db_key *key,
                        const struct db_destination *to)
 {
-    struct record rec = db_new_record(call, to->name, key->inside.base, key->expires_ms);
+    struct record rec = db_new_record(call, to->name, key->inside.value, key->expires_ms);
     rec.database = to->database;
     return db_rewrite_record(call, &rec) && (!to->moves || db_delete_quietly(call, key->name) == 1);
 }
@@ -148,7 +148,7 @@ bool db_copy(struct command_call *call, const struct db_key *key, const struct d
 {
     if (key->type == DB_STRING && !db_is_patched(key))
         return (to->moves ||
-                db_string_admits(call, to->name, key->inside.base.size, key->expires_ms)) &&
+                db_string_admits(call, to->name, key->inside.value.size, key->expires_ms)) &&
                copy_value(call, key, to);
     return (to->moves ||
             db_admits_memory(call, to->name, db_memory_bytes(call, key), key->expires_ms)) &&

@@ -1,6 +1,7 @@
 /* Turns one key into the format of Redis, and back. */
 #include "elements_inside.h"
 #include "key_record.h"
+#include "kv/client/events.h"
 #include "kv/rdb/read_value.h"
 #include "kv/rdb/write.h"
 
@@ -21,15 +22,14 @@ static bool dump_string(struct command_call *call, const struct db_key *key, str
 /* False after replying with an error. */
 static bool dump_elements(struct command_call *call, const struct db_key *key, struct rdb_writer *w)
 {
-    struct record rec = db_record_of(call, key);
     struct parts all;
     struct part part;
-    if (!parts_of(call->replica->store, &rec, rec.holds, &all)) {
+    if (!parts_of(call->replica->store, &key->inside, key->inside.holds, &all)) {
         reply_error(call->reply, "out of memory");
         return false;
     }
     for (enum record_kind kind = RECORD_KEY; kind <= RECORD_KIND_MAX; kind++) {
-        if (record_kinds[kind].holds != rec.holds)
+        if (record_kinds[kind].holds != key->inside.holds)
             continue;
         struct parts parts = parts_beside(&all, kind);
         for (struct parts_walk walk = parts_walk(&parts, 0); parts_next(&walk, &part);)
@@ -138,21 +138,21 @@ static bool restore_pass(struct restoring *r, int (*take)(void *context, struct 
     return error == 0;
 }
 
-bool db_restore_check(struct command_call *call, struct bytes payload, uint64_t *bytes)
+bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
+                uint64_t expires_ms, bool replaces)
 {
-    struct restoring r = {.call = call, .payload = payload};
+    struct restoring r = {.call = call, .name = name, .payload = payload, .expires_ms = expires_ms};
     if (!rdb_payload_is_intact(payload)) {
         reply_error(call->reply, "DUMP payload version or checksum are wrong");
         return false;
     }
-    bool valid = restore_pass(&r, restore_check);
-    *bytes = r.bytes;
-    return valid;
-}
-
-bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
-                uint64_t expires_ms)
-{
-    struct restoring r = {.call = call, .name = name, .payload = payload, .expires_ms = expires_ms};
-    return restore_pass(&r, restore_write);
+    if (!restore_pass(&r, restore_check))
+        return false;
+    /* A value that has already expired only removes the one that it replaces. */
+    if (expires_ms != 0 && expires_ms <= call->now.wall_ms)
+        return !replaces || db_delete(call, name) >= 0;
+    if (!db_admits_memory(call, name, r.bytes, expires_ms) || !restore_pass(&r, restore_write))
+        return false;
+    command_notify(call, EVENT_GENERIC, "restore", name);
+    return true;
 }

@@ -112,11 +112,10 @@ bool db_hash_get(struct command_call *call, const struct db_key *hash, struct by
 struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
                             struct buffer *copy)
 {
-    struct record rec = db_record_of(call, key);
     buffer_init(copy, call->replica->allocator);
     if (!db_is_patched(key))
-        return rec.value;
-    parts_whole_string(call->replica->store, &rec, copy);
+        return key->inside.value;
+    parts_whole_string(call->replica->store, &key->inside, copy);
     return buffer_bytes(copy);
 }
 

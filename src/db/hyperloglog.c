@@ -54,12 +54,11 @@ static bool hll_open(struct command_call *call, struct bytes name, enum db_purpo
     buffer_init(&h->whole, call->replica->allocator);
     if (key.type != DB_STRING)
         return db_check_type(call, &key, DB_STRING);
-    struct record rec = db_record_of(call, &key);
-    h->string = rec.value;
-    h->expires_ms = rec.expires_ms;
-    bool found = parts_of(s, &rec, RECORD_REGISTERS, &h->shares);
-    if (found && hll_has_pieces(h, &rec)) {
-        parts_whole_string(s, &rec, &h->whole);
+    h->string = key.inside.value;
+    h->expires_ms = key.inside.expires_ms;
+    bool found = parts_of(s, &key.inside, RECORD_REGISTERS, &h->shares);
+    if (found && hll_has_pieces(h, &key.inside)) {
+        parts_whole_string(s, &key.inside, &h->whole);
         h->string = buffer_bytes(&h->whole);
         h->shares = (struct parts){.store = s, .kind = RECORD_REGISTERS};
     }
@@ -278,7 +277,7 @@ static bool hll_known_count(struct command_call *call, struct bytes name, uint64
 {
     struct db_key key;
     return db_find(call, name, DB_PEEK, &key) && key.inside.holds == RECORD_KEY &&
-           hll_string_has_header(key.inside.base) && hll_string_count(key.inside.base, count) &&
+           hll_string_has_header(key.inside.value) && hll_string_count(key.inside.value, count) &&
            db_find(call, name, DB_READ, &key);
 }
 

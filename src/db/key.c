@@ -66,23 +66,18 @@ bool db_find(const struct command_call *call, struct bytes name, enum db_purpose
              struct db_key *key)
 {
     struct replica *r = call->replica;
-    struct record rec;
+    struct record *rec = &key->inside;
+    key->name = name;
     bool found = (purpose & DB_CHANGE) != 0
-                     ? store_use(r->store, call->database, name, call->now.wall_ms, &rec)
-                     : store_get_in(r->store, call->database, name, call->now.wall_ms, &rec);
+                     ? store_use(r->store, call->database, name, call->now.wall_ms, rec)
+                     : store_get_in(r->store, call->database, name, call->now.wall_ms, rec);
     if ((purpose & DB_INSPECT) != 0)
         ++*(found ? &r->counters.hits : &r->counters.misses);
-    if (!found) {
-        *key = (struct db_key){.name = name, .type = DB_NONE};
-        return false;
-    }
-    key->name = name;
-    key->type = record_is_collection(&rec) ? (enum db_type)rec.holds : DB_STRING;
-    key->expires_ms = rec.expires_ms;
-    key->inside.base = rec.value;
-    key->inside.since = record_since(&rec);
-    key->inside.holds = rec.holds;
-    return true;
+    if (!found)
+        *rec = (struct record){.holds = RECORD_KEY};
+    key->type = !found ? DB_NONE : record_is_collection(rec) ? (enum db_type)rec->holds : DB_STRING;
+    key->expires_ms = rec->expires_ms;
+    return found;
 }
 
 const char *db_type_name(enum db_type type)

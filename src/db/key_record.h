@@ -14,15 +14,7 @@ static inline struct record db_new_record(const struct command_call *call, struc
         .key = name, .value = value, .expires_ms = expires_ms, .database = call->database};
 }
 
-/* Returns what the store needs of a key to find its entry and its parts. */
-static inline struct record db_record_of(const struct command_call *call, const struct db_key *key)
-{
-    struct record rec = db_new_record(call, key->name, key->inside.base, key->expires_ms);
-    rec.holds = key->inside.holds;
-    return rec;
-}
-
-/* Returns true if parts change the string, so that inside.base is not all of it. */
+/* Returns true if parts change the string, so that inside.value is not all of it. */
 static inline bool db_is_patched(const struct db_key *key)
 {
     return key->inside.holds != RECORD_KEY && record_kinds[key->inside.holds].apply != NULL;

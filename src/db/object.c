@@ -22,31 +22,29 @@ static bool is_compact(struct store *s, const struct record *rec, const struct t
 
 const char *db_encoding(const struct command_call *call, const struct db_key *key)
 {
-    struct record rec = db_record_of(call, key);
-    const struct type *type = type_of_kind(rec.holds);
+    const struct type *type = type_of_kind(key->inside.holds);
     int64_t number;
-    if (key->type == DB_STRING && !db_is_patched(key) && rec.value.size <= EMBEDDED_BYTES_MAX)
-        return command_parse_integer(rec.value, &number) ? "int" : "embstr";
-    bool compact = type->compact_encoding != NULL && is_compact(call->replica->store, &rec, type);
+    if (key->type == DB_STRING && !db_is_patched(key) &&
+        key->inside.value.size <= EMBEDDED_BYTES_MAX)
+        return command_parse_integer(key->inside.value, &number) ? "int" : "embstr";
+    bool compact =
+        type->compact_encoding != NULL && is_compact(call->replica->store, &key->inside, type);
     return compact ? type->compact_encoding : type->encoding;
 }
 
 int64_t db_frequency(const struct command_call *call, const struct db_key *key)
 {
-    struct record rec = db_record_of(call, key);
     if (!eviction_is_by_frequency(&call->replica->config))
         return -1;
-    return store_frequency(call->replica->store, &rec, call->now.wall_ms);
+    return store_frequency(call->replica->store, &key->inside, call->now.wall_ms);
 }
 
 uint64_t db_idle_s(const struct command_call *call, const struct db_key *key)
 {
-    struct record rec = db_record_of(call, key);
-    return store_idle_s(call->replica->store, &rec, call->now.wall_ms);
+    return store_idle_s(call->replica->store, &key->inside, call->now.wall_ms);
 }
 
 uint64_t db_memory_bytes(const struct command_call *call, const struct db_key *key)
 {
-    struct record rec = db_record_of(call, key);
-    return store_key_bytes(call->replica->store, &rec);
+    return store_key_bytes(call->replica->store, &key->inside);
 }

@@ -29,13 +29,13 @@ static bool open_copy(struct store *store, const struct record *key, struct db_s
 
 bool db_string_open(struct command_call *call, const struct db_key *key, struct db_string *s)
 {
-    *s = (struct db_string){.size = key->inside.base.size,
-                            .inside.base = key->inside.base,
+    *s = (struct db_string){.size = key->inside.value.size,
+                            .inside.base = key->inside.value,
                             .inside.copy.allocator = call->replica->allocator};
     if (!db_is_patched(key))
         return db_check_type(call, key, DB_STRING);
-    struct record rec = db_record_of(call, key);
-    if ((rec.holds == RECORD_PIECE ? open_pieces : open_copy)(call->replica->store, &rec, s))
+    if ((key->inside.holds == RECORD_PIECE ? open_pieces : open_copy)(call->replica->store,
+                                                                      &key->inside, s))
         return true;
     db_string_close(s);
     reply_error(call->reply, "out of memory");
@@ -170,10 +170,9 @@ void db_string_reply_range(struct command_call *call, struct db_string *s, uint6
 __attribute__((noinline)) static void reply_any(struct command_call *call, const struct db_key *key,
                                                 bool may_send)
 {
-    struct record rec = db_record_of(call, key);
     struct db_string s;
     if (may_send && key->type == DB_STRING && !db_is_patched(key) &&
-        session_begin_value(call, &rec))
+        session_begin_value(call, &key->inside))
         return;
     if (db_string_open(call, key, &s)) {
         db_string_reply_range(call, &s, 0, (size_t)s.size);
@@ -186,14 +185,14 @@ void db_string_reply(struct command_call *call, const struct db_key *key)
     if (key->type == DB_NONE)
         reply_missing(call->reply);
     else if (key->inside.holds == RECORD_KEY || key->inside.holds == RECORD_COUNT)
-        reply_value(call->reply, key->inside.base);
+        reply_value(call->reply, key->inside.value);
     else
         reply_any(call, key, false);
 }
 
 void db_string_send(struct command_call *call, const struct db_key *key)
 {
-    if (key->inside.base.size < STORE_PIN_BYTES_MIN)
+    if (key->inside.value.size < STORE_PIN_BYTES_MIN)
         db_string_reply(call, key);
     else
         reply_any(call, key, true);
@@ -201,11 +200,10 @@ void db_string_send(struct command_call *call, const struct db_key *key)
 
 bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy)
 {
-    struct record rec = db_record_of(call, key);
     buffer_init(copy, call->replica->allocator);
     if (!db_check_type(call, key, DB_STRING))
         return false;
-    parts_whole_string(call->replica->store, &rec, copy);
+    parts_whole_string(call->replica->store, &key->inside, copy);
     if (buffer_failed(copy))
         reply_error(call->reply, DB_NOTHING_WRITTEN_TEXT);
     return !buffer_failed(copy);
@@ -258,7 +256,7 @@ bool db_string_write(struct command_call *call, struct bytes name, struct bytes 
 static bool read_integer(struct command_call *call, const struct db_key *key, int64_t *number)
 {
     uint8_t text[1 + BYTES_DIGITS_MAX];
-    struct bytes value = key->inside.base;
+    struct bytes value = key->inside.value;
     struct db_string s;
     if (!db_check_type(call, key, DB_STRING))
         return false;

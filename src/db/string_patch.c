@@ -56,7 +56,7 @@ static uint64_t find_life(const struct db_patch *c)
     struct store *s = c->call->replica->store;
     struct record own;
     if (c->key.inside.holds == RECORD_KEY)
-        return c->key.inside.since;
+        return record_since(&c->key.inside);
     CHECK(store_find_in(s, c->call->database, c->key.name, &own));
     uint64_t oldest = own.tombstone ? store_parts_oldest(s, &own) : 0;
     oldest -= oldest % 2;
@@ -293,7 +293,7 @@ static bool is_of_earlier_leader(const struct db_patch *c)
 {
     const struct command_call *call = c->call;
     return call->session->of_leader_port && call->replica->has_peers &&
-           c->key.inside.since < call->clients->mesh->election.began;
+           record_since(&c->key.inside) < call->clients->mesh->election.began;
 }
 
 /* If two nodes begin a text at once, one must win whole: the shorter text would leave a gap in the pieces of the longer

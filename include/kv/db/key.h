@@ -8,7 +8,6 @@
 
 #include "kv/client/command.h"
 #include "kv/data/config.h"
-#include "kv/data/kind.h"
 #include "kv/data/record.h"
 
 /* The number of a type is the kind of its elements: type_of_kind() returns its row. */
@@ -27,11 +26,7 @@ struct db_key {
     struct bytes name; /* borrowed from the caller of db_find() */
     enum db_type type;
     uint64_t expires_ms; /* Unix ms, 0 = never */
-    struct {
-        struct bytes base;
-        uint64_t since;
-        uint8_t holds;
-    } inside; /* only for src/db: it saves a second search */
+    struct record inside; /* only for src/db: its value need not be what clients see */
 };
 
 /* Why a command looks for a key. As in Redis, this decides what the node notes. */
@@ -86,12 +81,9 @@ bool db_copy(struct command_call *call, const struct db_key *key, const struct d
 /* Replies with a key that exists in the format of Redis, as DUMP does, or with an error. */
 void db_dump(struct command_call *call, const struct db_key *key);
 
-/* Checks a reply of DUMP and the size of each element, or replies with an error. *bytes: the memory that it needs. */
-bool db_restore_check(struct command_call *call, struct bytes payload, uint64_t *bytes);
-
-/* Replaces a key by a payload that was checked, or replies with an error. expires_ms: has not passed. */
+/* Replaces a key by a reply of DUMP and sends the event, or replies with an error. A bad payload changes nothing. */
 bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
-                uint64_t expires_ms);
+                uint64_t expires_ms, bool replaces);
 
 /* For OBJECT and MEMORY. key: exists. db_frequency() returns -1 unless the node evicts by frequency. */
 const char *db_encoding(const struct command_call *call, const struct db_key *key);

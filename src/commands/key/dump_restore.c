@@ -1,6 +1,5 @@
 /* DUMP and RESTORE: one key in the format of Redis, for tools that copy keys between servers. */
 #include "../shared/arguments.h"
-#include "kv/client/events.h"
 #include "kv/commands/table.h"
 #include "kv/db/key.h"
 
@@ -91,23 +90,13 @@ static bool read_restore_expiry(struct restoring *r)
                           &r->expires_ms);
 }
 
-/* Reads the payload twice, so that a bad one changes nothing. */
 static void cmd_restore(struct command_call *call)
 {
     struct restoring r = {.call = call};
-    uint64_t bytes;
-    if (!read_restore_options(&r) || (!r.replaces && !restore_may_take_key(call)) ||
-        !read_restore_expiry(&r) || !db_restore_check(call, call->words[3], &bytes))
-        return;
-    if (r.expires_ms != 0 && r.expires_ms <= call->now.wall_ms) {
-        /* A value that has already expired only removes the one that it replaces. */
-        if (!r.replaces || db_delete(call, call->words[1]) >= 0)
-            reply_ok(call->reply);
-    } else if (db_admits_memory(call, call->words[1], bytes, r.expires_ms) &&
-               db_restore(call, call->words[1], call->words[3], r.expires_ms)) {
-        command_notify(call, EVENT_GENERIC, "restore", call->words[1]);
+    if (read_restore_options(&r) && (r.replaces || restore_may_take_key(call)) &&
+        read_restore_expiry(&r) &&
+        db_restore(call, call->words[1], call->words[3], r.expires_ms, r.replaces))
         reply_ok(call->reply);
-    }
 }
 
 const struct command commands_dump_restore[] = {
