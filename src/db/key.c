@@ -227,20 +227,3 @@ bool db_expire(struct command_call *call, const struct db_key *key, uint64_t exp
     command_notify(call, EVENT_GENERIC, expires_ms == 0 ? "persist" : "expire", key->name);
     return true;
 }
-
-/* --- old forms ------------------------------------------------------------------------------- */
-
-const char *command_type(const struct record *rec)
-{
-    return type_of_kind(rec->holds)->name;
-}
-
-void command_refuse_type(struct command_call *call, const struct record *rec)
-{
-    db_refuse_type(call, (enum db_type)rec->holds);
-}
-
-bool command_read(const struct command_call *call, struct bytes key, struct record *rec)
-{
-    return db_find(call, key, DB_READ, &(struct db_key){0}) && command_look(call, key, rec);
-}

@@ -20,6 +20,9 @@ static inline bool db_is_patched(const struct db_key *key)
     return key->inside.holds != RECORD_KEY && record_kinds[key->inside.holds].apply != NULL;
 }
 
+/* db_delete() without the event. */
+int db_delete_quietly(struct command_call *call, struct bytes name);
+
 /* Writes the record of a key without checking the limits. If it has already expired, deletes the key instead. Returns
  * 0, or -ENOMEM with nothing changed. */
 int db_put_record(struct command_call *call, struct record *rec);

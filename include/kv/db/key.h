@@ -61,9 +61,6 @@ static inline bool db_check_type(struct command_call *call, const struct db_key 
  * or -ENOMEM after replying with an error. */
 int db_delete(struct command_call *call, struct bytes name);
 
-/* The same without the event. */
-int db_delete_quietly(struct command_call *call, struct bytes name);
-
 /* Sets the expiry of a key that exists, or replies with an error. If the time has passed, deletes the key. Sends the
  * event `expire`, `persist` or `del`. expires_ms: Unix ms, 0 = never. */
 bool db_expire(struct command_call *call, const struct db_key *key, uint64_t expires_ms);
@@ -104,17 +101,5 @@ struct random *db_random(const struct command_call *call);
 
 /* Copies bytes of the store that must outlive a write, or replies with an error. The caller always closes the copy. */
 bool db_keep(struct command_call *call, struct bytes bytes, struct buffer *copy);
-
-/* --- old forms, which go when nothing calls them ---------------------------------------------- */
-
-#define command_admits_value  db_admits_value
-#define command_admits_memory db_admits_memory
-#define command_copy          db_keep
-#define command_delete        db_delete_quietly
-
-const char *command_type(const struct record *rec);
-void command_refuse_type(struct command_call *call, const struct record *rec);
-bool command_read(const struct command_call *call, struct bytes key, struct record *rec);
-#define string_has_parts(rec) (record_kinds[(rec)->holds].apply != NULL)
 
 #endif
