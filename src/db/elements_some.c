@@ -101,7 +101,7 @@ static bool name_matches(const struct glob *glob, struct bytes name)
 }
 
 /* Elements with the same position stay together, because the cursor is a position. */
-void db_scan_begin(struct db_scan *s, struct db_elements *e)
+void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e)
 {
     struct parts *parts = elements_counted(e);
     /* Like Redis, begins anew with a cursor that is none of ours. */
@@ -126,7 +126,7 @@ void db_scan_begin(struct db_scan *s, struct db_elements *e)
     }
 }
 
-bool db_scan_next(struct db_scan *s, struct db_element *element)
+bool db_elements_scan_next(struct db_elements_scan *s, struct db_element *element)
 {
     while (db_elements_next(&s->walk, element)) {
         if (name_matches(s->glob, element->name))

@@ -125,16 +125,16 @@ void db_drawing_end(struct db_drawing *d);
 struct glob;
 
 /* One step of HSCAN and similar commands. A cursor is valid on every node, whatever is written between the steps. */
-struct db_scan {
+struct db_elements_scan {
     uint64_t cursor; /* where the step begins; out: where the next one does. 0 = both ends */
     uint64_t count; /* about how many elements the step looks at */
     const struct glob *glob; /* for the names; NULL = all */
-    uint64_t matches; /* out: how many elements db_scan_next() will return */
+    uint64_t matches; /* out: how many elements db_elements_scan_next() will return */
     struct db_walk walk; /* only for src/db */
 };
 
-void db_scan_begin(struct db_scan *s, struct db_elements *e);
-bool db_scan_next(struct db_scan *s, struct db_element *element);
+void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e);
+bool db_elements_scan_next(struct db_elements_scan *s, struct db_element *element);
 
 /* --- put and add ------------------------------------------------------------------------------- */
 

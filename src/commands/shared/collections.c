@@ -102,16 +102,17 @@ void command_random(struct command_call *call, enum db_type type, const struct r
 
 /* --- scans --------------------------------------------------------------------------------- */
 
-static void reply_step(struct db_elements *e, struct db_scan s, const struct element_form *form)
+static void reply_step(struct db_elements *e, struct db_elements_scan s,
+                       const struct element_form *form)
 {
     struct reply *r = e->call->reply;
     struct db_element element;
     uint8_t cursor[BYTES_DIGITS_MAX];
-    db_scan_begin(&s, e);
+    db_elements_scan_begin(&s, e);
     reply_list(r, 2);
     reply_value(r, bytes_of(cursor, bytes_print_u64(s.cursor, cursor)));
     reply_list(r, s.matches * form->width);
-    while (db_scan_next(&s, &element))
+    while (db_elements_scan_next(&s, &element))
         form->reply(r, &element);
 }
 
@@ -128,8 +129,8 @@ void command_scan_elements(struct command_call *call, enum db_type type,
     } else if (!command_scan_options(call, 3, &o)) {
         return;
     }
-    struct db_scan s = {o.cursor, (uint64_t)o.count,
-                        .glob = bytes_equal(o.pattern, bytes_text("*")) ? NULL : &glob};
+    struct db_elements_scan s = {o.cursor, (uint64_t)o.count,
+                                 .glob = bytes_equal(o.pattern, bytes_text("*")) ? NULL : &glob};
     if (glob_init(&glob, o.pattern, false, db_allocator(call)))
         reply_step(&e, s, form);
     else
