@@ -6,7 +6,6 @@
 #include "kv/peer/clocks.h"
 #include "kv/peer/messages.h"
 #include "kv/peer/versions.h"
-#include "sync/fragments.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -418,7 +417,6 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     if (!take_changes(l, now, payload, &l->vector, confirmed) ||
         !take_changes(l, now, payload, NULL, durable))
         return;
-    fragments_note_heartbeat(l);
     l->member->had_data = (l->member->refusals & MEMBER_IS_NEW) == 0;
     if (was_new && l->member->had_data && join_peer_has_data(l) != 0)
         link_fail(l, LINK_VECTOR_FULL);

@@ -399,6 +399,24 @@ PAIR_TEST(2, eviction_takes_the_rest_after_a_comparison)
     client_assert_both(p, "EXISTS user", "0");
 }
 
+/* As after a restart, the writer's records are of an earlier run. */
+PAIR_TEST(3, eviction_takes_the_rest_after_a_comparison_if_the_writer_has_ended)
+{
+    struct pair *p = *state;
+    cut_with_a_hash(p, EVICTION_VOLATILE_LRU);
+    pair_cut(p, 2, 1);
+    evict_all(p, 1);
+    assert_string_equal(pair_command(p, 2, "HSET user seen 1"), "0");
+    pair_settle(p);
+    pair_stop(p, 2);
+    drop_tombstones(p, 1);
+    p->unreachable[0][1] = p->stalled[0][1] = p->stalled[1][0] = false;
+    pair_run(p, 8000);
+    assert_string_equal(pair_command(p, 1, "HLEN user"), "1");
+    heal(p);
+    client_assert_both(p, "EXISTS user", "0");
+}
+
 PAIR_TEST(2, eviction_leaves_what_follows_a_delete)
 {
     struct pair *p = *state;

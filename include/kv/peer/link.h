@@ -146,6 +146,7 @@ struct delta_in {
     uint32_t partitions; /* those below this one are complete */
     uint32_t skipped_end; /* of a scrub: in partitions below, it has left records to the streams */
     uint32_t first, end; /* the requested partitions; `end` is exclusive */
+    uint64_t cut_stamp; /* about when this node last heard from the sender's side: fragments.c */
     uint64_t whole_key,
         whole_checks; /* a key that fragments.c need not look at for so many deletes */
     struct buffer names; /* of the record being deleted: its key, and its part */

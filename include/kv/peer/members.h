@@ -55,8 +55,6 @@ struct member {
     uint64_t run; /* the origin of its latest run, which perhaps only a peer has met; 0 = unknown */
     uint64_t run_stamp; /* of that run when it was met: a later run has a greater one */
     struct vector confirmed; /* what it has merged in that run */
-    /* It had this node's writes up to this stamp when this node last had all of its deletes: fragments.h. */
-    uint64_t had_ours;
     unsigned format; /* the newest one that its version can store: versions.h; 0 = unknown */
     bool keeps_disk; /* that run has a data directory: a crash may undo `confirmed` … */
     struct vector durable; /* … but not this; empty without a data directory */

@@ -2,6 +2,7 @@
 #include "sync.h"
 
 #include "../members/rdb_once.h"
+#include "fragments.h"
 #include "kv/base/check.h"
 
 #include <inttypes.h>
@@ -126,6 +127,7 @@ void link_on_delta_begin(struct link *l, struct moment now, struct frame_reader 
     d->checked = (flags & LINK_BEGIN_CHECKED) != 0;
     d->behind = (flags & LINK_BEGIN_BEHIND) != 0;
     d->covered_stamp = vector_covered_stamp(&d->vector, &d->asked);
+    fragments_begin_delta(l);
 }
 
 void link_on_delta_records(struct link *l, struct moment now, struct frame_reader *payload)

@@ -1,6 +1,7 @@
 /* Finds the keys of which an eviction on another node would leave a fragment, and evicts the rest. */
 #include "fragments.h"
 
+#include "kv/data/rdb_origin.h"
 #include "kv/peer/versions.h"
 #include "kv/peer/wire.h"
 
@@ -95,22 +96,28 @@ int fragments_before_eviction(struct link *l, struct moment now, const struct re
 
 /* --- a comparison -------------------------------------------------------------------------- */
 
-/* After a cut, the peer may fetch this node's writes before this node compares. So its newest vector says too much. */
-void fragments_note_heartbeat(struct link *l)
+/* The runs that have gone on without this node show when the cut began, also after a restart. What the sender has of this
+ * node would not do: it may have fetched this node's writes first. */
+void fragments_begin_delta(struct link *l)
 {
-    const struct link *from = l->member->receiver;
-    if (from != NULL && from->state == LINK_LIVE && !from->gap_open && !from->delta_wanted &&
-        (l->mesh->delta_source != from || from->delta_in.scrub))
-        l->member->had_ours = vector_get(&l->vector, l->replica->origin);
+    struct delta_in *d = &l->delta_in;
+    d->cut_stamp = UINT64_MAX;
+    for (uint32_t i = 0; i < d->asked.count; i++) {
+        const struct vector_entry *e = &d->asked.entries[i];
+        if (vector_get(&d->vector, e->origin) > e->stamp && e->stamp >= RDB_STAMPS_END &&
+            e->stamp < d->cut_stamp)
+            d->cut_stamp = e->stamp;
+    }
 }
 
 /* True if the element was written on this side of a cut. */
 static bool is_unshared(const struct link *l, const struct record *part)
 {
-    if (part->origin == l->replica->origin)
-        return part->stamp > l->member->had_ours;
-    return !vector_covers(&l->delta_in.vector, part->origin, part->stamp) &&
-           !is_linked(l->mesh, part->origin);
+    const struct delta_in *d = &l->delta_in;
+    uint64_t had = vector_get(&d->asked, part->origin);
+    return part->stamp > d->cut_stamp &&
+           (part->origin == l->replica->origin ||
+            (part->stamp <= had && vector_get(&d->vector, part->origin) <= had));
 }
 
 static bool has_unshared(struct link *l, const struct record *key)

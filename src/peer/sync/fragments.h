@@ -16,7 +16,7 @@ int fragments_before_eviction(struct link *l, struct moment now, const struct re
  * rec: may point into the store. Returns 1 if the whole key is gone, and rec is invalid; 0, -ENOMEM or -ENOSPC. */
 int fragments_before_delete(struct link *l, const struct record *rec);
 
-/* Call it when a heartbeat has changed l->vector. */
-void fragments_note_heartbeat(struct link *l);
+/* Call it when the sender's vector of a delta has arrived. */
+void fragments_begin_delta(struct link *l);
 
 #endif
