@@ -340,8 +340,8 @@ restore() {
 
 # A node's container has another localhost, and none of this machine's files. So a new one is started from its image.
 # Without a log driver, Docker keeps no copy of the data.
-fetch_in_container() {
-    local name image ca=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
+fetch_in_container() { # --fetch ADDRESS
+    local name image address=$2 ca=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
     local -a options=(--rm --init --read-only --network host --log-driver none -e REDIS_PASSWORD -e KV_TIMEOUT)
     [[ -z ${REDIS_CA-}${REDIS_CERT-} ]] || options+=(--user 0) # these files may be private
     local REDIS_CA=$ca
@@ -350,7 +350,12 @@ fetch_in_container() {
         options+=(-e "$name=${!name}")
         [[ ! -r ${!name} ]] || options+=(-v "${!name}:${!name}:ro")
     done
-    image=$(docker inspect -f '{{.Image}}' "$CONTAINER") && docker run "${options[@]}" "$image" "$@"
+    # The host of Docker Desktop is a virtual machine.
+    if [[ $address =~ ^(.*[/@])(localhost|127\.0\.0\.1|\[::1])([:/][^@]*)?$ &&
+        $(docker info -f '{{.OperatingSystem}}') == 'Docker Desktop' ]]; then
+        address=${BASH_REMATCH[1]}host.docker.internal${BASH_REMATCH[3]}
+    fi
+    image=$(docker inspect -f '{{.Image}}' "$CONTAINER") && docker run "${options[@]}" "$image" "$1" "$address"
 }
 
 show_progress() { # ADDRESS: of the messages on stdin; prints the other messages

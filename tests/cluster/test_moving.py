@@ -352,13 +352,14 @@ DOCKER = """#!/bin/bash
 # Gives the program only the variables that the options name, and fails unless their files are mounted.
 case $1 in
     inspect) echo image ;;
+    info) echo "${{SYSTEM-Debian}}" ;;
     exec) while [[ $1 != simple-kv && $1 != true ]]; do shift; done; [[ $1 == true ]] || exec {program} "${{@:2}}" ;;
     run)
         all=" $* " variables=()
         [[ $all == *' --network host '* && $all != *hush* ]] || exit 125
         while (($# > 0)); do
             case $1:$2 in
-                image:*) cd / && exec env -i "${{variables[@]}}" {program} "${{@:2}}" ;;
+                image:*) echo "$3" >address && cd / && exec env -i "${{variables[@]}}" {program} "${{@:2}}" ;;
                 -e:*=*) variables+=("$2") && [[ $all == *" -v ${{2#*=}}:${{2#*=}}:ro "* ]] || exit 125 ;;
                 -e:*) variables+=("$2=${{!2}}") ;;
             esac
@@ -378,6 +379,9 @@ def test_without_the_program_a_new_container_copies(node, tls_redis, tmp_path, m
               REDIS_CA="redis.crt", REDIS_CERT="client.pem")
     done = cli("import", f"rediss://:hush@127.0.0.1:{tls_redis}")
     assert done.stdout.startswith(b"32 keys came"), done
+    (tmp_path / "docker").write_text(DOCKER.format(program="false"))
+    cli("import", f"rediss://:hush@localhost:{tls_redis}", env={"SYSTEM": "Docker Desktop"})
+    assert (tmp_path / "address").read_text().endswith(f"host.docker.internal:{tls_redis}\n")
 
 
 def fetch(source, **options):
