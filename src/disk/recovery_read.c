@@ -10,6 +10,9 @@
 
 #define CUT_SHORT "an entry that is cut short, or missing"
 
+/* Freed with each drop. Otherwise all collections that have ended in the journal would be in memory at once. */
+#define FREE_PAGES 256u
+
 /* --- files --------------------------------------------------------------------------------- */
 
 void recovery_close_file(struct storage *s)
@@ -128,7 +131,11 @@ static int merge_record(struct storage *s, const struct record *rec)
     outbox_note(s->outbox, rec->stamp);
     r->version = r->header.version;
     int error = r->version == 3 ? format3_make_way(s, rec) : 0;
-    return error != 0 ? error : replica_restore_record(s->replica, rec);
+    if (error == 0)
+        error = replica_restore_record(s->replica, rec);
+    if (rec->drop && store_has_removed(s->replica->store))
+        store_free_removed(s->replica->store, FREE_PAGES);
+    return error;
 }
 
 static int merge_batch(struct storage *s)
