@@ -24,6 +24,8 @@ BOTH = [
 # Where the two differ, simple-kv answers like the server that has the form here.
 FORMS = {
     "redis": [*BOTH,
+              ("hgetdel", [KEYS, b"FIELDS", b"2", KEYS, KEYS]),
+              ("hgetdel", [b"h", [b"fields", b"x"], [b"1", b"0", b"-1", b"x"], Some(KEYS, 0, 2)]),
               ("delex", [KEYS, [b"IFEQ", b"ifne"], VALUES]),
               ("delex", [KEYS, Some([b"IFEQ", (b"IFNE", b"1", b"1")], 0, 1)]),
               ("msetex", [[b"0", b"-1", b"x", b"2", b"99999999999"], *PAIR, Some(KEYS, 0, 1)])],

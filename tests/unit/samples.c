@@ -214,6 +214,7 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "GETEX k:n EX 100"},
     {ACCESS_WRITE, "GETSET k:n 2", SAMPLE_PERSISTS},
     {ACCESS_WRITE, "HDEL k:h a b"},
+    {ACCESS_WRITE, "HGETDEL k:h FIELDS 2 a b"},
     {ACCESS_WRITE, "HINCRBY k:h a 2"},
     {ACCESS_WRITE, "HINCRBYFLOAT k:h a 1e100"},
     {ACCESS_WRITE, "HMSET k:h a 2 d 4"},

@@ -22,6 +22,17 @@ CLIENT_TEST(a_hash_is_readable_as_lines)
     assert_answer(p, "HGETALL other", "0");
 }
 
+CLIENT_TEST(hgetdel_gives_each_field_once)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_answer(p, "HSET h a 1 b 2", "2");
+    assert_true(client_is_refused(p, "HGETDEL h FIELDS 2 a", "must match the number"));
+    assert_answer(p, "HGETDEL h FIELDS 3 a a x", "3\n1\nNOT_FOUND\nNOT_FOUND");
+    assert_answer(p, "HGETDEL h FIELDS 1 b", "1\n2");
+    assert_answer(p, "EXISTS h", "0");
+}
+
 /* --- limits -------------------------------------------------------------------------------- */
 
 CLIENT_TEST(a_limit_refuses_all_fields_or_none)
@@ -46,7 +57,10 @@ CLIENT_TEST(a_limit_refuses_all_fields_or_none)
 
 CLIENT_TEST(a_long_reply_is_refused)
 {
-    static const char *const refused[] = {"HGETALL h", "HVALS h", "HMGET h 1 2 3",
+    static const char *const refused[] = {"HGETALL h",
+                                          "HVALS h",
+                                          "HMGET h 1 2 3",
+                                          "HGETDEL h FIELDS 4 1 2 3 3",
                                           "HRANDFIELD h 3 WITHVALUES",
                                           "HRANDFIELD h -4611686018427387903 WITHVALUES"};
     struct pair *p = *state;
@@ -70,6 +84,7 @@ CLIENT_TEST(rmw_reject_refuses_only_what_could_be_lost)
     assert_answer(p, "HINCRBY h a 1", "2");
     assert_answer(p, "HDEL h a", "1");
     assert_true(client_is_refused(p, "HSETNX h a 1", "--rmw reject"));
+    assert_true(client_is_refused(p, "HGETDEL h FIELDS 1 b", "--rmw reject"));
     assert_true(client_is_refused(p, "HINCRBYFLOAT h a 1", "--rmw reject"));
 }
 

@@ -67,8 +67,8 @@ CLIENT_TEST(keys_scan_and_config_take_long_globs)
     assert_non_null(strstr(client_send(p, line), "maxclients"));
     snprintf(line, sizeof line, "COMMAND LIST FILTERBY PATTERN %sGETKEY", prefix);
     assert_resp(p, line, "*0");
-    snprintf(line, sizeof line, "COMMAND LIST FILTERBY PATTERN %sTDEL", prefix);
-    assert_resp(p, line, "*1\r\n$6\r\ngetdel");
+    snprintf(line, sizeof line, "COMMAND LIST FILTERBY PATTERN %sTSET", prefix);
+    assert_resp(p, line, "*1\r\n$6\r\ngetset");
 }
 
 CLIENT_TEST(randomkey_draws_every_key_alike)

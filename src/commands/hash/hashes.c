@@ -220,6 +220,47 @@ static void cmd_hdel(struct command_call *call)
     command_remove_words(call, DB_HASH, EVENT_HASH, "hdel");
 }
 
+/* Checks the words of HGETDEL, and that its reply will fit. Or replies with an error. */
+static bool may_take_fields(struct command_call *call, struct db_elements *hash)
+{
+    struct db_element field;
+    int64_t count;
+    uint64_t bytes = 0;
+    for (size_t i = 4; i < call->word_count; i++)
+        bytes += db_elements_get(hash, call->words[i], &field) ? field.value.size : 0;
+    if (!command_word_is(call, 2, "FIELDS"))
+        reply_error(call->reply,
+                    "Mandatory argument FIELDS is missing or not at the right position");
+    else if (!command_parse_integer(call->words[3], &count) || count < 1)
+        reply_error(call->reply, "Number of fields must be a positive integer");
+    else if ((uint64_t)count != call->word_count - 4)
+        reply_error(call->reply, "The `numfields` parameter must match the number of arguments");
+    else if (bytes > command_reply_bytes_max(call))
+        command_refuse_reply(call);
+    else
+        return true;
+    return false;
+}
+
+static void cmd_hgetdel(struct command_call *call)
+{
+    struct db_elements hash;
+    struct db_element field;
+    bool removed = false;
+    if (!open_hash(call, &hash) || !may_take_fields(call, &hash))
+        return;
+    reply_list(call->reply, call->word_count - 4);
+    for (size_t i = 4; i < call->word_count; i++) {
+        if (!reply_field(&hash, i, &field))
+            continue;
+        if (!db_elements_remove(&hash, &field))
+            return;
+        removed = true;
+    }
+    if (removed)
+        command_notify_removal(call, EVENT_HASH, "hdel", hash.key);
+}
+
 const struct command commands_hashes[] = {
     {"HSET", cmd_hset, "hash", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW update")},
      .flags = WRITE | GROWS | FAST | BY_NAME, .usage = "key field value [field value ...]",
@@ -238,6 +279,10 @@ const struct command commands_hashes[] = {
     {"HDEL", cmd_hdel, "hash", ACCESS_WRITE, .arity = -3, .keys = {KEY(1, "RW delete")},
      .flags = WRITE | FAST | BY_NAME, .usage = "key field [field ...]",
      .summary = "delete fields; answers how many there were"},
+    {"HGETDEL", cmd_hgetdel, "hash", ACCESS_WRITE, .arity = -5,
+     .keys = {KEY(1, "RW access delete")}, .flags = WRITE | READS_FIRST | FAST | LONG | BY_NAME,
+     .usage = "key FIELDS numfields field [field ...]",
+     .summary = "delete fields; answers their values"},
     {"HEXISTS", cmd_hexists, "hash", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO")},
      .flags = READONLY | FAST | BY_NAME, .usage = "key field",
      .summary = "1 if there is such a field, or 0"},
