@@ -42,6 +42,7 @@ CURSOR_STEPS = {"store_cursor_open", "store_cursor_next", "store_cursor_next_key
 # The commands in all other subfolders are those of a type. They reach the data only through the door, src/db.
 COMMANDS_OF_THE_NODE = {"connection", "server"}
 BEHIND_THE_DOOR = ("kv/data/store.h", "kv/data/replica.h", "kv/peer/", "kv/leader/")
+FOLDERS_BEHIND_THE_DOOR = ("data/store/", "data/replica/", "data/tree/", "peer/", "leader/")
 
 
 def room_of(name):
@@ -108,9 +109,20 @@ def headers_behind_the_door(root, path, seen):
             yield from (f"{name} > {other}" for other in headers_behind_the_door(root, header, seen))
 
 
+def is_of_a_type(name):
+    """Whether a file, such as "commands/hash/hashes", has commands of a type."""
+    return re.fullmatch(r"commands/\w+/[\w.]+", name) is not None and name.split("/")[1] not in COMMANDS_OF_THE_NODE
+
+
 def door_faults(root):
-    return [f"{path.relative_to(root)} includes {name}" for path in sorted((root / "src/commands").glob("*/*.c"))
-            if path.parent.name not in COMMANDS_OF_THE_NODE for name in headers_behind_the_door(root, path, set())]
+    faults = []
+    for path in sorted((root / "src/commands").glob("*/*.[ch]")):
+        if is_of_a_type(str(path.relative_to(root / "src"))):
+            faults += [f"{path.relative_to(root)} includes {name}"
+                       for name in headers_behind_the_door(root, path, set())]
+            if re.search(r"(\.|->)inside\b", path.read_text()):
+                faults.append(f"{path.relative_to(root)} uses a field that is only for db")
+    return faults
 
 
 def symbols_of(*paths):
@@ -162,6 +174,10 @@ def symbol_faults(symbols):
                if not subfolder_fits(folders, name, other) and also.get(name) != room_of(other)]
     faults += [f"{name} calls {symbol} instead of a pass" for name, table in sorted(symbols.items())
                for symbol, _ in table if symbol in CURSOR_STEPS and not name.startswith("data/store/")]
+    behind = {symbol for name, table in symbols.items() if name.startswith(FOLDERS_BEHIND_THE_DOOR)
+              for symbol, kind in table if kind == "T" and not symbol.startswith("scan_keys_")}  # only a list of names
+    faults += [f"{name} calls {symbol} past the door" for name, table in sorted(symbols.items()) if is_of_a_type(name)
+               for symbol, kind in table if kind == "U" and symbol in behind]
     while leaves := [name for name, called in graph.items() if not called & graph.keys()]:
         for name in leaves:
             del graph[name]
@@ -221,12 +237,19 @@ def test_a_way_past_the_door_is_found(tmp_path, header, reached):
     assert door_faults(plant(tmp_path, path, f'#include "{header}"')) == [f"{path} includes {header}{reached}"]
 
 
+def test_a_look_inside_what_the_door_returns_is_found(tmp_path):
+    path, line = "src/commands/string/lcs.c", "size_t a(struct db_key *key) { return key->inside.base.size; }"
+    assert door_faults(plant(tmp_path, path, line)) == [f"{path} uses a field that is only for db"]
+
+
 @pytest.mark.parametrize("name, line, fault", [
     ("data/record/stamp", "long time(long *); long a(void); long a(void) { return time((long *)0); }", "data/record/stamp calls time"),
     ("server/os/systemd", "int tls_expiry_s(void); int a(void); int a(void) { return tls_expiry_s(); }",
      "server/os/systemd uses server/net/tls"),
     ("peer/link/wire", "void a(struct store *s); void a(struct store *s) { store_flushed_keys(s, 0); }",
      "peer/link/wire calls store_flushed_keys instead of a pass"),
+    ("commands/hash/hashes", "uint64_t a(struct parts *p); uint64_t a(struct parts *p) { return parts_count(p); }",
+     "commands/hash/hashes calls parts_count past the door"),
     ("client/protocol/reply", "int *a(void); int *a(void) { static int kept; return &kept; }", "has the variable kept"),
     ("peer/link/frame", "void link_fail(void); void a(void); void a(void) { link_fail(); }",
      "these need each other: ["),
