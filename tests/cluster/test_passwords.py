@@ -418,7 +418,7 @@ def test_an_emptied_password_file_does_not_open_a_node_to_other_machines(kv):
 def test_a_node_does_not_start_with_a_password_file_without_a_password(kv):
     """Only the word "none" opens a node, even if no other machine can reach it."""
     own = kv.prepare()
-    for text, reason in {"": "it is empty; write the password into it, or the line \"none\"", " \n": "of 1 bytes",
+    for text, reason in {"": "it is empty; write the password into it, or the line \"none\"", " \n": "it is empty",
                          "\r\n\n": "it is empty", "\ufeff": "of 3 bytes", "# secret": "of 8 bytes"}.items():
         own.password_path.write_text(text)
         with pytest.raises(RuntimeError, match=f"cannot start: --password-file .*{reason}"):
