@@ -83,7 +83,7 @@ struct tally {
     struct excuse_counts excuses;
 };
 
-/* A failed CHECK aborts the simulator, which must still name the seed. */
+/* A crash or a failed CHECK ends the simulator, which must still name the seed. */
 static char last_words[80];
 
 static void on_abort(int number)
@@ -95,7 +95,7 @@ static void on_abort(int number)
 static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally)
 {
     struct sim_plan plan = plan_of(o, seed);
-    snprintf(last_words, sizeof last_words, "seed %llu FAILED, invariant 0: a CHECK has failed\n",
+    snprintf(last_words, sizeof last_words, "seed %llu FAILED, invariant 0: a crash or a CHECK\n",
              (unsigned long long)seed);
     struct sim_result result = sim_run(&plan, o->verbose ? stdout : NULL);
     tally->events += result.events;
@@ -215,5 +215,8 @@ int main(int count, char **words)
     o.seeds = o.seeds == 0 ? 100 : o.seeds;
     setvbuf(stdout, NULL, _IOLBF, 0);
     signal(SIGABRT, on_abort);
+    struct sigaction sanitizer; /* its report says more */
+    if (sigaction(SIGSEGV, NULL, &sanitizer) == 0 && sanitizer.sa_handler == SIG_DFL)
+        signal(SIGSEGV, on_abort);
     return run(&o);
 }
