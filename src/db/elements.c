@@ -133,15 +133,11 @@ struct db_range db_elements_between(struct db_elements *e, int64_t first, int64_
     return (struct db_range){(uint64_t)first, (uint64_t)last + 1};
 }
 
-/* Returns the parts in the order of their ranks. A sorted set has each member twice, and the ranked ones follow the others. */
+/* Returns the parts in the order of their ranks. */
 static struct parts ranked(struct db_elements *e)
 {
-    struct parts parts = *elements_counted(e);
-    if (e->type == DB_ZSET) {
-        parts.kind = RECORD_RANK;
-        parts.first += parts.count;
-    }
-    return parts;
+    struct parts *parts = elements_counted(e);
+    return e->type == DB_ZSET ? parts_by_score(parts) : *parts;
 }
 
 uint64_t db_zset_before(struct db_elements *e, double score, struct bytes name)

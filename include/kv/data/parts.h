@@ -125,10 +125,7 @@ bool parts_next(struct parts_walk *w, struct part *part);
 
 /* Returns the members of a sorted set (RECORD_SCORE) in the order of their scores, and then of their names. Their
  * ranks are those that clients see. They cannot be found by name. */
-static inline struct parts parts_by_score(const struct parts *members)
-{
-    return (struct parts){.store = members->store, .root = members->root, .kind = RECORD_RANK};
-}
+struct parts parts_by_score(struct parts *members);
 
 /* Returns how many members come before this place: those with a smaller score, and of those with the same one, those
  * with a smaller name. ranked: from parts_by_score(). score: from score_order(); one more = after all that have it. */

@@ -187,6 +187,16 @@ bool parts_next(struct parts_walk *w, struct part *part)
     return true;
 }
 
+/* Ranks are the last parts of a key. Parts of other types can stand between them and the members. */
+struct parts parts_by_score(struct parts *members)
+{
+    uint64_t count = parts_count(members);
+    struct parts ranks = *members;
+    ranks.kind = RECORD_RANK;
+    ranks.first = count == 0 ? 0 : tree_count(members->root) - count;
+    return ranks;
+}
+
 uint64_t parts_before_score(struct parts *ranked, uint64_t score, struct bytes name)
 {
     struct tree t = tree_of(ranked);
