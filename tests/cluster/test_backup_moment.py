@@ -121,14 +121,15 @@ def test_a_backup_under_load_has_the_right_sums(kv, tmp_path, size):
 def test_a_periodic_backup_under_load_has_the_right_sums(kv, tmp_path):
     directory = tmp_path / "backups"
     node = kv.node(backup_dir=directory, backup_interval="1s", backup_keep=100)
+    load = Transfers(node)  # first: a backup with the keys of fill() then has all accounts
     fill(node, KEYS, "v" * 400)
     found = []
 
     def has_backup_with_changes():
         newest = [path.read_bytes() for path in sorted(directory.glob("*.backup"))[-1:]]
-        found.extend(data for data in newest if len(File(data).changes) > 10)
+        found.extend(data for data in newest if len(data) > KEYS * 400 and len(File(data).changes) > 10)
         return found
-    with Transfers(node):
+    with load:
         eventually(has_backup_with_changes, 60, "a backup with changes")
     assert_whole(kv, tmp_path / "from", found[0])
 
