@@ -417,6 +417,9 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     if (!take_changes(l, now, payload, &l->vector, confirmed) ||
         !take_changes(l, now, payload, NULL, durable))
         return;
+    if (!of_ended_run(l))
+        members_meet_run(&l->mesh->members, l->member, l->origin,
+                         vector_get(&l->vector, l->origin));
     l->member->had_data = (l->member->refusals & MEMBER_IS_NEW) == 0;
     if (was_new && l->member->had_data && join_peer_has_data(l) != 0)
         link_fail(l, LINK_VECTOR_FULL);

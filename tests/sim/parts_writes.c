@@ -346,6 +346,24 @@ void part_writes_check_new(struct sim *s, const struct sim_node *n, const struct
                  parts_name(w->key));
 }
 
+/* True if a node has dropped the expiry that `end` ends. A part that was written after it is then a new life there. */
+static bool has_outlived(const struct sim *s, const struct part_write *end)
+{
+    bool dropped = false, later = false;
+    for (uint32_t i = 0; i < s->parts->count; i++) {
+        const struct part_write *x = &s->parts->list[i];
+        if (x->key != end->key)
+            continue;
+        later = later || (x->kind != RECORD_KEY && !x->tombstone && x->since >= end->since);
+        for (uint32_t k = 0; k < s->size && x->expires_ms != 0; k++) {
+            const struct node *n = s->nodes[k].node;
+            dropped = dropped || (n != NULL && part_writes_end(x) == end->since &&
+                                  vector_covers(&n->replica.dropped, x->origin, x->stamp));
+        }
+    }
+    return dropped && later;
+}
+
 /* It only clears the expiry of the key's own record, or some node has begun a later life, or given it an expiry. */
 void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct part_write *w)
 {
@@ -356,6 +374,7 @@ void part_writes_check_own(struct sim *s, const struct sim_node *n, const struct
                                                              x->begun >= w->since))
             return;
     }
-    if (!excused(s, CHECK_WRITE, parts_excuses(s, w->key) & EXCUSE_BIT(WRONG_CLOCK)))
+    if (!has_outlived(s, w) &&
+        !excused(s, CHECK_WRITE, parts_excuses(s, w->key) & EXCUSE_BIT(WRONG_CLOCK)))
         sim_fail(s, 22, "%s has deleted %s, which was still in use", n->name, parts_name(w->key));
 }

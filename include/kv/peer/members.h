@@ -139,6 +139,9 @@ struct member *members_add(struct members *m, struct bytes name);
 void members_set_address(struct members *m, struct member *member, struct bytes host,
                          uint16_t port);
 
+/* Notes the run from which this node has just heard. It replaces what peers have said about the member. */
+void members_meet_run(struct members *m, struct member *member, uint64_t origin, uint64_t stamp);
+
 /* True if the member counts for the majority that a leader needs. */
 static inline bool member_counts(const struct member *m)
 {

@@ -228,12 +228,11 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         m->refusals = 0;
     }
     if (m->run != h->origin || m->format != handshake_format(h)) {
-        m->run = h->origin;
+        members_meet_run(&mesh->members, m, h->origin, vector_get(&l->vector, h->origin));
         m->format = handshake_format(h);
         versions_update(mesh);
         mesh->members.generation++;
     }
-    m->run_stamp = vector_get(&l->vector, h->origin);
     if ((h->flags & (HELLO_IS_NEW | HELLO_REFILLING)) != 0)
         m->refusals |= MEMBER_IS_NEW;
     if ((h->flags & HELLO_SEARCHES) != 0)

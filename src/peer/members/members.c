@@ -53,6 +53,16 @@ struct member *members_add(struct members *m, struct bytes name)
     return member;
 }
 
+/* If the member's clock was set back, its earlier run has a greater stamp. Peers must prefer this one all the same. */
+void members_meet_run(struct members *m, struct member *member, uint64_t origin, uint64_t stamp)
+{
+    if (member->run == origin)
+        return;
+    member->run = origin;
+    member->run_stamp = stamp > member->run_stamp ? stamp : member->run_stamp + 1;
+    m->generation++;
+}
+
 const struct vector *member_kept(const struct member *m)
 {
     return m->keeps_disk ? &m->durable : &m->confirmed;
