@@ -254,7 +254,7 @@ sim_compilers() {
 
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
-    local first=$((16#${KV_SOURCES::8})) amount=(--seeds 400) extra_amount=(--seeds 80)
+    local first=$KV_FIRST_SEED amount=(--seeds 400) extra_amount=(--seeds 80)
     [ "$long" = 0 ] || amount=(--seconds 3600) extra_amount=(--seconds 1800)
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
@@ -447,9 +447,9 @@ main() {
     done
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
     mkdir -p "$logs"
-    # Each state of the sources gets seeds of its own, and the same ones whenever it is tested again.
-    KV_SOURCES=$(git rev-parse 'HEAD^{tree}')
-    export KV_SOURCES
+    # Fixed seeds, so that a change fails only for what it has changed. --long draws fresh ones.
+    export KV_FIRST_SEED=${KV_FIRST_SEED:-$((long == 1 ? SRANDOM : 1))}
+    say "seeds from KV_FIRST_SEED=$KV_FIRST_SEED"
     first_packages | install_packages &
     installing=$!
     install_programs # meanwhile: apt uses one core only

@@ -1,7 +1,6 @@
 """The seeds of random tests.
 
-tests/run.sh names the state of the sources in KV_SOURCES. Each state then gets seeds of its own, and the same ones
-whenever it is tested again, as in the simulator. Without it, each run gets new ones.
+tests/run.sh sets KV_FIRST_SEED, from which the seeds of all tests follow. Without it, each run gets new ones.
 """
 
 import os
@@ -12,8 +11,8 @@ def some_seeds(count, variable="KV_SEED"):
     """Seeds for the running test, or the one that the variable gives."""
     if os.environ.get(variable):
         return [int(os.environ[variable])]
-    sources, test = os.environ.get("KV_SOURCES"), os.environ.get("PYTEST_CURRENT_TEST")
-    rng = random.Random(f"{sources} {test}") if sources else random.SystemRandom()
+    first, test = os.environ.get("KV_FIRST_SEED"), os.environ.get("PYTEST_CURRENT_TEST")
+    rng = random.Random(f"{first} {test}") if first else random.SystemRandom()
     return [rng.randrange(1 << 32) for _ in range(count)]
 
 
