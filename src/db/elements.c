@@ -109,16 +109,6 @@ bool db_hash_get(struct command_call *call, const struct db_key *hash, struct by
     return true;
 }
 
-struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
-                            struct buffer *copy)
-{
-    buffer_init(copy, call->replica->allocator);
-    if (!db_is_patched(key))
-        return key->inside.value;
-    parts_whole_string(call->replica->store, &key->inside, copy);
-    return buffer_bytes(copy);
-}
-
 /* --- walk -------------------------------------------------------------------------------------- */
 
 struct db_range db_elements_between(struct db_elements *e, int64_t first, int64_t last)

@@ -209,6 +209,16 @@ bool db_string_copy(struct command_call *call, const struct db_key *key, struct 
     return !buffer_failed(copy);
 }
 
+struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
+                            struct buffer *copy)
+{
+    buffer_init(copy, call->replica->allocator);
+    if (!db_is_patched(key))
+        return key->inside.value;
+    parts_whole_string(call->replica->store, &key->inside, copy);
+    return buffer_bytes(copy);
+}
+
 int db_string_equals(struct command_call *call, const struct db_key *key, struct bytes value)
 {
     uint8_t some[4 * PIECE_BYTES];

@@ -17,6 +17,9 @@
 
 #define CACHED_ITEMS 3u
 
+/* From the DEL to the PEXPIRE of a fill. Stamps of writes are even. */
+#define FILL_STAMPS (2 * (CACHED_ITEMS + 1))
+
 enum application { LIMITER, SESSION, CACHE, CART, APPLICATIONS };
 
 static const uint32_t KEYS[APPLICATIONS] = {KEY_COUNTER, KEY_HASH, KEY_LIST, KEY_LIST + 1};
@@ -132,7 +135,7 @@ static bool fills_alternate(const struct sim *s, int64_t fill)
         w++;
     for (const struct part_write *x = s->parts->list; w < end && x < end; x++) {
         if (x->key == w->key && x->kind == RECORD_KEY && x->origin != w->origin &&
-            x->stamp + CACHED_ITEMS + 2 >= w->stamp && x->stamp <= w->stamp + CACHED_ITEMS)
+            x->stamp + FILL_STAMPS >= w->stamp && x->stamp <= w->stamp + FILL_STAMPS)
             return true;
     }
     return false;

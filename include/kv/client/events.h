@@ -15,10 +15,6 @@ struct record;
 void command_notify(const struct command_call *call, enum event_class class, const char *event,
                     struct bytes key);
 
-/* The same for an event that has the name of the command. */
-void command_notify_by_name(const struct command_call *call, enum event_class class,
-                            struct bytes key);
-
 /* The same after the call has removed elements. If the key has gone with them, `del` follows. */
 void command_notify_removal(const struct command_call *call, enum event_class class,
                             const char *event, struct bytes key);

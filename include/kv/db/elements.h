@@ -56,11 +56,6 @@ bool db_elements_get(struct db_elements *e, struct bytes name, struct db_element
 bool db_hash_get(struct command_call *call, const struct db_key *hash, struct bytes name,
                  bool lasting, struct bytes *value);
 
-/* Returns the string of a key that db_find() has just found. Never replies. copy: has the string if the store keeps it in
- * another form, and has failed if out of memory. The caller closes it. */
-struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
-                            struct buffer *copy);
-
 /* --- walk -------------------------------------------------------------------------------------- */
 
 /* The rank of an element says how many come before it: in a sorted set by score and then by name, in a stream by id.

@@ -19,6 +19,11 @@ void db_string_send(struct command_call *call, const struct db_key *key);
 /* Copies the string, so that it outlives a write, or replies with an error. The caller always closes the copy. */
 bool db_string_copy(struct command_call *call, const struct db_key *key, struct buffer *copy);
 
+/* Returns the string of a key that db_find() has just found. Never replies. copy: has the string if the store keeps it in
+ * another form, and has failed if out of memory. The caller closes it. */
+struct bytes db_string_peek(struct command_call *call, const struct db_key *key,
+                            struct buffer *copy);
+
 /* Returns 1 if the key has this value, 0 if it has another one or is missing, or -1 after replying with an error. */
 int db_string_equals(struct command_call *call, const struct db_key *key, struct bytes value);
 

@@ -137,14 +137,6 @@ void command_notify(const struct command_call *call, enum event_class class, con
         send_of_call(call, event, key);
 }
 
-void command_notify_by_name(const struct command_call *call, enum event_class class,
-                            struct bytes key)
-{
-    char name[COMMAND_FULL_NAME_BYTES];
-    if ((call->clients->events & class) != 0)
-        send_of_call(call, command_name(call->command, name), key);
-}
-
 void command_notify_removal(const struct command_call *call, enum event_class class,
                             const char *event, struct bytes key)
 {

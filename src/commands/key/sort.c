@@ -3,6 +3,7 @@
 #include "../shared/internal.h"
 #include "kv/client/session.h"
 #include "kv/commands/table.h"
+#include "kv/db/string.h"
 
 #include <errno.h>
 #include <stdlib.h>
