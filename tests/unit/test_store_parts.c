@@ -121,7 +121,7 @@ static void make_records(struct fixture *f)
 }
 
 /* All members are there once, in the order of their scores. Returns a hash over them. */
-static uint64_t seen_ranks(const struct parts *members)
+static uint64_t seen_ranks(struct parts *members)
 {
     struct parts ranked = parts_by_score(members);
     struct parts_walk w = parts_walk(&ranked, 0);
