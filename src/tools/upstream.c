@@ -68,6 +68,9 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
     decode(a->user, text, at[AT_USER]);
     if (at[AT_PORT].rm_so >= 0)
         decode(a->port, text, at[AT_PORT]);
+    long port = strtol(a->port, NULL, 10);
+    if (port < 1 || port > UINT16_MAX)
+        return upstream_fail(c, "the port should be from 1 to 65535, not %s", a->port);
     regmatch_t host = at[AT_HOST];
     snprintf(a->url, sizeof a->url, "%.*s://%.*s:%s", at[AT_TLS].rm_eo, text,
              host.rm_eo - host.rm_so, text + host.rm_so, a->port);

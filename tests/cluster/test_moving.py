@@ -314,6 +314,7 @@ def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
             (f"redis://127.0.0.1:{cluster.port}", SERVER, f"{cluster.port} is a node of a Redis Cluster"),
             (f"redis://:hush@127.0.0.1:{without_auth.port}", SERVER, "unknown command"),
             (f"redis://:hush@127.0.0.1:{free_ports(1)[0]}", CONNECT, "no server listens"),
+            (f"redis://:hush@127.0.0.1:{source.port + 65536}", USAGE, "the port should be from 1 to 65535"),
             (f"redis://:hush@127.0.0.1:{source.port}/3", USAGE, "leave out /3"),
             (f"redis://127.0.0.1:{source.port}?password=hush", USAGE, "the address should be"),
             (f"--from=redis://:hush@127.0.0.1:{source.port}", USAGE, "does not know")):
