@@ -14,6 +14,7 @@
 #include "kv/leader/election.h"
 #include "kv/peer/catch_up.h"
 #include "kv/peer/clocks.h"
+#include "kv/peer/expiry.h"
 #include "kv/peer/join.h"
 #include "kv/peer/link.h"
 #include "kv/peer/tombstone_gc.h"
@@ -21,9 +22,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-
-/* Entries that sweep() checks for expiry per call, so that clients do not wait long. */
-#define EXPIRE_ENTRIES 400u
 
 /* Entries that node_free_some() removes after a FLUSHALL, or pages of deleted collections that it frees. */
 #define FREE_ENTRIES 8u
@@ -264,13 +262,10 @@ bool node_free_some(struct node *n)
  * deleted, and evicts. */
 static void sweep(struct node *n, struct moment now)
 {
-    struct replica *r = &n->replica;
-    uint64_t live = store_live_count(r->store);
     n->sweep_mono_ms = 0;
-    if (replica_is_paused(r))
+    if (replica_is_paused(&n->replica))
         return;
-    bool more = store_expire(r->store, clocks_expiry_ms(&n->mesh, now), EXPIRE_ENTRIES);
-    r->counters.expired += live - store_live_count(r->store);
+    bool more = expiry_sweep(&n->mesh, now);
     more = tombstone_gc(&n->mesh, now) || more;
     more = node_free_some(n) || more;
     more = evict_some(&n->clients, now, NULL, 0) || more;

@@ -5,7 +5,8 @@
 #include "kv/client/clients.h"
 #include "kv/data/config.h"
 
-/* Evicts keys until the data fits --max-memory, but does not keep clients waiting for long.
+/* Evicts keys until the data fits --max-memory, but does not keep clients waiting for long. With any policy, it
+ * first sweeps keys that have expired.
  *
  * running        the session whose request has just ended. NULL in each turn: the peers then get the new
  *                frequencies of keys

@@ -23,7 +23,7 @@
 #define CLOCK_SETTLED_UNSURE_MS 30000u
 
 /* After a start from disk, or a jump ahead of the wall clock, expired records are only hidden for
- * this long. Meanwhile peers can object to the clock. */
+ * this long. Meanwhile peers can object to the clock. See clocks_expiry_ms() for a full node. */
 #define CLOCK_DOUBT_MS 6000u
 
 struct notices;

@@ -10,6 +10,13 @@
 #include "kv/peer/topics.h"
 #include "kv/peer/votes.h"
 
+/* Progress of the sweep: expiry.h. */
+struct expiry_sweep {
+    uint64_t goal_ms; /* its last step has ended keys that had expired by then */
+    uint64_t short_until_mono_ms; /* until then, memory counts as short */
+    bool finds_many; /* the last step did, and there is more */
+};
+
 /* Progress of the search for tombstones to drop: tombstone_gc.h. */
 struct tombstone_pass {
     uint32_t partition; /* being searched, or next */
@@ -46,6 +53,7 @@ struct mesh {
     uint64_t members_noted; /* members.generation that replica.members_text contains */
     struct settings settings;
     uint64_t settings_noted; /* the same for settings.generation */
+    struct expiry_sweep sweep;
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
     struct buffer arrived; /* messages from peers for them: messages_read() */

@@ -4,6 +4,7 @@
 #include "kv/client/events.h"
 #include "kv/data/replica.h"
 #include "kv/peer/catch_up.h"
+#include "kv/peer/expiry.h"
 #include "kv/peer/frequencies.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
@@ -81,6 +82,8 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
     bool more = running == NULL && frequencies_send(clients->mesh, now);
     if (running == NULL && r->eviction.unshared_bytes != 0 && has_level_peer(clients->mesh, now))
         r->eviction.unshared_bytes = 0;
+    if ((running == NULL || eviction_is_due(r)) && expiry_make_room(clients->mesh, now))
+        return true;
     if (!eviction_is_due(r) || !may_write(clients))
         return more;
     struct eviction_run run = {.now = now,

@@ -42,10 +42,28 @@ static struct opinions clocks_ask(const struct mesh *mesh, struct moment now)
     return o;
 }
 
-uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now)
+/* Returns true if this node and the peers that agree are more than half of the cluster. */
+static bool is_majority(const struct mesh *mesh, const struct opinions *o)
+{
+    return (o->agree + 1) * 2 > members_expected(&mesh->members) + 1;
+}
+
+/* A node that has joined has heard all peers that it can reach. After a jump, they have to agree anew. */
+static bool is_trusted(const struct mesh *mesh, struct moment now)
+{
+    struct replica *r = mesh->replica;
+    clock_stamp_ms(&r->clock, now); /* notices a jump since the last tick */
+    struct opinions o = clocks_ask(mesh, now);
+    return is_majority(mesh, &o) || (!r->joining && !o.doubted && r->clock.leaps == 0);
+}
+
+uint64_t clocks_expiry_ms(const struct mesh *mesh, struct moment now, bool needs_room)
 {
     const struct replica *r = mesh->replica;
-    uint64_t own_ms = clock_expiry_ms(&r->clock, now, r->has_peers), lag_ms = 0;
+    uint64_t own_ms = needs_room && is_trusted(mesh, now)
+                          ? now.wall_ms
+                          : clock_expiry_ms(&r->clock, now, r->has_peers);
+    uint64_t lag_ms = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t behind_ms = (uint64_t)-m->clock_difference_ms;
@@ -67,12 +85,6 @@ void clocks_refused(struct mesh *mesh, const struct member *m)
     uint64_t by = stamp_of_wall((uint64_t)-m->clock_difference_ms);
     if (c->due.by == 0 || by < c->due.by || by - c->due.by > stamp_of_wall(CLOCK_STEP_MS))
         c->due.by = by;
-}
-
-/* Returns true if this node and the peers that agree are more than half of the cluster. */
-static bool is_majority(const struct mesh *mesh, const struct opinions *o)
-{
-    return (o->agree + 1) * 2 > members_expected(&mesh->members) + 1;
 }
 
 /* The greatest stamp that a correct clock may make now. */
