@@ -31,7 +31,7 @@ struct rule {
     link_handler *handle;
 };
 
-static link_handler on_heartbeat;
+static link_handler on_heartbeat, on_busy;
 
 #define BOTH        (IN(LINK_SENDER) | IN(LINK_RECEIVER))
 #define TO_SENDER   IN(LINK_SENDER)
@@ -73,6 +73,7 @@ static const struct rule rules[] = {
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
+    {FRAME_BUSY, BOTH, LINKED, 0, 0, on_busy},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -426,6 +427,14 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     l->replica->acks_arrived = true;
     if (l->role == LINK_SENDER)
         l->address->backoff_ms = 0;
+}
+
+/* The other node is in the middle of a long command. link_read() has noted that it lives. */
+static void on_busy(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    (void)l;
+    (void)now;
+    (void)payload;
 }
 
 /* Clients must not wait for a leader that has gone, and the leader must not give items to clients that have. This takes

@@ -49,9 +49,10 @@ enum frame_type {
     FRAME_TUNNEL_OPEN,
     FRAME_TUNNEL,
     FRAME_SETTING,
-    FRAME_FREQUENCIES
+    FRAME_FREQUENCIES,
+    FRAME_BUSY
 };
-#define FRAME_TYPE_LAST FRAME_FREQUENCIES
+#define FRAME_TYPE_LAST FRAME_BUSY
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {
