@@ -429,12 +429,14 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
         l->address->backoff_ms = 0;
 }
 
-/* The other node is in the middle of a long command. link_read() has noted that it lives. */
+/* The other node is in the middle of a long command. It cannot say so on a link on which it has sent half a frame, so this
+ * counts for both links. */
 static void on_busy(struct link *l, struct moment now, struct frame_reader *payload)
 {
-    (void)l;
-    (void)now;
+    struct link *other = l->role == LINK_SENDER ? l->member->receiver : l->member->sender;
     (void)payload;
+    if (other != NULL && other->origin == l->origin)
+        other->heard_mono_ms = now.mono_ms;
 }
 
 /* Clients must not wait for a leader that has gone, and the leader must not give items to clients that have. This takes
