@@ -143,6 +143,7 @@ static void server_on_turn(uv_prepare_t *turn)
         stop_step(s);
     io_send(&s->loop.io); /* what has been added after the replies */
     host_end_turn(&s->host);
+    watchdog_end_turn(&s->loop.watchdog);
 }
 
 static void note_history(struct server *s, struct moment now)
@@ -474,6 +475,7 @@ int server_run(const struct options *options)
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
     s->loop.allocator = allocator_of_c_library();
     heap_init(&s->heap, &s->loop.allocator);
+    watchdog_init(&s->loop.watchdog, &s->loop.log, &s->loop.allocator, options->leader_timeout_ms);
     list_init(&s->loop.conns);
     list_init(&s->loop.dials);
     signal(SIGPIPE, SIG_IGN);

@@ -10,6 +10,7 @@
 #include "kv/server/log.h"
 #include "kv/server/tls.h"
 #include "kv/server/view.h"
+#include "kv/server/watchdog.h"
 
 #include <uv.h>
 
@@ -34,6 +35,7 @@ struct loop {
     struct input input; /* shared by all connections */
     struct tls_shared tls;
     struct io io;
+    struct watchdog watchdog;
     struct history history; /* for INFO and the status page */
     struct view_past past; /* for the status page */
     bool credentials_invalid; /* the files have changed, but cannot be used: credentials.h */

@@ -67,6 +67,9 @@ struct socket {
     int fd; /* owned by the I/O thread; -1 = closed */
     size_t copied_bytes; /* short replies that may not be sent yet */
     bool flushing; /* socket_flush() waits for them */
+    /* After socket_share(), which also sets `fd` */
+    uv_mutex_t *lock; /* borrowed; for the output and for TLS. NULL = not shared */
+    struct list watched; /* in watchdog.sockets */
 };
 
 /* s must stay at its address until events->closed. All arguments are borrowed. */
@@ -122,6 +125,14 @@ bool socket_flush(struct socket *s);
 /* Sends a short message; bytes that the kernel does not take at once are lost. Only before TLS and
  * before socket_move(). */
 void socket_say(struct socket *s, struct bytes bytes);
+
+/* Lets another thread call socket_interject(). The socket's allocator must be thread-safe. Not before the TLS handshake is
+ * complete, and not with socket_move() or socket_finish(). lock: borrowed. */
+void socket_share(struct socket *s, uv_mutex_t *lock);
+
+/* Sends a short message between two calls of socket_send(): all of it, or nothing if other output waits. The caller holds
+ * the lock of socket_share(), and makes sure that the socket is not closed meanwhile. */
+void socket_interject(struct socket *s, struct bytes bytes);
 
 /* Closes the sending side after all output. Calls events->ended when the other end closes too, or
  * after linger_ms. Closing at once could reset the connection and lose the last bytes. */

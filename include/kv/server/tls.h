@@ -108,6 +108,9 @@ ssize_t tls_open(struct tls *t, char *plaintext, size_t size);
 /* True if tls_open() may have more to return. */
 bool tls_has_more(const struct tls *t);
 
+/* False while a message of TLS itself is incomplete. tls_seal() would then read t->in. */
+bool tls_is_settled(const struct tls *t);
+
 /* Appends the encrypted bytes to t->out. False if out of memory. */
 bool tls_seal(struct tls *t, struct bytes plaintext);
 

@@ -65,6 +65,7 @@ void conn_close(struct conn *c)
     }
     if (c->kind == CONN_CLIENT)
         session_close(&c->session);
+    watchdog_remove(&c->loop->watchdog, &c->socket);
     socket_close(&c->socket);
 }
 
@@ -496,6 +497,15 @@ static void conn_finish(struct conn *c)
         socket_finish(&c->socket, c->loop->stopping ? STOP_LINGER_MS : LINGER_MS);
 }
 
+/* Only an election cannot wait for a busy node. A proven link has sent its HELLO, which must be the first frame. */
+static bool needs_watchdog(const struct conn *c)
+{
+    const struct link *l = c->link;
+    return c->kind == CONN_PEER && c->socket.lock == NULL && l->proven &&
+           l->member->format >= WATCHDOG_FORMAT &&
+           (l->member->leader_port != 0 || l->mesh->election.self.leader_port != 0);
+}
+
 void conn_send(struct conn *c)
 {
     struct moment now = loop_now(c->loop);
@@ -508,6 +518,8 @@ void conn_send(struct conn *c)
         if (buffer_size(out) > 0 && !conn_send_output(c, out))
             return;
     }
+    if (needs_watchdog(c))
+        watchdog_add(&c->loop->watchdog, &c->socket);
     if (c->kind == CONN_CLIENT && !socket_is_sending(&c->socket))
         session_ask_turn(&c->session);
     finished = c->kind == CONN_PEER ? link_is_finished(c->link) : session_finished(&c->session);

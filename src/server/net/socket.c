@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 
@@ -28,6 +29,18 @@
 static struct socket *of_handle(uv_handle_t *handle)
 {
     return container_of(handle, struct socket, tcp);
+}
+
+static void socket_lock(const struct socket *s)
+{
+    if (s->lock != NULL)
+        uv_mutex_lock(s->lock);
+}
+
+static void socket_unlock(const struct socket *s)
+{
+    if (s->lock != NULL)
+        uv_mutex_unlock(s->lock);
 }
 
 /* --- sockets of an I/O thread --------------------------------------------------------------- */
@@ -239,8 +252,10 @@ static void decrypt(struct socket *s, struct bytes ciphertext, bool has_more)
     bool more = true, told = false;
     while (more && !s->closing && !s->lingering) {
         uv_buf_t room = s->events->room(s);
+        socket_lock(s);
         ssize_t size = tls_open(t, room.base, room.len);
         more = size > 0 && tls_has_more(t);
+        socket_unlock(s);
         told = size > 0 && !more;
         if (size > 0)
             s->events->received(s, bytes_of(room.base, (size_t)size), told && has_more);
@@ -346,6 +361,7 @@ static void on_written(uv_write_t *write, int status)
     size_t size = s->piece_bytes;
     if (s->closing)
         return;
+    socket_lock(s);
     s->in_flight = false;
     s->piece_bytes = 0;
     buffer_close(&s->sealed);
@@ -356,6 +372,7 @@ static void on_written(uv_write_t *write, int status)
         if (has_output(s))
             status = write_piece(s);
     }
+    socket_unlock(s);
     if (status == 0 && size > 0)
         s->events->sent(s, size);
     else if (status != 0)
@@ -393,10 +410,8 @@ static int send_plain(struct socket *s, const struct buffer *out)
     return sent == UV_EAGAIN ? 0 : sent;
 }
 
-ssize_t socket_send(struct socket *s, struct buffer *out)
+static ssize_t send_or_keep(struct socket *s, struct buffer *out)
 {
-    if (s->thread != NULL)
-        return hand_over(s, out);
     int sent = s->tls == NULL ? send_plain(s, out) : send_sealed(s, out);
     if (sent < 0)
         return sent;
@@ -412,12 +427,48 @@ ssize_t socket_send(struct socket *s, struct buffer *out)
     return error == 0 ? sent : error;
 }
 
+ssize_t socket_send(struct socket *s, struct buffer *out)
+{
+    if (s->thread != NULL)
+        return hand_over(s, out);
+    socket_lock(s);
+    ssize_t sent = send_or_keep(s, out);
+    socket_unlock(s);
+    return sent;
+}
+
 void socket_say(struct socket *s, struct bytes bytes)
 {
     if (s->tls != NULL || s->thread != NULL)
         return;
     uv_buf_t piece = piece_of(bytes);
     uv_try_write((uv_stream_t *)&s->tcp, &piece, 1);
+}
+
+/* --- output of another thread --------------------------------------------------------------- */
+
+void socket_share(struct socket *s, uv_mutex_t *lock)
+{
+    CHECK(s->thread == NULL && (s->tls == NULL || s->tls->established));
+    CHECK(uv_fileno((uv_handle_t *)&s->tcp, &s->fd) == 0);
+    s->lock = lock;
+}
+
+void socket_interject(struct socket *s, struct bytes bytes)
+{
+    struct pollfd room = {.fd = s->fd, .events = POLLOUT};
+    if (s->in_flight || has_output(s) || (s->tls != NULL && !tls_is_settled(s->tls)) ||
+        poll(&room, 1, 0) != 1 || room.revents != POLLOUT)
+        return;
+    bool ready = s->tls == NULL || tls_seal(s->tls, bytes);
+    if (s->tls != NULL)
+        bytes = buffer_bytes(&s->tls->out);
+    /* After POLLOUT, this fails only if memory is short or the connection is broken. No output may follow half a
+     * message, or a gap in the records of TLS. */
+    if (!ready || send(s->fd, bytes.data, bytes.size, MSG_DONTWAIT) != (ssize_t)bytes.size)
+        shutdown(s->fd, SHUT_RDWR);
+    if (s->tls != NULL)
+        buffer_close(&s->tls->out);
 }
 
 /* --- TLS handshakes ------------------------------------------------------------------------ */

@@ -372,6 +372,11 @@ ssize_t tls_open(struct tls *t, char *plaintext, size_t size)
     }
 }
 
+bool tls_is_settled(const struct tls *t)
+{
+    return SSL_is_init_finished(t->ssl) == 1;
+}
+
 bool tls_seal(struct tls *t, struct bytes plaintext)
 {
     ERR_clear_error();

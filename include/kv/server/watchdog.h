@@ -1,0 +1,51 @@
+/* Tells the peers that this node is busy, and not dead, while one turn of the event loop takes long.
+ *
+ * The node cannot know in advance how long a command takes. Without the watchdog, a slow request would depose the leader,
+ * and then the next leader when the client sends it again. So a thread sends FRAME_BUSY while the event loop stays in one
+ * turn and uses CPU time. It is silent if the event loop is frozen or waits for a disk: another node should lead then. */
+#ifndef KV_SERVER_WATCHDOG_H
+#define KV_SERVER_WATCHDOG_H
+
+#include "kv/server/log.h"
+#include "kv/server/socket.h"
+
+#include <stdatomic.h>
+#include <time.h>
+
+/* After this time in one turn, the watchdog gives up, so that an endless loop causes a failover. */
+#define WATCHDOG_PATIENCE_MS 60000u
+
+/* The oldest member.format that knows FRAME_BUSY. */
+#define WATCHDOG_FORMAT 5u
+
+struct watchdog {
+    _Atomic uint64_t turns; /* of the event loop */
+    uv_mutex_t lock; /* for `sockets`, and for the output of each of them */
+    struct list sockets; /* struct socket */
+    /* Constant while the thread runs: */
+    bool started;
+    const struct log *log; /* borrowed */
+    unsigned period_ms;
+    clockid_t loop_cpu; /* the CPU time of the event loop's thread */
+    struct buffer frame;
+};
+
+/* Starts no thread yet. The thread never ends, so after watchdog_add(), w and log must live as long as the process. */
+void watchdog_init(struct watchdog *w, const struct log *log, struct allocator *allocator,
+                   uint64_t leader_timeout_ms);
+
+/* Sends FRAME_BUSY on this socket from now on. Each socket_send() must then end with a whole frame. The first call starts
+ * the thread, or logs why it cannot. */
+void watchdog_add(struct watchdog *w, struct socket *s);
+
+/* Must be called before a socket is closed. Does nothing if the socket was not added. */
+void watchdog_remove(struct watchdog *w, struct socket *s);
+
+/* Must be called in every turn. */
+static inline void watchdog_end_turn(struct watchdog *w)
+{
+    uint64_t turns = atomic_load_explicit(&w->turns, memory_order_relaxed);
+    atomic_store_explicit(&w->turns, turns + 1, memory_order_relaxed);
+}
+
+#endif
