@@ -253,6 +253,7 @@ static int finish_password(struct redis_translation *t)
 int redis_translation_finish(struct redis_translation *t)
 {
     struct options *o = t->o;
+    o->stands_for_redis = t->is_server;
     if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
         o->max_value_bytes = o->max_memory_bytes;
     if (finish_ports(t) != 0 || finish_tls(t) != 0 || finish_disk(t) != 0)

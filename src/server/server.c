@@ -168,11 +168,30 @@ static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
     return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;
 }
 
+/* Applications that keep the port of their Redis expect one Redis there. A node without --peers learns only later that it
+ * is part of a cluster. */
+static void warn_of_merging(struct server *s)
+{
+    const struct options *o = s->loop.options;
+    const struct mesh *mesh = &s->loop.node->mesh;
+    bool has_peers = o->peer_count > 0 || o->discover[0] != '\0' || mesh->members.count > 0;
+    if (!o->stands_for_redis || mesh->election.self.leader_port != 0 || !has_peers ||
+        s->has_warned_of_merging)
+        return;
+    s->has_warned_of_merging = true;
+    log_write(&s->loop.log, LOG_LEVEL_WARN,
+              "port %u is the local port: writes to different nodes merge, so two clients can get "
+              "the same lock or job. To answer there as one Redis, start each node with "
+              "--leader-port %u and another --port, and list that port in --peers",
+              (unsigned)s->host.port, (unsigned)s->host.port);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = container_of(timer, struct server, tick);
     struct moment now = loop_now(&s->loop);
     note_history(s, now);
+    warn_of_merging(s);
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
     for (size_t i = 0; i < LISTENERS && !s->loop.stopping; i++) {

@@ -99,6 +99,7 @@ struct options {
     bool healthcheck, show_version, show_help;
     bool export_json, export_rdb, import_json;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
+    bool stands_for_redis; /* started with the command line of Redis, or with a redis.conf */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored
         [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */

@@ -29,6 +29,7 @@ struct server {
     struct credentials credentials;
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */
+    bool has_warned_of_merging;
     int status; /* exit status */
     uint64_t stop_mono_ms; /* deadline of the shutdown */
     char name[OPTIONS_TEXT_MAX];
