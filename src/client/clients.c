@@ -41,6 +41,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->guests_ready);
     list_init(&clients->routes);
     list_init(&clients->routes_waiting);
+    list_init(&clients->routes_uninformed);
     buffer_init(&clients->no_output, r->allocator);
     command_index_init(&clients->commands, commands);
     counting_allocator_init(&clients->replies, r->allocator);

@@ -50,6 +50,7 @@ struct clients {
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
     struct buffer no_output; /* always empty: for route_output() */
+    struct list routes_uninformed; /* struct route: subscribers that sentinel.h has to tell */
     const struct member *announced; /* the leader of which sentinel.h has last told */
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */

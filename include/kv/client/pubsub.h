@@ -48,6 +48,9 @@ uint32_t pubsub_count(const struct session *s, enum topic_kind kind);
 /* Returns the session's oldest subscription of this kind, or NULL. */
 const struct topic *pubsub_first(const struct session *s, enum topic_kind kind);
 
+/* True if the session has subscribed to this topic. */
+bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name);
+
 /* True if the session has subscribed to anything. */
 bool pubsub_is_subscribed(const struct session *s);
 

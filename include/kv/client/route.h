@@ -34,6 +34,8 @@ struct route {
     struct list all; /* in clients.routes */
     struct list waiting; /* in clients.routes_waiting: for the next step of the election */
     struct tunnel *tunnel; /* of a session that is passed on, or of a guest; owned; NULL = none */
+    const struct member *passed_to; /* the leader at the other end of the tunnel */
+    uint64_t cut_mono_ms; /* when sentinel.h has seen that the tunnel has ended; 0 = not yet */
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */
     bool input_stopped; /* no more input comes */
     uint64_t began; /* election.began of the leader that runs it */

@@ -39,6 +39,8 @@ struct tunnel {
     bool ends; /* the owner sets it before tunnel_send(): nothing follows `out` */
     bool awaits_room; /* the owner sets it: the tunnel counts as changed when `out` is empty */
     bool ended; /* nothing follows `in` */
+    uint8_t mark; /* the owner sets it before tunnel_send(): what holds after `out`; sentinel.h */
+    uint8_t marked; /* the other end's mark for the end of `in`; 0 = none */
     bool opened, end_told; /* the other end knows of it; of `ends` */
     bool released; /* the owner has gone */
     char client[TUNNEL_ADDRESS_BYTES]; /* the client's address, and … */

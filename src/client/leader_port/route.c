@@ -5,6 +5,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
+#include "kv/peer/link.h"
 #include "kv/peer/tunnel.h"
 
 /* Input that may wait for a leader. Beyond it, the client is not read. */
@@ -77,6 +78,7 @@ static void route_open_tunnel(struct route *r, struct link *to_leader)
     }
     r->tunnel->owner = r;
     r->state = ROUTE_PASSED;
+    r->passed_to = to_leader->member;
     session_addresses(s, r->tunnel->client, r->tunnel->entrance, TUNNEL_ADDRESS_BYTES);
     route_pass(r, buffer_bytes(&s->in));
     buffer_close(&s->in);
@@ -90,8 +92,12 @@ void route_receive(struct session *s)
         tunnel_take(t);
         session_note_failure(s);
     }
-    if (t->link == NULL)
+    if (t->link == NULL && t->marked == 0) {
         route_end(s->route);
+    } else if (t->link == NULL) {
+        list_remove(&s->route->waiting);
+        list_push_back(&s->clients->routes_uninformed, &s->route->waiting);
+    }
 }
 
 void route_stop_input(struct session *s)

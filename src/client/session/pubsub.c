@@ -135,6 +135,11 @@ const struct topic *pubsub_first(const struct session *s, enum topic_kind kind)
     return pubsub_count(s, kind) == 0 ? NULL : s->subscriber->all[kind]->topic;
 }
 
+bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name)
+{
+    return pubsub_find(s, topics_find(&s->clients->mesh->topics, kind, name)) != NULL;
+}
+
 bool pubsub_is_subscribed(const struct session *s)
 {
     return pubsub_count(s, TOPIC_CHANNEL) + pubsub_count(s, TOPIC_PATTERN) +

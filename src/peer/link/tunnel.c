@@ -18,8 +18,9 @@
  * TUNNEL:      number (8), bytes taken (4), flags (2), then the client's or the leader's bytes */
 
 /* Flags of TUNNEL. */
-#define TUNNEL_ENDS   1u /* no more bytes follow, but the sender still takes some */
-#define TUNNEL_CLOSES 2u /* the sender has forgotten the tunnel */
+#define TUNNEL_ENDS       1u /* no more bytes follow, but the sender still takes some */
+#define TUNNEL_CLOSES     2u /* the sender has forgotten the tunnel */
+#define TUNNEL_MARK_SHIFT 8u /* the upper byte is tunnel.mark */
 
 /* The other end is told when the owner has taken this much. */
 #define TAKEN_TOLD_BYTES (TUNNEL_WINDOW_BYTES / 4)
@@ -176,7 +177,8 @@ void tunnels_step(struct link *l)
     frame_put_u64(&l->out, t->number);
     frame_put_u32(&l->out, (uint32_t)t->taken);
     frame_put_u16(&l->out, (uint16_t)((t->end_told ? TUNNEL_ENDS : 0) |
-                                      (all && t->released ? TUNNEL_CLOSES : 0)));
+                                      (all && t->released ? TUNNEL_CLOSES : 0) |
+                                      (all ? (unsigned)t->mark << TUNNEL_MARK_SHIFT : 0)));
     buffer_append(&l->out, bytes_of(buffer_bytes(&t->out).data, size));
     frame_end(&l->out, begun, FRAME_TUNNEL);
     buffer_consume(&t->out, size);
@@ -245,6 +247,7 @@ void link_on_tunnel(struct link *l, struct moment now, struct frame_reader *payl
         link_fail(l, "out of memory");
         return;
     }
+    t->marked = (uint8_t)(flags >> TUNNEL_MARK_SHIFT);
     t->ended = t->ended || (flags & TUNNEL_ENDS) != 0;
     tunnel_note_change(t);
     if ((flags & TUNNEL_CLOSES) != 0)
