@@ -140,7 +140,9 @@ static void reply_to_guests(struct node *n, struct moment now)
     while (!list_is_empty(&ready)) {
         struct session *s = container_of(ready.next, struct session, ready);
         list_remove(&s->ready);
-        guest_send(s, guest_has_room(s) ? node_reply(n, s, now) : NULL);
+        struct buffer *out = guest_has_room(s) ? node_reply(n, s, now) : NULL;
+        sentinel_mark(s, out);
+        guest_send(s, out);
     }
 }
 

@@ -24,8 +24,21 @@ static bool may_use(const struct command_call *call, enum topic_kind kind, struc
     return access_has_key(u, bytes_of(name.data, plain));
 }
 
-/* Checks words[first] to words[last], or replies with an error. Every user may subscribe to keyspace events, and
- * gets only those of the user's keys. */
+/* Libraries subscribe to several channels of a sentinel with one command, which must not fail as a whole. */
+static bool is_of_sentinel(struct bytes name)
+{
+    static const char *const names[] = {"+switch-master",     "switch-master",       "+slave",
+                                        "+sentinel",          "[-+]sdown",           "[-+]odown",
+                                        "+slave-reconf-done", "+replica-reconf-done"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (bytes_equal(name, bytes_text(names[i])))
+            return true;
+    }
+    return false;
+}
+
+/* Checks words[first] to words[last], or replies with an error. Every user may subscribe to the channels of a sentinel.
+ * Every user may subscribe to keyspace events, and gets only those of the user's keys. */
 static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t first, size_t last,
                         bool subscribes)
 {
@@ -36,8 +49,8 @@ static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t 
                         TOPIC_NAME_BYTES_MAX);
             return false;
         }
-        if (may_use(call, kind, name) ||
-            (subscribes && kind != TOPIC_SHARD && pubsub_is_about_keys(name)))
+        if (may_use(call, kind, name) || (subscribes && kind != TOPIC_SHARD &&
+                                          (pubsub_is_about_keys(name) || is_of_sentinel(name))))
             continue;
         reply_known_error(
             call->reply,

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/route.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
@@ -229,26 +230,89 @@ static void cmd_role(struct command_call *call)
 /* --- messages -------------------------------------------------------------------------------- */
 
 /* Most clients wait for +switch-master; node-redis only for +slave. */
+#define SWITCH_CHANNEL "+switch-master"
+#define SLAVE_CHANNEL  "+slave"
+
+/* The mark of a tunnel has a bit for each of these subscriptions, and above them the client's enum reply_form. */
+static const struct {
+    enum topic_kind kind;
+    const char *name;
+} MARKED[] = {{TOPIC_CHANNEL, SWITCH_CHANNEL},
+              {TOPIC_PATTERN, SWITCH_CHANNEL},
+              {TOPIC_CHANNEL, SLAVE_CHANNEL},
+              {TOPIC_PATTERN, SLAVE_CHANNEL}};
+#define MARKED_COUNT (sizeof MARKED / sizeof MARKED[0])
+
 static void announce(struct session *s, struct moment now, const struct member *was,
                      const struct member *is)
 {
     const char *cluster = s->clients->replica->config.cluster;
     struct place from = place_of(s, was), to = place_of(s, is);
     char text[4 * sizeof(struct place) + MEMBER_NAME_BYTES];
-    struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text("+switch-master")};
+    struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text(SWITCH_CHANNEL)};
     snprintf(text, sizeof text, "%s %s %s %s %s", cluster, from.host, from.port, to.host, to.port);
     m.text = bytes_text(text);
     pubsub_tell(s, now, &m);
     snprintf(text, sizeof text, "slave %s:%s %s %s @ %s %s %s", from.host, from.port, from.host,
              from.port, cluster, to.host, to.port);
-    m.channel = bytes_text("+slave");
+    m.channel = bytes_text(SLAVE_CHANNEL);
     m.text = bytes_text(text);
     pubsub_tell(s, now, &m);
+}
+
+void sentinel_mark(struct session *guest, const struct buffer *out)
+{
+    unsigned mark = 0;
+    if (out == NULL || buffer_size(out) == 0)
+        return;
+    /* A message must not follow half a reply, or come before the confirmation of its subscription. */
+    bool is_complete = guest->job == NULL && buffer_size(&guest->pending_text) == 0 &&
+                       (out == &guest->out || buffer_size(&guest->out) == 0);
+    if (guest->subscriber != NULL && is_complete && !guest->closing) {
+        for (unsigned i = 0; i < MARKED_COUNT; i++)
+            mark |= (unsigned)pubsub_has(guest, MARKED[i].kind, bytes_text(MARKED[i].name)) << i;
+    }
+    if (mark != 0)
+        mark |= (unsigned)guest->form << MARKED_COUNT;
+    guest->route->tunnel->mark = (uint8_t)mark;
+}
+
+/* Tells a subscriber whose tunnel has ended. */
+static void announce_marked(struct session *s, struct moment now, const struct member *is)
+{
+    unsigned mark = s->route->tunnel->marked, form = mark >> MARKED_COUNT;
+    if (form > REPLY_RESP3)
+        return;
+    s->form = (enum reply_form)form;
+    for (unsigned i = 0; i < MARKED_COUNT; i++) {
+        if ((mark >> i & 1) != 0) /* out of memory, the connection ends without the message */
+            pubsub_subscribe(s, MARKED[i].kind, bytes_text(MARKED[i].name));
+    }
+    announce(s, now, s->route->passed_to, is);
+    pubsub_end(s);
+}
+
+/* Ends the connection of a subscriber whose tunnel has ended, as soon as it is clear whether there is news. */
+static void inform(struct route *r, struct moment now)
+{
+    const struct mesh *mesh = r->session->clients->mesh;
+    const struct member *is = mesh->election.leader;
+    r->cut_mono_ms = r->cut_mono_ms == 0 ? now.mono_ms : r->cut_mono_ms;
+    if (is != NULL && is != r->passed_to)
+        announce_marked(r->session, now, is);
+    else if (!r->input_stopped && election_way_to_leader(mesh, now) == NULL &&
+             !election_is_hopeless(mesh, now, r->cut_mono_ms))
+        return;
+    r->tunnel->marked = 0;
+    route_receive(r->session);
 }
 
 void sentinel_turn(struct clients *clients, struct moment now)
 {
     const struct member *was = clients->announced, *is = clients->mesh->election.leader;
+    list_for_each (item, &clients->routes_uninformed) {
+        inform(container_of(item, struct route, waiting), now);
+    }
     if (is == NULL || is == was)
         return;
     clients->announced = is;
