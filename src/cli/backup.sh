@@ -9,6 +9,7 @@ set -o pipefail
 export -n REDIS_PASSWORD # only simple-kv --fetch gets it
 
 readonly END_BYTES=65536 # of a file, kept to find its end mark in
+readonly MAJORITY_WAIT_S=300
 
 # Sends stdin to the chosen node, and its replies to stdout, until the node ends the connection, as
 # it does after a backup. There is no time limit.
@@ -305,12 +306,49 @@ require_restore() {
     [[ $REASON == 'ERROR this is not a backup'* ]] || complain "$NODE" "$EXIT_SERVER"
 }
 
+# A peer has the keys if it lacks no write, or only writes that came later. The 6 s allow for whole
+# seconds, and for timestamps that are ahead of the clock (--max-clock-drift).
+count_copies() { # SECONDS since the last key: sets MEMBERS, COPIES and COMING from the lines of PEERS
+    local line lag=' lag_ms=([0-9]+) lag_records=([0-9+]+) '
+    MEMBERS=1 COPIES=1 COMING=0
+    for line in "${ANSWER[@]}"; do
+        [[ $line == name=* && $line != *' state=forgotten '* ]] || continue
+        ((++MEMBERS))
+        [[ $line =~ $lag ]] || continue
+        if [[ ${BASH_REMATCH[2]} == 0 ]] || ((BASH_REMATCH[1] < ($1 - 6) * 1000)); then
+            ((++COPIES))
+        elif [[ $line =~ ' state='(live|hold|delta)' ' ]]; then
+            ((++COMING))
+        fi
+    done
+}
+
+# The keys are no entries of the leader's log. A new leader is sure to have them only if a majority has.
+await_majority() {
+    local begun=$SECONDS waited=0 told='' have="$NODE does not say which nodes have the keys" REASON
+    while ask "$NODE" PEERS && [[ ${ANSWER[0]-} != ERROR* ]]; do
+        count_copies "$waited"
+        ((2 * COPIES <= MEMBERS)) || return 0
+        have="only $COPIES of the $MEMBERS nodes confirmed the keys"
+        ((2 * (COPIES + COMING) > MEMBERS && waited < MAJORITY_WAIT_S)) || break
+        if [[ -z $told ]] && ((waited >= 10)); then
+            say "Waiting until most nodes have the keys"
+            told=yes
+        fi
+        sleep 0.1
+        waited=$((SECONDS - begun))
+    done
+    say "kv-cli.sh: warning: $have. Until most nodes have them, the leader port may not show them," \
+        "and they are lost if $NODE loses its data (./kv-cli.sh status shows which nodes are up)"
+}
+
 push() { # SOURCE, to the chosen node
     local size
     size=$(stat -c %s "$SOURCE")
     { echo RESTORE && meter "$size" <"$SOURCE"; } | converse >"$WORK/reply" 2>"$WORK/push.err"
     REASON=$(head -c 1000 "$WORK/reply" | tr -d '\0' | head -n 1)
     if [[ $REASON == OK* ]]; then
+        await_majority
         printf '%s\n' "$REASON"
     elif [[ -n $REASON ]]; then
         complain "$NODE" "$EXIT_SERVER"
