@@ -9,6 +9,7 @@
 #include "kv/client/pubsub.h"
 #include "kv/commands/sentinel.h"
 #include "kv/commands/table.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 #include "kv/db/changed.h"
 #include "kv/leader/election.h"
@@ -86,7 +87,7 @@ int node_recover(struct node *n, struct moment now)
     if (outcome == 0) {
         mesh_restore_members(&n->mesh);
         apply_settings(n);
-        election_begin(&n->mesh, now); /* the stamps on the disk may be ahead of the clock */
+        election_begin(&n->mesh, now);
         join_step(&n->mesh, now);
     }
     return outcome;
@@ -106,7 +107,8 @@ static void release_acknowledged(struct node *n, struct moment now)
 
 static void write_journal(struct node *n, struct moment now)
 {
-    if (n->storage != NULL && !n->replica.loading)
+    const struct outbox *o = &n->replica.outbox;
+    if (n->storage != NULL && !n->replica.loading && (o->records == 0 || outbox_is_urgent(o)))
         storage_write(n->storage, now);
 }
 
@@ -124,9 +126,9 @@ static void refuse_unwritten(struct node *n, struct session *s)
 struct buffer *node_reply(struct node *n, struct session *s, struct moment now)
 {
     session_resume(s, now);
-    if (n->replica.outbox.records > 0)
+    if (outbox_is_urgent(&n->replica.outbox))
         write_journal(n, now);
-    if (n->storage != NULL && !storage_has_written(n->storage, s->last_write))
+    if (n->storage != NULL && !s->wrote_log && !storage_has_written(n->storage, s->last_write))
         refuse_unwritten(n, s);
     return s->route == NULL ? session_output(s) : route_output(s);
 }
@@ -186,6 +188,8 @@ static void limit_memory(struct node *n, struct moment now)
 
 void node_turn(struct node *n, struct moment now)
 {
+    election_wake(&n->mesh, now);
+    election_follow(&n->mesh, now);
     if (n->mesh.settings_noted != n->mesh.settings.generation)
         follow_settings(n);
     catch_up(&n->mesh, now);
@@ -204,6 +208,7 @@ void node_turn(struct node *n, struct moment now)
     if (awaited_has_ready(&n->clients.awaited))
         blocking_serve(&n->clients, now);
     release_acknowledged(n, now);
+    election_seal(&n->mesh);
     write_journal(n, now);
     if (routes_turn(&n->clients, now))
         sentinel_turn(&n->clients, now);
@@ -229,8 +234,12 @@ static void move_stamps(struct node *n, struct moment now)
     /* A running snapshot or backup already has some records with their old stamps. */
     if (!list_is_empty(&r->walks) || (n->storage != NULL && !storage_may_shift(n->storage)))
         return;
+    if (r->log.term != 0) {
+        election_begin(&n->mesh, now);
+        return; /* the next turn ends the term */
+    }
     struct stamp_shift shift = shift_plan(r, now);
-    if (!shift_reserve(r, &shift) ||
+    if (!shift_reserve(r, &shift) || replica_shift_log(r, &shift) != 0 ||
         (n->storage != NULL && storage_shift(n->storage, now, &shift) != 0))
         return;
     link_end_all(&n->mesh);
@@ -257,7 +266,7 @@ static void release_overdue(struct node *n, struct moment now)
 
 bool node_free_some(struct node *n)
 {
-    return store_free_removed(n->replica.store, FREE_ENTRIES);
+    return !n->replica.log.must_close && store_free_removed(n->replica.store, FREE_ENTRIES);
 }
 
 /* Runs a part of a sweep: expires records, drops tombstones that are no longer needed, frees what was
@@ -265,7 +274,7 @@ bool node_free_some(struct node *n)
 static void sweep(struct node *n, struct moment now)
 {
     n->sweep_mono_ms = 0;
-    if (replica_is_paused(&n->replica))
+    if (!replica_take_store(&n->replica))
         return;
     bool more = expiry_sweep(&n->mesh, now);
     more = tombstone_gc(&n->mesh, now) || more;
@@ -320,6 +329,7 @@ uint64_t node_tick(struct node *n, struct moment now)
         n->mesh.election.due = true; /* clients of the leader port must not wait for ever */
         return now.mono_ms + NODE_TICK_MS;
     }
+    election_wake(&n->mesh, now);
     release_overdue(n, now);
     if (now.mono_ms - n->tick_mono_ms >= NODE_TICK_MS)
         tick(n, now);
@@ -353,7 +363,7 @@ bool node_is_busy(const struct node *n)
             return true;
     }
     if (!list_is_empty(&n->clients.guests_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
-        n->replica.outbox.mark_wanted || election_is_busy(&n->mesh))
+        election_is_busy(&n->mesh))
         return true;
     return n->clients.script_session != NULL || awaited_has_ready(&n->clients.awaited) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||

@@ -50,7 +50,7 @@ int node_recover(struct node *n, struct moment now);
  * The server first passes received bytes to link_read() and session_read(). Then it calls:
  *
  *     node_turn        requests missing records, releases confirmed replies, continues a long
- *                      script, runs the commands of guests, writes the journal, counts votes
+ *                      script, runs the commands of guests, writes the journal, commits the log
  *     link_output      for each link; before the clients, because replies may wait for peers
  *     node_reply       for each session in clients.ready
  *     node_end_turn    continues syncs and snapshots

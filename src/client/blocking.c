@@ -54,10 +54,14 @@ static void blocked_run_again(struct blocked *b, struct reply *reply)
                                 .reply = reply};
     enum gate_verdict verdict = gate_check(&call);
     replica_begin(call.replica);
+    if (s->route != NULL)
+        replica_use_log(call.replica);
     if (gate_waits(verdict))
-        b->stays = b->gated = s->clients->woken_waits = true;
+        b->stays = b->gated = true;
     else if (verdict == GATE_RUN)
         call.command->run(&call); /* its first run was counted */
+    if (gate_waits(verdict) && verdict != GATE_WAITS_FOR_LEADER) /* see route_may_run() */
+        s->clients->woken_waits = true;
     b->job.written = replica_commit(call.replica);
 }
 
@@ -228,7 +232,8 @@ void blocking_serve(struct clients *clients, struct moment now)
     struct bytes key;
     uint8_t database;
     clients->store_removes = store_is_removing(r->store);
-    while (clients->script_session == NULL && awaited_ready(awaited, &database, &key)) {
+    while (clients->script_session == NULL && !r->log.must_close &&
+           awaited_ready(awaited, &database, &key)) {
         struct awaited_wait *wait = awaited_next_reader(awaited);
         if (wait == NULL && store_get_in(r->store, database, key, now.wall_ms, &rec))
             wait = awaited_first(awaited, rec.holds);

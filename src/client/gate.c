@@ -222,6 +222,13 @@ bool gate_state_allows(struct command_call *call, unsigned flags)
 enum gate_verdict gate_check(struct command_call *call)
 {
     const struct clients *clients = call->clients;
+    if (call->session->route != NULL) {
+        if (!call->in_exec && !route_may_run(call->session, call->now))
+            return GATE_WAITS_FOR_LEADER;
+    } else if (call->replica->log.is_open && !call->in_exec && !call->replica->request.paused &&
+               !replica_take_store(call->replica)) {
+        return GATE_WAITS_FOR_SCRIPT;
+    }
     if (clients->replies.bytes >= clients->replies_stop_bytes && !call->in_exec) {
         enum gate_verdict verdict = judge_reply(call);
         if (verdict != GATE_RUN)
@@ -235,8 +242,6 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))
         return GATE_WAITS_FOR_TRIM;
-    if (call->session->route != NULL && !call->in_exec && !route_may_run(call->session, call->now))
-        return GATE_WAITS_FOR_LEADER;
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
         !state_allows(call, call->command->flags))
         return GATE_REFUSED;

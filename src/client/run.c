@@ -123,6 +123,8 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     begin_reply(s);
     s->last_command = command;
     replica_begin(call.replica);
+    if (s->route != NULL)
+        replica_use_log(call.replica);
     if (s->transaction != NULL && transaction_takes(&call))
         queue_call(&call, verdict);
     else

@@ -3,6 +3,7 @@
 
 #include "kv/client/clients.h"
 #include "kv/client/events.h"
+#include "kv/data/replica.h"
 
 /* Not every change may wake clients: XREADGROUP writes to its own stream, and would wake itself for ever. */
 static bool wakes_clients(const struct record *rec)
@@ -13,7 +14,7 @@ static bool wakes_clients(const struct record *rec)
 void db_key_changed(void *owner, enum key_change change, const struct record *rec)
 {
     struct clients *clients = owner;
-    awaited_count_change(&clients->awaited, rec); /* WATCH */
+    awaited_count_change(&clients->awaited, rec, clients->replica->log.repeats); /* WATCH */
     if (wakes_clients(rec))
         awaited_note(&clients->awaited, rec->database, rec->key); /* BLPOP, XREAD */
     if (change == CHANGE_EXPIRED)

@@ -11,7 +11,7 @@ static bool find_parts(struct db_elements *e, bool by_name)
     const struct command_call *call = e->call;
     e->inside.parts = (struct parts){
         .store = call->replica->store, .kind = (enum record_kind)e->type, .by_name = by_name};
-    e->inside.last_write = call->replica->last_write;
+    e->inside.written_bytes = call->replica->written_bytes;
     return parts_use(&e->inside.parts, call->database, e->key, call->now.wall_ms);
 }
 

@@ -11,7 +11,7 @@ void elements_refresh(struct db_elements *e);
 /* Returns the parts as they are now, to find one by its name. */
 static inline struct parts *elements_parts(struct db_elements *e)
 {
-    if (e->inside.last_write != e->call->replica->last_write)
+    if (e->inside.written_bytes != e->call->replica->written_bytes)
         elements_refresh(e);
     return &e->inside.parts;
 }

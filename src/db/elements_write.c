@@ -296,8 +296,8 @@ static bool insert(struct db_elements *e, uint64_t rank, struct bytes value)
     buffer_init(&position, r->allocator);
     bool done = hold(e, db_elements_at(e, rank - 1).name, NOTHING, &left);
     if (done)
-        position_between(left.name, db_elements_at(e, rank).name, r->clock.stamps.last, r->origin,
-                         &position);
+        position_between(left.name, db_elements_at(e, rank).name, r->clock.stamps.last,
+                         replica_writer(r), &position);
     done = done && elements_have_memory(e, !buffer_failed(&position)) &&
            elements_write(e, RECORD_ITEM, buffer_bytes(&position), value);
     buffer_close(&left.large);

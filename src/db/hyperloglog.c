@@ -126,7 +126,7 @@ static void own_share_read(struct command_call *call, struct bytes key, unsigned
                            struct own_share *own)
 {
     struct parts shares = {.store = call->replica->store, .kind = RECORD_REGISTERS};
-    struct bytes name = registers_name(page, call->replica->share, own->name);
+    struct bytes name = registers_name(page, replica_share(call->replica), own->name);
     struct part part;
     own->since = own->registers.size = 0;
     if (!parts_use(&shares, call->database, key, call->now.wall_ms) ||

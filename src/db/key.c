@@ -191,7 +191,7 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
     while (!found && store_pass_next(&c, &work, UINT32_MAX, element))
         found = element->kind != RECORD_EXPIRY;
     store_cursor_close(&c);
-    return found && element->origin != r->origin && !is_everywhere(mesh, element);
+    return found && element->origin != replica_writer(r) && !is_everywhere(mesh, element);
 }
 
 /* A SET or DEL on another node wins against this, even if it was earlier. */

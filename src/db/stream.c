@@ -86,8 +86,6 @@ bool db_stream_add(struct db_elements *s, enum db_id_given given, struct xid *id
         xentry_append(&value, call->words[i]);
     if (given != DB_ID_ALL && call->replica->has_peers && !call->session->of_leader_port)
         *id = own_id(call->replica, *id, given == DB_ID_MS);
-    if (given == DB_ID_NOTHING && call->replica->has_peers && call->session->of_leader_port)
-        xentry_mark_movable(&value);
     struct bytes name = xid_write(*id, at);
     bool written = elements_have_memory(s, !buffer_failed(&value)) &&
                    elements_admit(s, name, buffer_bytes(&value)) &&

@@ -287,15 +287,6 @@ bool db_patch_range(struct db_patch *c, uint64_t offset, struct bytes bytes, con
     return db_patch_begin(c) && db_patch_write(c, offset, bytes) && db_patch_end(c, event);
 }
 
-/* An earlier leader may have appended without an answer, and those pieces can still arrive. The last of them would
- * stay behind what this leader appends. So its first APPEND begins a new life of the string. */
-static bool is_of_earlier_leader(const struct db_patch *c)
-{
-    const struct command_call *call = c->call;
-    return call->session->of_leader_port && call->replica->has_peers &&
-           record_since(&c->key.inside) < call->clients->mesh->election.began;
-}
-
 /* If two nodes begin a text at once, one must win whole: the shorter text would leave a gap in the pieces of the longer
  * one. And the first piece would only repeat a value that is shorter than a piece. */
 static bool begins_text(const struct db_patch *c)
@@ -305,6 +296,6 @@ static bool begins_text(const struct db_patch *c)
 
 bool db_patch_append(struct db_patch *c, struct bytes bytes, const char *event)
 {
-    c->replaces = begins_text(c) || is_of_earlier_leader(c);
+    c->replaces = begins_text(c);
     return db_patch_range(c, c->size, bytes, event);
 }

@@ -145,6 +145,7 @@ static void put_slice(struct dump *d, size_t bytes, struct buffer *out)
 
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
 {
+    CHECK(!d->replica->log.is_open); /* the caller must take the store */
     size_t changed = buffer_size(&d->walk.changes);
     CHECK(!d->ended);
     if (d->walk.error != 0) {

@@ -204,7 +204,9 @@ static void batch_written(struct storage *s, const struct changes *c, struct mom
     else if (s->synced >= s->records_end)
         s->records_end = 0;
     s->records += s->outbox->records;
-    s->outbox->records = 0;
+    s->outbox->records = s->outbox->patient_records = 0;
+    if (s->lost.stage == STORAGE_WHOLE) /* a start needs the files before this one, too */
+        s->replica->log.written = s->replica->log.now;
     if (buffer_size(&s->outbox->batch) == 0 && s->outbox->batch.capacity > BATCH_BYTES_KEPT)
         buffer_close(&s->outbox->batch);
     CHECK(vector_merge(&s->marked, &c->vector) == 0); /* make_mark() reserved memory */
@@ -330,6 +332,7 @@ void storage_begin_sync(struct storage *s, struct moment now)
             return;
         CHECK(s->current.file != NULL); /* without a file, nothing was written after `synced` */
         s->syncing_position = storage_end_of(&s->current);
+        s->syncing_log = s->replica->log.written;
         s->sync.file = s->current.file;
     }
     s->sync_mono_ms = now.mono_ms;
@@ -366,6 +369,7 @@ void storage_sync_done(struct storage *s, int status, struct moment now)
     s->synced = s->syncing_position;
     if (s->lost.stage == STORAGE_WHOLE) { /* a start needs the files before this one, too */
         CHECK(replica_synced(s->replica, &s->syncing) == 0); /* memory was reserved */
+        s->replica->log.synced = s->syncing_log;
         s->replica->acks_arrived = true; /* pending replies may be due */
     }
     if (s->ended.file != NULL)
@@ -394,8 +398,7 @@ static void sync_group(struct storage *s, struct moment now)
 int storage_write(struct storage *s, struct moment now)
 {
     /* After an error, a mark without records is enough to see if the disk accepts writes again. */
-    bool due = s->outbox->records > 0 || s->outbox->mark_wanted || s->write_error != 0;
-    s->outbox->mark_wanted = false;
+    bool due = s->outbox->records > 0 || s->write_error != 0;
     if (s->fatal || s->current.file == NULL)
         return s->error;
     if (due && storage_may_try(s, now))
@@ -483,7 +486,9 @@ void storage_journal_step(struct storage *s, struct moment now)
 {
     sync_group(s, now);
     storage_create_ahead(s, now);
-    if (s->ended.file != NULL) /* no other segment can end before this sync */
+    /* No other segment can end before this sync, and an election waits for the promise. */
+    if (s->ended.file != NULL ||
+        s->replica->log.written.promised != s->replica->log.synced.promised)
         storage_begin_sync(s, now);
 }
 

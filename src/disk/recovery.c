@@ -31,6 +31,7 @@ void storage_recover_init(struct storage *s)
     vector_init(&r->scratch_dropped, s->allocator);
     vector_init(&r->dropped_all, s->allocator);
     buffer_init(&r->batch, s->allocator);
+    buffer_init(&r->entry, s->allocator);
 }
 
 void storage_recover_close(struct storage *s)
@@ -225,6 +226,8 @@ static int restore_node(struct storage *s)
     if (replica_restore(replica, trusted ? &r->vector : &none,
                         trusted ? &r->dropped : &r->dropped_all) != 0)
         return recovery_out_of_memory(s);
+    replica->log.is_intact = replica->log.is_intact && trusted;
+    replica->log.written = replica->log.synced = replica->log.now;
     replica->refilling = !trusted && !s->config.salvage;
     s->snapshot.wanted = !trusted || healed;
     return 0;

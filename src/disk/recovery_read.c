@@ -3,7 +3,7 @@
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 
 #include <errno.h>
@@ -21,6 +21,7 @@ void recovery_close_file(struct storage *s)
     storage_close_file(s, &r->file);
     buffer_close(&r->in);
     buffer_close(&r->batch);
+    buffer_close(&r->entry);
 }
 
 static void next_file(struct storage *s)
@@ -124,9 +125,12 @@ static int64_t next_entry(struct storage *s, struct segment_entry *e)
 
 /* --- entries ------------------------------------------------------------------------------- */
 
-static int merge_record(struct storage *s, const struct record *rec)
+static int merge_record(void *storage, const struct record *rec)
 {
+    struct storage *s = storage;
     struct recovery *r = &s->recovery;
+    if (rec->origin == REPLICA_NOTE_ORIGIN)
+        return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
     outbox_note(s->outbox, rec->stamp);
     r->version = r->header.version;

@@ -7,7 +7,7 @@
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -98,13 +98,15 @@ static void snapshot_begin(struct storage *s, struct moment now)
         p->wanted = !s->stopping || s->next != NULL || s->creation.busy;
         return;
     }
+    CHECK(error != 0 || (s->current.file != NULL && s->outbox->records == 0));
+    if (error == 0)
+        error = replica_note_log_again(s->replica);
     if (error != 0) {
         p->retry_mono_ms = now.mono_ms + STORAGE_SNAPSHOT_RETRY_MS;
         p->wanted = !s->stopping;
         return;
     }
     p->wanted = false;
-    CHECK(s->current.file != NULL && s->outbox->records == 0);
     p->number = s->current.number;
     p->position = s->current.start;
     p->begun = now;
@@ -153,6 +155,8 @@ static void write_slice(struct storage *s, struct moment now)
 {
     struct dump_file *dump = &s->snapshot.dump;
     uint64_t before = dump->bytes;
+    if (!replica_take_store(s->replica))
+        return;
     int error = dump_file_write(dump, step_bytes(s, now));
     s->bytes_written += dump->bytes - before;
     if (error != 0)

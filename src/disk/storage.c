@@ -30,7 +30,6 @@ struct storage *storage_new(struct replica *r, struct disk *d, const struct stor
     storage_snapshot_init(s);
     storage_recover_init(s);
     r->outbox.open = true;
-    r->outbox.marked = &s->marked;
     r->waits_for_sync = config->sync == STORAGE_SYNC_ALWAYS;
     r->loading = r->joining = true;
     return s;

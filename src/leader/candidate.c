@@ -1,30 +1,29 @@
-/* The candidate's side of the election: asks for votes, and counts them. voter.c has the formats of the frames. */
+/* The candidate's side of the election: counts the voters, takes a term, and adopts what the voters report. */
 #include "kv/leader/voting.h"
 
+#include "kv/base/check.h"
 #include "kv/peer/catch_up.h"
+
+#include <errno.h>
 
 /* --- the voters ------------------------------------------------------------------------------ */
 
-struct vote *candidate_vote_of(const struct member *m, struct moment now)
-{
-    return election_hears(m->sender, now) && m->sender->vote.number != 0 ? &m->sender->vote : NULL;
-}
-
-/* Before its vote counts, this node must get what the voter has. That takes the link from it. */
+/* This node must get what the voter has. That takes the link from it. */
 bool candidate_reaches(const struct member *m, struct moment now)
 {
-    const struct vote *v = candidate_vote_of(m, now);
-    return election_hears(m->sender, now) && m->sender->vote.may_vote &&
-           (m->receiver != NULL || (v != NULL && v->counts_since != 0));
+    return election_hears(m->sender, now) && (m->sender->vote.answer.flags & VOTE_KEEPS) != 0 &&
+           (m->receiver != NULL || m->sender->vote.confirmed != 0);
 }
 
-static void note_hindrance(struct mesh *mesh, struct moment now, bool others_follow)
+static void note_hindrance(struct mesh *mesh, struct moment now, struct headcount reached,
+                           bool others_follow)
 {
     struct election *e = &mesh->election;
-    enum election_hindrance is = !voter_may_vote(mesh)                 ? ELECTION_UNFIT
-                                 : !mesh_is_majority(mesh, e->reached) ? ELECTION_MINORITY
-                                 : others_follow && e->leader == NULL  ? ELECTION_CUT_OFF
-                                                                       : ELECTION_UNHINDERED;
+    enum election_hindrance is = (e->own.answer.flags & VOTE_KEEPS) == 0 ? ELECTION_UNFIT
+                                 : !mesh_is_majority(mesh, e->reached)   ? ELECTION_MINORITY
+                                 : others_follow && e->leader == NULL    ? ELECTION_CUT_OFF
+                                 : !quorum_is_reached(e, reached)        ? ELECTION_BLANK
+                                                                         : ELECTION_UNHINDERED;
     if (is != e->hindrance)
         e->hindrance_mono_ms = now.mono_ms;
     if (is != e->hindrance && is == ELECTION_UNHINDERED)
@@ -43,194 +42,200 @@ static bool may_have_unknown_peers(const struct mesh *mesh, struct moment now)
 void candidate_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    bool others_follow = false;
+    struct headcount reached = {0};
+    bool others_follow = false, others_may_lead = false;
     e->voters = 1 + members_known_nodes(&mesh->members);
-    e->reached = 1;
+    e->own.answer.flags = voter_state(mesh);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        e->reached += candidate_reaches(m, now);
-        others_follow = others_follow || (candidate_reaches(m, now) && m->sender->vote.follows);
+        if (!candidate_reaches(m, now))
+            continue;
+        quorum_count(&reached, &m->sender->vote);
+        others_follow = others_follow || (m->sender->vote.answer.flags & VOTE_FOLLOWS) != 0;
+        others_may_lead = others_may_lead || m->leader_port != 0;
     }
-    note_hindrance(mesh, now, others_follow);
+    others_may_lead = others_may_lead && quorum_is_reached(e, reached);
+    quorum_count(&reached, &e->own);
+    e->reached = reached.intact + reached.blank;
+    note_hindrance(mesh, now, reached, others_follow);
+    bool keeps = (e->own.answer.flags & VOTE_KEEPS) != 0, runs = e->stage != ELECTION_RETIRED;
     /* While a script has paused, the node cannot catch up. */
     bool may_begin = !replica_is_paused(mesh->replica) && !may_have_unknown_peers(mesh, now);
-    bool able = mesh_is_majority(mesh, e->reached) && voter_may_vote(mesh) &&
-                e->stage != ELECTION_RETIRED && (e->began != 0 || may_begin);
-    e->flags = able ? e->flags | CANDIDATE_ABLE : 0;
+    bool able = runs && keeps && quorum_is_reached(e, reached) && (e->began != 0 || may_begin);
+    /* A leader with a full disk still answers reads, unless the others can do more without it. */
+    bool stays = runs && (e->own.answer.flags & VOTE_COUNTS) != 0 && (keeps || !others_may_lead);
+    e->flags = (stays ? e->flags & ~CANDIDATE_ABLE : 0) | (able ? CANDIDATE_ABLE : 0);
 }
 
-/* --- rules 3 and 5: which votes count -------------------------------------------------------- */
+/* --- rule 2: the term ------------------------------------------------------------------------ */
 
-/* A member that was forgotten as soon as its links ended can still run commands in its window. */
-static bool may_still_lead(const struct mesh *mesh, const struct member *m, struct moment now)
+static uint64_t is_given(const struct vote *v)
 {
-    const struct node_config *config = &mesh->replica->config;
-    return !member_counts(m) &&
-           (m->absent_mono_ms == 0 || now.mono_ms - m->absent_mono_ms <
-                                          config->leader_timeout_ms + config->max_clock_drift_ms);
+    (void)v;
+    return 1;
 }
 
-/* Returns the last request that all nodes have answered with a vote for this one; 0 = none. */
-static uint64_t answered_by_all(const struct mesh *mesh, struct moment now)
-{
-    uint64_t least = UINT64_MAX;
-    uint32_t votes = mesh->election.own.number != 0;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct vote *v = candidate_vote_of(mesh->members.list[i], now);
-        if (may_still_lead(mesh, mesh->members.list[i], now))
-            return 0;
-        votes += v != NULL;
-        least = v != NULL && v->answered < least ? v->answered : least;
-    }
-    return votes == mesh->election.voters ? least : 0;
-}
-
-static void let_count(struct mesh *mesh, struct moment now, struct vote *v)
-{
-    struct replica *r = mesh->replica;
-    if (v == NULL || v->number == 0 || v->counts_since != 0 ||
-        !vector_covers_vector(&r->vector, &v->vector))
-        return;
-    uint64_t stamp = clock_stamp(&r->clock, now);
-    if (stamp <= v->floor && answered_by_all(mesh, now) <= v->came)
-        return;
-    v->counts_since = stamp;
-    vector_close(&v->vector);
-    if (v == &mesh->election.own)
-        mesh->election.floor = stamp; /* rule 5 */
-}
-
-/* Returns the last request that a majority has answered with votes that count, after this node's own vote. 0 = none. */
-static uint64_t answered_by_most(const struct mesh *mesh, struct moment now)
-{
-    uint64_t answered[MEMBERS_MAX + 1] = {UINT64_MAX};
-    uint32_t count = 1, needed = mesh->election.voters / 2 + 1;
-    if (mesh->election.own.counts_since == 0)
-        return 0;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct vote *v = candidate_vote_of(mesh->members.list[i], now);
-        if (v == NULL || v->counts_since == 0 || v->answered <= mesh->election.own.came)
-            continue;
-        uint32_t at = count++;
-        for (; answered[at - 1] < v->answered; at--)
-            answered[at] = answered[at - 1];
-        answered[at] = v->answered;
-    }
-    return count >= needed ? answered[needed - 1] : 0;
-}
-
-/* Rule 7. Returns false if out of memory. */
-static bool renew_basis(struct mesh *mesh)
+void candidate_give_up(struct mesh *mesh)
 {
     struct election *e = &mesh->election;
-    struct vector basis;
-    vector_init(&basis, mesh->replica->allocator);
-    if (vector_copy(&basis, &mesh->replica->vector) != 0)
-        return false;
-    /* The leader's own writes are confirmed one by one. */
-    vector_take_back(&basis, mesh->replica->origin, 1);
-    vector_lower(&basis, e->began, e->began);
-    e->basis_number += !vector_covers_vector(&e->basis, &basis);
-    vector_close(&e->basis);
-    e->basis = basis;
-    e->own.confirmed = 0;
-    /* The vector covers the records of a delta only at its end. */
-    e->basis_grows = mesh->delta_source != NULL;
-    return true;
-}
-
-/* This node confirms its own requests like any voter. */
-static void confirm_own(struct mesh *mesh)
-{
-    struct election *e = &mesh->election;
-    struct replica *r = mesh->replica;
-    bool lone_failure = e->voters == 1 && r->outbox.blocked; /* it still answers reads */
-    if (e->own.confirmed == 0 && (lone_failure || voter_has_kept(r, &e->basis)))
-        e->own.confirmed = UINT64_MAX;
-    e->own.kept = lone_failure ? UINT64_MAX : voter_kept(r, r->origin, r->last_write);
-}
-
-void candidate_count_votes(struct mesh *mesh, struct moment now)
-{
-    struct election *e = &mesh->election;
-    uint64_t window = election_window(mesh->replica);
-    uint32_t counting = 1;
-    let_count(mesh, now, &e->own);
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        struct vote *v = candidate_vote_of(mesh->members.list[i], now);
-        let_count(mesh, now, v);
-        counting += v != NULL && v->counts_since != 0;
+    list_for_each (item, &mesh->links) {
+        struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_SENDER)
+            requests_forget_vote(l);
     }
-    uint64_t answered = answered_by_most(mesh, now);
-    if (answered != 0 && e->began == 0) {
-        e->began = clock_stamp(&mesh->replica->clock, now);
-        e->basis_grows = true;
-    }
+    e->term = e->began = e->confirmed = e->own.needs = e->own.answer.kept = 0;
+    e->commits_in_pairs = e->is_stalled = e->hides_tail = false;
     e->flags &= CANDIDATE_ABLE;
-    if (answered == 0 || (e->basis_grows && !renew_basis(mesh))) {
-        e->began = e->window_end = 0;
+}
+
+/* Returns the latest term of which this node knows. */
+static uint64_t latest_term(const struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    uint64_t latest = stamp_greater(r->log.now.promised, oplog_position_of(&r->vector).term);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->sender;
+        if (!election_hears(l, now))
+            continue;
+        const struct vote_answer *a = &l->vote.answer;
+        /* A voter promises a term once. If that was with an earlier vote, it needs a new term. */
+        bool is_spent = a->number != 0 && a->promised == mesh->election.term &&
+                        (a->flags & VOTE_PROMISES) == 0 && r->log.term == 0;
+        latest = stamp_greater(latest, stamp_greater(a->promised + is_spent, a->merged.term));
+    }
+    return latest;
+}
+
+/* If out of memory, the next step tries again. */
+static void take_term(struct mesh *mesh, struct moment now)
+{
+    struct replica *r = mesh->replica;
+    if (r->log.term != 0 || replica_is_paused(r))
+        return;
+    uint64_t term = oplog_next_term(latest_term(mesh, now), random_next(&r->random));
+    if (term <= r->log.now.promised || replica_promise(r, term) != 0)
+        return;
+    mesh->election.term = term;
+    requests_next_round(&mesh->election, true);
+}
+
+/* --- rule 3: what the voters have ------------------------------------------------------------ */
+
+/* Takes the voter's entries if its log is newer than this node's. Returns like replica_accept(). */
+static int adopt_entries(struct link *l, struct moment now)
+{
+    struct oplog_position end = {0, 0};
+    struct oplog_entry e;
+    struct bytes all = buffer_bytes(&l->entries.in), rest;
+    for (rest = all; entries_read(l, now, rest, &e); rest = bytes_after(rest, e.whole.size))
+        end = e.at;
+    if (rest.size > 0) {
+        link_fail(l, "its log ends within an entry");
+        return -EBADMSG;
+    }
+    int error = 0;
+    if (!oplog_is_before(l->replica->log.now.end, end))
+        return 0;
+    for (rest = all; error == 0 && oplog_read(rest, &e); rest = bytes_after(rest, e.whole.size))
+        error = replica_accept(l->replica, &e);
+    return error;
+}
+
+/* The voter's entries usually bring all that it has merged of the log. Otherwise a delta does. If entries still do not
+ * follow then, they are void. */
+static void adopt(struct link *l, struct moment now)
+{
+    struct replica *r = l->replica;
+    struct vote *v = &l->vote;
+    if (adopt_entries(l, now) == 0 && oplog_has(&r->log, v->answer.merged))
+        follower_commit(l->mesh, now, v->answer.merged);
+    if (!vector_covers_vector(&r->vector, &v->vector)) {
+        catch_up_hurry(l->member->receiver, &v->vector, now);
+        catch_up(l->mesh, now);
         return;
     }
-    confirm_own(mesh);
-    e->flags |= CANDIDATE_LEADS | (e->stage == ELECTION_RESIGNS ? CANDIDATE_RESIGNS : 0) |
-                (counting >= e->reached ? CANDIDATE_SETTLED : 0);
-    /* Rule 4. The last fifth is for the stamps of a command that writes millions of records. */
-    e->window_end = answered == UINT64_MAX ? UINT64_MAX : answered + window - window / 5;
-}
-
-/* --- rule 2: requests and answers ------------------------------------------------------------ */
-
-void candidate_ask(struct link *l)
-{
-    const struct election *e = &l->mesh->election;
-    struct vote *v = &l->vote;
-    bool new_basis = v->basis_told != e->basis_number;
-    v->asked = clock_stamp(&l->replica->clock, l->now);
-    v->basis_told = e->basis_number;
-    size_t begun = frame_begin(&l->out);
-    frame_put_u64(&l->out, v->asked);
-    frame_put_u64(&l->out, v->asked + election_window(l->replica));
-    frame_put_u64(&l->out, l->replica->last_write);
-    frame_put_u64(&l->out, v->counts_since != 0 ? v->number : 0);
-    frame_put_u16(&l->out, (uint16_t)(e->flags | (new_basis ? CANDIDATE_BASIS : 0)));
-    if (new_basis)
-        vector_encode(&e->basis, &l->out);
-    frame_end(&l->out, begun, FRAME_CANDIDATE);
-}
-
-static bool read_new_vote(struct link *l, struct moment now, struct frame_reader *payload)
-{
-    struct vote *v = &l->vote;
-    v->floor = frame_read_u64(payload);
-    uint64_t stamp = frame_read_u64(payload);
-    if (!link_read_vector(l, payload, &v->vector) || !link_stamp_fits(l, now, stamp))
-        return false;
-    stamp_observe(&l->replica->clock.stamps, stamp); /* rule 5 */
-    v->came = l->mesh->election.wanted = clock_stamp(&l->replica->clock, now);
-    catch_up_hurry(l->member->receiver, &v->vector, now);
-    return true;
-}
-
-void link_on_vote(struct link *l, struct moment now, struct frame_reader *payload)
-{
-    struct vote *v = &l->vote;
-    struct vote_answer a = {.asked = frame_read_u64(payload)};
-    a.number = frame_read_u64(payload);
-    a.kept = frame_read_u64(payload);
-    a.flags = frame_read_u16(payload);
-    payload->failed = payload->failed || a.asked > v->asked;
-    if (payload->failed)
+    int error = adopt_entries(l, now);
+    if (error != 0 && error != -ENOENT)
         return;
-    l->mesh->election.due = true;
-    if (a.number != v->number) {
-        v->number = v->counts_since = v->confirmed = 0;
-        if (a.number != 0 && !read_new_vote(l, now, payload))
-            return;
+    v->is_adopted = true;
+    v->came = requests_next_round(&l->mesh->election, true);
+    vector_close(&v->vector);
+    buffer_close(&l->entries.in);
+}
+
+static uint64_t confirmed_after_report(const struct vote *v)
+{
+    return v->is_adopted ? v->confirmed : 0;
+}
+
+/* Rule 7: a voter can have lost its promise since it gave it. So a quorum must answer once more, after the last report. */
+static bool is_elected(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
+    uint64_t came = 1;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        const struct vote *v = quorum_vote_of(m, now);
+        if (v != NULL && !v->is_adopted && (v->answer.flags & VOTE_REPORTS) != 0)
+            adopt(m->sender, now);
+        came = v != NULL && v->is_adopted ? stamp_greater(came, v->came) : came;
     }
-    v->number = a.number;
-    v->answered = a.asked;
-    v->confirmed = (a.flags & VOTE_HAS_BASIS) != 0 ? a.asked : v->confirmed;
-    v->kept = a.kept;
-    v->may_vote = (a.flags & VOTE_MAY_VOTE) != 0;
-    v->follows = (a.flags & VOTE_FOLLOWS) != 0;
+    e->own.is_adopted =
+        replica_log_kept(r).promised == e->term || (e->voters == 1 && r->outbox.blocked);
+    e->own.confirmed = UINT64_MAX;
+    return quorum_value(mesh, now, confirmed_after_report) >= came;
+}
+
+/* The voters that have elected this node count as intact in its term. */
+static void begin_to_lead(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
+    if (replica_follow_vector(r) != 0 || replica_lead(r, now) != 0)
+        return;
+    e->first = e->own.needs = r->log.last;
+    e->began = e->began != 0 ? e->began : e->first;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        struct vote *v = quorum_vote_of(mesh->members.list[i], now);
+        if (v != NULL && v->is_adopted)
+            v->needs = e->first;
+    }
+    requests_next_round(e, true);
+}
+
+/* --- all rules in their order ----------------------------------------------------------------- */
+
+static void lead_alone(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    e->began = e->began != 0 ? e->began : clock_stamp(&mesh->replica->clock, now);
+    e->confirmed = UINT64_MAX;
+    e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS;
+}
+
+void candidate_step(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
+    bool has_votes = quorum_value(mesh, now, is_given) != 0;
+    bool is_outdated = e->term != 0 && latest_term(mesh, now) > e->term;
+    if ((!has_votes || is_outdated) && (e->term != 0 || e->began != 0))
+        candidate_give_up(mesh);
+    if (r->log.term != 0 && r->log.term != e->term)
+        (void)replica_resign(r); /* after a paused script, or when there is memory */
+    if (!has_votes)
+        return;
+    if (!election_uses_log(r)) {
+        lead_alone(mesh, now);
+        return;
+    }
+    if (e->term == 0) {
+        e->flags &= CANDIDATE_ABLE;
+        take_term(mesh, now);
+    }
+    if (e->term != 0 && r->log.term == 0 && !replica_is_paused(r) && is_elected(mesh, now))
+        begin_to_lead(mesh, now);
+    if (e->term != 0 && r->log.term == e->term)
+        leader_step(mesh, now);
 }

@@ -3,43 +3,48 @@
 
 #include "kv/leader/voting.h"
 
-#include "kv/peer/catch_up.h"
+#include "kv/base/check.h"
 
 #include <stdio.h>
 
 /* If the leader was not heard for this long, new clients wait until it is, or until another node leads. */
 #define FRESH_MS (3 * NODE_TICK_MS)
 
+/* If the event loop has not run for this long, it has stood still. */
+#define STILL_MS (3 * NODE_TICK_MS)
+
+/* In a claim: the request that has paused, with all that it will write. */
+#define PAUSED_REQUEST UINT64_MAX
+
 void election_begin(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct replica *r = mesh->replica;
-    e->chosen = NULL;
-    e->own.number = e->own.counts_since = 0;
+    voter_take_vote_back(e);
+    candidate_give_up(mesh);
     e->flags = 0;
-    e->claimed = e->wanted = e->window_end = e->began = 0;
-    vector_close(&e->basis);
-    buffer_close(&e->late_entries);
-    /* Rule 5: this node may have answered any request that it would have accepted. */
-    uint64_t own = stamp_of_wall(clock_stamp_ms(&r->clock, now) + 1);
-    e->floor = own + stamp_of_wall(r->config.max_clock_drift_ms) + election_window(r);
+    e->led_ms = 0;
+    e->awake_mono_ms = now.mono_ms;
     e->due = true;
 }
 
-/* Rule 4. */
-static bool is_in_window(struct mesh *mesh, struct moment now)
+static void forgive(uint64_t *mono_ms, uint64_t still_ms, struct moment now)
+{
+    *mono_ms = *mono_ms + still_ms < now.mono_ms ? *mono_ms + still_ms : now.mono_ms;
+}
+
+/* Rule 8. */
+void election_wake(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct clock *clock = &mesh->replica->clock;
-    if (e->stage != ELECTION_RUNS)
-        return false;
-    if (stamp_of_wall(clock_stamp_ms(clock, now) + 1) < e->window_end &&
-        clock->stamps.last < e->window_end)
-        return true;
-    /* One request is enough. Otherwise each answer that does not open the window would cause more of them. */
-    if (e->wanted < e->window_end)
-        e->wanted = clock_stamp(clock, now);
-    return false;
+    uint64_t last_ms = e->awake_mono_ms;
+    e->awake_mono_ms = stamp_greater(last_ms, now.mono_ms);
+    if (now.mono_ms < last_ms + STILL_MS || mesh->replica->log.now.promised == 0)
+        return;
+    list_for_each (item, &mesh->links) {
+        struct link *l = container_of(item, struct link, all);
+        forgive(&l->heard_mono_ms, now.mono_ms - last_ms, now);
+        forgive(&l->delta_in.mono_ms, now.mono_ms - last_ms, now);
+    }
 }
 
 /* --- who leads ------------------------------------------------------------------------------- */
@@ -64,39 +69,65 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
                    was == &e->self ? "this node" : was->name);
 }
 
-/* Besides frames and ticks, a candidate waits for its own disk, and for the records of its voters. */
+/* Besides frames and ticks, a node waits for its disk, for deltas, and for the end of a paused request. */
 static bool step_is_due(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
+    const struct replica *r = mesh->replica;
     if (e->due || e->members_noted != mesh->members.generation)
         return true;
-    if (e->began == 0)
-        return e->own.number != 0;
-    return e->basis_grows || e->own.confirmed == 0 || e->own.kept < e->claimed;
+    if (r->log.now.promised == 0)
+        return e->own.answer.number != 0 && (e->began == 0 || election_uses_log(r));
+    struct oplog_state kept = replica_log_kept(r);
+    return oplog_has_tail(&r->log) || r->log.term != e->term || kept.promised != e->kept.promised ||
+           !oplog_is_same(kept.end, e->kept.end) ||
+           (e->chosen != NULL && e->chosen->candidacy.has_gap);
+}
+
+static bool is_overtaken(const struct replica *r)
+{
+    return oplog_position_of(&r->vector).term > r->log.term;
+}
+
+void election_follow(struct mesh *mesh, struct moment now)
+{
+    if (mesh->election.chosen != NULL && step_is_due(mesh))
+        follower_step(mesh, now);
+}
+
+void election_seal(struct mesh *mesh)
+{
+    struct replica *r = mesh->replica;
+    if (buffer_size(&r->log.entries) == r->log.sealed_bytes || r->request.paused ||
+        r->log.term != mesh->election.term)
+        return;
+    if (replica_seal(r) == 0) /* otherwise the next turn tries again */
+        requests_next_round(&mesh->election, true);
 }
 
 bool election_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
     unsigned flags = e->flags;
     if (!step_is_due(mesh))
         return false;
     e->due = false;
     e->steps++;
     e->members_noted = mesh->members.generation;
+    e->kept = replica_log_kept(r);
     if (e->self.leader_port != 0)
         candidate_count_voters(mesh, now);
     struct link *from = voter_choose(mesh, now);
-    if (e->self.leader_port != 0)
-        candidate_count_votes(mesh, now);
+    /* A delta can show a leader that a later term has begun. Then its log must end first. */
+    if (!r->loading && !r->request.paused && (r->log.term == 0 || !is_overtaken(r)))
+        (void)replica_follow_vector(r);
+    if (e->self.leader_port != 0 && !r->loading)
+        candidate_step(mesh, now);
+    follower_step(mesh, now);
     note_leader(mesh, now, from);
-    if (e->began == 0)
-        buffer_close(&e->late_entries);
-    else if (buffer_size(&e->late_entries) > 0 && !replica_is_paused(mesh->replica) &&
-             is_in_window(mesh, now))
-        late_entries_move(mesh, now);
     if (e->flags != flags) {
-        e->wanted = mesh->replica->clock.stamps.last;
+        requests_next_round(e, true);
         e->due = true; /* its own vote may change now */
     }
     return true;
@@ -105,6 +136,10 @@ bool election_step(struct mesh *mesh, struct moment now)
 bool election_is_busy(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
+    const struct replica *r = mesh->replica;
+    if (r->log.now.promised != 0 && !r->outbox.blocked &&
+        (outbox_is_urgent(&r->outbox) || buffer_size(&r->log.entries) > r->log.sealed_bytes))
+        return true;
     return e->due && (e->self.leader_port != 0 || e->leader != NULL);
 }
 
@@ -113,15 +148,7 @@ void election_tick(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES];
     e->due = true;
-    e->wanted = mesh->replica->clock.stamps.last;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        const struct vote *v = candidate_vote_of(m, now);
-        if (v != NULL)
-            catch_up_hurry(m->receiver, &v->vector, now);
-    }
-    if (e->chosen != NULL)
-        catch_up_hurry(e->chosen, &e->chosen->candidacy.basis, now);
+    requests_next_round(e, true);
     /* A slow client must not delay the next leader for long. */
     if (e->stage == ELECTION_RESIGNS &&
         now.mono_ms - e->stage_mono_ms >= mesh->replica->config.leader_timeout_ms / 2)
@@ -136,39 +163,51 @@ void election_tick(struct mesh *mesh, struct moment now)
     e->warned = e->changes + 1;
 }
 
-/* --- rules 4 and 6: commands and their replies ------------------------------------------------ */
+/* --- rules 4 and 5: commands and their replies ------------------------------------------------ */
 
-bool election_may_run(struct mesh *mesh, struct moment now)
+/* A key that has expired by the clock of the last leader must not be back. */
+static bool is_behind_last_leader(const struct mesh *mesh, struct moment now)
 {
-    return is_in_window(mesh, now) && buffer_size(&mesh->election.late_entries) == 0;
+    uint64_t led_ms = mesh->election.led_ms;
+    return now.wall_ms < led_ms && led_ms - now.wall_ms <= mesh->replica->config.max_clock_drift_ms;
 }
 
-void election_claim(struct mesh *mesh, struct election_claim *claim)
+bool election_may_run(const struct mesh *mesh, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    const struct replica *r = mesh->replica;
+    const struct oplog *log = &r->log;
+    if (e->stage != ELECTION_RUNS || e->began == 0)
+        return false;
+    if (log->term == 0)
+        return !election_uses_log(r);
+    if (r->request.paused) /* only commands that do not use the store get past a script */
+        return true;
+    if (log->must_close || is_behind_last_leader(mesh, now))
+        return false;
+    if (e->hides_tail)
+        return e->is_stalled;
+    return !oplog_has_tail(log) ||
+           (log->is_open && buffer_size(&log->entries) - log->tail_at < OPLOG_TAIL_BYTES);
+}
+
+void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_beside)
 {
     struct election *e = &mesh->election;
-    claim->last = e->wanted = mesh->replica->clock.stamps.last;
-    claim->first = claim->first != 0 ? claim->first : claim->last;
-    claim->written = e->claimed = mesh->replica->last_write;
+    const struct replica *r = mesh->replica;
+    claim->round = requests_next_round(e, false);
+    if (!is_beside && !e->hides_tail)
+        claim->written = r->request.paused && r->request.logged ? PAUSED_REQUEST : r->log.last;
     e->due = e->due || e->voters == 1; /* no answer will come */
 }
 
-enum election_verdict election_judge(const struct mesh *mesh, const struct election_claim *claim,
-                                     struct moment now)
+bool election_confirms(const struct mesh *mesh, struct election_claim *claim)
 {
-    const struct election *e = &mesh->election;
-    uint32_t counting = 0, confirming = 0;
-    if (e->began == 0 || e->began > claim->first)
-        return ELECTION_LOST;
-    for (uint32_t i = 0; i <= mesh->members.count; i++) {
-        const struct vote *v = i == 0 ? &e->own : candidate_vote_of(mesh->members.list[i - 1], now);
-        if (v == NULL || v->counts_since == 0 || v->counts_since > claim->first)
-            continue;
-        counting++;
-        confirming += v->confirmed > claim->last && v->kept >= claim->written;
-    }
-    if (mesh_is_majority(mesh, confirming))
-        return ELECTION_CONFIRMED;
-    return mesh_is_majority(mesh, counting) ? ELECTION_WAITS : ELECTION_LOST;
+    const struct replica *r = mesh->replica;
+    if (claim->written == PAUSED_REQUEST && !r->request.paused)
+        claim->written = r->log.last;
+    return mesh->election.confirmed >= claim->round &&
+           (claim->written == 0 || vector_covers(&r->vector, r->log.term, claim->written));
 }
 
 /* --- clients that wait for a leader ----------------------------------------------------------- */
@@ -176,8 +215,9 @@ enum election_verdict election_judge(const struct mesh *mesh, const struct elect
 struct link *election_way_to_leader(const struct mesh *mesh, struct moment now)
 {
     struct link *l = mesh->election.leader_link;
-    bool open = election_hears(l, now) && now.mono_ms - l->heard_mono_ms < FRESH_MS &&
-                (l->candidacy.flags & (CANDIDATE_LEADS | CANDIDATE_RESIGNS)) == CANDIDATE_LEADS;
+    bool open =
+        election_hears(l, now) && now.mono_ms - l->heard_mono_ms < FRESH_MS &&
+        (l->candidacy.request.flags & (CANDIDATE_LEADS | CANDIDATE_RESIGNS)) == CANDIDATE_LEADS;
     return open ? l : NULL;
 }
 
@@ -185,7 +225,7 @@ bool election_is_hopeless(const struct mesh *mesh, struct moment now, uint64_t w
 {
     const struct election *e = &mesh->election;
     const struct node_config *config = &mesh->replica->config;
-    /* The longest election: the timeout, and then the floor of a node that has just started. */
+    /* The longest election: the timeout, and then a clock that is behind the last leader's. */
     uint64_t longest_ms = 2 * config->leader_timeout_ms + config->max_clock_drift_ms;
     if (e->leader != NULL)
         return now.mono_ms - waits_since_mono_ms >= longest_ms;
@@ -203,7 +243,9 @@ static void name_missing(const struct mesh *mesh, struct moment now, char *text)
         size_t used = strlen(text);
         if (!member_counts(m) || candidate_reaches(m, now))
             continue;
-        const char *why = mesh_hears(m) ? " (linked, but not ready)" : "";
+        const char *why = !mesh_hears(m)                ? ""
+                          : m->format < ELECTION_FORMAT ? " (not upgraded)"
+                                                        : " (linked, but not ready)";
         snprintf(text + used, ELECTION_TEXT_BYTES - used, "%s%s%s", before, m->name, why);
         before = ", ";
     }
@@ -230,6 +272,13 @@ void election_describe(const struct mesh *mesh, struct moment now, bool names,
                (mesh->clock_disagrees || mesh->replica->outbox.blocked)) {
         reason = mesh->clock_disagrees ? "this node cannot vote, because its clock is wrong"
                                        : "this node cannot vote, because its disk takes no writes";
+    } else if (e->hindrance == ELECTION_BLANK) {
+        snprintf(text, ELECTION_TEXT_BYTES,
+                 "a node has started without its data, so an absent one may have the only copy of "
+                 "a write. Start it, or FORGET it if it is gone for good");
+        if (names)
+            name_missing(mesh, now, text);
+        return;
     } else if (e->hindrance == ELECTION_CUT_OFF) {
         reason = "this node cannot reach the leader that other nodes have; use one of them";
     }
@@ -264,6 +313,6 @@ bool election_is_handed_over(const struct mesh *mesh, struct moment now)
         return false;
     /* It is not enough that the next one leads: that may be so only with this node's vote. */
     return !e->hands_over || e->chosen == NULL ||
-           (e->chosen->candidacy.flags & CANDIDATE_SETTLED) != 0 ||
+           (e->chosen->candidacy.request.flags & CANDIDATE_SETTLED) != 0 ||
            now.mono_ms - e->stage_mono_ms >= mesh->replica->config.leader_timeout_ms / 2;
 }

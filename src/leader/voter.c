@@ -1,73 +1,60 @@
-/* The voter's side of the election: chooses a candidate, and answers the requests of all. */
+/* The voter's side of the election: chooses a candidate, promises its term, and answers the requests of all.
+ * requests.c has the formats of the frames. */
 #include "kv/leader/voting.h"
 
-#include "kv/peer/catch_up.h"
-
-/* CANDIDATE: stamp (8), end of the window (8), last write (8), number of the vote if it counts (8), flags (2),
- *            with CANDIDATE_BASIS: a vector
- * VOTE:      stamp of the request (8), number (8), kept (8), flags (2),
- *            with a new vote: floor (8), the voter's stamp (8), its vector */
-
-static uint64_t greater(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-bool voter_may_vote(const struct mesh *mesh)
+unsigned voter_state(const struct mesh *mesh)
 {
     const struct replica *r = mesh->replica;
-    bool fails = r->outbox.blocked || mesh->clock_disagrees;
-    return !r->joining && (!fails || mesh->election.voters == 1);
+    bool is_alone = mesh->election.voters == 1; /* then no other node could do better */
+    bool counts = !r->joining && (!mesh->clock_disagrees || is_alone);
+    return (counts ? VOTE_COUNTS : 0) |
+           (counts && (!r->outbox.blocked || is_alone) ? VOTE_KEEPS : 0) |
+           (r->log.is_intact ? 0 : VOTE_BLANK);
 }
 
-/* --- what a crash cannot undo ---------------------------------------------------------------- */
-
-/* It is not enough that the records are in the journal. After a restart, the vector of a vote must cover them. */
-uint64_t voter_kept(struct replica *r, uint64_t origin, uint64_t needed)
+uint64_t voter_kept(const struct replica *r, uint64_t term)
 {
-    if (!r->outbox.open)
-        return vector_get(&r->vector, origin);
-    uint64_t marked = vector_get(r->outbox.marked, origin);
-    if (marked < needed && vector_covers(&r->vector, origin, needed) && !r->outbox.blocked)
-        r->outbox.mark_wanted = true;
-    return r->waits_for_sync ? vector_get(&r->durable, origin) : marked;
-}
-
-bool voter_has_kept(struct replica *r, const struct vector *v)
-{
-    for (uint32_t i = 0; i < v->count; i++) {
-        const struct vector_entry *e = &v->entries[i];
-        if (voter_kept(r, e->origin, e->stamp) < e->stamp)
-            return false;
-    }
-    return true;
+    struct oplog_position end = replica_log_kept(r).end;
+    return end.term == term ? end.stamp : 0;
 }
 
 /* --- rule 1: the choice ---------------------------------------------------------------------- */
 
+enum rank { RANK_UNABLE, RANK_ABLE, RANK_LEADS };
+
 struct choice {
-    unsigned rank; /* 0 = cannot lead, 1 = could, 2 = leads */
+    enum rank rank;
     const char *name;
     struct link *link; /* NULL = this node */
 };
 
-static unsigned rank_of(unsigned flags)
+static enum rank rank_of(unsigned flags)
 {
-    return (flags & CANDIDATE_LEADS) != 0 ? 2 : (flags & CANDIDATE_ABLE) != 0;
+    if ((flags & CANDIDATE_LEADS) != 0)
+        return RANK_LEADS;
+    return (flags & CANDIDATE_ABLE) != 0 ? RANK_ABLE : RANK_UNABLE;
+}
+
+/* This node could not follow a leader whose term is before its promise. */
+static enum rank rank_of_link(const struct link *l)
+{
+    const struct vote_request *q = &l->candidacy.request;
+    bool is_outdated = rank_of(q->flags) == RANK_LEADS && q->term < l->replica->log.now.promised;
+    return is_outdated ? RANK_UNABLE : rank_of(q->flags);
 }
 
 static struct choice best_candidate(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
     struct choice best = {.rank = rank_of(e->flags), .name = e->self.name};
-    if (best.rank == 2)
+    if (best.rank == RANK_LEADS)
         return best;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (!election_hears(m->receiver, now))
             continue;
-        struct choice c = {rank_of(m->receiver->candidacy.flags), m->name, m->receiver};
-        if (c.rank == 2 && c.link == e->chosen)
+        struct choice c = {rank_of_link(m->receiver), m->name, m->receiver};
+        if (c.rank == RANK_LEADS && c.link == e->chosen)
             return c;
         if (c.rank > best.rank || (c.rank == best.rank && strcmp(c.name, best.name) < 0))
             best = c;
@@ -75,105 +62,127 @@ static struct choice best_candidate(const struct mesh *mesh, struct moment now)
     return best;
 }
 
-static void take_vote_back(struct election *e)
+void voter_take_vote_back(struct election *e)
 {
+    if (e->chosen != NULL)
+        follower_reset(e->chosen);
     e->chosen = NULL;
-    e->own.number = e->own.counts_since = 0;
+    e->own.answer.number = 0;
 }
 
-/* If out of memory, gives no vote. The next tick tries again. */
-static void give_vote(struct mesh *mesh, struct moment now, struct link *to)
+static void give_vote(struct election *e, struct link *to)
 {
-    struct election *e = &mesh->election;
-    struct vote *v = to == NULL ? &e->own : &e->given;
-    take_vote_back(e);
-    if (to != NULL && vector_copy(&v->vector, &mesh->replica->vector) != 0)
-        return;
-    v->number = ++e->number;
-    v->came = clock_stamp(&mesh->replica->clock, now);
-    v->floor = greater(e->floor, v->came); /* this node may have led until now */
+    voter_take_vote_back(e);
+    e->number++;
     e->chosen = to;
-    if (to == NULL)
-        e->wanted = v->came;
+    e->own.answer.number = to == NULL ? e->number : 0;
 }
 
+/* Rule 2. If out of memory, the next step tries again. */
+static void promise(struct link *l)
+{
+    struct replica *r = l->replica;
+    const struct vote_request *q = &l->candidacy.request;
+    if (rank_of(q->flags) == RANK_ABLE && q->term > r->log.now.promised && r->log.term == 0 &&
+        !r->request.paused && replica_promise(r, q->term) == 0)
+        l->candidacy.promise = q->term;
+}
+
+/* A node that cannot take part in an election still follows a leader: it needs the entries, and can confirm reads. */
 struct link *voter_choose(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct choice best = best_candidate(mesh, now);
-    if (best.rank == 0 || !voter_may_vote(mesh))
-        take_vote_back(e);
-    else if (best.link != e->chosen || (best.link == NULL && e->own.number == 0))
-        give_vote(mesh, now, best.link);
-    return best.rank == 2 ? best.link : NULL;
+    enum rank needed = (voter_state(mesh) & VOTE_KEEPS) != 0 ? RANK_ABLE : RANK_LEADS;
+    if (best.rank < needed)
+        voter_take_vote_back(e);
+    else if (best.link != e->chosen || (best.link == NULL && e->own.answer.number == 0))
+        give_vote(e, best.link);
+    if (e->chosen != NULL)
+        promise(e->chosen);
+    return best.rank == RANK_LEADS ? best.link : NULL;
 }
 
-/* --- rule 2: requests and answers ------------------------------------------------------------ */
+/* --- requests and answers -------------------------------------------------------------------- */
 
 void link_on_candidate(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct election *e = &l->mesh->election;
-    struct candidacy *c = &l->candidacy;
-    uint64_t asked = frame_read_u64(payload), window_end = frame_read_u64(payload);
-    uint64_t written = frame_read_u64(payload), counted = frame_read_u64(payload);
-    unsigned flags = frame_read_u16(payload);
-    bool new_basis = (flags & CANDIDATE_BASIS) != 0;
-    payload->failed = payload->failed || asked == 0 || window_end < asked || written > asked;
-    if (payload->failed || !link_stamp_fits(l, now, asked) ||
-        (new_basis && !link_read_vector(l, payload, &c->basis)))
+    struct vote_request q = {.round = frame_read_u64(payload)};
+    q.term = frame_read_u64(payload);
+    q.merged.term = frame_read_u64(payload);
+    q.merged.stamp = frame_read_u64(payload);
+    q.commits = frame_read_u64(payload);
+    q.wall_ms = frame_read_u64(payload);
+    q.flags = frame_read_u16(payload);
+    bool leads = (q.flags & CANDIDATE_LEADS) != 0;
+    (void)now;
+    payload->failed =
+        payload->failed || q.round == 0 || ((leads || q.term != 0) && q.term <= OPLOG_TERM_MARK);
+    if (payload->failed)
         return;
-    if (new_basis)
-        catch_up_hurry(l, &c->basis, now);
-    /* Rule 5: the candidate's stamps have passed all that this node may have forgotten. */
-    if (l == e->chosen && counted == e->given.number)
-        e->floor = window_end;
+    if (q.term != l->candidacy.request.term)
+        follower_reset(l);
+    if (leads && q.wall_ms > e->led_ms)
+        e->led_ms = q.wall_ms;
+    l->candidacy.request = q;
     e->due = true;
-    c->asked = asked;
-    c->window_end = window_end;
-    c->written = written;
-    c->flags = flags;
+}
+
+/* Rule 3. Returns true if the report is complete. */
+static bool report(struct link *l)
+{
+    const struct candidacy *c = &l->candidacy;
+    if ((c->told.flags & VOTE_REPORTS) != 0 && c->told.promised == c->promise)
+        return true;
+    return replica_log_kept(l->replica).promised == c->promise &&
+           entries_send(l, c->promise, l->mesh->election.number, c->request.merged);
 }
 
 static struct vote_answer answer_for(struct link *l)
 {
     const struct election *e = &l->mesh->election;
-    struct candidacy *c = &l->candidacy;
-    struct vote_answer a = {.asked = c->asked,
-                            .flags = voter_may_vote(l->mesh) ? VOTE_MAY_VOTE : 0};
+    const struct candidacy *c = &l->candidacy;
+    const struct oplog *log = &l->replica->log;
+    struct vote_answer a = {.round = c->request.round,
+                            .promised = log->now.promised,
+                            .merged = log->merged,
+                            .flags = voter_state(l->mesh)};
     a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
     if (l != e->chosen)
         return a;
-    a.number = e->given.number;
-    a.kept = voter_kept(l->replica, l->origin, c->written);
-    a.kept = a.kept < c->written ? a.kept : c->written;
-    if (voter_has_kept(l->replica, &c->basis)) {
-        vector_close(&c->basis);
-        a.flags |= VOTE_HAS_BASIS;
-    }
+    a.number = e->number;
+    a.kept = voter_kept(l->replica, c->request.term);
+    bool promises =
+        c->promise != 0 && c->promise == a.promised && (c->request.flags & CANDIDATE_LEADS) == 0;
+    a.flags |= !promises ? 0 : report(l) ? VOTE_PROMISES | VOTE_REPORTS : VOTE_PROMISES;
+    if ((a.flags & (VOTE_PROMISES | VOTE_REPORTS)) != VOTE_PROMISES)
+        l->entries.session = 0;
     return a;
 }
 
 void voter_answer(struct link *l)
 {
-    struct election *e = &l->mesh->election;
+    const struct election *e = &l->mesh->election;
     struct candidacy *c = &l->candidacy;
-    c->told_steps = e->steps;
     struct vote_answer a = answer_for(l);
-    if (a.asked == c->told.asked && a.number == c->told.number && a.kept == c->told.kept &&
-        a.flags == c->told.flags)
+    c->told_steps = e->steps;
+    if (a.round == c->told.round && a.number == c->told.number && a.kept == c->told.kept &&
+        a.promised == c->told.promised && a.flags == c->told.flags)
         return;
     size_t begun = frame_begin(&l->out);
-    frame_put_u64(&l->out, a.asked);
+    frame_put_u64(&l->out, a.round);
     frame_put_u64(&l->out, a.number);
+    frame_put_u64(&l->out, a.promised);
     frame_put_u64(&l->out, a.kept);
+    frame_put_u64(&l->out, a.merged.term);
+    frame_put_u64(&l->out, a.merged.stamp);
     frame_put_u16(&l->out, (uint16_t)a.flags);
-    if (a.number != 0 && a.number != c->told.number) {
-        frame_put_u64(&l->out, e->given.floor);
-        frame_put_u64(&l->out, e->given.came);
-        vector_encode(&e->given.vector, &l->out);
+    if ((a.flags & VOTE_REPORTS) != 0 &&
+        ((c->told.flags & VOTE_REPORTS) == 0 || a.promised != c->told.promised)) {
+        frame_put_u64(&l->out, e->led_ms);
+        vector_encode(&l->replica->vector, &l->out);
     }
     frame_end(&l->out, begun, FRAME_VOTE);
-    if (a.number != 0)
-        e->floor = greater(e->floor, c->window_end); /* rule 4 */
     c->told = a;
 }

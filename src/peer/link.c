@@ -31,7 +31,7 @@ struct rule {
     link_handler *handle;
 };
 
-static link_handler on_heartbeat, on_busy;
+static link_handler on_heartbeat, on_busy, on_nothing;
 
 #define BOTH        (IN(LINK_SENDER) | IN(LINK_RECEIVER))
 #define TO_SENDER   IN(LINK_SENDER)
@@ -66,14 +66,16 @@ static const struct rule rules[] = {
     {FRAME_SUBSCRIBERS, TO_RECEIVER, LINKED, 8, 8 + TOPIC_NAME_BYTES_MAX, link_on_subscribers},
     {FRAME_MESSAGE, TO_RECEIVER, LINKED, 4, 4 + TOPIC_NAME_BYTES_MAX + RECORD_VALUE_BYTES_MAX,
      link_on_message},
-    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 34, 34 + VECTOR_BYTES_MAX, link_on_candidate},
-    {FRAME_VOTE, TO_SENDER, LINKED, 26, 42 + VECTOR_BYTES_MAX, link_on_vote},
+    {FRAME_OLD_CANDIDATE, TO_RECEIVER, LINKED, 34, 34 + VECTOR_BYTES_MAX, on_nothing},
     {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
     {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
     {FRAME_BUSY, BOTH, LINKED, 0, 0, on_busy},
+    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 50, link_on_candidate},
+    {FRAME_VOTE, TO_SENDER, LINKED, 50, 58 + VECTOR_BYTES_MAX, link_on_vote},
+    {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -122,7 +124,8 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     topics_init(&l->topics, allocator, mesh->topics.seed);
     list_init(&l->tunnels.sending);
     vector_init(&l->vote.vector, allocator);
-    vector_init(&l->candidacy.basis, allocator);
+    vector_init(&l->candidacy.after_gap, allocator);
+    buffer_init(&l->entries.in, allocator);
     list_push_back(&mesh->links, &l->all);
     mesh->replica->has_peers = true;
     if (address != NULL) {
@@ -215,7 +218,7 @@ static void leave_election(struct link *l)
     e->due = true;
     tunnels_cut_all(l);
     vector_close(&l->vote.vector);
-    vector_close(&l->candidacy.basis);
+    follower_reset(l);
 }
 
 void link_close(struct link *l, struct moment now)
@@ -292,6 +295,14 @@ static void handle_frame(struct link *l, struct moment now, const struct rule *r
         link_fail(l, "malformed frame of type %u", (unsigned)rule->type);
 }
 
+/* Entries do not need the store, but a follower could not take them during a pause. */
+static bool may_handle(const struct link *l, enum frame_type type)
+{
+    if (type == FRAME_ENTRIES)
+        return !l->replica->request.paused;
+    return (IN(type) & NEED_STORE) == 0 || replica_take_store(l->replica);
+}
+
 /* Handles the first frame. Returns its size, or 0 if it is incomplete, must wait, or the link has failed. */
 static size_t read_frame(struct link *l, struct moment now, struct bytes from)
 {
@@ -307,7 +318,7 @@ static size_t read_frame(struct link *l, struct moment now, struct bytes from)
     } else if (frame.payload_bytes < rule->payload_min || frame.payload_bytes > rule->payload_max) {
         link_fail(l, "it sent a frame of type %u with %zu bytes; %zu to %zu are allowed",
                   (unsigned)frame.type, frame.payload_bytes, rule->payload_min, rule->payload_max);
-    } else if (replica_is_paused(l->replica) && (IN(frame.type) & NEED_STORE) != 0) {
+    } else if (!may_handle(l, frame.type)) {
         l->waits = true;
     } else {
         size_t size = FRAME_HEADER_BYTES + frame.payload_bytes;
@@ -367,7 +378,7 @@ static void link_resume(struct link *l)
     if (!l->waits && !delta_in_has_work(l))
         return;
     l->heard_mono_ms = l->delta_in.mono_ms = l->now.mono_ms;
-    if (replica_is_paused(l->replica))
+    if (!replica_take_store(l->replica))
         return;
     l->waits = false;
     if (delta_in_has_work(l))
@@ -427,6 +438,13 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     l->replica->acks_arrived = true;
     if (l->role == LINK_SENDER)
         l->address->backoff_ms = 0;
+}
+
+static void on_nothing(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    (void)l;
+    (void)now;
+    (void)payload;
 }
 
 /* The other node is in the middle of a long command. It cannot say so on a link on which it has sent half a frame, so this
@@ -495,9 +513,8 @@ struct buffer *link_output(struct link *l, struct moment now)
     if (l->settings_told != l->mesh->settings.generation)
         link_send_settings(l);
     if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
+        requests_send(l); /* the news of a commit goes ahead of the replies in the tunnels */
         link_sender_fill(l);
-        if (candidate_has_to_ask(l))
-            candidate_ask(l); /* after the records, so that the answer confirms them */
     } else if (l->role == LINK_RECEIVER) {
         if (voter_may_have_news(l))
             voter_answer(l);
@@ -518,9 +535,9 @@ bool link_is_busy(const struct link *l)
     if (l->waits || tunnels_can_step(l))
         return true;
     if (l->role == LINK_RECEIVER)
-        return delta_in_has_work(l);
+        return delta_in_has_work(l) || entries_can_step(l);
     return l->delta_out.active || link_stream_has_more(l) || messages_can_step(l) ||
-           candidate_has_to_ask(l);
+           requests_are_due(l);
 }
 
 uint64_t link_queued_bytes(const struct link *l)

@@ -213,15 +213,27 @@ void scripts_run(struct command_call *call, unsigned how)
 
 /* --- after a pause --------------------------------------------------------------------------- */
 
+/* Until a script calls its first command, the node uses the store as if there were no script. */
+static bool may_continue(struct scripts *s, struct moment now)
+{
+    struct replica *r = s->clients->replica;
+    if (r->request.paused || s->run.ended_by != NULL)
+        return true;
+    return s->run.session.of_leader_port ? route_may_continue(s->clients, now)
+                                         : replica_take_store(r);
+}
+
 void scripts_turn(struct clients *clients, struct moment now)
 {
     struct scripts *s = clients->scripts;
-    if (clients->script_session == NULL || s->run.abandoned)
+    if (clients->script_session == NULL || s->run.abandoned || !may_continue(s, now))
         return;
     /* The script's time stands still, but must fit the clock, which may have been set meanwhile. */
     s->run.now.mono_ms = s->run.now.wall_ms - (now.wall_ms - now.mono_ms);
     replica_resume(clients->replica);
     replica_begin(clients->replica);
+    if (s->run.session.of_leader_port && s->run.ended_by == NULL)
+        replica_use_log(clients->replica);
     if (!fiber_continue(s->fiber)) {
         scripts_paused(s);
         return;

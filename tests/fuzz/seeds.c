@@ -127,7 +127,7 @@ static void send_delta(struct fixture *f, struct buffer *frames)
     note_frame(x, frames);
     peer_digest(x, f->node->replica.store);
     note_frame(x, frames);
-    peer_candidate(x, 10, &f->node->replica.vector);
+    peer_candidate(x, 10, oplog_next_term(0, 0), 0, CANDIDATE_LEADS);
     note_frame(x, frames);
 }
 
@@ -140,7 +140,7 @@ static void send_requests(struct fixture *f, struct buffer *frames)
     note_frame(x, frames);
     peer_request(x, PEER_SCRUBS, 2, 1, NULL, f->node->replica.store);
     note_frame(x, frames);
-    peer_new_vote(x, 0, &f->node->replica.vector);
+    peer_vote(x, 0);
     note_frame(x, frames);
     peer_tunnel_open(x, 1, "10.0.0.9:5000");
     note_frame(x, frames);

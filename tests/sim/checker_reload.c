@@ -41,7 +41,7 @@ static bool is_written(const struct sim_node *n)
     const struct storage *storage = n->disk.storage;
     return storage != NULL && !storage->fatal && storage->error == 0 && !n->disk.harmed &&
            storage->recovery.pass != RECOVERY_SALVAGE && n->node->replica.outbox.records == 0 &&
-           !replica_is_paused(&n->node->replica);
+           !replica_is_paused(&n->node->replica) && !n->node->replica.log.is_open;
 }
 
 void checker_reload(struct sim *s, const struct sim_node *n)

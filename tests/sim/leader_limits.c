@@ -102,8 +102,7 @@ void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how)
     ln->minority_ms = ln->alone_ms = 0;
     const struct link *chosen = n->node->mesh.election.chosen;
     if (chosen != NULL)
-        ln->kept =
-            (struct vector_entry){.origin = chosen->origin, .stamp = chosen->candidacy.told.kept};
+        ln->kept = (struct vector_entry){.origin = chosen->origin, .stamp = 0};
     if (!ln->lost)
         vector_close(&ln->had);
     CHECK(vector_merge(&ln->had, &n->node->replica.vector) == 0);

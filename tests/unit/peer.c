@@ -293,27 +293,41 @@ void peer_message(struct peer *x, uint16_t kind, const char *channel, const char
     peer_send(x, FRAME_MESSAGE);
 }
 
-void peer_candidate(struct peer *x, uint64_t stamp, const struct vector *basis)
+void peer_candidate(struct peer *x, uint64_t round, uint64_t term, uint64_t committed,
+                    unsigned flags)
 {
-    frame_put_u64(peer_begin(x), stamp);
-    frame_put_u64(&x->frame, stamp + 1);
+    frame_put_u64(peer_begin(x), round);
+    frame_put_u64(&x->frame, term);
+    frame_put_u64(&x->frame, committed != 0 ? term : 0);
+    frame_put_u64(&x->frame, committed);
     frame_put_u64(&x->frame, 0);
     frame_put_u64(&x->frame, 0);
-    frame_put_u16(&x->frame, CANDIDATE_ABLE | CANDIDATE_LEADS | CANDIDATE_BASIS);
-    vector_encode(basis, &x->frame);
+    frame_put_u16(&x->frame, (uint16_t)flags);
     peer_send(x, FRAME_CANDIDATE);
 }
 
-void peer_new_vote(struct peer *x, uint64_t asked, const struct vector *vector)
+void peer_vote(struct peer *x, uint64_t round)
 {
-    frame_put_u64(peer_begin(x), asked);
+    frame_put_u64(peer_begin(x), round);
     frame_put_u64(&x->frame, 1);
-    frame_put_u64(&x->frame, 0);
-    frame_put_u16(&x->frame, VOTE_MAY_VOTE);
-    frame_put_u64(&x->frame, 5);
-    frame_put_u64(&x->frame, 5);
-    vector_encode(vector, &x->frame);
+    for (int i = 0; i < 4; i++)
+        frame_put_u64(&x->frame, 0);
+    frame_put_u16(&x->frame, VOTE_COUNTS | VOTE_KEEPS);
     peer_send(x, FRAME_VOTE);
+}
+
+void peer_log_entry(struct peer *x, uint64_t term, const struct record *rec)
+{
+    frame_put_u64(peer_begin(x), hash_mix(term, x->node->mesh.election.number) | 1);
+    frame_put_u16(&x->frame, 1);
+    frame_put_u64(&x->frame, 0);
+    frame_put_u64(&x->frame, 0);
+    frame_put_u64(&x->frame, term);
+    frame_put_u64(&x->frame, rec->stamp);
+    frame_put_u64(&x->frame, record_bytes(rec));
+    record_encode(rec, buffer_reserve(&x->frame, record_bytes(rec)));
+    buffer_added(&x->frame, record_bytes(rec));
+    peer_send(x, FRAME_ENTRIES);
 }
 
 void peer_tunnel_open(struct peer *x, uint64_t number, const char *client)

@@ -83,9 +83,12 @@ void peer_members_forgotten(struct peer *x, const char *name, uint64_t wall_ms);
 void peer_subscribers(struct peer *x, uint16_t kind, uint32_t clients, const char *name);
 void peer_message(struct peer *x, uint16_t kind, const char *channel, const char *text);
 
-/* The request of a leader, with a basis. */
-void peer_candidate(struct peer *x, uint64_t stamp, const struct vector *basis);
-void peer_new_vote(struct peer *x, uint64_t asked, const struct vector *vector);
+/* The request of a candidate. committed: a stamp of its term, or 0. */
+void peer_candidate(struct peer *x, uint64_t round, uint64_t term, uint64_t committed,
+                    unsigned flags);
+void peer_vote(struct peer *x, uint64_t round);
+/* The first entry of the log, with one record. */
+void peer_log_entry(struct peer *x, uint64_t term, const struct record *rec);
 void peer_tunnel_open(struct peer *x, uint64_t number, const char *client);
 void peer_tunnel(struct peer *x, uint64_t number, const char *text);
 

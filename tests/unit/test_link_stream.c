@@ -111,7 +111,7 @@ PAIR_TEST(3, link_confirms_at_once_when_asked)
     pair_command(p, 0, "SET k v");
     n->replica.acks_wanted = n->replica.last_write;
     pair_settle(p);
-    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.last_write), 1);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, n->replica.last_write), 1);
 }
 
 PAIR_TEST(3, node_lag_grows_while_a_peer_does_not_confirm)

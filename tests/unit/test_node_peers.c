@@ -72,14 +72,14 @@ FIXTURE_TEST(confirmations_count_members_whose_vector_covers_the_stamp)
     struct node *n = node_of(p);
     struct member *a = members_add(&n->mesh.members, bytes_text("x"));
     struct member *b = members_add(&n->mesh.members, bytes_text("y"));
-    assert_int_equal(mesh_confirmations(&n->mesh, 100), 0);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 100), 0);
     assert_int_equal(vector_advance(&a->confirmed, n->replica.origin, 100), 0);
     assert_int_equal(vector_advance(&b->confirmed, n->replica.origin + 1, 1000), 0);
-    assert_int_equal(mesh_confirmations(&n->mesh, 100), 1);
-    assert_int_equal(mesh_confirmations(&n->mesh, 101), 0);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 100), 1);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 101), 0);
     assert_int_equal(vector_advance(&b->confirmed, n->replica.origin, 99), 0);
-    assert_int_equal(mesh_confirmations(&n->mesh, 100), 1);
-    assert_int_equal(mesh_confirmations(&n->mesh, 99), 2);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 100), 1);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 99), 2);
 }
 
 FIXTURE_TEST(before_any_write_whoever_is_linked_confirms)
@@ -88,9 +88,9 @@ FIXTURE_TEST(before_any_write_whoever_is_linked_confirms)
     struct node *n = node_of(p);
     struct link some_link = {.state = LINK_CLOSED};
     struct member *m = members_add(&n->mesh.members, bytes_text("x"));
-    assert_int_equal(mesh_confirmations(&n->mesh, 0), 0);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 0), 0);
     m->sender = &some_link;
-    assert_int_equal(mesh_confirmations(&n->mesh, 0), 1);
+    assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 0), 1);
     m->sender = NULL;
 }
 

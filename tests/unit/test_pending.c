@@ -262,14 +262,14 @@ TEST(node_confirmations_forget_a_run_that_has_ended)
         peer_open(&x, n, p->now, LINK_RECEIVER);
         x.origin = run;
         peer_hello(&x, NULL, 0);
-        assert_int_equal(mesh_confirmations(&n->mesh, 1), 0);
+        assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, 1), 0);
         vector_init(&confirmed, &x.allocator);
         vector_advance(&confirmed, n->replica.origin, n->replica.last_write);
         peer_heartbeat(&x, &confirmed);
         vector_close(&confirmed);
-        assert_int_equal(mesh_confirmations(&n->mesh, n->replica.last_write), 1);
+        assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, n->replica.last_write), 1);
         peer_close(&x);
-        assert_int_equal(mesh_confirmations(&n->mesh, n->replica.last_write),
+        assert_int_equal(mesh_confirmations(&n->mesh, n->replica.origin, n->replica.last_write),
                          1); /* it may well be back */
     }
     close_three(p);

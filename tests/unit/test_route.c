@@ -217,33 +217,6 @@ PAIR_TEST(3, route_leaves_nothing_of_an_unanswered_append_behind_an_answered_one
     session_close(&next.session);
 }
 
-PAIR_TEST(3, route_shows_a_late_entry_only_after_it_has_moved)
-{
-    struct pair *p = *state;
-    struct visitor old, next;
-    start_with_leader(p);
-    assert_true(visitor_open(&old, p, 0));
-    pair_cut(p, 0, 1);
-    pair_cut(p, 0, 2);
-    assert_string_equal(visitor_ask(&old, "XADD s * f late\n"), "");
-    pair_run(p, 3000);
-    assert_true(visitor_open(&next, p, 1));
-    assert_string_not_equal(visitor_ask(&next, "XADD s * f answered\n"), "");
-    pair_heal(p, 0, 1);
-    for (int steps = 0; buffer_size(&node_at(&next)->mesh.election.late_entries) == 0; steps++) {
-        assert_true(steps < 1000);
-        p->stalled[0][1] = true;
-        pair_run(p, PAIR_STEP_MS);
-        p->stalled[0][1] = false;
-        pair_deliver(p);
-    }
-    /* The entry and this command arrive in the same turn. */
-    assert_non_null(strstr(visitor_ask(&next, "XRANGE s - + COUNT 1\n"), "answered"));
-    assert_non_null(strstr(visitor_ask(&next, "XREVRANGE s + - COUNT 1\n"), "late"));
-    session_close(&old.session);
-    session_close(&next.session);
-}
-
 PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)
 {
     struct pair *p = *state;

@@ -36,6 +36,7 @@ static inline bool awaited_is_reader(const struct awaited_wait *wait)
 struct awaited_watch {
     struct awaited_key *key;
     uint64_t changes; /* of the key, when the watch began */
+    bool sees_open; /* set by the caller: the client is of the leader port */
 };
 
 /* allocator, changes: borrowed. */
@@ -47,8 +48,9 @@ int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t databa
                   struct bytes key);
 void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch);
 
-/* Counts a change of the record's key. A flush counts for all keys of its database. */
-void awaited_count_change(struct awaited *a, const struct record *rec);
+/* Counts a change of the record's key. A flush counts for all keys of its database.
+ * repeats: the record was open, and was taken back. So clients of the leader port have seen the change before. */
+void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats);
 
 /* Returns true if a change was counted since the watch began. *key: borrowed from the watch. */
 bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key);

@@ -6,6 +6,7 @@
 #include "kv/client/access.h"
 #include "kv/client/awaited.h"
 #include "kv/client/command.h"
+#include "kv/client/held_messages.h"
 #include "kv/client/host.h"
 #include "kv/client/resp.h"
 #include "kv/client/route.h"
@@ -49,6 +50,7 @@ struct clients {
     struct list guests_ready; /* the same for guests; the node empties it */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
+    struct held_messages held;
     struct buffer no_output; /* always empty: for route_output() */
     struct list routes_uninformed; /* struct route: subscribers that sentinel.h has to tell */
     const struct member *announced; /* the leader of which sentinel.h has last told */

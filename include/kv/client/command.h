@@ -24,6 +24,7 @@ struct command_wait {
     bool counts; /* WAIT: reply with the number of confirmations, even if too low */
     bool counts_synced; /* WAITAOF: reply with a list: synced here, confirmations */
     uint64_t stamp; /* of the write to confirm */
+    bool of_log; /* that write has gone to the log of the leader port */
     uint64_t peers; /* confirmations needed */
     uint64_t timeout_ms; /* 0 = none */
     bool synced; /* this node's disk must be synced, too (--fsync always) */

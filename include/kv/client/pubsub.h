@@ -54,15 +54,17 @@ bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name
 /* True if the session has subscribed to anything. */
 bool pubsub_is_subscribed(const struct session *s);
 
-/* Passes the message to this node's subscribers. publisher: the session whose command runs now;
- * NULL = a peer has sent the message. Returns how many times it was sent. */
+/* Sends a message to the subscribers of all nodes. publisher: the session whose command runs now. Returns how many get it. */
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
                         const struct message *m);
 
 /* The same for a keyspace event. running: the session whose command runs now, or NULL. It gets the event after its
- * reply. */
+ * reply. travels: the event goes to the peers, too. */
 void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
-                          const struct message *m);
+                          const struct message *m, bool travels);
+
+/* Sends a message of held_messages.h to the subscribers of this node's local port. */
+void pubsub_publish_held(struct clients *clients, struct moment now, const struct message *m);
 
 /* True if the name begins like a channel of keyspace events. */
 bool pubsub_is_about_keys(struct bytes name);

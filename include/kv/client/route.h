@@ -39,6 +39,7 @@ struct route {
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */
     bool input_stopped; /* no more input comes */
     uint64_t began; /* election.began of the leader that runs it */
+    bool is_beside; /* its last command has run while another request was paused */
     struct buffer held; /* the older replies; they count as session.unsent */
     struct route_batch older, newer; /* `held`, and session.out */
 };
@@ -69,6 +70,9 @@ static inline bool route_is_remote(const struct session *s)
 
 /* For the gate: returns true if a command may run now. If not, the session is woken when it is worth asking again. */
 bool route_may_run(struct session *s, struct moment now);
+
+/* The same for a script of the leader port that has paused before its first command. */
+bool route_may_continue(const struct clients *clients, struct moment now);
 
 /* Returns the replies that may be sent now, like session_output(). The caller must take all of them. */
 struct buffer *route_output(struct session *s);

@@ -18,10 +18,9 @@ struct outbox {
     bool blocked; /* the disk accepts no writes */
     struct buffer batch; /* encoded records */
     uint64_t records; /* number of records in the batch, without the withheld ones */
+    uint64_t patient_records; /* those of them that can wait for the next tick */
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
     struct vector appended; /* per origin, the greatest stamp ever appended */
-    const struct vector *marked; /* the vector of the journal's last mark; borrowed while `open` */
-    bool mark_wanted; /* write a mark now, even without records */
     uint64_t unlisted_stamp; /* greatest stamp on the disk that `appended` does not list */
 };
 
@@ -43,6 +42,12 @@ static inline bool outbox_is_full(const struct outbox *o)
 {
     return buffer_size(&o->batch) >= OUTBOX_TURN_BYTES && !o->blocked &&
            buffer_size(&o->batch) - o->withheld_bytes >= OUTBOX_TURN_BYTES;
+}
+
+/* True if the journal must be written before this turn sends anything. */
+static inline bool outbox_is_urgent(const struct outbox *o)
+{
+    return o->records > o->patient_records;
 }
 
 /* Keeps the last records from the journal, instead of those that were withheld so far. */

@@ -5,7 +5,10 @@
  * for the disk. Writes of clients also go to the backlog, for the peers.
  *
  * The writes between replica_begin() and replica_commit() are one request. The disk and the peers get all of them or
- * none. Any other write is a request by itself. */
+ * none. Any other write is a request by itself.
+ *
+ * A request of the leader port goes to the log instead (oplog.h), and is *open* in the store until it is committed. Only
+ * such requests may see open records. Everything else calls replica_take_store() before it uses the store. */
 #ifndef KV_DATA_REPLICA_H
 #define KV_DATA_REPLICA_H
 
@@ -17,6 +20,7 @@
 #include "kv/data/clock.h"
 #include "kv/data/config.h"
 #include "kv/data/eviction.h"
+#include "kv/data/oplog.h"
 #include "kv/data/outbox.h"
 #include "kv/data/stamp.h"
 #include "kv/data/store.h"
@@ -61,6 +65,7 @@ struct claim {
 struct replica_request {
     bool open;
     bool paused; /* see replica_pause() */
+    bool logged; /* its writes go to the log */
     uint64_t written; /* stamp of its last write; 0 = none */
     uint64_t records, bytes; /* what it has written, encoded */
     uint64_t removal_bytes; /* the part of `bytes` for tombstones of parts */
@@ -75,6 +80,8 @@ struct replica {
     /* Names this node's shares of counters. It follows from the run that began them, and from the name of the
      * node, because somebody may copy a data directory to another one. */
     uint64_t share, share_run;
+    uint64_t
+        log_share; /* the same for the log. A leader has all its earlier increments, in any run */
     struct allocator *allocator;
     struct random random;
     struct notices notices;
@@ -84,6 +91,7 @@ struct replica {
     struct store *store;
     struct backlog backlog; /* this node's own writes, for its peers */
     struct outbox outbox; /* all merged records, for the disk */
+    struct oplog log; /* the requests of the leader port */
     struct vector vector; /* what was merged here */
     struct vector durable; /* the part of `vector` that survives a crash */
     struct vector dropped; /* per origin, greatest stamp of a tombstone dropped here or by a peer */
@@ -100,7 +108,7 @@ struct replica {
     uint64_t memory_refused_mono_ms; /* when max_memory last refused a write; 0 = never */
     uint64_t memory_refused_bytes; /* how much that write would have needed */
     uint8_t position[POSITION_BYTES]; /* of the item that was pushed last */
-    uint64_t last_write; /* stamp of this node's newest write */
+    uint64_t last_write; /* stamp of this node's newest write, without those of the log */
     uint64_t written_bytes; /* encoded size of all writes of this node */
     uint64_t requested_bytes; /* the same, only of the requests of clients */
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
@@ -148,13 +156,37 @@ static inline void replica_begin(struct replica *r)
     r->request.open = true;
 }
 
+/* Sends the following writes to the log, if this node leads with one, until replica_commit(). The store must be open, or
+ * there must be no tail. */
+static inline void replica_use_log(struct replica *r)
+{
+    if (!r->request.paused)
+        r->request.logged = r->log.term != 0;
+}
+
+/* Return the origin and the share that a write gets now. */
+static inline uint64_t replica_writer(const struct replica *r)
+{
+    return r->request.logged ? r->log.term : r->origin;
+}
+static inline uint64_t replica_share(const struct replica *r)
+{
+    return r->request.logged ? r->log_share : r->share;
+}
+
+/* True if the store has the record, or one that beats it. Unlike the vector, this counts open records. */
+static inline bool replica_has(const struct replica *r, uint64_t origin, uint64_t stamp)
+{
+    return origin == replica_writer(r) || vector_covers(&r->vector, origin, stamp);
+}
+
 /* Ends the request, unless it is paused. Returns the stamp of its last write; 0 = none. */
 static inline uint64_t replica_commit(struct replica *r)
 {
     uint64_t written = r->request.written;
     if (r->request.paused)
         return 0;
-    r->request.open = false;
+    r->request.open = r->request.logged = false;
     r->request.written = r->request.records = r->request.bytes = r->request.removal_bytes = 0;
     return written;
 }
@@ -164,14 +196,25 @@ static inline uint64_t replica_commit(struct replica *r)
 void replica_pause(struct replica *r);
 void replica_resume(struct replica *r);
 
-/* True if the store may have half of a request. */
+/* True if the store may have half of a request, or is half taken back. */
 static inline bool replica_is_paused(const struct replica *r)
 {
-    return r->request.paused;
+    return r->request.paused || r->log.must_close;
+}
+
+/* The slow path of replica_take_store(). */
+bool replica_take_back(struct replica *r);
+
+/* Takes back what is open, so that the store has only whole, committed requests. Commands of the leader port then wait until
+ * the tail is committed. Returns false if the caller must try again in a later turn: see replica_is_paused(). */
+static inline bool replica_take_store(struct replica *r)
+{
+    return !r->request.paused && (!r->log.is_open || replica_take_back(r));
 }
 
 /* Stamps and merges a client's record, and adds it to the outbox and the backlog. Its bytes must
- * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged. */
+ * not point into the store. Returns 0, or -ENOMEM or -ENOSPC with the data unchanged.
+ * After replica_use_log(), adds it only to the log. */
 int replica_write(struct replica *r, struct moment now, struct record *rec);
 
 /* The same for a part of a key, such as a field of a hash. If the key has expired or is empty, it begins anew, without an
@@ -238,6 +281,12 @@ unsigned replica_refusals(const struct replica *r, struct moment now);
 bool replica_is_durable(const struct replica *r, uint64_t stamp);
 
 /* True if this node's write with this stamp is synced to the disk. False without --data-dir. */
-bool replica_is_on_disk(const struct replica *r, uint64_t stamp);
+bool replica_is_on_disk(const struct replica *r, uint64_t origin, uint64_t stamp);
+
+/* Returns the origin of a write of this node. */
+static inline uint64_t replica_origin_of(const struct replica *r, bool of_log)
+{
+    return of_log ? r->log.term : r->origin;
+}
 
 #endif

@@ -10,7 +10,7 @@
  *
  * An id has 16 bytes: the milliseconds and the sequence number, both big-endian, so that ids are in the order of their
  * bytes. Other numbers are little-endian, and times are Unix ms. A size has 7 bits in each byte, the low ones first;
- * 128 says that another byte follows. An entry can end with a mark: see xentry_mark_movable(). */
+ * 128 says that another byte follows. An entry can end with a mark: see xentry_without_mark(). */
 #ifndef KV_DATA_XSTREAM_H
 #define KV_DATA_XSTREAM_H
 
@@ -81,9 +81,7 @@ struct xpending xpending_read(struct bytes value);
 void xentry_append(struct buffer *value, struct bytes text);
 /* Takes the next field or value, borrowed. False at the end, or if the rest is malformed. */
 bool xentry_next(struct bytes *value, struct bytes *text);
-/* Ends the value of an entry whose id a leader has chosen. If it arrives late, the next leader may choose again. */
-void xentry_mark_movable(struct buffer *value);
-bool xentry_is_movable(struct bytes value);
+/* Removes the mark that a leader of 0.2.0 has put at the end of an entry whose id it has chosen. */
 struct bytes xentry_without_mark(struct bytes value);
 
 /* For the table of kinds. */

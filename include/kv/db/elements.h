@@ -23,7 +23,7 @@ struct db_elements {
     struct reply_mark begin; /* the reply so far: "out of memory" replaces what follows */
     struct {
         struct parts parts;
-        uint64_t last_write; /* of the node, when `parts` was found */
+        uint64_t written_bytes; /* of the node, when `parts` was found */
         bool admitted, failed;
     } inside; /* only for src/db */
 };

@@ -20,6 +20,7 @@
 
 #include "kv/base/moment.h"
 #include "kv/data/config.h"
+#include "kv/data/oplog.h"
 #include "kv/disk/disk.h"
 #include "kv/disk/dump_file.h"
 
@@ -137,6 +138,7 @@ struct recovery {
     struct vector scratch_vector, scratch_dropped;
     struct vector dropped_all; /* from all marks */
     struct buffer batch; /* the records since the last mark: they count only with the next one */
+    struct buffer entry; /* the beginning of a large entry of the log */
     uint32_t version; /* of the last file that has records */
     uint32_t partition; /* the next one of RECOVERY_DROP */
     uint64_t share_run; /* of the last run, if it has ended in order; else 0 */
@@ -241,6 +243,7 @@ struct storage {
     struct disk_request sync;
     bool syncing_ended; /* `sync` is for `ended`, not for `current` */
     struct vector syncing; /* the vector that is durable after `sync` */
+    struct oplog_state syncing_log; /* the same for the log */
     uint64_t syncing_position; /* new value of `synced` after `sync` */
     uint64_t synced; /* everything before this position is synced */
     uint64_t sync_mono_ms; /* when the last sync began */

@@ -2,12 +2,15 @@
  * its rules, whose numbers the code uses.
  *
  *     candidate (sender of the link)                 voter (receiver)
- *       | RECORDS… ----------------------------------> |
- *       | CANDIDATE  stamp, window, last write ------> |   every tick, and after commands
- *       | <------------ VOTE  stamp, number, what it has |
+ *       | CANDIDATE  I could lead -------------------> |   every tick
+ *       | <------------------------------ VOTE  for you |
+ *       | CANDIDATE  term ---------------------------> |
+ *       | <-------- ENTRIES…, VOTE  promise and vector |   the candidate adopts the newest log
+ *       | CANDIDATE  I lead; ENTRIES… ---------------> |   after commands
+ *       | <------------------ VOTE  round, what I keep |
  *
- * The leader's writes are ordinary records. The election adds only two things: when a command may run, and when its
- * reply may leave. Neither depends on a timeout, so a wrong suspicion costs a change of the leader, and no more. */
+ * The leader runs commands on its store, and their records are open until a quorum keeps them (oplog.h). No promise
+ * depends on a timeout, so a wrong suspicion costs a change of the leader, and no more. */
 #ifndef KV_LEADER_ELECTION_H
 #define KV_LEADER_ELECTION_H
 
@@ -15,29 +18,34 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #define ELECTION_TEXT_BYTES 256u
 
 struct link;
 struct mesh;
 
-/* What replies depend on. All are stamps of the leader. */
+/* What replies depend on. */
 struct election_claim {
-    uint64_t first, last; /* the commands ran between these */
-    uint64_t written; /* the leader's last write by then */
-};
-
-enum election_verdict {
-    ELECTION_WAITS,
-    ELECTION_CONFIRMED, /* the replies may leave */
-    ELECTION_LOST /* they must never leave */
+    uint64_t round; /* a quorum must confirm it */
+    uint64_t written; /* the log must be committed up to this stamp */
 };
 
 /* Begins the election anew: at the start, and after this node has moved its stamps. */
 void election_begin(struct mesh *mesh, struct moment now);
 
-/* Chooses whom to vote for, and counts the votes for this node. Call it once a turn, after the journal was written.
- * Returns false if nothing can have changed. */
+/* Call it at the beginning of each turn and tick. If this node has stood still, it could not hear its peers, so that
+ * time does not count as their silence. */
+void election_wake(struct mesh *mesh, struct moment now);
+
+/* Takes what the leader has sent. Call it once a turn, before anything tells clients of the leader's requests. */
+void election_follow(struct mesh *mesh, struct moment now);
+
+/* Makes an entry of the requests that this leader has run. Call it once a turn, before the journal is written. */
+void election_seal(struct mesh *mesh);
+
+/* Chooses whom to vote for, counts the votes for this node, and commits. Call it once a turn, after the journal was
+ * written. Returns false if nothing can have changed. */
 bool election_step(struct mesh *mesh, struct moment now);
 
 /* True if a step is due without waiting for the network. */
@@ -47,13 +55,14 @@ bool election_is_busy(const struct mesh *mesh);
 void election_tick(struct mesh *mesh, struct moment now);
 
 /* True if this node leads, and may run a command of the leader port now. If not, it may after a later step. */
-bool election_may_run(struct mesh *mesh, struct moment now);
+bool election_may_run(const struct mesh *mesh, struct moment now);
 
-/* Extends the claim to now, and asks the voters to confirm it. */
-void election_claim(struct mesh *mesh, struct election_claim *claim);
+/* Extends the claim to what the leader has run so far, and asks the voters to confirm it.
+ * is_beside: the replies are not about the request that has paused, such as BUSY. */
+void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_beside);
 
-enum election_verdict election_judge(const struct mesh *mesh, const struct election_claim *claim,
-                                     struct moment now);
+/* True if the replies of a claim may leave. This node must have led since it made the claim. */
+bool election_confirms(const struct mesh *mesh, struct election_claim *claim);
 
 /* Returns the link on which to pass a new client on to the leader, or NULL. */
 struct link *election_way_to_leader(const struct mesh *mesh, struct moment now);

@@ -2,13 +2,8 @@
 #ifndef KV_LEADER_VOTING_H
 #define KV_LEADER_VOTING_H
 
+#include "kv/data/replica_log.h"
 #include "kv/peer/wire.h"
-
-/* Rule 4: by how much a leader's stamps may be ahead of the last request that was answered. */
-static inline uint64_t election_window(const struct replica *r)
-{
-    return stamp_of_wall(r->config.leader_timeout_ms / 4);
-}
 
 /* True if the link is open, and its other end was heard within --leader-timeout. l: may be NULL. */
 static inline bool election_hears(const struct link *l, struct moment now)
@@ -17,63 +12,98 @@ static inline bool election_hears(const struct link *l, struct moment now)
            now.mono_ms - l->heard_mono_ms < l->replica->config.leader_timeout_ms;
 }
 
-/* voter.c */
+/* A node that has never had a peer leads without a log: its writes count at once. */
+static inline bool election_uses_log(const struct replica *r)
+{
+    return r->has_peers || r->log.now.promised != 0;
+}
+
+/* --- voter.c --- */
+
 link_handler link_on_candidate;
-/* True if this node has its data, and could keep the leader's writes. */
-bool voter_may_vote(const struct mesh *mesh);
-/* Returns the stamp up to which a crash would not take an origin's records from this node. needed: see to it that
- * this stamp is reached soon. */
-uint64_t voter_kept(struct replica *r, uint64_t origin, uint64_t needed);
-bool voter_has_kept(struct replica *r, const struct vector *v);
-/* Chooses whom to vote for. Returns the link from the leader that this node hears, or NULL. */
+/* Returns the flags VOTE_COUNTS, VOTE_KEEPS and VOTE_BLANK of this node. */
+unsigned voter_state(const struct mesh *mesh);
+/* Returns the stamp up to which a crash would not take the entries of a term from this node. */
+uint64_t voter_kept(const struct replica *r, uint64_t term);
+/* Chooses whom to vote for, and promises its term. Returns the link from the leader that this node hears, or NULL. */
 struct link *voter_choose(struct mesh *mesh, struct moment now);
-/* Sends a VOTE if the answer to the candidate's last request has changed. */
+void voter_take_vote_back(struct election *e);
+/* Sends this node's log if the candidate needs it, and a VOTE if the answer to the last request has changed. */
 void voter_answer(struct link *l);
-/* False if it certainly has not. This and candidate_has_to_ask() are inline, because every turn asks for every link. */
+/* False if it certainly has not. Inline, because every turn asks for every link. */
 static inline bool voter_may_have_news(const struct link *l)
 {
     const struct candidacy *c = &l->candidacy;
-    if (c->asked == 0 || l->state == LINK_CLOSED)
-        return false;
-    return c->asked != c->told.asked || c->told_steps != l->mesh->election.steps ||
-           (c->told.number != 0 && (c->told.kept < c->written || c->basis.count > 0));
+    return c->request.round != 0 && l->state != LINK_CLOSED &&
+           (c->told_steps != l->mesh->election.steps || l->entries.session != 0);
 }
 
-/* candidate.c */
-link_handler link_on_vote;
-/* Returns the member's vote for this node, or NULL. */
-struct vote *candidate_vote_of(const struct member *m, struct moment now);
+/* --- follower.c --- */
+
+/* Takes the entries that the chosen leader has sent, and merges those that are committed. */
+void follower_step(struct mesh *mesh, struct moment now);
+/* Forgets what has arrived on the link. */
+void follower_reset(struct link *l);
+/* Merges the entries of the tail up to a position. They must be committed. */
+void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position through);
+
+/* --- quorum.c --- */
+
+/* Nodes that agree to something. */
+struct headcount {
+    uint32_t intact, blank;
+};
+void quorum_count(struct headcount *t, const struct vote *v);
+bool quorum_is_reached(const struct election *e, struct headcount t);
+/* Returns the member's vote for this node if it counts, or NULL. */
+struct vote *quorum_vote_of(const struct member *m, struct moment now);
+/* Returns the greatest value that the votes of a quorum reach, among them this node's. 0 = there is no quorum. */
+uint64_t quorum_value(const struct mesh *mesh, struct moment now,
+                      uint64_t (*value_of)(const struct vote *v));
+
+/* --- candidate.c --- */
+
 /* True if the member could vote for this node. */
 bool candidate_reaches(const struct member *m, struct moment now);
 /* Counts the nodes, and those that this one reaches. */
 void candidate_count_voters(struct mesh *mesh, struct moment now);
-/* Lets votes count, and finds out whether this node leads. */
-void candidate_count_votes(struct mesh *mesh, struct moment now);
-static inline bool candidate_has_to_ask(const struct link *l)
-{
-    const struct election *e = &l->mesh->election;
-    return l->vote.asked <= e->wanted && e->self.leader_port != 0 &&
-           (l->state == LINK_HOLD || l->state == LINK_LIVE);
-}
-/* Sends a CANDIDATE. */
-void candidate_ask(struct link *l);
+/* Takes a term, wins it, or gives it up. */
+void candidate_step(struct mesh *mesh, struct moment now);
+void candidate_give_up(struct mesh *mesh);
 
-/* late_entries.c */
-/* Call before a leader merges a stream's entry from before its time that the vector does not cover. */
-void late_entries_note(struct mesh *mesh, struct moment now, const struct record *entry);
-/* Moves the noted entries to the ends of their streams. Call it only when the leader may write. */
-void late_entries_move(struct mesh *mesh, struct moment now);
+/* --- leader.c --- */
 
-/* Call before any record of a peer is merged: it may be an unanswered write of an earlier leader. */
-static inline void election_note_record(struct mesh *mesh, struct moment now,
-                                        const struct record *rec)
+/* Commits what a quorum keeps, and notes which round it has confirmed. */
+void leader_step(struct mesh *mesh, struct moment now);
+
+/* --- requests.c --- */
+
+link_handler link_on_vote;
+/* Forgets what the voter has said with its last number, or in the last term. */
+void requests_forget_vote(struct link *l);
+/* Returns a round that begins after this call. */
+static inline uint64_t requests_next_round(struct election *e, bool of_all)
 {
-    struct election *e = &mesh->election;
-    if (rec->stamp >= e->began || vector_covers(&mesh->replica->vector, rec->origin, rec->stamp))
-        return;
-    e->basis_grows = true;
-    if (rec->kind == RECORD_XENTRY)
-        late_entries_note(mesh, now, rec);
+    e->wanted = e->round + 1;
+    e->wanted_of_all = of_all ? e->wanted : e->wanted_of_all;
+    return e->wanted;
 }
+/* True if requests_send() has something to send. */
+bool requests_are_due(const struct link *l);
+/* Sends the leader's entries, and a CANDIDATE if one is due. */
+void requests_send(struct link *l);
+
+/* --- entries.c --- */
+
+link_handler link_on_entries;
+/* Sends the entries of the log after a position, as far as the link has room. Returns true if all are sent.
+ * term, number: of the vote for whose sake they go. */
+bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_position after);
+bool entries_can_step(const struct link *l);
+/* Reads and checks the entry at the front of bytes that the link has brought. Returns false if it is not complete, or if
+ * the link has failed. */
+bool entries_read(struct link *l, struct moment now, struct bytes from, struct oplog_entry *e);
+/* Frees merged entries that no link has to send. */
+void entries_trim(struct mesh *mesh);
 
 #endif

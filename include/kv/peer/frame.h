@@ -44,15 +44,18 @@ enum frame_type {
     FRAME_MESSAGE,
     FRAME_DELTA_PARTS,
     FRAME_RECORDS_UNFINISHED,
-    FRAME_CANDIDATE,
-    FRAME_VOTE,
+    FRAME_OLD_CANDIDATE, /* of the election of 0.2.0; ignored */
+    FRAME_OLD_VOTE,
     FRAME_TUNNEL_OPEN,
     FRAME_TUNNEL,
     FRAME_SETTING,
     FRAME_FREQUENCIES,
-    FRAME_BUSY
+    FRAME_BUSY,
+    FRAME_CANDIDATE,
+    FRAME_VOTE,
+    FRAME_ENTRIES
 };
-#define FRAME_TYPE_LAST FRAME_BUSY
+#define FRAME_TYPE_LAST FRAME_ENTRIES
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

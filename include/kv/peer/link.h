@@ -205,7 +205,7 @@ struct link {
     struct buffer in; /* an incomplete frame, or frames that wait for checks */
     struct buffer out;
     size_t unsent; /* bytes that the caller took from `out` and has not sent yet */
-    bool waits; /* the next frame needs the store, and a request is paused */
+    bool waits; /* the next frame needs the store: see replica_take_store() */
     uint64_t heard_mono_ms;
     uint64_t members_told; /* members.generation last sent */
     uint64_t settings_told; /* settings.generation last sent */
@@ -215,6 +215,7 @@ struct link {
     struct vector told; /* this node's vector, as last sent */
     struct vector told_durable; /* this node's durable vector, as last sent */
     struct tunnels tunnels;
+    struct entry_flow entries;
 
     /* sender */
     struct backlog_reader reader;

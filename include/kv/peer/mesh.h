@@ -75,9 +75,14 @@ void mesh_restore_members(struct mesh *mesh);
 /* Updates replica.members_text if the members or settings have changed. */
 void mesh_note_members(struct mesh *mesh);
 
-/* Return how many members have all writes of this node up to `stamp`: in memory, or on disk. */
-uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t stamp);
-uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t stamp);
+/* Return how many members have all writes of this node up to `stamp`: in memory, or on disk. origin: that of its run, or its
+ * term. */
+uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
+uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
+
+/* Returns the least stamp in this node's tail, or UINT64_MAX. The tail is still on its way: it can renew keys that have expired
+ * since, and can have records that newer tombstones must beat. So this node confirms no later time to its peers. */
+uint64_t mesh_unsettled_stamp(const struct mesh *mesh);
 
 /* Returns true if every linked peer has confirmed all writes of this node, and nothing waits to be sent. */
 bool mesh_is_drained(const struct mesh *mesh);

@@ -30,6 +30,9 @@ struct message {
 /* Sends the message to all linked peers. Returns how many of their clients will get it. */
 uint64_t messages_send(struct mesh *mesh, struct moment now, const struct message *m);
 
+/* Returns how many clients of the linked peers would get the message. */
+uint64_t messages_audience(const struct mesh *mesh, const struct message *m);
+
 /* Tells the peers how many clients of this node have subscribed to the topic now. */
 void messages_tell_clients(struct mesh *mesh, const struct topic *topic);
 

@@ -2,53 +2,87 @@
 #ifndef KV_PEER_VOTES_H
 #define KV_PEER_VOTES_H
 
+#include "kv/data/oplog.h"
 #include "kv/data/vector.h"
 #include "kv/peer/members.h"
+
+/* The oldest format whose nodes take part. Nodes of 0.2.0 have an election of their own. */
+#define ELECTION_FORMAT 5u
 
 /* Flags of CANDIDATE. */
 #define CANDIDATE_ABLE    1u /* it could lead */
 #define CANDIDATE_LEADS   2u
 #define CANDIDATE_RESIGNS 4u /* it still leads, but runs no more commands */
-#define CANDIDATE_BASIS   8u /* only in the frame: a new basis follows */
-#define CANDIDATE_SETTLED 16u /* the votes of all nodes that it reaches count */
+#define CANDIDATE_ADMITS  8u /* the receiver has caught up, and is intact from now on */
+#define CANDIDATE_SETTLED 16u /* all nodes that it reaches have the first entry of its term */
 
 /* Flags of VOTE. */
-#define VOTE_MAY_VOTE  1u /* the node takes part in the election */
-#define VOTE_HAS_BASIS 2u /* a crash would not take the candidate's basis from it */
-#define VOTE_FOLLOWS   4u /* it hears another node that leads */
+#define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
+#define VOTE_KEEPS    2u /* … and its disk takes writes */
+#define VOTE_FOLLOWS  4u /* it hears another node that leads */
+#define VOTE_BLANK    8u /* it may have lost promises and entries */
+#define VOTE_PROMISES 16u /* it has promised the candidate's term with this vote */
+#define VOTE_REPORTS  32u /* … on its disk, and has sent its log */
 
-/* What a VOTE frame says, except for what comes only with a new vote. */
-struct vote_answer {
-    uint64_t asked; /* the stamp of the request */
-    uint64_t number; /* of the vote; 0 = the node does not vote for this candidate */
-    uint64_t kept; /* a crash would not take the candidate's writes up to this stamp from it */
+/* What a CANDIDATE frame says. */
+struct vote_request {
+    uint64_t round; /* counts the candidate's requests; 0 = there was none */
+    uint64_t term; /* 0 = it has none yet */
+    struct oplog_position merged; /* for the leader, this is how far the log is committed */
+    uint64_t
+        commits; /* the entries of its term up to this stamp are committed once the receiver keeps them */
+    uint64_t wall_ms;
     unsigned flags;
+};
+
+/* What a VOTE frame says, except for the report. */
+struct vote_answer {
+    uint64_t round; /* of the last request */
+    uint64_t number; /* of the vote; 0 = the node does not vote for this candidate */
+    uint64_t promised;
+    uint64_t
+        kept; /* a crash would not take the entries of the candidate's term up to this stamp from it */
+    struct oplog_position merged;
+    unsigned flags;
+};
+
+/* The entries of the log that a link carries. See leader/entries.c. */
+struct entry_flow {
+    uint64_t session; /* of what this end sends; 0 = it sends nothing */
+    uint64_t offset; /* in the log, of the next byte to send */
+    bool begins; /* the next frame begins the flow, or begins it again */
+    struct buffer in; /* entries that have arrived. The last one can be incomplete */
 };
 
 /* A candidate, as a voter sees it: in the link from the candidate. */
 struct candidacy {
-    uint64_t asked; /* the stamp of its last request; 0 = there was none */
-    uint64_t window_end; /* with an answer, it runs commands up to this stamp */
-    uint64_t written; /* the stamp of its last write */
-    unsigned flags;
-    struct vector basis; /* empty once this node has it */
+    struct vote_request request; /* the last one */
+    uint64_t promise; /* the term that this node has promised to it, with its current vote */
     struct vote_answer told; /* the last answer */
     uint64_t told_steps; /* election.steps when it was last checked */
+
+    /* while this node follows it */
+    struct oplog_position matched; /* this node's log equals the leader's up to here */
+    bool has_gap; /* this node lacks what comes before the leader's entries, up to … */
+    struct oplog_position gap_end;
+    struct vector after_gap; /* the committed entries that it has merged meanwhile */
 };
 
-/* A voter, as a candidate sees it: in the link to the voter. Times are stamps of the candidate. */
+/* A voter, as a candidate sees it: in the link to the voter. */
 struct vote {
-    uint64_t number; /* 0 = it does not vote for this node */
-    struct vector vector; /* what it had when it gave the vote; empty once the vote counts */
-    uint64_t floor; /* no earlier holder of the vote runs a command with a greater stamp */
-    uint64_t came;
-    uint64_t counts_since; /* 0 = it does not count yet */
-    uint64_t answered; /* the last request that it has answered with this vote, … */
-    uint64_t confirmed; /* … and while it had the basis */
-    uint64_t kept; /* see struct vote_answer */
-    bool may_vote, follows;
-    uint64_t asked; /* the last request to it */
-    uint64_t basis_told; /* election.basis_number that it was last sent */
+    struct vote_answer answer; /* the last one */
+    uint64_t arrival; /* election.answers when the answer to its round came */
+    struct vote_request told; /* the last request to it */
+    bool is_near; /* it is among the quickest voters that a majority needs */
+
+    /* with this number, and in this term */
+    uint64_t
+        confirmed; /* the last round that it has answered without having promised a later term */
+    uint64_t came; /* a round that began after the vote, or after `is_adopted`; 0 = not set */
+    struct vector vector; /* of its report */
+    bool is_adopted; /* this node has all that the voter has reported */
+    uint64_t
+        needs; /* a blank voter has caught up when it keeps this stamp; 0 = it still counts as blank */
 };
 
 enum election_stage {
@@ -62,6 +96,7 @@ enum election_hindrance {
     ELECTION_UNHINDERED,
     ELECTION_UNFIT, /* this node may not vote */
     ELECTION_MINORITY,
+    ELECTION_BLANK, /* it reaches a majority, but too many of these nodes have lost their data */
     ELECTION_CUT_OFF /* other nodes have a leader that this one does not hear */
 };
 
@@ -74,12 +109,13 @@ struct election {
     bool due; /* something has happened that election_step() must look at */
     uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */
+    struct oplog_state kept; /* replica_log_kept() at the last step */
+    uint64_t awake_mono_ms; /* when the event loop last ran */
+    uint64_t led_ms; /* the latest time by the clock of a leader that this node has heard of */
 
     /* as a voter */
     struct link *chosen; /* from the candidate; NULL = this node votes for itself, or for none */
     uint64_t number; /* of the last vote that it has given */
-    uint64_t floor; /* for its next vote */
-    struct vote given; /* the vote for `chosen`: its vector and floor, and `came` */
 
     /* as a candidate */
     struct vote own; /* its vote for itself */
@@ -88,14 +124,18 @@ struct election {
     enum election_hindrance hindrance;
     uint64_t hindrance_mono_ms; /* when it last changed */
     uint64_t warned; /* `changes` + 1 when the log last said that there is no leader */
-    uint64_t claimed; /* the last write for whose confirmation a reply waits */
-    uint64_t wanted; /* a request with a greater stamp is due */
-    uint64_t window_end; /* commands may run before this stamp */
+    uint64_t term; /* that it asks for, or leads in; 0 = none */
+    uint64_t round; /* the last one that was sent on any link */
+    uint64_t wanted, wanted_of_all; /* this round is due: for the near voters; for all */
+    uint64_t answers; /* how many have come */
+
+    /* as the leader */
     uint64_t began; /* the stamp at which it began to lead; 0 = it does not lead */
-    struct vector basis; /* what it has of the time before `began` */
-    uint64_t basis_number; /* changes with the basis */
-    bool basis_grows; /* records from before `began` have arrived */
-    struct buffer late_entries; /* that it has yet to move: see late_entries.c */
+    uint64_t first; /* the stamp of the first entry of its term */
+    uint64_t confirmed; /* the last round that a quorum has confirmed */
+    bool commits_in_pairs; /* any intact voter makes a quorum with this node */
+    bool is_stalled; /* too many disks take no writes, so nothing can be committed */
+    bool hides_tail; /* since a stall, commands read the store without the tail */
     enum election_stage stage;
     uint64_t stage_mono_ms; /* when the stage began */
     bool hands_over; /* it has led until it retired */

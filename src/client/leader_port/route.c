@@ -4,6 +4,8 @@
 #include "../session/session_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/client/blocking.h"
+#include "kv/client/held_messages.h"
 #include "kv/client/pubsub.h"
 #include "kv/peer/link.h"
 #include "kv/peer/tunnel.h"
@@ -177,21 +179,6 @@ bool route_read(struct session *s, struct moment now, struct bytes bytes)
 
 /* --- a session that this node runs ------------------------------------------------------------ */
 
-bool route_may_run(struct session *s, struct moment now)
-{
-    struct route *r = s->route;
-    struct mesh *mesh = s->clients->mesh;
-    bool gone = s->is_guest && r->tunnel->link == NULL; /* it must not take an item with it */
-    if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
-        s->waits_for_leader = true;
-        route_wait(r);
-        return false;
-    }
-    if (r->newer.claim.first == 0)
-        r->newer.claim.first = mesh->replica->clock.stamps.last;
-    return true;
-}
-
 /* True if a command has run, and its reply is not complete yet. */
 static bool is_in_command(const struct session *s)
 {
@@ -202,24 +189,41 @@ static bool is_in_command(const struct session *s)
 static void route_claim(struct route *r)
 {
     struct session *s = r->session;
-    if (buffer_size(&s->out) == 0 && !is_in_command(s))
-        r->newer.claim.first = 0; /* a command that waits for an item runs again */
     if (r->state != ROUTE_LED || r->newer.bytes == buffer_size(&s->out))
         return;
     r->newer.bytes = buffer_size(&s->out);
     r->newer.confirmed = false;
-    election_claim(s->clients->mesh, &r->newer.claim);
+    election_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
+    r->is_beside = false;
     route_wait(r);
 }
 
-/* Returns false if the batch is lost. */
-static bool judge(struct route_batch *b, const struct mesh *mesh, struct moment now)
+bool route_may_run(struct session *s, struct moment now)
 {
-    if (b->bytes == 0 || b->confirmed)
-        return true;
-    enum election_verdict verdict = election_judge(mesh, &b->claim, now);
-    b->confirmed = verdict == ELECTION_CONFIRMED;
-    return verdict != ELECTION_LOST;
+    struct route *r = s->route;
+    struct mesh *mesh = s->clients->mesh;
+    bool gone = s->is_guest && r->tunnel->link == NULL; /* it must not take an item with it */
+    if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
+        s->waits_for_leader = true;
+        route_wait(r);
+        return false;
+    }
+    /* BUSY, and the reply to SCRIPT KILL, must not wait for the end of the script. */
+    bool is_beside = mesh->replica->request.paused && s->clients->script_is_late;
+    if (is_beside && !r->is_beside)
+        route_claim(r);
+    r->is_beside = is_beside && !session_has_pending(s);
+    return true;
+}
+
+bool route_may_continue(const struct clients *clients, struct moment now)
+{
+    return election_may_run(clients->mesh, now);
+}
+
+static void judge(struct route_batch *b, const struct mesh *mesh)
+{
+    b->confirmed = b->bytes > 0 && (b->confirmed || election_confirms(mesh, &b->claim));
 }
 
 static bool is_settled(const struct route_batch *b)
@@ -235,7 +239,7 @@ void route_discard(struct session *s)
     r->older = r->newer = (struct route_batch){0};
 }
 
-/* Rule 6: closes the connection. Only confirmed replies still leave. */
+/* Closes the connection. Only confirmed replies still leave. */
 static void route_abandon(struct route *r)
 {
     struct session *s = r->session;
@@ -249,21 +253,20 @@ static void route_abandon(struct route *r)
     route_end(r);
 }
 
-/* Acts on a step of the election. */
-static void route_settle(struct route *r, struct moment now)
+/* Acts on a step of the election. Returns true if a command that waits for an item may run again. */
+static bool route_settle(struct route *r, bool may_run)
 {
     struct session *s = r->session;
-    const struct mesh *mesh = s->clients->mesh;
-    if (!judge(&r->older, mesh, now) || !judge(&r->newer, mesh, now)) {
-        route_abandon(r);
-        return;
-    }
+    bool resumes = s->waits_for_leader && may_run;
+    judge(&r->older, s->clients->mesh);
+    judge(&r->newer, s->clients->mesh);
     const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
-    if (next->confirmed || s->waits_for_leader)
+    if (next->confirmed || resumes)
         session_wake(s);
-    s->waits_for_leader = false;
-    if (is_settled(&r->older) && is_settled(&r->newer))
+    s->waits_for_leader = s->waits_for_leader && !resumes;
+    if (is_settled(&r->older) && is_settled(&r->newer) && !s->waits_for_leader)
         list_remove(&r->waiting);
+    return resumes && blocking_is_blocked(s);
 }
 
 /* Freezes the newer batch. Otherwise a client that keeps sending would never get a reply. */
@@ -276,7 +279,7 @@ static void route_hold(struct route *r)
     s->unsent_capacity = s->out.capacity;
     buffer_move(&r->held, &s->out);
     r->older = r->newer;
-    r->newer = (struct route_batch){.claim.first = is_in_command(s) ? r->older.claim.first : 0};
+    r->newer = (struct route_batch){0};
 }
 
 struct buffer *route_output(struct session *s)
@@ -321,35 +324,52 @@ static bool owes_replies(const struct clients *clients)
             (!is_settled(&r->older) || !is_settled(&r->newer) || is_in_command(r->session)))
             return true;
     }
-    return false;
+    return buffer_size(&clients->held.messages) > 0;
 }
 
-/* Ends the sessions of a time in which this node has led. */
-static void abandon_all(struct clients *clients)
+static bool awaits_commit(const struct route_batch *b, const struct oplog *log)
 {
+    return !is_settled(b) && b->claim.written > log->merged.stamp;
+}
+
+/* Ends the sessions of a time in which this node has led. If nothing can be committed any more, also ends those that may
+ * have seen the tail. */
+static void abandon_all(struct clients *clients, bool stalls)
+{
+    const struct oplog *log = &clients->replica->log;
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
-        if (r->state == ROUTE_LED && r->began != clients->mesh->election.began)
+        bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
+                             is_in_command(r->session);
+        if (r->state == ROUTE_LED &&
+            (r->began != clients->mesh->election.began || (stalls && has_seen_tail)))
             route_abandon(r);
     }
+    held_messages_discard(clients);
 }
 
 bool routes_turn(struct clients *clients, struct moment now)
 {
     struct mesh *mesh = clients->mesh;
+    const struct election *e = &mesh->election;
+    bool hid_tail = e->hides_tail, serves_again = false;
     if (!list_is_empty(&clients->routes)) {
         claim_ready(&clients->ready);
         claim_ready(&clients->guests_ready);
     }
+    held_messages_claim(clients);
     if (!election_step(mesh, now))
         return false;
-    if (clients->routes_began != mesh->election.began)
-        abandon_all(clients);
-    clients->routes_began = mesh->election.began;
+    bool stalls = e->hides_tail && !hid_tail && oplog_has_tail(&clients->replica->log);
+    if (clients->routes_began != e->began || stalls)
+        abandon_all(clients, stalls);
+    clients->routes_began = e->began;
+    held_messages_release(clients, now);
+    bool may_run = election_may_run(mesh, now);
     list_for_each (item, &clients->routes_waiting) {
         struct route *r = container_of(item, struct route, waiting);
         if (r->state == ROUTE_LED) {
-            route_settle(r, now);
+            serves_again = route_settle(r, may_run) || serves_again;
             continue;
         }
         if (r->state == ROUTE_WAITS && !r->session->failed)
@@ -359,7 +379,11 @@ bool routes_turn(struct clients *clients, struct moment now)
             session_wake(r->session);
         }
     }
-    if (mesh->election.stage == ELECTION_RESIGNS && !owes_replies(clients))
+    if (serves_again) /* now: in the next turn, the local port may have taken the store again */
+        blocking_retry(clients);
+    if (awaited_has_ready(&clients->awaited))
+        blocking_serve(clients, now);
+    if (e->stage == ELECTION_RESIGNS && !owes_replies(clients))
         election_retire(mesh, now);
     return true;
 }

@@ -332,6 +332,13 @@ bool command_refuse_unwritable(struct command_call *call)
 {
     const char *error = clients_disk_error(call->clients);
     char known[160], reason[NODE_REASON_BYTES];
+    if (error == NULL && call->session->of_leader_port &&
+        call->clients->mesh->election.is_stalled) {
+        reply_coded_error(call->reply, "MISCONF",
+                          "the disks of too many nodes take no writes; reads go on, and writes as "
+                          "soon as most nodes can keep them again");
+        return true;
+    }
     if (error == NULL)
         return false;
     snprintf(known, sizeof known, "MISCONF Errors writing to the AOF file: %s", error);

@@ -21,7 +21,7 @@ struct awaited_key {
     struct list *unasked; /* the next one of `readers`, or their head */
     struct list ready; /* in awaited.ready */
     uint64_t uses; /* waits and watches */
-    uint64_t changes;
+    uint64_t changes[2]; /* by awaited_watch.sees_open */
     uint8_t database;
     uint8_t name[];
 };
@@ -97,7 +97,7 @@ int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t databa
     watch->key = use_key(a, database, key);
     if (watch->key == NULL)
         return -ENOMEM;
-    watch->changes = watch->key->changes;
+    watch->changes = watch->key->changes[watch->sees_open];
     a->watches++;
     return 0;
 }
@@ -108,21 +108,23 @@ void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch)
     release_key(a, watch->key);
 }
 
-void awaited_count_change(struct awaited *a, const struct record *rec)
+void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats)
 {
     if (a->watches == 0)
         return;
     struct awaited_key *key =
         rec->flush ? a->keys[rec->database] : awaited_find(a, rec->database, rec->key);
-    for (; key != NULL; key = rec->flush ? key->hh.next : NULL)
-        key->changes++;
+    for (; key != NULL; key = rec->flush ? key->hh.next : NULL) {
+        key->changes[false]++;
+        key->changes[true] += !repeats;
+    }
 }
 
 bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key)
 {
     *database = watch->key->database;
     *key = bytes_of(watch->key->name, watch->key->hh.keylen);
-    return watch->key->changes != watch->changes;
+    return watch->key->changes[watch->sees_open] != watch->changes;
 }
 
 /* --- waits --------------------------------------------------------------------------------- */

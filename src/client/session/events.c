@@ -58,9 +58,7 @@ static void publish_event(const struct event *e, const char *prefix, struct byte
         memcpy(channel + size, subject.data, subject.size);
     struct message m = {
         .kind = TOPIC_CHANNEL, .channel = bytes_of(channel, size + subject.size), .text = text};
-    pubsub_publish_event(e->clients, e->now, e->running, &m);
-    if (e->travels)
-        messages_send(e->clients->mesh, e->now, &m);
+    pubsub_publish_event(e->clients, e->now, e->running, &m, e->travels);
 }
 
 static void send_event(const struct event *e)

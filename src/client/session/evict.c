@@ -71,7 +71,8 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
 static bool may_write(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
-    return !r->joining && !r->request.open && !r->outbox.blocked && !clients->mesh->clock_disagrees;
+    return !r->joining && !r->request.open && !r->log.must_close && !r->outbox.blocked &&
+           !clients->mesh->clock_disagrees;
 }
 
 bool evict_some(struct clients *clients, struct moment now, struct session *running,
@@ -86,6 +87,10 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         return true;
     if (!eviction_is_due(r) || !may_write(clients))
         return more;
+    if (running != NULL && running->route != NULL)
+        replica_use_log(r); /* the request of the leader port and its evictions count together */
+    else if (!replica_take_store(r))
+        return more;
     struct eviction_run run = {.now = now,
                                .heard = heard_from_all(clients->mesh),
                                .marks = r->has_peers &&
@@ -99,5 +104,6 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         if ((clients->events & EVENT_EVICTED) != 0)
             events_send_evicted(clients, now, running, &gone);
     }
+    replica_commit(r);
     return (eviction_is_due(r) && !run.catches_up) || more;
 }

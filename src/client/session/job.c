@@ -41,7 +41,7 @@ static void end_if_done(struct session *s, struct moment now)
 /* Jobs that take over their connection send or write data. */
 static bool must_wait(struct session *s)
 {
-    if (!replica_is_paused(s->clients->replica) || s->job->kind->read == NULL)
+    if (s->job->kind->read == NULL || replica_take_store(s->clients->replica))
         return false;
     s->job->reads = false;
     return true;

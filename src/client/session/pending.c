@@ -1,6 +1,8 @@
 /* Keeps replies that wait for peers or the disk, and the replies after them. */
 #include "session_internal.h"
 
+#include "kv/client/job.h"
+
 void session_wake(struct session *s)
 {
     if (list_is_empty(&s->ready))
@@ -58,27 +60,34 @@ static void add_pending(struct session *s, struct moment now, const struct comma
         .deadline_mono_ms = wait->timeout_ms == 0 ? MOMENT_NEVER : now.mono_ms + wait->timeout_ms,
         .success_bytes = success_bytes,
         .form = s->form};
+    p.wait.of_log = s->wrote_log;
     if (s->input_ended)
         limit_pending(&p, now.mono_ms + SESSION_ENDED_WAIT_MS);
     buffer_append(&s->pending, bytes_of(&p, sizeof p));
     if (list_is_empty(&s->waiting))
         list_push_back(&s->clients->waiting, &s->waiting);
-    if (wait->peers > 0 && s->clients->replica->acks_wanted < wait->stamp)
+    if (wait->peers > 0 && !s->wrote_log && s->clients->replica->acks_wanted < wait->stamp)
         s->clients->replica->acks_wanted = wait->stamp;
+}
+
+static bool is_on_disk(const struct replica *r, const struct pending_reply *p)
+{
+    return replica_is_on_disk(r, replica_origin_of(r, p->wait.of_log), p->wait.stamp);
 }
 
 static bool is_synced(const struct session *s, const struct pending_reply *p)
 {
     if (!p->wait.synced)
         return true;
-    return p->wait.counts_synced ? replica_is_on_disk(s->clients->replica, p->wait.stamp)
+    return p->wait.counts_synced ? is_on_disk(s->clients->replica, p)
                                  : replica_is_durable(s->clients->replica, p->wait.stamp);
 }
 
 static uint32_t confirmations(const struct session *s, const struct pending_reply *p)
 {
-    return p->wait.counts_synced ? mesh_disk_confirmations(s->clients->mesh, p->wait.stamp)
-                                 : mesh_confirmations(s->clients->mesh, p->wait.stamp);
+    uint64_t origin = replica_origin_of(s->clients->replica, p->wait.of_log);
+    return p->wait.counts_synced ? mesh_disk_confirmations(s->clients->mesh, origin, p->wait.stamp)
+                                 : mesh_confirmations(s->clients->mesh, origin, p->wait.stamp);
 }
 
 static void answer_pending(struct session *s, const struct pending_reply *p, uint32_t confirmed)
@@ -86,7 +95,7 @@ static void answer_pending(struct session *s, const struct pending_reply *p, uin
     struct reply reply = {.out = &s->out, .form = p->form, .counts = &s->clients->errors};
     if (p->wait.counts_synced) {
         reply_list(&reply, 2);
-        reply_number(&reply, replica_is_on_disk(s->clients->replica, p->wait.stamp));
+        reply_number(&reply, is_on_disk(s->clients->replica, p));
         reply_number(&reply, confirmed);
     } else if (p->wait.counts) {
         reply_number(&reply, confirmed);
@@ -153,7 +162,10 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
 {
     const struct replica *r = s->clients->replica;
     uint32_t peers = r->config.min_acks;
-    bool synced = !replica_is_durable(r, written);
+    /* A job that takes over its connection restores a backup, outside of the log. The commit includes the sync. */
+    s->wrote_log =
+        s->route != NULL && r->log.term != 0 && (s->job == NULL || s->job->kind->read == NULL);
+    bool synced = !s->wrote_log && !replica_is_durable(r, written);
     s->last_write = written;
     s->owed_bytes = session_unsent_bytes(s);
     if (peers > 0 || synced)

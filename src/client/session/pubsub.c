@@ -173,12 +173,16 @@ bool pubsub_hides(const struct user *u, const struct message *m)
 
 /* --- messages -------------------------------------------------------------------------------- */
 
+/* A message of the leader port reaches the two ports at different times: see held_messages.h. */
+enum audience { BOTH_PORTS, LEADER_PORT, LOCAL_PORT };
+
 /* A message on its way to the subscribers of one topic. */
 struct delivery {
     struct clients *clients;
     struct moment now;
     struct session *publisher;
     bool follows_reply; /* the publisher is in the middle of a reply */
+    enum audience audience;
     const struct message *message;
     const struct topic *topic;
     struct buffer texts[REPLY_RESP3 + 1]; /* the message in each protocol, once it is needed */
@@ -258,7 +262,8 @@ static void push_text(const struct delivery *d, struct session *s, const struct 
 
 static void push(struct delivery *d, struct session *s)
 {
-    if (!pubsub_hides(s->user, d->message))
+    if (d->audience != (s->route != NULL ? LOCAL_PORT : LEADER_PORT) &&
+        !pubsub_hides(s->user, d->message))
         push_text(d, s, text_of(d, s->form));
 }
 
@@ -300,18 +305,40 @@ static uint64_t deliver_to_all(struct delivery *d)
     return sent;
 }
 
+static uint64_t publish(struct delivery *d, bool travels)
+{
+    struct clients *clients = d->clients;
+    const struct replica_request *q = &clients->replica->request;
+    if (!q->logged || q->paused)
+        return deliver_to_all(d) + (travels ? messages_send(clients->mesh, d->now, d->message) : 0);
+    d->audience = LEADER_PORT;
+    held_messages_add(clients, d->message, travels);
+    return deliver_to_all(d) + messages_audience(clients->mesh, d->message);
+}
+
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
                         const struct message *m)
 {
-    return deliver_to_all(
-        &(struct delivery){.clients = clients, .now = now, .publisher = publisher, .message = m});
+    return publish(
+        &(struct delivery){.clients = clients, .now = now, .publisher = publisher, .message = m},
+        true);
 }
 
 void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
-                          const struct message *m)
+                          const struct message *m, bool travels)
 {
-    deliver_to_all(&(struct delivery){
-        .clients = clients, .now = now, .publisher = running, .follows_reply = true, .message = m});
+    publish(&(struct delivery){.clients = clients,
+                               .now = now,
+                               .publisher = running,
+                               .follows_reply = true,
+                               .message = m},
+            travels);
+}
+
+void pubsub_publish_held(struct clients *clients, struct moment now, const struct message *m)
+{
+    deliver_to_all(
+        &(struct delivery){.clients = clients, .now = now, .audience = LOCAL_PORT, .message = m});
 }
 
 void pubsub_tell(struct session *s, struct moment now, const struct message *m)
@@ -333,7 +360,7 @@ void pubsub_turn(struct clients *clients, struct moment now)
     clients->pushed_bytes = 0;
     while (!pubsub_waits(clients->pushed_bytes) &&
            (size = messages_read(buffer_bytes(arrived), &m)) > 0) {
-        pubsub_publish(clients, now, NULL, &m);
+        deliver_to_all(&(struct delivery){.clients = clients, .now = now, .message = &m});
         buffer_consume(arrived, size);
         if (buffer_size(arrived) == 0)
             buffer_close(arrived);

@@ -58,7 +58,7 @@ static void begin_period(struct throttle *t, const struct replica *r, struct mom
     uint64_t from = used > free_bytes ? used : free_bytes;
     uint64_t most = most_waiting_bytes(r), room = from < most ? most - from : 0;
     t->period_mono_ms = now.mono_ms;
-    t->period_write = r->last_write;
+    t->period_write = stamp_greater(r->last_write, r->log.last);
     t->period_written_bytes = r->written_bytes;
     t->waiting_bytes_max = from + room / PERIOD_PART + free_bytes / LEAST_PART;
 }

@@ -57,7 +57,8 @@ static bool take_watch(struct bytes *rest, struct watch *w)
 
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key)
 {
-    struct watch w = {.existed = key_exists(call, call->database, key)};
+    struct watch w = {.watch.sees_open = call->session->of_leader_port,
+                      .existed = key_exists(call, call->database, key)};
     if (buffer_reserve(&t->watches, sizeof w) == NULL ||
         awaited_watch(&call->clients->awaited, &w.watch, call->database, key) != 0)
         return false;

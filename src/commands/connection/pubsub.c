@@ -192,7 +192,6 @@ static void publish(struct command_call *call, enum topic_kind kind)
     struct session *caller = call->session->caller; /* of a script */
     uint64_t clients =
         pubsub_publish(call->clients, call->now, caller != NULL ? caller : call->session, &m);
-    clients += messages_send(call->clients->mesh, call->now, &m);
     reply_number(call->reply, (int64_t)clients);
 }
 

@@ -82,12 +82,14 @@ static void cmd_discard(struct command_call *call)
 static void answer_at_once(struct command_call *call)
 {
     const struct command_wait *wait = &call->wait;
+    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
     if (wait->counts_synced) {
         reply_list(call->reply, 2);
-        reply_number(call->reply, replica_is_on_disk(call->replica, wait->stamp));
-        reply_number(call->reply, mesh_disk_confirmations(call->clients->mesh, wait->stamp));
+        reply_number(call->reply, replica_is_on_disk(call->replica, origin, wait->stamp));
+        reply_number(call->reply,
+                     mesh_disk_confirmations(call->clients->mesh, origin, wait->stamp));
     } else {
-        reply_number(call->reply, mesh_confirmations(call->clients->mesh, wait->stamp));
+        reply_number(call->reply, mesh_confirmations(call->clients->mesh, origin, wait->stamp));
     }
 }
 

@@ -89,7 +89,8 @@ static void cmd_wait(struct command_call *call)
     }
     if (!read_timeout(call, 2, people, &timeout_ms))
         return;
-    uint32_t confirmed = mesh_confirmations(call->clients->mesh, stamp);
+    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
+    uint32_t confirmed = mesh_confirmations(call->clients->mesh, origin, stamp);
     if (peers <= (int64_t)confirmed) {
         reply_number(call->reply, confirmed);
         return;
@@ -125,8 +126,9 @@ static void cmd_waitaof(struct command_call *call)
             "this node has no --data-dir: its data is in memory only");
         return;
     }
-    uint32_t confirmed = mesh_disk_confirmations(call->clients->mesh, stamp);
-    bool synced = replica_is_on_disk(call->replica, stamp);
+    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
+    uint32_t confirmed = mesh_disk_confirmations(call->clients->mesh, origin, stamp);
+    bool synced = replica_is_on_disk(call->replica, origin, stamp);
     if (confirmed >= (uint64_t)peers && synced >= here) {
         reply_list(call->reply, 2);
         reply_number(call->reply, synced);

@@ -117,12 +117,7 @@ bool xentry_next(struct bytes *value, struct bytes *text)
     return false;
 }
 
-void xentry_mark_movable(struct buffer *value)
-{
-    buffer_append(value, bytes_of(MOVABLE_MARK, sizeof MOVABLE_MARK));
-}
-
-bool xentry_is_movable(struct bytes value)
+static bool xentry_is_movable(struct bytes value)
 {
     for (struct bytes text; xentry_next(&value, &text);)
         continue;

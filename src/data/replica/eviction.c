@@ -100,10 +100,15 @@ bool eviction_is_due(struct replica *r)
 
 /* --- whose keys ---------------------------------------------------------------------------- */
 
+static bool is_own(const struct replica *r, uint64_t origin)
+{
+    return origin == r->origin || origin == r->log.term;
+}
+
 static struct eviction_writer *find_writer(struct replica *r, uint64_t origin)
 {
     struct eviction_writer *writers = r->eviction.writers;
-    if (origin == r->origin)
+    if (is_own(r, origin))
         return &writers[0];
     for (uint32_t i = 1; i < EVICTION_WRITERS; i++) {
         if (writers[i].origin == origin)
@@ -129,8 +134,8 @@ void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes)
     struct eviction_writer *w = find_writer(r, origin);
     if (w == NULL)
         w = replace_idlest_writer(e, origin);
-    e->owed_bytes += origin == r->origin ? bytes : 0;
-    e->unshared_bytes += origin == r->origin ? bytes : 0;
+    e->owed_bytes += is_own(r, origin) ? bytes : 0;
+    e->unshared_bytes += is_own(r, origin) ? bytes : 0;
     w->added_bytes += bytes;
     e->added_bytes += bytes;
     if (e->added_bytes <= r->config.max_memory_bytes / ADDED_PART)

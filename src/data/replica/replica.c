@@ -15,6 +15,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     r->config = *config;
     r->origin = config->origin;
     replica_continue(r, config->origin);
+    r->log_share = hash_mix(OPLOG_TERM_MARK, hash_key(bytes_text(config->name))) | 1;
     r->allocator = allocator;
     r->started = now;
     r->joining = config->join_timeout_ms != 0;
@@ -23,6 +24,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     vector_init(&r->durable, allocator);
     vector_init(&r->dropped, allocator);
     outbox_init(&r->outbox, allocator);
+    oplog_init(&r->log, allocator);
     buffer_init(&r->members_text, allocator);
     buffer_init(&r->eviction.key, allocator);
     list_init(&r->walks);
@@ -40,8 +42,11 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
 void replica_close(struct replica *r)
 {
     CHECK(list_is_empty(&r->walks));
+    while (r->log.must_close && store_can_take_back(r->store) && store_take_back(r->store) != 0)
+        continue;
     if (r->store != NULL)
         store_free(r->store);
+    oplog_close(&r->log);
     backlog_close(&r->backlog);
     outbox_close(&r->outbox);
     vector_close(&r->vector);
@@ -115,9 +120,9 @@ bool replica_is_durable(const struct replica *r, uint64_t stamp)
     return !r->waits_for_sync || vector_covers(&r->durable, r->origin, stamp);
 }
 
-bool replica_is_on_disk(const struct replica *r, uint64_t stamp)
+bool replica_is_on_disk(const struct replica *r, uint64_t origin, uint64_t stamp)
 {
-    return r->outbox.open && vector_covers(&r->durable, r->origin, stamp);
+    return r->outbox.open && vector_covers(&r->durable, origin, stamp);
 }
 
 /* --- a request that pauses ----------------------------------------------------------------- */
@@ -127,7 +132,7 @@ void replica_pause(struct replica *r)
     struct replica_request *q = &r->request;
     CHECK(q->open && !q->paused);
     q->paused = true;
-    if (q->written == 0)
+    if (q->written == 0 || q->logged)
         return;
     r->last_write = q->write_before;
     vector_take_back(&r->vector, r->origin, q->first - 1);
@@ -139,36 +144,57 @@ void replica_resume(struct replica *r)
 {
     struct replica_request *q = &r->request;
     q->paused = false;
-    if (q->written == 0)
+    if (q->written == 0 || q->logged)
         return;
     r->last_write = q->written;
     CHECK(vector_advance(&r->vector, r->origin, q->written) == 0);
     outbox_withhold(&r->outbox, 0, 0);
 }
 
+/* --- open records -------------------------------------------------------------------------- */
+
+bool replica_take_back(struct replica *r)
+{
+    r->log.must_close = !store_can_take_back(r->store) || store_take_back(r->store) != 0;
+    r->log.is_open = r->log.must_close;
+    return !r->log.is_open;
+}
+
 /* --- merging ------------------------------------------------------------------------------- */
 
+/* now: of a client's write; NULL for other records. Inlined, because every write runs it. */
+__attribute__((always_inline)) static inline int merge_into_store(struct replica *r,
+                                                                  const struct record *rec,
+                                                                  bool covered,
+                                                                  const struct moment *now)
+{
+    bool may_grow = eviction_is_on(&r->config) && !rec->tombstone;
+    uint64_t before = may_grow ? store_entries_bytes(r->store) : 0;
+    int outcome = !r->notes_expired || r->log.repeats
+                      ? store_merge(r->store, rec, covered)
+                      : store_merge_noting(r->store, rec, covered,
+                                           now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
+    if (may_grow && !r->log.repeats && store_entries_bytes(r->store) > before)
+        eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
+    return outcome;
+}
+
 /* *encoded: the record as it goes to the disk; empty without a disk, or if the record loses.
- * now: of a client's write; NULL for other records. Inlined, because every write runs it. */
+ * now: as above. */
 __attribute__((always_inline)) static inline int merge(struct replica *r, const struct record *rec,
                                                        bool covered, const struct moment *now,
                                                        struct bytes *encoded)
 {
-    int error = r->outbox.open ? outbox_reserve(&r->outbox, record_bytes(rec)) : 0;
+    bool for_disk = r->outbox.open && rec->origin != r->log.noted_term;
+    int error = for_disk ? outbox_reserve(&r->outbox, record_bytes(rec)) : 0;
+    CHECK(!r->log.is_open); /* the caller must take the store */
     *encoded = bytes_of(NULL, 0);
     if (error != 0)
         return error;
-    bool may_grow = eviction_is_on(&r->config) && !rec->tombstone;
-    uint64_t before = may_grow ? store_entries_bytes(r->store) : 0;
-    int outcome = !r->notes_expired
-                      ? store_merge(r->store, rec, covered)
-                      : store_merge_noting(r->store, rec, covered,
-                                           now != NULL ? now->wall_ms : stamp_wall_ms(rec->stamp));
-    if (may_grow && store_entries_bytes(r->store) > before)
-        eviction_note_growth(r, rec->origin, store_entries_bytes(r->store) - before);
+    int outcome = merge_into_store(r, rec, covered, now);
     if (outcome != STORE_MERGED)
         return outcome;
-    if (r->outbox.open)
+    if (for_disk)
         *encoded = outbox_append(&r->outbox, rec);
     if (!list_is_empty(&r->collectors))
         walks_note(r, rec);
@@ -243,10 +269,53 @@ static int merge_own(struct replica *r, struct moment now, const struct record *
     return outcome;
 }
 
+static inline int write_own(struct replica *r, struct moment now, const struct record *rec)
+{
+    struct bytes encoded;
+    int outcome = merge_own(r, now, rec, &encoded);
+    if (outcome < 0)
+        return outcome;
+    CHECK(outcome == STORE_MERGED); /* the stamp is greater than all that were merged */
+    if (!r->has_peers)
+        backlog_skip(&r->backlog, rec->stamp);
+    else if (encoded.size > 0)
+        backlog_append_encoded(&r->backlog, rec->stamp, encoded, r->request.bytes);
+    else
+        backlog_append(&r->backlog, rec, r->request.bytes);
+    /* The vector already contains this node's origin, so this needs no memory. */
+    CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);
+    r->last_write = rec->stamp;
+    return 0;
+}
+
+/* If the store lacks the tail, the leader only answers reads: see election.h. */
+static int write_to_log(struct replica *r, struct moment now, const struct record *rec, size_t size)
+{
+    struct oplog *log = &r->log;
+    bool begins_entry = buffer_size(&log->entries) == log->sealed_bytes;
+    if (!log->is_open && oplog_has_tail(log))
+        return -ENOSPC;
+    uint8_t *at = oplog_reserve(log, size);
+    if (at == NULL)
+        return -ENOMEM;
+    if (begins_entry)
+        store_open(r->store);
+    log->is_open = true;
+    log->last = rec->stamp; /* also if the merge fails: the entry needs a position of its own */
+    int outcome = merge_into_store(r, rec, false, &now);
+    if (outcome < 0)
+        return outcome;
+    CHECK(outcome == STORE_MERGED);
+    record_encode(rec, at);
+    buffer_added(&log->entries, size);
+    changes_report(&r->changes, CHANGE_WRITTEN, rec);
+    return 0;
+}
+
 int replica_write(struct replica *r, struct moment now, struct record *rec)
 {
     CHECK(!r->loading && !r->request.paused); /* the disk may have a newer record of the key */
-    rec->origin = r->origin;
+    rec->origin = replica_writer(r);
     rec->stamp = clock_stamp(&r->clock, now);
     if (rec->stamp < r->eviction.settles_until && rec->kind != RECORD_KEY)
         eviction_join_life(r, rec);
@@ -262,21 +331,14 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         rec->since = store_flushed(r->store, rec->database);
     if (rec->since >= rec->stamp)
         rec->since = 0;
-    struct bytes encoded;
-    int outcome = merge_own(r, now, rec, &encoded);
-    if (outcome < 0)
-        return outcome;
-    CHECK(outcome == STORE_MERGED); /* the stamp is greater than all that were merged */
     size_t size = record_bytes(rec);
-    if (!r->has_peers)
-        backlog_skip(&r->backlog, rec->stamp);
-    else if (encoded.size > 0)
-        backlog_append_encoded(&r->backlog, rec->stamp, encoded, r->request.bytes);
-    else
-        backlog_append(&r->backlog, rec, r->request.bytes);
+    uint64_t write_before = r->last_write;
+    int error = r->request.logged ? write_to_log(r, now, rec, size) : write_own(r, now, rec);
+    if (error != 0)
+        return error;
     if (r->request.open) {
         if (r->request.records++ == 0) {
-            r->request.write_before = r->last_write;
+            r->request.write_before = write_before;
             r->request.first = rec->stamp;
         }
         r->request.written = rec->stamp;
@@ -284,9 +346,6 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         r->request.removal_bytes += rec->tombstone && rec->kind != RECORD_KEY ? size : 0;
         r->requested_bytes += size;
     }
-    /* The vector already contains this node's origin, so this needs no memory. */
-    CHECK(vector_advance(&r->vector, rec->origin, rec->stamp) == 0);
-    r->last_write = rec->stamp;
     r->written_bytes += size;
     return 0;
 }

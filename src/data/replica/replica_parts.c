@@ -111,8 +111,8 @@ int replica_life_arrives(struct replica *r, struct moment now, const struct reco
 /* Rule 5: a key without elements is not empty if they are still on their way. */
 static bool is_emptied(const struct replica *r, const struct expiry *x)
 {
-    return x->is_left_over && vector_covers(&r->vector, x->origin, x->stamp) &&
-           vector_covers(&r->vector, x->witness_origin, x->witness_stamp);
+    return x->is_left_over && replica_has(r, x->origin, x->stamp) &&
+           replica_has(r, x->witness_origin, x->witness_stamp);
 }
 
 /* Makes a key ready for a client's write of a part. *x: out, the expiry under which the client writes. */
@@ -188,7 +188,7 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
         rec->since = since_of_copied_piece(r, rec);
     else if (rec->kind != RECORD_KEY && store_find_expiry(r->store, rec, &x))
         rec->since = since_under(r, rec, &x);
-    if (rec->kind == RECORD_XENTRY) /* clients may know its id */
+    if (rec->kind == RECORD_XENTRY) /* a leader of 0.2.0 would give it another id */
         rec->value = xentry_without_mark(rec->value);
     return replica_write(r, now, rec);
 }
@@ -198,13 +198,13 @@ int replica_add(struct replica *r, struct moment now, struct record *rec, int64_
     uint8_t sum[RECORD_SHARE_BYTES];
     struct record old;
     struct expiry x;
-    rec->share = r->share;
+    rec->share = replica_share(r);
     int error = prepare_key(r, now, rec, &x);
     if (error != 0)
         return error;
     bool goes_on = store_find_share(r->store, rec, &old);
     /* Rule 3: a node that gets this node's share gets the expiry, too. */
-    if (!goes_on && x.is_part && x.origin != r->origin)
+    if (!goes_on && x.is_part && x.origin != replica_writer(r))
         error = write_expiry(r, now, rec, &x);
     if (error != 0)
         return error;

@@ -72,7 +72,7 @@ uint64_t store_entries_bytes(const struct store *s)
 /* The real tables would not do: they grow with the tombstones, and differ between nodes with the same data. */
 uint64_t store_data_bytes(const struct store *s)
 {
-    return store_entries_bytes(s) +
+    return store_counted(store_entries_bytes(s) - s->undo.cleared_bytes) +
            store_chunks_estimate(store_counted(s->entries - s->tombstones));
 }
 

@@ -19,6 +19,8 @@
 #define HELLO_SEARCHES   16u
 #define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
 #define HELLO_FORMAT_5   256u
+#define HELLO_HAS_TAIL                                                                             \
+    512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
 /* If a member was not heard from for this long, another run may take its name, even if the old
  * connections still seem to stand. Heartbeats come every second. */
@@ -41,13 +43,14 @@ void link_send_hello(struct link *l, struct moment now)
         CHECK(vector_advance(&l->replica->vector, l->replica->origin,
                              clock_stamp(&l->replica->clock, now)) == 0);
     size_t begun = frame_begin(&l->out);
+    bool has_tail = mesh_unsettled_stamp(l->mesh) != UINT64_MAX;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
     frame_put_u16(&l->out, (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
                                       (l->replica->refilling ? HELLO_REFILLING : 0) |
                                       (l->mesh->is_new ? HELLO_IS_NEW : 0) |
                                       (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
-                                      HELLO_FORMAT_5));
+                                      HELLO_FORMAT_5 | (has_tail ? HELLO_HAS_TAIL : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -189,8 +192,11 @@ static bool put_confirmed(struct link *l, const struct hello *h, struct vector *
 {
     const struct member *m = members_find(&l->mesh->members, h->name);
     bool same_run = m != NULL && m->origin == h->origin;
-    return vector_copy(confirmed, &l->vector) == 0 &&
-           (!same_run || vector_merge(confirmed, &m->confirmed) == 0);
+    if (vector_copy(confirmed, &l->vector) != 0)
+        return false;
+    if ((h->flags & HELLO_HAS_TAIL) != 0)
+        vector_take_back(confirmed, h->origin, 1);
+    return !same_run || vector_merge(confirmed, &m->confirmed) == 0;
 }
 
 /* Ends the links of the member's previous run. */

@@ -19,10 +19,6 @@ static void init_election(struct election *e, const struct replica *r)
     if (c->published_port != 0)
         snprintf(e->self.published_host, sizeof e->self.published_host, "%s", c->published_host);
     e->leaderless_mono_ms = r->started.mono_ms;
-    vector_init(&e->given.vector, r->allocator);
-    vector_init(&e->own.vector, r->allocator);
-    vector_init(&e->basis, r->allocator);
-    buffer_init(&e->late_entries, r->allocator);
 }
 
 void mesh_init(struct mesh *mesh, struct replica *r)
@@ -44,9 +40,6 @@ void mesh_close(struct mesh *mesh)
     members_close(&mesh->members);
     topics_close(&mesh->topics);
     buffer_close(&mesh->arrived);
-    vector_close(&mesh->election.given.vector);
-    vector_close(&mesh->election.basis);
-    buffer_close(&mesh->election.late_entries);
 }
 
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port)
@@ -94,26 +87,35 @@ void mesh_note_members(struct mesh *mesh)
 
 /* --- the state of the peers ------------------------------------------------------------------ */
 
-uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t stamp)
+/* A follower says at once which entries it keeps. Its vector covers them only after the commit. */
+static bool keeps_entry(const struct mesh *mesh, const struct member *m, uint64_t origin,
+                        uint64_t stamp)
+{
+    return origin == mesh->election.term && m->sender != NULL &&
+           m->sender->vote.answer.kept >= stamp;
+}
+
+uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         /* Nothing was written yet, so every linked peer has all of it. */
         bool has = stamp == 0 ? m->sender != NULL
-                              : vector_covers(&m->confirmed, mesh->replica->origin, stamp);
+                              : vector_covers(&m->confirmed, origin, stamp) ||
+                                    keeps_entry(mesh, m, origin, stamp);
         count += has;
     }
     return count;
 }
 
-uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t stamp)
+uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         bool told = stamp != 0 || m->sender != NULL;
-        count += told && m->keeps_disk && vector_covers(&m->durable, mesh->replica->origin, stamp);
+        count += told && m->keeps_disk && vector_covers(&m->durable, origin, stamp);
     }
     return count;
 }
@@ -205,8 +207,6 @@ static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m
            m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
 }
 
-/* Then the passing of time must not change the majority. Otherwise nodes that were cut off for long could make one among
- * themselves, while the others have another. */
 static bool has_leader_ports(const struct mesh *mesh)
 {
     bool found = mesh->election.self.leader_port != 0;
@@ -215,6 +215,14 @@ static bool has_leader_ports(const struct mesh *mesh)
     return found;
 }
 
+uint64_t mesh_unsettled_stamp(const struct mesh *mesh)
+{
+    const struct oplog *log = &mesh->replica->log;
+    return oplog_has_tail(log) && has_leader_ports(mesh) ? oplog_tail_stamp(log) : UINT64_MAX;
+}
+
+/* With leader ports, the passing of time must not change the majority. Otherwise nodes that were cut off for long could make
+ * one among themselves, while the others have another. */
 void mesh_forget_absent(struct mesh *mesh, struct moment now)
 {
     /* A new node waits for its peers however long they are away: see join.h. */

@@ -191,6 +191,16 @@ uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct 
     return clients;
 }
 
+uint64_t messages_audience(const struct mesh *mesh, const struct message *m)
+{
+    uint64_t clients = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct topics *theirs = topics_of_member(mesh, i);
+        clients += theirs == NULL ? 0 : topics_audience(theirs, m->kind, m->channel);
+    }
+    return clients;
+}
+
 /* Returns true if the topic is one of this node, or of a member before `end`. */
 static bool is_named_before(const struct mesh *mesh, const struct topic *topic, uint32_t end)
 {

@@ -48,10 +48,13 @@ bool link_read_vector(struct link *l, struct frame_reader *payload, struct vecto
 static void put_changes(struct link *l, const struct vector *ours, struct vector *told,
                         struct buffer *out)
 {
+    uint64_t unsettled = mesh_unsettled_stamp(l->mesh);
     struct vector changes;
     vector_init(&changes, l->replica->allocator);
     /* If memory runs out, the next heartbeat sends the rest. */
     (void)vector_changes(ours, told, &changes);
+    if (unsettled > 1 && vector_covers(&changes, l->replica->origin, unsettled))
+        vector_take_back(&changes, l->replica->origin, unsettled - 1);
     vector_encode(&changes, out);
     if (vector_merge(told, &changes) != 0)
         link_fail(l, LINK_VECTOR_FULL);

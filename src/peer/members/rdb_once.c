@@ -204,6 +204,6 @@ void rdb_once_serve(struct mesh *mesh)
     struct replica *r = mesh->replica;
     const struct vector_entry *dump;
     while ((dump = fresh_dump(&r->vector)) != NULL &&
-           (r->last_write != 0 || has_met_all_peers(&mesh->members)))
+           (r->last_write != 0 || r->log.last != 0 || has_met_all_peers(&mesh->members)))
         CHECK(vector_advance(&r->vector, dump->origin, dump->stamp + RDB_IN_USE) == 0);
 }

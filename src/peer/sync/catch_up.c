@@ -52,7 +52,7 @@ static void consider(struct link *l, struct moment now)
             ask_for_stream(l);
     }
     /* Request one delta at a time, with the latest vector, so that no record is sent twice. */
-    if (l->delta_wanted && mesh->delta_source == NULL)
+    if (l->delta_wanted && mesh->delta_source == NULL && replica_take_store(l->replica))
         ask_for_delta(l, now);
 }
 
@@ -131,7 +131,7 @@ static void ask_for_scrub(struct link *l, uint64_t mono_ms, uint32_t group)
 static void scrub(struct link *l, uint64_t mono_ms)
 {
     struct link_scrub *s = &l->scrub;
-    if (!s->under_way || !may_ask(l))
+    if (!s->under_way || !may_ask(l) || !replica_take_store(l->replica))
         return;
     if (s->whole) {
         ask_for_scrub(l, mono_ms, (s->group + STORE_GROUPS - 1) % STORE_GROUPS);

@@ -310,7 +310,7 @@ static void send_flushes(struct link *l)
 void delta_out_step(struct link *l, uint32_t *entries)
 {
     struct delta_out *scan = &l->delta_out;
-    CHECK(scan->active && scan->partition <= scan->end);
+    CHECK(scan->active && scan->partition <= scan->end && !l->replica->log.is_open);
     if (scan->flushes != store_flushes(l->replica->store))
         send_flushes(l);
     if (!scan->cursor.open) {

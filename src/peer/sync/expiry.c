@@ -30,7 +30,11 @@ static uint64_t goal_ms(struct mesh *mesh, struct moment now)
 {
     if (is_short(mesh->replica))
         mesh->sweep.short_until_mono_ms = now.mono_ms + SHORTAGE_LASTS_MS;
-    return clocks_expiry_ms(mesh, now, now.mono_ms < mesh->sweep.short_until_mono_ms);
+    uint64_t ms = clocks_expiry_ms(mesh, now, now.mono_ms < mesh->sweep.short_until_mono_ms);
+    /* The tail of the log may renew a key. Without a leader that commits, this can take too long to wait for. */
+    uint64_t tail_ms = stamp_wall_ms(mesh_unsettled_stamp(mesh));
+    return mesh->election.leader != NULL && !mesh->election.hides_tail && tail_ms < ms ? tail_ms
+                                                                                       : ms;
 }
 
 bool expiry_sweep(struct mesh *mesh, struct moment now)
@@ -47,11 +51,13 @@ bool expiry_sweep(struct mesh *mesh, struct moment now)
 
 bool expiry_make_room(struct mesh *mesh, struct moment now)
 {
-    const struct replica *r = mesh->replica;
+    struct replica *r = mesh->replica;
     if (!is_short(r) || r->loading || r->request.open || replica_is_paused(r) ||
         !store_has_expiring(r->store))
         return false;
     if (!mesh->sweep.finds_many && goal_ms(mesh, now) <= mesh->sweep.goal_ms + NODE_TICK_MS)
+        return false;
+    if (!replica_take_store(r))
         return false;
     for (unsigned i = 0; i < HURRY_STEPS; i++) {
         expiry_sweep(mesh, now);

@@ -44,12 +44,13 @@ static bool next_element(struct store_cursor *c, struct record *part)
     return false;
 }
 
-static int evict_rest(struct link *l, struct moment now, const struct record *key)
+static int evict_rest(struct mesh *mesh, struct moment now, const struct record *key)
 {
     struct record gone;
-    struct eviction_run run = {.now = now, .marks = versions_know(l->mesh, RECORD_EVICTED_FORMAT)};
-    return eviction_take_rest(l->replica, &run, key, &gone) ? replica_write(l->replica, now, &gone)
-                                                            : -ENOMEM;
+    struct eviction_run run = {.now = now, .marks = versions_know(mesh, RECORD_EVICTED_FORMAT)};
+    return eviction_take_rest(mesh->replica, &run, key, &gone)
+               ? replica_write(mesh->replica, now, &gone)
+               : -ENOMEM;
 }
 
 /* --- an eviction arrives ------------------------------------------------------------------- */
@@ -61,17 +62,17 @@ struct split {
         leaves_unaware; /* an element of a writer that had not heard of the tombstone, or that cannot say so */
 };
 
-static struct split find_split(const struct link *l, const struct record *tombstone)
+static struct split find_split(const struct mesh *mesh, const struct record *tombstone)
 {
     struct split split = {0};
     struct store_cursor c;
     struct record part;
-    store_cursor_open_parts(&c, l->replica->store, tombstone->database, tombstone->key, 0);
+    store_cursor_open_parts(&c, mesh->replica->store, tombstone->database, tombstone->key, 0);
     while (!(split.ends && split.leaves_unaware) && next_element(&c, &part)) {
         bool stays = record_since(&part) >= tombstone->since;
         split.ends = split.ends || !stays;
         split.leaves = split.leaves || stays;
-        split.leaves_unaware = split.leaves_unaware || (stays && !is_linked(l->mesh, part.origin));
+        split.leaves_unaware = split.leaves_unaware || (stays && !is_linked(mesh, part.origin));
     }
     store_cursor_close(&c);
     return split;
@@ -80,18 +81,18 @@ static struct split find_split(const struct link *l, const struct record *tombst
 /* Even if the tombstone ends nothing here, this node's clients may have written to a fragment, and replaced its only
  * element. A peer may have replaced their element in turn, so any write of this node counts. But a node without clients
  * that catches up can get the next life of a key before the eviction, and must leave it. */
-int fragments_before_eviction(struct link *l, struct moment now, const struct record *tombstone)
+int fragments_before_eviction(struct mesh *mesh, struct moment now, const struct record *tombstone)
 {
-    struct replica *r = l->replica;
+    struct replica *r = mesh->replica;
     struct record key;
     if (store_parts_newest(r->store, tombstone) < tombstone->since ||
         vector_covers(&r->vector, tombstone->origin, tombstone->stamp) ||
         !find_key(r->store, tombstone, now.wall_ms, &key) || record_since(&key) >= tombstone->since)
         return 0;
-    struct split split = find_split(l, tombstone);
+    struct split split = find_split(mesh, tombstone);
     bool may_be_ours = split.leaves_unaware || (split.leaves && r->last_write >= tombstone->since);
     bool is_fragment = may_be_ours && (split.ends || !key.tombstone || eviction_may_take(r, &key));
-    return is_fragment ? evict_rest(l, now, &key) : 0;
+    return is_fragment ? evict_rest(mesh, now, &key) : 0;
 }
 
 /* --- a comparison -------------------------------------------------------------------------- */
@@ -150,6 +151,6 @@ int fragments_before_delete(struct link *l, const struct record *rec)
         !find_key(r->store, rec, l->now.wall_ms, &key) || !eviction_may_take(r, &key) ||
         !has_unshared(l, &key))
         return 0;
-    int error = evict_rest(l, l->now, &key);
+    int error = evict_rest(l->mesh, l->now, &key);
     return error != 0 ? error : 1;
 }

@@ -6,11 +6,12 @@
 
 #include "kv/base/moment.h"
 #include "kv/data/record.h"
+#include "kv/peer/mesh.h"
 
 struct link;
 
 /* Call it before a peer's tombstone with the flag `evicted` is merged. Returns 0, -ENOMEM or -ENOSPC. */
-int fragments_before_eviction(struct link *l, struct moment now, const struct record *tombstone);
+int fragments_before_eviction(struct mesh *mesh, struct moment now, const struct record *tombstone);
 
 /* Call it before a comparison deletes a record, because the dropped tombstone may have been that of an eviction.
  * rec: may point into the store. Returns 1 if the whole key is gone, and rec is invalid; 0, -ENOMEM or -ENOSPC. */

@@ -5,44 +5,62 @@
 #include "fragments.h"
 #include "kv/base/check.h"
 #include "kv/data/rdb_origin.h"
-#include "kv/leader/voting.h"
+#include "kv/data/replica_log.h"
 
 #include <errno.h>
 
 /* --- one record ---------------------------------------------------------------------------- */
 
 /* The record can show that the key's life on this node is over. Then this node deletes the rest of that life. */
-static int end_earlier_life(struct link *l, struct moment now, const struct record *rec,
+static int end_earlier_life(struct mesh *mesh, struct moment now, const struct record *rec,
                             const struct delta_in *delta)
 {
     if (rec->evicted)
-        return fragments_before_eviction(l, now, rec);
+        return fragments_before_eviction(mesh, now, rec);
     if (rec->kind == RECORD_EXPIRY || rec->first)
-        return replica_life_arrives(l->replica, now, rec, delta != NULL ? &delta->vector : NULL);
+        return replica_life_arrives(mesh->replica, now, rec, delta != NULL ? &delta->vector : NULL);
     return 0;
 }
 
-/* The first two steps need the key as it was before the record. The replica then merges the record like any other, and
+/* The first step needs the key as it was before the record. The replica then merges the record like any other, and
  * reports the change. delta: NULL = the record is of the stream. */
-static int merge_record(struct link *l, struct moment now, struct record *rec,
+static int merge_record(struct mesh *mesh, struct moment now, struct record *rec,
                         const struct delta_in *delta)
 {
-    election_note_record(l->mesh, now, rec);
-    int error = end_earlier_life(l, now, rec, delta);
+    int error = end_earlier_life(mesh, now, rec, delta);
     if (error != 0)
         return error;
     rec->first = false; /* this node may have older parts, and peers that do not know the flag */
     if (delta != NULL && delta->whole)
-        return replica_repair(l->replica, rec);
+        return replica_repair(mesh->replica, rec);
     if (rdb_is_dump(rec->origin, rec->stamp))
-        return rdb_once_receive(l->replica, now, rec);
-    return replica_receive(l->replica, rec);
+        return rdb_once_receive(mesh->replica, now, rec);
+    return replica_receive(mesh->replica, rec);
+}
+
+int merge_committed(struct mesh *mesh, struct moment now, struct bytes records)
+{
+    struct bytes keys[STORE_PREFETCH_MAX];
+    struct record rec;
+    int error = 0;
+    for (size_t ahead = 0; records.size > 0 && error == 0; ahead--) {
+        if (ahead == 0) {
+            ahead = record_keys(records, keys, STORE_PREFETCH_MAX);
+            store_prefetch(mesh->replica->store, 0, keys, NULL, ahead);
+        }
+        records = bytes_after(records, (size_t)record_read(&rec, records));
+        error = merge_record(mesh, now, &rec, NULL);
+    }
+    return error;
 }
 
 /* --- what a delta adds --------------------------------------------------------------------- */
 
 const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin)
 {
+    const struct link *leader = mesh->election.chosen;
+    if (leader != NULL && leader->candidacy.matched.term == origin && !leader->candidacy.has_gap)
+        return leader;
     list_for_each (item, &mesh->links) {
         const struct link *l = container_of(item, struct link, all);
         if (l->role == LINK_RECEIVER && l->state == LINK_LIVE && l->origin == origin &&
@@ -81,7 +99,7 @@ static int merge_of_delta(struct link *l, struct moment now, struct record *rec)
         l->replica->eviction.arriving = record_hash(rec->database, rec->key);
     if (is_left_to_stream(l, rec))
         return 0;
-    int error = merge_record(l, now, rec, &l->delta_in);
+    int error = merge_record(l->mesh, now, rec, &l->delta_in);
     /* Other tombstones are not compared. A queue has millions of them in one partition. */
     if (error == 0 && (!rec->tombstone || rec->expires_ms != 0))
         note_seen(l, rec);
@@ -111,7 +129,7 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
     int error = outbox->open && from.size > 0 ? outbox_reserve(outbox, from.size) : 0;
     for (size_t ahead = 0; from.size > 0 && error == 0; ahead--) {
         int64_t size = intact ? record_read(&rec, from) : -EBADMSG;
-        if (size <= 0 || rec.drop) {
+        if (size <= 0 || rec.drop || rec.origin == REPLICA_NOTE_ORIGIN) {
             link_fail(l, "a record arrived damaged");
             return false;
         }
@@ -126,7 +144,7 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
         }
         if (!link_stamp_fits(l, now, rec.stamp))
             return false;
-        error = run == NULL ? merge_of_delta(l, now, &rec) : merge_record(l, now, &rec, NULL);
+        error = run == NULL ? merge_of_delta(l, now, &rec) : merge_record(l->mesh, now, &rec, NULL);
         from = bytes_after(from, (size_t)size);
     }
     if (error != 0)

@@ -154,8 +154,8 @@ void link_sender_tick(struct link *l, struct moment now)
 {
     bool due = l->digest_mono_ms == 0 || now.mono_ms - l->digest_mono_ms >= LINK_DIGEST_MS;
     /* During a delta the digests would differ anyway; send_end() makes them due. */
-    if (due && l->state == LINK_LIVE && !l->delta_out.active &&
-        !store_is_removing(l->replica->store) && !replica_is_paused(l->replica))
+    if (due && l->state == LINK_LIVE && !l->delta_out.active && replica_take_store(l->replica) &&
+        !store_is_removing(l->replica->store))
         send_digest(l, now);
 }
 
@@ -175,7 +175,7 @@ void link_sender_fill(struct link *l)
             more = true;
         }
         if (l->delta_out.active && entries < LINK_TURN_ENTRIES && link_has_room(l) &&
-            !replica_is_paused(l->replica)) {
+            replica_take_store(l->replica)) {
             delta_out_step(l, &entries);
             more = true;
         }

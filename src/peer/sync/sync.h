@@ -2,6 +2,7 @@
 #ifndef KV_PEER_SYNC_SYNC_H
 #define KV_PEER_SYNC_SYNC_H
 
+#include "kv/peer/merge.h"
 #include "kv/peer/wire.h"
 
 /* In the place of the origin, only at the receiver: the sender has sent the tombstone of an expired value. */
@@ -45,9 +46,7 @@ void link_close_gap(struct link *l);
 /* Merges records, which must be in `run` unless it is NULL. Returns false if the link failed. */
 bool link_merge_records(struct link *l, struct moment now, struct bytes from,
                         const struct link_run *run);
-/* Ends the link because a record could not be merged: -ENOMEM or -ENOSPC. */
-void link_fail_merge(struct link *l, int error);
-/* Returns the link that brings this origin's own stream, without a gap before it, or NULL. */
+/* Returns the link that brings this origin's own stream, or the entries of this term, without a gap before it, or NULL. */
 const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin);
 
 /* delta_in.c */

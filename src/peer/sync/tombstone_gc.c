@@ -143,7 +143,7 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
     if (replica_expired_excess(mesh->replica) == 0 ||
         mesh->pass.paid_bytes > mesh->replica->requested_bytes)
         mesh->pass.paid_bytes = mesh->replica->requested_bytes;
-    if (store_tombstone_count(mesh->replica->store) == 0)
+    if (store_tombstone_count(mesh->replica->store) == 0 || !replica_take_store(mesh->replica))
         return false;
     struct collection c = verdict_plan(mesh, now);
     uint64_t seen = 0;

@@ -31,18 +31,19 @@ static void note_agreed(const struct replica *r, struct member *m)
 }
 
 /* A key that has expired hides parts that were written in time, and an EXPIRE that was given in time can bring
- * them back. Both can still be on their way until everything is here that the member had by then. */
-static bool has_heard_until(const struct member *m, const struct record *tombstone)
+ * them back. Both can still be on their way until everything is here that the member had by then. So can a
+ * tail of the log, which any tombstone may have to beat. */
+static bool has_heard_until(const struct member *m, const struct record *tombstone, bool has_log)
 {
-    return tombstone->expires_ms == 0 ||
+    return (tombstone->expires_ms == 0 && !has_log) ||
            vector_covers(&m->agreed, m->origin, record_ended(tombstone));
 }
 
-static bool confirmed_by(const struct member *m, const struct record *tombstone)
+static bool confirmed_by(const struct member *m, const struct record *tombstone, bool has_log)
 {
     return vector_covers(member_kept(m), tombstone->origin, tombstone->stamp) &&
            vector_covers(&m->agreed, tombstone->origin, tombstone->stamp) &&
-           has_heard_until(m, tombstone);
+           has_heard_until(m, tombstone, has_log);
 }
 
 static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombstone)
@@ -53,7 +54,8 @@ static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombs
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && !confirmed_by(m, tombstone))
+        if (m->forgotten_ms == 0 &&
+            !confirmed_by(m, tombstone, mesh->replica->log.now.promised != 0))
             return false;
     }
     return true;
@@ -143,6 +145,8 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
     if (is_expired && record_ended(rec) >= c->old)
         return STAYS;
     enum renewal renewal = is_expired ? renewals_unheard(mesh, c->now, rec) : RENEWAL_NONE;
+    if (is_expired && record_ended(rec) >= mesh_unsettled_stamp(mesh))
+        renewal = RENEWAL_BY_MAJORITY;
     if (renewal != RENEWAL_NONE)
         return judge_renewable(mesh, rec, renewal);
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
@@ -181,10 +185,11 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
         note_agreed(mesh->replica, mesh->members.list[i]);
     struct collection c = {.now = now, .shared = UINT64_MAX};
     uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
+    uint64_t unsettled = mesh_unsettled_stamp(mesh);
     c.old = old_enough;
     bool delta = mesh->deltas_out > 0 || mesh->delta_source != NULL;
     if (!delta && !somebody_is_unknown(mesh))
-        c.confirmed = old_enough;
+        c.confirmed = old_enough < unsettled ? old_enough : unsettled;
     if (!delta && mesh->replica->config.forget_after_ms != 0)
         c.stranded = stamp_before(mesh, now, mesh->replica->config.forget_after_ms);
     if (verdict_is_over_limit(mesh))

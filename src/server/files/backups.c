@@ -283,7 +283,7 @@ void periodic_step(struct periodic *p)
         return;
     if (p->dump.stage == DUMP_FILE_NONE && !p->removal.busy && !p->look.busy)
         backups_begin(p, loop_now(p->loop));
-    if (p->dump.stage != DUMP_FILE_WRITING)
+    if (p->dump.stage != DUMP_FILE_WRITING || !replica_take_store(&p->loop->node->replica))
         return;
     int error = dump_file_write(&p->dump, PERIODIC_STEP_BYTES);
     if (error != 0)

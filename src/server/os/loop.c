@@ -38,9 +38,13 @@ void loop_log_notices(struct loop *l)
 void loop_check_disk(struct loop *l)
 {
     const struct storage *storage = l->node->storage;
-    if (storage == NULL || !storage->fatal)
+    const char *reason = storage != NULL && storage->fatal ? storage->reason : NULL;
+    if (l->node->replica.log.fatal)
+        reason = "out of memory: this node has lost the lead, and cannot take back its unanswered "
+                 "requests. It exits; start it again, and it loses no answered write";
+    if (reason == NULL)
         return;
     loop_log_notices(l);
-    log_write(&l->log, LOG_LEVEL_ERROR, "%s", storage->reason);
+    log_write(&l->log, LOG_LEVEL_ERROR, "%s", reason);
     _exit(1);
 }

@@ -1,0 +1,29 @@
+/* Holds back the messages and events of the leader port's requests until these are committed. Subscribers of the leader
+ * port get them at once, because their routes hold back all output. This is for all other subscribers, here and on peers. */
+#ifndef KV_CLIENT_HELD_MESSAGES_H
+#define KV_CLIENT_HELD_MESSAGES_H
+
+#include "kv/base/buffer.h"
+#include "kv/leader/election.h"
+
+struct clients;
+struct message;
+
+struct held_messages {
+    struct buffer messages;
+    size_t claimed_bytes; /* the first ones, which wait for … */
+    struct election_claim claim;
+};
+
+/* Keeps a copy of the message. travels: it goes to the peers, too. If out of memory, the message is lost. */
+void held_messages_add(struct clients *clients, const struct message *m, bool travels);
+
+/* Asks for a confirmation of the messages, unless earlier ones still wait for theirs. */
+void held_messages_claim(struct clients *clients);
+
+/* Sends the messages that are confirmed. */
+void held_messages_release(struct clients *clients, struct moment now);
+
+void held_messages_discard(struct clients *clients);
+
+#endif

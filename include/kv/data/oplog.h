@@ -1,0 +1,153 @@
+/* The log of the leader port: the requests that a leader has run, in their order. docs/leader.md has the rules.
+ *
+ * An *entry* holds the records of whole requests. They count only when the entry is committed. Until a node knows
+ * this, the entry is in its *tail*: in the journal, but not in the vector, a snapshot, a backup or a delta.
+ *
+ *     entries:  | merged, and kept for peers that lag | the tail: sealed entries | the entry being written |
+ *               0                                  tail_at                  sealed_bytes
+ *
+ * A *term* is the time of one leader. Its number is also the origin of its records, and later terms have greater
+ * numbers. So the vector says how far a node has merged the log, and a delta can replace any number of entries.
+ *
+ * Format of an entry, in links and in the journal:
+ *
+ *     offset  bytes
+ *          0     16  after: the position of the entry before it: term (8), stamp (8)
+ *         16     16  its own position. The stamp is that of its last record, or a later one
+ *         32      8  records_bytes
+ *         40         records (record.h), whose origin is the term */
+#ifndef KV_DATA_OPLOG_H
+#define KV_DATA_OPLOG_H
+
+#include "kv/base/buffer.h"
+#include "kv/data/vector.h"
+
+#define OPLOG_HEAD_BYTES 40u
+
+/* From this size of the tail on, commands of the leader port wait. */
+#define OPLOG_TAIL_BYTES (4u << 20)
+
+/* Every node keeps so much of what it has merged. So most elections need no delta. */
+#define OPLOG_KEPT_BYTES (1u << 20)
+
+/* A term: 16 bits that mark it (all 1), a count (28), and random bits that tell two candidates apart (20). */
+#define OPLOG_TERM_MARK   (UINT64_MAX << 48)
+#define OPLOG_RANDOM_BITS 20u
+
+static inline bool oplog_is_term(uint64_t origin)
+{
+    return origin >= OPLOG_TERM_MARK;
+}
+
+/* Returns a term after this one, which may be 0. */
+uint64_t oplog_next_term(uint64_t term, uint64_t random);
+
+/* A place in the log; 0, 0 = its beginning. */
+struct oplog_position {
+    uint64_t term, stamp;
+};
+
+static inline bool oplog_is_before(struct oplog_position a, struct oplog_position b)
+{
+    return a.term != b.term ? a.term < b.term : a.stamp < b.stamp;
+}
+
+static inline bool oplog_is_same(struct oplog_position a, struct oplog_position b)
+{
+    return a.term == b.term && a.stamp == b.stamp;
+}
+
+static inline bool oplog_is_covered(const struct vector *v, struct oplog_position p)
+{
+    return vector_covers(v, p.term, p.stamp);
+}
+
+/* Returns how far the owner of the vector has merged the log. */
+struct oplog_position oplog_position_of(const struct vector *v);
+
+struct oplog_entry {
+    struct oplog_position after, at;
+    struct bytes records, whole; /* borrowed */
+};
+
+/* Reads the entry at the front of `from`. Returns false if it is not complete. */
+bool oplog_read(struct bytes from, struct oplog_entry *e);
+
+/* Checks an entry from a peer or a disk. Does not verify the checksums of its records. */
+bool oplog_is_valid(const struct oplog_entry *e);
+
+/* What a node must not forget in a crash. */
+struct oplog_state {
+    uint64_t promised; /* the node accepts no entry from the leader of an earlier term */
+    struct oplog_position end; /* of the last sealed entry; without a tail, `merged` */
+};
+
+struct oplog {
+    struct buffer entries;
+    size_t tail_at, sealed_bytes;
+    uint64_t offset; /* of the first byte in `entries`. It leaps if entries are replaced */
+    struct oplog_position merged; /* all up to here is committed, and in the store */
+    struct oplog_state now, written, synced; /* in memory, in the journal, and on the disk */
+    bool is_intact; /* this node has all that it has ever promised and acknowledged */
+
+    /* only on the leader */
+    uint64_t term; /* 0 = this node does not lead */
+    uint64_t last; /* stamp of its last write, or of its first entry */
+    bool is_open; /* the store has the tail: one span for each entry */
+    bool must_close; /* the store could not take the tail back yet */
+    bool fatal; /* the store never can, so the process must exit */
+
+    uint64_t noted_term; /* while an entry is merged whose records are in the journal already */
+    bool repeats; /* … and that clients of the leader port have seen before */
+};
+
+void oplog_init(struct oplog *log, struct allocator *allocator);
+void oplog_close(struct oplog *log);
+
+/* True if there is a tail, sealed or not. */
+static inline bool oplog_has_tail(const struct oplog *log)
+{
+    return buffer_size(&log->entries) > log->tail_at;
+}
+
+/* Finds the first sealed entry of the tail. */
+bool oplog_first(const struct oplog *log, struct oplog_entry *e);
+
+/* Returns the least stamp in the tail; UINT64_MAX = there is no tail. */
+uint64_t oplog_tail_stamp(const struct oplog *log);
+
+/* True if the log has an entry with this position in its tail. */
+bool oplog_has(const struct oplog *log, struct oplog_position at);
+
+/* --- changes. They are not in the journal: see replica_log.h --- */
+
+/* Returns room for a record in the entry that is being written, and begins one if there is none. NULL if out of
+ * memory. After writing the record, call buffer_added() on log->entries. */
+uint8_t *oplog_reserve(struct oplog *log, size_t bytes);
+
+/* Completes the head of the entry that is being written, and returns the entry. oplog_sealed() then adds it to the tail. */
+struct bytes oplog_finish(struct oplog *log);
+void oplog_sealed(struct oplog *log);
+
+/* Adds a copy of an entry that the tail lacks. Removes the entries of the tail that do not lead to it. Returns 0, or
+ * -ENOMEM with the log unchanged. */
+int oplog_append(struct oplog *log, const struct oplog_entry *e);
+
+/* Notes that the store has all committed entries up to a position. The tail loses its entries up to there. */
+void oplog_pass(struct oplog *log, struct oplog_position merged);
+
+/* Removes all entries. */
+void oplog_clear(struct oplog *log);
+
+/* --- for peers --- */
+
+/* Returns the offset of the first entry after a position, as far as the log still has entries. */
+uint64_t oplog_seek(const struct oplog *log, struct oplog_position after);
+
+/* Returns the sealed bytes from an offset on, which must be at least log->offset. Borrowed until the log changes. */
+struct bytes oplog_bytes_from(const struct oplog *log, uint64_t offset);
+
+/* Frees the oldest merged entries. Keeps those from the offset `needed` on, unless they take more than most_bytes. */
+void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes);
+
+#endif

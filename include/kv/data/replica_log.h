@@ -1,0 +1,68 @@
+/* Changes the replica's log (oplog.h), and notes each change in the journal.
+ *
+ * A *note* is a record with the origin REPLICA_NOTE_ORIGIN. It never enters the store. Its key is one letter:
+ *
+ *     S  state    the promised term (8), and 1 if the node is intact (1)
+ *     E  entry    the bytes of an entry for the tail. A large entry takes several notes
+ *     M  merged   a position (16): the node has merged the records of the tail up to there
+ *     P  passed   a position (16): the node has got the log up to there as ordinary records
+ *     V  void     the tail is void, and the log ends at this position (16)
+ *
+ * So the records of an entry are in the journal only once. Functions that return an int return 0, or -ENOMEM or -ENOSPC with
+ * the log unchanged. None may be called while a request is paused. */
+#ifndef KV_DATA_REPLICA_LOG_H
+#define KV_DATA_REPLICA_LOG_H
+
+#include "kv/data/replica.h"
+
+/* It has the mark of a term, and the count 0. */
+#define REPLICA_NOTE_ORIGIN OPLOG_TERM_MARK
+
+/* Promises not to accept entries of earlier terms. The storage syncs the promise at once. */
+int replica_promise(struct replica *r, uint64_t term);
+
+/* Notes that a leader has brought this node up to date. */
+int replica_become_intact(struct replica *r);
+
+/* Returns what a crash would not take from this node, as far as --fsync asks for that. */
+struct oplog_state replica_log_kept(const struct replica *r);
+
+/* --- the leader --- */
+
+/* Begins the term that this node has promised, with an entry without records. */
+int replica_lead(struct replica *r, struct moment now);
+
+/* Adds the requests that have run since the last call to the tail, as one entry. */
+int replica_seal(struct replica *r);
+
+/* Ends this node's term. Returns false if the store cannot take the tail back yet, or if log.fatal is set. */
+bool replica_resign(struct replica *r);
+
+/* --- every node --- */
+
+/* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it. */
+int replica_accept(struct replica *r, const struct oplog_entry *e);
+
+/* Ends the commit of the tail's first entry, whose records are in the store. */
+int replica_commit_entry(struct replica *r, const struct oplog_entry *e);
+
+/* Removes from the tail what a delta has brought, or has made void. */
+int replica_follow_vector(struct replica *r);
+
+/* Call before stamps move. If a stamp of the log would move, empties the log: the node is then not intact. */
+int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
+
+/* --- the disk --- */
+
+/* Notes the state and the tail again, because the journal files with their notes will go. */
+int replica_note_log_again(struct replica *r);
+
+/* Merges a record that a note has committed. Returns 0 or -ENOMEM. */
+typedef int replica_restorer(void *owner, const struct record *rec);
+
+/* Repeats a note of the journal. pending: the beginning of a large entry; the caller's, and empty at first.
+ * Returns 0 or -ENOMEM. Ignores a note that is malformed. */
+int replica_restore_note(struct replica *r, const struct record *note, struct buffer *pending,
+                         replica_restorer *restore, void *owner);
+
+#endif

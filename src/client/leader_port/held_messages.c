@@ -1,0 +1,66 @@
+/* Keeps messages in one buffer, each after a head. */
+#include "kv/client/held_messages.h"
+
+#include "kv/client/clients.h"
+#include "kv/client/pubsub.h"
+#include "kv/peer/messages.h"
+
+/* The channel and the text follow it. */
+struct head {
+    enum topic_kind kind;
+    bool travels;
+    size_t channel_bytes, text_bytes;
+};
+
+void held_messages_add(struct clients *clients, const struct message *m, bool travels)
+{
+    struct buffer *all = &clients->held.messages;
+    struct head h = {m->kind, travels, m->channel.size, m->text.size};
+    if (buffer_reserve(all, sizeof h + h.channel_bytes + h.text_bytes) == NULL) {
+        all->failed = false; /* the earlier messages are intact */
+        return;
+    }
+    buffer_append(all, bytes_of(&h, sizeof h));
+    buffer_append(all, m->channel);
+    buffer_append(all, m->text);
+}
+
+void held_messages_claim(struct clients *clients)
+{
+    struct held_messages *held = &clients->held;
+    if (held->claimed_bytes > 0 || buffer_size(&held->messages) == 0)
+        return;
+    held->claimed_bytes = buffer_size(&held->messages);
+    held->claim = (struct election_claim){0};
+    election_claim(clients->mesh, &held->claim, false);
+}
+
+void held_messages_release(struct clients *clients, struct moment now)
+{
+    struct held_messages *held = &clients->held;
+    struct head h;
+    if (held->claimed_bytes == 0 || !election_confirms(clients->mesh, &held->claim))
+        return;
+    while (held->claimed_bytes > 0) {
+        const uint8_t *at = buffer_bytes(&held->messages).data;
+        memcpy(&h, at, sizeof h);
+        struct message m = {.kind = h.kind,
+                            .channel = bytes_of(at + sizeof h, h.channel_bytes),
+                            .text = bytes_of(at + sizeof h + h.channel_bytes, h.text_bytes)};
+        pubsub_publish_held(clients, now, &m);
+        if (h.travels)
+            messages_send(clients->mesh, now, &m);
+        size_t size = sizeof h + h.channel_bytes + h.text_bytes;
+        buffer_consume(&held->messages, size);
+        held->claimed_bytes -= size;
+    }
+    if (buffer_size(&held->messages) == 0)
+        buffer_close(&held->messages);
+    held_messages_claim(clients);
+}
+
+void held_messages_discard(struct clients *clients)
+{
+    buffer_close(&clients->held.messages);
+    clients->held.claimed_bytes = 0;
+}

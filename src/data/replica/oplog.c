@@ -1,0 +1,233 @@
+/* The entries of the log, in one buffer. */
+#include "kv/data/oplog.h"
+
+#include "kv/base/check.h"
+#include "kv/data/record.h"
+
+#include <errno.h>
+
+/* A buffer that one large entry has grown beyond this is replaced when the entry has gone. */
+#define CAPACITY_KEPT_BYTES (8 * (size_t)OPLOG_KEPT_BYTES)
+
+/* --- terms and positions ------------------------------------------------------------------- */
+
+uint64_t oplog_next_term(uint64_t term, uint64_t random)
+{
+    const uint64_t step = UINT64_C(1) << OPLOG_RANDOM_BITS;
+    uint64_t last = (term | OPLOG_TERM_MARK) | (step - 1);
+    return last == UINT64_MAX ? last : last + 1 + random % step;
+}
+
+/* A vector is sorted by origin, and terms are the greatest origins. */
+struct oplog_position oplog_position_of(const struct vector *v)
+{
+    const struct vector_entry *last = v->count == 0 ? NULL : &v->entries[v->count - 1];
+    if (last == NULL || !oplog_is_term(last->origin))
+        return (struct oplog_position){0, 0};
+    return (struct oplog_position){last->origin, last->stamp};
+}
+
+/* --- entries ------------------------------------------------------------------------------- */
+
+bool oplog_read(struct bytes from, struct oplog_entry *e)
+{
+    if (from.size < OPLOG_HEAD_BYTES || from.size - OPLOG_HEAD_BYTES < get_u64(from.data + 32))
+        return false;
+    size_t records_bytes = (size_t)get_u64(from.data + 32);
+    *e = (struct oplog_entry){.after = {get_u64(from.data), get_u64(from.data + 8)},
+                              .at = {get_u64(from.data + 16), get_u64(from.data + 24)},
+                              .records = bytes_of(from.data + OPLOG_HEAD_BYTES, records_bytes),
+                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + records_bytes)};
+    return true;
+}
+
+bool oplog_is_valid(const struct oplog_entry *e)
+{
+    struct record rec;
+    if (e->at.term <= OPLOG_TERM_MARK || e->at.stamp == 0 || e->at.stamp > STAMP_MAX ||
+        !oplog_is_before(e->after, e->at))
+        return false;
+    for (struct bytes rest = e->records; rest.size > 0;) {
+        int64_t size = record_read(&rec, rest);
+        if (size <= 0 || rec.drop || rec.origin != e->at.term || rec.stamp > e->at.stamp)
+            return false;
+        rest = bytes_after(rest, (size_t)size);
+    }
+    return true;
+}
+
+void oplog_init(struct oplog *log, struct allocator *allocator)
+{
+    *log = (struct oplog){.offset = 1};
+    buffer_init(&log->entries, allocator);
+}
+
+void oplog_close(struct oplog *log)
+{
+    buffer_close(&log->entries);
+}
+
+/* Reads the sealed entry that begins at this byte. */
+static bool read_at(const struct oplog *log, size_t at, struct oplog_entry *e)
+{
+    return at < log->sealed_bytes && oplog_read(bytes_after(buffer_bytes(&log->entries), at), e);
+}
+
+/* Returns where the first entry after a position begins. from: where an entry begins. */
+static size_t find_after(const struct oplog *log, size_t from, struct oplog_position p,
+                         struct oplog_position *last)
+{
+    struct oplog_entry e;
+    for (; read_at(log, from, &e) && !oplog_is_before(p, e.at); from += e.whole.size)
+        *last = e.at;
+    return from;
+}
+
+bool oplog_first(const struct oplog *log, struct oplog_entry *e)
+{
+    return read_at(log, log->tail_at, e);
+}
+
+uint64_t oplog_tail_stamp(const struct oplog *log)
+{
+    struct oplog_entry e;
+    struct bytes tail = bytes_after(buffer_bytes(&log->entries), log->tail_at);
+    if (oplog_first(log, &e))
+        return e.records.size > 0 ? record_stamp_at(e.records.data) : e.at.stamp;
+    return tail.size > OPLOG_HEAD_BYTES ? record_stamp_at(tail.data + OPLOG_HEAD_BYTES)
+                                        : UINT64_MAX;
+}
+
+bool oplog_has(const struct oplog *log, struct oplog_position at)
+{
+    struct oplog_position last = {0, 0};
+    if (oplog_is_before(log->now.end, at))
+        return false;
+    return find_after(log, log->tail_at, at, &last) > log->tail_at && oplog_is_same(last, at);
+}
+
+/* --- changes ------------------------------------------------------------------------------- */
+
+static uint8_t *reserve(struct oplog *log, size_t bytes)
+{
+    uint8_t *at = buffer_reserve(&log->entries, bytes);
+    log->entries.failed = false; /* the entries are intact */
+    return at;
+}
+
+uint8_t *oplog_reserve(struct oplog *log, size_t bytes)
+{
+    size_t head = buffer_size(&log->entries) == log->sealed_bytes ? OPLOG_HEAD_BYTES : 0;
+    uint8_t *at = reserve(log, head + bytes);
+    if (at == NULL)
+        return NULL;
+    buffer_added(&log->entries, head);
+    return at + head;
+}
+
+struct bytes oplog_finish(struct oplog *log)
+{
+    size_t size = buffer_size(&log->entries) - log->sealed_bytes;
+    uint8_t *at = log->entries.data + log->entries.start + log->sealed_bytes;
+    CHECK(size >= OPLOG_HEAD_BYTES);
+    put_u64(at, log->now.end.term);
+    put_u64(at + 8, log->now.end.stamp);
+    put_u64(at + 16, log->term);
+    put_u64(at + 24, log->last);
+    put_u64(at + 32, size - OPLOG_HEAD_BYTES);
+    return bytes_of(at, size);
+}
+
+void oplog_sealed(struct oplog *log)
+{
+    log->sealed_bytes = buffer_size(&log->entries);
+    log->now.end = (struct oplog_position){log->term, log->last};
+}
+
+/* Removes the entries from this byte on. Every offset that a link has is too small afterwards. */
+static void cut(struct oplog *log, size_t at)
+{
+    log->offset += buffer_size(&log->entries) + 1;
+    buffer_truncate(&log->entries, at);
+    log->sealed_bytes = at;
+    log->tail_at = log->tail_at < at ? log->tail_at : at;
+}
+
+int oplog_append(struct oplog *log, const struct oplog_entry *e)
+{
+    CHECK(log->term == 0 && log->sealed_bytes == buffer_size(&log->entries));
+    if (reserve(log, e->whole.size) == NULL)
+        return -ENOMEM;
+    if (!oplog_is_same(e->after, log->now.end)) {
+        struct oplog_position last = log->merged;
+        size_t at = find_after(log, log->tail_at, e->after, &last);
+        cut(log, oplog_is_same(last, e->after) ? at : 0);
+    }
+    buffer_append(&log->entries, e->whole);
+    log->sealed_bytes += e->whole.size;
+    log->now.end = e->at;
+    return 0;
+}
+
+static void drop_front(struct oplog *log, size_t bytes)
+{
+    buffer_consume(&log->entries, bytes);
+    log->offset += bytes;
+    log->tail_at -= bytes;
+    log->sealed_bytes -= bytes;
+}
+
+void oplog_pass(struct oplog *log, struct oplog_position merged)
+{
+    struct oplog_position last = log->merged;
+    if (!oplog_is_before(log->merged, merged))
+        return;
+    log->tail_at = find_after(log, log->tail_at, merged, &last);
+    log->merged = merged;
+    if (oplog_is_before(log->now.end, merged))
+        log->now.end = merged;
+    if (!oplog_is_same(last, merged)) /* the entries that were passed may be void */
+        drop_front(log, log->tail_at);
+}
+
+void oplog_clear(struct oplog *log)
+{
+    cut(log, 0);
+    log->now.end = log->merged;
+}
+
+/* --- for peers ----------------------------------------------------------------------------- */
+
+uint64_t oplog_seek(const struct oplog *log, struct oplog_position after)
+{
+    struct oplog_position last;
+    return log->offset + find_after(log, 0, after, &last);
+}
+
+struct bytes oplog_bytes_from(const struct oplog *log, uint64_t offset)
+{
+    CHECK(offset >= log->offset && offset - log->offset <= log->sealed_bytes);
+    return bytes_after(bytes_of(buffer_bytes(&log->entries).data, log->sealed_bytes),
+                       (size_t)(offset - log->offset));
+}
+
+static void shrink(struct buffer *b)
+{
+    struct buffer smaller;
+    buffer_init(&smaller, b->allocator);
+    buffer_append(&smaller, buffer_bytes(b));
+    if (!buffer_failed(&smaller))
+        buffer_move(b, &smaller);
+    buffer_close(&smaller);
+}
+
+void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes)
+{
+    struct oplog_entry e;
+    while (log->tail_at > OPLOG_KEPT_BYTES && read_at(log, 0, &e) &&
+           (log->offset + e.whole.size <= needed || log->tail_at > most_bytes))
+        drop_front(log, e.whole.size);
+    if (log->entries.capacity > CAPACITY_KEPT_BYTES &&
+        buffer_size(&log->entries) < log->entries.capacity / 8)
+        shrink(&log->entries);
+}

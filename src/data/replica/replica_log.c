@@ -1,0 +1,292 @@
+/* Changes the log, writes the notes about it, and reads them again. */
+#include "kv/data/replica_log.h"
+
+#include "kv/base/check.h"
+#include "kv/data/walk.h"
+
+#include <errno.h>
+
+enum note {
+    NOTE_STATE = 'S',
+    NOTE_ENTRY = 'E',
+    NOTE_MERGED = 'M',
+    NOTE_PASSED = 'P',
+    NOTE_VOID = 'V'
+};
+
+#define STATE_BYTES         9u
+#define POSITION_NOTE_BYTES 16u
+
+/* Maximum bytes of an entry in one note. */
+#define PIECE_BYTES_MAX (64u << 20)
+
+/* --- writing notes ------------------------------------------------------------------------- */
+
+/* Makes room for the notes of a value. */
+static int reserve(struct replica *r, size_t value_bytes)
+{
+    size_t heads = (value_bytes / PIECE_BYTES_MAX + 1) * (RECORD_HEADER_BYTES + 1);
+    CHECK(!r->request.paused); /* the note would stand among the records that are withheld */
+    return r->outbox.open ? outbox_reserve(&r->outbox, heads + value_bytes) : 0;
+}
+
+static void note(struct replica *r, enum note kind, struct bytes value)
+{
+    uint8_t letter = (uint8_t)kind;
+    struct record rec = {.key = bytes_of(&letter, 1), .stamp = 1, .origin = REPLICA_NOTE_ORIGIN};
+    for (; r->outbox.open && value.size > 0; value = bytes_after(value, rec.value.size)) {
+        rec.value =
+            bytes_of(value.data, value.size < PIECE_BYTES_MAX ? value.size : PIECE_BYTES_MAX);
+        outbox_append(&r->outbox, &rec);
+    }
+}
+
+static void note_position(struct replica *r, enum note kind, struct oplog_position p)
+{
+    uint8_t value[POSITION_NOTE_BYTES];
+    put_u64(value, p.term);
+    put_u64(value + 8, p.stamp);
+    note(r, kind, bytes_of(value, sizeof value));
+}
+
+static int set_state(struct replica *r, uint64_t promised, bool is_intact)
+{
+    uint8_t value[STATE_BYTES] = {[8] = is_intact};
+    int error = reserve(r, sizeof value);
+    if (error != 0)
+        return error;
+    put_u64(value, promised);
+    note(r, NOTE_STATE, bytes_of(value, sizeof value));
+    r->log.now.promised = promised;
+    r->log.is_intact = is_intact;
+    return 0;
+}
+
+int replica_promise(struct replica *r, uint64_t term)
+{
+    CHECK(term > r->log.now.promised && r->log.term == 0);
+    return set_state(r, term, r->log.is_intact);
+}
+
+int replica_become_intact(struct replica *r)
+{
+    return r->log.is_intact ? 0 : set_state(r, r->log.now.promised, true);
+}
+
+struct oplog_state replica_log_kept(const struct replica *r)
+{
+    const struct oplog *log = &r->log;
+    if (!r->outbox.open)
+        return log->now;
+    return (struct oplog_state){.promised = log->synced.promised,
+                                .end = r->waits_for_sync ? log->synced.end : log->written.end};
+}
+
+int replica_note_log_again(struct replica *r)
+{
+    struct oplog *log = &r->log;
+    struct bytes tail = oplog_bytes_from(log, log->offset + log->tail_at);
+    if (log->now.promised == 0)
+        return 0;
+    int error = set_state(r, log->now.promised, log->is_intact);
+    if (error == 0)
+        error = reserve(r, tail.size);
+    if (error == 0)
+        note(r, NOTE_ENTRY, tail);
+    return error;
+}
+
+/* --- the leader ---------------------------------------------------------------------------- */
+
+int replica_lead(struct replica *r, struct moment now)
+{
+    struct oplog *log = &r->log;
+    CHECK(log->term == 0 && log->now.end.term < log->now.promised);
+    int error = reserve(r, OPLOG_HEAD_BYTES);
+    if (error != 0 || oplog_reserve(log, 0) == NULL)
+        return error != 0 ? error : -ENOMEM;
+    stamp_observe(&r->clock.stamps, log->now.end.stamp);
+    log->term = log->now.promised;
+    log->last = clock_stamp(&r->clock, now);
+    return replica_seal(r);
+}
+
+int replica_seal(struct replica *r)
+{
+    struct oplog *log = &r->log;
+    if (buffer_size(&log->entries) == log->sealed_bytes)
+        return 0;
+    struct bytes entry = oplog_finish(log);
+    int error = reserve(r, entry.size);
+    if (error != 0)
+        return error;
+    note(r, NOTE_ENTRY, entry);
+    oplog_sealed(log);
+    return 0;
+}
+
+bool replica_resign(struct replica *r)
+{
+    struct oplog *log = &r->log;
+    log->fatal = log->is_open && !store_can_take_back(r->store);
+    if (!replica_take_store(r))
+        return false;
+    buffer_truncate(&log->entries, log->sealed_bytes);
+    log->term = log->last = 0;
+    return true;
+}
+
+/* --- every node ---------------------------------------------------------------------------- */
+
+static bool is_known(const struct oplog *log, struct oplog_position at)
+{
+    return !oplog_is_before(log->merged, at) || oplog_has(log, at);
+}
+
+int replica_accept(struct replica *r, const struct oplog_entry *e)
+{
+    struct oplog *log = &r->log;
+    if (is_known(log, e->at))
+        return 0;
+    bool follows = oplog_has_tail(log) && oplog_is_same(e->after, log->now.end);
+    if (!follows && !oplog_has(log, e->after) && !oplog_is_covered(&r->vector, e->after))
+        return -ENOENT;
+    int error = reserve(r, e->whole.size);
+    if (error == 0)
+        error = oplog_append(log, e);
+    if (error == 0)
+        note(r, NOTE_ENTRY, e->whole);
+    return error;
+}
+
+/* A backup hears of the records of an open entry only now. */
+static void keep_open_entry(struct replica *r, struct bytes records)
+{
+    struct record rec;
+    while (!list_is_empty(&r->collectors) && records.size > 0) {
+        records = bytes_after(records, (size_t)record_read(&rec, records));
+        walks_note(r, &rec);
+    }
+    store_keep(r->store, 1);
+    r->log.is_open = store_open_spans(r->store) > 0;
+    r->log.must_close = r->log.must_close && r->log.is_open;
+}
+
+int replica_commit_entry(struct replica *r, const struct oplog_entry *e)
+{
+    int error = reserve(r, POSITION_NOTE_BYTES);
+    if (error != 0 || vector_advance(&r->vector, e->at.term, e->at.stamp) != 0)
+        return error != 0 ? error : -ENOMEM;
+    note_position(r, NOTE_MERGED, e->at);
+    /* After a crash, a follower learns of the commit again. The leader's reply promises that a start shows the write. */
+    r->outbox.patient_records += r->outbox.open && r->log.term == 0;
+    stamp_observe(&r->clock.stamps, e->at.stamp);
+    if (r->log.is_open)
+        keep_open_entry(r, e->records);
+    oplog_pass(&r->log, e->at);
+    return 0;
+}
+
+static void make_void(struct oplog *log, struct oplog_position merged)
+{
+    log->merged = merged;
+    oplog_clear(log);
+}
+
+int replica_follow_vector(struct replica *r)
+{
+    struct oplog *log = &r->log;
+    struct oplog_position merged = oplog_position_of(&r->vector);
+    struct oplog_entry first;
+    if (oplog_is_before(log->merged, merged)) {
+        int error = replica_take_store(r) ? reserve(r, POSITION_NOTE_BYTES) : -ENOMEM;
+        if (error != 0)
+            return error;
+        if (log->now.promised != 0)
+            note_position(r, NOTE_PASSED, merged);
+        oplog_pass(log, merged);
+    }
+    bool is_void = oplog_is_before(merged, log->merged) || /* after damage to the disk */
+                   (oplog_first(log, &first) && !oplog_is_covered(&r->vector, first.after));
+    if (!is_void || log->term != 0)
+        return 0;
+    int error = reserve(r, POSITION_NOTE_BYTES);
+    if (error != 0)
+        return error;
+    note_position(r, NOTE_VOID, merged);
+    make_void(log, merged);
+    return 0;
+}
+
+/* shift_vector() lowers the vector to shift->floor, so the node no longer knows what it has of the log after that. */
+int replica_shift_log(struct replica *r, const struct stamp_shift *shift)
+{
+    struct oplog *log = &r->log;
+    if (log->now.end.stamp <= shift->floor || log->now.promised == 0)
+        return 0;
+    int error = set_state(r, log->now.promised, false);
+    if (error == 0)
+        error = reserve(r, POSITION_NOTE_BYTES);
+    if (error != 0)
+        return error;
+    note_position(r, NOTE_VOID, (struct oplog_position){0, 0});
+    make_void(log, (struct oplog_position){0, 0});
+    return 0;
+}
+
+/* --- reading notes ------------------------------------------------------------------------- */
+
+/* The vector is not known yet. The node has checked that each entry follows what it had. */
+static int restore_entries(struct oplog *log, struct buffer *pending, struct bytes arrived)
+{
+    struct bytes joined = buffer_join(pending, arrived);
+    struct oplog_entry e;
+    size_t parsed = 0;
+    int error = 0;
+    for (; error == 0 && oplog_read(bytes_after(joined, parsed), &e); parsed += e.whole.size) {
+        if (oplog_is_valid(&e) && !is_known(log, e.at))
+            error = oplog_append(log, &e);
+    }
+    buffer_keep_rest(pending, joined, parsed);
+    return buffer_failed(pending) ? -ENOMEM : error;
+}
+
+/* If the tail lacks the entry, the snapshot has its records. */
+static int restore_records(const struct oplog *log, struct oplog_position at,
+                           replica_restorer *restore, void *owner)
+{
+    struct oplog_entry e;
+    struct record rec;
+    int error = 0;
+    if (!oplog_read(oplog_bytes_from(log, log->offset + log->tail_at), &e) ||
+        !oplog_is_same(e.at, at))
+        return 0;
+    for (struct bytes rest = e.records; error == 0 && rest.size > 0;) {
+        rest = bytes_after(rest, (size_t)record_read(&rec, rest));
+        error = restore(owner, &rec);
+    }
+    return error;
+}
+
+int replica_restore_note(struct replica *r, const struct record *note, struct buffer *pending,
+                         replica_restorer *restore, void *owner)
+{
+    struct oplog *log = &r->log;
+    uint8_t kind = note->key.size == 1 ? note->key.data[0] : 0;
+    if (kind == NOTE_ENTRY)
+        return restore_entries(log, pending, note->value);
+    if (kind == NOTE_STATE && note->value.size == STATE_BYTES) {
+        log->now.promised = get_u64(note->value.data);
+        log->is_intact = note->value.data[8] != 0;
+    }
+    if (note->value.size != POSITION_NOTE_BYTES)
+        return 0;
+    struct oplog_position at = {get_u64(note->value.data), get_u64(note->value.data + 8)};
+    int error = kind == NOTE_MERGED ? restore_records(log, at, restore, owner) : 0;
+    if (kind == NOTE_VOID)
+        make_void(log, at);
+    else
+        oplog_pass(log, at);
+    oplog_trim(log, UINT64_MAX, 0);
+    return error;
+}

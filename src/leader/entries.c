@@ -1,0 +1,103 @@
+/* Carries entries of the log over a link: from the leader to a follower, and from a voter to its candidate.
+ *
+ * ENTRIES: session (8), 1 if the flow begins with this frame (2), then bytes of entries. An entry can take many frames.
+ *
+ * The session names the vote and the term, so the other end can ignore the rest of a flow that it has left. */
+#include "kv/leader/voting.h"
+
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
+#include "kv/data/headroom.h"
+
+static uint64_t session_of(uint64_t term, uint64_t number)
+{
+    return hash_mix(term, number) | 1;
+}
+
+/* --- sending --------------------------------------------------------------------------------- */
+
+/* The other half of the output is for the stream, deltas and tunnels. */
+static bool has_room(const struct link *l)
+{
+    return buffer_size(&l->out) + l->unsent < LINK_OUTPUT_BYTES / 2 && !buffer_failed(&l->out);
+}
+
+static bool has_more(const struct link *l)
+{
+    const struct oplog *log = &l->replica->log;
+    return l->entries.offset < log->offset + log->sealed_bytes;
+}
+
+bool entries_can_step(const struct link *l)
+{
+    return l->entries.session != 0 && l->state != LINK_CLOSED && has_more(l);
+}
+
+bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_position after)
+{
+    const struct oplog *log = &l->replica->log;
+    struct entry_flow *f = &l->entries;
+    if (f->session != session_of(term, number) || f->offset < log->offset) {
+        f->session = session_of(term, number);
+        f->offset = oplog_seek(log, after);
+        f->begins = true;
+    }
+    while (has_more(l) && has_room(l)) {
+        struct bytes piece = oplog_bytes_from(log, f->offset);
+        piece.size = piece.size < LINK_FRAME_BYTES ? piece.size : LINK_FRAME_BYTES;
+        size_t begun = frame_begin(&l->out);
+        frame_put_u64(&l->out, f->session);
+        frame_put_u16(&l->out, f->begins);
+        buffer_append(&l->out, piece);
+        frame_end(&l->out, begun, FRAME_ENTRIES);
+        f->offset += piece.size;
+        f->begins = false;
+    }
+    return !has_more(l);
+}
+
+void entries_trim(struct mesh *mesh)
+{
+    struct replica *r = mesh->replica;
+    uint64_t needed = UINT64_MAX;
+    list_for_each (item, &mesh->links) {
+        const struct entry_flow *f = &container_of(item, struct link, all)->entries;
+        if (f->session != 0 && f->offset < needed)
+            needed = f->offset;
+    }
+    oplog_trim(&r->log, needed, headroom_backlog_bytes(&r->config));
+}
+
+/* --- receiving ------------------------------------------------------------------------------- */
+
+static bool is_expected(const struct link *l, uint64_t session)
+{
+    const struct election *e = &l->mesh->election;
+    if (l->role == LINK_RECEIVER)
+        return l == e->chosen && session == session_of(l->candidacy.request.term, e->number);
+    return e->began == 0 && session == session_of(e->term, l->vote.answer.number);
+}
+
+void link_on_entries(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    uint64_t session = frame_read_u64(payload);
+    bool begins = frame_read_u16(payload) != 0;
+    (void)now;
+    if (payload->failed || !is_expected(l, session))
+        return;
+    if (begins)
+        buffer_close(&l->entries.in);
+    buffer_append(&l->entries.in, payload->rest);
+    if (buffer_failed(&l->entries.in))
+        link_fail(l, "out of memory");
+    l->mesh->election.due = true;
+}
+
+bool entries_read(struct link *l, struct moment now, struct bytes from, struct oplog_entry *e)
+{
+    if (l->state == LINK_CLOSED || !oplog_read(from, e))
+        return false;
+    if (!oplog_is_valid(e))
+        link_fail(l, "it sent a malformed entry of the log");
+    return l->state != LINK_CLOSED && link_stamp_fits(l, now, e->at.stamp);
+}

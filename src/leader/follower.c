@@ -1,0 +1,159 @@
+/* Follows the leader: keeps its entries in the tail, and merges them when they are committed. */
+#include "kv/leader/voting.h"
+
+#include "kv/peer/catch_up.h"
+#include "kv/peer/merge.h"
+
+#include <errno.h>
+
+/* The input of a link gives its memory back if a large entry has grown it beyond this. */
+#define INPUT_KEPT_BYTES (1u << 20)
+
+/* --- rule 5: committed entries ---------------------------------------------------------------- */
+
+static int merge_entry(struct mesh *mesh, struct moment now, const struct oplog_entry *e)
+{
+    struct oplog *log = &mesh->replica->log;
+    log->noted_term = e->at.term;
+    log->repeats = e->at.term == log->term && !mesh->election.hides_tail;
+    int error = merge_committed(mesh, now, e->records);
+    log->noted_term = 0;
+    log->repeats = false;
+    return error;
+}
+
+/* If memory runs out, the next step merges the entry again. */
+void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position through)
+{
+    struct replica *r = mesh->replica;
+    struct oplog_entry e;
+    if (r->request.paused ||
+        (r->log.must_close && store_can_take_back(r->store) && !replica_take_store(r)))
+        return;
+    while (oplog_first(&r->log, &e) && !oplog_is_before(through, e.at)) {
+        if ((!r->log.is_open && merge_entry(mesh, now, &e) != 0) ||
+            replica_commit_entry(r, &e) != 0)
+            break;
+    }
+    entries_trim(mesh);
+}
+
+/* --- rule 6: a gap before the leader's entries ------------------------------------------------ */
+
+static void end_gap(struct candidacy *c)
+{
+    c->has_gap = false;
+    vector_close(&c->after_gap);
+}
+
+/* The records go to the journal like those of a delta. The vector covers them when the gap is closed. */
+static int merge_after_gap(struct link *l, struct moment now, const struct oplog_entry *e)
+{
+    struct candidacy *c = &l->candidacy;
+    if (!c->has_gap || !oplog_is_same(e->after, c->matched)) {
+        end_gap(c);
+        c->has_gap = true;
+        c->gap_end = c->matched = e->after;
+    }
+    if (oplog_is_before(c->request.merged, e->at))
+        return -EAGAIN;
+    int error = merge_committed(l->mesh, now, e->records);
+    return error != 0 ? error : vector_advance(&c->after_gap, e->at.term, e->at.stamp);
+}
+
+static int close_gap(struct link *l)
+{
+    struct candidacy *c = &l->candidacy;
+    if (!c->has_gap || !oplog_is_covered(&l->replica->vector, c->gap_end))
+        return 0;
+    int error = vector_merge(&l->replica->vector, &c->after_gap);
+    if (error == 0)
+        end_gap(c);
+    return error;
+}
+
+/* A delta that runs may close the gap, too. */
+static void ask_for_gap(struct link *l, struct moment now)
+{
+    const struct link *source = l->mesh->delta_source;
+    struct vector_entry end = {l->candidacy.gap_end.term, l->candidacy.gap_end.stamp};
+    if (source != NULL && !source->delta_in.scrub && election_hears(source, now))
+        return;
+    catch_up_hurry(l, &(struct vector){.entries = &end, .count = 1}, now);
+    catch_up(l->mesh, now);
+}
+
+/* --- the leader's entries --------------------------------------------------------------------- */
+
+static int take_entries(struct link *l, struct moment now)
+{
+    struct candidacy *c = &l->candidacy;
+    struct buffer *in = &l->entries.in;
+    struct oplog_entry e;
+    while (entries_read(l, now, buffer_bytes(in), &e)) {
+        int error = c->has_gap ? -ENOENT : replica_accept(l->replica, &e);
+        if (error == -ENOENT)
+            error = merge_after_gap(l, now, &e);
+        if (error != 0)
+            return error == -EAGAIN ? 0 : error;
+        c->matched = e.at;
+        buffer_consume(in, e.whole.size);
+    }
+    if (buffer_size(in) == 0 && in->capacity > INPUT_KEPT_BYTES)
+        buffer_close(in);
+    return 0;
+}
+
+static struct oplog_position committed(const struct link *l)
+{
+    const struct candidacy *c = &l->candidacy;
+    uint64_t kept = voter_kept(l->replica, c->request.term);
+    struct oplog_position known = c->request.merged;
+    struct oplog_position paired = {c->request.term,
+                                    kept < c->request.commits ? kept : c->request.commits};
+    if (paired.stamp != 0 && oplog_is_before(known, paired))
+        known = paired;
+    return oplog_is_before(known, c->matched) ? known : c->matched;
+}
+
+static int follow(struct link *l, struct moment now)
+{
+    struct replica *r = l->replica;
+    const struct vote_request *q = &l->candidacy.request;
+    int error = q->term > r->log.now.promised ? replica_promise(r, q->term) : 0;
+    if (error == 0)
+        error = close_gap(l);
+    if (error == 0)
+        error = replica_follow_vector(r);
+    if (error == 0)
+        error = take_entries(l, now);
+    if (error == 0 && (q->flags & CANDIDATE_ADMITS) != 0)
+        error = replica_become_intact(r);
+    return error;
+}
+
+void follower_step(struct mesh *mesh, struct moment now)
+{
+    struct link *l = mesh->election.chosen;
+    const struct oplog *log = &mesh->replica->log;
+    if (l == NULL || l->state == LINK_CLOSED || log->term != 0 || mesh->replica->request.paused)
+        return;
+    const struct vote_request *q = &l->candidacy.request;
+    if ((q->flags & CANDIDATE_LEADS) == 0 || q->term < log->now.promised)
+        return;
+    int error = follow(l, now);
+    if (error != 0)
+        link_fail_merge(l, error);
+    else if (l->candidacy.has_gap)
+        ask_for_gap(l, now);
+    else
+        follower_commit(mesh, now, committed(l));
+}
+
+void follower_reset(struct link *l)
+{
+    end_gap(&l->candidacy);
+    l->candidacy.matched = (struct oplog_position){0, 0};
+    l->candidacy.promise = l->entries.session = 0;
+    buffer_close(&l->entries.in);
+}

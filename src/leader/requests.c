@@ -1,0 +1,129 @@
+/* The candidate's end of a link: sends requests, and notes the answers.
+ *
+ * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags (2)
+ * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
+ *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
+#include "kv/leader/voting.h"
+
+/* --- requests -------------------------------------------------------------------------------- */
+
+static struct vote_request request_for(const struct link *l)
+{
+    const struct election *e = &l->mesh->election;
+    const struct vote *v = &l->vote;
+    bool admits = v->needs != 0 && v->answer.kept >= v->needs;
+    bool is_pair = e->commits_in_pairs && (v->answer.flags & VOTE_BLANK) == 0 &&
+                   (v->answer.flags & VOTE_COUNTS) != 0;
+    return (struct vote_request){.round = e->wanted,
+                                 .term = e->term,
+                                 .merged = l->replica->log.merged,
+                                 .commits = is_pair ? e->own.answer.kept : 0,
+                                 .wall_ms = l->now.wall_ms,
+                                 .flags = e->flags | (admits ? CANDIDATE_ADMITS : 0)};
+}
+
+/* A follower that can commit by itself needs the news only ahead of replies and messages. */
+static bool lacks_commit(const struct link *l)
+{
+    const struct oplog *log = &l->replica->log;
+    const struct vote_request *told = &l->vote.told;
+    return log->term != 0 && l->vote.answer.number != 0 &&
+           oplog_is_before(told->merged, log->merged) &&
+           (told->commits < log->merged.stamp || tunnels_can_step(l) ||
+            buffer_size(&l->messages) > 0);
+}
+
+static bool has_to_ask(const struct link *l)
+{
+    const struct election *e = &l->mesh->election;
+    const struct vote *v = &l->vote;
+    return v->told.round < (v->is_near ? e->wanted : e->wanted_of_all) || lacks_commit(l);
+}
+
+static bool takes_part(const struct link *l)
+{
+    return l->mesh->election.self.leader_port != 0 &&
+           (l->state == LINK_HOLD || l->state == LINK_LIVE) && l->member->format >= ELECTION_FORMAT;
+}
+
+bool requests_are_due(const struct link *l)
+{
+    return takes_part(l) && (has_to_ask(l) || entries_can_step(l));
+}
+
+static void ask(struct link *l)
+{
+    struct vote_request q = request_for(l);
+    size_t begun = frame_begin(&l->out);
+    frame_put_u64(&l->out, q.round);
+    frame_put_u64(&l->out, q.term);
+    frame_put_u64(&l->out, q.merged.term);
+    frame_put_u64(&l->out, q.merged.stamp);
+    frame_put_u64(&l->out, q.commits);
+    frame_put_u64(&l->out, q.wall_ms);
+    frame_put_u16(&l->out, (uint16_t)q.flags);
+    frame_end(&l->out, begun, FRAME_CANDIDATE);
+    l->vote.told = q;
+    l->mesh->election.round = q.round;
+}
+
+/* The request goes first: the voter takes entries only from a node of which it knows that it leads. */
+void requests_send(struct link *l)
+{
+    const struct election *e = &l->mesh->election;
+    const struct vote *v = &l->vote;
+    if (!takes_part(l))
+        return;
+    if (has_to_ask(l))
+        ask(l);
+    if (e->term != 0 && v->told.term == e->term && (v->told.flags & CANDIDATE_LEADS) != 0 &&
+        v->answer.number != 0)
+        entries_send(l, e->term, v->answer.number, v->answer.merged);
+}
+
+/* --- answers --------------------------------------------------------------------------------- */
+
+void requests_forget_vote(struct link *l)
+{
+    struct vote *v = &l->vote;
+    v->confirmed = v->came = v->needs = v->answer.kept = l->entries.session = 0;
+    v->answer.flags &= ~VOTE_REPORTS;
+    v->is_adopted = false;
+    vector_close(&v->vector);
+    buffer_close(&l->entries.in);
+}
+
+static void read_report(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct election *e = &l->mesh->election;
+    uint64_t led_ms = frame_read_u64(payload);
+    if (link_read_vector(l, payload, &l->vote.vector) && link_vector_fits(l, now, &l->vote.vector))
+        e->led_ms = led_ms > e->led_ms ? led_ms : e->led_ms;
+}
+
+void link_on_vote(struct link *l, struct moment now, struct frame_reader *payload)
+{
+    struct election *e = &l->mesh->election;
+    struct vote *v = &l->vote;
+    struct vote_answer a = {.round = frame_read_u64(payload)};
+    a.number = frame_read_u64(payload);
+    a.promised = frame_read_u64(payload);
+    a.kept = frame_read_u64(payload);
+    a.merged.term = frame_read_u64(payload);
+    a.merged.stamp = frame_read_u64(payload);
+    a.flags = frame_read_u16(payload);
+    payload->failed = payload->failed || a.round > v->told.round;
+    if (payload->failed)
+        return;
+    if (a.number != v->answer.number)
+        requests_forget_vote(l);
+    bool is_of_term = e->term != 0 && a.promised == e->term;
+    if (is_of_term && payload->rest.size > 0)
+        read_report(l, now, payload);
+    a.kept = is_of_term && a.kept <= l->replica->log.last ? a.kept : 0;
+    a.flags &= is_of_term ? ~0u : ~(VOTE_PROMISES | VOTE_REPORTS);
+    v->confirmed = is_of_term ? a.round : v->confirmed;
+    v->arrival = a.round != v->answer.round ? ++e->answers : v->arrival;
+    v->answer = a;
+    e->due = l->replica->acks_arrived = true;
+}
