@@ -12,7 +12,7 @@
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -224,10 +224,9 @@ static int restore_node(struct storage *s)
     if (trusted && r->share_run != 0)
         replica_continue(replica, r->share_run);
     if (replica_restore(replica, trusted ? &r->vector : &none,
-                        trusted ? &r->dropped : &r->dropped_all) != 0)
+                        trusted ? &r->dropped : &r->dropped_all) != 0 ||
+        replica_log_restored(replica, r->share_run != 0, !trusted) != 0)
         return recovery_out_of_memory(s);
-    replica->log.is_intact = replica->log.is_intact && trusted;
-    replica->log.written = replica->log.synced = replica->log.now;
     replica->refilling = !trusted && !s->config.salvage;
     s->snapshot.wanted = !trusted || healed;
     return 0;

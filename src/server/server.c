@@ -344,6 +344,18 @@ static void choose_name(struct server *s, uint16_t port)
     snprintf(s->name, sizeof s->name, "%.*s:%u", HOST_BYTES_MAX, host, (unsigned)port);
 }
 
+/* Returns a number that changes with each start of the machine, or 0. A container has that of its host. */
+static uint64_t boot_number(void)
+{
+    char id[64];
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    if (file == NULL)
+        return 0;
+    size_t size = fread(id, 1, sizeof id, file);
+    fclose(file);
+    return hash_key(bytes_of(id, size));
+}
+
 static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
@@ -363,6 +375,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .leader_timeout_ms = o->leader_timeout_ms,
         .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],
+        .boot = boot_number(),
         .random_seed = random[1],
         .min_acks = o->min_acks,
         .ack_timeout_ms = o->ack_timeout_ms,

@@ -37,6 +37,7 @@ struct node_config {
     uint64_t leader_timeout_ms;
     uint64_t login_timeout_ms; /* for guests; the server closes its own clients */
     uint64_t origin; /* > 0, random, new at every start */
+    uint64_t boot; /* changes with each start of the machine; 0 = unknown */
     uint64_t random_seed;
     uint32_t min_acks;
     uint64_t ack_timeout_ms;

@@ -89,6 +89,7 @@ struct oplog {
     struct oplog_position merged; /* all up to here is committed, and in the store */
     struct oplog_state now, written, synced; /* in memory, in the journal, and on the disk */
     bool is_intact; /* this node has all that it has ever promised and acknowledged */
+    uint64_t boot; /* config.boot of the run that has last noted the state */
 
     /* only on the leader */
     uint64_t term; /* 0 = this node does not lead */

@@ -2,7 +2,7 @@
  *
  * A *note* is a record with the origin REPLICA_NOTE_ORIGIN. It never enters the store. Its key is one letter:
  *
- *     S  state    the promised term (8), and 1 if the node is intact (1)
+ *     S  state    the promised term (8), config.boot (8), and 1 if the node is intact (1)
  *     E  entry    the bytes of an entry for the tail. A large entry takes several notes
  *     M  merged   a position (16): the node has merged the records of the tail up to there
  *     P  passed   a position (16): the node has got the log up to there as ordinary records
@@ -56,6 +56,10 @@ int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
 
 /* Notes the state and the tail again, because the journal files with their notes will go. */
 int replica_note_log_again(struct replica *r);
+
+/* Call when all notes are read. A power cut takes what was not synced, so the node is blank after a new start of its machine,
+ * unless it has stopped in order or syncs every write. is_damaged: the files have lost data that was synced. */
+int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged);
 
 /* Merges a record that a note has committed. Returns 0 or -ENOMEM. */
 typedef int replica_restorer(void *owner, const struct record *rec);

@@ -14,7 +14,7 @@ enum note {
     NOTE_VOID = 'V'
 };
 
-#define STATE_BYTES         9u
+#define STATE_BYTES         17u
 #define POSITION_NOTE_BYTES 16u
 
 /* Maximum bytes of an entry in one note. */
@@ -51,11 +51,12 @@ static void note_position(struct replica *r, enum note kind, struct oplog_positi
 
 static int set_state(struct replica *r, uint64_t promised, bool is_intact)
 {
-    uint8_t value[STATE_BYTES] = {[8] = is_intact};
+    uint8_t value[STATE_BYTES] = {[16] = is_intact};
     int error = reserve(r, sizeof value);
     if (error != 0)
         return error;
     put_u64(value, promised);
+    put_u64(value + 8, r->config.boot);
     note(r, NOTE_STATE, bytes_of(value, sizeof value));
     r->log.now.promised = promised;
     r->log.is_intact = is_intact;
@@ -268,6 +269,16 @@ static int restore_records(const struct oplog *log, struct oplog_position at,
     return error;
 }
 
+int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged)
+{
+    struct oplog *log = &r->log;
+    log->written = log->synced = log->now;
+    if (log->now.promised == 0 || (log->boot == r->config.boot && !is_damaged))
+        return 0;
+    return set_state(r, log->now.promised,
+                     log->is_intact && !is_damaged && (has_stopped || r->waits_for_sync));
+}
+
 int replica_restore_note(struct replica *r, const struct record *note, struct buffer *pending,
                          replica_restorer *restore, void *owner)
 {
@@ -277,7 +288,8 @@ int replica_restore_note(struct replica *r, const struct record *note, struct bu
         return restore_entries(log, pending, note->value);
     if (kind == NOTE_STATE && note->value.size == STATE_BYTES) {
         log->now.promised = get_u64(note->value.data);
-        log->is_intact = note->value.data[8] != 0;
+        log->boot = get_u64(note->value.data + 8);
+        log->is_intact = note->value.data[16] != 0;
     }
     if (note->value.size != POSITION_NOTE_BYTES)
         return 0;
