@@ -186,6 +186,17 @@ static void limit_memory(struct node *n, struct moment now)
         send_heartbeats(n, now);
 }
 
+/* In the next turn, the local port may have taken the store from the leader port again. */
+static void serve_after_commit(struct node *n, struct moment now)
+{
+    if (n->replica.log.now.promised == 0)
+        return;
+    if (n->clients.woken_waits)
+        blocking_retry(&n->clients);
+    if (awaited_has_ready(&n->clients.awaited))
+        blocking_serve(&n->clients, now);
+}
+
 void node_turn(struct node *n, struct moment now)
 {
     election_wake(&n->mesh, now);
@@ -210,8 +221,10 @@ void node_turn(struct node *n, struct moment now)
     release_acknowledged(n, now);
     election_seal(&n->mesh);
     write_journal(n, now);
-    if (routes_turn(&n->clients, now))
+    if (routes_turn(&n->clients, now)) {
         sentinel_turn(&n->clients, now);
+        serve_after_commit(n, now);
+    }
     if (!list_is_empty(&n->clients.guests_ready))
         reply_to_guests(n, now);
 }

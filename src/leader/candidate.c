@@ -236,6 +236,6 @@ void candidate_step(struct mesh *mesh, struct moment now)
     }
     if (e->term != 0 && r->log.term == 0 && !replica_is_paused(r) && is_elected(mesh, now))
         begin_to_lead(mesh, now);
-    if (e->term != 0 && r->log.term == e->term)
-        leader_step(mesh, now);
+    if (e->term != 0 && r->log.term == e->term && !leader_step(mesh, now))
+        candidate_give_up(mesh);
 }

@@ -84,15 +84,13 @@ static void note_stall(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
     e->is_stalled = r->outbox.blocked || quorum_value(mesh, now, can_keep) == 0;
-    if (e->is_stalled && r->log.merged.term != e->term)
-        candidate_give_up(mesh);
-    else if (e->is_stalled)
+    if (e->is_stalled)
         e->hides_tail = e->hides_tail || replica_take_store(r);
     else if (!oplog_has_tail(&r->log))
         e->hides_tail = false;
 }
 
-void leader_step(struct mesh *mesh, struct moment now)
+bool leader_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
@@ -110,4 +108,5 @@ void leader_step(struct mesh *mesh, struct moment now)
                (e->stage == ELECTION_RESIGNS ? CANDIDATE_RESIGNS : 0) |
                (is_settled ? CANDIDATE_SETTLED : 0);
     note_stall(mesh, now);
+    return has_begun || !e->is_stalled;
 }

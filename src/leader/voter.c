@@ -12,12 +12,6 @@ unsigned voter_state(const struct mesh *mesh)
            (r->log.is_intact ? 0 : VOTE_BLANK);
 }
 
-uint64_t voter_kept(const struct replica *r, uint64_t term)
-{
-    struct oplog_position end = replica_log_kept(r).end;
-    return end.term == term ? end.stamp : 0;
-}
-
 /* --- rule 1: the choice ---------------------------------------------------------------------- */
 
 enum rank { RANK_UNABLE, RANK_ABLE, RANK_LEADS };

@@ -1,92 +1,21 @@
 /* Clients of the leader port, and their tunnels. The simulator checks the election under faults. */
-#include "pair.h"
 #include "situation.h"
 #include "unit.h"
+#include "visitor.h"
 
 #include "kv/client/route.h"
-
-#define LARGE_BYTES (3 * TUNNEL_WINDOW_BYTES)
-
-/* A client of a leader port. */
-struct visitor {
-    struct pair *pair;
-    uint32_t node;
-    struct session session;
-    bool reads;
-    char got[256]; /* the end of what it has read */
-    size_t got_bytes; /* of all of it */
-};
-
-static struct node *node_at(const struct visitor *v)
-{
-    return v->pair->nodes[v->node].node;
-}
-
-static void start_with_leader(struct pair *p)
-{
-    for (uint32_t i = 0; i < p->size; i++) {
-        struct node_config *config = &p->nodes[i].config;
-        config->leader_port = 6379;
-        config->leader_timeout_ms = 2000;
-        config->login_timeout_ms = 60000;
-        config->max_clients = 100;
-        config->max_value_bytes = LARGE_BYTES;
-    }
-    pair_start_all(p);
-    pair_run(p, 2000);
-    assert_int_not_equal(p->nodes[0].node->mesh.election.began, 0);
-}
-
-static bool visitor_open(struct visitor *v, struct pair *p, uint32_t node)
-{
-    *v = (struct visitor){.pair = p, .node = node, .reads = true};
-    session_init(&v->session, &node_at(v)->clients);
-    return route_begin(&v->session);
-}
-
-static bool visitor_take(struct visitor *v)
-{
-    struct buffer *out = node_reply(node_at(v), &v->session, pair_now(v->pair, v->node));
-    struct bytes bytes = buffer_bytes(out);
-    size_t kept = bytes.size < sizeof v->got ? bytes.size : sizeof v->got - 1;
-    if (bytes.size == 0)
-        return false;
-    v->got_bytes += bytes.size;
-    memcpy(v->got, bytes.data + bytes.size - kept, kept);
-    v->got[kept] = 0;
-    buffer_close(out);
-    return true;
-}
-
-/* Turns until nothing moves, and returns the last reply; "" = there was none. */
-static const char *visitor_wait(struct visitor *v)
-{
-    v->got[0] = 0;
-    for (int quiet = 0; quiet < 3; quiet++) {
-        bool moved = pair_turn(v->pair);
-        if ((v->reads && visitor_take(v)) || moved)
-            quiet = 0;
-    }
-    return v->got;
-}
-
-static const char *visitor_ask(struct visitor *v, const char *text)
-{
-    session_read(&v->session, pair_now(v->pair, v->node), bytes_text(text));
-    node_turn(node_at(v), pair_now(v->pair, v->node));
-    return visitor_wait(v);
-}
 
 PAIR_TEST(3, route_holds_a_reply_until_another_node_has_answered)
 {
     struct pair *p = *state;
     struct visitor v;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&v, p, 0));
     pair_cut(p, 0, 1);
     pair_cut(p, 0, 2);
     assert_string_equal(visitor_ask(&v, "GET k\n"), "");
     pair_heal(p, 0, 2);
+    pair_run(p, NODE_TICK_MS); /* the read may have asked only the other node */
     assert_string_equal(visitor_wait(&v), "NOT_FOUND\n");
     session_close(&v.session);
 }
@@ -95,7 +24,7 @@ PAIR_TEST(3, route_ends_without_the_reply_if_the_majority_is_gone)
 {
     struct pair *p = *state;
     struct visitor v;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&v, p, 0));
     pair_cut(p, 0, 1);
     pair_cut(p, 0, 2);
@@ -110,7 +39,7 @@ PAIR_TEST(3, route_answers_a_client_that_has_waited_through_restarts_of_all_vote
 {
     struct pair *p = *state;
     struct visitor v;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&v, p, 0));
     assert_string_equal(visitor_ask(&v, "BLPOP jobs 0\n"), "");
     for (uint32_t i = 1; i < 3; i++) {
@@ -128,10 +57,10 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     struct pair *p = *state;
     struct visitor slow, other;
     char line[64];
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&slow, p, 1));
     assert_true(visitor_open(&other, p, 1));
-    snprintf(line, sizeof line, "SETRANGE large %u x\n", LARGE_BYTES - 1);
+    snprintf(line, sizeof line, "SETRANGE large %zu x\n", VISITOR_VALUE_BYTES - 1);
     visitor_ask(&other, line);
     slow.reads = false;
     visitor_ask(&slow, "GET large\nGET large\nPING\n");
@@ -141,7 +70,7 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     slow.reads = true;
     const char *last = visitor_wait(&slow); /* alone, or after the zeros of the value */
     assert_true(strstr(last, "PONG") != NULL || strstr(last + sizeof slow.got - 6, "PONG") != NULL);
-    assert_true(slow.got_bytes > 2 * LARGE_BYTES);
+    assert_true(slow.got_bytes > 2 * VISITOR_VALUE_BYTES);
     session_close(&slow.session);
     session_close(&other.session);
 }
@@ -150,7 +79,7 @@ PAIR_TEST(3, guest_goes_with_its_client_and_takes_no_item)
 {
     struct pair *p = *state;
     struct visitor v;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&v, p, 1));
     visitor_ask(&v, "BLPOP jobs 0\n");
     assert_int_equal(p->nodes[0].node->clients.session_count, 2);
@@ -167,7 +96,7 @@ PAIR_TEST(3, route_refuses_at_once_on_a_node_that_has_lost_only_the_leader)
 {
     struct pair *p = *state;
     struct visitor v;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     pair_cut(p, 0, 1);
     pair_run(p, 3300);
     assert_true(visitor_open(&v, p, 1));
@@ -182,7 +111,7 @@ PAIR_TEST(3, election_lets_no_node_lead_alone_that_has_forgotten_its_peers)
     struct pair *p = *state;
     for (uint32_t i = 0; i < 3; i++)
         p->nodes[i].peers = 1; /* all list only the first one */
-    start_with_leader(p);
+    pair_start_with_leader(p);
     pair_stop(p, 0);
     pair_run(p, 20000);
     pair_start(p, 0);
@@ -198,7 +127,7 @@ PAIR_TEST(3, route_leaves_nothing_of_an_unanswered_append_behind_an_answered_one
     struct pair *p = *state;
     struct visitor old, next;
     char line[600];
-    start_with_leader(p);
+    pair_start_with_leader(p);
     assert_true(visitor_open(&old, p, 0));
     assert_string_equal(visitor_ask(&old, "SETRANGE log 1999 x\n"), "2000\n");
     pair_cut(p, 0, 1);
@@ -220,7 +149,7 @@ PAIR_TEST(3, route_leaves_nothing_of_an_unanswered_append_behind_an_answered_one
 PAIR_TEST(3, election_keeps_a_leader_that_stops_until_the_next_one_can_do_without_it)
 {
     struct pair *p = *state;
-    start_with_leader(p);
+    pair_start_with_leader(p);
     const struct election *next = &p->nodes[1].node->mesh.election;
     node_begin_stop(p->nodes[0].node, pair_now(p, 0));
     p->stalled[0][2] = true; /* so the last node changes its vote late */
@@ -242,7 +171,7 @@ TEST(route_answers_rightly_or_ends_whichever_allocation_fails)
         struct pair p;
         struct visitor v;
         pair_open(&p, 2);
-        start_with_leader(&p);
+        pair_start_with_leader(&p);
         failing_allocator_arm(&p.allocator, n);
         bool opened = visitor_open(&v, &p, 1);
         const char *reply = opened ? visitor_ask(&v, "INCR n\n") : "";

@@ -21,8 +21,8 @@ void held_messages_add(struct clients *clients, const struct message *m, bool tr
 /* Asks for a confirmation of the messages, unless earlier ones still wait for theirs. */
 void held_messages_claim(struct clients *clients);
 
-/* Sends the messages that are confirmed. */
-void held_messages_release(struct clients *clients, struct moment now);
+/* Takes the first message if it is confirmed. It is borrowed until the next call of any of these functions. */
+bool held_messages_next(struct clients *clients, struct message *m, bool *travels);
 
 void held_messages_discard(struct clients *clients);
 

@@ -63,8 +63,8 @@ uint64_t pubsub_publish(struct clients *clients, struct moment now, struct sessi
 void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
                           const struct message *m, bool travels);
 
-/* Sends a message of held_messages.h to the subscribers of this node's local port. */
-void pubsub_publish_held(struct clients *clients, struct moment now, const struct message *m);
+/* Sends the messages of held_messages.h that are confirmed. */
+void pubsub_publish_held(struct clients *clients, struct moment now);
 
 /* True if the name begins like a channel of keyspace events. */
 bool pubsub_is_about_keys(struct bytes name);

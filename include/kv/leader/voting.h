@@ -24,7 +24,11 @@ link_handler link_on_candidate;
 /* Returns the flags VOTE_COUNTS, VOTE_KEEPS and VOTE_BLANK of this node. */
 unsigned voter_state(const struct mesh *mesh);
 /* Returns the stamp up to which a crash would not take the entries of a term from this node. */
-uint64_t voter_kept(const struct replica *r, uint64_t term);
+static inline uint64_t voter_kept(const struct replica *r, uint64_t term)
+{
+    struct oplog_position end = replica_log_kept(r).end;
+    return end.term == term ? end.stamp : 0;
+}
 /* Chooses whom to vote for, and promises its term. Returns the link from the leader that this node hears, or NULL. */
 struct link *voter_choose(struct mesh *mesh, struct moment now);
 void voter_take_vote_back(struct election *e);
@@ -73,8 +77,8 @@ void candidate_give_up(struct mesh *mesh);
 
 /* --- leader.c --- */
 
-/* Commits what a quorum keeps, and notes which round it has confirmed. */
-void leader_step(struct mesh *mesh, struct moment now);
+/* Commits what a quorum keeps, and notes which round it has confirmed. Returns false if the term cannot begin. */
+bool leader_step(struct mesh *mesh, struct moment now);
 
 /* --- requests.c --- */
 

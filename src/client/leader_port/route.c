@@ -4,7 +4,6 @@
 #include "../session/session_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/client/blocking.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/pubsub.h"
 #include "kv/peer/link.h"
@@ -253,8 +252,8 @@ static void route_abandon(struct route *r)
     route_end(r);
 }
 
-/* Acts on a step of the election. Returns true if a command that waits for an item may run again. */
-static bool route_settle(struct route *r, bool may_run)
+/* Acts on a step of the election. */
+static void route_settle(struct route *r, bool may_run)
 {
     struct session *s = r->session;
     bool resumes = s->waits_for_leader && may_run;
@@ -266,7 +265,8 @@ static bool route_settle(struct route *r, bool may_run)
     s->waits_for_leader = s->waits_for_leader && !resumes;
     if (is_settled(&r->older) && is_settled(&r->newer) && !s->waits_for_leader)
         list_remove(&r->waiting);
-    return resumes && blocking_is_blocked(s);
+    if (resumes && s->job != NULL && s->job->waits)
+        s->clients->woken_waits = true;
 }
 
 /* Freezes the newer batch. Otherwise a client that keeps sending would never get a reply. */
@@ -352,7 +352,7 @@ bool routes_turn(struct clients *clients, struct moment now)
 {
     struct mesh *mesh = clients->mesh;
     const struct election *e = &mesh->election;
-    bool hid_tail = e->hides_tail, serves_again = false;
+    bool hid_tail = e->hides_tail;
     if (!list_is_empty(&clients->routes)) {
         claim_ready(&clients->ready);
         claim_ready(&clients->guests_ready);
@@ -364,12 +364,12 @@ bool routes_turn(struct clients *clients, struct moment now)
     if (clients->routes_began != e->began || stalls)
         abandon_all(clients, stalls);
     clients->routes_began = e->began;
-    held_messages_release(clients, now);
+    pubsub_publish_held(clients, now);
     bool may_run = election_may_run(mesh, now);
     list_for_each (item, &clients->routes_waiting) {
         struct route *r = container_of(item, struct route, waiting);
         if (r->state == ROUTE_LED) {
-            serves_again = route_settle(r, may_run) || serves_again;
+            route_settle(r, may_run);
             continue;
         }
         if (r->state == ROUTE_WAITS && !r->session->failed)
@@ -379,10 +379,6 @@ bool routes_turn(struct clients *clients, struct moment now)
             session_wake(r->session);
         }
     }
-    if (serves_again) /* now: in the next turn, the local port may have taken the store again */
-        blocking_retry(clients);
-    if (awaited_has_ready(&clients->awaited))
-        blocking_serve(clients, now);
     if (e->stage == ELECTION_RESIGNS && !owes_replies(clients))
         election_retire(mesh, now);
     return true;

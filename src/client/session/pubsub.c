@@ -335,10 +335,17 @@ void pubsub_publish_event(struct clients *clients, struct moment now, struct ses
             travels);
 }
 
-void pubsub_publish_held(struct clients *clients, struct moment now, const struct message *m)
+void pubsub_publish_held(struct clients *clients, struct moment now)
 {
-    deliver_to_all(
-        &(struct delivery){.clients = clients, .now = now, .audience = LOCAL_PORT, .message = m});
+    struct message m;
+    bool travels;
+    while (held_messages_next(clients, &m, &travels)) {
+        deliver_to_all(&(struct delivery){
+            .clients = clients, .now = now, .audience = LOCAL_PORT, .message = &m});
+        if (travels)
+            messages_send(clients->mesh, now, &m);
+    }
+    held_messages_claim(clients);
 }
 
 void pubsub_tell(struct session *s, struct moment now, const struct message *m)

@@ -2,7 +2,6 @@
 #include "kv/client/held_messages.h"
 
 #include "kv/client/clients.h"
-#include "kv/client/pubsub.h"
 #include "kv/peer/messages.h"
 
 /* The channel and the text follow it. */
@@ -35,28 +34,23 @@ void held_messages_claim(struct clients *clients)
     election_claim(clients->mesh, &held->claim, false);
 }
 
-void held_messages_release(struct clients *clients, struct moment now)
+bool held_messages_next(struct clients *clients, struct message *m, bool *travels)
 {
     struct held_messages *held = &clients->held;
     struct head h;
-    if (held->claimed_bytes == 0 || !election_confirms(clients->mesh, &held->claim))
-        return;
-    while (held->claimed_bytes > 0) {
-        const uint8_t *at = buffer_bytes(&held->messages).data;
-        memcpy(&h, at, sizeof h);
-        struct message m = {.kind = h.kind,
-                            .channel = bytes_of(at + sizeof h, h.channel_bytes),
-                            .text = bytes_of(at + sizeof h + h.channel_bytes, h.text_bytes)};
-        pubsub_publish_held(clients, now, &m);
-        if (h.travels)
-            messages_send(clients->mesh, now, &m);
-        size_t size = sizeof h + h.channel_bytes + h.text_bytes;
-        buffer_consume(&held->messages, size);
-        held->claimed_bytes -= size;
-    }
     if (buffer_size(&held->messages) == 0)
         buffer_close(&held->messages);
-    held_messages_claim(clients);
+    if (held->claimed_bytes == 0 || !election_confirms(clients->mesh, &held->claim))
+        return false;
+    const uint8_t *at = buffer_bytes(&held->messages).data;
+    memcpy(&h, at, sizeof h);
+    *m = (struct message){.kind = h.kind,
+                          .channel = bytes_of(at + sizeof h, h.channel_bytes),
+                          .text = bytes_of(at + sizeof h + h.channel_bytes, h.text_bytes)};
+    *travels = h.travels;
+    buffer_consume(&held->messages, sizeof h + h.channel_bytes + h.text_bytes);
+    held->claimed_bytes -= sizeof h + h.channel_bytes + h.text_bytes;
+    return true;
 }
 
 void held_messages_discard(struct clients *clients)

@@ -1,0 +1,205 @@
+/* The log of the leader port: what counts, and who sees it when. The simulator checks it under faults. */
+#include "unit.h"
+#include "visitor.h"
+
+#include <stdio.h>
+
+static void cut_off(struct pair *p, uint32_t node)
+{
+    pair_cut(p, node, (node + 1) % 3);
+    pair_cut(p, node, (node + 2) % 3);
+}
+
+static void heal(struct pair *p, uint32_t node)
+{
+    pair_heal(p, node, (node + 1) % 3);
+    pair_heal(p, node, (node + 2) % 3);
+}
+
+/* Starts the nodes, and connects a client to the leader. */
+static struct pair *begin(void **state, struct visitor *v)
+{
+    pair_start_with_leader(*state);
+    assert_true(visitor_open(v, *state, 0));
+    return *state;
+}
+
+/* Asks on a connection of its own, which ends. */
+static void assert_reply(struct pair *p, uint32_t node, const char *line, const char *reply)
+{
+    struct visitor v;
+    assert_true(visitor_open(&v, p, node));
+    const char *got = visitor_ask(&v, line);
+    if (strstr(got, reply) == NULL)
+        fail_msg("%s got '%s'", line, got);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_never_counts_the_request_of_a_leader_that_was_cut_off)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    assert_string_equal(visitor_ask(&v, "MSET a 100 b 100\n"), "OK\n");
+    cut_off(p, 0);
+    assert_string_equal(visitor_ask(&v, "MULTI\nDECRBY a 10\nINCRBY b 10\nEXEC\n"), "");
+    pair_run(p, 3000);
+    assert_reply(p, 1, "SET a 100\n", "OK");
+    heal(p, 0);
+    pair_run(p, 6000);
+    assert_true(pair_is_equal(p) && session_finished(&v.session));
+    assert_string_equal(pair_command(p, 0, "GET b"), "100");
+    assert_false(oplog_has_tail(&visitor_node(&v)->replica.log));
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_hides_the_tail_from_the_local_port_which_does_not_wait)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    cut_off(p, 0);
+    assert_string_equal(visitor_ask(&v, "INCR n\n"), "");
+    assert_string_equal(pair_command(p, 0, "GET n"), "NOT_FOUND");
+    assert_string_equal(pair_command(p, 0, "SET other 1"), "OK");
+    assert_string_equal(visitor_ask(&v, "INCR n\n"), "");
+    heal(p, 0);
+    assert_string_equal(visitor_wait(&v), "2\n");
+    for (uint32_t i = 0; i < 3; i++)
+        assert_string_equal(pair_command(p, i, "GET n"), "2");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_tells_subscribers_and_waiting_clients_only_after_the_commit)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    pair_command(p, 0, "SUBSCRIBE news");
+    pair_command(p, 1, "BLPOP jobs 0");
+    cut_off(p, 0);
+    visitor_ask(&v, "MULTI\nRPUSH jobs first\nPUBLISH news pushed\nEXEC\n");
+    assert_string_equal(pair_replies(p, 0), "");
+    heal(p, 0);
+    visitor_wait(&v);
+    assert_non_null(strstr(pair_replies(p, 0), "pushed"));
+    assert_non_null(strstr(pair_replies(p, 1), "first"));
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_aborts_no_transaction_when_it_merges_the_tail_again)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    cut_off(p, 0);
+    visitor_ask(&v, "SET k 1\nWATCH k\n");
+    pair_command(p, 0, "WATCH k");
+    heal(p, 0);
+    visitor_wait(&v);
+    assert_non_null(strstr(visitor_ask(&v, "MULTI\nECHO ran\nEXEC\n"), "ran"));
+    pair_command(p, 0, "MULTI");
+    pair_command(p, 0, "ECHO ran");
+    assert_null(strstr(pair_command(p, 0, "EXEC"), "ran"));
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_lets_a_key_begin_anew_that_was_emptied_in_the_tail)
+{
+    struct visitor v;
+    begin(state, &v);
+    assert_string_equal(visitor_ask(&v, "SADD s a\nEXPIRE s 100\nSREM s a\nSADD s b\nTTL s\n"),
+                        "1\n1\n1\n1\n-1\n");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_goes_to_a_candidate_that_lacks_it_without_a_delta)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    pair_reset(p, 0, 1);
+    assert_string_equal(visitor_ask(&v, "SET k answered\n"), "OK\n");
+    session_close(&v.session);
+    assert_string_equal(pair_command(p, 1, "GET k"), "NOT_FOUND");
+    uint64_t deltas = p->nodes[1].node->replica.counters.deltas_received;
+    pair_stop(p, 0);
+    pair_run(p, 300);
+    assert_int_not_equal(p->nodes[1].node->mesh.election.began, 0);
+    assert_reply(p, 1, "GET k\n", "answered");
+    assert_int_equal(p->nodes[1].node->replica.counters.deltas_received, deltas);
+}
+
+PAIR_TEST(3, log_elects_no_leader_while_an_absent_node_may_have_the_only_copy)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    pair_cut(p, 0, 1);
+    assert_string_equal(visitor_ask(&v, "SET k answered\n"), "OK\n");
+    session_close(&v.session);
+    pair_stop(p, 2);
+    pair_cut(p, 0, 2);
+    pair_start(p, 2);
+    pair_run(p, 15000);
+    assert_reply(p, 1, "GET k\n", "a node has started without its data");
+    heal(p, 0);
+    pair_run(p, 6000);
+    assert_reply(p, 1, "GET k\n", "answered");
+    assert_true(p->nodes[2].node->replica.log.is_intact);
+}
+
+PAIR_TEST(3, log_takes_in_a_follower_that_has_missed_more_than_the_leader_keeps)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    char line[64];
+    pair_cut(p, 0, 2);
+    pair_cut(p, 1, 2);
+    pair_reset(p, 0, 2);
+    for (unsigned i = 0; i < 6; i++) {
+        snprintf(line, sizeof line, "SET k%u ", i);
+        session_read(&v.session, pair_now(p, 0), bytes_text(line));
+        for (unsigned k = 0; k < 20000; k++)
+            session_read(&v.session, pair_now(p, 0), bytes_text("0123456789"));
+        assert_string_equal(visitor_ask(&v, "\n"), "OK\n");
+    }
+    heal(p, 2);
+    for (unsigned i = 0; i < 40; i++) {
+        visitor_ask(&v, "INCR n\n");
+        pair_run(p, PAIR_STEP_MS);
+    }
+    pair_cut(p, 0, 1);
+    assert_string_equal(visitor_ask(&v, "INCR n\n"), "41\n");
+    assert_string_equal(pair_command(p, 2, "STRLEN k0"), "200000");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_asks_only_one_follower_for_a_read)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    uint64_t before[3], asked = 0;
+    for (uint32_t i = 1; i < 3; i++)
+        before[i] = p->nodes[i].node->replica.counters.peer_bytes_received;
+    assert_string_equal(visitor_ask(&v, "GET k\n"), "NOT_FOUND\n");
+    for (uint32_t i = 1; i < 3; i++)
+        asked += p->nodes[i].node->replica.counters.peer_bytes_received != before[i];
+    assert_int_equal(asked, 1);
+    session_close(&v.session);
+}
+
+/* An evicted collection takes its memory until the commit. That must not cost further keys. */
+PAIR_TEST(3, log_evicts_only_as_much_as_a_request_needs)
+{
+    struct visitor v;
+    struct pair *p = *state;
+    char line[1100];
+    for (uint32_t i = 0; i < 3; i++) {
+        p->nodes[i].config.max_memory_bytes = 1u << 20;
+        p->nodes[i].config.eviction_policy = eviction_policy_named("allkeys-lru");
+    }
+    begin(state, &v);
+    for (unsigned i = 0; i < 1500; i++) {
+        snprintf(line, sizeof line, "HSET h%u f %01000u\n", i, i);
+        assert_string_equal(visitor_ask(&v, line), "1\n");
+        assert_true(i < 700 || store_live_count(visitor_node(&v)->replica.store) > 600);
+    }
+    assert_int_equal(visitor_node(&v)->replica.last_write, 0);
+    assert_true(visitor_node(&v)->replica.counters.evicted > 0 && pair_is_equal(p));
+    session_close(&v.session);
+}
