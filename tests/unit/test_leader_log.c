@@ -196,8 +196,9 @@ PAIR_TEST(3, log_evicts_only_as_much_as_a_request_needs)
     begin(state, &v);
     for (unsigned i = 0; i < 1500; i++) {
         snprintf(line, sizeof line, "HSET h%u f %01000u\n", i, i);
+        uint64_t evicted = visitor_node(&v)->replica.counters.evicted;
         assert_string_equal(visitor_ask(&v, line), "1\n");
-        assert_true(i < 700 || store_live_count(visitor_node(&v)->replica.store) > 600);
+        assert_in_range(visitor_node(&v)->replica.counters.evicted - evicted, 0, 3);
     }
     assert_int_equal(visitor_node(&v)->replica.last_write, 0);
     assert_true(visitor_node(&v)->replica.counters.evicted > 0 && pair_is_equal(p));

@@ -286,3 +286,24 @@ FIXTURE_TEST(vector_lower_takes_entries_down_and_none_up)
     assert_int_equal(vector_advance(&f->v, 4, 3), 0);
     assert_int_equal(vector_get(&f->v, 4), 3);
 }
+
+TEST(vector_changes_finds_a_difference_anywhere_among_many_origins)
+{
+    struct allocator allocator = allocator_of_c_library();
+    for (uint64_t odd = 1; odd <= 200; odd++) {
+        struct vector v, told, changes;
+        vector_init(&v, &allocator);
+        vector_init(&told, &allocator);
+        vector_init(&changes, &allocator);
+        for (uint64_t origin = 1; origin <= 200; origin++) {
+            vector_advance(&v, origin, 5);
+            vector_advance(&told, origin, origin != odd ? 5 : odd % 2 * 4); /* older, or missing */
+        }
+        assert_int_equal(vector_changes(&v, &told, &changes), 0);
+        assert_true(changes.count == 1 && vector_get(&changes, odd) == 5);
+        assert_true(vector_covers_vector(&v, &told) && !vector_covers_vector(&told, &v));
+        vector_close(&v);
+        vector_close(&told);
+        vector_close(&changes);
+    }
+}

@@ -162,13 +162,36 @@ uint64_t vector_greatest(const struct vector *v, uint64_t most)
     return greatest;
 }
 
+/* Entries that next_uncovered() compares at once. */
+#define BLOCK_ENTRIES 32u
+
+/* Returns the index of the next entry of `other` that v does not cover, or the count. Each journal write asks this, and
+ * nearly all entries are of runs and terms that have ended: they are equal in both. *at: in v; 0 at first. */
+static uint32_t next_uncovered(const struct vector *v, uint32_t *at, const struct vector *other,
+                               uint32_t i)
+{
+    for (; i < other->count; i++) {
+        while (i % BLOCK_ENTRIES == 0 && other->count - i > BLOCK_ENTRIES &&
+               v->count - *at >= BLOCK_ENTRIES &&
+               memcmp(v->entries + *at, other->entries + i, BLOCK_ENTRIES * sizeof *v->entries) ==
+                   0) {
+            i += BLOCK_ENTRIES;
+            *at += BLOCK_ENTRIES;
+        }
+        const struct vector_entry *e = &other->entries[i];
+        while (*at < v->count && v->entries[*at].origin < e->origin)
+            ++*at;
+        bool is_there = *at < v->count && v->entries[*at].origin == e->origin;
+        if ((is_there ? v->entries[(*at)++].stamp : 0) < e->stamp)
+            break;
+    }
+    return i;
+}
+
 bool vector_covers_vector(const struct vector *v, const struct vector *other)
 {
-    for (uint32_t i = 0; i < other->count; i++) {
-        if (!vector_covers(v, other->entries[i].origin, other->entries[i].stamp))
-            return false;
-    }
-    return true;
+    uint32_t at = 0;
+    return next_uncovered(v, &at, other, 0) == other->count;
 }
 
 /* Of all origins for which `has` has a greater stamp, returns the least stamp in `wanted`. */
@@ -225,10 +248,8 @@ int64_t vector_decode(struct vector *v, struct bytes from)
 int vector_changes(const struct vector *v, const struct vector *told, struct vector *changes)
 {
     int error = 0;
-    for (uint32_t i = 0; i < v->count && error == 0; i++) {
-        const struct vector_entry *e = &v->entries[i];
-        if (!vector_covers(told, e->origin, e->stamp))
-            error = vector_advance(changes, e->origin, e->stamp);
-    }
+    uint32_t at = 0;
+    for (uint32_t i = 0; error == 0 && (i = next_uncovered(told, &at, v, i)) < v->count; i++)
+        error = vector_advance(changes, v->entries[i].origin, v->entries[i].stamp);
     return error;
 }
