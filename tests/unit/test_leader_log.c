@@ -195,7 +195,7 @@ PAIR_TEST(3, log_evicts_only_as_much_as_a_request_needs)
     }
     begin(state, &v);
     for (unsigned i = 0; i < 1500; i++) {
-        snprintf(line, sizeof line, "HSET h%u f %01000u\n", i, i);
+        snprintf(line, sizeof line, "HSET h%u f %0*u\n", i, 700 + (int)(i * 37 % 300), i);
         uint64_t evicted = visitor_node(&v)->replica.counters.evicted;
         assert_string_equal(visitor_ask(&v, line), "1\n");
         assert_in_range(visitor_node(&v)->replica.counters.evicted - evicted, 0, 3);
