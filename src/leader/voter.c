@@ -117,7 +117,7 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
         return;
     if (q.term != l->candidacy.request.term)
         follower_reset(l);
-    if (leads && q.wall_ms > e->led_ms)
+    if (leads && l == e->chosen && q.wall_ms > e->led_ms)
         e->led_ms = q.wall_ms;
     l->candidacy.request = q;
     e->due = true;

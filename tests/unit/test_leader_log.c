@@ -169,6 +169,24 @@ PAIR_TEST(3, log_takes_in_a_follower_that_has_missed_more_than_the_leader_keeps)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, log_counts_for_the_lag_of_a_peer)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    const struct mesh *mesh = &visitor_node(&v)->mesh;
+    const struct member *late = members_find(&mesh->members, bytes_text("c"));
+    bool all;
+    pair_cut(p, 0, 2);
+    visitor_ask(&v, "MSET a 1 b 2\n");
+    pair_run(p, 1000);
+    assert_in_range(mesh_lag_ms(mesh, late, pair_now(p, 0)), 1000, 1001);
+    assert_true(mesh_lag_records(mesh, late, &all) == 2 && all);
+    pair_heal(p, 0, 2);
+    pair_settle(p);
+    assert_int_equal(mesh_lag_ms(mesh, late, pair_now(p, 0)), 0);
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, log_asks_only_one_follower_for_a_read)
 {
     struct visitor v;

@@ -148,6 +148,9 @@ uint64_t oplog_seek(const struct oplog *log, struct oplog_position after);
 /* Returns the sealed bytes from an offset on, which must be at least log->offset. Borrowed until the log changes. */
 struct bytes oplog_bytes_from(const struct oplog *log, uint64_t offset);
 
+/* Counts the records of the entries after a position. Clears *all if the log no longer has them all. */
+uint64_t oplog_count_after(const struct oplog *log, struct oplog_position after, bool *all);
+
 /* Frees the oldest merged entries. Keeps those from the offset `needed` on, unless they take more than most_bytes. */
 void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes);
 

@@ -211,6 +211,21 @@ struct bytes oplog_bytes_from(const struct oplog *log, uint64_t offset)
                        (size_t)(offset - log->offset));
 }
 
+uint64_t oplog_count_after(const struct oplog *log, struct oplog_position after, bool *all)
+{
+    struct oplog_entry e;
+    uint64_t count = 0;
+    if (!oplog_is_before(after, log->now.end))
+        return 0;
+    *all = *all && read_at(log, 0, &e) && !oplog_is_before(after, e.after);
+    for (size_t at = oplog_seek(log, after) - log->offset; read_at(log, at, &e);
+         at += e.whole.size) {
+        for (size_t used = 0; used < e.records.size; used += record_size_at(e.records.data + used))
+            count++;
+    }
+    return count;
+}
+
 static void shrink(struct buffer *b)
 {
     struct buffer smaller;

@@ -137,7 +137,33 @@ bool mesh_is_drained(const struct mesh *mesh)
     return true;
 }
 
-uint64_t mesh_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)
+/* Returns how far the member has the log. If this node does not lead, the rest of the log is not its own to send. */
+static struct oplog_position log_confirmed(const struct mesh *mesh, const struct member *m)
+{
+    const struct oplog *log = &mesh->replica->log;
+    struct oplog_position merged = oplog_position_of(&m->confirmed);
+    struct oplog_position kept = {log->term, m->sender == NULL ? 0 : m->sender->vote.answer.kept};
+    if (log->term == 0)
+        return log->now.end;
+    return kept.stamp != 0 && oplog_is_before(merged, kept) ? kept : merged;
+}
+
+static uint64_t log_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    const struct oplog *log = &mesh->replica->log;
+    struct oplog_position has = log_confirmed(mesh, m);
+    struct oplog_entry next;
+    if (!oplog_is_before(has, log->now.end) || log->last == mesh->election.first)
+        return 0;
+    /* If the log no longer has the next entry, that came after the last confirmed one. */
+    bool found = oplog_read(oplog_bytes_from(log, oplog_seek(log, has)), &next) &&
+                 oplog_is_same(next.after, has);
+    uint64_t since_ms =
+        stamp_wall_ms(found ? next.at.stamp : stamp_greater(has.stamp, mesh->election.first));
+    return now.wall_ms > since_ms ? now.wall_ms - since_ms : 0;
+}
+
+static uint64_t stream_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)
 {
     uint64_t confirmed = vector_get(&m->confirmed, mesh->replica->origin);
     if (confirmed >= mesh->replica->last_write)
@@ -150,10 +176,16 @@ uint64_t mesh_lag_ms(const struct mesh *mesh, const struct member *m, struct mom
     return now.wall_ms > since_ms ? now.wall_ms - since_ms : 0;
 }
 
+uint64_t mesh_lag_ms(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    return stamp_greater(stream_lag_ms(mesh, m, now), log_lag_ms(mesh, m, now));
+}
+
 uint64_t mesh_lag_records(const struct mesh *mesh, const struct member *m, bool *all)
 {
-    return backlog_count_after(&mesh->replica->backlog,
-                               vector_get(&m->confirmed, mesh->replica->origin), all);
+    const struct replica *r = mesh->replica;
+    uint64_t count = backlog_count_after(&r->backlog, vector_get(&m->confirmed, r->origin), all);
+    return count + oplog_count_after(&r->log, log_confirmed(mesh, m), all);
 }
 
 bool mesh_is_linked(const struct member *m)
