@@ -1,17 +1,23 @@
 """Clusters whose nodes have a leader port."""
 
+import os
+
+import pytest
+
 from kvtest import Cluster, Conn, eventually, free_ports
 from resp import Resp
 
+LONG = pytest.mark.skipif(not os.environ.get("KV_LONG"), reason="takes long: tests/run.sh --long")
 
-def start_cluster(kv, count=3, nets=None, **options):
+
+def start_cluster(kv, count=3, nets=None, directory=None, **options):
     """Each node gets a leader port and a data directory. Returns when all know the leader."""
     ports = free_ports(count)
     hosts = [net.address for net in nets] if nets else ["127.0.0.1"] * count
     peers = ",".join(f"{host}:{port}" for host, port in zip(hosts, ports))
     nodes = [kv.prepare(f"node{i + 1}", host=hosts[i], port=ports[i], net=nets[i] if nets else None,
                         **{"peers": peers, "leader_port": free_ports(1)[0],
-                           "data_dir": kv.directory / f"node{i + 1}.data", **options})
+                           "data_dir": (directory or kv.directory) / f"node{i + 1}.data", **options})
              for i in range(count)]
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
     wait_leader(cluster)
@@ -45,3 +51,20 @@ def connect_line(node, **options):
     """A client of the line protocol."""
     with node.inside():
         return Conn(node.host, leader_port(node), **options)
+
+
+def faults_of(net, nodes):
+    """{name: (what begins the fault of a node, what ends it)}. The nodes run on the hosts of `net`."""
+    hosts = {node: name for node in nodes for name, host in net.hosts.items() if host is node.net}
+
+    def others(node):
+        return [name for name in net.hosts if name != hosts[node]]
+
+    return {"kill": (lambda node: node.kill(), lambda node: node.start()),
+            "freeze": (lambda node: node.pause(), lambda node: node.resume()),
+            "cut": (lambda node: net.unplug(hosts[node]), lambda node: net.plug(hosts[node])),
+            "restart": (lambda node: node.stop(), lambda node: node.start()),
+            "deaf": (lambda node: net.deafen(hosts[node], *others(node)),
+                     lambda node: net.undo_deafen(hosts[node], *others(node))),
+            "mute": (lambda node: [net.deafen(other, hosts[node]) for other in others(node)],
+                     lambda node: [net.undo_deafen(other, hosts[node]) for other in others(node)])}

@@ -10,8 +10,8 @@ import pytest
 
 from delayed import delayed_cluster
 from kvtest import eventually
-from leadertest import wait_leader
-from workloads import Bull, BullMQ, Celery, Claims, Ids, Lock, Sidekiq, Watch
+from leadertest import LONG, faults_of, wait_leader
+from workloads import Bull, BullMQ, Celery, Claims, DelayedBullMQ, Ids, Lock, Sidekiq, Watch
 
 ROUNDS = int(os.environ.get("KV_FAILOVER_ROUNDS", 1))
 LOOPS = [Ids, Watch, Claims, Lock]
@@ -58,14 +58,6 @@ def test_bullmq_runs_2000_jobs_once_each(net, kv, node_packages, tmp_path):
         check(workloads, faults=False)
 
 
-def faults_of(net):
-    """{name: (what begins the fault of a node, what ends it)}"""
-    return {"kill": (lambda node: node.kill(), lambda node: node.start()),
-            "freeze": (lambda node: node.pause(), lambda node: node.resume()),
-            "cut": (lambda node: net.unplug(node.name), lambda node: net.plug(node.name)),
-            "restart": (lambda node: node.stop(), lambda node: node.start())}
-
-
 def fail_over(cluster, workloads, begin, end):
     """The fault lasts until the next leader has given out ids."""
     leader = wait_leader(cluster, 60)
@@ -83,6 +75,16 @@ def test_leaders_are_killed_frozen_cut_off_and_restarted(net, kv, node_packages,
             running([*QUEUES, BullMQ, *LOOPS], cluster, tmp_path, NODE_PATH=str(node_packages),
                     STALLED_MS="1000") as workloads:
         wait_progress(workloads, cluster, 2)
-        for begin, end in list(faults_of(net).values()) * ROUNDS:
-            fail_over(cluster, workloads, begin, end)
+        for fault in ("kill", "freeze", "cut", "restart") * ROUNDS:
+            fail_over(cluster, workloads, *faults_of(net, cluster)[fault])
+        check(workloads, faults=True)
+
+
+@LONG
+def test_no_delayed_job_of_bullmq_runs_early_without_data_or_after_it_has_finished(net, kv, node_packages, tmp_path):
+    with delayed_cluster(kv, net, leader_timeout="1s") as cluster, \
+            running([DelayedBullMQ, Ids], cluster, tmp_path, NODE_PATH=str(node_packages)) as workloads:
+        for _ in range(20):
+            wait_progress(workloads, cluster, 10)
+            fail_over(cluster, workloads, *faults_of(net, cluster)["cut"])
         check(workloads, faults=True)

@@ -260,3 +260,20 @@ class BullMQ(Bull):
             eventually(lambda node=node: set(self.jobs("completed", [node])) >= set(self.jobs("accepted")), 60,
                        f"QueueEvents on {node.name} has seen all jobs")
             assert faults or not repeated(self.jobs("completed", [node]))
+
+
+class DelayedBullMQ(Bull):
+    """Some jobs are due at once, some soon, and some tomorrow."""
+
+    COMMAND = ["node", CLIENTS / "jobs-bullmq-delayed.js"]
+    LISTS = ["bull:later:wait", "bull:later:active"]
+
+    def _times(self, event):
+        return [(job, int(time_ms)) for job, time_ms in (word.split(",") for word in self.jobs(event))]
+
+    def check(self, faults):
+        super().check(faults)
+        done_ms = dict(sorted(self._times("done"), reverse=True))  # the first time of each job
+        wrong = {"early": self.jobs("early"), "without data": self.jobs("empty"), "same id": repeated(self.jobs("id")),
+                 "after it had finished": [job for job, ms in self._times("run") if ms > done_ms.get(job, ms)]}
+        assert not any(wrong.values()), wrong

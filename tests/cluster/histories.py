@@ -1,0 +1,214 @@
+"""Clients that send random requests to the leader ports, and record them for linearizable.py.
+
+    with Histories(cluster, seed) as histories:
+        histories.wait_progress(nodes)
+    histories.check()
+"""
+
+import bisect
+import itertools
+import math
+import random
+import re
+import threading
+import time
+from contextlib import suppress
+
+from kvtest import eventually, fields
+from leadertest import connect
+from linearizable import ID, STREAM_LENGTH, TAKE_JOB, TRANSFER, Request, violation
+from resp import Resp, encode
+
+REQUESTS_PER_S = 400  # of all clients together
+
+# Semicolons separate the commands of a transaction. {a}, {b} and {c} are the group's keys in a random order.
+# {n} is a number that no other request has. The first form of each kind reads all its keys.
+FORMS = {
+    "accounts": ("MGET {a} {b} {c}", "GET {a}", "INCRBY {a} {n}", "INCRBY {a} -7; INCRBY {b} 7", "MSET {a} {n} {b} {n}",
+                 "SET {a} {n}; GET {c}; SET {b} {n}", "SET {a} {n} NX", "DEL {a}", "EVAL transfer 2 {a} {b} {n}",
+                 "EVAL transfer 2 {a} {b} 5", "WATCH {a} {b}"),
+    "jobs": ("LRANGE {key}wait 0 -1; LRANGE {key}active 0 -1; GET {key}taken", "LRANGE {key}wait 0 -1",
+             "RPUSH {key}wait {n}", "RPUSH {key}wait {n}", "RPUSH {key}wait {n}; RPUSH {key}active {n}",
+             "LMOVE {key}wait {key}active LEFT RIGHT", "EVAL take-job 3 {key}wait {key}active {key}taken",
+             "BLPOP {key}wait 0.05", "LPOP {key}wait", "LPOP {key}active", "LRANGE {key}active 0 -1; DEL {key}active"),
+    "stream": ("XRANGE {key} - +; GET {key}added", "XRANGE {key} - +", "XADD {key} MAXLEN {length} * v {n}",
+               "XADD {key} MAXLEN {length} * v {n}; INCRBY {key}added 1",
+               *["XREADGROUP GROUP readers reader COUNT 1 STREAMS {key} >"] * 2),
+}
+SCRIPTS = {"transfer": TRANSFER, "take-job": TAKE_JOB}
+GROUPS = [(kind, f"{kind}{number}:") for kind in FORMS for number in (1, 2)]  # no request has keys of two groups
+
+
+def as_model(value):
+    """A reply in the form that the model gives."""
+    if isinstance(value, list):
+        return [as_model(part) for part in value]
+    return re.sub(r"^\d+-\d+$", ID, value.decode()) if isinstance(value, bytes) else value
+
+
+def reply_of(conn):
+    reply = conn.reply()
+    if reply.raw.startswith(b"-LOADING"):
+        raise ConnectionError(reply)
+    assert not reply.is_error, reply
+    return as_model(reply.plain())
+
+
+def ask(conn, *words):
+    conn.send(encode(words))
+    return reply_of(conn)
+
+
+class Session:
+    """One connection. All its requests go to one leader, in one term."""
+
+    def __init__(self, conn):
+        info = fields(ask(conn, "INFO").splitlines())
+        self.term = tuple(info.get(name) for name in ("name", "process_id", "leader_changes"))
+        self.begin_s = time.monotonic()
+        self.requests = []
+
+
+class Client(threading.Thread):
+    """Calls serve() with one connection after the other."""
+
+    def __init__(self, name, node, pause_s, seed):
+        super().__init__(name=name, daemon=True)
+        self.node, self.pause_s, self.random = node, pause_s, random.Random(f"{seed} {name}")
+        self.answered, self.failure, self.ended = 0, None, threading.Event()
+
+    def goes_on(self):
+        return not self.ended.wait(self.random.uniform(0, 2 * self.pause_s))
+
+    def run(self):
+        try:
+            while self.goes_on():
+                with suppress(OSError), self.connect() as conn:
+                    self.serve(conn)
+        except Exception as error:
+            self.failure = error
+
+
+class Recorder(Client):
+    """Uses the keys of one group, through the leader port of one node."""
+
+    def __init__(self, group, node, numbers, **options):
+        super().__init__(f"{group[1]}{node.name}", node, **options)
+        self.group, self.numbers, self.sessions = group, numbers, []
+
+    def connect(self):
+        return connect(self.node)
+
+    def serve(self, conn):
+        self.sessions.append(Session(conn))
+        while self.goes_on():
+            self.send(conn, self.random.choice(FORMS[self.group[0]]))
+
+    def read_all(self):
+        with self.connect() as conn:
+            self.sessions.append(Session(conn))
+            return self.send(conn, FORMS[self.group[0]][0])
+
+    def send(self, conn, form):
+        key, number = self.group[1], str(next(self.numbers))
+        a, b, c = (key + name for name in self.random.sample("abc", 3))
+        text = form.format(key=key, a=a, b=b, c=c, n=number, length=STREAM_LENGTH)
+        commands, watched = [[SCRIPTS.get(word, word) for word in part.split()] for part in text.split(";")], {}
+        if form.startswith("WATCH"):
+            ask(conn, "WATCH", a, b)
+            watched = dict(zip((a, b), self.record(conn, [["MGET", a, b]]).replies[0]))
+            commands = [["SET", a, watched[b] or "0"], ["SET", b, number]]
+        return self.record(conn, commands, watched)
+
+    def record(self, conn, commands, watched=None):
+        request = Request(commands, time.monotonic(), watched=watched or {}, client=self.node.name)
+        self.sessions[-1].requests.append(request)
+        lines = commands if len(commands) == 1 else [["MULTI"], *commands, ["EXEC"]]
+        conn.send(b"".join(map(encode, lines)))
+        replies = [reply_of(conn) for _ in lines]
+        request.end_s, request.replies = time.monotonic(), replies if len(commands) == 1 else replies[-1]
+        if request.replies is None:
+            assert watched, f"EXEC without WATCH was aborted: {request}"
+            self.sessions[-1].requests.pop()
+        self.answered += 1
+        return request
+
+
+class LocalCounter(Client):
+    """Increments a key of its own on the local port, which shares the store with the leader's open requests."""
+
+    least = most = 0
+
+    def connect(self):
+        with self.node.inside():
+            return Resp(self.node.host, self.node.port)
+
+    def serve(self, conn):
+        while self.goes_on():
+            self.most += 1
+            value = ask(conn, "INCR", self.name)
+            assert self.least < value <= self.most, f"{self.name} is {value} after {self.least}"
+            self.least = value
+
+
+def set_deadlines(sessions):
+    """A request without a reply takes effect before the first reply of a later leader, or never."""
+    answered = sorted(((request.end_s, request.sent_s, session.term) for session in sessions
+                       for request in session.requests if request.replies is not None))
+    for session in sessions:
+        if session.requests and session.requests[-1].replies is None:
+            later = answered[bisect.bisect(answered, (session.begin_s,)):]
+            session.requests[-1].end_s = next(
+                (end_s for end_s, sent_s, term in later if term != session.term and sent_s > session.begin_s), math.inf)
+
+
+class Histories:
+    """Each node has a Recorder for each group of keys, and a LocalCounter."""
+
+    def __init__(self, nodes, seed):
+        self.nodes, numbers = list(nodes), itertools.count(1)
+        options = {"pause_s": len(nodes) * (len(GROUPS) + 1) / REQUESTS_PER_S, "seed": seed}
+        self.recorders = [Recorder(group, node, numbers, **options) for node in nodes for group in GROUPS]
+        self.clients = self.recorders + [LocalCounter(f"local:{node.name}", node, **options) for node in nodes]
+
+    def __enter__(self):
+        for key in (key for kind, key in GROUPS if kind == "stream"):
+            eventually(lambda key=key: self._create_stream(key), 30, "the stream is there")
+        for client in self.clients:
+            client.start()
+        return self
+
+    def _create_stream(self, key):
+        with connect(self.nodes[0]) as conn:
+            return conn.ask("XGROUP", "CREATE", key, "readers", 0, "MKSTREAM").raw.startswith((b"+OK", b"-BUSYGROUP"))
+
+    def __exit__(self, *_):
+        for client in self.clients:
+            client.ended.set()
+
+    def _raise_failures(self):
+        for client in self.clients:
+            if client.failure:
+                raise client.failure
+
+    def wait_progress(self, nodes, count=4):
+        """Waits until each Recorder of these nodes has got `count` more replies."""
+        for one, goal in [(one, one.answered + count) for one in self.recorders if one.node in nodes]:
+            eventually(lambda one=one, goal=goal: self._raise_failures() or one.answered >= goal, 30,
+                       f"{one.name} gets replies")
+
+    def check(self):
+        """All nodes must run. Reads all keys once more through each node, and then checks the histories."""
+        for client in self.clients:
+            client.join()
+        self._raise_failures()
+        for recorder in self.recorders:
+            eventually(recorder.read_all, 30, f"{recorder.name} reads all keys")
+        sessions = [session for recorder in self.recorders for session in recorder.sessions]
+        set_deadlines(sessions)
+        requests = [request for session in sessions for request in session.requests]
+        print(f"{len(requests)} requests, {sum(request.replies is None for request in requests)} without a reply, "
+              f"{len({session.term for session in sessions})} terms")
+        found = [violation([request for recorder in self.recorders if recorder.group == group
+                            for session in recorder.sessions for request in session.requests]) for group in GROUPS]
+        assert not any(found), f"{sum(map(bool, found))} groups of keys fail:\n" + "\n\n".join(filter(None, found))
