@@ -1,4 +1,4 @@
-"""Three nodes with leader ports, each on a host of netns.py, whose links take 1 ms longer in each direction."""
+"""Three nodes with leader ports, each on a host of netns.py, whose links take longer in each direction."""
 
 import asyncio
 import socket
@@ -75,11 +75,11 @@ class Forwarder:
 
 
 @contextmanager
-def delayed_cluster(kv, net, **options):
+def delayed_cluster(kv, net, delay_s=DELAY_S, **options):
     """Node i runs on the i-th host. Its peers know only the address of its forwarder."""
     hosts, ports = list(net.hosts.values()), free_ports(3)
     with ExitStack() as stack:
-        forwarders = [stack.enter_context(Forwarder(host, port, DELAY_S)) for host, port in zip(hosts, ports)]
+        forwarders = [stack.enter_context(Forwarder(host, port, delay_s)) for host, port in zip(hosts, ports)]
         cluster = Cluster([
             kv.prepare(name, host=host.address, port=port, net=host, advertise=own.address,
                        peers=",".join(other.address for other in forwarders if other is not own),

@@ -1,0 +1,82 @@
+"""What a cluster with leader ports still does when links stand still, disks are full, or a disk is lost."""
+
+import shutil
+from contextlib import ExitStack, suppress
+
+from delayed import delayed_cluster
+from disktest import fill
+from kvtest import always, eventually
+from leadertest import connect, followers, start_cluster, wait_leader
+from resp import Resp, encode
+
+
+def reply_to(node, *words):
+    with connect(node) as conn:
+        return conn.ask(*words).plain()
+
+
+def test_the_local_port_of_the_leader_does_not_wait_for_other_nodes(net, kv):
+    with delayed_cluster(kv, net, delay_s=0.02, leader_timeout="10m") as cluster, ExitStack() as stack:
+        leader = wait_leader(cluster)
+        with leader.inside():
+            local = stack.enter_context(Resp(leader.host, leader.port))
+        conns = [stack.enter_context(connect(leader)) for _ in range(4)]
+        assert [conn.value("INCR", "shared") for conn in conns] == [1, 2, 3, 4]
+
+        net.unplug(leader.name)
+        for conn in conns:
+            conn.send(encode(["INCR", "shared"]) * 5)
+            assert local.value("INCR", "own") > 0
+        for count in range(5, 50):
+            assert [local.value("INCR", "own"), local.value("GET", "shared")] == [count, b"4"]
+        assert leader.info()["is_leader"] == "1"
+
+        net.plug(leader.name)
+        assert sorted(conn.reply().plain() for conn in conns for _ in range(5)) == list(range(5, 25))
+        assert local.value("MGET", "own", "shared") == [b"49", b"24"]
+        cluster.wait_equal()
+
+
+def is_full(node):
+    node.cmd("SET", f"ballast:{node.name}", "x" * 20_000)
+    return "No space" in node.info()["disk_error"]
+
+
+def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, kv):
+    cluster = start_cluster(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
+    leader = wait_leader(cluster)
+    assert reply_to(leader, "SET", "k", "v") == b"OK"
+    fill(small_disk / "ballast")
+    with suppress(OSError), connect(leader, timeout_s=0.5) as conn:  # the last write may get no reply
+        while not conn.ask("SET", "ballast", "x" * 20_000).is_error:
+            pass
+    eventually(lambda: all([is_full(node) for node in cluster]), 20, "all disks are full")
+
+    always(lambda: [reply_to(node, "GET", "k") for node in cluster] == [b"v"] * 3, 1.5, "reads are answered")
+    assert b"No space" in reply_to(leader, "SET", "k", "refused")
+
+    (small_disk / "ballast").unlink()
+    assert eventually(lambda: reply_to(leader, "SET", "k", "w", "GET") == b"v", 20, "writes are answered again")
+
+
+def test_a_node_with_an_empty_disk_does_not_let_a_stale_node_win(kv):
+    cluster = start_cluster(kv, leader_timeout="500ms", max_clock_drift="200ms", join_timeout="200ms")
+    leader, (stale, emptied) = wait_leader(cluster), followers(cluster)
+    assert reply_to(stale, "SET", "k", "old") == b"OK"
+    cluster.wait_equal()
+    stale.kill()
+    eventually(lambda: reply_to(leader, "SET", "k", "new") == b"OK", 15, "two nodes have the write")
+    leader.kill()
+    shutil.rmtree(emptied.kill().options["data_dir"])
+
+    for node in stale.start(), emptied.start():
+        node.wait_ready()
+    for _ in range(2):  # the second time, the emptied node starts with the data of the stale one
+        always(lambda: all(reply_to(node, "GET", "k").startswith(b"LOADING") for node in (stale, emptied)), 1.5,
+               "the leader ports refuse")
+        emptied.stop().start().wait_ready()
+
+    leader.start()
+    for node in cluster:
+        eventually(lambda node=node: reply_to(node, "PING") == b"PONG", 15, "there is a leader")
+        assert reply_to(node, "GET", "k") == b"new"
