@@ -5,7 +5,9 @@ import os
 import re
 import shutil
 import subprocess
+import threading
 from base64 import b64decode
+from contextlib import suppress
 
 import pytest
 
@@ -15,6 +17,7 @@ from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
 from documentpeer import checksum
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
+from leadertest import connect
 from resp import RedisServer, Resp
 
 RELEASED = "916bd44e"  # 0.2.0
@@ -153,9 +156,46 @@ needs_released = pytest.mark.skipif(not (os.environ.get("KV_LONG") or os.environ
                                     reason="builds the version before this one: tests/run.sh --long")
 
 
+class LeaderClient(threading.Thread):
+    """Draws numbers on the leader port of a node, and writes each number into a key, a hash and a list."""
+
+    DATABASE = 4
+
+    def __init__(self, node):
+        super().__init__(daemon=True)
+        self.node, self.asked, self.answered = node, 0, []
+        self.failure, self.ended = None, threading.Event()
+
+    def run(self):
+        try:
+            while not self.ended.wait(0.05):
+                with suppress(OSError), connect(self.node) as conn:
+                    self._ask(conn, "SELECT", self.DATABASE)
+                    while not self.ended.wait(0.01):
+                        self._write(conn)
+        except Exception as error:
+            self.failure = error
+
+    @staticmethod
+    def _ask(conn, *words):
+        reply = conn.ask(*words)
+        if reply.raw.startswith(b"-LOADING"):
+            raise ConnectionError(reply)
+        assert not reply.is_error, reply
+        return reply.plain()
+
+    def _write(self, conn):
+        self.asked += 1
+        number = b"%d" % self._ask(conn, "INCR", "number")
+        for words in ("SET", number, number), ("HSET", "hash", number, "v"), ("RPUSH", "list", number):
+            self._ask(conn, *words)
+        self.answered.append(number)
+
+
 class Upgrade:
     """Three nodes of the released version, which become this version one after the other. A client of each node
-    sets and deletes keys meanwhile. Applications move between the nodes, and compare every reply with Redis."""
+    sets and deletes keys meanwhile. Applications move between the nodes, and compare every reply with Redis.
+    Each leader port has a client, too."""
 
     # So that snapshots are made, and tombstones are dropped, all the time.
     OPTIONS = {**TINY, "max_clock_drift": "200ms"}
@@ -167,7 +207,8 @@ class Upgrade:
         ports = free_ports(3)
         peers = ",".join(f"127.0.0.1:{port}" for port in ports)
         self.nodes = Cluster([kv.prepare(f"node{i + 1}", port=port, peers=peers, data_dir=tmp_path / f"data{i + 1}",
-                                         binary=released, **self.OPTIONS) for i, port in enumerate(ports)])
+                                         binary=released, leader_port=free_ports(1)[0], **self.OPTIONS)
+                              for i, port in enumerate(ports)])
         self.ledger, self.writers = Ledger(), []
         for node in self.nodes:
             node.start()
@@ -175,8 +216,9 @@ class Upgrade:
         for number in range(3):
             self.write(number)
         self.applications = [Application(database, self.nodes, redis) for database in (1, 2, 3)]
-        for application in self.applications:
-            application.start()
+        self.leader_clients = [LeaderClient(node) for node in self.nodes]
+        for client in *self.applications, *self.leader_clients:
+            client.start()
 
     def write(self, number):
         writer = Writer(number, self.nodes[number], self.ledger, seed=len(self.writers))
@@ -191,6 +233,12 @@ class Upgrade:
         wait_for_visits(self.applications, 30)
         eventually(lambda: all(node.number("tombstones_dropped") > before for node, before in zip(self.nodes, dropped)),
                    60, "all nodes drop tombstones")
+        versions = [node.binary for node in self.nodes]
+        for client in self.leader_clients:
+            if versions.count(client.node.binary) > 1:  # the leader port of the version in the minority may refuse
+                goal = len(client.answered) + 30
+                eventually(lambda client=client, goal=goal: client.failure or len(client.answered) >= goal, 60,
+                           f"the leader port of {client.node.name} answers")
 
     def avoid(self, node):
         for application in self.applications:
@@ -208,12 +256,28 @@ class Upgrade:
         self.write(number)
 
     def end(self):
-        for writer in self.writers:
+        for writer in *self.writers, *self.leader_clients:
             writer.ended.set()
             writer.join()
             assert writer.failure is None
         for application in self.applications:
             application.end()
+        self.nodes.wait_equal()
+
+    def check_leader_ports(self):
+        answered = [number for client in self.leader_clients for number in client.answered]
+        assert len(set(answered)) == len(answered), "a number was given twice"
+        with connect(self.nodes[0]) as conn:
+            conn.value("SELECT", LeaderClient.DATABASE)
+            assert max(map(int, answered)) <= int(conn.value("GET", "number")) <= sum(
+                client.asked for client in self.leader_clients)
+            assert conn.value("MGET", *answered) == answered
+            assert set(conn.value("HKEYS", "hash")) >= set(answered)
+            items = conn.value("LRANGE", "list", 0, -1)
+            for client in self.leader_clients:
+                own = set(client.answered)
+                assert [item for item in items if item in own] == client.answered
+            conn.value("FLUSHDB")
         self.nodes.wait_equal()
 
     def check_data(self):
@@ -254,6 +318,7 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, r
         cluster.replace(number)
     cluster.go_on()
     cluster.end()
+    cluster.check_leader_ports()
     cluster.check_data()
     cluster.check_logs()
 
