@@ -41,14 +41,14 @@
  *  38 a key that clients write as all types is the same on all nodes
  *
  * With a leader port (leader.h):
- *  28 a command sees all that were answered before it; one without a reply runs at most once, and loses against the
- *     values of the next leader; a refused one never runs
- *  29 no id, lock or job is given twice, and only a pop without a reply loses a job
+ *  28 the requests that count form one sequence that respects real time. A request without a reply takes effect before
+ *     the next leader's first reply, or never; a refused one never runs
+ *  29 a model of Redis gives the same replies to this sequence, and ends with the same data as each node
  *  30 a minority gives no answer; a node that is alone refuses in time, and its local port takes writes
  *  31 once all faults are over, the clients of every leader port get answers
  *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
- *  34 the readers of a stream get each entry, under one id. Only in runs in which one leader fails at a time
- * 28 and 29 end for a run if most nodes have failed at once by losing data: see leader_limits.c. */
+ *  34 clients of the local ports see only requests that count, and wait for no other node
+ * 28, 29 and 34 end for a run if nodes lose more data than any rule could keep: see leader_limits.c. */
 #ifndef CHECKER_H
 #define CHECKER_H
 
@@ -105,6 +105,9 @@ void checker_read(struct sim *s, const struct sim_node *n, uint32_t key, struct 
 
 /* A link was ended with a reason. */
 void checker_link_ended(struct sim *s, const char *reason);
+
+/* Returns the latest time that any clock has shown, in Unix ms. */
+uint64_t checker_latest_ms(const struct sim *s);
 
 /* All is calm: what holds then is checked. */
 void checker_quiescent(struct sim *s);

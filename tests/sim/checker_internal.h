@@ -91,8 +91,6 @@ struct issued *issued_find(struct checker *c, uint32_t key, uint64_t stamp, uint
 bool look_up(struct sim *s, const struct sim_node *n, uint32_t key, struct record *rec);
 /* Of that key a tombstone with that stamp may be missing somewhere. It beats what began before it. */
 void checker_except_below(struct checker *c, uint32_t key, uint64_t stamp);
-/* Returns the latest time that any clock has shown, in Unix ms. */
-uint64_t checker_latest_ms(const struct sim *s);
 bool has_expired(const struct sim *s, const struct issued *x);
 /* Whether it may be that the key is absent, or deleted by what is older, though x was here. */
 bool may_be_gone(const struct sim *s, const struct sim_node *n, uint32_t key,

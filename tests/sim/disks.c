@@ -95,6 +95,7 @@ void disk_stop(struct sim *s, struct sim_node *n, enum memory_crash how)
     /* What had not been synced is gone then, as if the power had been cut. */
     if (how != MEMORY_KILL || has_failed_sync(&d->memory))
         checker_power_cut(s, n);
+    n->config.boot += how != MEMORY_KILL;
     bool copied = d->dying && d->memory.copied;
     memory_disk_crash(&d->memory, copied ? MEMORY_KILL : how);
     node_close_storage(n->node);
@@ -247,6 +248,13 @@ static void fill(struct sim *s, struct sim_node *n)
     d->dials.capacity_bytes = memory_disk_used(d) + 1 + draw(s, 3000);
     fail_for_a_while(s, n);
     sim_tell(s, "%s: its disk is full", n->name);
+}
+
+void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms)
+{
+    n->disk.memory.dials.write_error_one_in = 1;
+    n->disk.failing_until_ms = s->now_ms + ms;
+    sim_tell(s, "%s: its disk takes no writes", n->name);
 }
 
 static void make_unreliable(struct sim *s, struct sim_node *n)

@@ -6,6 +6,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/data/event_classes.h"
 
 #include <stdlib.h>
 
@@ -46,7 +47,7 @@ void leader_plan(struct sim_plan *plan)
     plan->min_acks = 0;
 }
 
-/* In most runs with disks, no crash loses data. Then all nodes may crash at once. */
+/* In most runs with disks, few crashes lose data. Then many nodes may crash at once. */
 static void set_up_disk(struct sim *s, struct sim_node *n, bool safe)
 {
     uint64_t *latency_ms = &n->disk.memory.dials.latency_ms;
@@ -55,7 +56,7 @@ static void set_up_disk(struct sim *s, struct sim_node *n, bool safe)
         return;
     n->keeps_disk = n->config.keeps_disk = true;
     n->disk.config.sync = (enum storage_sync)leader_draw(s, 3);
-    if (limits_may_lose_data(s, n))
+    if (limits_may_lose_data(s, n) && leader_draw(s, 4) != 0)
         n->disk.config.sync = STORAGE_SYNC_ALWAYS;
 }
 
@@ -65,14 +66,13 @@ void leader_set_up(struct sim *s)
         return;
     bool repeats = leader_story_of(s->plan.seed) != NULL;
     bool safe = plan_has(&s->plan, FAULT_DISK) && (repeats || leader_draw(s, 4) != 0);
-    uint32_t mixture = repeats ? UINT32_MAX : leader_draw(s, 4);
+    bool mixed = !repeats && leader_draw(s, 2) == 0;
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        bool differs = mixture < 2 && i > 0 && leader_draw(s, 2) == 0;
-        n->is_old = differs && mixture == 0;
-        n->config.leader_port = differs ? 0 : SIM_LEADER_PORT;
+        n->config.leader_port = mixed && i > 0 && leader_draw(s, 2) == 0 ? 0 : SIM_LEADER_PORT;
         n->config.leader_timeout_ms = s->leader->timeout_ms;
         n->config.max_clients = 100;
+        n->config.events = s->leader->has_readers ? EVENT_GENERIC | EVENT_KEYEVENT : 0;
         n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
         set_up_disk(s, n, safe);
         if (s->leader->outside != NULL)
@@ -82,39 +82,40 @@ void leader_set_up(struct sim *s)
         s->leader->outside->restart_ms = MOMENT_NEVER;
 }
 
+/* A node that moves its stamps back also moves times of expiry, which the model does not. */
+static uint32_t draw_kinds(struct sim *s)
+{
+    uint32_t kinds = leader_draw(s, 3) == 0 ? ~0u : leader_draw(s, 1u << REQUEST_KINDS);
+    kinds = (kinds & ~KIND_BIT(LARGE)) | KIND_BIT(WRITE) | KIND_BIT(AUDIT);
+    kinds |= plan_has(&s->plan, FAULT_BIG_VALUES) ? KIND_BIT(LARGE) : 0;
+    return plan_has(&s->plan, FAULT_CLOCK) ? kinds & ~KIND_BIT(EXPIRY) : kinds;
+}
+
 static void open_run(struct sim *s)
 {
-    static const uint32_t log = 1u << REQUEST_APPEND | 1u << REQUEST_READ;
-    static const uint32_t lock = 1u << REQUEST_LOCK | 1u << REQUEST_UNLOCK;
-    static const uint32_t jobs = 1u << REQUEST_PUSH | 1u << REQUEST_MOVE;
-    const uint32_t kinds[] = {log,  log, log, 1u << REQUEST_ID,        lock,
-                              jobs, ~0u, ~0u, jobs | 1u << REQUEST_POP};
     struct leader_run *l = s->leader = calloc(1, sizeof *l);
     CHECK(l != NULL);
     random_init(&l->random, hash_mix(s->plan.seed, 13));
     l->timeout_ms = 500u << leader_draw(s, 4);
-    l->kinds = l->kinds_drawn = kinds[leader_draw(s, sizeof kinds / sizeof kinds[0])];
+    l->kinds = l->kinds_drawn = draw_kinds(s);
+    l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(s->plan.seed) != NULL;
     l->think_ms = 150u << leader_draw(s, 3);
     l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
     const struct leader_story *story = leader_story_of(s->plan.seed);
     if (story != NULL) {
         l->timeout_ms = story->timeout_ms != 0 ? story->timeout_ms : l->timeout_ms;
-        l->kinds = l->kinds_drawn = leader_draw(s, 4) != 0 ? log : l->kinds;
-        if (story->kinds != 0)
-            l->kinds = l->kinds_drawn = story->kinds;
         l->think_ms = 150;
     }
-    l->history.requests[0].state = REQUEST_ANSWERED;
-    for (uint32_t i = 0; i < SIM_NODES_MAX; i++)
-        vector_init(&l->nodes[i].had, &s->plain);
+    history_open(s);
     if (plan_has(&s->plan, FAULT_JOIN))
         l->outside = &s->nodes[1 + leader_draw(s, s->size - 1)];
 }
 
 void leader_free(struct sim *s)
 {
-    for (uint32_t i = 0; i < SIM_NODES_MAX && s->leader != NULL; i++)
-        vector_close(&s->leader->nodes[i].had);
+    if (s->leader == NULL)
+        return;
+    history_close(&s->leader->history);
     free(s->leader);
     s->leader = NULL;
 }
@@ -138,9 +139,7 @@ static void strike(struct sim *s)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);
-    else if (way < 16 && n->is_old && may_crash)
-        operator_upgrade(s, n);
-    else if (way == 16 && may_crash)
+    else if (way == 8 && may_crash)
         operator_stop(s, n, false);
     else
         do_without(s, MEMBERSHIP | (may_crash ? 0 : FAULT_BIT(CRASH) | DAMAGES), faults_inject);
@@ -167,11 +166,11 @@ static bool none_waits(struct sim *s)
     return true;
 }
 
-static void ask_last(struct sim *s, enum request_kind kind)
+static void ask_last(struct sim *s)
 {
     const struct history *h = &s->leader->history;
     for (uint32_t i = 0; i < 20 && s->failed_invariant == 0; i++) {
-        caller_send(s, &s->nodes[0], &s->leader->nodes[0].callers[0], kind);
+        caller_send(s, &s->nodes[0], &s->leader->nodes[0].callers[0], KIND_BIT(AUDIT));
         if (!callers_await(s, none_waits, RECOVER_MS))
             break;
         if (h->requests[h->count].state == REQUEST_ANSWERED)
@@ -195,12 +194,15 @@ static void end_run(struct sim *s)
     s->leader->kinds = 0;
     if (!callers_await(s, none_waits, RECOVER_MS))
         sim_fail(s, 31, "the faults are over, and a request waits for ever");
-    callers_await(s, checker_is_converged, RECOVER_MS); /* late commands have taken effect */
-    ask_last(s, REQUEST_READ);
-    ask_last(s, REQUEST_ID);
-    ask_last(s, s->leader->kinds_drawn == STREAM_KINDS ? REQUEST_RANGE : REQUEST_AUDIT);
+    ask_last(s);
     sim_tell(s, "%u of %u requests were answered", s->leader->history.answers,
              s->leader->history.count);
+}
+
+void leader_check(struct sim *s)
+{
+    for (uint32_t i = 0; s->leader != NULL && !s->leader->excused && i < s->size; i++)
+        local_audit(s, &s->nodes[i]);
 }
 
 void leader_run(struct sim *s)

@@ -10,14 +10,16 @@ void leader_plan(struct sim_plan *plan);
 
 /* Starts the nodes, and runs the faults and their end. Afterwards the leader ports have no clients. */
 void leader_run(struct sim *s);
+/* Once the nodes have converged: checks their data. */
+void leader_check(struct sim *s);
 void leader_free(struct sim *s);
 
-/* Before the nodes first start: gives them their ports and versions. */
+/* Before the nodes first start: gives them their ports and disks. */
 void leader_set_up(struct sim *s);
 
 void leader_started(struct sim *s, struct sim_node *n);
-/* The node is about to end. how: what becomes of its disk. */
-void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how);
+/* The node is about to end. */
+void leader_stopped(struct sim *s, struct sim_node *n);
 /* The node's disk was harmed, or is an older one. */
 void leader_disk_void(struct sim *s, const struct sim_node *n);
 

@@ -4,8 +4,6 @@
 #include "kv/base/check.h"
 #include "kv/client/route.h"
 
-#include <stdlib.h>
-
 #define RECONNECT_MS 150u
 #define STORM_EVENTS 400000u /* far more than the end of a run takes */
 
@@ -44,24 +42,26 @@ static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
     session_init(&c->session, &n->node->clients);
     buffer_init(&c->arrived, &s->plain);
     c->open = true;
+    c->has_selected = c->has_error = false;
+    c->watch = 0;
     if (!route_begin(&c->session))
         caller_close(s, c);
     return c->open;
 }
 
-void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
+void caller_write(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds)
 {
-    static const char *const names[] = {"append", "read", "id",    "lock", "unlock", "push",
-                                        "pop",    "move", "audit", "add",  "follow", "range"};
+    const struct history *h = &s->leader->history;
     struct buffer out;
     if (!c->open && !caller_connect(s, n, c))
         return;
     buffer_init(&out, &s->plain);
-    uint32_t number = history_request(s, kind, &out);
+    uint32_t number = requests_draw(s, c, kinds, &out);
     if (number != 0) {
         struct bytes command = buffer_bytes(&out);
         size_t cut = leader_draw(s, 4) == 0 ? leader_draw(s, (uint32_t)command.size) : 0;
-        sim_tell(s, "%s: request %u: %s", n->name, number, names[kind]);
+        sim_tell(s, "%s: request %u: %.60s", n->name, number,
+                 history_text(h, h->requests[number].commands));
         c->waiting[c->waiting_count++] = number;
         session_read(&c->session, sim_now(s, n), bytes_of(command.data, cut));
         session_read(&c->session, sim_now(s, n), bytes_after(command, cut));
@@ -69,9 +69,9 @@ void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum requ
     buffer_close(&out);
 }
 
-void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind)
+void caller_send(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds)
 {
-    caller_write(s, n, c, kind);
+    caller_write(s, n, c, kinds);
     sim_turn(s, n);
 }
 
@@ -89,58 +89,29 @@ void leader_take(struct session *session, struct buffer *out)
     session_ask_turn(session);
 }
 
-/* Appends the strings and numbers of the first reply to text. Returns its size; 0 = it is not complete. */
-static size_t parse_reply(struct bytes from, struct buffer *text)
-{
-    size_t at = 0;
-    for (long left = 1; left > 0; left--) {
-        const uint8_t *end = at < from.size ? memchr(from.data + at, '\n', from.size - at) : NULL;
-        if (end == NULL)
-            return 0;
-        uint8_t type = from.data[at];
-        struct bytes item = bytes_of(from.data + at + 1, (size_t)(end - from.data) - at - 2);
-        long size = type == '$' || type == '*' ? strtol((const char *)item.data, NULL, 10) : 0;
-        at = (size_t)(end - from.data) + 1;
-        left += type == '*' && size > 0 ? size : 0;
-        if (type == '*' || size < 0)
-            continue;
-        if (type == '$') {
-            item = bytes_of(from.data + at, (size_t)size);
-            at += item.size + 2;
-        }
-        if (at > from.size)
-            return 0;
-        buffer_append(text, item);
-        buffer_append(text, bytes_text(" "));
-    }
-    buffer_append(text, bytes_of("", 1));
-    return at;
-}
-
-/* Promise 3. Other invariants see to it that the write is confirmed in time. */
+/* Other invariants see to it that the write is confirmed in time. */
 static void try_other_port(struct sim *s, struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    struct session client;
     if (r->joining || r->outbox.blocked || n->node->mesh.clock_disagrees ||
         plan_has(&s->plan, FAULT_ALLOCATION))
         return;
-    session_init(&client, &n->node->clients);
-    session_read(&client, sim_now(s, n), bytes_text("SET other 1\n"));
-    if (client.last_write == 0 && !r->outbox.blocked)
+    if (!local_write(s, n) && !r->outbox.blocked)
         sim_fail(s, 30, "without a leader, the local port of %s takes no write", n->name);
-    session_close(&client);
 }
 
 static void take_reply(struct sim *s, struct sim_node *n, struct caller *c, const char *text)
 {
-    uint32_t number = take_oldest(c);
+    uint32_t number = c->waiting[0];
     uint64_t minority_ms = s->leader->nodes[n->index].minority_ms;
-    size_t size = strlen(text);
-    bool error = buffer_bytes(&c->arrived).data[0] == '-';
-    sim_tell(s, "%s: reply %u: %s", n->name, number, text + (error || size < 40 ? 0 : size - 37));
+    bool refused = strstr(text, "LOADING no leader") == text;
+    bool error = c->has_error = c->has_error || buffer_bytes(&c->arrived).data[0] == '-';
+    if (--s->leader->history.requests[number].replies > 0 && !refused)
+        return;
+    take_oldest(c);
+    c->has_error = false;
+    sim_tell(s, "%s: reply %u: %.120s", n->name, number, text);
     if (error) {
-        bool refused = strstr(text, "LOADING no leader") == text;
         history_no_answer(s, number, refused ? REQUEST_REFUSED : REQUEST_UNANSWERED);
         if (refused)
             try_other_port(s, n);
@@ -157,7 +128,8 @@ static void read_replies(struct sim *s, struct sim_node *n, struct caller *c)
     struct buffer text;
     size_t size;
     buffer_init(&text, &s->plain);
-    while (c->waiting_count > 0 && (size = parse_reply(buffer_bytes(&c->arrived), &text)) > 0) {
+    while (c->waiting_count > 0 &&
+           (size = requests_parse_reply(buffer_bytes(&c->arrived), &text)) > 0) {
         take_reply(s, n, c, (const char *)buffer_bytes(&text).data);
         buffer_consume(&c->arrived, size);
         buffer_consume(&text, buffer_size(&text));
@@ -187,7 +159,7 @@ void leader_turn(struct sim *s, struct sim_node *n)
     if (s->leader == NULL || n->stranger)
         return;
     limits_look(s, n);
-    history_look(s, n);
+    local_turn(s, n);
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {
         struct caller *c = &s->leader->nodes[n->index].callers[i];
         if (c->open && c->woken)
@@ -202,19 +174,15 @@ void leader_turn(struct sim *s, struct sim_node *n)
 static void caller_step(struct sim *s, struct sim_node *n, struct caller *c)
 {
     const struct leader_run *l = s->leader;
-    uint32_t kind;
     c->next_ms = s->now_ms + 1 + leader_draw(s, l->think_ms);
     if (c->waiting_count >= l->pipeline || (c->open && !session_wants_input(&c->session)))
         return;
-    do
-        kind = leader_draw(s, l->kinds == STREAM_KINDS ? REQUEST_RANGE : REQUEST_KINDS);
-    while ((l->kinds & 1u << kind) == 0);
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
     if (c->open && !l->owes_all && !s->healing && leader_draw(s, 100) == 0) {
         caller_close(s, c);
         sim_turn(s, n);
     } else {
-        caller_send(s, n, c, (enum request_kind)kind);
+        caller_send(s, n, c, l->kinds);
     }
     s->allocator.fail_one_in = 0;
 }

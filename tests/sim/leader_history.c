@@ -1,280 +1,287 @@
-/* What the clients of the leader ports send, and which replies one Redis could have given. */
+/* Invariants 28 and 29: all requests of the leader ports fit into one sequence that the model accepts.
+ *
+ * The checker does not search for this sequence. It wraps the functions of each node's command table, and so sees when a
+ * leader runs a request. If the request writes, the wrapper adds the request's number to it, as the key LAST_KEY. So each
+ * store names the last request that it has, and the next request runs in the model after that one: its *parent*.
+ *
+ * A request *counts* once a client has its reply or has seen one of its writes, and then its parent counts, too. The
+ * requests that count, in the order in which they ran, must be the sequence: none may skip a write that counts. Each has
+ * run between its sending and its reply, so the sequence respects real time. A wrong LAST_KEY hides nothing, because the
+ * model then gives other replies than the clients get. */
 #include "leader_internal.h"
+
+#include "checker.h"
+
+#include "kv/base/check.h"
+#include "kv/client/blocking.h"
 
 #include <stdlib.h>
 
-/* Not APPEND, which writes a long string in pieces: the checker reads which record of the log has won. */
-#define APPEND_SCRIPT                                                                              \
-    "local v=(redis.call('GET',KEYS[1])or'')..ARGV[1] redis.call('SET',KEYS[1],v) return v"
-#define UNLOCK_SCRIPT                                                                              \
-    "if redis.call('GET',KEYS[1])==ARGV[1] then return redis.call('DEL',KEYS[1]) end return 0"
-#define AUDIT_SCRIPT                                                                               \
-    "return {redis.call('LRANGE',KEYS[1],0,-1),0,redis.call('LRANGE',KEYS[2],0,-1)}"
-
-/* --- requests -------------------------------------------------------------------------------- */
-
-/* words: parted by '|'. */
-static void put_command(struct buffer *out, const char *words)
+void history_open(struct sim *s)
 {
-    unsigned count = 1;
-    for (const char *at = words; *at != 0; at++)
-        count += *at == '|';
-    buffer_printf(out, "*%u\r\n", count);
-    for (const char *at = words; count > 0; count--) {
-        int size = (int)strcspn(at, "|");
-        buffer_printf(out, "$%d\r\n%.*s\r\n", size, size, at);
-        at += size + 1;
+    struct history *h = &s->leader->history;
+    buffer_init(&h->texts, &s->plain);
+    h->requests[0] = (struct request){.counts = true, .after = calloc(1, sizeof(struct model))};
+    CHECK(h->requests[0].after != NULL);
+}
+
+void history_close(struct history *h)
+{
+    for (uint32_t i = 0; i <= h->count; i++)
+        free(h->requests[i].after);
+    buffer_close(&h->texts);
+}
+
+/* --- the sequence ---------------------------------------------------------------------------- */
+
+/* No write that has run between the request and its parent may ever count. There is one exception. While too many disks
+ * are full, a leader answers reads without its tail. The requests of that tail can take effect after these reads. */
+static void note_skipped(struct sim *s, uint32_t number)
+{
+    struct history *h = &s->leader->history;
+    const struct request *r = &h->requests[number];
+    for (uint32_t at = h->requests[r->parent].place + 1; at < r->place; at++) {
+        struct request *other = &h->requests[h->order[at]];
+        if (other->after == NULL || other->place != at ||
+            (r->hides_tail && other->reign == r->reign && at > r->floor))
+            continue;
+        if (other->counts)
+            sim_fail(s, 28, "request %u has not seen request %u", number, h->order[at]);
+        other->skipped_by = number;
     }
 }
 
-/* The lock has no expiry. So clients also remove one whose owner never learnt that it has it. */
-static uint32_t lock_to_release(struct history *h)
-{
-    uint32_t lock = h->holder != 0 && !h->requests[h->holder].released ? h->holder : h->obstacle;
-    if (h->requests[lock].state == REQUEST_SENT)
-        return 0;
-    h->requests[lock].released = true;
-    return lock;
-}
-
-uint32_t history_request(struct sim *s, enum request_kind kind, struct buffer *out)
-{
-    static const char *const commands[] = {
-        [REQUEST_APPEND] = "EVAL|" APPEND_SCRIPT "|1|" LOG_KEY "|%05u ",
-        [REQUEST_READ] = "GET|" LOG_KEY,
-        [REQUEST_ID] = "INCR|ids",
-        [REQUEST_LOCK] = "SET|lock|%u|NX|GET",
-        [REQUEST_UNLOCK] = "EVAL|" UNLOCK_SCRIPT "|1|lock|%u",
-        [REQUEST_PUSH] = "LPUSH|jobs|%u",
-        [REQUEST_POP] = "BRPOP|jobs|0.2",
-        [REQUEST_MOVE] = "LMOVE|jobs|active|RIGHT|LEFT",
-        [REQUEST_AUDIT] = "EVAL|" AUDIT_SCRIPT "|2|jobs|active",
-        [REQUEST_ADD] = "XADD|events|*|n|%u",
-        [REQUEST_FOLLOW] = "XREAD|BLOCK|200|STREAMS|events|",
-        [REQUEST_RANGE] = "XREAD|STREAMS|events|0",
-    };
-    struct history *h = &s->leader->history;
-    char words[256];
-    if (h->count + (s->healing ? 1 : 1000) >= REQUESTS_MAX)
-        return 0;
-    uint32_t number = ++h->count;
-    h->requests[number] = (struct request){.kind = kind,
-                                           .sent_ms = s->now_ms,
-                                           .fixed = h->fixed,
-                                           .seen = h->seen,
-                                           .seen_before = h->seen_before,
-                                           .last_id = h->last_id};
-    h->ids_asked += kind == REQUEST_ID;
-    snprintf(words, sizeof words, commands[kind],
-             kind == REQUEST_UNLOCK ? lock_to_release(h) : number);
-    if (kind == REQUEST_FOLLOW)
-        xid_text(h->position, words + strlen(words));
-    put_command(out, words);
-    return number;
-}
-
-struct request *history_request_named(struct sim *s, uint64_t number, enum request_kind kind)
+void history_count(struct sim *s, uint32_t number)
 {
     struct history *h = &s->leader->history;
-    struct request *r = number == 0 || number > h->count ? NULL : &h->requests[number];
-    if (r == NULL || r->kind != kind)
-        sim_fail(s, 28, "no client has written %llu", (unsigned long long)number);
-    else if (r->state == REQUEST_REFUSED)
-        sim_fail(s, 28, "request %u was refused, and has run", (unsigned)number);
-    else if (r->state == REQUEST_SKIPPED)
-        sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it",
-                 (unsigned)number);
-    else
-        return r;
-    return NULL;
+    if (s->leader->excused)
+        return;
+    for (struct request *r; !(r = &h->requests[number])->counts; number = r->parent) {
+        if (r->place == 0)
+            sim_fail(s, 28, "request %u counts, and no leader has run it", number);
+        else if (r->skipped_by != 0)
+            sim_fail(s, 28, "request %u counts, and request %u has not seen it", number,
+                     r->skipped_by);
+        else if (r->reign < h->reign && r->place > h->reign_counts)
+            sim_fail(s, 28, "request %u takes effect after a reply of the next leader", number);
+        if (r->reign > h->reign) {
+            h->reign = r->reign;
+            h->reign_counts = r->place;
+        }
+        r->counts = true;
+        note_skipped(s, number);
+    }
+}
+
+static void check_may_run(struct sim *s, uint32_t number)
+{
+    const struct request *r = &s->leader->history.requests[number];
+    if (r->after != NULL && r->state == REQUEST_REFUSED)
+        sim_fail(s, 28, "request %u was refused, and has run", number);
+    else if (r->after != NULL && r->state == REQUEST_SKIPPED)
+        sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it", number);
 }
 
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state)
 {
-    struct request *r = &s->leader->history.requests[number];
-    r->state = state;
-    if (r->depth != 0 && !s->leader->excused)
-        history_request_named(s, number, r->kind);
-}
-
-/* --- the log --------------------------------------------------------------------------------- */
-
-/* Adds a log to the tree, and returns its last entry. */
-static uint32_t learn_log(struct sim *s, struct bytes log)
-{
-    uint32_t last = 0;
-    for (uint32_t depth = 1; (size_t)depth * ENTRY_BYTES <= log.size; depth++) {
-        const char *entry = (const char *)log.data + (size_t)(depth - 1) * ENTRY_BYTES;
-        uint32_t number = 0;
-        for (uint32_t i = 0; i + 1 < ENTRY_BYTES; i++)
-            number = number * 10 + (uint32_t)(entry[i] - '0');
-        struct request *r = history_request_named(s, number, REQUEST_APPEND);
-        if (r == NULL)
-            break;
-        if (r->depth != 0 && r->parent != last) {
-            sim_fail(s, 28, "append %u has run twice", number);
-            break;
-        }
-        r->parent = last;
-        r->depth = depth;
-        last = number;
-    }
-    return last;
-}
-
-static bool extends(const struct history *h, uint32_t log, uint32_t beginning)
-{
-    while (h->requests[log].depth > h->requests[beginning].depth)
-        log = h->requests[log].parent;
-    return log == beginning;
-}
-
-/* A log that a client has read can end with unanswered appends. Only another one that takes effect late can replace
- * them. */
-static bool is_replaced_late(const struct history *h, const struct request *r, uint32_t log)
-{
-    uint32_t first = 0;
-    for (; !extends(h, r->seen, log); log = h->requests[log].parent)
-        first = log;
-    return first != 0 && first < r->seen_before && h->requests[first].state != REQUEST_ANSWERED;
-}
-
-/* Promise 2, before any client can see it broken. Stamps that move back would need their own account. */
-static void check_winner(struct sim *s)
-{
-    const struct history *h = &s->leader->history;
-    if (!plan_has(&s->plan, FAULT_CLOCK) && !extends(h, h->winner, h->fixed))
-        sim_fail(s, 28, "append %u wins against the answered append %u, which it has not seen",
-                 h->winner, h->fixed);
-}
-
-void history_look(struct sim *s, const struct sim_node *n)
-{
-    struct history *h = &s->leader->history;
-    uint64_t *known = &s->leader->nodes[n->index].log_stamp;
-    struct record rec;
-    if (s->leader->excused || !store_find(n->node->replica.store, bytes_text(LOG_KEY), &rec) ||
-        rec.stamp == *known)
-        return;
-    *known = rec.stamp;
-    if (rec.stamp <= h->winner_stamp && rec.origin != n->config.origin)
-        return;
-    uint32_t log = learn_log(s, rec.value);
-    if (rec.stamp <= h->winner_stamp)
-        return;
-    h->winner = log;
-    h->winner_stamp = rec.stamp;
-    check_winner(s);
-}
-
-static void check_log(struct sim *s, uint32_t number, const char *text)
-{
-    struct history *h = &s->leader->history;
-    const struct request *r = &h->requests[number];
-    uint32_t log = learn_log(s, bytes_text(text));
-    if (r->kind == REQUEST_APPEND && log != number)
-        sim_fail(s, 28, "append %u does not find itself at the end of the log", number);
-    else if (!extends(h, log, r->fixed))
-        sim_fail(s, 28, "request %u does not see the answered append %u", number, r->fixed);
-    else if (!extends(h, log, r->seen) && !is_replaced_late(h, r, log))
-        sim_fail(s, 28, "request %u does not see append %u, which was read before", number,
-                 r->seen);
-    if (!extends(h, h->seen, log)) {
-        h->seen = log;
-        h->seen_before = h->count + 1;
-    }
-    if (r->kind != REQUEST_APPEND || extends(h, h->fixed, log))
-        return;
-    if (!extends(h, log, h->fixed))
-        sim_fail(s, 28, "the answered appends %u and %u have not seen each other", log, h->fixed);
-    h->fixed = log;
-    h->fixed_ms = s->now_ms;
-    check_winner(s);
-}
-
-/* --- ids, locks and jobs --------------------------------------------------------------------- */
-
-static void check_id(struct sim *s, const struct request *r, uint64_t id)
-{
-    struct history *h = &s->leader->history;
-    if (id > h->ids_asked)
-        sim_fail(s, 29, "id %u is given after fewer requests", (unsigned)id);
-    else if (h->id_given[id])
-        sim_fail(s, 29, "id %u is given twice", (unsigned)id);
-    else if (id <= r->last_id)
-        sim_fail(s, 29, "id %u is given after id %u", (unsigned)id, (unsigned)r->last_id);
-    else
-        h->id_given[id] = true;
-    h->last_id = id > h->last_id ? id : h->last_id;
-}
-
-static void check_lock(struct sim *s, uint32_t number, uint64_t obstacle)
-{
-    struct history *h = &s->leader->history;
-    if (obstacle != 0) {
-        if (history_request_named(s, obstacle, REQUEST_LOCK) != NULL)
-            h->obstacle = (uint32_t)obstacle;
-        return;
-    }
-    if (h->holder != 0 && !h->requests[h->holder].released)
-        sim_fail(s, 29, "requests %u and %u both hold the lock", h->holder, number);
-    h->holder = number;
-}
-
-static void check_job(struct sim *s, uint64_t number)
-{
-    struct request *job = number == 0 ? NULL : history_request_named(s, number, REQUEST_PUSH);
-    if (job != NULL && job->given)
-        sim_fail(s, 29, "job %u is given twice", (unsigned)number);
-    else if (job != NULL)
-        job->given = true;
-}
-
-/* text: the jobs that wait, a 0, and those that were moved. Each pop without a reply may have lost one. */
-static void check_audit(struct sim *s, const char *text)
-{
-    struct history *h = &s->leader->history;
-    uint32_t lost = 0, pops = 0;
-    bool waits = true;
-    for (char *end = NULL; *text != 0; text = end + 1) {
-        uint64_t number = strtoull(text, &end, 10);
-        struct request *job = number == 0 ? NULL : history_request_named(s, number, REQUEST_PUSH);
-        waits = waits && number != 0;
-        if (job != NULL && waits && (job->given || job->left))
-            sim_fail(s, 29, "job %u waits to be given a second time", (unsigned)number);
-        else if (job != NULL)
-            job->left = true;
-    }
-    for (uint32_t i = 1; i <= h->count; i++) {
-        const struct request *r = &h->requests[i];
-        lost += r->kind == REQUEST_PUSH && r->state == REQUEST_ANSWERED && !r->given && !r->left;
-        pops += r->kind == REQUEST_POP && r->state == REQUEST_UNANSWERED;
-        /* As in Redis, a command that runs out of memory can stop in its middle. */
-        pops += r->kind == REQUEST_MOVE && r->state == REQUEST_UNANSWERED &&
-                plan_has(&s->plan, FAULT_ALLOCATION);
-    }
-    if (lost > pops)
-        sim_fail(s, 29, "%u jobs are lost, and %u pops got no reply", lost, pops);
+    s->leader->history.requests[number].state = state;
+    check_may_run(s, number);
 }
 
 void history_answer(struct sim *s, uint32_t number, const char *text)
 {
-    struct request *r = &s->leader->history.requests[number];
-    uint64_t value = strtoull(text + strcspn(text, "0123456789"), NULL, 10);
+    struct history *h = &s->leader->history;
+    struct request *r = &h->requests[number];
     r->state = REQUEST_ANSWERED;
-    s->leader->history.answers++;
-    if (s->leader->excused)
+    h->answers++;
+    h->written_ms = r->after != NULL ? s->now_ms : h->written_ms;
+    history_count(s, number);
+    if (s->leader->excused || r->place == 0)
         return;
-    if (r->kind == REQUEST_APPEND || r->kind == REQUEST_READ)
-        check_log(s, number, text);
-    else if (r->kind == REQUEST_ID)
-        check_id(s, r, value);
-    else if (r->kind == REQUEST_LOCK)
-        check_lock(s, number, value);
-    else if (r->kind == REQUEST_POP || r->kind == REQUEST_MOVE)
-        check_job(s, value);
-    else if (r->kind == REQUEST_AUDIT)
-        check_audit(s, text);
-    else if (r->kind >= REQUEST_ADD)
-        stream_answer(s, r, text);
+    uint32_t shown = r->after != NULL ? r->place : h->requests[r->parent].place;
+    h->floor = shown > h->floor ? shown : h->floor;
+    h->answered = number;
+    if (strcmp(text, history_text(h, r->reply)) != 0)
+        sim_fail(s, 29, "request %u, %.60s, gets '%.180s' and not '%.180s'", number,
+                 history_text(h, r->commands), text, history_text(h, r->reply));
+}
+
+/* --- running a request in the model ---------------------------------------------------------- */
+
+uint32_t history_last(const struct sim_node *n)
+{
+    struct record rec;
+    uint64_t tag = TAG_FIRST;
+    if (store_get(n->node->replica.store, bytes_text(LAST_KEY), 0, &rec))
+        CHECK(bytes_parse_u64(rec.value, &tag));
+    return (uint32_t)(tag - TAG_FIRST);
+}
+
+/* A node with a clock that is ahead may have removed a key that lives by this node's clock. Only the store can say. */
+uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m)
+{
+    uint64_t now_ms = sim_now(s, n).wall_ms, latest_ms = checker_latest_ms(s);
+    uint32_t gone = 0;
+    struct record rec;
+    for (uint32_t key = 0; key < MODEL_KEYS; key++) {
+        if (m->expires_ms[key] > now_ms && m->expires_ms[key] <= latest_ms &&
+            !store_get_in(n->node->replica.store, 1, bytes_text(model_keys[key]), now_ms, &rec))
+            gone |= 1u << key;
+    }
+    return gone;
+}
+
+static uint32_t request_of(const struct session *session)
+{
+    uint64_t number = 0;
+    CHECK(bytes_parse_u64(session_label(session, SESSION_NAME), &number));
+    return (uint32_t)number;
+}
+
+/* Before the next command, Redis serves all clients that wait for an item that is there. */
+static void check_none_sleeps(struct sim *s, const struct clients *clients, struct model_call call)
+{
+    const struct history *h = &s->leader->history;
+    struct buffer reply;
+    buffer_init(call.reply = &reply, &s->plain);
+    list_for_each (item, &clients->routes) {
+        const struct session *other = container_of(item, struct route, all)->session;
+        if (!blocking_is_blocked(other) || clients->woken_waits)
+            continue;
+        model_run(&call, history_text(h, h->requests[request_of(other)].commands));
+        if (!bytes_equal(buffer_bytes(&reply), bytes_text("nil ")))
+            sim_fail(s, 29, "request %u waits for an item that is there", request_of(other));
+        buffer_truncate(&reply, 0);
+    }
+    buffer_close(&reply);
+}
+
+static void take_place(struct sim *s, const struct sim_node *n, uint32_t number)
+{
+    struct history *h = &s->leader->history;
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    CHECK(++h->places < PLACES_MAX);
+    if (ln->began != n->node->mesh.election.began)
+        ln->reign = h->places;
+    ln->began = n->node->mesh.election.began;
+    h->order[h->places] = number;
+    h->requests[number].place = h->places;
+    h->requests[number].reign = ln->reign;
+    h->requests[number].parent = history_last(n);
+    h->requests[number].hides_tail = n->node->mesh.election.hides_tail;
+    local_check_imports(s, n);
+}
+
+static void run_in_model(struct history *h, struct request *r, struct model_call *call)
+{
+    const struct request *watch = &h->requests[r->watch];
+    const char *commands = history_text(h, r->commands);
+    r->reply = (uint32_t)buffer_size(&h->texts);
+    if (strstr(commands, "WATCH ") == commands)
+        r->watched = model_watch(call, commands + strlen("WATCH "));
+    if (watch->place != 0 &&
+        watch->watched != model_watch(call, history_text(h, watch->commands) + strlen("WATCH ")))
+        buffer_append_text(&h->texts, "nil ");
+    else
+        model_run(call, commands);
+    buffer_append(&h->texts, bytes_of("", 1));
+}
+
+static void keep_write(struct sim *s, struct command_call *call, uint32_t number,
+                       const struct model *after)
+{
+    struct history *h = &s->leader->history;
+    char tag[16];
+    snprintf(tag, sizeof tag, "%u", TAG_FIRST + number);
+    struct record rec = {.key = bytes_text(LAST_KEY), .value = bytes_text(tag)};
+    CHECK(replica_write(call->replica, call->now, &rec) == 0);
+    h->requests[number].after = malloc(sizeof *after);
+    CHECK(h->requests[number].after != NULL);
+    *h->requests[number].after = *after;
+    h->requests[number].hides_tail = false;
+    h->written = number;
+    check_may_run(s, number);
+}
+
+/* As in Redis, a request that runs out of memory can stop in its middle. These write one element at most. */
+static bool may_fail(const struct command_call *call)
+{
+    return strstr("SET INCRBY RPUSH HSET HINCRBY ZADD", call->command->name) != NULL;
+}
+
+static struct xid id_in_reply(struct bytes reply)
+{
+    char text[64] = "", *end = NULL;
+    memcpy(text, reply.data, reply.size < sizeof text ? reply.size : sizeof text - 1);
+    uint64_t ms = strtoull(text + strcspn(text, "\n"), &end, 10);
+    return (struct xid){ms, strtoull(end + 1, NULL, 10)};
+}
+
+static void run_request(struct sim *s, struct command_call *call,
+                        void (*run)(struct command_call *), uint64_t fail_one_in)
+{
+    struct history *h = &s->leader->history;
+    const struct sim_node *n = s->nodes;
+    struct buffer *out = call->reply->out;
+    uint32_t number = request_of(call->session);
+    while (n->node == NULL || &n->node->replica != call->replica)
+        n++;
+    struct request *r = &h->requests[number];
+    if (r->after != NULL || (r->place != 0 && call->served == NULL)) {
+        sim_fail(s, 28, "request %u runs twice", number);
+        return;
+    }
+    take_place(s, n, number);
+    struct model model = *history_model(h, r->parent);
+    struct model_call modelled = {.model = &model,
+                                  .now_ms = call->now.wall_ms,
+                                  .gone = history_gone(s, n, &model),
+                                  .reply = &h->texts};
+    if (call->served == NULL)
+        check_none_sleeps(s, call->clients, modelled);
+    size_t before = buffer_size(out);
+    s->allocator.fail_one_in = buffer_reserve(out, 256) != NULL && may_fail(call) ? fail_one_in : 0;
+    run(call);
+    s->allocator.fail_one_in = 0;
+    struct bytes reply = bytes_after(buffer_bytes(out), before);
+    if ((reply.size > 0 && reply.data[0] == '-') ||
+        (buffer_failed(out) && call->replica->request.written == 0))
+        return;
+    if (strcmp(call->command->name, "XADD") == 0)
+        modelled.id = buffer_failed(out) ? XID_ZERO : id_in_reply(reply);
+    run_in_model(h, r, &modelled);
+    if (call->replica->request.written != 0 ||
+        memcmp(model.changes, history_model(h, r->parent)->changes, sizeof model.changes) != 0)
+        keep_write(s, call, number, &model);
+    sim_tell(s, "%s: runs request %u after %u", n->name, number, r->parent);
+}
+
+/* Stands for the function of every command. */
+static void wrap(struct command_call *call)
+{
+    struct sim *s = container_of(call->replica->allocator, struct sim, allocator.allocator);
+    void (*run)(struct command_call *) =
+        s->leader->history.functions[call->command - call->clients->commands.rows];
+    uint64_t fail_one_in = s->allocator.fail_one_in;
+    if (!call->session->of_leader_port || call->in_exec || s->leader->excused) {
+        run(call);
+        return;
+    }
+    s->allocator.fail_one_in = 0;
+    if (strstr("SELECT CLIENT MULTI", call->command->name) != NULL)
+        run(call);
+    else
+        run_request(s, call, run, fail_one_in);
+    s->allocator.fail_one_in = fail_one_in;
+}
+
+void history_started(struct sim *s, const struct sim_node *n)
+{
+    struct command_index *index = &n->node->clients.commands;
+    s->leader->nodes[n->index].began = 0;
+    for (size_t i = 0; i < index->row_count; i++) {
+        s->leader->history.functions[i] = index->rows[i].run;
+        if (index->rows[i].parent == NULL && index->rows[i].name != NULL)
+            index->rows[i].run = wrap;
+    }
 }

@@ -4,92 +4,113 @@
 
 #include "leader.h"
 
-#include "kv/data/xstream.h"
+#include "leader_model.h"
 
 #define CALLERS_MAX   2u /* of a node */
 #define PIPELINE_MAX  3u
 #define REQUESTS_MAX  20000u
-#define LOG_KEY       "log"
-#define ENTRY_BYTES   6u /* in the log: the number of a request, and a space */
+#define PLACES_MAX    (4 * REQUESTS_MAX) /* a command that waits can run several times */
 #define FAULT_BIT(of) (1u << FAULT_##of)
+#define KIND_BIT(of)  (1u << REQUEST_##of)
+
+/* What a request stores or publishes is its *tag*: its number plus TAG_FIRST. */
+#define TAG_FIRST 1000000u
+#define TAG_BYTES 7u
+
+/* In database 0, like the keys of the local ports. The keys of the model are in database 1. */
+#define LAST_KEY "last"
+
+/* Reads all keys of the model. */
+#define AUDIT                                                                                      \
+    "MULTI;MGET value lock ids a0 a1 a2;LRANGE jobs 0 -1;LRANGE active 0 -1;HMGET cart 0 1 2 3;"   \
+    "ZMSCORE board 0 1 2;XREAD STREAMS events 0-0;EXEC"
 
 enum request_kind {
-    REQUEST_APPEND, /* adds its number to the log, and reads the log */
-    REQUEST_READ, /* reads the log */
-    REQUEST_ID,
-    REQUEST_LOCK,
-    REQUEST_UNLOCK,
-    REQUEST_PUSH, /* its number is the job */
-    REQUEST_POP,
-    REQUEST_MOVE,
+    REQUEST_WRITE,
+    REQUEST_READ,
+    REQUEST_AUDIT,
+    REQUEST_COUNT,
+    REQUEST_TRANSFER, /* in transactions and scripts, and with WATCH */
+    REQUEST_EXPIRY,
+    REQUEST_JOB, /* in lists, with commands that wait */
+    REQUEST_FIELD, /* of a hash or a sorted set */
+    REQUEST_STREAM,
+    REQUEST_DELETE,
     REQUEST_KINDS, /* of those that are drawn */
-    REQUEST_AUDIT = REQUEST_KINDS, /* reads all jobs that are left */
-    REQUEST_ADD, /* adds its number to a stream */
-    REQUEST_FOLLOW, /* reads the entries after the last one that was read */
-    REQUEST_RANGE /* reads all entries */
+    REQUEST_LARGE = REQUEST_KINDS /* more than a frame */
 };
-
-/* Clients of a stream send nothing else. */
-#define STREAM_KINDS (1u << REQUEST_ADD | 1u << REQUEST_FOLLOW)
 
 enum request_state {
     REQUEST_SENT,
     REQUEST_ANSWERED,
-    REQUEST_UNANSWERED, /* it may have run, and may still take effect */
+    REQUEST_UNANSWERED, /* it may have run */
     REQUEST_REFUSED, /* it must never run */
     REQUEST_SKIPPED /* a leader that stopped in order did not answer it, so it must not have run */
 };
 
-/* Requests have numbers from 1. The logs form a tree: each append has one parent, and its number stands for the log
- * that ends with it. 0 is the empty log. */
+/* Requests have numbers from 1. Request 0 has left the empty database. leader_history.c explains the words. */
 struct request {
-    enum request_kind kind;
     enum request_state state;
     uint64_t sent_ms;
-    uint32_t fixed, seen; /* those of the history when it was sent, … */
-    uint32_t seen_before;
-    uint64_t last_id; /* … and this */
-    uint32_t parent, depth; /* of an append that has been in a log; depth 0 = it has not */
-    bool released; /* of a lock: an unlock was sent */
-    bool given, left; /* of a job: a client has got it; the audit has found it */
-    struct xid id; /* of an entry, once a reply has named it */
+    uint32_t commands, reply; /* in history.texts: what it sends, and what the model replies */
+    uint32_t replies; /* that have not arrived yet. Only the last one is compared */
+    uint32_t watch; /* of a transaction: the WATCH that guards it; 0 = none */
+    uint32_t watched; /* of a WATCH: model_watch() */
+    uint32_t place; /* in history.order; 0 = it has not run */
+    uint32_t reign; /* the first place since its node has begun to lead */
+    uint32_t parent;
+    uint32_t floor; /* the place of the last write that replies had shown when it was sent */
+    bool hides_tail; /* it ran while too many disks were full */
+    struct model *after; /* owned; NULL = it has not written */
+    uint32_t skipped_by; /* a later request that counts, and has not seen it; 0 = none */
+    bool counts;
 };
 
 struct history {
     struct request requests[REQUESTS_MAX];
-    uint32_t count;
-    uint32_t fixed; /* the longest log that ends with an answered append */
-    uint64_t fixed_ms; /* when that was answered */
-    uint32_t seen, seen_before; /* the log of the last reply; the first request sent after it */
-    uint32_t winner; /* the log with the greatest stamp that any node has had */
-    uint64_t winner_stamp;
-    bool id_given[REQUESTS_MAX];
-    uint64_t last_id, ids_asked;
-    uint32_t holder; /* the lock that was granted last */
-    uint32_t obstacle; /* the lock that last kept a client out */
-    struct xid position; /* the last entry of the stream that was read */
-    uint32_t answers;
+    uint32_t count, answers;
+    uint32_t order[PLACES_MAX], places; /* the requests as leaders have run them, from 1 */
+    uint32_t reign, reign_counts; /* the last reign with a request that counts, and its place */
+    uint32_t floor; /* for the next request */
+    uint32_t answered, written, last_lock; /* the last such requests */
+    uint64_t written_ms; /* when a write was last answered */
+    struct buffer texts; /* each ends with a 0 */
+    void (*functions[COMMAND_COUNT_MAX])(struct command_call *call); /* that are wrapped */
 };
 
 /* A client of the leader port. */
 struct caller {
     struct session session;
-    bool open, woken;
+    bool open, woken, has_selected;
+    bool has_error; /* a reply to its oldest request was one */
+    uint32_t watch; /* its last WATCH, until the next EXEC; 0 = none */
     struct buffer arrived;
     uint32_t waiting[PIPELINE_MAX], waiting_count; /* requests, oldest first */
     uint64_t next_ms;
     uint64_t answered_ms; /* when it last got a reply that was no error */
 };
 
+/* Writes of a local port, up to a stamp. Most nodes had them before any node had promised a term after `term`. */
+struct import {
+    uint64_t origin, stamp; /* 0 = there are none */
+    uint64_t term;
+};
+
 struct leader_node {
     struct caller callers[CALLERS_MAX];
     bool stops;
-    bool lost; /* it has lost data, and has not caught up yet */
-    struct vector had; /* when it last ended, and in all runs since it lost data */
-    struct vector_entry kept; /* the last write that it had confirmed as a voter when it ended */
+    bool is_intact; /* at the last look */
+    bool disk_void; /* it is down, and its disk owes nothing */
+    bool has_lost; /* it is blank, and has had a log before */
+    bool has_forgotten; /* it takes itself for intact, but lacks a part of `kept` */
+    struct oplog_state kept; /* what it may have told other nodes that it keeps */
     uint64_t started_ms;
     uint64_t minority_ms, alone_ms; /* since when it is cut off so; 0 = it is not */
-    uint64_t log_stamp; /* at the last look */
+    uint64_t began; /* election.began, when it last ran a request, … */
+    uint32_t reign; /* … and the reign of that request */
+    struct import import;
+    bool listens; /* its local port has the next two clients */
+    struct session subscriber, follower;
 };
 
 struct leader_run {
@@ -100,16 +121,18 @@ struct leader_run {
     uint32_t kinds; /* bits of enum request_kind: what clients send … */
     uint32_t kinds_drawn; /* … unless a story wants something else */
     uint32_t think_ms, pipeline;
+    bool has_readers; /* the local ports have clients that read the keys of the model */
     struct sim_node *outside; /* is not added yet, or was forgotten; NULL = none */
+    const char *form; /* of the next request; NULL = it is drawn */
     bool owes_all; /* a leader stops in order: what it runs, it must answer */
-    bool excused; /* most nodes have failed at once: nothing is promised about the data any more */
+    bool excused; /* see leader_limits.c: nothing is promised about the data any more */
 };
 
 struct leader_story {
     const char *name;
     void (*tell)(struct sim *s, struct sim_node *leader);
     /* What a run needs that only repeats this story. 0 = as drawn. */
-    uint32_t nodes, timeout_ms, faults, kinds;
+    uint32_t nodes, timeout_ms, faults;
 };
 
 static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
@@ -117,20 +140,52 @@ static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
     return (uint32_t)random_below(&s->leader->random, bound);
 }
 
+static inline const char *history_text(const struct history *h, uint32_t at)
+{
+    return (const char *)buffer_bytes(&h->texts).data + at;
+}
+
+/* Returns the model after a request that has run. */
+static inline const struct model *history_model(const struct history *h, uint32_t number)
+{
+    const struct request *r = &h->requests[number];
+    return r->after != NULL ? r->after : h->requests[r->parent].after;
+}
+
+/* leader_requests.c */
+/* Appends a new request of one of the kinds to out. Returns its number; 0 = there are too many. */
+uint32_t requests_draw(struct sim *s, struct caller *c, uint32_t kinds, struct buffer *out);
+/* commands: as for model_run(). Returns how many there are. */
+uint32_t requests_encode(const char *commands, struct buffer *out);
+/* Appends the first reply to text, as the model writes it, and a 0. Returns its size; 0 = it is not complete. */
+size_t requests_parse_reply(struct bytes from, struct buffer *text);
+
 /* leader_history.c */
-/* Appends the command of a new request to out. Returns its number; 0 = there are too many. */
-uint32_t history_request(struct sim *s, enum request_kind kind, struct buffer *out);
-/* text: the strings and numbers of the reply, each followed by a space. */
+void history_open(struct sim *s);
+void history_close(struct history *h);
+void history_started(struct sim *s, const struct sim_node *n);
 void history_answer(struct sim *s, uint32_t number, const char *text);
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state);
-/* Returns the request that a number in a reply or a store names, or NULL after failing. */
-struct request *history_request_named(struct sim *s, uint64_t number, enum request_kind kind);
-/* Checks the log that the node has in its store. */
-void history_look(struct sim *s, const struct sim_node *n);
+/* A client has seen a write or a message of the request. */
+void history_count(struct sim *s, uint32_t number);
+/* Returns the last request whose writes are in the node's store. */
+uint32_t history_last(const struct sim_node *n);
+/* Returns model_call.gone for a request on this node. */
+uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m);
 
-/* leader_stream.c */
-/* Checks the reply to a request on the stream. text: as for history_answer(). */
-void stream_answer(struct sim *s, struct request *r, const char *text);
+/* leader_local.c */
+void local_turn(struct sim *s, struct sim_node *n);
+/* Call it when a leader runs a request. */
+void local_check_imports(struct sim *s, const struct sim_node *n);
+/* Call it if a node may have lost data. */
+void local_forget_imports(struct sim *s);
+/* A client writes a key that is not in the model. Returns whether the node has taken the write. */
+bool local_write(struct sim *s, struct sim_node *n);
+/* A client reads keys of the model. */
+void local_read(struct sim *s, struct sim_node *n);
+void local_close(struct leader_node *ln);
+/* Checks that the node has the data of the model after the last answered request. */
+void local_audit(struct sim *s, struct sim_node *n);
 
 /* leader_callers.c */
 /* Lets time pass while the clients work. */
@@ -138,8 +193,8 @@ void callers_pass(struct sim *s, uint64_t ms);
 /* The same, but ends once `done` holds. Returns whether it does. */
 bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms);
 /* The node reads a request. caller_send() also gives it a turn. */
-void caller_write(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind);
-void caller_send(struct sim *s, struct sim_node *n, struct caller *c, enum request_kind kind);
+void caller_write(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds);
+void caller_send(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds);
 void callers_close(struct sim *s, struct sim_node *n);
 
 /* leader_limits.c */
@@ -148,7 +203,7 @@ struct sim_node *limits_leader(struct sim *s);
 bool limits_may_lose_data(const struct sim *s, const struct sim_node *n);
 /* False if most nodes could have failed after one more crash. */
 bool limits_allow_crash(const struct sim *s);
-/* True while a node that has lost data catches up. */
+/* True while a node catches up that has not noticed its loss. */
 bool limits_want_calm(const struct sim *s);
 void limits_look(struct sim *s, const struct sim_node *n);
 /* Call it after the network has changed, or a node has started or ended. */
@@ -162,7 +217,6 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm);
 /* Adds the node that is outside, or forgets one. */
 void operator_change_members(struct sim *s);
 void operator_add(struct sim *s);
-void operator_upgrade(struct sim *s, struct sim_node *n);
 
 /* leader_stories.c */
 /* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */

@@ -1,10 +1,10 @@
-/* Which nodes have failed, and which are in a minority. The promises hold only while most nodes have not failed, and a
- * node that has lost data counts as failed until it has caught up. */
+/* Which nodes have lost data, and which are in a minority. The promises hold unless
+ * - a node has lost data, and most nodes are blank at once, or
+ * - a node has lost a part of its log without noticing it, and helps to decide something before it has this part again.
+ *   That takes a disk that is an older image, that has lost its newest data by damage, or whose sync has failed. */
 #include "leader_internal.h"
 
-#include "checker.h"
-
-#include "kv/base/check.h"
+#include "kv/data/replica_log.h"
 
 #define CATCH_UP_MS 8000u
 
@@ -29,44 +29,32 @@ static uint32_t members(const struct sim *s)
 
 /* --- lost data ------------------------------------------------------------------------------- */
 
-static bool loses_unsynced(const struct sim *s, const struct sim_node *n, bool power_cut)
-{
-    return n->disk.config.sync != STORAGE_SYNC_ALWAYS &&
-           (power_cut || plan_has(&s->plan, FAULT_FAILED_SYNC));
-}
-
 bool limits_may_lose_data(const struct sim *s, const struct sim_node *n)
 {
     return !n->keeps_disk || n->disk.older_taken ||
-           loses_unsynced(s, n, plan_has(&s->plan, FAULT_POWER));
-}
-
-static uint32_t count_lost(const struct sim *s)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < s->size; i++)
-        count += s->leader->nodes[i].lost && &s->nodes[i] != s->leader->outside;
-    return count;
+           (n->disk.config.sync != STORAGE_SYNC_ALWAYS &&
+            (plan_has(&s->plan, FAULT_POWER) || plan_has(&s->plan, FAULT_FAILED_SYNC)));
 }
 
 bool limits_allow_crash(const struct sim *s)
 {
-    uint32_t count = count_lost(s);
+    uint32_t count = 1;
     bool fragile = plan_has(&s->plan, FAULT_BIT_FLIP) || plan_has(&s->plan, FAULT_LOST_FILE);
     for (uint32_t i = 0; i < s->size; i++) {
         const struct sim_node *n = &s->nodes[i];
+        const struct leader_node *ln = &s->leader->nodes[i];
+        bool may_lose = limits_may_lose_data(s, n) && (n->disk.dying || n->node == NULL);
         fragile = fragile || limits_may_lose_data(s, n);
-        count += limits_may_lose_data(s, n) && (n->disk.dying || n->node == NULL) &&
-                 !s->leader->nodes[i].lost && n != s->leader->outside;
+        count += (!ln->is_intact || ln->disk_void || may_lose) && n != s->leader->outside;
     }
-    return !fragile || (count + 1) * 2 < members(s);
+    return !fragile || count * 2 <= members(s);
 }
 
 bool limits_want_calm(const struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         const struct leader_node *ln = &s->leader->nodes[i];
-        if (ln->lost && s->nodes[i].node != NULL && s->now_ms < ln->started_ms + CATCH_UP_MS)
+        if (ln->has_forgotten && s->now_ms < ln->started_ms + CATCH_UP_MS)
             return true;
     }
     return false;
@@ -79,94 +67,101 @@ static void excuse(struct sim *s, const char *why)
     s->leader->excused = true;
 }
 
-static void note_loss(struct sim *s, const struct sim_node *n)
-{
-    s->leader->nodes[n->index].lost = true;
-    if (count_lost(s) * 2 >= members(s))
-        excuse(s, "too many nodes have lost data");
-}
-
 void leader_disk_void(struct sim *s, const struct sim_node *n)
 {
     if (s->leader != NULL)
-        note_loss(s, n);
+        s->leader->nodes[n->index].disk_void = true;
 }
 
-void leader_stopped(struct sim *s, struct sim_node *n, enum memory_crash how)
+void leader_stopped(struct sim *s, struct sim_node *n)
 {
     if (s->leader == NULL || n->stranger)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     callers_close(s, n);
+    local_close(ln);
     ln->stops = false;
     ln->minority_ms = ln->alone_ms = 0;
-    const struct link *chosen = n->node->mesh.election.chosen;
-    if (chosen != NULL)
-        ln->kept = (struct vector_entry){.origin = chosen->origin, .stamp = 0};
-    if (!ln->lost)
-        vector_close(&ln->had);
-    CHECK(vector_merge(&ln->had, &n->node->replica.vector) == 0);
-    /* It may crash again while it starts, and then with a power cut. */
-    bool power_cut = how != MEMORY_KILL || plan_has(&s->plan, FAULT_POWER);
-    if (!n->keeps_disk || loses_unsynced(s, n, power_cut))
-        note_loss(s, n);
 }
 
-/* Rule 2. Clients rarely see it broken, because most deltas also bring what the sender's vector does not cover. */
+/* After a start, the log learns only in its first step how far the snapshot reaches. */
+static bool has_less(const struct replica *r, const struct oplog_state *kept)
+{
+    return r->log.now.promised < kept->promised ||
+           (oplog_is_before(r->log.now.end, kept->end) &&
+            oplog_is_before(oplog_position_of(&r->vector), kept->end));
+}
+
+/* Clients see it only in rare stories if a node does not keep its word. A later leader may have shortened the log. */
 static void check_kept(struct sim *s, const struct sim_node *n)
 {
-    struct leader_node *ln = &s->leader->nodes[n->index];
+    const struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    if (!ln->lost && !r->refilling && vector_get(&r->vector, ln->kept.origin) < ln->kept.stamp)
-        sim_fail(s, 28, "%s has confirmed a write that its vector does not cover after a crash",
-                 n->name);
-    ln->kept.stamp = 0;
+    if (!n->keeps_disk || ln->has_forgotten || s->leader->excused)
+        return;
+    if (r->log.now.promised < ln->kept.promised)
+        sim_fail(s, 28, "%s has lost a promise in a crash", n->name);
+    else if (r->log.is_intact && has_less(r, &ln->kept) && r->log.now.promised == ln->kept.end.term)
+        sim_fail(s, 28, "%s has lost entries in a crash, and takes itself for intact", n->name);
 }
 
-/* Nodes that it cannot reach while it catches up would count as failed, too. */
 void leader_started(struct sim *s, struct sim_node *n)
 {
     if (s->leader == NULL || n->stranger)
         return;
-    s->leader->nodes[n->index].started_ms = s->now_ms;
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    const struct replica *r = &n->node->replica;
+    bool may_forget =
+        ln->disk_void || (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
+    history_started(s, n);
+    ln->has_forgotten = (ln->has_forgotten || may_forget) && has_less(r, &ln->kept);
     check_kept(s, n);
-    if (s->leader->nodes[n->index].lost) {
-        network_heal(s);
-        checker_upset_all(s);
-        for (uint32_t i = 0; i < s->size; i++) {
-            struct sim_node *m = &s->nodes[i];
-            if (m->node == NULL && m != s->leader->outside)
-                m->restart_ms = s->now_ms + 1;
-        }
+    if (ln->disk_void || limits_may_lose_data(s, n)) {
+        ln->has_lost = ln->has_lost || ln->kept.promised != 0;
+        local_forget_imports(s);
     }
+    ln->disk_void = false;
+    ln->started_ms = s->now_ms;
+    limits_look(s, n);
     limits_note_minorities(s);
 }
 
-/* True if the other node has something that n has lost, and still lacks. */
-static bool lacks_of(const struct sim *s, const struct sim_node *n, const struct sim_node *other)
+/* True if the node takes part in an election, or follows a leader against the promise that it has lost. */
+static bool decides(const struct election *e, uint64_t promised)
 {
-    const struct vector *had = &s->leader->nodes[n->index].had;
-    const struct vector *theirs =
-        other->node != NULL ? &other->node->replica.vector : &s->leader->nodes[other->index].had;
-    for (uint32_t i = 0; i < had->count; i++) {
-        const struct vector_entry *e = &had->entries[i];
-        uint64_t has = vector_get(&n->node->replica.vector, e->origin);
-        if (has < e->stamp && has < vector_get(theirs, e->origin))
-            return true;
+    const struct candidacy *c = e->chosen != NULL ? &e->chosen->candidacy : NULL;
+    if (c == NULL)
+        return e->term != 0;
+    return c->promise != 0 ||
+           ((c->request.flags & CANDIDATE_LEADS) != 0 && c->request.term < promised);
+}
+
+static void check_blanks(struct sim *s)
+{
+    uint32_t blank = 0, lost = 0;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct leader_node *ln = &s->leader->nodes[i];
+        blank += !ln->is_intact && &s->nodes[i] != s->leader->outside;
+        lost += ln->has_lost && &s->nodes[i] != s->leader->outside;
     }
-    return false;
+    if (lost > 0 && blank * 2 > members(s))
+        excuse(s, "most nodes are blank");
 }
 
 void limits_look(struct sim *s, const struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
-    if (!ln->lost || n->node->replica.joining)
-        return;
-    ln->lost = false;
-    for (uint32_t i = 0; i < s->size; i++) {
-        if (&s->nodes[i] != s->leader->outside && lacks_of(s, n, &s->nodes[i]))
-            excuse(s, "a node has stopped waiting for what it had lost");
-    }
+    const struct replica *r = &n->node->replica;
+    /* A node also becomes blank if it moves its stamps back. */
+    ln->has_lost = !r->log.is_intact && (ln->has_lost || ln->is_intact);
+    ln->is_intact = r->log.is_intact;
+    ln->has_forgotten = ln->has_forgotten && ln->is_intact && has_less(r, &ln->kept);
+    if (!ln->has_forgotten)
+        ln->kept = replica_log_kept(r);
+    else if (decides(&n->node->mesh.election, ln->kept.promised))
+        excuse(s, "a node votes that has not noticed its loss");
+    if (!ln->is_intact)
+        check_blanks(s);
 }
 
 /* --- minorities ------------------------------------------------------------------------------ */

@@ -1,4 +1,4 @@
-/* What an operator does to a cluster with a leader port: mend it, and stop, add, forget and upgrade nodes. */
+/* What an operator does to a cluster with a leader port: mend it, and stop, add and forget nodes. */
 #include "leader_internal.h"
 
 #include "checker.h"
@@ -107,7 +107,7 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
     sim_tell(s, "%s: begins to stop%s", n->name, calm ? ", as the leader of a calm cluster" : "");
     s->leader->owes_all = calm;
     if (calm && ln->callers[0].waiting_count < PIPELINE_MAX)
-        caller_send(s, n, &ln->callers[0], REQUEST_APPEND);
+        caller_send(s, n, &ln->callers[0], KIND_BIT(WRITE));
     ln->stops = true;
     node_begin_stop(n->node, sim_now(s, n));
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {
@@ -128,22 +128,11 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
 
 /* --- members --------------------------------------------------------------------------------- */
 
-void operator_upgrade(struct sim *s, struct sim_node *n)
-{
-    operator_stop(s, n, false);
-    if (n->node != NULL)
-        return;
-    sim_tell(s, "%s: is upgraded", n->name);
-    n->is_old = false;
-    n->config.leader_port = SIM_LEADER_PORT;
-}
-
 void operator_add(struct sim *s)
 {
     struct sim_node *n = s->leader->outside;
     sim_tell(s, "%s: is added", n->name);
     s->leader->outside = NULL;
-    s->leader->nodes[n->index].lost = false;
     n->restart_ms = s->now_ms + 1;
     for (uint32_t i = 0; i < s->size; i++)
         s->nodes[i].peers = ((1u << s->size) - 1) & ~(1u << i);
@@ -173,7 +162,8 @@ static void forget(struct sim *s, struct sim_node *n)
     while (disk->file_count > 0)
         memory_disk_lose(disk, disk->files[0]->name);
     checker_disk_void(s, n);
-    s->leader->nodes[n->index].kept.stamp = 0;
+    leader_disk_void(s, n);
+    local_forget_imports(s);
     callers_await(s, is_unheard, SETTLE_MS);
     for (uint32_t i = 0; i < s->size; i++) {
         s->nodes[i].peers &= ~(1u << n->index);

@@ -83,7 +83,7 @@ static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
     n->paused_until_ms = 0;
 }
 
-/* Floors matter most if the old leader's clock is ahead. */
+/* The next leader's writes must win even if the old leader's clock is ahead. */
 static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
 {
     if (leader_story_of(s->plan.seed) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
@@ -95,23 +95,65 @@ static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
     callers_pass(s, 300);
 }
 
-static bool append_is_answered(struct sim *s)
+static bool write_is_answered(struct sim *s)
 {
-    return s->leader->history.fixed_ms == s->now_ms;
+    return s->leader->history.written_ms == s->now_ms;
 }
 
-static bool delta_is_asked_for(struct sim *s)
+/* Ends the connections, so that nothing arrives of what is on its way, and lets no new ones be made. */
+static void sever(struct sim *s, struct sim_node *a, struct sim_node *b)
 {
+    block(s, a, b, true);
+    network_reset(s, a->index, b->index);
+}
+
+static void isolate(struct sim *s, struct sim_node *n)
+{
+    sim_tell(s, "network: %s loses all connections", n->name);
     for (uint32_t i = 0; i < s->size; i++) {
-        if (s->nodes[i].node != NULL && s->nodes[i].node->mesh.delta_source != NULL)
-            return true;
+        if (i != n->index)
+            sever(s, n, &s->nodes[i]);
     }
-    return false;
 }
 
-/* --- the stories ----------------------------------------------------------------------------- */
+/* The node that all others choose if the leader is gone. */
+static struct sim_node *first_other(struct sim *s, const struct sim_node *leader)
+{
+    return &s->nodes[leader->index == 0];
+}
 
-/* Rule 4: the leader goes on writing while the next one begins. */
+static bool is_awake(const struct sim *s, const struct sim_node *n)
+{
+    return n->node != NULL && n->paused_until_ms <= s->now_ms;
+}
+
+/* The clients of the leader ports send nothing more, until the story ends. */
+static void hush(struct sim *s)
+{
+    s->leader->kinds = 0;
+    callers_pass(s, 400);
+}
+
+/* A client of the node sends this request, in a turn of its own. */
+static void ask(struct sim *s, struct sim_node *n, const char *form)
+{
+    struct caller *c = &s->leader->nodes[n->index].callers[0];
+    s->leader->form = form;
+    if (is_awake(s, n) && n->config.leader_port != 0 && c->waiting_count < PIPELINE_MAX)
+        caller_send(s, n, c, 0);
+    s->leader->form = NULL;
+}
+
+static bool snapshot_is_written(struct sim *s)
+{
+    const struct sim_node *leader = limits_leader(s);
+    return leader == NULL || leader->disk.storage == NULL ||
+           leader->disk.storage->snapshot.dump.stage == DUMP_FILE_WRITING;
+}
+
+/* --- the stories. docs/leader.md has the rules ------------------------------------------------ */
+
+/* Rules 2, 4 and 5: the leader goes on reading and writing while the next one begins. */
 static void tell_deposed(struct sim *s, struct sim_node *leader)
 {
     depose(s, leader);
@@ -120,7 +162,7 @@ static void tell_deposed(struct sim *s, struct sim_node *leader)
     callers_pass(s, leader_draw(s, s->leader->timeout_ms));
 }
 
-/* Rule 4: the leader hears the others, but they do not hear it. Promise 3: or it is alone for long. */
+/* The leader hears the others, but they do not hear it. Or it is alone for long, and must refuse. */
 static void tell_unheard(struct sim *s, struct sim_node *leader)
 {
     bool hears = leader_draw(s, 2) == 0;
@@ -130,10 +172,10 @@ static void tell_unheard(struct sim *s, struct sim_node *leader)
     callers_pass(s, 2 * s->leader->timeout_ms + leader_draw(s, 8000));
 }
 
-/* Rules 1, 5 and 6: votes return to a leader that has missed the time of another one. */
+/* Rules 1 and 2: votes return to a leader that has missed the time of another one. */
 static void tell_there_and_back(struct sim *s, struct sim_node *leader)
 {
-    put_ahead(s, &s->nodes[leader->index == 0], 1100 + leader_draw(s, 2) * 2700);
+    put_ahead(s, first_other(s, leader), 1100 + leader_draw(s, 2) * 2700);
     /* With a short timeout, the links outlast the votes. With a long one, the leader outlasts the links. */
     if (s->leader->timeout_ms > 1000)
         depose(s, leader);
@@ -150,74 +192,146 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
     callers_pass(s, s->leader->timeout_ms);
 }
 
-/* Rules 3 and 7: the last writes reach one node. It leads for a moment, and may only be read. */
+/* Rule 3: only the leader knows that its last write is committed, and the next leader does not have it. */
 static void tell_heir(struct sim *s, struct sim_node *leader)
 {
-    cut_off(s, leader, leader_draw(s, 4) != 0 ? &s->nodes[leader->index == 0] : another(s, leader));
-    callers_pass(s, leader_draw(s, 300));
+    block(s, leader, first_other(s, leader), true);
+    callers_pass(s, 1 + leader_draw(s, 300));
+    callers_await(s, write_is_answered, 1000);
+    isolate(s, leader);
+    struct sim_node *next = await_successor(s, leader_draw(s, 2) == 0 ? 10 : 400);
+    if (next != NULL && leader_draw(s, 2) == 0)
+        isolate(s, next);
+    await_successor(s, 1000);
+}
+
+/* Rule 5: the leader's last entries reach only a minority, which may need a delta just then. */
+static void tell_minority(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *follower = another(s, leader);
+    hush(s);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        block(s, leader, n, n != leader && n != follower);
+        block(s, follower, n, n != leader && n != follower);
+    }
+    sim_tell(s, "network: %s and %s are cut off", leader->name, follower->name);
+    if (leader_draw(s, 2) == 0 && is_awake(s, leader)) {
+        struct backlog *backlog = &leader->node->replica.backlog;
+        local_write(s, leader);
+        backlog_skip(backlog, backlog->last);
+    }
+    ask(s, leader, "TRANSFER a0 a1 #");
+    ask(s, leader, "XADD events MAXLEN 4 * n #");
+    if (leader_draw(s, 4) == 0 && is_awake(s, leader))
+        local_read(s, leader);
+    callers_pass(s, 50);
+    if (is_awake(s, follower))
+        local_read(s, follower);
+    isolate(s, leader);
+    s->leader->kinds = s->leader->kinds_drawn;
+    callers_pass(s, 2 * s->leader->timeout_ms);
+}
+
+/* Rule 5: the leader writes a snapshot while it has a tail that never counts, and crashes. */
+static void tell_snapshot(struct sim *s, struct sim_node *leader)
+{
+    hush(s);
+    cut_off(s, leader, NULL);
     if (leader_draw(s, 2) == 0)
-        s->leader->kinds = 1u << REQUEST_READ;
-    for (uint32_t i = 0; i < s->size; i++)
-        s->blocked[leader->index][i] = false; /* all shall see their links end */
-    depose(s, leader);
-    struct sim_node *next = await_successor(s, 400);
-    if (next != NULL)
-        depose(s, next);
+        ask(s, leader, "SET value #");
+    if (leader->disk.storage != NULL)
+        leader->disk.storage->snapshot.wanted = true;
+    callers_await(s, snapshot_is_written, 500);
+    ask(s, leader, "SET value #");
+    callers_pass(s, 600);
+    isolate(s, leader);
+    crash(s, leader, 1000);
+    s->leader->kinds = s->leader->kinds_drawn;
+    await_successor(s, 2000);
+}
+
+/* Rule 4, and figure 8 of Raft's paper: an entry of an earlier term is on most nodes, and does not count all the same.
+ * Large entries keep the first entry of the third term from arriving with it. */
+static void tell_figure_8(struct sim *s, struct sim_node *a)
+{
+    struct sim_node *b = &s->nodes[2], *c = first_other(s, a);
+    if (s->size != 3 || a == b)
+        return;
+    hush(s);
+    cut_off(s, a, NULL);
+    ask(s, a, "SET value #");
+    ask(s, a, "PAD");
+    ask(s, a, "PAD");
+    isolate(s, a);
+    callers_await(s, has_successor, ELECTION_MS);
+    isolate(s, c); /* the first entry of the second term is only there */
+    block(s, a, b, false);
+    s->bytes_per_s[a->index][b->index] = LINK_FRAME_BYTES;
+    callers_await(s, has_successor, ELECTION_MS);
+    callers_pass(s, 1500);
+    if (is_awake(s, a))
+        local_read(s, a);
+    isolate(s, a);
+    block(s, b, c, false);
     s->leader->kinds = s->leader->kinds_drawn;
     await_successor(s, 1000);
 }
 
-/* but: may be NULL. */
-static void crash_all(struct sim *s, struct sim_node *leader, const struct sim_node *but)
+/* Rules 2 and 4: some voters lag. The others crash with what they have promised and confirmed, and return before the
+ * leader does. Sometimes that is in the middle of the next election. */
+static void tell_blackout(struct sim *s, struct sim_node *leader)
 {
+    put_ahead(s, leader, 3800);
+    for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
+        block(s, leader, i == 0 ? first_other(s, leader) : another(s, leader), true);
+    callers_pass(s, 1 + leader_draw(s, 100));
+    callers_await(s, write_is_answered, 1000);
+    if (leader_draw(s, 3) == 0) {
+        isolate(s, leader);
+        callers_await(s, has_successor, ELECTION_MS);
+    }
     crash(s, leader, ELECTION_MS);
     network_heal(s);
+    for (uint32_t i = 0; i < s->size; i++)
+        crash(s, &s->nodes[i], leader_draw(s, 50));
+    await_successor(s, 1000);
+}
+
+/* Rule 7: the only follower that has the last write loses it. It must not elect a leader with a node that lags. */
+static void tell_blank(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *lagging = another(s, leader);
+    block(s, leader, lagging, true);
+    callers_pass(s, 1 + leader_draw(s, 50));
+    callers_await(s, write_is_answered, 1000);
+    isolate(s, leader);
     for (uint32_t i = 0; i < s->size; i++) {
-        if (&s->nodes[i] != but)
+        if (&s->nodes[i] != leader && &s->nodes[i] != lagging)
             crash(s, &s->nodes[i], leader_draw(s, 50));
     }
     await_successor(s, 1000);
 }
 
-/* Rules 2 and 5: some voters lag. The others crash with what they have confirmed and granted, and return before the
- * leader does. */
-static void tell_blackout(struct sim *s, struct sim_node *leader)
+/* Rule 6: no follower can keep the renewal of a key, and it waits in the leader's tail for longer than the key had to live. */
+static void tell_full_disks(struct sim *s, struct sim_node *leader)
 {
-    put_ahead(s, leader, 3800);
-    for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
-        block(s, leader, i == 0 ? &s->nodes[leader->index == 0] : another(s, leader), true);
-    callers_pass(s, 1 + leader_draw(s, 100));
-    callers_await(s, append_is_answered, 1000);
-    if (!plan_has(&s->plan, FAULT_POWER) && leader_draw(s, 2) == 0) {
-        cut_off(s, leader, NULL);
-        callers_pass(s, leader_draw(s, s->leader->timeout_ms / 4));
+    if (!plan_has(&s->plan, FAULT_DISK) || plan_has(&s->plan, FAULT_CLOCK))
+        return;
+    hush(s);
+    ask(s, leader, "MULTI;HSET cart 0 #;PEXPIRE cart 1500;EXEC");
+    callers_pass(s, 1300);
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (i != leader->index)
+            disk_refuse_writes(s, &s->nodes[i], ELECTION_MS);
     }
-    crash_all(s, leader, NULL);
-}
-
-/* Rule 2: a delta brings the last write, so the voter's vector covers it only after it is in the journal. */
-static void tell_unmarked(struct sim *s, struct sim_node *leader)
-{
-    struct caller *c = &s->leader->nodes[leader->index].callers[0];
-    s->leader->kinds = 0;
-    callers_pass(s, 1200);
-    if (leader->node != NULL && leader->paused_until_ms <= s->now_ms && c->waiting_count == 0) {
-        struct backlog *backlog = &leader->node->replica.backlog;
-        block(s, leader, &s->nodes[leader->index == 0], true);
-        caller_write(s, leader, c, REQUEST_APPEND);
-        backlog_skip(backlog, backlog->last);
-        sim_turn(s, leader);
-        callers_await(s, delta_is_asked_for, 1000);
-        for (uint32_t i = 0; i < s->size; i++)
-            s->bytes_per_s[leader->index][i] =
-                300 + leader_draw(s, 1200); /* its records come before its end */
-        callers_pass(s, 10);
-        memset(s->bytes_per_s, 0, sizeof s->bytes_per_s);
-        callers_await(s, append_is_answered, 3000);
-        s->leader->kinds = s->leader->kinds_drawn;
-        crash_all(s, leader, &s->nodes[leader->index == 0]);
-    }
-    s->leader->kinds = s->leader->kinds_drawn;
+    ask(s, leader, "PEXPIRE cart 60000");
+    callers_pass(s, ELECTION_MS - 4000);
+    s->leader->kinds = KIND_BIT(READ);
+    callers_pass(s, 500);
+    s->leader->kinds = KIND_BIT(AUDIT);
+    operator_calm(s);
+    callers_pass(s, 500);
 }
 
 static void tell_killed(struct sim *s, struct sim_node *leader)
@@ -273,44 +387,29 @@ static void tell_away(struct sim *s, struct sim_node *leader)
     }
 }
 
-/* Rule 8: the last entries of a leader arrive after those of the next one. Nothing else fails meanwhile. */
-static void tell_late_entries(struct sim *s, struct sim_node *leader)
-{
-    depose(s, leader);
-    callers_pass(s, leader_draw(s, 300));
-    if (leader_draw(s, 2) == 0)
-        crash(s, leader, ELECTION_MS);
-    await_successor(s, 1000);
-    operator_calm(s);
-    callers_pass(s, 2000);
-}
-
 #define SKEW  FAULT_BIT(SKEW)
 #define DISKS (FAULT_BIT(DISK) | SKEW)
 
 static const struct leader_story STORIES[] = {
-    {"deposed", tell_deposed, 0, 0, SKEW, 0},
-    {"unmarked", tell_unmarked, 3, 4000, FAULT_BIT(DISK), 0},
-    {"there and back", tell_there_and_back, 3, 4000, SKEW, 0},
-    {"there and back in silence", tell_there_and_back, 3, 1000, SKEW, 0},
-    {"heir", tell_heir, 5, 1000, 0, 0},
-    {"blackout", tell_blackout, 3, 2000, DISKS, 0},
-    {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER), 0},
-    {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK), 0},
-    {"handover", tell_handover, 0, 2000, DISKS, 0},
-    {"away", tell_away, 3, 1000, FAULT_BIT(AWAY), 0}};
-
-/* Not among the others: it needs clients of its own, and no other fault. */
-static const struct leader_story LATE_ENTRIES = {"late entries", tell_late_entries, 0, 0,
-                                                 DISKS,          STREAM_KINDS};
+    {"deposed", tell_deposed, 0, 0, SKEW},
+    {"minority", tell_minority, 5, 1000, 0},
+    {"there and back", tell_there_and_back, 3, 0, SKEW},
+    {"figure 8", tell_figure_8, 3, 2000, 0},
+    {"heir", tell_heir, 5, 1000, 0},
+    {"blackout", tell_blackout, 3, 2000, DISKS},
+    {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER)},
+    {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK)},
+    {"handover", tell_handover, 0, 2000, DISKS},
+    {"away", tell_away, 3, 1000, FAULT_BIT(AWAY)},
+    {"snapshot", tell_snapshot, 3, 2000, FAULT_BIT(DISK)},
+    {"blank", tell_blank, 3, 1000, 0},
+    {"full disks", tell_full_disks, 3, 2000, FAULT_BIT(DISK)}};
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
 const struct leader_story *leader_story_of(uint64_t seed)
 {
-    if (seed / STORIES_COUNT % 2 == 0)
-        return &STORIES[seed % STORIES_COUNT];
-    return seed % STORIES_COUNT == 0 ? &LATE_ENTRIES : NULL;
+    return seed / STORIES_COUNT % 2 == 0 ? &STORIES[seed % STORIES_COUNT] : NULL;
 }
 
 void leader_tell_story(struct sim *s)
@@ -326,4 +425,5 @@ void leader_tell_story(struct sim *s)
         return;
     sim_tell(s, "story '%s', with %s as the leader", story->name, leader->name);
     story->tell(s, leader);
+    s->leader->kinds = s->leader->kinds_drawn;
 }

@@ -100,19 +100,6 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     frame_end(out, begun, FRAME_HELLO);
 }
 
-/* Takes from the HELLO, with which `out` begins, the flag that 0.2.0 does not have. */
-static void lower_format(const struct wire_end *e, struct buffer *out)
-{
-    size_t begun = e->link.role == LINK_SENDER ? FRAME_MAGIC_BYTES : 0, end = out->end;
-    uint8_t *header = out->data + out->start + begun, *flags = header + FRAME_HEADER_BYTES + 2;
-    if (buffer_failed(out) || header[8] != FRAME_HELLO)
-        return;
-    put_u16(flags, (uint16_t)(get_u16(flags) & ~HELLO_FORMAT_5));
-    out->end = out->start + begun + FRAME_HEADER_BYTES + get_u32(header + 4);
-    frame_end(out, begun, FRAME_HELLO);
-    out->end = end;
-}
-
 /* Sends bytes mostly in one piece, but sometimes in several, so that others come between them. On a slow line,
  * a piece takes at most half a second, so that the receiver does not take the link for dead. */
 static void put_segments(struct sim *s, struct pipe *pipe, size_t size, uint32_t rate,
@@ -165,8 +152,6 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
         return;
     if (!e->greeted && s->nodes[e->node].stranger == STRANGER_VERSION)
         raise_version(e, out);
-    if (!e->greeted && s->nodes[e->node].is_old)
-        lower_format(e, out);
     e->greeted = true;
     s->nodes[e->node].node->replica.counters.peer_bytes_sent += buffer_size(out);
     give(s, w, e, out);

@@ -95,6 +95,8 @@ static void run_calm(struct sim *s)
     run_until_true(s, checker_is_converged, CONVERGE_MS, "the nodes have not stayed equal");
     s->settled = true;
     checker_quiescent(s);
+    if (!failed(s))
+        leader_check(s);
 }
 
 struct sim_result sim_run(const struct sim_plan *plan, FILE *story)

@@ -185,7 +185,6 @@ struct sim_node {
     uint32_t peers; /* bits: whose addresses it is given */
     bool exists; /* has been started before, or will be when it joins */
     bool keeps_disk;
-    bool is_old; /* tells its peers that it runs 0.2.0 */
     enum stranger stranger; /* holds nothing of ours */
     uint64_t paused_until_ms;
     uint64_t tick_ms; /* when it shall be ticked next */
@@ -298,6 +297,7 @@ bool disk_stop_cleanly(struct sim *s, struct sim_node *n);
 /* The node shall die in one of its next steps. False when it has no disk. */
 bool disk_doom(struct sim *s, struct sim_node *n);
 void disk_fault(struct sim *s, struct sim_node *n, enum fault f);
+void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms);
 void disk_take_image(struct sim *s, struct sim_node *n);
 void disk_roll_back(struct sim *s, struct sim_node *n);
 void disk_end_faults(struct sim_node *n);

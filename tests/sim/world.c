@@ -132,7 +132,7 @@ void sim_stop_node(struct sim *s, struct sim_node *n, enum memory_crash how)
     sim_tell(s, "%s: crashes%s", n->name,
              n->disk.storage == NULL || how == MEMORY_KILL ? "" : ", and its power is cut");
     checker_stopped(s, n);
-    leader_stopped(s, n, how);
+    leader_stopped(s, n);
     workload_close(n);
     network_drop_node(s, n);
     disk_stop(s, n, how);

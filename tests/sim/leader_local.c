@@ -1,0 +1,165 @@
+/* Invariant 34: clients of the local ports, also of the leader's, see only requests of the leader port that count, and
+ * wait for no other node. They write none of its keys. */
+#include "leader_internal.h"
+
+#include <stdlib.h>
+
+#define READ_ONE_IN 24u /* turns of a node */
+
+/* Each of these has the tags of requests in its replies. */
+#define READ  "GET " LAST_KEY ";SELECT 1;MGET value lock;LRANGE jobs 0 -1;HMGET cart 0 1 2"
+#define HEAR  "SUBSCRIBE done __keyevent@1__:del"
+#define AWAIT "SELECT 1;XREAD BLOCK 0 STREAMS events $"
+
+static void send_commands(struct sim *s, struct sim_node *n, struct session *client,
+                          const char *commands)
+{
+    struct buffer out;
+    buffer_init(&out, &s->plain);
+    requests_encode(commands, &out);
+    session_read(client, sim_now(s, n), buffer_bytes(&out));
+    buffer_close(&out);
+}
+
+static void take_tags(struct sim *s, const struct sim_node *n, struct session *client)
+{
+    struct buffer *out = session_output(client);
+    struct bytes text = buffer_bytes(out);
+    bool failed = s->failed_invariant != 0;
+    uint64_t tag = 0;
+    for (size_t at = 0; at + TAG_BYTES + 2 <= text.size; at++) {
+        if (text.data[at] != '\n' || text.data[at + TAG_BYTES + 1] != '\r' ||
+            !bytes_parse_u64(bytes_of(text.data + at + 1, TAG_BYTES), &tag))
+            continue;
+        if (!s->leader->history.requests[tag - TAG_FIRST].counts)
+            sim_tell(s, "%s: its local port shows request %u", n->name,
+                     (unsigned)(tag - TAG_FIRST));
+        history_count(s, (uint32_t)(tag - TAG_FIRST));
+    }
+    s->failed_invariant = !failed && s->failed_invariant != 0 ? 34 : s->failed_invariant;
+    buffer_consume(out, text.size);
+}
+
+void local_read(struct sim *s, struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    bool may_wait =
+        outbox_is_full(&r->outbox) || store_is_removing(r->store) || s->allocator.fail_one_in != 0;
+    struct session client;
+    session_init(&client, &n->node->clients);
+    send_commands(s, n, &client, READ);
+    if (buffer_size(&client.in) > 0 && !may_wait)
+        sim_fail(s, 34, "the local port of %s lets a read wait", n->name);
+    take_tags(s, n, &client);
+    session_close(&client);
+}
+
+bool local_write(struct sim *s, struct sim_node *n)
+{
+    struct session client;
+    session_init(&client, &n->node->clients);
+    send_commands(s, n, &client, "SET other 1");
+    bool has_written = client.last_write != 0;
+    session_close(&client);
+    return has_written;
+}
+
+/* Like an import, the writes of the local ports are outside of the log. */
+static void note_import(struct sim *s, const struct sim_node *n)
+{
+    struct import import = {.origin = n->node->replica.origin};
+    uint32_t holders = 0;
+    import.stamp = n->node->replica.last_write;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct replica *r = s->nodes[i].node != NULL ? &s->nodes[i].node->replica : NULL;
+        if (r == NULL)
+            return;
+        holders +=
+            vector_covers(r->outbox.open ? &r->durable : &r->vector, import.origin, import.stamp);
+        import.term = stamp_greater(import.term, r->log.now.promised);
+    }
+    if (holders * 2 > s->size && import.stamp != 0 && !plan_has(&s->plan, FAULT_CLOCK))
+        s->leader->nodes[n->index].import = import;
+}
+
+void local_check_imports(struct sim *s, const struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct import *import = &s->leader->nodes[i].import;
+        if (r->log.term > import->term && !vector_covers(&r->vector, import->origin, import->stamp))
+            sim_fail(s, 29, "%s leads without writes of %s that most nodes had", n->name,
+                     s->nodes[i].name);
+    }
+}
+
+void local_forget_imports(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++)
+        s->leader->nodes[i].import.stamp = 0;
+}
+
+void local_close(struct leader_node *ln)
+{
+    if (!ln->listens)
+        return;
+    session_close(&ln->subscriber);
+    session_close(&ln->follower);
+    ln->listens = false;
+}
+
+void local_turn(struct sim *s, struct sim_node *n)
+{
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    if (limits_leader(s) != NULL && s->leader->outside == NULL)
+        note_import(s, n);
+    if (ln->listens) {
+        take_tags(s, n, &ln->subscriber);
+        take_tags(s, n, &ln->follower);
+    }
+    if (s->leader->kinds == 0 || !s->leader->has_readers || leader_draw(s, READ_ONE_IN) != 0)
+        return;
+    if (ln->listens && (session_finished(&ln->subscriber) || session_finished(&ln->follower)))
+        local_close(ln);
+    if (!ln->listens) {
+        session_init(&ln->subscriber, &n->node->clients);
+        session_init(&ln->follower, &n->node->clients);
+        send_commands(s, n, &ln->subscriber, HEAR);
+        ln->listens = true;
+    }
+    if (ln->follower.job == NULL && buffer_size(&ln->follower.in) == 0)
+        send_commands(s, n, &ln->follower, AWAIT);
+    else
+        local_read(s, n);
+}
+
+void local_audit(struct sim *s, struct sim_node *n)
+{
+    struct history *h = &s->leader->history;
+    struct model model = *history_model(h, h->answered);
+    struct buffer wanted, got;
+    struct session client;
+    buffer_init(&wanted, &s->plain);
+    buffer_init(&got, &s->plain);
+    struct model_call call = {.model = &model,
+                              .now_ms = sim_now(s, n).wall_ms,
+                              .gone = history_gone(s, n, &model),
+                              .reply = &wanted};
+    model_run(&call, AUDIT);
+    buffer_append(&wanted, bytes_of("", 1));
+    while (node_free_some(n->node)) {
+    }
+    session_init(&client, &n->node->clients);
+    send_commands(s, n, &client, "SELECT 1;" AUDIT);
+    struct bytes replies = buffer_bytes(session_output(&client));
+    do {
+        buffer_truncate(&got, 0);
+        replies = bytes_after(replies, requests_parse_reply(replies, &got));
+    } while (replies.size > 0);
+    if (!bytes_equal(buffer_bytes(&got), buffer_bytes(&wanted)))
+        sim_fail(s, 29, "in the end, %s has '%.200s' and not '%.200s'", n->name,
+                 (const char *)buffer_bytes(&got).data, (const char *)buffer_bytes(&wanted).data);
+    session_close(&client);
+    buffer_close(&wanted);
+    buffer_close(&got);
+}

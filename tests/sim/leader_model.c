@@ -1,0 +1,358 @@
+/* The commands of the model. */
+#include "leader_model.h"
+
+#include "kv/base/check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+const char *const model_keys[MODEL_KEYS] = {"value", "lock",   "ids",  "a0",    "a1",    "a2",
+                                            "jobs",  "active", "cart", "board", "events"};
+
+/* --- keys and cells -------------------------------------------------------------------------- */
+
+static uint32_t key_of(const char *word)
+{
+    uint32_t key = 0;
+    while (strcmp(model_keys[key], word) != 0)
+        CHECK(++key < MODEL_KEYS);
+    return key;
+}
+
+static int64_t number_of(const char *word)
+{
+    return strtoll(word, NULL, 10);
+}
+
+/* Returns the key's cell after `cell`, or its first one after NULL. An expired key has none. It keeps them until it is
+ * written, because the clock of the next leader can be behind. */
+static struct model_cell *next(const struct model_call *c, const char *word,
+                               struct model_cell *cell)
+{
+    struct model *m = c->model;
+    uint32_t key = key_of(word);
+    if ((c->gone & 1u << key) != 0 || (m->expires_ms[key] != 0 && m->expires_ms[key] <= c->now_ms))
+        return NULL;
+    for (cell = cell == NULL ? m->cells : cell + 1; cell < m->cells + m->count; cell++) {
+        if (cell->key == key)
+            return cell;
+    }
+    return NULL;
+}
+
+/* name: NULL for a string. */
+static struct model_cell *find(const struct model_call *c, const char *key, const char *name)
+{
+    struct model_cell *cell = next(c, key, NULL);
+    while (cell != NULL && name != NULL && cell->name.ms != (uint64_t)number_of(name))
+        cell = next(c, key, cell);
+    return cell;
+}
+
+static uint32_t size_of(const struct model_call *c, const char *key)
+{
+    uint32_t size = 0;
+    for (struct model_cell *cell = NULL; (cell = next(c, key, cell)) != NULL;)
+        size++;
+    return size;
+}
+
+static void erase(struct model *m, struct model_cell *cell)
+{
+    m->changes[cell->key]++;
+    memmove(cell, cell + 1, (size_t)(m->cells + --m->count - cell) * sizeof *cell);
+}
+
+static void clear(struct model_call *c, const char *word)
+{
+    struct model *m = c->model;
+    uint32_t key = key_of(word);
+    for (uint32_t i = m->count; i > 0; i--) {
+        if (m->cells[i - 1].key == key)
+            erase(m, &m->cells[i - 1]);
+    }
+    m->expires_ms[key] = 0;
+    m->last_id = key == key_of("events") ? XID_ZERO : m->last_id;
+    c->gone &= ~(1u << key);
+}
+
+static struct model_cell *add(struct model_call *c, const char *key, int64_t value)
+{
+    struct model *m = c->model;
+    if (next(c, key, NULL) == NULL)
+        clear(c, key);
+    CHECK(m->count < MODEL_CELLS);
+    m->changes[key_of(key)]++;
+    m->cells[m->count] = (struct model_cell){.key = key_of(key), .value = value};
+    return &m->cells[m->count++];
+}
+
+/* Returns a cell for a write. A new one has the value 0. */
+static struct model_cell *change(struct model_call *c, const char *key, const char *name)
+{
+    struct model_cell *cell = find(c, key, name);
+    cell = cell != NULL ? cell : add(c, key, 0);
+    cell->name.ms = name != NULL ? (uint64_t)number_of(name) : 0;
+    c->model->changes[cell->key]++;
+    return cell;
+}
+
+static void say(struct model_call *c, int64_t number)
+{
+    buffer_printf(c->reply, "%" PRId64 " ", number);
+}
+
+static void say_word(struct model_call *c, const char *word)
+{
+    buffer_printf(c->reply, "%s ", word);
+}
+
+/* Returns false after saying nil. */
+static bool exists(struct model_call *c, const struct model_cell *cell)
+{
+    if (cell == NULL)
+        say_word(c, "nil");
+    return cell != NULL;
+}
+
+static void say_value(struct model_call *c, const struct model_cell *cell)
+{
+    if (exists(c, cell))
+        say(c, cell->value);
+}
+
+static void say_id(struct model_call *c, struct xid id)
+{
+    buffer_printf(c->reply, "%" PRIu64 "-%" PRIu64 " ", id.ms, id.sequence);
+}
+
+/* --- strings, and keys of any type ----------------------------------------------------------- */
+
+static void run_mget(struct model_call *c, char **w)
+{
+    while (*++w != NULL)
+        say_value(c, find(c, *w, NULL));
+}
+
+/* SET key value [NX PX ms] */
+static void run_set(struct model_call *c, char **w)
+{
+    if (w[3] != NULL && find(c, w[1], NULL) != NULL) {
+        say_word(c, "nil");
+        return;
+    }
+    clear(c, w[1]);
+    add(c, w[1], number_of(w[2]));
+    c->model->expires_ms[key_of(w[1])] = w[3] != NULL ? c->now_ms + (uint64_t)number_of(w[5]) : 0;
+    say_word(c, "OK");
+}
+
+static void run_incrby(struct model_call *c, char **w)
+{
+    say(c, change(c, w[1], NULL)->value += number_of(w[2]));
+}
+
+static void run_del(struct model_call *c, char **w)
+{
+    say(c, find(c, w[1], NULL) != NULL);
+    clear(c, w[1]);
+}
+
+static void run_flushdb(struct model_call *c, char **w)
+{
+    (void)w;
+    for (uint32_t key = 0; key < MODEL_KEYS; key++)
+        clear(c, model_keys[key]);
+    say_word(c, "OK");
+}
+
+static void run_pexpire(struct model_call *c, char **w)
+{
+    bool found = find(c, w[1], NULL) != NULL;
+    if (found)
+        c->model->expires_ms[key_of(w[1])] = c->now_ms + (uint64_t)number_of(w[2]);
+    c->model->changes[key_of(w[1])] += found;
+    say(c, found);
+}
+
+static void run_pttl(struct model_call *c, char **w)
+{
+    uint64_t expires_ms = c->model->expires_ms[key_of(w[1])];
+    say(c, find(c, w[1], NULL) == NULL ? -2
+           : expires_ms == 0           ? -1
+                                       : (int64_t)(expires_ms - c->now_ms));
+}
+
+/* TRANSFER from to number: only from an account that is not in debt. */
+static void run_transfer(struct model_call *c, char **w)
+{
+    const struct model_cell *from = find(c, w[1], NULL);
+    if (from != NULL && from->value < 0) {
+        say_word(c, "nil");
+        return;
+    }
+    change(c, w[1], NULL)->value -= 3;
+    say(c, change(c, w[2], NULL)->value += 3);
+}
+
+/* UNLOCK key value */
+static void run_unlock(struct model_call *c, char **w)
+{
+    const struct model_cell *lock = find(c, w[1], NULL);
+    if (lock != NULL && lock->value == number_of(w[2]))
+        run_del(c, w);
+    else
+        say(c, 0);
+}
+
+/* --- lists, hashes and sorted sets ----------------------------------------------------------- */
+
+static void run_rpush(struct model_call *c, char **w)
+{
+    add(c, w[1], number_of(w[2]));
+    say(c, size_of(c, w[1]));
+}
+
+static void run_blpop(struct model_call *c, char **w)
+{
+    struct model_cell *first = find(c, w[1], NULL);
+    if (!exists(c, first))
+        return;
+    say_word(c, w[1]);
+    say(c, first->value);
+    erase(c->model, first);
+}
+
+/* BLMOVE from to LEFT RIGHT timeout */
+static void run_blmove(struct model_call *c, char **w)
+{
+    struct model_cell *first = find(c, w[1], NULL);
+    if (!exists(c, first))
+        return;
+    int64_t value = first->value;
+    erase(c->model, first);
+    say(c, add(c, w[2], value)->value);
+}
+
+/* LRANGE key 0 -1 */
+static void run_lrange(struct model_call *c, char **w)
+{
+    for (struct model_cell *cell = NULL; (cell = next(c, w[1], cell)) != NULL;)
+        say(c, cell->value);
+}
+
+static void run_hset(struct model_call *c, char **w)
+{
+    say(c, find(c, w[1], w[2]) == NULL);
+    change(c, w[1], w[2])->value = number_of(w[3]);
+}
+
+static void run_hincrby(struct model_call *c, char **w)
+{
+    say(c, change(c, w[1], w[2])->value += number_of(w[3]));
+}
+
+static void run_hdel(struct model_call *c, char **w)
+{
+    struct model_cell *cell = find(c, w[1], w[2]);
+    say(c, cell != NULL);
+    if (cell != NULL)
+        erase(c->model, cell);
+}
+
+static void run_hmget(struct model_call *c, char **w)
+{
+    for (char **name = w + 2; *name != NULL; name++)
+        say_value(c, find(c, w[1], *name));
+}
+
+static void run_zadd(struct model_call *c, char **w)
+{
+    run_hset(c, (char *[]){w[0], w[1], w[3], w[2]});
+}
+
+/* No two scores are equal. */
+static void run_zpopmin(struct model_call *c, char **w)
+{
+    struct model_cell *least = find(c, w[1], NULL);
+    if (least == NULL)
+        return;
+    for (struct model_cell *cell = least; cell != NULL; cell = next(c, w[1], cell))
+        least = cell->value < least->value ? cell : least;
+    say(c, (int64_t)least->name.ms);
+    say(c, least->value);
+    erase(c->model, least);
+}
+
+/* --- the stream ------------------------------------------------------------------------------ */
+
+/* XADD key MAXLEN count * n value */
+static void run_xadd(struct model_call *c, char **w)
+{
+    add(c, w[1], number_of(w[6]))->name = c->id;
+    if (xid_compare(c->id, c->model->last_id) <= 0)
+        say_word(c, "an id after");
+    say_id(c, c->model->last_id = c->id);
+    if (size_of(c, w[1]) > number_of(w[3]))
+        erase(c->model, find(c, w[1], NULL));
+}
+
+/* XREAD [BLOCK ms] STREAMS key id */
+static void run_xread(struct model_call *c, char **w)
+{
+    w += strcmp(w[1], "BLOCK") == 0 ? 2 : 0;
+    struct xid after = {strtoull(w[3], NULL, 10), strtoull(strchr(w[3], '-') + 1, NULL, 10)};
+    struct model_cell *cell = find(c, w[2], NULL);
+    while (cell != NULL && xid_compare(cell->name, after) <= 0)
+        cell = next(c, w[2], cell);
+    if (exists(c, cell))
+        say_word(c, w[2]);
+    for (; cell != NULL; cell = next(c, w[2], cell)) {
+        say_id(c, cell->name);
+        say_word(c, "n");
+        say(c, cell->value);
+    }
+}
+
+/* --- requests -------------------------------------------------------------------------------- */
+
+static void run_ok(struct model_call *c, char **w)
+{
+    if (strcmp(w[0], "MULTI") != 0 && strcmp(w[0], "EXEC") != 0)
+        say_word(c, "OK");
+}
+
+static const struct {
+    const char *name;
+    void (*run)(struct model_call *c, char **w);
+} COMMANDS[] = {{"GET", run_mget},        {"MGET", run_mget},         {"SET", run_set},
+                {"INCRBY", run_incrby},   {"DEL", run_del},           {"FLUSHDB", run_flushdb},
+                {"PEXPIRE", run_pexpire}, {"PTTL", run_pttl},         {"RPUSH", run_rpush},
+                {"BLPOP", run_blpop},     {"BLMOVE", run_blmove},     {"LRANGE", run_lrange},
+                {"HSET", run_hset},       {"HINCRBY", run_hincrby},   {"HDEL", run_hdel},
+                {"HMGET", run_hmget},     {"ZADD", run_zadd},         {"ZMSCORE", run_hmget},
+                {"ZPOPMIN", run_zpopmin}, {"XADD", run_xadd},         {"XREAD", run_xread},
+                {"UNLOCK", run_unlock},   {"TRANSFER", run_transfer}, {"MULTI", run_ok},
+                {"EXEC", run_ok},         {"WATCH", run_ok},          {"PAD", run_ok}};
+
+void model_run(struct model_call *call, const char *commands)
+{
+    char text[256], *rest = NULL, *words_rest = NULL;
+    CHECK(snprintf(text, sizeof text, "%s", commands) < (int)sizeof text);
+    for (char *line = strtok_r(text, ";", &rest); line != NULL; line = strtok_r(NULL, ";", &rest)) {
+        char *w[MODEL_WORDS + 1] = {strtok_r(line, " ", &words_rest)};
+        size_t row = 0;
+        for (uint32_t i = 1; i < MODEL_WORDS && w[i - 1] != NULL; i++)
+            w[i] = strtok_r(NULL, " ", &words_rest);
+        while (strcmp(COMMANDS[row].name, w[0]) != 0)
+            CHECK(++row < sizeof COMMANDS / sizeof COMMANDS[0]);
+        COMMANDS[row].run(call, w);
+    }
+}
+
+/* Unlike in Redis, a key that was missing and is missing again counts as unchanged: see docs/commands.md. */
+uint32_t model_watch(const struct model_call *call, const char *key)
+{
+    return find(call, key, NULL) == NULL ? 0 : call->model->changes[key_of(key)];
+}
