@@ -30,20 +30,31 @@ static void note_agreed(const struct replica *r, struct member *m)
     }
 }
 
+/* Returns the greatest stamp of an entry of the log that can still need the tombstone. A leader renews a key by its clock,
+ * and its stamps can be ahead of that clock. */
+static uint64_t needed_until(const struct replica *r, const struct record *tombstone)
+{
+    bool is_renewable = tombstone->expires_ms != 0 && r->log.now.promised != 0;
+    return record_ended(tombstone) +
+           (is_renewable ? stamp_of_wall(r->config.max_clock_drift_ms) : 0);
+}
+
 /* A key that has expired hides parts that were written in time, and an EXPIRE that was given in time can bring
  * them back. Both can still be on their way until everything is here that the member had by then. So can a
  * tail of the log, which any tombstone may have to beat. */
-static bool has_heard_until(const struct member *m, const struct record *tombstone, bool has_log)
+static bool has_heard_until(const struct replica *r, const struct member *m,
+                            const struct record *tombstone)
 {
-    return (tombstone->expires_ms == 0 && !has_log) ||
-           vector_covers(&m->agreed, m->origin, record_ended(tombstone));
+    return (tombstone->expires_ms == 0 && r->log.now.promised == 0) ||
+           vector_covers(&m->agreed, m->origin, needed_until(r, tombstone));
 }
 
-static bool confirmed_by(const struct member *m, const struct record *tombstone, bool has_log)
+static bool confirmed_by(const struct replica *r, const struct member *m,
+                         const struct record *tombstone)
 {
     return vector_covers(member_kept(m), tombstone->origin, tombstone->stamp) &&
            vector_covers(&m->agreed, tombstone->origin, tombstone->stamp) &&
-           has_heard_until(m, tombstone, has_log);
+           has_heard_until(r, m, tombstone);
 }
 
 static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombstone)
@@ -54,8 +65,7 @@ static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombs
         return false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 &&
-            !confirmed_by(m, tombstone, mesh->replica->log.now.promised != 0))
+        if (m->forgotten_ms == 0 && !confirmed_by(mesh->replica, m, tombstone))
             return false;
     }
     return true;
@@ -145,7 +155,7 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
     if (is_expired && record_ended(rec) >= c->old)
         return STAYS;
     enum renewal renewal = is_expired ? renewals_unheard(mesh, c->now, rec) : RENEWAL_NONE;
-    if (is_expired && record_ended(rec) >= mesh_unsettled_stamp(mesh))
+    if (is_expired && needed_until(mesh->replica, rec) >= mesh_unsettled_stamp(mesh))
         renewal = RENEWAL_BY_MAJORITY;
     if (renewal != RENEWAL_NONE)
         return judge_renewable(mesh, rec, renewal);
