@@ -233,6 +233,18 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
     callers_pass(s, 2 * s->leader->timeout_ms);
 }
 
+/* Rule 5: the local port takes back a write that a WATCH has seen. The commit then merges it again. */
+static void tell_watch(struct sim *s, struct sim_node *leader)
+{
+    hush(s);
+    ask(s, leader, "SET value #");
+    ask(s, leader, "WATCH value");
+    if (is_awake(s, leader))
+        local_read(s, leader);
+    callers_pass(s, 100);
+    ask(s, leader, "MULTI;SET value #;EXEC");
+}
+
 /* Rule 5: the leader writes a snapshot while it has a tail that never counts, and crashes. */
 static void tell_snapshot(struct sim *s, struct sim_node *leader)
 {
@@ -246,9 +258,10 @@ static void tell_snapshot(struct sim *s, struct sim_node *leader)
     ask(s, leader, "SET value #");
     callers_pass(s, 600);
     isolate(s, leader);
-    crash(s, leader, 1000);
+    crash(s, leader, 0);
     s->leader->kinds = s->leader->kinds_drawn;
-    await_successor(s, 2000);
+    await_successor(s, 500);
+    operator_calm(s);
 }
 
 /* Rule 4, and figure 8 of Raft's paper: an entry of an earlier term is on most nodes, and does not count all the same.
@@ -403,6 +416,7 @@ static const struct leader_story STORIES[] = {
     {"away", tell_away, 3, 1000, FAULT_BIT(AWAY)},
     {"snapshot", tell_snapshot, 3, 2000, FAULT_BIT(DISK)},
     {"blank", tell_blank, 3, 1000, 0},
+    {"watch", tell_watch, 0, 0, FAULT_BIT(DISK)},
     {"full disks", tell_full_disks, 3, 2000, FAULT_BIT(DISK)}};
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
