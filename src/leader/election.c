@@ -260,6 +260,8 @@ void election_describe(const struct mesh *mesh, struct moment now, bool names,
         reason = "this node is starting";
     } else if (e->stage != ELECTION_RUNS) {
         reason = "this node is stopping";
+    } else if (e->leader != NULL && !mesh->replica->log.is_intact) {
+        reason = "the leader has not brought this node up to date yet";
     } else if (e->hindrance == ELECTION_MINORITY) {
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a leader needs %u of the %u nodes, and this one reaches only %s%.0u%s",

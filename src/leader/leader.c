@@ -53,10 +53,12 @@ static uint32_t look_at_voters(struct mesh *mesh, struct moment now)
 {
     uint32_t following = 1;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
+        struct link *l = mesh->members.list[i]->sender;
         struct vote *v = quorum_vote_of(mesh->members.list[i], now);
+        if (l != NULL && l->vote.answer.number != 0) /* a node that joins waits for this */
+            vouch_for(mesh, &l->vote);
         if (v == NULL)
             continue;
-        vouch_for(mesh, v);
         v->is_near = is_near(mesh, now, v);
         following += v->answer.kept != 0 && (v->answer.flags & VOTE_BLANK) == 0;
     }

@@ -7,11 +7,15 @@
 
 /* --- requests -------------------------------------------------------------------------------- */
 
+static bool admits(const struct vote *v)
+{
+    return v->needs != 0 && v->answer.kept >= v->needs;
+}
+
 static struct vote_request request_for(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
     const struct vote *v = &l->vote;
-    bool admits = v->needs != 0 && v->answer.kept >= v->needs;
     bool is_pair = e->commits_in_pairs && (v->answer.flags & VOTE_BLANK) == 0 &&
                    (v->answer.flags & VOTE_COUNTS) != 0;
     return (struct vote_request){.round = e->wanted,
@@ -19,7 +23,7 @@ static struct vote_request request_for(const struct link *l)
                                  .merged = l->replica->log.merged,
                                  .commits = is_pair ? e->own.answer.kept : 0,
                                  .wall_ms = l->now.wall_ms,
-                                 .flags = e->flags | (admits ? CANDIDATE_ADMITS : 0)};
+                                 .flags = e->flags | (admits(v) ? CANDIDATE_ADMITS : 0)};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages. */
@@ -37,7 +41,8 @@ static bool has_to_ask(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
     const struct vote *v = &l->vote;
-    return v->told.round < (v->is_near ? e->wanted : e->wanted_of_all) || lacks_commit(l);
+    return v->told.round < (v->is_near ? e->wanted : e->wanted_of_all) || lacks_commit(l) ||
+           (admits(v) && (v->told.flags & CANDIDATE_ADMITS) == 0);
 }
 
 static bool takes_part(const struct link *l)

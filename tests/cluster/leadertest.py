@@ -21,6 +21,7 @@ def start_cluster(kv, count=3, nets=None, directory=None, **options):
              for i in range(count)]
     cluster = Cluster([node.start() for node in nodes]).wait_linked()
     wait_leader(cluster)
+    eventually(lambda: all(node.info().get("leader_port_ready", "1") == "1" for node in cluster), 15, "all can vote")
     return cluster
 
 

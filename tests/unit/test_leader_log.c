@@ -143,6 +143,22 @@ PAIR_TEST(3, log_elects_no_leader_while_an_absent_node_may_have_the_only_copy)
     assert_true(p->nodes[2].node->replica.log.is_intact);
 }
 
+PAIR_TEST(3, log_lets_a_node_that_was_empty_vote_as_soon_as_it_is_ready)
+{
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].config.join_timeout_ms = 10000;
+    pair_start_with_leader(p);
+    pair_stop(p, 2);
+    pair_start(p, 2);
+    for (int turns = 0; p->nodes[2].node->replica.joining; turns++) {
+        assert_true(turns < 1000);
+        if (!pair_turn(p))
+            pair_tick(p);
+    }
+    assert_true(p->nodes[2].node->replica.log.is_intact);
+}
+
 PAIR_TEST(3, log_takes_in_a_follower_that_has_missed_more_than_the_leader_keeps)
 {
     struct visitor v;

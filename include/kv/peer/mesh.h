@@ -49,6 +49,7 @@ struct mesh {
     bool has_part; /* … but with a part of what a peer had */
     bool searches; /* new, and waits for more than the nodes that are linked */
     uint64_t join_step_mono_ms; /* when join_step() last ran; 0 = not yet */
+    uint64_t join_blank_mono_ms; /* since when it waits only for the leader; 0 = it does not */
     uint64_t join_log_mono_ms; /* when the log last said what the node waits for */
     uint64_t members_noted; /* members.generation that replica.members_text contains */
     struct settings settings;

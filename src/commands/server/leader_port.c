@@ -3,14 +3,19 @@
 
 #include "facts.h"
 #include "kv/client/clients.h"
+#include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 
 #include <stdio.h>
 
+/* A blank node could pass clients on, but the cluster would not survive the loss of another node yet. */
 bool leader_port_serves(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
-    return e->self.leader_port != 0 && e->leader != NULL && e->stage == ELECTION_RUNS;
+    const struct replica *r = mesh->replica;
+    bool catches_up = r->log.now.promised != 0 && !r->log.is_intact && !r->outbox.blocked;
+    return e->self.leader_port != 0 && e->leader != NULL && e->stage == ELECTION_RUNS &&
+           !catches_up;
 }
 
 void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,

@@ -296,6 +296,17 @@ static bool awaits_somebody(struct mesh *mesh, struct moment now)
     return awaits;
 }
 
+/* Operators restart the next node when this one is ready. If it were still blank, no leader could then be elected. */
+static bool awaits_leader(struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    if (mesh->election.leader_link == NULL || r->log.is_intact || r->outbox.blocked)
+        return false;
+    if (mesh->join_blank_mono_ms == 0 || mesh->delta_source != NULL)
+        mesh->join_blank_mono_ms = now.mono_ms;
+    return now.mono_ms - mesh->join_blank_mono_ms < r->config.leader_timeout_ms;
+}
+
 static void become_ready(struct mesh *mesh, struct moment now)
 {
     uint32_t linked = 0, behind = 0;
@@ -381,7 +392,8 @@ static void go_on_joining(struct mesh *mesh, struct moment now)
     if (mesh->join_log_mono_ms == 0)
         join_begin(mesh, now);
     note_data(mesh);
-    bool awaits = mesh->replica->config.join_timeout_ms != 0 && awaits_somebody(mesh, now);
+    bool awaits = mesh->replica->config.join_timeout_ms != 0 &&
+                  (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
     if (mesh->replica->refilling || awaits)
         log_progress(mesh, now);
     else
@@ -481,6 +493,9 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
                  "its disk takes no writes, and it has missed more than fits in memory meanwhile");
     else if (behind != NULL)
         snprintf(text, JOIN_TEXT_BYTES, "waiting for what %s has written", behind->member->name);
+    else if (mesh->join_blank_mono_ms != 0 && mesh->election.leader != NULL)
+        snprintf(text, JOIN_TEXT_BYTES, "waiting for the log of the leader %s",
+                 mesh->election.leader->name);
     else if (searching != NULL)
         snprintf(text, JOIN_TEXT_BYTES,
                  "%s is new, too, and looks for a node that this one does "
