@@ -448,13 +448,14 @@ static void on_nothing(struct link *l, struct moment now, struct frame_reader *p
 }
 
 /* The other node is in the middle of a long command. It cannot say so on a link on which it has sent half a frame, so this
- * counts for both links. */
+ * counts for both links. A delta that it serves has to wait, too. */
 static void on_busy(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct link *other = l->role == LINK_SENDER ? l->member->receiver : l->member->sender;
     (void)payload;
+    l->delta_in.mono_ms = now.mono_ms;
     if (other != NULL && other->origin == l->origin)
-        other->heard_mono_ms = now.mono_ms;
+        other->heard_mono_ms = other->delta_in.mono_ms = now.mono_ms;
 }
 
 /* Clients must not wait for a leader that has gone, and the leader must not give items to clients that have. This takes
