@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from kvtest import eventually
 from leadertest import connect, followers, start_cluster, wait_leader
 from resp import Resp, encode
 from securitytest import SafeLab
@@ -50,15 +51,34 @@ def test_a_leader_that_has_sent_half_a_frame_stays(kv):
     assert changes(cluster) == before
 
 
-def test_a_busy_follower_keeps_its_clients(kv):
-    cluster = start_cluster(kv, count=2)
-    [follower], before = followers(cluster), changes(cluster)
-    with connect(follower) as conn, Resp(follower.host, follower.port) as local:
+def test_a_busy_follower_keeps_its_clients_and_trusts_the_clock_of_the_leader(kv):
+    cluster = start_cluster(kv, count=2, max_clock_drift="1s")
+    leader, [follower], before = wait_leader(cluster), followers(cluster), changes(cluster)
+    with Resp(follower.host, follower.port) as local, connect(follower) as conn:
         conn.value("SET", "k", "v")
-        queue_slow(local, 3)
-        assert local.value("EXEC") == [1]
+        # The follower finds the request and bytes of the leader at once. It reads the link only after the request.
+        follower.pause()
+        local.send(encode(["MULTI"]) + encode(["EVAL", SPIN, 0, 3]) + encode(["EXEC"]))
+        sent = leader.number("peer_bytes_sent")
+        eventually(lambda: leader.number("peer_bytes_sent") > sent, 5, "the leader sends something")
+        follower.resume()
+        assert [local.reply().plain() for _ in range(3)][-1] == [1]
         assert conn.value("GET", "k") == b"v"
+    assert changes(cluster) == before and "--max-clock-drift" not in follower.log()
+
+
+@LONG
+def test_commands_on_millions_of_members_are_answered(kv):
+    count, step = 2_000_000, 5000
+    cluster = start_cluster(kv)
+    before = changes(cluster)
+    with connect(followers(cluster)[0], timeout_s=120) as conn:
+        for first in range(0, count, step):
+            conn.value("SADD", "a", *range(first, first + step))
+        assert conn.value("RENAME", "a", "b") == b"OK"
+        assert conn.value("SUNIONSTORE", "a", "b") == conn.value("SORT", "a", "STORE", "sorted") == count
     assert changes(cluster) == before
+    cluster.wait_equal(120)
 
 
 @LONG

@@ -323,6 +323,9 @@ static bool wants_input(const struct conn *c)
 static void take_input(struct conn *c, struct bytes bytes, bool has_more)
 {
     size_t used = c->identified ? 0 : conn_identify(c, bytes);
+    /* The link before this one may have merged for seconds. With the time from before, this peer's clock would look ahead. */
+    if (c->kind == CONN_PEER)
+        uv_update_time(&c->loop->uv);
     if (!c->socket.closing && c->identified && c->kind == CONN_PEER)
         link_read(c->link, loop_now(c->loop), bytes_after(bytes, used));
     else if (!c->socket.closing && c->identified)
