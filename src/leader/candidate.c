@@ -24,7 +24,10 @@ static void note_hindrance(struct mesh *mesh, struct moment now, struct headcoun
                                  : others_follow && e->leader == NULL    ? ELECTION_CUT_OFF
                                  : !quorum_is_reached(e, reached)        ? ELECTION_BLANK
                                                                          : ELECTION_UNHINDERED;
-    if (is != e->hindrance)
+    /* A disk that fails now and then must not let the clients of a minority wait for ever. */
+    bool alternates = (is == ELECTION_UNFIT && e->hindrance == ELECTION_MINORITY) ||
+                      (is == ELECTION_MINORITY && e->hindrance == ELECTION_UNFIT);
+    if (is != e->hindrance && !alternates)
         e->hindrance_mono_ms = now.mono_ms;
     if (is != e->hindrance && is == ELECTION_UNHINDERED)
         e->leaderless_mono_ms = now.mono_ms;
