@@ -93,7 +93,7 @@ void leader_take(struct session *session, struct buffer *out)
 static void try_other_port(struct sim *s, struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    if (r->joining || r->outbox.blocked || n->node->mesh.clock_disagrees ||
+    if (r->joining || r->outbox.blocked || r->request.paused || n->node->mesh.clock_disagrees ||
         plan_has(&s->plan, FAULT_ALLOCATION))
         return;
     if (!local_write(s, n) && !r->outbox.blocked)

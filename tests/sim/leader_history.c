@@ -194,7 +194,7 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
     char tag[16];
     snprintf(tag, sizeof tag, "%u", TAG_FIRST + number);
     struct record rec = {.key = bytes_text(LAST_KEY), .value = bytes_text(tag)};
-    CHECK(replica_write(call->replica, call->now, &rec) == 0);
+    CHECK(call->replica->request.paused || replica_write(call->replica, call->now, &rec) == 0);
     h->requests[number].after = malloc(sizeof *after);
     CHECK(h->requests[number].after != NULL);
     *h->requests[number].after = *after;
@@ -275,7 +275,13 @@ static void wrap(struct command_call *call)
     s->allocator.fail_one_in = fail_one_in;
 }
 
-void history_started(struct sim *s, const struct sim_node *n)
+/* Each look at the clock takes so long that a script pauses. */
+static uint64_t read_clock(void *owner)
+{
+    return *(uint64_t *)owner += 250000;
+}
+
+void history_started(struct sim *s, struct sim_node *n)
 {
     struct command_index *index = &n->node->clients.commands;
     s->leader->nodes[n->index].began = 0;
@@ -284,4 +290,10 @@ void history_started(struct sim *s, const struct sim_node *n)
         if (index->rows[i].parent == NULL && index->rows[i].name != NULL)
             index->rows[i].run = wrap;
     }
+    if (!s->leader->scripts_pause)
+        return;
+    n->node->replica.config.script_timeout_ms = UINT32_MAX;
+    n->node->clients.host =
+        (struct node_host){.owner = &s->leader->clock_us, .monotonic_us = read_clock};
+    n->clients[0].next_ms = MOMENT_NEVER; /* the checker of its keys expects each write at once */
 }

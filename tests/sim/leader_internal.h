@@ -121,6 +121,8 @@ struct leader_run {
     uint32_t kinds; /* bits of enum request_kind: what clients send … */
     uint32_t kinds_drawn; /* … unless a story wants something else */
     uint32_t think_ms, pipeline;
+    bool scripts_pause;
+    uint64_t clock_us; /* that they read */
     bool has_readers; /* the local ports have clients that read the keys of the model */
     struct sim_node *outside; /* is not added yet, or was forgotten; NULL = none */
     const char *form; /* of the next request; NULL = it is drawn */
@@ -163,7 +165,7 @@ size_t requests_parse_reply(struct bytes from, struct buffer *text);
 /* leader_history.c */
 void history_open(struct sim *s);
 void history_close(struct history *h);
-void history_started(struct sim *s, const struct sim_node *n);
+void history_started(struct sim *s, struct sim_node *n);
 void history_answer(struct sim *s, uint32_t number, const char *text);
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state);
 /* A client has seen a write or a message of the request. */

@@ -43,8 +43,8 @@ static void take_tags(struct sim *s, const struct sim_node *n, struct session *c
 void local_read(struct sim *s, struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
-    bool may_wait =
-        outbox_is_full(&r->outbox) || store_is_removing(r->store) || s->allocator.fail_one_in != 0;
+    bool may_wait = outbox_is_full(&r->outbox) || store_is_removing(r->store) ||
+                    r->request.paused || s->allocator.fail_one_in != 0;
     struct session client;
     session_init(&client, &n->node->clients);
     send_commands(s, n, &client, READ);

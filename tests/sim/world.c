@@ -154,6 +154,20 @@ static void die(struct sim *s, struct sim_node *n)
     n->paused_until_ms = 0;
 }
 
+/* A session that waits for a paused script stays ready. */
+static void send_replies(struct sim_node *n, struct moment now)
+{
+    struct clients *clients = &n->node->clients;
+    uint32_t left = 2 * clients->session_count;
+    while (!list_is_empty(&clients->ready) && (clients->script_session == NULL || left-- > 0)) {
+        struct session *session = container_of(clients->ready.next, struct session, ready);
+        list_remove(&session->ready);
+        struct buffer *out = node_reply(n->node, session, now);
+        if (session->route != NULL)
+            leader_take(session, out);
+    }
+}
+
 /* The steps of node_turn. The node may die of its disk in any of them: then what would have left later does
  * not. False when it has. */
 static bool take_turn(struct sim *s, struct sim_node *n)
@@ -164,13 +178,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     if (!disk_survives(s, n))
         return false;
     network_flush(s, n);
-    while (!list_is_empty(&n->node->clients.ready)) {
-        struct session *session = container_of(n->node->clients.ready.next, struct session, ready);
-        list_remove(&session->ready);
-        struct buffer *out = node_reply(n->node, session, now);
-        if (session->route != NULL)
-            leader_take(session, out);
-    }
+    send_replies(n, now);
     if (!disk_survives(s, n))
         return false;
     workload_replies(s, n);
