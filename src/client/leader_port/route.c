@@ -333,14 +333,14 @@ static bool awaits_commit(const struct route_batch *b, const struct oplog *log)
 }
 
 /* Ends the sessions of a time in which this node has led. If nothing can be committed any more, also ends those that may
- * have seen the tail. */
+ * have seen the tail, also by a WATCH. */
 static void abandon_all(struct clients *clients, bool stalls)
 {
     const struct oplog *log = &clients->replica->log;
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
-                             is_in_command(r->session);
+                             is_in_command(r->session) || r->session->transaction != NULL;
         if (r->state == ROUTE_LED &&
             (r->began != clients->mesh->election.began || (stalls && has_seen_tail)))
             route_abandon(r);
