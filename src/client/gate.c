@@ -195,7 +195,10 @@ static bool request_may_write_more(struct command_call *call)
 
 static inline bool state_allows(struct command_call *call, unsigned flags)
 {
-    bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0;
+    const struct replica_request *q = &call->replica->request;
+    /* A disk can fail while a script has paused. The log must get all of the script, and needs no disk for that. */
+    bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0 &&
+                  !(call->in_script && q->logged && q->written != 0);
     const struct session *script = call->clients->script_session;
     if (script != NULL && script != call->session && (flags & COMMAND_BUSY) == 0) {
         command_refuse_busy(call);
