@@ -101,7 +101,7 @@ static void open_run(struct sim *s)
     l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(s->plan.seed) != NULL;
     /* A busy node takes its time between two turns. */
     l->scripts_pause = plan_has(&s->plan, FAULT_BUSY) && !plan_has(&s->plan, FAULT_ALLOCATION) &&
-                       (l->kinds & KIND_BIT(TRANSFER)) != 0;
+                       (leader_draw(s, 2) == 0 || leader_story_of(s->plan.seed) != NULL);
     l->think_ms = 150u << leader_draw(s, 3);
     l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
     const struct leader_story *story = leader_story_of(s->plan.seed);

@@ -13,7 +13,7 @@
     "if tonumber(redis.call('GET',KEYS[1])or 0)<0 then return nil end "                            \
     "redis.call('SELECT',0) redis.call('SET','" LAST_KEY "',ARGV[1]) redis.call('SELECT',1) "      \
     "redis.call('DECRBY',KEYS[1],3) redis.call('PUBLISH','done',ARGV[1]) "                         \
-    "for i=1,48 do redis.call('ECHO',0) end "                                                      \
+    "for i=1,96 do redis.call('ECHO',0) end "                                                      \
     "redis.call('SET',ARGV[1],0) redis.call('DEL',ARGV[1]) return redis.call('INCRBY',KEYS[2],3)"
 #define UNLOCK_SCRIPT                                                                              \
     "if redis.call('GET',KEYS[1])==ARGV[1] then return redis.call('DEL',KEYS[1]) end return 0"

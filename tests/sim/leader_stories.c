@@ -326,12 +326,15 @@ static void tell_blank(struct sim *s, struct sim_node *leader)
     await_successor(s, 1000);
 }
 
-/* Rule 6: no follower can keep the renewal of a key, and it waits in the leader's tail for longer than the key had to live. */
+/* Rule 6: no follower can keep the renewal of a key, and it waits in the leader's tail for longer than the key had to live.
+ * A script may be paused when the leader learns of it. */
 static void tell_full_disks(struct sim *s, struct sim_node *leader)
 {
     if (!plan_has(&s->plan, FAULT_DISK) || plan_has(&s->plan, FAULT_CLOCK))
         return;
     hush(s);
+    ask(s, leader, "DEL a0");
+    put_ahead(s, first_other(s, leader), 3800);
     ask(s, leader, "MULTI;HSET cart 0 #;PEXPIRE cart 1500;EXEC");
     callers_pass(s, 1300);
     for (uint32_t i = 0; i < s->size; i++) {
@@ -339,6 +342,7 @@ static void tell_full_disks(struct sim *s, struct sim_node *leader)
             disk_refuse_writes(s, &s->nodes[i], ELECTION_MS);
     }
     ask(s, leader, "PEXPIRE cart 60000");
+    ask(s, leader, "TRANSFER a0 a1 #");
     callers_pass(s, ELECTION_MS - 4000);
     s->leader->kinds = KIND_BIT(READ);
     callers_pass(s, 500);
@@ -417,7 +421,7 @@ static const struct leader_story STORIES[] = {
     {"snapshot", tell_snapshot, 3, 2000, FAULT_BIT(DISK)},
     {"blank", tell_blank, 3, 1000, 0},
     {"watch", tell_watch, 0, 0, FAULT_BIT(DISK)},
-    {"full disks", tell_full_disks, 3, 2000, FAULT_BIT(DISK)}};
+    {"full disks", tell_full_disks, 3, 2000, DISKS | FAULT_BIT(BUSY)}};
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
