@@ -202,6 +202,7 @@ class Upgrade:
     # All that a node may say about its links: another one has stopped.
     STOPPED = re.compile(r"(link (to|from) node\d at \S+ ended: (it closed the connection|connection reset by peer|"
                          r"broken pipe)|cannot reach peer \S+: connection refused; )")
+    REFUSES = "no leader: a leader needs 2 of the 3 nodes, and this one reaches only itself"  # alone with its version
 
     def __init__(self, kv, tmp_path, released, redis):
         ports = free_ports(3)
@@ -299,7 +300,8 @@ class Upgrade:
     def check_logs(self):
         for node in self.nodes:
             assert node.number("divergence_repaired") == 0
-            strange = [line for line in node.log_lines() if " WARN " in line and not self.STOPPED.search(line)]
+            strange = [line for line in node.log_lines()
+                       if " WARN " in line and not self.STOPPED.search(line) and self.REFUSES not in line]
             assert not strange, strange
 
 
