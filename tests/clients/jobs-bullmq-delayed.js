@@ -1,6 +1,7 @@
 'use strict';
 /* A worker and producers of BullMQ, with delayed jobs. See jobs-bull.js.
- * BullMQ chooses the ids, and removes finished jobs. A line "run" or "done" has a job's id and the time. */
+ * BullMQ chooses the ids, and removes finished jobs.
+ * A line "run" or "done" has a job's id, how often the server has handed the job out, and the time. */
 
 const { once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
@@ -13,7 +14,7 @@ const connection = { host, port: Number(port), retryStrategy: () => 100 };
 const complain = (error) => console.error(String(error));
 
 async function run(job) {
-  console.log(`run ${job.id},${Date.now()}`);
+  console.log(`run ${job.id},${job.attemptsStarted},${Date.now()}`);
   if (!job.data || job.data.name !== job.name || !job.name) {
     console.log(`empty ${job.id}`);
   } else {
@@ -24,10 +25,10 @@ async function run(job) {
 
 const queue = new Queue('later', { connection });
 const worker = new Worker('later', run, {
-  connection, concurrency: 5, lockDuration: 5000, stalledInterval: 1000, maxStalledCount: 1000, drainDelay: 1,
+  connection, concurrency: 5, lockDuration: 1000, stalledInterval: 1000, maxStalledCount: 1000, drainDelay: 1,
 });
 [queue, worker].forEach((part) => part.on('error', complain));
-worker.on('completed', (job) => console.log(`done ${job.id},${Date.now()}`));
+worker.on('completed', (job) => console.log(`done ${job.id},${job.attemptsStarted},${Date.now()}`));
 
 let added = 0;
 

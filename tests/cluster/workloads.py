@@ -268,12 +268,18 @@ class DelayedBullMQ(Bull):
     COMMAND = ["node", CLIENTS / "jobs-bullmq-delayed.js"]
     LISTS = ["bull:later:wait", "bull:later:active"]
 
-    def _times(self, event):
-        return [(job, int(time_ms)) for job, time_ms in (word.split(",") for word in self.jobs(event))]
+    def _events(self, name):
+        return [tuple(map(int, word.split(","))) for word in self.jobs(name)]
+
+    def _run_after_finishing(self):
+        """A worker without a connection keeps the jobs that it has fetched, and runs them late, as with Redis. So a
+        run is wrong only if the server has not handed it out before the run that finished the job."""
+        done = {job: (attempt, ms) for job, attempt, ms in sorted(self._events("done"), key=lambda event: -event[2])}
+        return [job for job, attempt, ms in self._events("run")
+                if job in done and attempt >= done[job][0] and ms > done[job][1]]
 
     def check(self, faults):
         super().check(faults)
-        done_ms = dict(sorted(self._times("done"), reverse=True))  # the first time of each job
         wrong = {"early": self.jobs("early"), "without data": self.jobs("empty"), "same id": repeated(self.jobs("id")),
-                 "after it had finished": [job for job, ms in self._times("run") if ms > done_ms.get(job, ms)]}
+                 "after it had finished": self._run_after_finishing()}
         assert not any(wrong.values()), wrong
