@@ -100,6 +100,11 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
         return;
     uint32_t shown = r->after != NULL ? r->place : h->requests[r->parent].place;
     h->floor = shown > h->floor ? shown : h->floor;
+    const struct request *before = &h->requests[h->answered];
+    if (r->reign > before->reign && r->clock_ms < before->clock_ms &&
+        h->answered > h->clocks_since && !plan_has(&s->plan, FAULT_CLOCK))
+        sim_fail(s, 28, "request %u runs at an earlier time than request %u of the last leader",
+                 number, h->answered);
     h->answered = number;
     if (strcmp(text, history_text(h, r->reply)) != 0)
         sim_fail(s, 29, "request %u, %.60s, gets '%.180s' and not '%.180s'", number,
@@ -168,6 +173,7 @@ static void take_place(struct sim *s, const struct sim_node *n, uint32_t number)
     h->requests[number].place = h->places;
     h->requests[number].reign = ln->reign;
     h->requests[number].parent = history_last(n);
+    h->requests[number].clock_ms = sim_now(s, n).wall_ms;
     h->requests[number].hides_tail = n->node->mesh.election.hides_tail;
     local_check_imports(s, n);
 }
@@ -285,6 +291,7 @@ void history_started(struct sim *s, struct sim_node *n)
 {
     struct command_index *index = &n->node->clients.commands;
     s->leader->nodes[n->index].began = 0;
+    s->leader->history.clocks_since = s->leader->history.count;
     for (size_t i = 0; i < index->row_count; i++) {
         s->leader->history.functions[i] = index->rows[i].run;
         if (index->rows[i].parent == NULL && index->rows[i].name != NULL)

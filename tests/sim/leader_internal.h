@@ -59,6 +59,7 @@ struct request {
     uint32_t place; /* in history.order; 0 = it has not run */
     uint32_t reign; /* the first place since its node has begun to lead */
     uint32_t parent;
+    uint64_t clock_ms; /* by its leader, when it ran */
     uint32_t floor; /* the place of the last write that replies had shown when it was sent */
     bool hides_tail; /* it ran while too many disks were full */
     struct model *after; /* owned; NULL = it has not written */
@@ -72,6 +73,7 @@ struct history {
     uint32_t order[PLACES_MAX], places; /* the requests as leaders have run them, from 1 */
     uint32_t reign, reign_counts; /* the last reign with a request that counts, and its place */
     uint32_t floor; /* for the next request */
+    uint32_t clocks_since; /* the last request before a node was started, or a clock was set */
     uint32_t answered, written, last_lock; /* the last such requests */
     uint64_t written_ms; /* when a write was last answered */
     struct buffer texts; /* each ends with a 0 */

@@ -90,6 +90,7 @@ static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
         !plan_has(&s->plan, FAULT_SKEW))
         return;
     sim_tell(s, "%s: its clock is ahead of the others", n->name);
+    s->leader->history.clocks_since = s->leader->history.count;
     for (uint32_t i = 0; i < s->size; i++)
         s->nodes[i].clock = (struct sim_clock){.offset_ms = i == n->index ? ms / 2 : -ms / 2};
     callers_pass(s, 300);
@@ -197,8 +198,16 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
 {
     block(s, leader, first_other(s, leader), true);
     callers_pass(s, 1 + leader_draw(s, 300));
+    if (leader_draw(s, 3) ==
+        0) { /* the followers answer the round long before they have the entry */
+        hush(s);
+        for (uint32_t i = 0; i < s->size; i++)
+            s->bytes_per_s[leader->index][i] = LINK_FRAME_BYTES * 5 / 4;
+        ask(s, leader, "PAD");
+    }
     callers_await(s, write_is_answered, 1000);
     isolate(s, leader);
+    s->leader->kinds = s->leader->kinds_drawn;
     struct sim_node *next = await_successor(s, leader_draw(s, 2) == 0 ? 10 : 400);
     if (next != NULL && leader_draw(s, 2) == 0)
         isolate(s, next);
@@ -326,6 +335,21 @@ static void tell_blank(struct sim *s, struct sim_node *leader)
     await_successor(s, 1000);
 }
 
+/* Rule 7: a voter of the next leader loses its promise, and then reaches only the old leader, which has noticed nothing. */
+static void tell_lost_promise(struct sim *s, struct sim_node *leader)
+{
+    depose(s, leader);
+    struct sim_node *next = await_successor(s, 300);
+    if (next == NULL || s->size != 3)
+        return;
+    struct sim_node *voter = &s->nodes[3 - leader->index - next->index];
+    callers_await(s, write_is_answered, 1000);
+    sever(s, voter, next);
+    crash(s, voter, 0);
+    block(s, voter, leader, false);
+    callers_pass(s, s->leader->timeout_ms);
+}
+
 /* Rule 6: no follower can keep the renewal of a key, and it waits in the leader's tail for longer than the key had to live.
  * A script may be paused when the leader learns of it. */
 static void tell_full_disks(struct sim *s, struct sim_node *leader)
@@ -339,11 +363,11 @@ static void tell_full_disks(struct sim *s, struct sim_node *leader)
     callers_pass(s, 1300);
     for (uint32_t i = 0; i < s->size; i++) {
         if (i != leader->index)
-            disk_refuse_writes(s, &s->nodes[i], ELECTION_MS);
+            disk_refuse_writes(s, &s->nodes[i], 2 * ELECTION_MS);
     }
     ask(s, leader, "PEXPIRE cart 60000");
     ask(s, leader, "TRANSFER a0 a1 #");
-    callers_pass(s, ELECTION_MS - 4000);
+    callers_pass(s, ELECTION_MS + 3000);
     s->leader->kinds = KIND_BIT(READ);
     callers_pass(s, 500);
     s->leader->kinds = KIND_BIT(AUDIT);
@@ -410,7 +434,7 @@ static void tell_away(struct sim *s, struct sim_node *leader)
 static const struct leader_story STORIES[] = {
     {"deposed", tell_deposed, 0, 0, SKEW},
     {"minority", tell_minority, 5, 1000, 0},
-    {"there and back", tell_there_and_back, 3, 0, SKEW},
+    {"there and back", tell_there_and_back, 3, 4000, SKEW},
     {"figure 8", tell_figure_8, 3, 2000, 0},
     {"heir", tell_heir, 5, 1000, 0},
     {"blackout", tell_blackout, 3, 2000, DISKS},
@@ -421,7 +445,9 @@ static const struct leader_story STORIES[] = {
     {"snapshot", tell_snapshot, 3, 2000, FAULT_BIT(DISK)},
     {"blank", tell_blank, 3, 1000, 0},
     {"watch", tell_watch, 0, 0, FAULT_BIT(DISK)},
-    {"full disks", tell_full_disks, 3, 2000, DISKS | FAULT_BIT(BUSY)}};
+    {"full disks", tell_full_disks, 3, 2000, DISKS},
+    {"lost promise", tell_lost_promise, 3, 8000, 0},
+    {"paused script", tell_full_disks, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(BUSY)}};
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
