@@ -223,6 +223,9 @@ void candidate_step(struct mesh *mesh, struct moment now)
     struct replica *r = mesh->replica;
     bool has_votes = quorum_value(mesh, now, is_given) != 0;
     bool is_outdated = e->term != 0 && latest_term(mesh, now) > e->term;
+    if (e->began != 0 &&
+        (!has_votes || is_outdated)) /* it may be the only voter that knows its own clock */
+        e->led_ms = stamp_greater(e->led_ms, now.wall_ms);
     if ((!has_votes || is_outdated) && (e->term != 0 || e->began != 0))
         candidate_give_up(mesh);
     if (r->log.term != 0 && r->log.term != e->term)
