@@ -225,7 +225,7 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
         block(s, follower, n, n != leader && n != follower);
     }
     sim_tell(s, "network: %s and %s are cut off", leader->name, follower->name);
-    if (leader_draw(s, 2) == 0 && is_awake(s, leader)) {
+    if (leader_draw(s, 4) != 0 && is_awake(s, leader)) {
         struct backlog *backlog = &leader->node->replica.backlog;
         local_write(s, leader);
         backlog_skip(backlog, backlog->last);
@@ -234,12 +234,12 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
     ask(s, leader, "XADD events MAXLEN 4 * n #");
     if (leader_draw(s, 4) == 0 && is_awake(s, leader))
         local_read(s, leader);
-    callers_pass(s, 50);
+    callers_pass(s, 20);
     if (is_awake(s, follower))
         local_read(s, follower);
     isolate(s, leader);
     s->leader->kinds = s->leader->kinds_drawn;
-    callers_pass(s, 2 * s->leader->timeout_ms);
+    await_successor(s, 300);
 }
 
 /* Rule 5: the local port takes back a write that a WATCH has seen. The commit then merges it again. */
