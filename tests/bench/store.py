@@ -9,7 +9,8 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import redis
@@ -18,15 +19,13 @@ PROGRAMS = Path(__file__).parents[2] / "build-test"  # tests/run.sh installs Red
 SEARCHED = f"{PROGRAMS}/redis/bin:{os.environ['PATH']}:{PROGRAMS}/valkey/bin"
 CORES = sorted(os.sched_getaffinity(0))
 SERVER_CORE, CLIENT_CORE = CORES[0], CORES[1 % len(CORES)]
-DEADLINE_S = 600
+DEADLINE_S = 120
 # A server is idle if it uses less than this part of a window.
 IDLE_PART = 0.03
 IDLE_WINDOW_S = 0.02
 
-# What a row of a table is about: the options of simple-kv, and those of Redis and Valkey.
+# The options of simple-kv, and those of Redis and Valkey.
 FEATURES = {
-    "": ("", ""),
-    "2 peers": ("", ""),
     # The first node by name leads. With this timeout, a busy core causes no election.
     "leader": ("--leader-port {leader_port} --leader-timeout 20s --name a", ""),
     "follower": ("--leader-port {leader_port} --leader-timeout 20s --name b{port}", ""),
@@ -37,9 +36,30 @@ FEATURES = {
     "TLS": ("--tls-cert {certificate} --tls-key {certificate}",
             "--port 0 --tls-port {port} --tls-auth-clients no "
             "--tls-cert-file {certificate} --tls-key-file {certificate}"),
-    "1 I/O thread": ("--io-threads 1", "--io-threads 2"),  # Redis counts the main thread, too
-    "snapshots": ("--data-dir {dir}", ""),
+    # The node drops tombstones soon after a load, so that their cost counts for that load.
+    "short drift": ("--max-clock-drift {short_drift}", ""),
+    "small backlog": ("--replication-backlog 1MiB", ""),
 }
+
+
+@dataclass(frozen=True)
+class Setup:
+    """What a column of a table measures."""
+
+    title: str
+    program: str
+    peers: int = 0  # or replicas
+    leads: bool = False  # clients use the leader port
+    waits: bool = False  # clients send WAIT 1 after each batch of requests
+
+
+@dataclass(frozen=True)
+class Row:
+    """What one round has measured for a row of a table."""
+
+    title: str
+    figures: Sequence[float | None]  # for each Setup; None if the load is not possible there
+    unit: str = "µs"
 
 
 class Failed(Exception):
@@ -69,52 +89,43 @@ def make_certificate(path: Path) -> None:
         file.write(path.with_suffix(".key").read_bytes())
 
 
-def until(condition: Callable[[], bool], what: str) -> None:
+def until(condition: Callable[[], bool], what: str, pause_s: float = 0.01) -> None:
     end = time.monotonic() + DEADLINE_S
     while not condition():
         if time.monotonic() > end:
             raise Failed(f"not within {DEADLINE_S} s: {what}")
-        time.sleep(0.01)
+        time.sleep(pause_s)
 
 
 class Store:
-    """One server. `peer_of` is the server that a peer or replica copies."""
+    """One server. `peer_of` is the server that a peer or replica copies. With `quick`, figures do not matter."""
 
-    def __init__(self, program: str, feature: str, directory: Path,
+    def __init__(self, setup: Setup, features: Sequence[str], directory: Path, quick: bool,
                  peer_of: Store | None = None) -> None:
-        self.directory = Path(tempfile.mkdtemp(dir=directory))
-        self.log_path = self.directory.with_suffix(".log")
-        self.port, self.leader_port = free_ports(2)
-        self.tls = feature == "TLS"
-        is_ours = "simple-kv" in Path(program).name
-        self.command = [program, "--port", str(self.port)]
+        self.setup, self.quick = setup, quick
+        self.peers: list[Store] = []
+        own = Path(tempfile.mkdtemp(dir=directory))
+        self.log_path = own.with_suffix(".log")
+        self.port, leader_port = free_ports(2)
+        self.clients_port = leader_port if setup.leads else self.port
+        self.tls = "TLS" in features
+        is_ours = "simple-kv" in Path(setup.program).name
+        self.command = [setup.program, "--port", str(self.port)]
         if not is_ours:
-            self.command += ["--bind", "127.0.0.1", "--save", "", "--dir", str(self.directory),
-                             "--repl-diskless-sync-delay", "0"]
-        self.command += FEATURES[feature][0 if is_ours else 1].format(
-            dir=self.directory, port=self.port, leader_port=self.leader_port,
-            certificate=directory / "certificate").split()
+            self.command += ["--bind", "127.0.0.1", "--save", "", "--dir", str(own), "--repl-diskless-sync-delay", "0"]
+        role = ["follower" if peer_of else "leader"] if setup.leads else []
+        for feature in [*features, *role]:
+            self.command += FEATURES[feature][0 if is_ours else 1].format(
+                dir=own, port=self.port, leader_port=leader_port, certificate=directory / "certificate",
+                short_drift="5s" if quick else "250ms").split()  # on a busy machine, a delay looks like a drift
         if peer_of is not None:
             self.command += ["--peers", f"127.0.0.1:{peer_of.port}"] if is_ours else \
                 ["--replicaof", "127.0.0.1", str(peer_of.port)]
-        self.cores = [CLIENT_CORE] if peer_of else CORES if "thread" in feature else [SERVER_CORE]
-        self.start()
-        self.peers = [Store(program, "", directory, self) for _ in range(2)
-                      if feature == "2 peers"]
-
-    def start(self) -> None:
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen(
-                ["taskset", "-c", ",".join(map(str, self.cores)), *self.command],
+                ["taskset", "-c", str(CLIENT_CORE if peer_of else SERVER_CORE), *self.command],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self.client = redis.Redis(port=self.port, ssl=self.tls, ssl_cert_reqs="none")
-        until(self.is_ready, f"{self.command[0]} answers")
-
-    def pin(self, cores: list[int]) -> None:
-        """Moves all threads to these cores."""
-        self.cores = cores
-        subprocess.run(["taskset", "-acp", ",".join(map(str, cores)), str(self.process.pid)],
-                       check=True, stdout=subprocess.DEVNULL)
 
     def fail_if_ended(self) -> None:
         if self.process.poll() is not None:
@@ -127,46 +138,16 @@ class Store:
             return bool(self.client.get("no such key") is None)
         return False
 
+    def is_copied(self) -> bool:
+        """True if all peers have all writes."""
+        for store in [self, *self.peers]:
+            store.fail_if_ended()
+        self.client.set("copied", "yes")  # WAIT counts only the writes of its own connection
+        return bool(self.client.wait(len(self.peers), 20) == len(self.peers))
+
     def stop(self) -> None:
-        for store in [*self.peers, self]:
-            store.process.kill()
-            store.process.wait()
-
-    def has_data_of(self, other: Store) -> bool:
-        with contextlib.suppress(redis.ConnectionError):  # Redis begins to load when it finds its peer
-            return self.is_ready() and self.client.dbsize() == other.client.dbsize()
-        return False
-
-    def snapshot(self) -> None:
-        self.client.bgsave()
-        until(lambda: not self.client.info()["rdb_bgsave_in_progress"], "a snapshot")
-
-    def load(self, *arguments: str | int, port: int | None = None) -> float:
-        """Runs the load generator, by default against this server's port. Returns operations a second."""
-        command = ["taskset", "-c", str(CLIENT_CORE), find("valkey-benchmark"),
-                   "-p", str(port or self.port), *(["--tls", "--insecure"] if self.tls else []), "--csv",
-                   *map(str, arguments)]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as client:
-            def has_ended() -> bool:
-                self.fail_if_ended()  # valkey-benchmark would try forever
-                return client.poll() is not None
-            try:
-                until(has_ended, "the load generator ends")
-            finally:
-                client.kill()
-            output = client.communicate()[0]
-        if client.returncode != 0 or "rror" in output:
-            raise Failed(f"{' '.join(command)}: {output[-1000:]}")
-        return float(output.splitlines()[-1].split('","')[1])
-
-    def fill(self, keys: int, value_bytes: int) -> float:
-        """Writes every key once. Returns the bytes of memory that each key takes."""
-        before = self.memory_bytes()
-        self.load("-t", "set", "-P", 64 if value_bytes < 1024 else 1, "--sequential",
-                  "-r", keys, "-n", keys, "-d", value_bytes)
-        if self.client.dbsize() != keys:
-            raise Failed(f"{self.command[0]} has {self.client.dbsize()} keys instead of {keys}")
-        return (self.memory_bytes() - before) / keys
+        self.process.kill()
+        self.process.wait()
 
     def memory_bytes(self) -> int:
         pages = Path(f"/proc/{self.process.pid}/statm").read_text().split()[1]
@@ -177,16 +158,54 @@ class Store:
         numbers it."""
         return time.clock_gettime_ns(~self.process.pid << 3 | 2)
 
-    def core_ns(self) -> int:
-        """CPU time of the thread that runs the commands."""
-        pid = self.process.pid
-        return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0])
-
     def settle(self) -> None:
         """Waits until the server is idle: work for peers and the disk goes on after a load."""
         idle_windows = 0
-        while idle_windows < 2:
+        while idle_windows < 2 and not self.quick:
             before = self.cpu_ns()
             time.sleep(IDLE_WINDOW_S)
             idle = self.cpu_ns() - before < IDLE_PART * IDLE_WINDOW_S * 1e9
             idle_windows = idle_windows + 1 if idle else 0
+
+    def await_end_of_tombstones(self) -> None:
+        """Asks rarely, because INFO takes CPU time, too."""
+        until(lambda: self.quick or not self.client.info().get("tombstones"), "the tombstones are dropped", 0.2)
+
+
+def cpu_us(stores: list[Store], work: Callable[[Store], object], operations: int) -> list[float]:
+    """Runs work() on one server after the other. Returns each server's CPU time for an operation.
+
+    The time includes the work that a server puts off, so it is taken for all servers over the same period."""
+    for store in stores:
+        store.await_end_of_tombstones()
+    stores[-1].settle()  # the others had their last load earlier
+    before = [store.cpu_ns() for store in stores]
+    for store in stores:
+        work(store)
+        store.settle()
+    for store in stores:
+        store.await_end_of_tombstones()
+    return [(store.cpu_ns() - begin) / 1000 / operations for store, begin in zip(stores, before)]
+
+
+@contextlib.contextmanager
+def running(setups: Sequence[Setup], features: Sequence[str], directory: Path, quick: bool) -> Iterator[list[Store]]:
+    """Starts a server for each setup, with its peers."""
+    with contextlib.ExitStack() as stack:
+        def start(setup: Setup, peer_of: Store | None = None) -> Store:
+            store = Store(setup, features, directory, quick, peer_of)
+            stack.callback(store.stop)
+            return store
+
+        stores = [start(setup) for setup in setups]
+        for store in stores:
+            until(store.is_ready, f"{store.setup.title} answers")
+        for count in range(max(setup.peers for setup in setups)):
+            growing = [store for store in stores if store.setup.peers > count]
+            for store in growing:
+                store.peers.append(start(store.setup, store))
+            for store in growing:
+                until(store.is_copied, f"a new peer of {store.setup.title} has all data")
+        yield stores
+        if any(store.setup.leads and store.client.info()["leader"] != "a" for store in stores):
+            raise Failed("the measured node is not the leader")

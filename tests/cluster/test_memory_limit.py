@@ -1,7 +1,7 @@
 """The process stays below 1.25 times --max-memory plus 25 MiB, while clients write as fast as they can.
 
 Each node runs in a memory cgroup with this limit, if the test may make one below its own (root, with cgroup v1).
-The peak of the resident memory is checked in any case. With -s, the tests print the figures of docs/performance.md.
+The peak of the resident memory is checked in any case. With -s, the tests print the peaks.
 """
 
 import os
