@@ -191,6 +191,40 @@ PAIR_TEST(3, tombstone_gc_stops_while_a_delta_is_served_or_received)
     assert_int_equal(tombstones(p, 0), 0);
 }
 
+/* Pushes and pops an item in each step of the pair. */
+static void run_queue(struct pair *p, uint64_t ms)
+{
+    for (uint64_t passed = 0; passed < ms; passed += PAIR_STEP_MS) {
+        pair_command(p, 0, "LPUSH queue job");
+        assert_string_equal(pair_command(p, 0, "RPOP queue"), "job");
+        pair_run(p, PAIR_STEP_MS);
+    }
+}
+
+PAIR_TEST(2, tombstone_gc_reads_each_tombstone_of_a_steady_queue_only_a_few_times)
+{
+    struct pair *p = *state;
+    start_meshed(p);
+    const struct store *s = p->nodes[1].node->replica.store;
+    run_queue(p, 8000);
+    uint64_t steps = store_steps(s);
+    run_queue(p, 10000);
+    assert_in_range(store_steps(s) - steps, 1, 4 * 10000 / PAIR_STEP_MS);
+    pair_run(p, CLOCK_DRIFT_MS + 3000);
+    assert_int_equal(tombstones(p, 1), 0);
+}
+
+PAIR_TEST(2, tombstone_gc_does_not_wait_for_a_round_near_the_limit_of_tombstones)
+{
+    struct pair *p = *state;
+    start_meshed(p);
+    struct replica *r = &p->nodes[1].node->replica;
+    run_queue(p, CLOCK_DRIFT_MS);
+    r->config.tombstone_memory_bytes = store_tombstone_bytes(r->store) * 5 / 4;
+    run_queue(p, 2000);
+    assert_in_range(tombstones(p, 1), 1, (CLOCK_DRIFT_MS + 200) / PAIR_STEP_MS);
+}
+
 PAIR_TEST(3, tombstone_gc_drops_what_expired_too)
 {
     struct pair *p = *state;

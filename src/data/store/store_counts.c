@@ -116,14 +116,24 @@ uint64_t store_partition_tombstone_min(const struct store *s, uint32_t partition
     return s->partitions[partition].tombstone_min;
 }
 
-uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below)
+/* A partition with so many keys and tombstones is too large to be read for each tombstone. */
+#define LARGE_PARTITION_ENTRIES 32u
+
+static bool is_large(const struct store *s, uint32_t p)
+{
+    return s->partitions[p].keys + (s->dead == NULL ? 0 : s->dead[p].keys) >=
+           LARGE_PARTITION_ENTRIES;
+}
+
+uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below,
+                                             uint64_t patience)
 {
     uint64_t least = UINT64_MAX;
     if (s->tombstone_min >= below)
         return STORE_PARTITIONS - first;
     for (uint32_t p = first; p < STORE_PARTITIONS; p++) {
         uint64_t stamp = s->partitions[p].tombstone_min;
-        if (stamp < below)
+        if (stamp < below && (below - stamp > patience || !is_large(s, p)))
             return p == first && store_flushed_keys(s, p) > 0 ? 1 : p - first;
         least = stamp < least ? stamp : least;
     }

@@ -22,6 +22,10 @@
 /* Time between two such searches while few tombstones come and none can go. */
 #define HURRY_PAUSE_MS 5u
 
+/* A search reads a whole partition, also the tombstones that are too young. All tombstones of a queue are in one
+ * partition. So the search waits until the tombstones of this much time are due. */
+#define ROUND_MS 2500u
+
 /* Returns true if a member was forgotten: tombstones are then dropped without its confirmation. */
 static bool somebody_is_forgotten(const struct mesh *mesh)
 {
@@ -120,6 +124,13 @@ static uint64_t pass_step(struct mesh *mesh, struct collection *c, uint64_t budg
     return budget;
 }
 
+/* Waiting must not bring a node to --tombstone-memory, where it would drop unconfirmed tombstones. */
+static uint64_t patience(const struct replica *r)
+{
+    uint64_t limit = headroom_tombstone_bytes(&r->config);
+    return limit == 0 || store_tombstone_bytes(r->store) < limit / 2 ? stamp_of_wall(ROUND_MS) : 0;
+}
+
 /* Opens the next partition if it may have tombstones to drop, and returns 0. Otherwise skips partitions, at most `most`,
  * and returns how many. */
 static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_t most)
@@ -128,7 +139,8 @@ static uint32_t pass_skip(struct mesh *mesh, const struct collection *c, uint32_
     uint64_t below = c->confirmed > c->stranded ? c->confirmed : c->stranded;
     below = c->forced != 0 || store_expired_bytes(store) != 0 ? c->old : below;
     below = c->early ? STAMP_MAX : below;
-    uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below);
+    uint32_t skipped = store_partitions_without_tombstones(store, mesh->pass.partition, below,
+                                                           patience(mesh->replica));
     if (skipped == 0) {
         pass_begin(mesh);
         return 0;
