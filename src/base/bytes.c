@@ -1,6 +1,8 @@
 /* Comparing and parsing byte strings. */
 #include "kv/base/bytes.h"
 
+#include <stdio.h>
+
 int bytes_compare(struct bytes a, struct bytes b)
 {
     size_t shared = a.size < b.size ? a.size : b.size;
@@ -47,12 +49,10 @@ bool bytes_parse_u64(struct bytes text, uint64_t *out)
     if (text.size == 0)
         return false;
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
+        uint64_t digit = (uint64_t)text.data[i] - '0';
+        if (digit > 9 || __builtin_mul_overflow(value, 10, &value) ||
+            __builtin_add_overflow(value, digit, &value))
             return false;
-        uint64_t digit = (uint64_t)(text.data[i] - '0');
-        if (value > (UINT64_MAX - digit) / 10)
-            return false;
-        value = value * 10 + digit;
     }
     *out = value;
     return true;
@@ -71,6 +71,23 @@ size_t bytes_print_u64(uint64_t number, uint8_t *to)
     for (size_t i = digits; i > 0; number /= 10)
         to[--i] = (uint8_t)('0' + number % 10);
     return digits;
+}
+
+size_t bytes_print_i64(int64_t number, uint8_t *to)
+{
+    if (number >= 0)
+        return bytes_print_u64((uint64_t)number, to);
+    to[0] = '-';
+    return 1 + bytes_print_u64(0 - (uint64_t)number, to + 1);
+}
+
+size_t bytes_print_double(double number, uint8_t to[BYTES_DOUBLE_MAX])
+{
+    /* Most scores are whole numbers. The C library takes ten times as long for them. */
+    if (number > -1e17 && number < 1e17 && (double)(int64_t)number == number &&
+        (number != 0 || !__builtin_signbit(number)))
+        return bytes_print_i64((int64_t)number, to);
+    return (size_t)snprintf((char *)to, BYTES_DOUBLE_MAX, "%.17g", number);
 }
 
 bool bytes_parse_i64(struct bytes text, int64_t *out)

@@ -6,8 +6,6 @@
 #include "kv/data/score.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 
 #define NOTHING ((struct bytes){NULL, 0})
 
@@ -217,7 +215,7 @@ int64_t db_elements_put_words(struct db_elements *e, size_t first)
 bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_t *sum)
 {
     struct db_element old;
-    char text[24];
+    uint8_t text[BYTES_DIGITS_MAX];
     *sum = 0;
     if (db_elements_get(e, name, &old) && !command_parse_integer(old.value, sum)) {
         reply_error(e->call->reply, "hash value is not an integer");
@@ -228,8 +226,7 @@ bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_
         return false;
     }
     if (!e->call->replica->has_peers)
-        return db_elements_put(
-            e, name, bytes_of(text, (size_t)snprintf(text, sizeof text, "%" PRId64, *sum)));
+        return db_elements_put(e, name, bytes_of(text, bytes_print_i64(*sum, text)));
     return add_share(e, name, delta, NULL);
 }
 

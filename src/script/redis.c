@@ -14,10 +14,9 @@
 /* Numbers as Redis passes them: all 17 digits. */
 static void redis_print_number(lua_State *lua, int index)
 {
-    char text[40];
-    double number = lua_tonumber(lua, index);
-    int size = snprintf(text, sizeof text, "%.17g", number);
-    lua_pushlstring(lua, text, (size_t)size);
+    uint8_t text[BYTES_DOUBLE_MAX];
+    size_t size = bytes_print_double(lua_tonumber(lua, index), text);
+    lua_pushlstring(lua, (const char *)text, size);
     lua_replace(lua, index);
 }
 

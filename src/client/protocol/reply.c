@@ -244,8 +244,8 @@ void reply_digits(struct reply *r, struct bytes digits)
 
 void reply_double(struct reply *r, double number)
 {
-    char digits[32];
-    reply_digits(r, bytes_of(digits, (size_t)snprintf(digits, sizeof digits, "%.17g", number)));
+    uint8_t digits[BYTES_DOUBLE_MAX];
+    reply_digits(r, bytes_of(digits, bytes_print_double(number, digits)));
 }
 
 /* --- several ------------------------------------------------------------------------------- */

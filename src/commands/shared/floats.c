@@ -10,12 +10,23 @@ static bool numbers_is_space(char c)
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
+/* Most numbers are whole, and the C library takes ten times as long for them. An integer cannot hold -0. */
+static bool read_whole(struct bytes text, int64_t *whole)
+{
+    return bytes_parse_i64(text, whole) && (*whole != 0 || text.data[0] != '-');
+}
+
 bool command_parse_float(struct bytes text, long double *number)
 {
     char copy[FLOAT_BYTES_MAX];
     char *end;
+    int64_t whole;
     if (text.size == 0 || text.size >= sizeof copy)
         return false;
+    if (read_whole(text, &whole)) {
+        *number = (long double)whole;
+        return true;
+    }
     memcpy(copy, text.data, text.size);
     copy[text.size] = 0;
     errno = 0;
@@ -33,12 +44,18 @@ static bool read_double(struct bytes text, double *number, size_t *rest)
 {
     char copy[FLOAT_BYTES_MAX];
     char *end;
+    int64_t whole;
     if (text.size >= sizeof copy)
         return false;
+    errno = 0;
+    *rest = 0;
+    if (read_whole(text, &whole)) {
+        *number = (double)whole;
+        return true;
+    }
     if (text.size > 0)
         memcpy(copy, text.data, text.size);
     copy[text.size] = 0;
-    errno = 0;
     *number = strtod(copy, &end);
     *rest = strlen(end);
     return !__builtin_isnan(*number);

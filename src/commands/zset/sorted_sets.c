@@ -3,8 +3,6 @@
 #include "../shared/internal.h"
 #include "kv/commands/table.h"
 
-#include <stdio.h>
-
 /* --- reading ------------------------------------------------------------------------------- */
 
 /* Finds the members of words[1] to read them, or replies with an error. */
@@ -81,10 +79,9 @@ void reply_scored_member(struct reply *r, const struct db_element *member)
 /* A scan has scores as strings, also in RESP3. */
 static void reply_scanned(struct reply *r, const struct db_element *member)
 {
-    char digits[32];
-    snprintf(digits, sizeof digits, "%.17g", member->score);
+    uint8_t digits[BYTES_DOUBLE_MAX];
     reply_key(r, member->name);
-    reply_value_text(r, digits);
+    reply_value(r, bytes_of(digits, bytes_print_double(member->score, digits)));
 }
 
 void reply_nested_member(struct reply *r, const struct db_element *member)
