@@ -61,11 +61,6 @@ bool bytes_parse_u64(struct bytes text, uint64_t *out)
 size_t bytes_print_u64(uint64_t number, uint8_t *to)
 {
     size_t digits = 1;
-    if (number >= 10 && number < 100) { /* the size of most short values: each GET prints one */
-        to[0] = (uint8_t)('0' + (unsigned)number / 10);
-        to[1] = (uint8_t)('0' + (unsigned)number % 10);
-        return 2;
-    }
     for (uint64_t rest = number; rest >= 10; rest /= 10)
         digits++;
     for (size_t i = digits; i > 0; number /= 10)

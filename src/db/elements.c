@@ -169,6 +169,26 @@ bool db_elements_next(struct db_walk *w, struct db_element *element)
     return true;
 }
 
+size_t db_elements_next_texts(struct db_walk *w, enum db_texts which,
+                              struct bytes texts[DB_TEXTS_MAX])
+{
+    struct parts_walk *walk = &w->inside.walk;
+    struct db_element element;
+    size_t count = 0;
+    if (!walk->back) {
+        uint64_t end = walk->rank + w->left;
+        walk->parts = &w->inside.parts;
+        count = parts_next_texts(walk, end, (enum parts_texts)which, texts);
+        w->left = end - walk->rank;
+    } else if (db_elements_next(w, &element)) {
+        if (which != DB_VALUES)
+            texts[count++] = element.name;
+        if (which != DB_NAMES)
+            texts[count++] = element.value;
+    }
+    return count;
+}
+
 struct db_element db_elements_at(struct db_elements *e, uint64_t rank)
 {
     struct db_element element;

@@ -94,6 +94,22 @@ static inline uint64_t get_u64(const uint8_t *at)
     return value;
 }
 
+/* Like memmove(), but most names and short values need no call. */
+static inline void bytes_copy(struct bytes from, uint8_t *to)
+{
+    if (from.size >= 8 && from.size <= 16) {
+        uint64_t first = get_u64(from.data), last = get_u64(from.data + from.size - 8);
+        put_u64(to, first);
+        put_u64(to + from.size - 8, last);
+    } else if (from.size >= 4 && from.size < 8) {
+        uint32_t first = get_u32(from.data), last = get_u32(from.data + from.size - 4);
+        put_u32(to, first);
+        put_u32(to + from.size - 4, last);
+    } else if (from.size > 0) {
+        memmove(to, from.data, from.size);
+    }
+}
+
 /* Removes the text up to and including the next `end`, and returns it without `end`. */
 struct bytes bytes_take_until(struct bytes *text, char end);
 

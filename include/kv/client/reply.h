@@ -75,6 +75,8 @@ void reply_pong(struct reply *r);
 void reply_goodbye(struct reply *r); /* to QUIT */
 
 void reply_value(struct reply *r, struct bytes value);
+/* The same as reply_value() for each, but faster. */
+void reply_values(struct reply *r, const struct bytes *values, size_t count);
 void reply_value_text(struct reply *r, const char *text);
 /* Write what comes before and after a value of this size; the caller appends the value between
  * them. Not for elements of a list. */

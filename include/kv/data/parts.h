@@ -121,6 +121,16 @@ static inline struct parts_walk parts_walk_back(struct parts *parts, uint64_t ra
 /* False at the end. */
 bool parts_next(struct parts_walk *w, struct part *part);
 
+/* What parts_next_texts() reads of each part. */
+enum parts_texts { PARTS_NAMES = 1, PARTS_VALUES = 2, PARTS_PAIRS = PARTS_NAMES | PARTS_VALUES };
+#define PARTS_TEXTS_MAX 128u
+
+/* Like parts_next() for several parts, which together have a few KiB at most, or for one large part. Returns how many
+ * texts it has read; 0 at the end. Only forward, and not for the names of items or the values of ranks.
+ * end: the rank at which the walk stops. */
+size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts which,
+                        struct bytes texts[PARTS_TEXTS_MAX]);
+
 /* --- sorted sets --- */
 
 /* Returns the members of a sorted set (RECORD_SCORE) in the order of their scores, and then of their names. Their

@@ -93,6 +93,15 @@ struct db_walk db_elements_walk(struct db_elements *e, struct db_range range, en
 /* False at the end. */
 bool db_elements_next(struct db_walk *w, struct db_element *element);
 
+/* What db_elements_next_texts() reads of each element. Items have only values, and members only names. */
+enum db_texts { DB_NAMES = PARTS_NAMES, DB_VALUES = PARTS_VALUES, DB_PAIRS = PARTS_PAIRS };
+#define DB_TEXTS_MAX PARTS_TEXTS_MAX
+
+/* Like db_elements_next(), but faster: reads several elements, which together have a few KiB at most, or one large
+ * element. Returns how many texts it has read; 0 at the end. */
+size_t db_elements_next_texts(struct db_walk *w, enum db_texts which,
+                              struct bytes texts[DB_TEXTS_MAX]);
+
 /* rank: less than the count. */
 struct db_element db_elements_at(struct db_elements *e, uint64_t rank);
 

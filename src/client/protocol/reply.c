@@ -94,10 +94,20 @@ static void line_of_text(struct reply *r, const char *text)
 #define LENGTH_BYTES_MAX (1 + BYTES_DIGITS_MAX + 2)
 
 /* Returns the size. Formats by hand for speed, because most replies run this. */
-static size_t print_length(uint8_t *at, char type, uint64_t number)
+static inline size_t print_length(uint8_t *at, char type, uint64_t number)
 {
+    size_t size;
     at[0] = (uint8_t)type;
-    size_t size = 1 + bytes_print_u64(number, at + 1);
+    if (number < 10) {
+        at[1] = (uint8_t)('0' + number);
+        size = 2;
+    } else if (number < 100) {
+        at[1] = (uint8_t)('0' + (unsigned)number / 10);
+        at[2] = (uint8_t)('0' + (unsigned)number % 10);
+        size = 3;
+    } else {
+        size = 1 + bytes_print_u64(number, at + 1);
+    }
     memcpy(at + size, "\r\n", 2);
     return size + 2;
 }
@@ -109,16 +119,36 @@ static void append_length(struct buffer *out, char type, uint64_t number)
         buffer_added(out, print_length(at, type, number));
 }
 
+/* The most that a bulk string takes besides its value. */
+#define BULK_BYTES_MORE (LENGTH_BYTES_MAX + 2)
+
+/* Returns the size. */
+static inline size_t print_bulk(uint8_t *at, struct bytes value)
+{
+    size_t head = print_length(at, '$', value.size);
+    bytes_copy(value, at + head);
+    memcpy(at + head + value.size, "\r\n", 2);
+    return head + value.size + 2;
+}
+
 static void append_bulk(struct buffer *out, struct bytes value)
 {
-    uint8_t *at = buffer_reserve(out, LENGTH_BYTES_MAX + value.size + 2);
-    if (at == NULL)
+    uint8_t *at = buffer_reserve(out, BULK_BYTES_MORE + value.size);
+    if (at != NULL)
+        buffer_added(out, print_bulk(at, value));
+}
+
+static void append_bulks(struct buffer *out, const struct bytes *values, size_t count)
+{
+    size_t most = count * BULK_BYTES_MORE;
+    for (size_t i = 0; i < count; i++)
+        most += values[i].size;
+    uint8_t *begin = buffer_reserve(out, most), *at = begin;
+    if (begin == NULL)
         return;
-    size_t head = print_length(at, '$', value.size);
-    if (value.size > 0)
-        memcpy(at + head, value.data, value.size);
-    memcpy(at + head + value.size, "\r\n", 2);
-    buffer_added(out, head + value.size + 2);
+    for (size_t i = 0; i < count; i++)
+        at += print_bulk(at, values[i]);
+    buffer_added(out, (size_t)(at - begin));
 }
 
 static void append_null(struct reply *r, const char *resp2)
@@ -173,6 +203,14 @@ void reply_value(struct reply *r, struct bytes value)
     } else {
         append_bulk(r->out, value);
     }
+}
+
+void reply_values(struct reply *r, const struct bytes *values, size_t count)
+{
+    for (size_t i = 0; is_line(r) && i < count; i++)
+        reply_value(r, values[i]);
+    if (!is_line(r))
+        append_bulks(r->out, values, count);
 }
 
 void reply_begin_value(struct reply *r, uint64_t size)

@@ -88,28 +88,28 @@ static void reply_nested_pair(struct reply *r, const struct db_element *field)
 }
 
 static void reply_all(struct command_call *call, void (*begin)(struct reply *r, uint64_t count),
-                      void (*reply)(struct reply *r, const struct db_element *field))
+                      enum db_texts which)
 {
     struct db_elements hash;
     if (!read_hash(call, &hash))
         return;
     begin(call->reply, db_elements_count(&hash));
-    command_reply_walk(&hash, db_elements_walk(&hash, DB_ALL, DB_FORWARD), reply);
+    command_reply_texts(&hash, db_elements_walk(&hash, DB_ALL, DB_FORWARD), which);
 }
 
 static void cmd_hgetall(struct command_call *call)
 {
-    reply_all(call, reply_map, reply_pair);
+    reply_all(call, reply_map, DB_PAIRS);
 }
 
 static void cmd_hkeys(struct command_call *call)
 {
-    reply_all(call, reply_list, reply_element_name);
+    reply_all(call, reply_list, DB_NAMES);
 }
 
 static void cmd_hvals(struct command_call *call)
 {
-    reply_all(call, reply_list, reply_element_value);
+    reply_all(call, reply_list, DB_VALUES);
 }
 
 static void cmd_hrandfield(struct command_call *call)

@@ -61,7 +61,7 @@ static void cmd_lrange(struct command_call *call)
         return;
     struct db_walk w = db_elements_walk(&list, db_elements_between(&list, first, last), DB_FORWARD);
     reply_list(call->reply, w.left);
-    command_reply_walk(&list, w, reply_element_value);
+    command_reply_texts(&list, w, DB_VALUES);
 }
 
 /* Finds the item with an index as clients give it. False if there is none. */

@@ -43,7 +43,7 @@ static void cmd_smembers(struct command_call *call)
     if (!read_set(call, &set))
         return;
     reply_set(call->reply, db_elements_count(&set));
-    command_reply_walk(&set, db_elements_walk(&set, DB_ALL, DB_FORWARD), reply_element_name);
+    command_reply_texts(&set, db_elements_walk(&set, DB_ALL, DB_FORWARD), DB_NAMES);
 }
 
 static void cmd_sscan(struct command_call *call)

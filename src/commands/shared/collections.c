@@ -11,17 +11,36 @@ void reply_element_name(struct reply *r, const struct db_element *element)
     reply_key(r, element->name);
 }
 
-void reply_element_value(struct reply *r, const struct db_element *element)
-{
-    reply_value(r, element->value);
-}
-
 bool command_reply_walk(struct db_elements *e, struct db_walk walk,
                         void (*reply)(struct reply *r, const struct db_element *element))
 {
     struct db_element element;
     while (db_elements_next(&walk, &element)) {
         reply(e->call->reply, &element);
+        if (command_refuse_long_reply(e->call, &e->begin))
+            return false;
+    }
+    return true;
+}
+
+/* The line protocol may have to quote names. */
+static void reply_lines(struct reply *r, const struct bytes *texts, size_t count,
+                        enum db_texts which)
+{
+    for (size_t i = 0; i < count; i++)
+        (which == DB_NAMES || i % 2 == 0 ? reply_key : reply_value)(r, texts[i]);
+}
+
+bool command_reply_texts(struct db_elements *e, struct db_walk walk, enum db_texts which)
+{
+    struct reply *r = e->call->reply;
+    struct bytes texts[DB_TEXTS_MAX];
+    while (walk.left > 0) {
+        size_t count = db_elements_next_texts(&walk, which, texts);
+        if (r->form == REPLY_LINE && which != DB_VALUES)
+            reply_lines(r, texts, count, which);
+        else
+            reply_values(r, texts, count);
         if (command_refuse_long_reply(e->call, &e->begin))
             return false;
     }

@@ -13,11 +13,13 @@ struct element_form {
 };
 
 void reply_element_name(struct reply *r, const struct db_element *element);
-void reply_element_value(struct reply *r, const struct db_element *element);
 
 /* Adds the elements of a walk to the reply. If the reply gets too long, replaces it by an error and returns false. */
 bool command_reply_walk(struct db_elements *e, struct db_walk walk,
                         void (*reply)(struct reply *r, const struct db_element *element));
+
+/* The same for only the names or values of the elements, or both. This is faster. */
+bool command_reply_texts(struct db_elements *e, struct db_walk walk, enum db_texts which);
 
 /* Replies with a list of different random elements, or returns false after an error. copies: gets their names, and
  * the reply is a set; or NULL. */

@@ -147,7 +147,11 @@ static void get_range(struct command_call *call, struct range range)
         return;
     struct db_walk w =
         db_elements_walk(&set, find_ranks(&set, &range), range.reverse ? DB_BACKWARD : DB_FORWARD);
-    command_reply_walk(&set, w, reply_members(call->reply, w.left, range.with_scores).reply);
+    struct element_form form = reply_members(call->reply, w.left, range.with_scores);
+    if (range.with_scores)
+        command_reply_walk(&set, w, form.reply);
+    else
+        command_reply_texts(&set, w, DB_NAMES);
 }
 
 static void cmd_zrange(struct command_call *call)

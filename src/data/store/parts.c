@@ -187,6 +187,35 @@ bool parts_next(struct parts_walk *w, struct part *part)
     return true;
 }
 
+size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts which,
+                        struct bytes texts[PARTS_TEXTS_MAX])
+{
+    if (w->rank >= end)
+        return 0;
+    if (w->page == NULL || w->offset == ((struct tree_page *)w->page)->used)
+        parts_go_to(w, w->rank);
+    const struct tree_page *p = w->page;
+    const uint8_t *at = p->cells + w->offset, *after = p->cells + p->used;
+    size_t skipped = w->parts->kind == RECORD_RANK ? SCORE_BYTES : 0;
+    uint64_t most = end - w->rank < PARTS_TEXTS_MAX / 2 ? end - w->rank : PARTS_TEXTS_MAX / 2;
+    uint64_t left = most;
+    struct bytes *text = texts;
+    for (; left > 0 && at < after; left--) {
+        struct cell c;
+        struct bytes cell = bytes_of(at, cell_size(at));
+        cell_read(cell, &c);
+        at += cell.size;
+        if ((which & PARTS_NAMES) != 0)
+            *text++ = bytes_of(c.name.data + skipped, c.name.size - skipped);
+        if ((which & PARTS_VALUES) != 0)
+            *text++ = cell_shown(&c);
+    }
+    w->parts->store->steps += most - left;
+    w->rank += most - left;
+    w->offset = (uint32_t)(at - p->cells);
+    return (size_t)(text - texts);
+}
+
 /* Ranks are the last parts of a key. Parts of other types can stand between them and the members. */
 struct parts parts_by_score(struct parts *members)
 {
