@@ -1,6 +1,7 @@
 /* Reads and writes HyperLogLogs. registers.h says how they are stored. */
 #include "hyperloglog_math.h"
 #include "key_record.h"
+#include "kv/client/clients.h"
 #include "kv/data/registers.h"
 
 /* A PFADD with more elements than this collects them first, so that it writes each page only once. */
@@ -281,17 +282,49 @@ static bool hll_known_count(struct command_call *call, struct bytes name, uint64
            db_find(call, name, DB_READ, &key);
 }
 
+static int64_t hll_count_anew(struct hll *h)
+{
+    uint8_t registers[HLL_REGISTERS] = {0};
+    hll_read(h, registers);
+    return hll_estimate(registers);
+}
+
+/* Counting takes fifty times as long as the rest of PFCOUNT, so the node keeps its last results. It finds them by a
+ * digest of the content. So no write, expiry or take-back has to remove one. */
+static bool hll_count_one(struct command_call *call, struct bytes name, int64_t *estimate)
+{
+    struct hll h;
+    bool valid = hll_open(call, name, DB_READ, &h);
+    if (valid) {
+        uint64_t digest = hash_seeded(h.string, hash_seeded(name, parts_digest(&h.shares)));
+        struct known_estimate *known = &call->clients->estimates[digest % CLIENTS_ESTIMATES];
+        if (known->digest != digest || digest == 0)
+            *known = (struct known_estimate){digest, hll_count_anew(&h)};
+        *estimate = known->estimate;
+    }
+    hll_close(&h);
+    return valid;
+}
+
+static bool hll_count_union(struct command_call *call, const struct bytes *names, size_t count,
+                            int64_t *estimate)
+{
+    uint8_t registers[HLL_REGISTERS] = {0};
+    if (!hll_read_keys(call, names, count, registers))
+        return false;
+    *estimate = hll_estimate(registers);
+    return true;
+}
+
 bool db_hll_count(struct command_call *call, const struct bytes *names, size_t count,
                   int64_t *estimate)
 {
-    uint8_t registers[HLL_REGISTERS] = {0};
     uint64_t known;
-    if (count == 1 && hll_known_count(call, names[0], &known))
-        *estimate = (int64_t)known;
-    else if (hll_read_keys(call, names, count, registers))
-        *estimate = hll_estimate(registers);
-    else
-        return false;
+    if (count != 1)
+        return hll_count_union(call, names, count, estimate);
+    if (!hll_known_count(call, names[0], &known))
+        return hll_count_one(call, names[0], estimate);
+    *estimate = (int64_t)known;
     return true;
 }
 

@@ -25,6 +25,13 @@ struct replica;
 struct scripts;
 struct storage;
 
+/* A result of PFCOUNT: see db/hyperloglog.c. */
+#define CLIENTS_ESTIMATES 256u
+struct known_estimate {
+    uint64_t digest; /* of the HyperLogLog; 0 = none */
+    int64_t estimate;
+};
+
 struct clients {
     struct replica *replica; /* borrowed, like mesh and storage */
     struct mesh *mesh;
@@ -74,6 +81,7 @@ struct clients {
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
     char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */
+    struct known_estimate estimates[CLIENTS_ESTIMATES]; /* by their digests */
 };
 
 /* replica, mesh: borrowed. commands: see command_index_init. False when out of memory; call

@@ -49,6 +49,9 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
 /* Returns how many there are. */
 uint64_t parts_count(struct parts *parts);
 
+/* Returns the digest of all parts of the key, of any kind. It changes with each of their records. Not with by_name. */
+uint64_t parts_digest(const struct parts *parts);
+
 /* Finds a part by its name. False if there is none. With by_name, its value is only valid until the next call. */
 bool parts_find(const struct parts *parts, struct bytes name, struct part *part);
 

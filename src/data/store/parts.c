@@ -29,6 +29,12 @@ uint64_t parts_count(struct parts *parts)
     return parts->count;
 }
 
+uint64_t parts_digest(const struct parts *parts)
+{
+    struct tree t = tree_of(parts);
+    return tree_sum(&t).digest;
+}
+
 /* e: from store_read_key(). Returns false if out of memory. */
 static inline bool find_root(struct parts *parts, struct entry *e)
 {
