@@ -16,14 +16,14 @@ uint64_t parts_count(struct parts *parts)
     CHECK(parts->ended == 0);
     if (parts->counted || parts->root == NULL) {
         parts->counted = true;
-    } else if (tree_least_kind(parts->root) == parts->kind &&
-               tree_greatest_kind(parts->root) == parts->kind) {
-        parts->count = tree_count(parts->root);
     } else {
         struct tree t = tree_of(parts);
         uint64_t first = part_order_of((uint8_t)parts->kind, 0);
-        parts->first = tree_rank_from(&t, first);
-        parts->count = tree_rank_from(&t, first + (UINT64_C(1) << PART_ORDER_BITS)) - parts->first;
+        uint64_t end = tree_greatest_kind(t.root) == parts->kind
+                           ? tree_count(t.root)
+                           : tree_rank_from(&t, first + (UINT64_C(1) << PART_ORDER_BITS));
+        parts->first = tree_least_kind(t.root) == parts->kind ? 0 : tree_rank_from(&t, first);
+        parts->count = end - parts->first;
     }
     parts->counted = true;
     return parts->count;
@@ -101,8 +101,7 @@ bool parts_find(const struct parts *parts, struct bytes name, struct part *part)
     struct tree t = tree_of(parts);
     struct tree_place at;
     struct target target = target_of((uint8_t)parts->kind, name);
-    tree_find(&t, &target, &at);
-    if (!at.found)
+    if (!tree_get(&t, &target, &at))
         return false;
     view(parts, tree_cell(&at), part);
     return part->since >= parts->ended || view_rest(parts, tree_cell(&at), part);
@@ -247,6 +246,15 @@ struct xid parts_xid_at(struct parts *entries, uint64_t rank)
     return parts_next(&w, &entry) ? xid_read(entry.name.data) : XID_ZERO;
 }
 
+/* entries: counted, and not empty. */
+static struct xid last_xid(struct parts *entries)
+{
+    struct bytes cell = tree_last_cell(entries->root);
+    return cell.data[0] >> CELL_KIND_SHIFT == RECORD_XENTRY
+               ? xid_read(cell_name(cell).data)
+               : parts_xid_at(entries, entries->count - 1);
+}
+
 struct xstate parts_xstate(struct parts *entries)
 {
     struct parts states = parts_beside(entries, RECORD_XSTATE);
@@ -255,7 +263,7 @@ struct xstate parts_xstate(struct parts *entries)
     uint64_t length = parts_count(entries);
     if ((length == 0 || entries->first > 0) && parts_find(&states, bytes_text(""), &part))
         state = xstate_read(part.value);
-    struct xid top = length > 0 ? parts_xid_at(entries, length - 1) : XID_ZERO;
+    struct xid top = length > 0 ? last_xid(entries) : XID_ZERO;
     if (xid_compare(top, state.last) > 0)
         state.last = top;
     return state;

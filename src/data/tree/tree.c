@@ -22,6 +22,23 @@ struct sum tree_sum(const struct tree *t)
     return t->root == NULL ? SUM_EMPTY : tree_node_sum(t->forest, t->root);
 }
 
+uint64_t tree_oldest(const struct tree *t)
+{
+    uint64_t oldest = UINT64_MAX;
+    if (t->root == NULL || t->root->level > 0)
+        return tree_sum(t).oldest;
+    struct tree_page *p = as_page(t->root);
+    for (uint32_t at = 0; at < p->used;) {
+        struct cell c;
+        struct bytes cell = page_cell(p, at);
+        cell_read(cell, &c);
+        uint64_t since = c.counted ? cell_sum_at(cell, 0, t->forest->origins).oldest : c.since;
+        oldest = since < oldest ? since : oldest;
+        at += (uint32_t)cell.size;
+    }
+    return oldest;
+}
+
 /* --- finding ------------------------------------------------------------------------------- */
 
 /* Returns < 0 if the target comes before the cell. */
@@ -88,70 +105,157 @@ static struct tree_node *descend(struct tree_place *at, struct tree_node *n, uns
     return as_inner(n)->children[i].node;
 }
 
-/* The last bytes of names differ most often. */
-static inline bool is_target(const struct target *target, uint8_t last, const uint8_t *cell)
+/* Neighbours in a page nearly always have the same flags. So the loops below look at the flags of one cell, and then
+ * pass all narrow cells like it with these few instructions. */
+static inline const uint8_t *after_narrow(const uint8_t *cell, size_t head)
 {
-    const uint8_t *name = cell + cell_head(cell[0]);
-    size_t size = (cell[0] & CELL_WIDE) != 0 ? get_u32(cell + 5) : cell[2];
-    return size == target->name.size && (size == 0 || name[size - 1] == last) &&
-           record_kinds[cell[0] >> CELL_KIND_SHIFT].place == target->order >> PART_ORDER_BITS &&
-           bytes_equal(target->name, bytes_of(name, size));
+    return cell + head + cell[2] + cell[3];
 }
 
-/* The same as find_cell() for parts in the order of their names. Many are added and removed at an end. */
-static void find_in_order(const struct forest *f, struct tree_page *p, const struct target *target,
-                          struct tree_place *at)
+static inline uint64_t place_of_kind(const uint8_t *cell)
 {
-    int last = tree_compare(f, target, page_cell(p, p->last));
-    if (last > 0) {
+    return record_kinds[cell[0] >> CELL_KIND_SHIFT].place;
+}
+
+/* Moves the place from the beginning of its page past the cells of the kinds before that of the target. */
+static inline void pass_kinds(const struct target *target, struct tree_place *at)
+{
+    const struct tree_page *p = at->page;
+    const uint8_t *cell = p->cells;
+    uint64_t place = target->order >> PART_ORDER_BITS;
+    unsigned slot = 0;
+    if (place_of_kind(cell) >= place)
+        return;
+    if (place_of_kind(p->cells + p->last) < place) {
         at->slot = p->node.count;
         at->offset = p->used;
         return;
     }
-    for (uint32_t offset = 0;; offset += (uint32_t)cell_size(p->cells + offset), at->slot++) {
-        struct bytes cell = page_cell(p, offset);
-        if (cell_order(cell) < target->order)
-            continue;
-        int order = offset == p->last ? last : tree_compare(f, target, cell);
-        if (order <= 0) {
-            at->found = order == 0;
-            at->offset = offset;
+    while (place_of_kind(cell) < place) {
+        uint8_t flags = cell[0];
+        size_t head = cell_head(flags);
+        cell += cell_size(cell);
+        for (slot++; cell[0] == flags && (flags & CELL_WIDE) == 0; slot++)
+            cell = after_narrow(cell, head);
+    }
+    at->slot = slot;
+    at->offset = (uint32_t)(cell - p->cells);
+}
+
+/* Moves the place past cells of the target's kind whose names begin with a smaller number. The last cell of the page
+ * must not be before the target. */
+static inline void pass_smaller(const struct target *target, struct tree_place *at)
+{
+    const struct tree_page *p = at->page;
+    const uint8_t *cell = p->cells + at->offset;
+    uint64_t number = target->order << (64 - PART_ORDER_BITS);
+    uint8_t flags = cell[0];
+    size_t head = cell_head(flags);
+    unsigned slot = at->slot;
+    if ((flags & CELL_WIDE) != 0 || flags >> CELL_KIND_SHIFT == RECORD_ITEM ||
+        place_of_kind(cell) != target->order >> PART_ORDER_BITS)
+        return;
+    for (; cell[0] == flags && __builtin_bswap64(get_u64(cell + head)) < number; slot++)
+        cell = after_narrow(cell, head);
+    at->slot = slot;
+    at->offset = (uint32_t)(cell - p->cells);
+}
+
+/* The same as find_by_hash() for parts in the order of their names. Many are added and removed at an end. */
+static void find_in_order(const struct forest *f, const struct target *target,
+                          struct tree_place *at)
+{
+    struct tree_page *p = at->page;
+    int last = tree_compare(f, target, page_cell(p, p->last));
+    if (last >= 0) {
+        at->found = last == 0;
+        at->slot = p->node.count - (unsigned)at->found;
+        at->offset = at->found ? p->last : p->used;
+        return;
+    }
+    pass_kinds(target, at);
+    pass_smaller(target, at);
+    for (; at->offset != p->last; at->slot++) {
+        struct bytes cell = page_cell(p, at->offset);
+        int order = tree_compare(f, target, cell);
+        at->found = order == 0;
+        if (order <= 0)
             return;
-        }
+        at->offset += (uint32_t)cell.size;
     }
 }
 
-/* Finds the target among the cells of a page, or the first cell after it. Most searches find their cell by its
- * name. Only the others have to hash names. */
-static void find_cell(const struct forest *f, struct tree_page *p, const struct target *target,
-                      struct tree_place *at)
+/* Moves the place over the cells of the target's kind, until one has its name. */
+static inline bool find_by_name(const struct target *target, struct tree_place *at)
 {
-    uint32_t offsets[PAGE_CELLS_MAX + 1], offset = 0;
-    unsigned low = 0, high = p->node.count;
-    uint8_t last = target->name.size == 0 ? 0 : target->name.data[target->name.size - 1];
-    for (unsigned i = 0; i < high; i++) {
-        if (!target->only_order && is_target(target, last, p->cells + offset)) {
+    const struct tree_page *p = at->page;
+    const uint8_t *cell = p->cells + at->offset, *end = p->cells + p->used;
+    size_t size = target->name.size;
+    uint8_t last = size == 0 ? 0 : target->name.data[size - 1]; /* it differs most often */
+    unsigned slot = at->slot;
+    while (cell < end && place_of_kind(cell) == target->order >> PART_ORDER_BITS) {
+        uint8_t flags = cell[0];
+        size_t head = cell_head(flags);
+        struct bytes whole = bytes_of(cell, cell_size(cell)), name = cell_name(whole);
+        if (name.size == size && (size == 0 || name.data[size - 1] == last) &&
+            bytes_equal(name, target->name)) {
             at->found = true;
-            at->slot = i;
-            at->offset = offset;
-            return;
+            break;
         }
-        offsets[i] = offset;
-        offset += (uint32_t)cell_size(p->cells + offset);
+        cell += whole.size;
+        slot++;
+        if ((flags & CELL_WIDE) != 0)
+            continue;
+        for (; cell < end && cell[0] == flags && cell[head + cell[2] - 1] != last && size > 0;
+             slot++)
+            cell = after_narrow(cell, head);
     }
-    offsets[high] = offset;
+    at->slot = slot;
+    at->offset = (uint32_t)(cell - p->cells);
+    return at->found;
+}
+
+/* Moves the place to the first cell that is not before the target. first, offset: where to begin. The place is after
+ * all cells that can be before the target. */
+static void find_gap(const struct forest *f, const struct target *target, unsigned first,
+                     uint32_t offset, struct tree_place *at)
+{
+    struct tree_page *p = at->page;
+    const uint8_t *cells[PAGE_CELLS_MAX + 1], *cell = p->cells + offset;
+    unsigned low = first, high = at->slot;
+    for (unsigned i = low; i < high; cell += cell_size(cell))
+        cells[i++] = cell;
     while (low < high) {
         unsigned middle = low + (high - low) / 2;
-        if (tree_compare(f, target, page_cell(p, offsets[middle])) > 0)
+        struct bytes one = bytes_of(cells[middle], cell_size(cells[middle]));
+        uint64_t order = cell_order(one);
+        if (target->order > order || (target->order == order && tree_compare(f, target, one) > 0)) {
             low = middle + 1;
-        else
+        } else {
             high = middle;
+            cell = one.data;
+        }
     }
     at->slot = low;
-    at->offset = offsets[low];
+    at->offset = (uint32_t)(cell - p->cells);
 }
 
-void tree_find(const struct tree *t, const struct target *target, struct tree_place *at)
+/* Finds the target among the cells of a page, or with `gap` the first cell after it. Most searches find their cell by
+ * its name. Only the others have to hash names. */
+static inline void find_by_hash(const struct forest *f, const struct target *target, bool gap,
+                                struct tree_place *at)
+{
+    pass_kinds(target, at);
+    unsigned first = at->slot;
+    uint32_t offset = at->offset;
+    if (target->only_order)
+        at->slot = at->page->node.count;
+    else if (find_by_name(target, at) || !gap)
+        return;
+    find_gap(f, target, first, offset, at);
+}
+
+static void find(const struct tree *t, const struct target *target, bool gap, struct tree_place *at)
 {
     struct tree_node *n = t->root;
     at->height = at->slot = at->offset = 0;
@@ -168,10 +272,23 @@ void tree_find(const struct tree *t, const struct target *target, struct tree_pl
         prefetch_node(n);
         prefetch_node((const struct tree_node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
     }
-    if (kind->name_order)
-        find_in_order(t->forest, at->page, target, at);
+    if (target->only_order && target->order << (64 - PART_ORDER_BITS) == 0)
+        pass_kinds(target, at);
+    else if (kind->name_order)
+        find_in_order(t->forest, target, at);
     else
-        find_cell(t->forest, at->page, target, at);
+        find_by_hash(t->forest, target, gap, at);
+}
+
+void tree_find(const struct tree *t, const struct target *target, struct tree_place *at)
+{
+    find(t, target, true, at);
+}
+
+bool tree_get(const struct tree *t, const struct target *target, struct tree_place *at)
+{
+    find(t, target, false, at);
+    return at->found;
 }
 
 void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t count)
@@ -295,7 +412,7 @@ bool tree_at(const struct tree *t, uint64_t rank, struct tree_place *at)
     }
     at->page = as_page(n);
     at->slot = rank < n->count ? (unsigned)rank : n->count;
-    at->offset = page_offset(at->page, at->slot);
+    at->offset = at->slot + 1 == n->count ? at->page->last : page_offset(at->page, at->slot);
     return rank < n->count;
 }
 

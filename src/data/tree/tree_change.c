@@ -223,6 +223,8 @@ static int put_step(struct tree *t, const struct target *target, struct tree_pla
 uint8_t *tree_put(struct tree *t, const struct target *target, struct tree_place *at, size_t size)
 {
     int outcome;
+    if (at->found && tree_cell(at).size == size)
+        return at->page->cells + at->offset;
     while ((outcome = put_step(t, target, at, size)) == AGAIN)
         tree_find(t, target, at);
     if (outcome < 0)
