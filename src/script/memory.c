@@ -48,25 +48,56 @@ static void memory_ask_for_collection(struct scripts *s)
     pause_check_soon(s->lua); /* a collection takes as long as many instructions */
 }
 
+/* Returns NULL if out of memory, and then keeps the old block. size: not 0. */
+static void *memory_move(struct scripts *s, void *pointer, size_t before, size_t size)
+{
+    if (pointer != NULL && !spares_is_small(before) && !spares_is_small(size))
+        return allocator_resize(s->allocator, pointer, size);
+    void *memory = spares_take(&s->spares, s->allocator, size);
+    if (memory != NULL && pointer != NULL) {
+        memcpy(memory, pointer, size < before ? size : before);
+        spares_give(&s->spares, s->allocator, pointer, before);
+    }
+    return memory;
+}
+
+static void memory_note_shrunk(struct scripts *s, size_t by_bytes)
+{
+    s->bytes -= by_bytes;
+    if (s->bytes < s->bytes_least)
+        s->bytes_least = s->bytes;
+}
+
+/* Not inlined, so that a free does not save the registers that this needs. */
+static __attribute__((noinline)) void *memory_resize(struct scripts *s, void *pointer,
+                                                     size_t before, size_t size)
+{
+    size_t wanted_bytes = s->bytes - before + size;
+    bool collects = size > before && s->lua != NULL && memory_collection_is_due(s, wanted_bytes);
+    if (collects)
+        memory_ask_for_collection(s);
+    void *memory = wanted_bytes <= s->bytes_max ? memory_move(s, pointer, before, size) : NULL;
+    if (size <= before) {
+        memory_note_shrunk(s, before - size);
+        return memory == NULL ? pointer : memory; /* Lua relies on it that shrinking works */
+    }
+    if (memory != NULL)
+        s->bytes = wanted_bytes;
+    if (memory != NULL && collects)
+        s->bytes_least = s->bytes;
+    return memory;
+}
+
 void *memory_allocate(void *owner, void *pointer, size_t before, size_t size)
 {
     struct scripts *s = owner;
-    size_t wanted_bytes = s->bytes - before + size;
-    bool collects = size > before && s->lua != NULL && memory_collection_is_due(s, wanted_bytes);
-    void *memory = NULL;
-    if (collects)
-        memory_ask_for_collection(s);
-    if (size == 0)
-        allocator_free(s->allocator, pointer);
-    else if (wanted_bytes <= s->bytes_max)
-        memory = allocator_resize(s->allocator, pointer, size);
-    if (memory == NULL && size > before)
-        return NULL;
-    s->bytes = wanted_bytes;
-    if (collects || s->bytes < s->bytes_least)
-        s->bytes_least = s->bytes;
-    return memory == NULL && size > 0 ? pointer
-                                      : memory; /* Lua relies on it that shrinking works */
+    if (size > 0)
+        return memory_resize(s, pointer, before, size);
+    if (pointer != NULL) {
+        memory_note_shrunk(s, before);
+        spares_give(&s->spares, s->allocator, pointer, before);
+    }
+    return NULL;
 }
 
 void memory_collect_in_steps(lua_State *lua)

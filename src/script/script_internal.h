@@ -6,6 +6,8 @@
 #include "kv/client/job.h"
 #include "kv/script/scripts.h"
 
+#include "spares.h"
+
 #include <lauxlib.h>
 #include <lua.h>
 
@@ -60,6 +62,7 @@ struct scripts {
     lua_State *lua; /* owned; NULL after SCRIPT FLUSH */
     size_t bytes, bytes_max; /* memory of the interpreter */
     size_t bytes_least; /* since memory.c last asked for a collection */
+    struct spares spares;
     struct fiber *fiber;
     struct script_run run;
     bool running;

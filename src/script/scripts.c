@@ -59,6 +59,7 @@ void scripts_close(struct clients *clients)
         pause_free_job(s->run.job);
     if (s->lua != NULL)
         lua_close(s->lua);
+    spares_close(&s->spares, s->allocator);
     fiber_free(s->fiber);
     buffer_close(&s->words);
     buffer_close(&s->reply);

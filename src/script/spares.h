@@ -1,0 +1,87 @@
+/* Keeps some of the small blocks that Lua frees, for its next allocations.
+ *
+ * Lua frees thousands of blocks at a time, and malloc keeps only a few of each size at hand. Each block here is still an
+ * allocation of its own, so all memory beyond SPARES_BYTES_MAX goes back. Inline, because each value of Lua runs this. */
+#ifndef KV_SCRIPT_SPARES_H
+#define KV_SCRIPT_SPARES_H
+
+#include "kv/base/allocator.h"
+
+#include <stdbool.h>
+
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#else
+#define ASAN_POISON_MEMORY_REGION(at, size)   (void)0
+#define ASAN_UNPOISON_MEMORY_REGION(at, size) (void)0
+#endif
+
+#define SPARES_BYTES_MAX (1u << 20)
+
+/* Blocks have the sizes that malloc rounds up to: 8 bytes more than a multiple of 16. */
+#define SPARES_STEPS 42u
+
+struct spare {
+    struct spare *next;
+};
+
+/* All zeros = none. */
+struct spares {
+    struct spare *first[SPARES_STEPS]; /* owned */
+    size_t bytes;
+};
+
+static inline size_t spares_step(size_t size)
+{
+    return (size + 7) / 16;
+}
+
+static inline size_t spares_step_bytes(size_t step)
+{
+    return step * 16 + 8;
+}
+
+static inline bool spares_is_small(size_t size)
+{
+    return size <= spares_step_bytes(SPARES_STEPS - 1);
+}
+
+/* Returns a block for spares_give(), or NULL if out of memory. */
+static inline void *spares_take(struct spares *s, struct allocator *allocator, size_t size)
+{
+    if (!spares_is_small(size))
+        return allocator_alloc(allocator, size);
+    size_t step = spares_step(size), bytes = spares_step_bytes(step);
+    struct spare *block = s->first[step];
+    if (block == NULL)
+        return allocator_alloc(allocator, bytes);
+    ASAN_UNPOISON_MEMORY_REGION(block, bytes);
+    s->first[step] = block->next;
+    s->bytes -= bytes;
+    return block;
+}
+
+/* block: taken. size: at most that for which it was allocated. */
+static inline void spares_give(struct spares *s, struct allocator *allocator, void *block,
+                               size_t size)
+{
+    size_t step = spares_step(size), bytes = spares_step_bytes(step);
+    if (!spares_is_small(size) || s->bytes + bytes > SPARES_BYTES_MAX) {
+        allocator_free(allocator, block);
+        return;
+    }
+    *(struct spare *)block = (struct spare){s->first[step]};
+    s->first[step] = block;
+    s->bytes += bytes;
+    ASAN_POISON_MEMORY_REGION((struct spare *)block + 1, bytes - sizeof(struct spare));
+}
+
+static inline void spares_close(struct spares *s, struct allocator *allocator)
+{
+    for (size_t step = 0; step < SPARES_STEPS; step++) {
+        while (s->first[step] != NULL)
+            allocator_free(allocator, spares_take(s, allocator, spares_step_bytes(step)));
+    }
+}
+
+#endif
