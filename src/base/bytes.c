@@ -61,8 +61,8 @@ bool bytes_parse_u64(struct bytes text, uint64_t *out)
 size_t bytes_print_u64(uint64_t number, uint8_t *to)
 {
     size_t digits = 1;
-    for (uint64_t rest = number; rest >= 10; rest /= 10)
-        digits++;
+    for (uint64_t power = 10; number >= power && ++digits < BYTES_DIGITS_MAX;)
+        power *= 10;
     for (size_t i = digits; i > 0; number /= 10)
         to[--i] = (uint8_t)('0' + number % 10);
     return digits;

@@ -153,7 +153,11 @@ void subcommand_help(struct command_call *call, const char *const *lines, size_t
 
 bool command_word_is(const struct command_call *call, size_t index, const char *word)
 {
-    return bytes_equal_ignoring_case(call->words[index], bytes_text(word));
+    struct bytes given = call->words[index];
+    /* Commands try their options one after the other, and most differ in the first letter. */
+    if (given.size > 0 && (given.data[0] | 0x20) != ((uint8_t)word[0] | 0x20))
+        return false;
+    return bytes_equal_ignoring_case(given, bytes_text(word));
 }
 
 bool command_parse_integer(struct bytes text, int64_t *number)

@@ -59,7 +59,9 @@ bool parts_of(struct store *s, const struct record *key, enum record_kind kind, 
     return found;
 }
 
-bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t wall_ms)
+/* Not inlined, so that parts_use() stays short for most keys. */
+static __attribute__((noinline)) bool use_any_key(struct parts *parts, uint8_t database,
+                                                  struct bytes key, uint64_t wall_ms)
 {
     struct record rec;
     struct entry *e = store_read_key(parts->store, database, key, &rec);
@@ -69,7 +71,23 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
     return rec.holds == parts->kind && find_root(parts, e);
 }
 
-static void view(const struct parts *parts, struct bytes cell, struct part *part)
+bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t wall_ms)
+{
+    struct entry *e = store_find_entry(parts->store, database, key);
+    if (e == NULL)
+        return true;
+    /* Without an expiry or a trim, the last part says all. */
+    uint64_t slot = entry_slot(e);
+    struct tree_node *root = (struct tree_node *)(uintptr_t)slot;
+    if (slot == 0 || (slot & PARTS_FLAGS) != 0 || (e->size_and_flags & ENTRY_EXPIRES) != 0 ||
+        record_kinds[tree_greatest_kind(root)].holds != parts->kind)
+        return use_any_key(parts, database, key, wall_ms);
+    store_note_read(parts->store, e, wall_ms);
+    parts->root = root;
+    return true;
+}
+
+static inline void view(const struct parts *parts, struct bytes cell, struct part *part)
 {
     struct cell c;
     struct forest *f = &parts->store->forest;

@@ -23,22 +23,6 @@ void cell_shorten_name(struct cell *c, const uint64_t *origins)
         c->name.size = (size_t)end;
 }
 
-void sum_add(struct sum *to, const struct sum *s)
-{
-    to->count += s->count;
-    to->bytes += s->bytes;
-    to->digest += s->digest;
-    to->newest = to->newest > s->newest ? to->newest : s->newest;
-    to->oldest = to->oldest < s->oldest ? to->oldest : s->oldest;
-}
-
-void sum_subtract(struct sum *from, const struct sum *s)
-{
-    from->count -= s->count;
-    from->bytes -= s->bytes;
-    from->digest -= s->digest;
-}
-
 static void note_record(struct sum *sum, uint64_t order, uint64_t origin, uint64_t stamp,
                         uint64_t since)
 {
@@ -47,7 +31,8 @@ static void note_record(struct sum *sum, uint64_t order, uint64_t origin, uint64
     sum->oldest = sum->oldest < since ? sum->oldest : since;
 }
 
-struct sum cell_sum_at(struct bytes cell, uint64_t order, const uint64_t *origins)
+static inline __attribute__((always_inline)) struct sum
+sum_of_cell(struct bytes cell, uint64_t order, const uint64_t *origins)
 {
     struct cell c;
     struct sum sum = {.count = 1, .bytes = cell.size, .oldest = UINT64_MAX};
@@ -63,6 +48,19 @@ struct sum cell_sum_at(struct bytes cell, uint64_t order, const uint64_t *origin
         note_record(&sum, order, origins[share.origin], share.stamp, share.since);
     }
     return sum;
+}
+
+static __attribute__((noinline)) struct sum sum_of_counted(struct bytes cell, uint64_t order,
+                                                           const uint64_t *origins)
+{
+    return sum_of_cell(cell, order, origins);
+}
+
+/* Each write runs this twice. Without the loop over shares, the compiler makes it half as long. */
+struct sum cell_sum_at(struct bytes cell, uint64_t order, const uint64_t *origins)
+{
+    return (cell.data[0] & CELL_COUNTED) != 0 ? sum_of_counted(cell, order, origins)
+                                              : sum_of_cell(cell, order, origins);
 }
 
 bool cell_outlives(const struct cell *c, uint64_t since)

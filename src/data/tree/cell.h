@@ -122,10 +122,8 @@ static inline void cell_write(const struct cell *c, uint8_t *at)
     unsigned flags = cell_flags(c);
     bool wide = (flags & CELL_WIDE) != 0;
     uint8_t *name = at + cell_head(flags);
-    if (c->name.size > 0)
-        memmove(name, c->name.data, c->name.size);
-    if (c->value.size > 0)
-        memmove(name + c->name.size, c->value.data, c->value.size);
+    bytes_copy(c->name, name);
+    bytes_copy(c->value, name + c->name.size);
     at[0] = (uint8_t)flags;
     if (wide) {
         put_u32(at + 1, c->origin);
@@ -163,8 +161,21 @@ struct sum {
 };
 #define SUM_EMPTY ((struct sum){.oldest = UINT64_MAX})
 
-void sum_add(struct sum *to, const struct sum *s);
-void sum_subtract(struct sum *from, const struct sum *s);
+static inline void sum_add(struct sum *to, const struct sum *s)
+{
+    to->count += s->count;
+    to->bytes += s->bytes;
+    to->digest += s->digest;
+    to->newest = to->newest > s->newest ? to->newest : s->newest;
+    to->oldest = to->oldest < s->oldest ? to->oldest : s->oldest;
+}
+
+static inline void sum_subtract(struct sum *from, const struct sum *s)
+{
+    from->count -= s->count;
+    from->bytes -= s->bytes;
+    from->digest -= s->digest;
+}
 
 /* order: of the cell. origins: by index. */
 struct sum cell_sum_at(struct bytes cell, uint64_t order, const uint64_t *origins);

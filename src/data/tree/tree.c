@@ -50,7 +50,9 @@ static int tree_compare(const struct forest *f, const struct target *target, str
         return target->order < order ? -1 : 1;
     if (target->only_order)
         return -1;
-    struct bytes name = cell_full_name(cell, f->origins, made);
+    struct bytes name = cell_name(cell);
+    if (cell_is_pushed(cell, name))
+        name = cell_full_name(cell, f->origins, made);
     if (order >> PART_ORDER_BITS != RECORD_RANK)
         return bytes_compare(target->name, name);
     uint64_t score = __builtin_bswap64(get_u64(name.data));
@@ -117,12 +119,11 @@ static inline uint64_t place_of_kind(const uint8_t *cell)
     return record_kinds[cell[0] >> CELL_KIND_SHIFT].place;
 }
 
-/* Moves the place from the beginning of its page past the cells of the kinds before that of the target. */
-static inline void pass_kinds(const struct target *target, struct tree_place *at)
+/* Moves the place from the beginning of its page past the cells of the kinds before a `place`: see kind.h. */
+static inline void pass_kinds(uint64_t place, struct tree_place *at)
 {
     const struct tree_page *p = at->page;
     const uint8_t *cell = p->cells;
-    uint64_t place = target->order >> PART_ORDER_BITS;
     unsigned slot = 0;
     if (place_of_kind(cell) >= place)
         return;
@@ -173,7 +174,7 @@ static void find_in_order(const struct forest *f, const struct target *target,
         at->offset = at->found ? p->last : p->used;
         return;
     }
-    pass_kinds(target, at);
+    pass_kinds(target->order >> PART_ORDER_BITS, at);
     pass_smaller(target, at);
     for (; at->offset != p->last; at->slot++) {
         struct bytes cell = page_cell(p, at->offset);
@@ -215,25 +216,27 @@ static inline bool find_by_name(const struct target *target, struct tree_place *
     return at->found;
 }
 
-/* Moves the place to the first cell that is not before the target. first, offset: where to begin. The place is after
- * all cells that can be before the target. */
+/* Moves the place to the first cell that is not before the target. The place is after the cells of the target's
+ * kind. first, offset: of the first of them. */
 static void find_gap(const struct forest *f, const struct target *target, unsigned first,
                      uint32_t offset, struct tree_place *at)
 {
     struct tree_page *p = at->page;
     const uint8_t *cells[PAGE_CELLS_MAX + 1], *cell = p->cells + offset;
+    uint64_t wanted = target->order % (UINT64_C(1) << PART_ORDER_BITS);
     unsigned low = first, high = at->slot;
     for (unsigned i = low; i < high; cell += cell_size(cell))
         cells[i++] = cell;
     while (low < high) {
         unsigned middle = low + (high - low) / 2;
-        struct bytes one = bytes_of(cells[middle], cell_size(cells[middle]));
-        uint64_t order = cell_order(one);
-        if (target->order > order || (target->order == order && tree_compare(f, target, one) > 0)) {
+        const uint8_t *one = cells[middle];
+        uint64_t hash = hash_key(cell_name(bytes_of(one, 0))) >> (64 - PART_ORDER_BITS);
+        if (wanted > hash ||
+            (wanted == hash && tree_compare(f, target, bytes_of(one, cell_size(one))) > 0)) {
             low = middle + 1;
         } else {
             high = middle;
-            cell = one.data;
+            cell = one;
         }
     }
     at->slot = low;
@@ -245,11 +248,11 @@ static void find_gap(const struct forest *f, const struct target *target, unsign
 static inline void find_by_hash(const struct forest *f, const struct target *target, bool gap,
                                 struct tree_place *at)
 {
-    pass_kinds(target, at);
+    pass_kinds(target->order >> PART_ORDER_BITS, at);
     unsigned first = at->slot;
     uint32_t offset = at->offset;
     if (target->only_order)
-        at->slot = at->page->node.count;
+        pass_kinds((target->order >> PART_ORDER_BITS) + 1, at);
     else if (find_by_name(target, at) || !gap)
         return;
     find_gap(f, target, first, offset, at);
@@ -273,7 +276,7 @@ static void find(const struct tree *t, const struct target *target, bool gap, st
         prefetch_node((const struct tree_node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
     }
     if (target->only_order && target->order << (64 - PART_ORDER_BITS) == 0)
-        pass_kinds(target, at);
+        pass_kinds(target->order >> PART_ORDER_BITS, at);
     else if (kind->name_order)
         find_in_order(t->forest, target, at);
     else

@@ -74,6 +74,7 @@ static inline void link_node(struct tree *t, struct tree_place *at, unsigned dep
 
 static inline void prefetch_node(const struct tree_node *n)
 {
+#pragma GCC unroll 16
     for (size_t i = 0; i < PREFETCH_NODE_BYTES; i += 64)
         __builtin_prefetch((const uint8_t *)n + i);
 }
