@@ -188,6 +188,27 @@ bool db_elements_put(struct db_elements *e, struct bytes name, struct bytes valu
     return elements_admit(e, e->type == DB_LIST ? NOTHING : name, value) && put(e, name, value);
 }
 
+/* Writes the element that begins at words[index]. */
+static bool put_word(struct db_elements *e, size_t index)
+{
+    const struct bytes *words = e->call->words;
+    return elements_write(e, (enum record_kind)e->type, words[index],
+                          e->type == DB_HASH ? words[index + 1] : NOTHING);
+}
+
+/* The same for the first element of a key, which gets room for the other words. */
+static bool put_first_word(struct db_elements *e, size_t index, size_t step)
+{
+    const struct command_call *call = e->call;
+    uint64_t bytes = 0;
+    for (size_t i = index + step; i < call->word_count; i++)
+        bytes += call->words[i].size;
+    store_expect_parts(call->replica->store, (call->word_count - index) / step - 1, bytes);
+    bool done = put_word(e, index);
+    store_expect_parts(call->replica->store, 0, 0);
+    return done;
+}
+
 int64_t db_elements_put_words(struct db_elements *e, size_t first)
 {
     const struct command_call *call = e->call;
@@ -200,14 +221,13 @@ int64_t db_elements_put_words(struct db_elements *e, size_t first)
     if (!db_elements_admit(e, first, step))
         return -1;
     bool is_missing = elements_parts(e)->root == NULL;
-    uint64_t before = store_parts_added(s);
-    for (size_t i = first; i < call->word_count; i += step) {
-        if (!elements_write(e, (enum record_kind)e->type, call->words[i],
-                            step == 2 ? call->words[i + 1] : NOTHING))
+    if (is_missing && !put_first_word(e, first, step))
+        return -1;
+    /* In a key that has expired, the first one is new, even if another node has written it since. */
+    uint64_t before = store_parts_added(s) - is_missing;
+    for (size_t i = is_missing ? first + step : first; i < call->word_count; i += step) {
+        if (!put_word(e, i))
             return -1;
-        /* In a key that has expired, the first one is new, even if another node has written it since. */
-        if (i == first && is_missing)
-            before = store_parts_added(s) - 1;
     }
     return (int64_t)(store_parts_added(s) - before);
 }

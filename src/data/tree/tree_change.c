@@ -133,10 +133,10 @@ static int split_page(struct tree *t, struct tree_place *at, unsigned i)
 
 /* --- writing ------------------------------------------------------------------------------- */
 
-/* Returns a page with one cell, which is not written yet. */
-static struct tree_page *page_with(struct tree *t, size_t size)
+/* Returns a page with one cell, which is not written yet, and with room for `more` bytes. */
+static struct tree_page *page_with(struct tree *t, size_t size, size_t more)
 {
-    struct tree_page *p = page_new(&t->forest->memory, size);
+    struct tree_page *p = page_new(&t->forest->memory, size + more);
     if (p != NULL)
         page_splice(p, 0, false, size);
     return p;
@@ -148,7 +148,7 @@ static int put_here(struct tree *t, struct tree_place *at, size_t size)
     struct tree_page *p = at->page;
     size_t used = p->used + size - (at->found ? tree_cell(at).size : 0);
     bool fits = used <= p->size;
-    if (!fits || page_wastes(p, used)) {
+    if (!fits || (at->found && page_wastes(p, used))) {
         struct tree_page *copy = page_copy(&t->forest->memory, p, at->offset, at->found, size);
         if (copy == NULL && !fits)
             return -ENOMEM;
@@ -170,7 +170,7 @@ static int put_beside(struct tree *t, struct tree_place *at, const struct target
     int outcome = tree_make_room(t, at);
     if (outcome != 0)
         return outcome;
-    struct tree_page *p = page_with(t, size);
+    struct tree_page *p = page_with(t, size, 0);
     if (p == NULL)
         return -ENOMEM;
     struct inner *parent = at->above[at->height - 1].node;
@@ -203,7 +203,9 @@ static int put_step(struct tree *t, const struct target *target, struct tree_pla
 {
     struct tree_page *p = at->page;
     if (p == NULL) {
-        at->page = page_with(t, size);
+        /* Cells that nearly fill a page may end in several, and would leave the room unused. */
+        uint64_t more = t->forest->expected_bytes;
+        at->page = page_with(t, size, size + more <= PAGE_BYTES - PAGE_BYTES / 8 ? more : 0);
         if (at->page == NULL)
             return -ENOMEM;
         t->root = &at->page->node;
