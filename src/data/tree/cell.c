@@ -23,8 +23,8 @@ void cell_shorten_name(struct cell *c, const uint64_t *origins)
         c->name.size = (size_t)end;
 }
 
-static void note_record(struct sum *sum, uint64_t order, uint64_t origin, uint64_t stamp,
-                        uint64_t since)
+static inline void note_record(struct sum *sum, uint64_t order, uint64_t origin, uint64_t stamp,
+                               uint64_t since)
 {
     sum->digest += hash_mix(order, hash_mix(origin, stamp));
     sum->newest = sum->newest > stamp ? sum->newest : stamp;

@@ -23,7 +23,8 @@ static struct inner *inner_copy(struct forest *f, struct inner *from, unsigned f
 }
 
 /* Notes a change of cells below the place. */
-static void change_sums(struct tree_place *at, const struct sum *before, const struct sum *after)
+static inline void change_sums(struct tree_place *at, const struct sum *before,
+                               const struct sum *after)
 {
     for (unsigned i = 0; i < at->height; i++) {
         struct sum *sum = &sums(at->above[i].node)[at->above[i].index];
