@@ -342,5 +342,6 @@ void scripts_flush(struct command_call *call)
         return;
     lua_close(s->lua);
     s->lua = NULL;
+    spares_close(&s->spares, s->allocator);
     reply_ok(call->reply);
 }

@@ -185,6 +185,18 @@ CLIENT_TEST(a_script_that_needs_many_collections_pauses_after_few_instructions)
     assert_non_null(clients_of(p)->script_session);
 }
 
+CLIENT_TEST(a_script_uses_freed_memory_again_and_the_node_keeps_little)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    eval(p, "return 1");
+    uint64_t calls = p->allocator.calls, bytes = p->allocator.live_bytes;
+    eval(p, "for i = 1, 20000 do local t = {} end");
+    assert_in_range(p->allocator.calls - calls, 0, 5000);
+    eval(p, "local t = {} for i = 1, 50000 do t[i] = {} end t = nil collectgarbage()");
+    assert_in_range(p->allocator.live_bytes, 0, bytes + (3 << 19));
+}
+
 /* Whichever allocation fails, there is a reply or the connection ends, and nothing leaks. */
 CLIENT_TEST(every_allocation_may_fail)
 {
