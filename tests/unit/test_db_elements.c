@@ -83,3 +83,66 @@ CLIENT_TEST(db_elements_replace_half_a_reply_by_an_error)
     assert_bytes_are(buffer_bytes(&a.out), "-ERR out of memory\r\n");
     buffer_close(&a.out);
 }
+
+/* Reads a range in both ways. */
+static void assert_texts_like_elements(struct db_elements *e, struct db_range range,
+                                       enum db_order order, enum db_texts which)
+{
+    struct db_walk one = db_elements_walk(e, range, order), many = one;
+    struct bytes texts[DB_TEXTS_MAX];
+    struct db_element element;
+    for (size_t count; (count = db_elements_next_texts(&many, which, texts)) > 0;) {
+        for (size_t i = 0; i < count;) {
+            assert_true(db_elements_next(&one, &element));
+            assert_true(which == DB_VALUES || bytes_equal(texts[i++], element.name));
+            assert_true(which == DB_NAMES || bytes_equal(texts[i++], element.value));
+        }
+        assert_int_equal(many.left, one.left);
+    }
+    assert_int_equal(one.left, 0);
+}
+
+CLIENT_TEST(db_elements_next_texts_reads_the_same_as_next)
+{
+    static const struct {
+        const char *key, *format;
+        enum db_type type;
+        enum db_texts which;
+    } KINDS_READ[] = {{"h", "HSET h %u %0*u", DB_HASH, DB_PAIRS},
+                      {"s", "SADD s %u%0*u", DB_SET, DB_NAMES},
+                      {"l", "RPUSH l %u%0*u", DB_LIST, DB_VALUES},
+                      {"z", "ZADD z %u %0*u", DB_ZSET, DB_NAMES}};
+    struct pair *p = *state;
+    struct author a;
+    struct db_elements e;
+    char line[400];
+    pair_start(p, 0);
+    author_begin(&a, p, "HGETALL");
+    for (size_t k = 0; k < sizeof KINDS_READ / sizeof KINDS_READ[0]; k++) {
+        for (unsigned i = 0; i < 300; i++) {
+            snprintf(line, sizeof line, KINDS_READ[k].format, i, i % 100 == 99 ? 300 : 1, i);
+            client_send(p, line);
+        }
+        snprintf(line, sizeof line, "EXPIRE %s 100", KINDS_READ[k].key);
+        assert_resp(p, line, ":1");
+        assert_true(
+            db_elements_open(&a.call, bytes_text(KINDS_READ[k].key), KINDS_READ[k].type, &e));
+        assert_texts_like_elements(&e, DB_ALL, DB_FORWARD, KINDS_READ[k].which);
+        assert_texts_like_elements(&e, (struct db_range){7, 170}, DB_FORWARD, KINDS_READ[k].which);
+        assert_texts_like_elements(&e, (struct db_range){7, 170}, DB_BACKWARD, KINDS_READ[k].which);
+    }
+    buffer_close(&a.out);
+}
+
+CLIENT_TEST(db_elements_put_words_allocates_the_page_of_a_new_key_once)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_resp(p, "HSET warm a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8", ":8");
+    uint64_t before = p->allocator.calls;
+    assert_resp(p, "HSET one a 1", ":1");
+    uint64_t for_one = p->allocator.calls - before;
+    before = p->allocator.calls;
+    assert_resp(p, "HSET all a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8", ":8");
+    assert_in_range(p->allocator.calls - before, 1, for_one + 1);
+}
