@@ -9,14 +9,12 @@
 
 #include <stdbool.h>
 
+/* The sanitizer only finds the use of a block that was really freed. */
 #ifdef __SANITIZE_ADDRESS__
-#include <sanitizer/asan_interface.h>
+#define SPARES_BYTES_MAX 1024u
 #else
-#define ASAN_POISON_MEMORY_REGION(at, size)   (void)0
-#define ASAN_UNPOISON_MEMORY_REGION(at, size) (void)0
-#endif
-
 #define SPARES_BYTES_MAX (1u << 20)
+#endif
 
 /* Blocks have the sizes that malloc rounds up to: 8 bytes more than a multiple of 16. */
 #define SPARES_STEPS 42u
@@ -55,7 +53,6 @@ static inline void *spares_take(struct spares *s, struct allocator *allocator, s
     struct spare *block = s->first[step];
     if (block == NULL)
         return allocator_alloc(allocator, bytes);
-    ASAN_UNPOISON_MEMORY_REGION(block, bytes);
     s->first[step] = block->next;
     s->bytes -= bytes;
     return block;
@@ -73,7 +70,6 @@ static inline void spares_give(struct spares *s, struct allocator *allocator, vo
     *(struct spare *)block = (struct spare){s->first[step]};
     s->first[step] = block;
     s->bytes += bytes;
-    ASAN_POISON_MEMORY_REGION((struct spare *)block + 1, bytes - sizeof(struct spare));
 }
 
 static inline void spares_close(struct spares *s, struct allocator *allocator)
