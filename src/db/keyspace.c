@@ -21,15 +21,21 @@ static bool keyspace_is_live(const struct command_call *call, const struct recor
 void db_keys(const struct command_call *call, const struct glob *glob, uint64_t most_bytes,
              struct scan_keys *keys)
 {
+    struct store *store = call->replica->store;
     struct record rec;
     struct store_cursor cursor;
     uint32_t work = 0;
-    store_pass_begin(&cursor, call->replica->store, STORE_KEYS, 0, STORE_PARTITIONS);
-    while (keys->bytes <= most_bytes && store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
-        if (keyspace_is_live(call, &rec) && glob_matches(glob, rec.key))
-            scan_keys_add(keys, rec.key);
+    for (uint32_t p = 0; p < STORE_PARTITIONS && keys->bytes <= most_bytes; p++) {
+        if (!store_partition_may_have(store, p, call->database))
+            continue;
+        store_prefetch_partition(store, p);
+        store_pass_begin(&cursor, store, STORE_KEYS, p, p + 1);
+        while (keys->bytes <= most_bytes && store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
+            if (keyspace_is_live(call, &rec) && glob_matches(glob, rec.key))
+                scan_keys_add(keys, rec.key);
+        }
+        store_cursor_close(&cursor);
     }
-    store_cursor_close(&cursor);
 }
 
 uint64_t db_scan(const struct command_call *call, uint64_t cursor, uint64_t count,
@@ -47,6 +53,8 @@ static void draw_key(const struct command_call *call, uint32_t partition, uint64
     struct record rec;
     struct store_cursor cursor;
     uint32_t work = 0;
+    if (!store_partition_may_have(call->replica->store, partition, call->database))
+        return;
     store_pass_begin(&cursor, call->replica->store, STORE_KEYS, partition, partition + 1);
     while (store_pass_next(&cursor, &work, UINT32_MAX, &rec)) {
         if (keyspace_is_live(call, &rec) && random_below(&call->replica->random, ++*seen) == 0)

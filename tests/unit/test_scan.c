@@ -230,3 +230,51 @@ CLIENT_TEST(scan_command_answers_lines)
     pair_command(p, 0, "SET k v");
     assert_answer(p, "SCAN 0", "2\n0\nk");
 }
+
+/* --- a small database beside a large one ----------------------------------------------------- */
+
+#define LARGE_KEYS 8000u
+
+static void write_keys(struct pair *p, const char *command, const char *value, unsigned count)
+{
+    char line[48];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(line, sizeof line, "%s key:%u %s", command, i, value);
+        pair_command(p, 0, line);
+    }
+}
+
+static struct store *start_with_large_database(struct pair *p)
+{
+    pair_start(p, 0);
+    write_keys(p, "SET", "v", LARGE_KEYS);
+    assert_answer(p, "SELECT 5", "OK");
+    return p->nodes[0].node->replica.store;
+}
+
+CLIENT_TEST(scan_keys_and_randomkey_of_a_small_database_read_few_keys_of_a_large_one)
+{
+    struct pair *p = *state;
+    struct store *s = start_with_large_database(p);
+    write_keys(p, "SET", "v", LARGE_KEYS);
+    assert_answer(p, "FLUSHDB", "OK");
+    store_free_removed(s, UINT32_MAX);
+    assert_answer(p, "SET k v", "OK");
+    assert_answer(p, "RANDOMKEY", "k"); /* finds out where the database has no keys any more */
+    uint64_t steps = store_steps(s);
+    assert_resp(p, "KEYS *", "*1\r\n$1\r\nk");
+    assert_resp(p, "SCAN 0", "*2\r\n$1\r\n0\r\n*1\r\n$1\r\nk");
+    assert_resp(p, "RANDOMKEY", "$1\r\nk");
+    assert_in_range(store_steps(s) - steps, 3, 60);
+}
+
+CLIENT_TEST(flushdb_of_a_small_database_purges_few_keys_of_a_large_one)
+{
+    struct pair *p = *state;
+    struct store *s = start_with_large_database(p);
+    write_keys(p, "SET", "v", 10);
+    assert_answer(p, "FLUSHDB", "OK");
+    store_free_removed(s, 100);
+    assert_false(store_is_removing(s));
+    assert_int_equal(store_live_count(s), LARGE_KEYS);
+}

@@ -48,9 +48,9 @@ static uint64_t position_of(const struct record *rec)
 }
 
 /* Returns how many positions contain about `count` keys. */
-static uint64_t width_for(const struct store *s, uint64_t count)
+static uint64_t width_for(const struct store *s, uint8_t database, uint64_t count)
 {
-    uint64_t entries = (store_live_count(s) + store_tombstone_count(s)) / STORE_PARTITIONS + 1;
+    uint64_t entries = store_database(s, database).live / STORE_PARTITIONS + 1;
     uint64_t wanted = entries / PASSES_MAX + 1;
     if (wanted < count)
         wanted = count;
@@ -80,6 +80,8 @@ static void visit(struct window *w, struct scan_keys *keys)
     uint32_t partition = (uint32_t)(w->from / SPAN);
     bool whole = w->to - w->from == SPAN;
     CHECK(w->from < w->to && w->from / SPAN == (w->to - 1) / SPAN); /* in one partition */
+    if (!store_partition_may_have(w->store, partition, w->database))
+        return;
     store_pass_begin(&cursor, w->store, STORE_KEYS, partition, partition + 1);
     while (store_pass_next(&cursor, &w->looked_at, UINT32_MAX, &rec)) {
         if (rec.database != w->database || rec.tombstone || record_expired(&rec, w->wall_ms))
@@ -99,7 +101,7 @@ uint64_t scan_step(struct store *s, uint8_t database, uint64_t wall_ms, uint64_t
     struct window w = {
         .store = s, .wall_ms = wall_ms, .from = from, .database = database, .filter = filter};
     CHECK(count > 0); /* otherwise, a client would get the same cursor forever */
-    uint64_t width = width_for(s, count);
+    uint64_t width = width_for(s, database, count);
     while (w.from < SCAN_POSITIONS && w.visited < count && w.looked_at < SCAN_LOOKS_MAX) {
         uint64_t end = (w.from / SPAN + 1) * SPAN;
         w.to = end - w.from > width ? w.from + width : end;

@@ -43,3 +43,23 @@ bool store_pass_next(struct store_cursor *c, uint32_t *work, uint32_t budget, st
     }
     return false;
 }
+
+/* A removal does not know whether it takes the last key of its database. So this search clears the bit. It reads the
+ * entries as they are: those that a flush has ended come back if the flush is taken back. */
+bool store_partition_may_have(struct store *s, uint32_t partition, uint8_t database)
+{
+    struct partition *p = &s->partitions[partition];
+    uint32_t bit = database_bit(database);
+    if ((p->databases & bit) == 0 || p->databases == bit)
+        return p->databases == bit;
+    for (uint32_t number = 0; number < p->numbers; number++) {
+        struct chunk *c = chunk_at(p, number);
+        for (uint32_t i = 0; c != NULL && i < c->count; i++) {
+            s->steps++;
+            if (database_bit(entry_database(chunk_entries(c)[i])) == bit)
+                return true;
+        }
+    }
+    p->databases &= ~bit;
+    return false;
+}
