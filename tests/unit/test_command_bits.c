@@ -76,3 +76,25 @@ CLIENT_TEST(bitfield_is_refused_only_if_it_writes)
     for (size_t i = 0; i < 3; i++)
         assert_non_null(strstr(client_send(p, words[i]), "(--rmw reject)"));
 }
+
+CLIENT_TEST(bitcount_counts_long_ranges_at_any_offset)
+{
+    struct pair *p = *state;
+    char line[1400] = "SET k ", *value = line + strlen(line);
+    const unsigned size = 1300;
+    pair_start(p, 0);
+    for (unsigned i = 0; i < size; i++) /* first many ones in a row, so that counters overflow */
+        value[i] = (char)(i < 600 ? 0xff : '0' + random_below(&p->random, 70));
+    assert_resp(p, line, "+OK");
+    for (unsigned first = 0; first < 20; first++) {
+        for (unsigned last = first + 254; last < size; last += last % 256 < 24 ? 1 : 77) {
+            char words[40], expected[16];
+            int ones = 0;
+            for (unsigned i = first; i <= last; i++)
+                ones += __builtin_popcount((uint8_t)value[i]);
+            (void)snprintf(words, sizeof words, "BITCOUNT k %u %u", first, last);
+            (void)snprintf(expected, sizeof expected, ":%d", ones);
+            assert_resp(p, words, expected);
+        }
+    }
+}

@@ -133,13 +133,64 @@ static int64_t count_ones(uint64_t bits)
     return (int64_t)(bits * UINT64_C(0x0101010101010101) >> 56);
 }
 
+/* 128 bits, which the compiler keeps in a vector register if the processor has one. */
+typedef uint64_t lanes __attribute__((vector_size(16)));
+#define BLOCK_BYTES (16 * sizeof(lanes))
+
+static int64_t count_lanes(lanes bits)
+{
+    return count_ones(bits[0]) + count_ones(bits[1]);
+}
+
+/* Adds a and b to *sum, each bit by itself. Returns the carries. */
+static inline lanes add_bits(lanes *sum, lanes a, lanes b)
+{
+    lanes odd = *sum ^ a, carries = (*sum & a) | (odd & b);
+    *sum = odd ^ b;
+    return carries;
+}
+
+/* Adds four vectors to the two lowest digits. Returns the carries. */
+static inline lanes add_four(lanes digits[2], const uint8_t *at)
+{
+    lanes v[4];
+    memcpy(v, at, sizeof v);
+    lanes first = add_bits(&digits[0], v[0], v[1]);
+    return add_bits(&digits[1], first, add_bits(&digits[0], v[2], v[3]));
+}
+
+static inline lanes add_eight(lanes digits[3], const uint8_t *at)
+{
+    lanes first = add_four(digits, at);
+    return add_bits(&digits[2], first, add_four(digits, at + 4 * sizeof(lanes)));
+}
+
+/* The method of Harley and Seal: each of the 128 positions has a counter of four binary digits. Only the overflows of
+ * these counters need count_ones(). */
+static int64_t count_blocks(const uint8_t *at, size_t blocks)
+{
+    lanes digits[4] = {{0}};
+    int64_t count = 0;
+    for (; blocks > 0; blocks--, at += BLOCK_BYTES) {
+        lanes first = add_eight(digits, at);
+        count += count_lanes(add_bits(&digits[3], first, add_eight(digits, at + BLOCK_BYTES / 2)));
+    }
+    count = 2 * count + count_lanes(digits[3]);
+    count = 2 * count + count_lanes(digits[2]);
+    count = 2 * count + count_lanes(digits[1]);
+    return 2 * count + count_lanes(digits[0]);
+}
+
 static int64_t count_bits(struct bytes value, const struct range *r)
 {
     const uint8_t *at = value.data + r->first / 8, *last = value.data + r->last / 8;
     /* Subtract the bits of the first and the last byte that are outside the range. */
     int64_t count =
         -count_ones(*at & ~(0xffu >> r->first % 8)) - count_ones(*last & 0x7fu >> r->last % 8);
-    for (; last - at >= 8; at += 8)
+    size_t blocks = (size_t)(last + 1 - at) / BLOCK_BYTES;
+    if (blocks > 0)
+        count += count_blocks(at, blocks);
+    for (at += blocks * BLOCK_BYTES; last - at >= 8; at += 8)
         count += count_ones(get_u64(at));
     for (; at <= last; at++)
         count += count_ones(*at);
