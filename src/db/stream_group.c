@@ -326,8 +326,12 @@ static int compare_names(const void *left, const void *right)
     return bytes_compare(*(const struct bytes *)left, *(const struct bytes *)right);
 }
 
-static bool names_sort(struct db_names *names, struct db_elements *s)
+bool db_names_of_groups(struct db_names *names, struct db_elements *s)
 {
+    struct db_element part;
+    buffer_init(&names->memory, s->call->replica->allocator);
+    for (struct db_walk w = walk_groups(s); db_elements_next(&w, &part);)
+        buffer_append(&names->memory, bytes_of(&part.name, sizeof part.name));
     names->sorted = (const void *)names->memory.data;
     names->count = buffer_size(&names->memory) / sizeof(struct bytes);
     if (names->count > 1)
@@ -335,38 +339,76 @@ static bool names_sort(struct db_names *names, struct db_elements *s)
     return elements_have_memory(s, !buffer_failed(&names->memory));
 }
 
-bool db_names_of_groups(struct db_names *names, struct db_elements *s)
-{
+/* --- the owners of pending entries ----------------------------------------------------------- */
 
-    struct db_element part;
-    buffer_init(&names->memory, s->call->replica->allocator);
-    for (struct db_walk w = walk_groups(s); db_elements_next(&w, &part);)
-        buffer_append(&names->memory, bytes_of(&part.name, sizeof part.name));
-    return names_sort(names, s);
-}
-
-bool db_names_of_owners(struct db_names *names, const struct db_group *g)
+/* Returns NULL if the name is not among the sorted owners. */
+static struct db_owner *find_owner(const struct db_owners *owners, struct bytes name)
 {
-    struct db_walk w;
-    struct xpending pending;
-    struct xid id;
-    buffer_init(&names->memory, g->stream->call->replica->allocator);
-    for (w = db_pending_walk(g, XID_ZERO); db_pending_next(&w, &id, &pending);)
-        buffer_append(&names->memory, bytes_of(&pending.consumer, sizeof pending.consumer));
-    return names_sort(names, g->stream);
-}
-
-size_t db_names_count(const struct db_names *names, struct bytes name)
-{
-    size_t first = 0, end = names->count;
-    while (first < end) {
+    for (size_t first = 0, end = owners->count; first < end;) {
         size_t middle = first + (end - first) / 2;
-        if (bytes_compare(names->sorted[middle], name) < 0)
+        int order = bytes_compare(owners->sorted[middle].name, name);
+        if (order == 0)
+            return &owners->sorted[middle];
+        if (order < 0)
             first = middle + 1;
         else
             end = middle;
     }
-    while (end < names->count && bytes_equal(names->sorted[end], name))
-        end++;
-    return end - first;
+    return NULL;
+}
+
+/* Sorts the owners that were appended in among the others, and adds up those with the same name. */
+static void sort_owners(struct db_owners *owners)
+{
+    _Static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
+    struct db_owner *all = owners->sorted;
+    size_t count = buffer_size(&owners->memory) / sizeof *all, kept = 0;
+    if (count > 1)
+        qsort(all, count, sizeof *all, compare_names);
+    for (size_t i = 0; i < count; i++) {
+        if (kept > 0 && bytes_equal(all[kept - 1].name, all[i].name))
+            all[kept - 1].pending += all[i].pending;
+        else
+            all[kept++] = all[i];
+    }
+    owners->count = kept;
+    buffer_truncate(&owners->memory, kept * sizeof *all);
+}
+
+/* New owners wait unsorted until the list has doubled. So many consumers do not take quadratic time. */
+static bool add_owner(struct db_owners *owners, struct bytes name)
+{
+    struct db_owner added = {name, 1};
+    buffer_append(&owners->memory, bytes_of(&added, sizeof added));
+    if (buffer_failed(&owners->memory))
+        return false;
+    owners->sorted = (void *)owners->memory.data;
+    if (buffer_size(&owners->memory) > 2 * owners->count * sizeof added)
+        sort_owners(owners);
+    return true;
+}
+
+bool db_owners_count(struct db_owners *owners, const struct db_group *g)
+{
+    struct xpending pending;
+    *owners = (struct db_owners){.count = 0};
+    buffer_init(&owners->memory, g->stream->call->replica->allocator);
+    for (struct db_walk w = db_pending_walk(g, XID_ZERO);
+         db_pending_next(&w, &owners->last, &pending);) {
+        if (owners->pending++ == 0)
+            owners->first = owners->last;
+        struct db_owner *owner = find_owner(owners, pending.consumer);
+        if (owner != NULL)
+            owner->pending++;
+        else if (!add_owner(owners, pending.consumer))
+            return elements_have_memory(g->stream, false);
+    }
+    sort_owners(owners);
+    return true;
+}
+
+uint64_t db_owners_pending(const struct db_owners *owners, struct bytes name)
+{
+    const struct db_owner *owner = find_owner(owners, name);
+    return owner == NULL ? 0 : owner->pending;
 }

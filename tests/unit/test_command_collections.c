@@ -222,3 +222,26 @@ CLIENT_TEST(sets_and_sorted_sets_are_copied_whole)
         assert_resp(p, "DEL c", ":1");
     }
 }
+
+CLIENT_TEST(xpending_reads_each_pending_entry_once_and_counts_for_each_consumer)
+{
+    struct pair *p = *state;
+    char line[64];
+    pair_start(p, 0);
+    assert_answer(p, "XGROUP CREATE s g 0 MKSTREAM", "OK");
+    for (unsigned i = 1; i <= 300; i++) {
+        (void)snprintf(line, sizeof line, "XADD s %u-0 f v", i);
+        pair_command(p, 0, line);
+        (void)snprintf(line, sizeof line, "XREADGROUP GROUP g %c STREAMS s >",
+                       i == 300 ? 'c' : "dbbaed"[i % 6]);
+        pair_command(p, 0, line);
+    }
+    const struct store *s = p->nodes[0].node->replica.store;
+    uint64_t steps = store_steps(s);
+    assert_resp(p, "XPENDING s g",
+                "*4\r\n:300\r\n$3\r\n1-0\r\n$5\r\n300-0\r\n*5\r\n"
+                "*2\r\n$1\r\na\r\n$2\r\n50\r\n*2\r\n$1\r\nb\r\n$3\r\n100\r\n"
+                "*2\r\n$1\r\nc\r\n$1\r\n1\r\n*2\r\n$1\r\nd\r\n$2\r\n99\r\n"
+                "*2\r\n$1\r\ne\r\n$2\r\n50");
+    assert_in_range(store_steps(s) - steps, 1, 310);
+}

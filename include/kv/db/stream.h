@@ -97,19 +97,35 @@ bool db_consumer_create(const struct db_group *g, struct bytes name);
 /* Removes a consumer, if it exists, and its pending entries. Returns how many these were. */
 int64_t db_consumer_remove(const struct db_group *g, struct bytes name);
 
-/* Names, borrowed from the store, in the order of their bytes. A name can occur several times. */
+/* Names, borrowed from the store, in the order of their bytes. */
 struct db_names {
     struct buffer memory;
     const struct bytes *sorted;
     size_t count;
 };
 
-/* List the groups of a stream, or the consumer of each pending entry. Or reply with an error. The caller always closes
- * names->memory. */
+/* Lists the groups of a stream, or replies with an error. The caller always closes names->memory. */
 bool db_names_of_groups(struct db_names *names, struct db_elements *s);
-bool db_names_of_owners(struct db_names *names, const struct db_group *g);
 
-/* Returns how often the name occurs. */
-size_t db_names_count(const struct db_names *names, struct bytes name);
+/* A consumer that has pending entries. The name is borrowed from the store. */
+struct db_owner {
+    struct bytes name;
+    uint64_t pending;
+};
+
+struct db_owners {
+    struct buffer memory;
+    struct db_owner *sorted; /* by name */
+    size_t count;
+    uint64_t pending; /* of all together */
+    struct xid first, last; /* of the pending entries, if there are any */
+};
+
+/* Counts the pending entries of each consumer, or replies with an error. Reads all pending entries of the group. The caller
+ * always closes owners->memory. */
+bool db_owners_count(struct db_owners *owners, const struct db_group *g);
+
+/* Returns how many entries are pending for a consumer. */
+uint64_t db_owners_pending(const struct db_owners *owners, struct bytes name);
 
 #endif

@@ -58,7 +58,7 @@ static void cmd_xinfo_consumers(struct command_call *call)
 {
     struct db_elements s;
     struct db_group g;
-    struct db_names owners;
+    struct db_owners owners;
     struct db_walk w;
     struct bytes name;
     uint64_t seen_ms;
@@ -68,13 +68,13 @@ static void cmd_xinfo_consumers(struct command_call *call)
         group_refuse_missing(&g);
         return;
     }
-    if (db_names_of_owners(&owners, &g)) {
+    if (db_owners_count(&owners, &g)) {
         w = db_consumer_walk(&g);
         reply_list(call->reply, w.left);
         while (db_consumer_next(&w, &name, &seen_ms)) {
             reply_map(call->reply, 3);
             field_name(call->reply, name);
-            field_number(call->reply, "pending", db_names_count(&owners, name));
+            field_number(call->reply, "pending", db_owners_pending(&owners, name));
             field_number(call->reply, "idle", (uint64_t)xidle_ms(call, seen_ms));
         }
     }
@@ -168,16 +168,16 @@ static void fields_of_pending(const struct db_group *g, const struct bytes *cons
 /* False after replying with an error. */
 static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t most)
 {
-    struct db_names owners;
+    struct db_owners owners;
     struct db_walk w;
     struct bytes name;
     uint64_t seen_ms;
-    bool sorted = db_names_of_owners(&owners, g);
+    bool sorted = db_owners_count(&owners, g);
     if (sorted) {
         reply_map(r, 7);
         field_name(r, g->name);
         fields_of_position(r, g);
-        fields_of_pending(g, NULL, owners.count, most);
+        fields_of_pending(g, NULL, owners.pending, most);
         reply_value_text(r, "consumers");
         w = db_consumer_walk(g);
         reply_list(r, w.left);
@@ -185,7 +185,7 @@ static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t
             reply_map(r, 4);
             field_name(r, name);
             field_number(r, "seen-time", seen_ms);
-            fields_of_pending(g, &name, db_names_count(&owners, name), most);
+            fields_of_pending(g, &name, db_owners_pending(&owners, name), most);
         }
     }
     buffer_close(&owners.memory);

@@ -26,40 +26,25 @@ static void cmd_xack(struct command_call *call)
 
 /* --- XPENDING -------------------------------------------------------------------------------- */
 
-static void reply_owners(struct reply *r, const struct db_names *owners)
+static void reply_summary(struct reply *r, const struct db_owners *owners)
 {
-    uint64_t different = 0;
-    for (size_t i = 0; i < owners->count; i += db_names_count(owners, owners->sorted[i]))
-        different++;
-    reply_list(r, different);
-    for (size_t i = 0, count; i < owners->count; i += count) {
-        uint8_t digits[BYTES_DIGITS_MAX];
-        count = db_names_count(owners, owners->sorted[i]);
-        reply_list(r, 2);
-        reply_value(r, owners->sorted[i]);
-        reply_value(r, bytes_of(digits, bytes_print_u64(count, digits)));
-    }
-}
-
-static void reply_summary(struct reply *r, const struct db_group *g, const struct db_names *owners)
-{
-    struct db_walk w;
-    struct xpending pending;
-    struct xid id;
     reply_list(r, 4);
-    reply_number(r, (int64_t)owners->count);
-    w = db_pending_walk(g, XID_ZERO);
-    if (!db_pending_next(&w, &id, &pending)) {
+    reply_number(r, (int64_t)owners->pending);
+    if (owners->pending == 0) {
         reply_missing(r);
         reply_missing(r);
         reply_missing_list(r);
         return;
     }
-    reply_xid(r, id);
-    while (db_pending_next(&w, &id, &pending))
-        continue;
-    reply_xid(r, id);
-    reply_owners(r, owners);
+    reply_xid(r, owners->first);
+    reply_xid(r, owners->last);
+    reply_list(r, owners->count);
+    for (size_t i = 0; i < owners->count; i++) {
+        uint8_t digits[BYTES_DIGITS_MAX];
+        reply_list(r, 2);
+        reply_value(r, owners->sorted[i].name);
+        reply_value(r, bytes_of(digits, bytes_print_u64(owners->sorted[i].pending, digits)));
+    }
 }
 
 struct filter {
@@ -126,15 +111,15 @@ static void cmd_xpending(struct command_call *call)
     struct filter f = {.consumer = NULL};
     struct db_elements s;
     struct db_group g;
-    struct db_names owners;
+    struct db_owners owners;
     if ((call->word_count > 3 && !read_filter(call, &f)) || !group_open(&g, &s, call))
         return;
     if (call->word_count > 3) {
         reply_matches(call, &g, &f);
         return;
     }
-    if (db_names_of_owners(&owners, &g))
-        reply_summary(call->reply, &g, &owners);
+    if (db_owners_count(&owners, &g))
+        reply_summary(call->reply, &owners);
     buffer_close(&owners.memory);
 }
 
