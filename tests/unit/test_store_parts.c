@@ -24,6 +24,7 @@ struct fixture {
 static const char *const NAMES[] = {"",  "a",  "b", "c", "field", "another field",
                                     "0", "-1", "d", "e", "f",     "g"};
 static const char VALUES[3000] = "12";
+static const char *const NUMBERS[] = {"9", "-9", "99999", "-999999999999", "9223372036854775807"};
 
 static void open_fixture(struct fixture *f, const char *test)
 {
@@ -41,6 +42,13 @@ static struct store *new_store(struct fixture *f)
 static uint64_t below(struct fixture *f, uint64_t end)
 {
     return random_below(&f->random, end);
+}
+
+/* Of any length and sign, so that the text of a counter grows and shrinks. */
+static uint64_t some_sum(struct fixture *f)
+{
+    uint64_t sum = below(f, 2) == 0 ? below(f, 10) : random_next(&f->random) >> below(f, 64);
+    return below(f, 3) == 0 ? 0 - sum : sum;
 }
 
 /* Makes an item that was pushed, or a change of one. */
@@ -93,12 +101,14 @@ static void make_record(struct fixture *f, uint32_t i)
     bool counts = rec->kind == RECORD_FIELD || rec->kind == RECORD_SCORE;
     if (rec->kind == RECORD_COUNT || (counts && !rec->tombstone && below(f, 3) == 0)) {
         rec->share = 100 + below(f, 3);
-        put_u64(f->sums[i], 1 + below(f, 9));
+        put_u64(f->sums[i], some_sum(f));
         if (rec->kind == RECORD_SCORE)
             memcpy(f->sums[i], &(double){(double)below(f, 9) / 10}, 8);
         rec->value = bytes_of(f->sums[i], 8);
     } else if (!rec->tombstone && rec->kind == RECORD_SCORE) {
         rec->value = score_write((double)below(f, 5) - 1.5, f->sums[i]);
+    } else if (!rec->tombstone && below(f, 3) == 0) {
+        rec->value = bytes_text(NUMBERS[below(f, sizeof NUMBERS / sizeof NUMBERS[0])]);
     } else if (!rec->tombstone) {
         rec->value = bytes_of(VALUES, below(f, 12) == 0 ? below(f, sizeof VALUES) : below(f, 3));
     }

@@ -85,6 +85,7 @@ static bool take_part(struct record *rec)
     rec->part = bytes_of(at + head, size);
     rec->value = bytes_after(rec->value, head + size);
     if ((share && (rec->share == 0 || record_kinds[rec->kind].merge == KIND_NEWEST_WINS)) ||
+        (rec->kind == RECORD_COUNT && (!share || size != 0)) ||
         (rec->kind == RECORD_ITEM && size < POSITION_BYTES))
         return false;
     const struct kind *kind = &record_kinds[rec->kind];

@@ -96,10 +96,12 @@ static bool shown_set_base(struct shown *s, const struct record *rec)
 /* False if out of memory. */
 static bool shown_add_share(struct shown *s, uint64_t sum)
 {
-    static const uint8_t no_shares[TALLY_HEAD_BYTES];
+    static const uint8_t no_shares[TALLY_AT_TEXT + BYTES_DIGITS_MAX] = {[TALLY_AT_FORM] =
+                                                                            TALLY_FORM_MAX};
+    size_t share_bytes = tally_share_bytes(TALLY_FORM_MAX);
     if (buffer_size(&s->tally) == 0)
         buffer_append(&s->tally, bytes_of(no_shares, sizeof no_shares));
-    if (buffer_reserve(&s->tally, TALLY_SHARE_BYTES) == NULL)
+    if (buffer_reserve(&s->tally, share_bytes) == NULL)
         return false;
     uint8_t *tally = s->tally.data + s->tally.start;
     unsigned count = tally_count(buffer_bytes(&s->tally));
@@ -107,7 +109,7 @@ static bool shown_add_share(struct shown *s, uint64_t sum)
         return true;
     tally_put_share(tally, count, &(struct share){.sum = sum});
     put_u16(tally, (uint16_t)(count + 1));
-    buffer_added(&s->tally, TALLY_SHARE_BYTES);
+    buffer_added(&s->tally, share_bytes);
     return true;
 }
 

@@ -102,13 +102,11 @@ static bool next_of_cell(struct store_cursor *c, const struct cell *cell, uint64
 {
     const uint64_t *origins = c->store->forest.origins;
     struct share next = {.id = UINT32_MAX};
-    unsigned at = 0;
     for (unsigned i = 0; cell->counted && i < tally_count(cell->value); i++) {
         struct share share = tally_share(cell->value, i);
         if (share.id < c->share || share.id >= next.id || share.since < ended)
             continue;
         next = share;
-        at = i;
     }
     bool own = next.id == UINT32_MAX;
     if (own && (cell->stamp == 0 || cell->since < ended))
@@ -124,7 +122,7 @@ static bool next_of_cell(struct store_cursor *c, const struct cell *cell, uint64
     if (own)
         rec->value = cell->counted ? tally_base(cell->value) : cell->value;
     else
-        rec->value = tally_sum_bytes(cell->value, at);
+        rec->value = tally_sum_bytes(&next, c->sum);
     c->share = own ? UINT32_MAX : next.id + 1;
     return true;
 }

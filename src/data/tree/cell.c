@@ -31,6 +31,10 @@ static inline void note_record(struct sum *sum, uint64_t order, uint64_t origin,
     sum->oldest = sum->oldest < since ? sum->oldest : since;
 }
 
+/* What a tally counts for in a sum. Its size would not do: it depends on the order of the merges. */
+#define COUNTED_BYTES ((size_t)35)
+#define SHARE_BYTES   ((size_t)32)
+
 static inline __attribute__((always_inline)) struct sum
 sum_of_cell(struct bytes cell, uint64_t order, const uint64_t *origins)
 {
@@ -41,6 +45,9 @@ sum_of_cell(struct bytes cell, uint64_t order, const uint64_t *origins)
         return (struct sum){.count = 1, .newest = c.stamp, .oldest = c.stamp};
     if (c.kind == RECORD_ITEM && c.name.size < POSITION_BYTES)
         sum.bytes += POSITION_BYTES - c.name.size;
+    if (c.counted)
+        sum.bytes = COUNTED_BYTES + c.name.size + tally_base(c.value).size +
+                    tally_count(c.value) * SHARE_BYTES;
     if (c.stamp != 0)
         note_record(&sum, order, origins[c.origin], c.stamp, c.since);
     for (unsigned i = 0; c.counted && i < tally_count(c.value); i++) {

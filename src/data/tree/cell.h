@@ -8,7 +8,7 @@
  * Sizes in brackets: with CELL_WIDE. The upper half of the flags is the kind (enum record_kind).
  *
  * With CELL_COUNTED, the part has a counter: its value is a tally (tally.h). Such a part may have no record
- * of its own, but only shares. Then its stamp is 0. */
+ * of its own, but only shares. Then its stamp is 0, and the cell leaves it out (CELL_NO_STAMP). */
 #ifndef KV_DATA_CELL_H
 #define KV_DATA_CELL_H
 
@@ -20,7 +20,8 @@
 enum cell_flag {
     CELL_WIDE = 1, /* the origin and the sizes have 4 bytes */
     CELL_SINCE = 2, /* otherwise it is the stamp */
-    CELL_COUNTED = 4
+    CELL_COUNTED = 4,
+    CELL_NO_STAMP = 8 /* only with CELL_COUNTED, and never with CELL_SINCE */
 };
 #define CELL_KIND_SHIFT 4
 
@@ -49,7 +50,10 @@ struct cell {
 
 static inline unsigned cell_flags(const struct cell *c)
 {
-    return (unsigned)c->kind << CELL_KIND_SHIFT | (c->counted ? CELL_COUNTED : 0) |
+    unsigned counted = !c->counted     ? 0
+                       : c->stamp != 0 ? CELL_COUNTED
+                                       : CELL_COUNTED | CELL_NO_STAMP;
+    return (unsigned)c->kind << CELL_KIND_SHIFT | counted |
            (c->since != c->stamp ? CELL_SINCE : 0) |
            ((c->name.size | c->value.size | c->origin) > UINT8_MAX ? CELL_WIDE : 0);
 }
@@ -57,7 +61,8 @@ static inline unsigned cell_flags(const struct cell *c)
 /* Returns the size of all that comes before the name. */
 static inline size_t cell_head(unsigned flags)
 {
-    return ((flags & CELL_WIDE) != 0 ? 21u : 12u) + ((flags & CELL_SINCE) != 0 ? 8u : 0u);
+    static const uint8_t heads[] = {12, 21, 20, 29, 12, 21, 20, 29, 0, 0, 0, 0, 4, 13, 0, 0};
+    return heads[flags % sizeof heads];
 }
 
 static inline size_t cell_stamp_at(unsigned flags)
@@ -108,7 +113,7 @@ static inline void cell_read(struct bytes from, struct cell *c)
     bool wide = (at[0] & CELL_WIDE) != 0;
     c->name = cell_name(from);
     c->value = bytes_after(from, (size_t)(c->name.data - at) + c->name.size);
-    c->stamp = get_u64(at + cell_stamp_at(at[0]));
+    c->stamp = (at[0] & CELL_NO_STAMP) != 0 ? 0 : get_u64(at + cell_stamp_at(at[0]));
     c->since = (at[0] & CELL_SINCE) != 0 ? get_u64(at + cell_stamp_at(at[0]) + 8) : c->stamp;
     c->origin = wide ? get_u32(at + 1) : at[1];
     c->kind = at[0] >> CELL_KIND_SHIFT;
@@ -134,7 +139,8 @@ static inline void cell_write(const struct cell *c, uint8_t *at)
         at[2] = (uint8_t)c->name.size;
         at[3] = (uint8_t)c->value.size;
     }
-    put_u64(at + cell_stamp_at(flags), c->stamp);
+    if ((flags & CELL_NO_STAMP) == 0)
+        put_u64(at + cell_stamp_at(flags), c->stamp);
     if ((flags & CELL_SINCE) != 0)
         put_u64(at + cell_stamp_at(flags) + 8, c->since);
 }
