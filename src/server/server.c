@@ -158,13 +158,15 @@ static void note_history(struct server *s, struct moment now)
 static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
 {
     struct node *n = s->loop.node;
+    s->slabs.grows = n->replica.config.max_memory_bytes == 0;
     if (now.mono_ms == n->tick_mono_ms)
         heap_discard(backlog_take_unused(&n->replica.backlog, DISCARD_BYTES));
     /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
     if (n->replica.loading || free_removed(s, FREE_NS))
         return due;
     uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes;
-    bool soon = heap_tick(&s->heap, now.mono_ms, used_bytes);
+    bool soon = slabs_return_some(&s->slabs);
+    soon |= heap_tick(&s->heap, now.mono_ms, used_bytes);
     return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;
 }
 
@@ -403,7 +405,11 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .max_output_total_bytes = o->max_output_total_bytes,
     };
     struct node *n = node_new(&config, &s->loop.allocator, loop_now(&s->loop));
-    for (size_t i = 0; n != NULL && i < o->peer_count; i++) {
+    if (n == NULL)
+        return NULL;
+    s->slabs.grows = config.max_memory_bytes == 0;
+    store_allocate_keys_from(n->replica.store, &s->slabs.allocator);
+    for (size_t i = 0; i < o->peer_count; i++) {
         if (o->peers[i].port != 0) /* otherwise discover.c looks up where the peers are */
             mesh_add_peer(&n->mesh, bytes_text(o->peers[i].host), o->peers[i].port);
     }
@@ -522,7 +528,9 @@ int server_run(const struct options *options)
         free(s);
         return 1;
     }
+    slabs_init(&s->slabs, slabs_region_bytes());
     int status = credentials_open(&s->credentials, &s->loop) ? run_loop(s) : 1;
+    slabs_close(&s->slabs);
     credentials_close(&s->credentials);
     uv_loop_close(&s->loop.uv);
     free(s);

@@ -36,3 +36,14 @@ def test_pages_go_back_to_the_kernel_when_the_last_keys_between_them_expire(kv):
         eventually(lambda: node.rss_bytes() < full - 20 * MIB, 20, "a pass has run")
         conn.pipeline(b"PEXPIRE s%d 1" % i for i in range(0, 100_000, 50))
     eventually(lambda: node.rss_bytes() < 50 * MIB, 20, "the process gets smaller")
+
+
+def test_small_keys_take_little_memory_and_give_it_back(kv):
+    node, count = kv.node(binary=PLAIN_BINARY), 200_000
+    empty = node.rss_bytes()
+    with node.connect(timeout_s=60) as conn:
+        for at in range(0, count, 1000):
+            conn.pipeline(b"SET key:%012d %016d" % (i, i) for i in range(at, at + 1000))
+    full = node.rss_bytes()
+    assert full - empty < 76 * count and node.cmd("FLUSHALL") == "OK"
+    eventually(lambda: node.rss_bytes() < full - 7 * MIB, 20, "the process gets smaller")

@@ -12,6 +12,7 @@
 #include "kv/server/loop.h"
 #include "kv/server/persistence.h"
 #include "kv/server/process.h"
+#include "kv/server/slabs.h"
 #include "kv/server/systemd.h"
 
 struct server {
@@ -21,6 +22,7 @@ struct server {
     uv_idle_t busy; /* active while there is work: the loop does not wait */
     uv_signal_t signals[2];
     struct heap heap;
+    struct slabs slabs;
     struct host host;
     struct http http;
     struct systemd systemd;

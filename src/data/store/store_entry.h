@@ -14,6 +14,7 @@
 #ifndef KV_DATA_STORE_ENTRY_H
 #define KV_DATA_STORE_ENTRY_H
 
+#include "../tree/page.h"
 #include "kv/data/record.h"
 
 struct entry {
@@ -40,11 +41,6 @@ enum entry_flag {
 /* In `since`: the tombstone is that of an eviction. */
 #define ENTRY_EVICTED (UINT64_C(1) << 63)
 _Static_assert(ENTRY_EVICTED > STAMP_MAX, "no stamp has this bit");
-
-/* malloc rounds up to a multiple of 16 bytes, of which it needs 8. Entries use all the rest, so
- * that more values can be updated in place. */
-#define ENTRY_GRAIN       16u
-#define ENTRY_GRAIN_SPARE 8u
 
 /* The low bits of `used` are those of the Unix time of the last use; 0 = none. The high bits are a counter, less
  * ENTRY_COUNT_NEW: see store_uses.c. */
@@ -90,11 +86,15 @@ static inline size_t entry_head(unsigned flags)
 }
 
 /* Returns the bytes to allocate. */
+static inline size_t entry_room_for(unsigned flags, size_t key_bytes, size_t value_bytes)
+{
+    return memory_usable(entry_head(flags) + key_bytes + value_bytes);
+}
+
+/* Returns the bytes that the store counts. */
 static inline size_t entry_bytes_for(unsigned flags, size_t key_bytes, size_t value_bytes)
 {
-    size_t size = entry_head(flags) + key_bytes + value_bytes;
-    return (size + ENTRY_GRAIN_SPARE + ENTRY_GRAIN - 1) / ENTRY_GRAIN * ENTRY_GRAIN -
-           ENTRY_GRAIN_SPARE;
+    return memory_counted(entry_head(flags) + key_bytes + value_bytes);
 }
 
 static inline const uint8_t *entry_key(const struct entry *e)
@@ -197,8 +197,9 @@ static inline void entry_record(const struct entry *e, const uint64_t *origins, 
 static inline bool entry_fits(const struct entry *e, const struct record *rec, unsigned flags)
 {
     return entry_head(flags) == entry_head(e->size_and_flags) &&
-           entry_bytes_for(flags, rec->key.size, rec->value.size) ==
-               entry_bytes_for(flags, rec->key.size, entry_value_bytes(e));
+           (rec->value.size == entry_value_bytes(e) ||
+            entry_room_for(flags, rec->key.size, rec->value.size) ==
+                entry_room_for(flags, rec->key.size, entry_value_bytes(e)));
 }
 
 /* Writes everything but the key, the last use and the parts. The value may overlap the entry's own value.

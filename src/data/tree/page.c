@@ -3,10 +3,6 @@
 
 #include "kv/base/check.h"
 
-/* malloc rounds up to a multiple of 16 bytes, of which it needs 8. Pages use all the rest. */
-#define PAGE_GRAIN       16u
-#define PAGE_GRAIN_SPARE 8u
-
 /* A page that must grow gets room for this part more than it needs. Small ones do not: there can be many of them,
  * and they are soon copied. */
 #define PAGE_SPARE       8u
@@ -22,16 +18,14 @@ uint32_t page_offset(const struct tree_page *p, unsigned i)
 
 size_t page_total(const struct tree_page *p)
 {
-    return sizeof *p + p->size;
+    return memory_counted(sizeof *p + p->size);
 }
 
 struct tree_page *page_new(struct memory *m, size_t bytes)
 {
-    size_t size = (sizeof(struct tree_page) + bytes + PAGE_GRAIN_SPARE + PAGE_GRAIN - 1) /
-                      PAGE_GRAIN * PAGE_GRAIN -
-                  PAGE_GRAIN_SPARE;
+    size_t size = memory_usable(sizeof(struct tree_page) + bytes);
     CHECK(size <= UINT32_MAX);
-    struct tree_page *p = memory_alloc(m, size);
+    struct tree_page *p = memory_alloc_as(m, size, memory_counted(size));
     if (p != NULL)
         *p = (struct tree_page){.size = (uint32_t)(size - sizeof *p)};
     return p;

@@ -26,13 +26,35 @@ struct memory {
     uint64_t bytes;
 };
 
-/* Allocates, or returns NULL. */
-static inline void *memory_alloc(struct memory *m, size_t size)
+/* The allocator may pack blocks of up to this size, in steps of 8 bytes. */
+#define MEMORY_PACKED_BYTES 128u
+
+/* Returns what an entry or page of this size counts for, however it is allocated. malloc rounds up to a multiple of 16
+ * bytes, of which it needs 8. */
+static inline size_t memory_counted(size_t size)
+{
+    return (size + 7) / 16 * 16 + 8;
+}
+
+/* Returns how much to allocate for an entry or page. It gets all that the allocator would waste, so that more changes
+ * fit in place. */
+static inline size_t memory_usable(size_t size)
+{
+    return size <= MEMORY_PACKED_BYTES ? (size + 7) / 8 * 8 : memory_counted(size);
+}
+
+/* These allocate, or return NULL. memory_free() must get the bytes that were counted. */
+static inline void *memory_alloc_as(struct memory *m, size_t size, size_t counted)
 {
     void *pointer = allocator_alloc(m->allocator, size);
     if (pointer != NULL)
-        m->bytes += size;
+        m->bytes += counted;
     return pointer;
+}
+
+static inline void *memory_alloc(struct memory *m, size_t size)
+{
+    return memory_alloc_as(m, size, size);
 }
 
 static inline void memory_free(struct memory *m, void *pointer, size_t size)
