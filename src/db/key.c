@@ -154,6 +154,12 @@ static bool change_own_expiry(struct command_call *call, struct bytes name,
     return db_rewrite_record(call, &rec);
 }
 
+/* Returns true if all members put the expiry of this value into a part. Nodes of 0.2.0 do not. */
+static bool expires_by_part(const struct mesh *mesh, const struct record *own)
+{
+    return own->value.size > EXPIRY_REWRITE_BYTES_MAX && versions_know(mesh, RECORD_FORMAT);
+}
+
 /* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
  * not enough while a member may not know of the parts, and may put an expiry into the key's own record. */
 static bool long_value_stays(const struct mesh *mesh, const struct record *own)
@@ -178,7 +184,7 @@ static bool is_everywhere(const struct mesh *mesh, const struct record *rec)
     return true;
 }
 
-/* Finds an element of the key. Returns true if a member may get it only after this node's next write. */
+/* Finds an element of the key, or else its value. Returns true if a member may get it only after this node's next write. */
 static bool find_witness(const struct mesh *mesh, const struct record *key, struct record *element)
 {
     const struct replica *r = mesh->replica;
@@ -191,6 +197,8 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
     while (!found && store_pass_next(&c, &work, UINT32_MAX, element))
         found = element->kind != RECORD_EXPIRY;
     store_cursor_close(&c);
+    if (!found)
+        found = store_find_in(r->store, key->database, key->key, element) && !element->tombstone;
     return found && element->origin != replica_writer(r) && !is_everywhere(mesh, element);
 }
 
@@ -201,7 +209,9 @@ static bool change_expiry(struct command_call *call, const struct db_key *old, u
     struct record key = db_new_record(call, old->name, bytes_of(NULL, 0), expires_ms), own;
     struct expiry x;
     store_find_expiry(r->store, &key, &x);
-    if (old->inside.holds != 0 || x.is_part) {
+    CHECK(store_find_in(r->store, call->database, key.key, &own));
+    bool by_part = expires_by_part(call->clients->mesh, &own);
+    if (old->inside.holds != 0 || x.is_part || by_part) {
         struct record element;
         bool witnessed = find_witness(call->clients->mesh, &key, &element);
         if (replica_set_expiry(r, call->now, &key, witnessed ? &element : NULL) != 0) {
@@ -209,12 +219,12 @@ static bool change_expiry(struct command_call *call, const struct db_key *old, u
             return false;
         }
         CHECK(store_find_in(r->store, call->database, key.key, &own));
-        if (x.is_part && long_value_stays(call->clients->mesh, &own))
+        if ((by_part && own.expires_ms == 0) ||
+            (x.is_part && long_value_stays(call->clients->mesh, &own)))
             return true;
         /* The value that the parts change must not expire by its own record, here or on another node. */
         return own.tombstone || change_own_expiry(call, key.key, &own, 0);
     }
-    CHECK(store_find_in(r->store, call->database, key.key, &own));
     return change_own_expiry(call, key.key, &own, expires_ms);
 }
 

@@ -237,3 +237,66 @@ PAIR_TEST(2, pieces_never_leave_a_gap_in_a_text)
         assert_false(has_zeros(p, 0));
     }
 }
+
+/* --- the expiry of a long string ------------------------------------------------------------- */
+
+#define LONG_BYTES (EXPIRY_REWRITE_BYTES_MAX + 1)
+
+static void set_long(struct pair *p, const char *words)
+{
+    char line[LONG_BYTES + 32] = "";
+    size_t used = (size_t)snprintf(line, sizeof line, "%s ", words);
+    memset(line + used, 'v', LONG_BYTES);
+    assert_string_equal(pair_command(p, 0, line), "OK");
+    pair_settle(p);
+}
+
+PAIR_TEST(2, expire_of_a_long_string_does_not_write_the_value_again)
+{
+    struct pair *p = *state;
+    start(p);
+    set_long(p, "SETEX k 1");
+    assert_answer(p, "EXPIRE k 2", "1"); /* takes the expiry out of the value's record */
+    pair_settle(p);
+    p->tap_acceptor = 1;
+    for (uint32_t i = 0; i < 10; i++) {
+        assert_string_equal(pair_command(p, i % 2, "EXPIRE k 3"), "1");
+        pass(p, PAIR_STEP_MS);
+    }
+    assert_in_range(buffer_size(&p->to_acceptor), 1, 2000);
+    pass(p, 2500);
+    assert_true(length_at(p, 0) == LONG_BYTES && length_at(p, 1) == LONG_BYTES);
+    pass(p, 500);
+    client_assert_both(p, "EXISTS k", "0");
+    pass(p, 10000);
+    for (uint32_t i = 0; i < 2; i++)
+        assert_int_equal(store_memory_bytes(p->nodes[i].node->replica.store), 0);
+}
+
+PAIR_TEST(2, expire_of_a_long_string_merges_like_that_of_a_short_one)
+{
+    static const struct {
+        const char *first, *second;
+        long least_ttl, most_ttl;
+        size_t size;
+    } CASES[] = {
+        {"SET k new", "EXPIRE k 50", -1, -1, 3},
+        {"SETEX k 900 new", "EXPIRE k 50", 890, 900, 3},
+        {"DEL k", "EXPIRE k 50", -2, -2, 0},
+        {"EXPIRE k 900", "EXPIRE k 50", 40, 50, LONG_BYTES},
+        {"EXPIRE k 1", "EXPIRE k 50", 40, 50, LONG_BYTES},
+        {"EXPIRE k 50", "SET k new", -1, -1, 3},
+        {"APPEND k x", "EXPIRE k 50", 40, 50, LONG_BYTES + 1},
+    };
+    struct pair *p = *state;
+    start(p);
+    for (size_t i = 0; i < 2 * sizeof CASES / sizeof *CASES; i++) {
+        set_long(p, i % 2 == 0 ? "SET k" : "SETEX k 200");
+        client_write_both(p, CASES[i / 2].first, CASES[i / 2].second);
+        for (uint32_t node = 0; node < 2; node++) {
+            long ttl = strtol(pair_command(p, node, "TTL k"), NULL, 10);
+            assert_true(ttl >= CASES[i / 2].least_ttl && ttl <= CASES[i / 2].most_ttl);
+            assert_int_equal(length_at(p, node), CASES[i / 2].size);
+        }
+    }
+}

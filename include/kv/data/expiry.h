@@ -2,7 +2,7 @@
  *
  * A string has its expiry in its own record. A key with parts has it in a part of its own (RECORD_EXPIRY), so that
  * EXPIRE does not share the fate of an older life of the key. Without such a part, the expiry in the key's own record
- * counts. The value of the part:
+ * counts. EXPIRE also gives a long string such a part, so that it need not write the value again. The value of the part:
  *
  *     offset  bytes
  *          0      8  expires_ms  0 = never; at most RECORD_EXPIRES_MAX
@@ -20,6 +20,9 @@
 
 #define EXPIRY_VALUE_BYTES     16u
 #define EXPIRY_WITNESSED_BYTES 32u
+
+/* EXPIRE writes a string up to this size again. A part would keep its value in memory for seconds after the expiry. */
+#define EXPIRY_REWRITE_BYTES_MAX (128u << 10)
 
 /* The expiry that counts for a key. All zeros = it has none. */
 struct expiry {

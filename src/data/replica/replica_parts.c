@@ -51,9 +51,11 @@ int replica_set_expiry(struct replica *r, struct moment now, const struct record
         x.begun = least(x.begun, record_since(&own));
     if (store_find_expiry(r->store, key, &old))
         x.begun = least(x.begun, old.begun);
-    /* If this expiry outlived a SET … EX of another node, the new value would expire before its pieces. */
+    /* If this expiry outlived a SET … EX of another node, the new value would expire before its pieces. A long
+     * value does the same, so that a SET wins against EXPIRE whatever the size of the old value. */
     if (!own.tombstone && store_get_in(r->store, key->database, key->key, now.wall_ms, &own) &&
-        own.holds == RECORD_PIECE) {
+        (own.holds == RECORD_PIECE ||
+         (own.holds == RECORD_KEY && own.value.size > EXPIRY_REWRITE_BYTES_MAX))) {
         struct record part = about_key(key, RECORD_EXPIRY);
         x.since = since_within(r, &own, &part);
     }
