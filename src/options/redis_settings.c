@@ -44,6 +44,29 @@ static const char *find_value(const char *list, const char *word)
     return NULL;
 }
 
+/* Sets the option of a setting to `ours`, or to its maximum if that may stand for more. */
+static int set_within(struct redis_translation *t, const struct redis_setting *s, const char *ours)
+{
+    const struct option *option = &OPTION_TABLE[s->option];
+    char most[VALUE_TEXT_BYTES_MAX];
+    uint64_t number = 0;
+    int result;
+    if (option->kind == OPTION_SIZE) {
+        result = value_parse_size(ours, &number);
+        value_format_size(most, option->max);
+    } else if (option->kind == OPTION_TIME) {
+        result = value_parse_time(ours, &number);
+        value_format_time(most, option->max);
+    } else {
+        result = value_parse_number(ours, &number);
+        snprintf(most, sizeof most, "%" PRIu64, option->max);
+    }
+    if (!s->may_be_lower || result != 0 || number <= option->max || t->given[s->option])
+        return redis_set(t, t->origin, s->option, ours);
+    redis_note(t, "%s: the node uses %s, the maximum of --%s", t->origin, most, option->name);
+    return redis_set(t, t->origin, s->option, most);
+}
+
 static int take_same(struct redis_translation *t, const struct redis_setting *s, const char *value)
 {
     char ours[OPTIONS_TEXT_MAX];
@@ -54,7 +77,7 @@ static int take_same(struct redis_translation *t, const struct redis_setting *s,
         snprintf(ours, sizeof ours, "%s", value);
     if (s->option != OPTION_EVENTS_ID)
         to_lower(ours);
-    return redis_set(t, t->origin, s->option, ours);
+    return set_within(t, s, ours);
 }
 
 static int take_size(struct redis_translation *t, const struct redis_setting *s, const char *value)
@@ -76,11 +99,11 @@ static int take_size(struct redis_translation *t, const struct redis_setting *s,
         if (strcasecmp(value + digits, UNITS[i].name) == 0 &&
             value_parse_number(text, &number) == 0 && number <= UINT64_MAX / UNITS[i].bytes) {
             value_format_size(text, number * UNITS[i].bytes);
-            return redis_set(t, t->origin, s->option, text);
+            return set_within(t, s, text);
         }
     }
     if (value_parse_size(value, &number) == 0)
-        return redis_set(t, t->origin, s->option, value);
+        return set_within(t, s, value);
     return redis_fail(
         t, t->origin,
         "\"%.100s\": expected a whole number of bytes, or one with kb, mb or gb, such as 256mb",
@@ -93,7 +116,7 @@ static int take_seconds(struct redis_translation *t, const struct redis_setting 
     char text[OPTIONS_TEXT_MAX];
     snprintf(text, sizeof text, "%s%s", value,
              value_parse_number(value, &(uint64_t){0}) == 0 ? "s" : "");
-    return redis_set(t, t->origin, s->option, text);
+    return set_within(t, s, text);
 }
 
 static int keep_value(struct redis_translation *t, struct redis_kept *kept, const char *value)

@@ -7,6 +7,12 @@
     {                                                                                              \
         .names = (names_), .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_)  \
     }
+/* The same for a number of which less does no harm. */
+#define AT_MOST(names_, kind_, id, values_)                                                        \
+    {                                                                                              \
+        .names = (names_), .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_), \
+        .may_be_lower = true                                                                       \
+    }
 #define KEPT(names_, slot_, values_)                                                               \
     {                                                                                              \
         .names = (names_), .kind = REDIS_KEPT, .slot = REDIS_SLOT_##slot_, .values = (values_)     \
@@ -32,14 +38,14 @@
 static const struct redis_setting REDIS_TABLE[] = {
     BECOMES("maxmemory", SIZE, MAX_MEMORY, NULL),
     BECOMES("maxmemory-policy", SAME, MAX_MEMORY_POLICY, NULL),
-    BECOMES("maxclients", SAME, MAX_CLIENTS, NULL),
+    AT_MOST("maxclients", SAME, MAX_CLIENTS, NULL),
     BECOMES("databases", SAME, DATABASES, NULL),
-    BECOMES("io-threads", SAME, IO_THREADS, "1=0|16=15"),
+    AT_MOST("io-threads", SAME, IO_THREADS, "1=0"),
     BECOMES("notify-keyspace-events", SAME, EVENTS, NULL),
-    BECOMES("busy-reply-threshold lua-time-limit", SAME, SCRIPT_TIMEOUT, "0=1d"),
-    BECOMES("proto-max-bulk-len", SIZE, MAX_VALUE, NULL),
-    BECOMES("client-query-buffer-limit", SIZE, MAX_QUERY, NULL),
-    BECOMES("shutdown-timeout", SECONDS, SHUTDOWN_TIMEOUT, NULL),
+    AT_MOST("busy-reply-threshold lua-time-limit", SAME, SCRIPT_TIMEOUT, "0=1d"),
+    AT_MOST("proto-max-bulk-len", SIZE, MAX_VALUE, NULL),
+    AT_MOST("client-query-buffer-limit", SIZE, MAX_QUERY, NULL),
+    AT_MOST("shutdown-timeout", SECONDS, SHUTDOWN_TIMEOUT, NULL),
     BECOMES("loglevel", SAME, LOG_LEVEL, "verbose=info|notice=info|warning=warn|nothing=error"),
     BECOMES("log-format", SAME, LOG_FORMAT, "legacy=text|logfmt=text"),
 

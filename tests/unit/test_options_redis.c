@@ -73,6 +73,20 @@ FIXTURE_TEST(redis_conf_is_read_as_editors_save_it)
     assert_true(note != NULL && strstr(note + 1, "hz has no effect") == NULL);
 }
 
+FIXTURE_TEST(redis_numbers_above_our_limits_are_lowered_if_that_does_no_harm)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "io-threads 32\nmaxclients 4000000\nproto-max-bulk-len 2gb\n"
+                   "lua-time-limit 999999999\nshutdown-timeout 99999\n");
+    assert_int_equal(f->o.io_threads, OPTIONS_IO_THREADS_MAX);
+    assert_int_equal(f->o.max_clients, 1000000);
+    assert_int_equal(f->o.max_value_bytes, 512 * MIB);
+    assert_true(f->o.script_timeout_ms == 86400000 && f->o.shutdown_timeout_ms == 86400000);
+    assert_non_null(strstr(f->o.notes, "uses 15, the maximum of --io-threads"));
+    assert_refused(f, ARGUMENTS(write_file(f, "databases 1000")), NULL, "databases", "1 to 256");
+    assert_refused(f, ARGUMENTS(write_file(f, "io-threads -1")), NULL, "io-threads", "0 to 15");
+}
+
 FIXTURE_TEST(redis_tls_needs_its_port)
 {
     struct fixture *f = *state;

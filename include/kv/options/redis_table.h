@@ -44,6 +44,7 @@ struct redis_setting {
      * NULL = any. */
     const char *values;
     const char *text;
+    bool may_be_lower; /* a number above the maximum of `option` becomes this maximum */
 };
 
 /* Finds a setting by its name in any case. NULL if there is none. */
