@@ -140,12 +140,17 @@ static int take_kept(struct redis_translation *t, const struct redis_setting *s,
     return result;
 }
 
+/* Without a shell, as in the list of a `command:`, the quotes of "" arrive here. */
+static bool is_empty(const char *value)
+{
+    return find_value("|\"\"|''", value) != NULL;
+}
+
 static int take_save(struct redis_translation *t, const struct redis_line *line)
 {
     char text[OPTIONS_TEXT_MAX];
     join_values(line, text);
-    /* Without a shell, as in the list of a `command:`, the quotes of save "" arrive here. */
-    const bool off = find_value("|\"\"|''", text) != NULL;
+    const bool off = is_empty(text);
     if (!off && (text[strspn(text, "0123456789 ")] != '\0' || strchr(text, ' ') == NULL))
         return redis_fail(t, t->origin,
                           "\"%.100s\": expected seconds and changes, such as 60 1, or \"\"", text);
@@ -226,6 +231,23 @@ static int take_user(struct redis_translation *t, const struct redis_line *line)
         return 0;
     return redis_fail(t, t->origin,
                       "simple-kv has no ACL rules; write the users into a --users-file");
+}
+
+/* No error quotes the new name, which is a secret. */
+static int take_rename(struct redis_translation *t, const struct redis_line *line)
+{
+    char *names = t->o->disabled;
+    const size_t used = strlen(names), room = sizeof t->o->disabled - used;
+    const char *name = line->count > 1 ? line->words[1] : "";
+    if (line->count != 3 || name[0] == '\0' || name[strspn(name, NAME_LETTERS)] != '\0')
+        return redis_fail(t, t->origin, "expected a command and \"\", such as FLUSHALL \"\"");
+    if (!is_empty(line->words[2]))
+        return redis_fail(t, t->origin,
+                          "a command cannot get another name; turn it off with \"\", or keep it "
+                          "from applications with users in a --users-file");
+    if ((size_t)snprintf(names + used, room, "%s ", name) >= room)
+        return redis_fail(t, t->origin, "expected fewer commands");
+    return 0;
 }
 
 static int read_conf(struct redis_translation *t, const char *origin, const char *path)
@@ -311,6 +333,8 @@ static int take_setting(struct redis_translation *t, const struct redis_setting 
         return take_bind(t, line);
     case REDIS_USER:
         return take_user(t, line);
+    case REDIS_RENAME:
+        return take_rename(t, line);
     default:
         return take_one_value(t, s, line);
     }

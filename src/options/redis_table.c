@@ -67,6 +67,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     SPECIAL("bind", BIND),
     SPECIAL("requirepass", PASSWORD),
     SPECIAL("user", USER),
+    SPECIAL("rename-command", RENAME),
     SPECIAL("include", INCLUDE),
 
     LACKING("replicaof slaveof", "no one",
@@ -77,8 +78,6 @@ static const struct redis_setting REDIS_TABLE[] = {
     LACKING("min-replicas-to-write min-slaves-to-write", "0",
             "use --min-acks, which waits until peers have confirmed each write"),
     LACKING("aclfile", "", "write the users into a --users-file"),
-    LACKING("rename-command", NULL,
-            "to keep commands from applications, give them users in a --users-file"),
     LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
     LACKING("unixsocket", "", "clients connect with TCP; see --bind and --port"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),

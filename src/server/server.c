@@ -358,6 +358,17 @@ static uint64_t boot_number(void)
     return hash_key(bytes_of(id, size));
 }
 
+static void disable_commands(const struct loop *l, struct command_index *commands)
+{
+    const char *end;
+    for (const char *at = l->options->disabled; (end = strchr(at, ' ')) != NULL; at = end + 1) {
+        if (!command_index_remove(commands, bytes_of(at, (size_t)(end - at))))
+            log_write(&l->log, LOG_LEVEL_WARN,
+                      "Redis setting rename-command has no effect: there is no command %.*s",
+                      (int)(end - at), at);
+    }
+}
+
 static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
@@ -408,6 +419,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     if (n == NULL)
         return NULL;
     s->slabs.grows = config.max_memory_bytes == 0;
+    disable_commands(&s->loop, &n->clients.commands);
     store_allocate_keys_from(n->replica.store, &s->slabs.allocator);
     for (size_t i = 0; i < o->peer_count; i++) {
         if (o->peers[i].port != 0) /* otherwise discover.c looks up where the peers are */

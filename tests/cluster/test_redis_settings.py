@@ -55,6 +55,18 @@ def test_a_file_that_redis_has_rewritten(kv, tmp_path):
     logged_in(like_redis(kv, conf).port, "a b").close()
 
 
+def test_rename_command_turns_commands_off(kv):
+    node = like_redis(kv, "--rename-command", "flushall", "", "--rename-command", "KEYS", '""',
+                      '--rename-command FLUSHBD ""')
+    with Resp(node.host, node.port) as client:
+        client.value("SET", "k", "v")
+        for words in ["FLUSHALL"], ["KEYS", "*"], ["EVAL", "return redis.call('FLUSHALL')", "0"]:
+            assert b"unknown" in client.ask(*words).raw.lower()
+        assert b"flushall" not in client.ask("COMMAND", "LIST").raw
+        assert client.value("DBSIZE") == 1
+    assert "there is no command FLUSHBD" in node.log()
+
+
 def test_the_tls_settings_of_redis(kv, tmp_path):
     authority, port = Authority(tmp_path, "ca"), free_ports(1)[0]
     pair = authority.sign("node")

@@ -63,6 +63,23 @@ COMMAND_TEST(command_find_knows_no_others)
     assert_null(command_find(&index, bytes_of("GET\0", 4)));
 }
 
+COMMAND_TEST(command_index_remove_leaves_all_other_commands)
+{
+    struct command_index index;
+    (void)state;
+    command_index_init(&index, command_tables);
+    assert_false(command_index_remove(&index, bytes_text("GETT")));
+    for (size_t left = index.count; left > 0; left--) {
+        struct bytes name = bytes_text(index.sorted[left / 2]->name);
+        assert_true(command_index_remove(&index, name));
+        assert_null(command_find(&index, name));
+        assert_int_equal(index.count, left - 1);
+        for (size_t i = 0; i < index.count; i++)
+            assert_ptr_equal(command_find(&index, bytes_text(index.sorted[i]->name)),
+                             index.sorted[i]);
+    }
+}
+
 /* Those that end the connection or take it over, and those that a node in memory refuses. */
 static bool ends_or_needs_a_disk(const char *name)
 {

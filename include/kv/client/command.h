@@ -143,6 +143,9 @@ struct command_index {
 /* Copies the rows of `tables`. A row without a name ends each table, and NULL ends the list. */
 void command_index_init(struct command_index *index, const struct command *const *tables);
 
+/* Makes a command unknown, also to scripts. Must be called before the first session. False if there is no such command. */
+bool command_index_remove(struct command_index *index, struct bytes name);
+
 /* Finds a command by its name in any case. NULL if there is none. */
 const struct command *command_find(const struct command_index *index, struct bytes name);
 

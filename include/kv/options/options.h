@@ -15,6 +15,7 @@
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
 #define OPTIONS_WORD_BYTES     32 /* of an option that is one of several words, with its NUL */
 #define OPTIONS_PASSWORD_BYTES 513 /* with the NUL */
+#define OPTIONS_DISABLED_BYTES 4096 /* enough for the names of all commands */
 #define OPTIONS_NOTES_BYTES    24576 /* enough for a note on every setting of Redis */
 #define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
@@ -99,6 +100,8 @@ struct options {
     bool healthcheck, show_version, show_help;
     bool export_json, export_rdb, import_json;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
+    char disabled
+        [OPTIONS_DISABLED_BYTES]; /* Redis' rename-command: names, each with a blank after it */
     bool stands_for_redis; /* started with the command line of Redis, or with a redis.conf */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored

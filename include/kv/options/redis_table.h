@@ -15,6 +15,7 @@ enum redis_kind {
     REDIS_BIND,
     REDIS_PASSWORD,
     REDIS_USER,
+    REDIS_RENAME,
     REDIS_INCLUDE
 };
 

@@ -58,13 +58,18 @@ static struct command *add_row(struct command_index *index, const struct command
     return &index->rows[index->row_count++];
 }
 
-static void command_add(struct command_index *index, const struct command *c)
+static void make_known(struct command_index *index, const struct command *row)
 {
-    struct command *row = add_row(index, c);
-    size_t slot = slot_of(bytes_text(c->name));
+    size_t slot = slot_of(bytes_text(row->name));
     while (index->slots[slot] != NULL)
         slot = (slot + 1) % COMMAND_SLOTS;
     index->slots[slot] = index->sorted[index->count++] = row;
+}
+
+static void command_add(struct command_index *index, const struct command *c)
+{
+    struct command *row = add_row(index, c);
+    make_known(index, row);
     row->one_key =
         c->keys[0].search == KEYS_FIXED && c->keys[0].last == 1 && c->keys[1].search == KEYS_NONE;
     if (c->subcommands == NULL)
@@ -93,6 +98,20 @@ void command_index_init(struct command_index *index, const struct command *const
             command_add(index, c);
     }
     qsort(index->sorted, index->count, sizeof(const struct command *), command_compare);
+}
+
+bool command_index_remove(struct command_index *index, struct bytes name)
+{
+    const struct command *removed = command_find(index, name);
+    const size_t count = index->count;
+    /* An empty slot ends a search, so all other commands need new slots. */
+    memset(index->slots, 0, sizeof index->slots);
+    index->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (index->sorted[i] != removed)
+            make_known(index, index->sorted[i]);
+    }
+    return removed != NULL;
 }
 
 const char *command_name(const struct command *row, char name[COMMAND_FULL_NAME_BYTES])
