@@ -1,6 +1,7 @@
 /* Takes one setting of Redis after the other, and does what its row in the table says. */
 #include "kv/options/redis_settings.h"
 
+#include "kv/options/redis_bind.h"
 #include "kv/options/redis_translation.h"
 #include "kv/options/value.h"
 
@@ -158,42 +159,14 @@ static int take_save(struct redis_translation *t, const struct redis_line *line)
     return 0;
 }
 
-static const char *plain_address(const char *address)
-{
-    address += address[0] == '-';
-    if (strcasecmp(address, "localhost") == 0)
-        return "127.0.0.1";
-    if (strcmp(address, "*") == 0)
-        return "0.0.0.0";
-    return strcmp(address, "::*") == 0 ? "::" : address;
-}
-
-/* A node listens on one address. It may leave out one that is optional, or the same for IPv6. */
 static int take_bind(struct redis_translation *t, const struct redis_line *line)
 {
     struct redis_line list = {.count = 0};
     join_values(line, list.text);
+    if (strlen(list.text) == OPTIONS_TEXT_MAX - 1)
+        return redis_fail(t, t->origin, "expected fewer addresses, or 0.0.0.0 for all");
     redis_conf_split(&list);
-    if (list.count == 0 || list.malformed != NULL)
-        return redis_fail(t, t->origin, "expected an address for --bind, such as 127.0.0.1");
-    const char *chosen = plain_address(list.words[0]);
-    for (size_t i = 1; i < list.count; i++) {
-        if (strcmp(plain_address(list.words[i]), "0.0.0.0") == 0 ||
-            (strcmp(chosen, "::1") == 0 && options_is_loopback(plain_address(list.words[i]))))
-            chosen = plain_address(list.words[i]);
-    }
-    for (size_t i = 0; i < list.count; i++) {
-        const char *address = plain_address(list.words[i]);
-        if (strcmp(address, chosen) == 0)
-            continue;
-        if (list.words[i][0] != '-' && strcmp(address, "::1") != 0 &&
-            strcmp(chosen, "0.0.0.0") != 0)
-            return redis_fail(t, t->origin,
-                              "--bind takes one address; expected one of them, or 0.0.0.0 for all");
-        redis_note(t, "bind: the node listens on one address, %.50s, and not on %.50s", chosen,
-                   address);
-    }
-    return redis_set(t, t->origin, OPTION_BIND_ID, chosen);
+    return redis_bind_take(t, &list);
 }
 
 static int take_password(struct redis_translation *t, const char *password)
@@ -384,5 +357,9 @@ int redis_settings_read(struct options *o, const struct redis_command *command,
     int result = command->path == NULL ? 0 : read_conf(&t, "first argument", command->path);
     for (int i = command->first; result == 0 && redis_command_next(command, &i, &line);)
         result = take_line(&t, &line);
-    return result == 0 ? redis_translation_finish(&t) : result;
+    if (result == 0)
+        result = redis_translation_finish(&t);
+    if (result == 0)
+        redis_bind_finish(&t);
+    return result;
 }

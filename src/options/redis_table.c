@@ -50,6 +50,8 @@ static const struct redis_setting REDIS_TABLE[] = {
     BECOMES("log-format", SAME, LOG_FORMAT, "legacy=text|logfmt=text"),
 
     KEPT("port", PORT, NULL),
+    KEPT("unixsocket", SOCKET, NULL),
+    KEPT("unixsocketperm", SOCKET_MODE, NULL),
     KEPT("protected-mode", PROTECTED, "yes|no"),
     KEPT("dir", DIR, NULL),
     KEPT("appendonly", APPENDONLY, "yes|no"),
@@ -79,7 +81,6 @@ static const struct redis_setting REDIS_TABLE[] = {
             "use --min-acks, which waits until peers have confirmed each write"),
     LACKING("aclfile", "", "write the users into a --users-file"),
     LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
-    LACKING("unixsocket", "", "clients connect with TCP; see --bind and --port"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),
     LACKING("tls-ca-cert-dir", "", "put the certificates into one file for --tls-ca"),
     LACKING("tls-key-file-pass", "", "--tls-key needs a key without a passphrase"),
@@ -95,6 +96,7 @@ static const struct redis_setting REDIS_TABLE[] = {
               "always-show-logo hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
               "ignore-warnings acllog-max-len"),
     MISSED("the node does not close idle clients", "timeout", "0"),
+    MISSED("the socket gets the group of the node", "unixsocketgroup", ""),
     MISSED("CONFIG SET changes it while the node runs",
            "slowlog-log-slower-than slowlog-max-len latency-monitor-threshold", "10000|128|0"),
     MISSED("see --max-output and --max-output-total",
@@ -164,7 +166,7 @@ static const struct redis_setting REDIS_TABLE[] = {
               "tls-session-cache-timeout tls-prefer-server-ciphers tls-dh-params-file "
               "tls-auto-reload-interval"),
     NO_EFFECT("it is for a feature that simple-kv lacks",
-              "unixsocketperm unixsocketgroup rdma-bind rdma-completion-vector rdma-rx-size "
+              "rdma-bind rdma-completion-vector rdma-rx-size "
               "acl-pubsub-default enable-debug-command enable-module-command "
               "enable-protected-configs extended-redis-compatibility locale-collate "
               "tracking-table-max-keys latency-tracking latency-tracking-info-percentiles "

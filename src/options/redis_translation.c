@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <openssl/sha.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
 
@@ -97,10 +98,47 @@ static int set_client_port(struct redis_translation *t, const struct redis_kept 
     return 0;
 }
 
+static int finish_socket(struct redis_translation *t)
+{
+    const struct redis_kept *name = &t->kept[REDIS_SLOT_SOCKET];
+    const struct redis_kept *mode = &t->kept[REDIS_SLOT_SOCKET_MODE];
+    const unsigned long bits = strtoul(mode->value, NULL, 8);
+    char path[2 * OPTIONS_TEXT_MAX];
+    if (name->value[0] == '\0')
+        return 0;
+    if (mode->value[strspn(mode->value, "01234567")] != '\0' || bits > 0777)
+        return redis_fail(t, mode->origin, "\"%.100s\": expected octal permissions, such as 770",
+                          mode->value);
+    redis_locate(t, name->value, path);
+    if (strlen(path) >= sizeof t->o->unix_socket)
+        return redis_fail(t, name->origin, "\"%.200s\": expected a path of at most %d bytes", path,
+                          OPTIONS_SOCKET_BYTES - 1);
+    memcpy(t->o->unix_socket, path, strlen(path) + 1);
+    t->o->unix_socket_mode = (uint32_t)bits;
+    return 0;
+}
+
+/* The permissions of the socket may be all that protects the data, so the node opens no port instead. */
+static int set_socket_only(struct redis_translation *t, const struct redis_kept *port)
+{
+    struct options *o = t->o;
+    if (o->peer_count > 0 || o->discover[0] != '\0' ||
+        (o->leader_port != 0 && !o->leader_port_is_auto))
+        return redis_fail(t, port->origin,
+                          "\"0\" turns TCP off, but --peers, --discover and --leader-port need it; "
+                          "expected a TCP port from 1 to 65535");
+    o->is_socket_only = true;
+    o->leader_port = 0;
+    o->port = o->port == 0 ? OWN_PORT : o->port;
+    return 0;
+}
+
 static int finish_ports(struct redis_translation *t)
 {
     const struct redis_kept *port = &t->kept[REDIS_SLOT_PORT], *tls = &t->kept[REDIS_SLOT_TLS_PORT];
     char plain[OPTIONS_TEXT_MAX];
+    if (!wants_tls(t) && kept_is(t, REDIS_SLOT_PORT, "0") && t->o->unix_socket[0] != '\0')
+        return set_socket_only(t, port);
     if (!wants_tls(t))
         return port->value[0] == '\0' ? 0 : set_client_port(t, port);
     if (t->given[OPTION_PORT_ID])
@@ -256,7 +294,7 @@ int redis_translation_finish(struct redis_translation *t)
     o->stands_for_redis = t->is_server;
     if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
         o->max_value_bytes = o->max_memory_bytes;
-    if (finish_ports(t) != 0 || finish_tls(t) != 0 || finish_disk(t) != 0)
+    if (finish_socket(t) != 0 || finish_ports(t) != 0 || finish_tls(t) != 0 || finish_disk(t) != 0)
         return -EINVAL;
     return finish_password(t);
 }

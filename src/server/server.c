@@ -196,7 +196,7 @@ static void on_tick(uv_timer_t *timer)
     warn_of_merging(s);
     uint64_t due = tick_heap(s, now, node_tick(s->loop.node, now));
     loop_check_disk(&s->loop);
-    for (size_t i = 0; i < LISTENERS && !s->loop.stopping; i++) {
+    for (size_t i = 0; i < s->loop.listener_count && !s->loop.stopping; i++) {
         if (s->loop.listeners[i].accept_waits)
             conn_accept(&s->loop, &s->loop.listeners[i]);
     }
@@ -453,6 +453,25 @@ static bool start_io(struct server *s)
     return error == 0;
 }
 
+static void log_start(const struct server *s, uint16_t port, uint16_t leader_port)
+{
+    const struct options *o = s->loop.options;
+    const struct log *log = &s->loop.log;
+    char text[ADDRESS_TEXT_BYTES];
+    address_text(o->bind, port, text);
+    log_write(log, LOG_LEVEL_INFO,
+              "listening on %s as \"%s\" of cluster \"%s\", %zu peers given, simple-kv %s",
+              o->is_socket_only ? o->unix_socket : text, s->name, o->cluster, o->peer_count,
+              VERSION_TEXT);
+    if (leader_port != 0)
+        log_write(log, LOG_LEVEL_INFO, "the leader port is %u", (unsigned)leader_port);
+    if (o->unix_socket[0] != '\0' && !o->is_socket_only)
+        log_write(log, LOG_LEVEL_INFO, "the unix socket %s works like the %s port", o->unix_socket,
+                  leader_port != 0 ? "leader" : "local");
+    if (o->data_dir[0] == '\0')
+        log_write(log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
+}
+
 /* Returns only if the node could not start. */
 static int run_loop(struct server *s)
 {
@@ -483,15 +502,7 @@ static int run_loop(struct server *s)
     credentials_begin(&s->credentials);
     host_begin(&s->host, &s->loop, port);
     start_handles(s);
-    char text[ADDRESS_TEXT_BYTES];
-    address_text(s->loop.options->bind, port, text);
-    log_write(&s->loop.log, LOG_LEVEL_INFO,
-              "listening on %s as \"%s\" of cluster \"%s\", %zu peers given, simple-kv %s", text,
-              s->name, s->loop.options->cluster, s->loop.options->peer_count, VERSION_TEXT);
-    if (leader_port != 0)
-        log_write(&s->loop.log, LOG_LEVEL_INFO, "the leader port is %u", (unsigned)leader_port);
-    if (s->loop.options->data_dir[0] == '\0')
-        log_write(&s->loop.log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
+    log_start(s, port, leader_port);
     uv_run(&s->loop.uv, UV_RUN_DEFAULT);
     io_close(&s->loop.io);
     /* The callbacks of closed handles and cancelled requests run in the next turns. */

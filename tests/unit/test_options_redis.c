@@ -87,6 +87,41 @@ FIXTURE_TEST(redis_numbers_above_our_limits_are_lowered_if_that_does_no_harm)
     assert_refused(f, ARGUMENTS(write_file(f, "io-threads -1")), NULL, "io-threads", "0 to 15");
 }
 
+FIXTURE_TEST(redis_bind_gives_peers_the_address_that_other_machines_reach)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "bind 10.0.0.9 10.0.0.8\nbind ::1 127.0.0.1 10.0.0.1 localhost\n");
+    assert_string_equal(f->o.bind, "10.0.0.1");
+    assert_int_equal(f->o.more_bind_count, 2);
+    assert_true(f->o.more_binds[0].is_optional && !f->o.more_binds[1].is_optional);
+    assert_string_equal(f->o.more_binds[1].address, "127.0.0.1");
+    accept_conf(f, "bind 127.0.0.1 0.0.0.0 redis\n");
+    assert_true(strcmp(f->o.bind, "0.0.0.0") == 0 && f->o.more_bind_count == 0);
+}
+
+FIXTURE_TEST(redis_bind_opens_an_optional_address_only_with_a_password)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "bind -10.0.0.1 127.0.0.1 -::1\n");
+    assert_true(options_bind_only_loopback(&f->o) && f->o.more_bind_count == 1);
+    assert_accepted(f, ARGUMENTS(f->path, "--requirepass", "x"), NULL);
+    assert_string_equal(f->o.bind, "127.0.0.1");
+    assert_false(options_bind_only_loopback(&f->o));
+}
+
+FIXTURE_TEST(redis_unixsocket_can_replace_tcp)
+{
+    struct fixture *f = *state;
+    char path[OPTIONS_SOCKET_BYTES + 1] = "";
+    assert_accepted(
+        f, ARGUMENTS(write_file(f, "port 0\nunixsocket s\nunixsocketperm 770\ndir /d\n")), IMAGE);
+    assert_string_equal(f->o.unix_socket, "/d/s");
+    assert_true(f->o.unix_socket_mode == 0770 && f->o.is_socket_only && f->o.leader_port == 0);
+    assert_refused(f, ARGUMENTS(f->path, "--peers", "a:1"), NULL, "turns TCP off", "--peers");
+    memset(path, 'x', OPTIONS_SOCKET_BYTES);
+    assert_refused(f, ARGUMENTS("--unixsocket", path), NULL, "--unixsocket", "at most 107 bytes");
+}
+
 FIXTURE_TEST(redis_tls_needs_its_port)
 {
     struct fixture *f = *state;
@@ -132,7 +167,8 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         {"tls-port 1", "tls-cert-file"},
         {"tls-port 1\ntls-cert-file c\ntls-key-file k", "tls-auth-clients no"},
         {"port 0", "1 to 65535"},
-        {"bind 127.0.0.1 127.0.0.2", "one address"},
+        {"bind 10.0.0.1 redis", "numeric address"},
+        {"unixsocketperm 778\nunixsocket /s", "such as 770"},
         {"dbfilename null\ndir /dev", "rename it to dump.rdb"},
         {"maxmemory 1.5gb", "such as 256mb"},
         {"maxmemory 99999999999999999gb", "such as 256mb"},

@@ -11,6 +11,8 @@
 #include <string.h>
 
 #define OPTIONS_PEERS_MAX      64
+#define OPTIONS_MORE_BINDS_MAX 15 /* with --bind, as many as Redis takes */
+#define OPTIONS_SOCKET_BYTES   108 /* of the path of a unix socket, with its NUL: Linux' limit */
 #define OPTIONS_IO_THREADS_MAX 15
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
 #define OPTIONS_WORD_BYTES     32 /* of an option that is one of several words, with its NUL */
@@ -33,9 +35,21 @@ struct options_address {
     uint16_t port; /* 1..65535; only in `peers`: 0 = `host` is the name of SRV records */
 };
 
+/* A further address of Redis' setting `bind`. */
+struct options_bind {
+    char address[OPTIONS_TEXT_MAX]; /* like options.bind */
+    bool is_optional; /* the node also starts if it cannot listen there */
+};
+
 /* Owns no memory. All text is NUL-terminated. */
 struct options {
     char bind[OPTIONS_TEXT_MAX]; /* a numeric IPv4 or IPv6 address, without brackets */
+    struct options_bind more_binds[OPTIONS_MORE_BINDS_MAX];
+    size_t more_bind_count;
+    char unix_socket[OPTIONS_SOCKET_BYTES]; /* Redis' unixsocket; "" = none */
+    uint32_t unix_socket_mode; /* 0 = the umask decides */
+    bool
+        is_socket_only; /* Redis' port 0: no TCP for clients and peers. `port` only names the node */
     uint16_t port; /* 0 = any free port */
     uint16_t leader_port; /* 0 = none */
     bool leader_port_is_auto; /* the node also starts if another program has the port */
@@ -131,6 +145,15 @@ static inline bool options_are_open(const struct options *o)
 static inline bool options_is_loopback(const char *address)
 {
     return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0;
+}
+
+/* True if other machines cannot reach --port and --leader-port. */
+static inline bool options_bind_only_loopback(const struct options *o)
+{
+    bool only = options_is_loopback(o->bind);
+    for (size_t i = 0; i < o->more_bind_count; i++)
+        only = only && options_is_loopback(o->more_binds[i].address);
+    return only || o->is_socket_only;
 }
 
 /* Returns the host at which peers reach this node; "" = the address from which it connects. On a

@@ -21,6 +21,8 @@ enum redis_kind {
 
 enum redis_slot {
     REDIS_SLOT_PORT,
+    REDIS_SLOT_SOCKET,
+    REDIS_SLOT_SOCKET_MODE,
     REDIS_SLOT_PROTECTED,
     REDIS_SLOT_DIR,
     REDIS_SLOT_APPENDONLY,

@@ -14,10 +14,16 @@
 
 #include <uv.h>
 
-enum { LISTENER_OWN, LISTENER_LEADER, LISTENERS }; /* --port and --leader-port */
+/* --port and --leader-port on each address, and the unix socket. */
+#define LISTENERS_MAX (2 * (1 + OPTIONS_MORE_BINDS_MAX) + 1)
 
 struct listener {
-    uv_tcp_t tcp; /* its `data` is the loop */
+    union {
+        uv_stream_t stream; /* its `data` is the loop */
+        uv_tcp_t tcp;
+        uv_pipe_t pipe;
+    };
+    bool is_leader_port; /* the leader answers its clients */
     bool accept_waits; /* out of memory: the next tick accepts the connection */
 };
 
@@ -29,7 +35,8 @@ struct loop {
     struct node *node;
     struct moment now; /* see loop_now */
     bool stopping; /* a signal has started the shutdown */
-    struct listener listeners[LISTENERS];
+    struct listener listeners[LISTENERS_MAX];
+    size_t listener_count;
     struct list conns; /* struct conn */
     struct list dials; /* struct dial */
     struct input input; /* shared by all connections */

@@ -1,4 +1,5 @@
-/* A TCP connection, with or without TLS: reads and sends bytes without interpreting them.
+/* A TCP connection, with or without TLS: reads and sends bytes without interpreting them. A connection
+ * to the unix socket is one, too: libuv reads and writes both in the same way.
  *
  * An I/O thread can take over a connection (socket_move). The socket then stands for it in the
  * owner's thread: the same functions send messages to the I/O thread, and the same events come from
@@ -77,7 +78,7 @@ void socket_open(struct socket *s, uv_loop_t *loop, struct allocator *allocator,
                  const struct socket_events *events);
 
 /* Accept a connection from the listener, or start to connect. Return 0 or a libuv error. */
-int socket_accept(struct socket *s, uv_tcp_t *listener);
+int socket_accept(struct socket *s, uv_stream_t *listener);
 int socket_connect(struct socket *s, uv_connect_t *request, const struct sockaddr *address,
                    uv_connect_cb connected);
 
@@ -148,7 +149,7 @@ uint64_t socket_stalled_ms(const struct socket *s, uint64_t mono_ms);
 void socket_close(struct socket *s);
 
 /* Write the address of the other end, or of this one, as "IP:port"; host: only the IP. An unknown
- * address is "?". size: of each text. */
+ * address is "?", and both ends of a unix socket are "127.0.0.1:0". size: of each text. */
 void socket_name_peer(const struct socket *s, char *address, char *host, size_t size);
 void socket_name_self(const struct socket *s, char *address, char *host, size_t size);
 

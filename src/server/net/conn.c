@@ -410,7 +410,7 @@ void conn_accept(struct loop *l, struct listener *from)
         log_write(&l->log, LOG_LEVEL_ERROR, "out of memory: new connections have to wait");
         return;
     }
-    if (socket_accept(&c->socket, &from->tcp) != 0) {
+    if (socket_accept(&c->socket, &from->stream) != 0) {
         conn_close(c);
         return;
     }
@@ -421,7 +421,7 @@ void conn_accept(struct loop *l, struct listener *from)
     c->session.stranger_mono_ms = c->opened_mono_ms;
     c->kind = CONN_CLIENT;
     c->over_limit = l->node->clients.session_count > l->options->max_clients;
-    if (from == &l->listeners[LISTENER_LEADER] && !route_begin(&c->session))
+    if (from->is_leader_port && !route_begin(&c->session))
         conn_close(c);
     else if (l->node->clients.session_count > l->options->max_clients + UNIDENTIFIED_EXTRA)
         refuse_client(c, false);

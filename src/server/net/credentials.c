@@ -446,7 +446,7 @@ static bool is_published_locally(const struct options *o)
 bool credentials_are_open(const struct loop *l)
 {
     const struct options *o = l->options;
-    return !l->node->clients.users.closed && !options_is_loopback(o->bind) &&
+    return !l->node->clients.users.closed && !options_bind_only_loopback(o) &&
            !is_published_locally(o);
 }
 
@@ -455,7 +455,7 @@ static bool is_private(const struct credentials *c)
 {
     const struct options *o = c->loop->options;
     const struct log *log = &c->loop->log;
-    bool http_only = options_is_loopback(o->bind);
+    bool http_only = options_bind_only_loopback(o);
     if (c->passwords.count > 0 || c->passwords.none || options_are_open(o) ||
         is_published_locally(o) ||
         (http_only && (o->http_port == 0 || options_is_loopback(o->http_bind))))

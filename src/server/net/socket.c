@@ -192,9 +192,9 @@ static void keep_alive(struct socket *s)
         setsockopt(fd, settings[i].level, settings[i].name, &settings[i].value, sizeof(int));
 }
 
-int socket_accept(struct socket *s, uv_tcp_t *listener)
+int socket_accept(struct socket *s, uv_stream_t *listener)
 {
-    int error = uv_accept((uv_stream_t *)listener, (uv_stream_t *)&s->tcp);
+    int error = uv_accept(listener, (uv_stream_t *)&s->tcp);
     if (error != 0)
         return error;
     uv_tcp_nodelay(&s->tcp, 1);
@@ -598,7 +598,11 @@ uint64_t socket_stalled_ms(const struct socket *s, uint64_t mono_ms)
 static void write_address(const struct sockaddr_storage *address, char *text, char *host,
                           size_t size)
 {
-    if (address->ss_family == AF_INET6) {
+    if (address->ss_family == AF_UNIX) {
+        /* No path: the leader and SENTINEL take this for a host. */
+        snprintf(host, size, "127.0.0.1");
+        snprintf(text, size, "127.0.0.1:0");
+    } else if (address->ss_family == AF_INET6) {
         const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
         uv_ip6_name(v6, host, size);
         snprintf(text, size, "[%.54s]:%u", host, (unsigned)ntohs(v6->sin6_port));
