@@ -493,6 +493,7 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
 {
     int result = set_defaults(p);
     redis_command_init(&p->redis, argc, argv);
+    p->o->has_arguments = argc > 1;
     if (result == 0)
         result = scan_flags(p, argv, argc);
     if (result != 0 || p->o->show_help || p->o->show_version)

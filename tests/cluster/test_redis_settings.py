@@ -55,6 +55,12 @@ def test_a_file_that_redis_has_rewritten(kv, tmp_path):
     logged_in(like_redis(kv, conf).port, "a b").close()
 
 
+def test_a_node_without_a_password_names_the_settings_of_redis(kv):
+    done = kv.run("redis-server", "--bind", "0.0.0.0", "--save", "", deadline_s=60)
+    assert done.returncode == 1 and "--requirepass PASSWORD" in done.stderr and "--protected-mode no" in done.stderr
+    assert "KV_" not in done.stderr
+
+
 def test_rename_command_turns_commands_off(kv):
     node = like_redis(kv, "--rename-command", "flushall", "", "--rename-command", "KEYS", '""',
                       '--rename-command FLUSHBD ""')

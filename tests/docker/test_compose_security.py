@@ -153,6 +153,11 @@ def test_docker_run_needs_a_password(run_alone):
     assert kv.docker("wait", ALONE).strip() == "1"
     wait_logged(ALONE, ADVICE)
     wait_logged(ALONE, "-p 127.0.0.1:8080:8080 -e KV_PUBLISH=127.0.0.1")
+    wait_logged(ALONE, "command: redis-server --protected-mode no")
+
+
+def test_a_node_with_peers_gets_the_advice_for_clusters(run_alone):
+    run_alone("-e", "KV_PEERS=localhost:8080")
     wait_logged(ALONE, "with an older docker-compose.yml, add this line")
 
 

@@ -117,6 +117,7 @@ struct options {
     char disabled
         [OPTIONS_DISABLED_BYTES]; /* Redis' rename-command: names, each with a blank after it */
     bool stands_for_redis; /* started with the command line of Redis, or with a redis.conf */
+    bool has_arguments; /* the command line is not empty */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored
         [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */

@@ -1,6 +1,7 @@
 /* Reads the files, and lets them take effect. */
 #include "kv/server/credentials.h"
 
+#include "../os/container.h"
 #include "conn.h"
 #include "kv/base/check.h"
 
@@ -430,12 +431,6 @@ static void start_deriving(struct credentials *c)
 
 /* --- safe by default ------------------------------------------------------------------------ */
 
-static bool runs_in_container(void)
-{
-    return getpid() == 1 || access("/.dockerenv", F_OK) == 0 ||
-           access("/run/.containerenv", F_OK) == 0;
-}
-
 /* True if the host publishes the port of this container to itself only. Outside of a container, --bind
  * alone decides: KV_PUBLISH may still be set from a docker-compose command. */
 static bool is_published_locally(const struct options *o)
@@ -450,6 +445,30 @@ bool credentials_are_open(const struct loop *l)
            !is_published_locally(o);
 }
 
+#define EXPOSED_TEXT "cannot start: other machines could %s without a password. "
+#define CONTAINER_WAYS_TEXT                                                                        \
+    "set a password with KV_PASSWORD_FILE; publish the port on this machine only, with -p "        \
+    "127.0.0.1:8080:8080 -e KV_PUBLISH=127.0.0.1; or leave the node open on purpose, with "        \
+    "KV_PASSWORD_FILE=none"
+
+/* A single node probably replaces a Redis. So the first line names the setting of Redis, and where to write it. */
+static void advise_as_redis(const struct options *o, const struct log *log, const char *danger)
+{
+    if (o->has_arguments)
+        log_write(log, LOG_LEVEL_ERROR,
+                  EXPOSED_TEXT "Add --requirepass PASSWORD to the arguments of the server; or, if "
+                               "only your own programs can reach it, add --protected-mode no",
+                  danger);
+    else
+        log_write(log, LOG_LEVEL_ERROR,
+                  EXPOSED_TEXT "Add the line \"command: redis-server --requirepass PASSWORD\" to "
+                               "the service; or, if only your own programs can reach it, "
+                               "\"command: redis-server --protected-mode no\"",
+                  danger);
+    if (!o->stands_for_redis)
+        log_write(log, LOG_LEVEL_ERROR, "with the options of simple-kv: " CONTAINER_WAYS_TEXT);
+}
+
 /* Returns false if other machines could use the node without a password, and no option allows it. */
 static bool is_private(const struct credentials *c)
 {
@@ -461,21 +480,22 @@ static bool is_private(const struct credentials *c)
         (http_only && (o->http_port == 0 || options_is_loopback(o->http_bind))))
         return true;
     const char *danger = http_only ? "read the node's state" : "read and change all data";
-    if (runs_in_container()) {
-        log_write(
-            log, LOG_LEVEL_ERROR,
-            "cannot start: other machines could %s without a password. Do one of these: set a "
-            "password with KV_PASSWORD_FILE; publish the port on this machine only, with -p "
-            "127.0.0.1:8080:8080 -e KV_PUBLISH=127.0.0.1; or leave the node open on purpose, "
-            "with KV_PASSWORD_FILE=none",
-            danger);
+    /* protected-mode no has no effect beside a password file, even if that is /dev/null. */
+    bool is_single = o->peer_count == 0 && o->discover[0] == '\0' && o->password_file[0] == '\0' &&
+                     o->client_password_file[0] == '\0';
+    if (is_single && (o->stands_for_redis || runs_in_container())) {
+        advise_as_redis(o, log, danger);
+    } else if (runs_in_container()) {
+        log_write(log, LOG_LEVEL_ERROR, EXPOSED_TEXT "Do one of these: " CONTAINER_WAYS_TEXT,
+                  danger);
         log_write(log, LOG_LEVEL_ERROR,
                   "with an older docker-compose.yml, add this line below "
                   "\"environment:\" of each node: KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1}");
     } else {
         log_write(
             log, LOG_LEVEL_ERROR,
-            "cannot start: other machines could %s without a password. Do one of these: set a "
+            EXPOSED_TEXT
+            "Do one of these: set a "
             "password with --password-file FILE (./kv-cli.sh secret FILE creates one); accept only "
             "this machine, with %s 127.0.0.1; or leave the node open on purpose, with "
             "--password-file none",
