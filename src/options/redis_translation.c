@@ -228,6 +228,16 @@ static int stay_in_memory(struct redis_translation *t)
     return 0;
 }
 
+static void keep_append_only(struct redis_translation *t)
+{
+    struct options *o = t->o;
+    o->append_only = kept_is(t, REDIS_SLOT_APPENDONLY, "yes")  ? OPTIONS_APPEND_YES
+                     : kept_is(t, REDIS_SLOT_APPENDONLY, "no") ? OPTIONS_APPEND_NO
+                                                               : OPTIONS_APPEND_UNSET;
+    snprintf(o->append_dir, sizeof o->append_dir, "%s", t->kept[REDIS_SLOT_APPEND_DIR].value);
+    snprintf(o->append_name, sizeof o->append_name, "%s", t->kept[REDIS_SLOT_APPEND_NAME].value);
+}
+
 static int finish_disk(struct redis_translation *t)
 {
     const struct redis_kept *dir = &t->kept[REDIS_SLOT_DIR], *sync = &t->kept[REDIS_SLOT_FSYNC];
@@ -248,9 +258,8 @@ static int finish_disk(struct redis_translation *t)
     if (t->save != REDIS_SAVE_UNSET || kept_is(t, REDIS_SLOT_APPENDONLY, "no"))
         redis_note(t, "save, appendonly: the node journals every write in --data-dir, and chooses "
                       "when to make a snapshot");
-    if (check_file_name(t, REDIS_SLOT_DUMP_NAME, "dump.rdb") != 0 ||
-        check_file_name(t, REDIS_SLOT_APPEND_DIR, "appendonlydir") != 0 ||
-        check_file_name(t, REDIS_SLOT_APPEND_NAME, "appendonly.aof") != 0)
+    keep_append_only(t);
+    if (check_file_name(t, REDIS_SLOT_DUMP_NAME, "dump.rdb") != 0)
         return -EINVAL;
     return sync->value[0] == '\0' ? 0 : redis_set(t, sync->origin, OPTION_FSYNC_ID, sync->value);
 }

@@ -141,12 +141,8 @@ def test_expired_keys_are_counted_and_a_missing_database_is_refused(redis):
     assert status == 1 and "database 15" in said and "raise --databases" in said
 
 
-@pytest.mark.parametrize("name", ["appendonly.aof", "appendonlydir/appendonly.aof.manifest"])
-def test_append_only_files_are_refused_with_the_way_that_works(kv, tmp_path, redis, name):
-    commands = b"*1\r\n$8\r\nFLUSHALL\r\n"
-    said = refusal(kv, directory_with(tmp_path / "data", {name: commands, "dump.rdb": redis[0]}))
-    assert name.split("/")[0] in said and "redis-cli SAVE" in said
-    assert "redis-cli SAVE" in convert(commands)[2]
+def test_import_refuses_an_append_only_file_with_the_ways_that_work():
+    assert "redis-cli SAVE" in convert(b"*1\r\n$8\r\nFLUSHALL\r\n")[2]
 
 
 def dump_of(keys, **facts):

@@ -63,6 +63,15 @@ struct node_config {
         script_timeout_ms; /* then a script pauses for peers, and other clients get BUSY; 0 = never */
     unsigned events; /* --notify-keyspace-events: enum event_class */
     bool rmw_reject; /* refuse commands that read first and then write */
+    /* Added to each time of expiry that a command names. Only the node that replays append-only files sets it. */
+    int64_t expiry_delay_ms;
 };
+
+/* Returns when a key expires on this node. when_ms: Unix ms, greater than 0. */
+static inline int64_t config_delay_expiry(const struct node_config *config, int64_t when_ms)
+{
+    int64_t delay_ms = config->expiry_delay_ms;
+    return when_ms > INT64_MAX - delay_ms ? INT64_MAX : when_ms + delay_ms;
+}
 
 #endif

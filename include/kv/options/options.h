@@ -29,6 +29,9 @@ enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 /* Whether to run or refuse commands that read and then write, such as INCR. */
 enum options_rmw { OPTIONS_RMW_LOCAL, OPTIONS_RMW_REJECT };
 
+/* The setting appendonly of Redis. */
+enum options_append_only { OPTIONS_APPEND_UNSET, OPTIONS_APPEND_YES, OPTIONS_APPEND_NO };
+
 /* The address of a node. */
 struct options_address {
     char host[OPTIONS_TEXT_MAX]; /* host name or IP address; IPv6 without brackets */
@@ -69,6 +72,9 @@ struct options {
     uint64_t snapshot_bytes;
     uint32_t snapshot_percent;
     bool salvage;
+    /* Which files of Redis a node without keys loads. "" = the default name of Redis. */
+    enum options_append_only append_only;
+    char append_dir[OPTIONS_TEXT_MAX], append_name[OPTIONS_TEXT_MAX];
     char backup_dir[OPTIONS_TEXT_MAX]; /* "" = no periodic backups */
     uint64_t backup_interval_ms; /* at least 1000 */
     uint32_t backup_keep; /* at least 1 */

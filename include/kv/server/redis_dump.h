@@ -12,9 +12,11 @@
 
 /* What to do with an append-only file. */
 #define REDIS_DUMP_INSTEAD_OF_AOF                                                                  \
-    "simple-kv does not replay append-only files: start Redis on them, run \"redis-cli SAVE\", "   \
-    "and use only the dump.rdb; or copy from the running Redis with \"./kv-cli.sh import "         \
-    "redis://HOST:PORT\""
+    "only a node without keys loads append-only files, from its data directory and under the "     \
+    "names that Redis gave them; otherwise start Redis on them, run \"redis-cli SAVE\", and use "   \
+    "the dump.rdb"
+
+struct record;
 
 struct redis_dump {
     /* The caller sets these: */
@@ -25,6 +27,9 @@ struct redis_dump {
     uint64_t max_value_bytes; /* a dump with a longer value is refused; 0 = no limit */
     /* Gets a line for each thing that simple-kv lacks. */
     void (*warn)(void *context, const char *line);
+    /* If set, the dump is the base of append-only files, and commands may follow it. This function then gets the
+     * records instead of the backup, without stamps, and also those of expired keys. Returns 0 or -ENOMEM. */
+    int (*take)(void *context, const struct record *rec);
     void *context;
 
     /* The results: */

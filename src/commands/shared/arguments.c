@@ -67,6 +67,8 @@ bool command_time(struct command_call *call, size_t index, enum command_time tim
         return false;
     }
     *when_ms = number * unit + base;
+    if (*when_ms > 0)
+        *when_ms = config_delay_expiry(db_config(call), *when_ms);
     return true;
 }
 

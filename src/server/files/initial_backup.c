@@ -6,7 +6,6 @@
 
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
-#include "kv/server/redis_dump.h"
 #include "kv/server/segment_file.h"
 
 #include <dirent.h>
@@ -36,8 +35,9 @@ struct finding {
     bool plain; /* the storage can read it as it is */
     bool packed;
     bool of_redis; /* it is a dump.rdb */
-    char aof
-        [NAME_BYTES]; /* name of an append-only file of Redis, or of their directory; "" = none */
+    uint32_t dumps; /* how many of the backups are */
+    struct aof_list aof; /* the append-only files of Redis */
+    char other_aof[NAME_BYTES]; /* name of a further one, or of their directory; "" = none */
     struct buffer others; /* names of files that may contain keys in another form */
     char unreadable[NAME_BYTES]; /* name of a file, or of a link that leads to none; "" = none */
     int error; /* of this file */
@@ -219,6 +219,7 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         f->backups++;
         snprintf(f->backup, sizeof f->backup, "%s", name);
         f->of_redis = is_of_redis(&segment);
+        f->dumps += f->of_redis;
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
@@ -229,6 +230,12 @@ static void initial_backup_look_at(struct finding *f, const char *name)
     }
     segment_file_close(&segment);
     fclose(file);
+}
+
+static bool is_of_aof(const struct finding *f, const char *name)
+{
+    return (initial_dump_is_aof_name(name) && !initial_dump_is_unfinished(name)) ||
+           holds(f->disk, name, initial_dump_is_aof_name);
 }
 
 static int look_through(struct finding *f)
@@ -242,9 +249,10 @@ static int look_through(struct finding *f)
         snprintf(name, sizeof name, "%s", entry->d_name);
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
-        else if (!storage_is_own_name(name) &&
-                 (initial_dump_is_aof_name(name) || holds(f->disk, name, initial_dump_is_aof_name)))
-            snprintf(f->aof, sizeof f->aof, "%s", name);
+        else if (strcmp(name, f->aof.name) == 0)
+            continue;
+        else if (!storage_is_own_name(name) && is_of_aof(f, name))
+            snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
         else if (!storage_is_own_name(name))
             initial_backup_look_at(f, name);
         else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0)
@@ -348,46 +356,32 @@ static int initial_backup_tell(struct log *log, int error, const char *name, con
     return error;
 }
 
-/* Removes nothing before the whole dump has been read. The result gets the name of a snapshot at once: after a crash,
- * another backup beside the dump would stop the start. */
-static int use_dump(struct finding *f, struct log *log)
+/* Removes nothing before all files of Redis have been read. The result gets the name of a snapshot at once: after a crash,
+ * another backup beside them would stop the start. */
+static int adopt_converted(struct finding *f, const char *name, struct log *log)
 {
     struct file_disk *d = f->disk;
     char snapshot[DISK_NAME_BYTES];
-    int error;
-    FILE *file = initial_backup_open_file(d, f->backup, &error);
-    if (file == NULL)
-        return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
-    bool converted = initial_dump_convert(d, file, f->backup, f->options, log);
-    fclose(file);
-    if (!converted)
-        return -EINVAL;
     storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
-    error = remove_blank_data(f);
+    int error = remove_blank_data(f);
     if (error == 0)
         error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, snapshot);
     if (error != 0)
         unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
-    return initial_backup_tell(log, error > 0 ? -EEXIST : error, f->backup, "make room for", NULL);
+    return initial_backup_tell(log, error > 0 ? -EEXIST : error, name, "make room for", NULL);
 }
 
-/* Redis prefers its append-only files to a dump.rdb beside them, which can be much older. */
-static int refuse_aof(const struct finding *f, struct log *log)
+static int use_dump(struct finding *f, struct log *log)
 {
-    if (f->aof[0] == 0)
-        return 0;
-    if (!data_is_blank(f)) {
-        log_write(log, LOG_LEVEL_WARN,
-                  "%s of Redis in the data directory is not loaded; if the node has its keys "
-                  "already, move it elsewhere",
-                  f->aof);
-        return 0;
-    }
-    log_write(log, LOG_LEVEL_ERROR,
-              "cannot start from %s in the data directory; " REDIS_DUMP_INSTEAD_OF_AOF
-              "; in both cases, move %s elsewhere",
-              f->aof, f->aof);
-    return -EINVAL;
+    int error;
+    FILE *file = initial_backup_open_file(f->disk, f->backup, &error);
+    if (file == NULL)
+        return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
+    log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
+              f->backup);
+    bool converted = initial_dump_convert(f->disk, file, f->backup, f->options, log);
+    fclose(file);
+    return converted ? adopt_converted(f, f->backup, log) : -EINVAL;
 }
 
 static int use_backup(struct finding *f, struct log *log)
@@ -417,6 +411,84 @@ static int use_backup(struct finding *f, struct log *log)
     if (error == 0 && f->packed)
         log_write(log, LOG_LEVEL_INFO, "unpacked the backup %s in the data directory", f->backup);
     return error;
+}
+
+/* A copy of a file gets a later time. So the dump is never taken for newer than it is. */
+static bool dump_is_newer(const struct finding *f)
+{
+    int error;
+    FILE *file = f->backups == 1 && f->aof.reason[0] == 0
+                     ? initial_backup_open_file(f->disk, f->backup, &error)
+                     : NULL;
+    if (file == NULL)
+        return false;
+    bool newer = initial_dump_begun_s(file, f->disk->allocator) > f->aof.written_s;
+    fclose(file);
+    return newer;
+}
+
+/* Returns true if the node starts from the append-only files, or cannot start: then f->aof.reason says why. Whichever of
+ * these files and a dump.rdb Redis has not used can be much older than the other. */
+static bool aof_counts(struct finding *f)
+{
+    const struct options *o = f->options;
+    bool is_unset = o->append_only == OPTIONS_APPEND_UNSET;
+    if (f->backups > 0 && o->append_only == OPTIONS_APPEND_NO)
+        return false;
+    if (f->aof.name[0] == 0) {
+        snprintf(f->aof.name, sizeof f->aof.name, "%s", f->other_aof);
+        aof_list_refuse(&f->aof, "expected appendonly.aof, or appendonlydir with the file "
+                                 "appendonly.aof.manifest; set --appendfilename and "
+                                 "--appenddirname as in Redis, or move it elsewhere");
+    } else if (f->backups > f->dumps) {
+        aof_list_refuse(&f->aof, "there is a backup, too; leave only the one to start from");
+    } else if (f->dumps > 0 && is_unset && dump_is_newer(f)) {
+        return false;
+    } else if (f->dumps > 0 && is_unset && o->stands_for_redis) {
+        aof_list_refuse(&f->aof,
+                        "Redis would load %s with these settings, but that file seems older; "
+                        "choose with \"--appendonly yes\" or \"--appendonly no\"",
+                        f->backup);
+    }
+    return true;
+}
+
+static void tell_unused_aof(const char *name, const char *why, struct log *log)
+{
+    if (name[0] != 0)
+        log_write(log, LOG_LEVEL_WARN,
+                  "%s of Redis in the data directory is not loaded, because %s; if the node has "
+                  "all keys, move it elsewhere",
+                  name, why);
+}
+
+static int use_aof(struct finding *f, struct log *log)
+{
+    if (f->aof.reason[0] == 0)
+        log_write(log, LOG_LEVEL_INFO,
+                  "starting from the append-only files of Redis in %s; they stay unchanged",
+                  f->aof.name);
+    if (!initial_dump_convert_aof(f->disk, &f->aof, f->options, log))
+        return -EINVAL;
+    tell_unused_aof(f->backup, "the append-only files count", log);
+    tell_unused_aof(f->other_aof, "it has another name than --appendfilename", log);
+    f->backups++; /* for tell_others() */
+    return adopt_converted(f, f->aof.name, log);
+}
+
+static int use_files(struct finding *f, struct log *log)
+{
+    if (f->aof.name[0] == 0 && f->other_aof[0] == 0)
+        return use_backup(f, log);
+    bool blank = data_is_blank(f);
+    if (blank && aof_counts(f))
+        return use_aof(f, log);
+    const char *why = !blank                                         ? "the node has data already"
+                      : f->options->append_only == OPTIONS_APPEND_NO ? "appendonly is no"
+                                                                     : "the dump is newer";
+    tell_unused_aof(f->aof.name, why, log);
+    tell_unused_aof(f->other_aof, why, log);
+    return use_backup(f, log);
 }
 
 static void tell_others(const struct finding *f, struct log *log)
@@ -452,15 +524,15 @@ bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct
     struct finding f = {.disk = d, .options = o};
     buffer_init(&f.data, d->allocator);
     buffer_init(&f.others, d->allocator);
+    aof_list_find(&f.aof, d->directory, o, d->allocator);
     int error = look_through(&f);
     if (error != 0)
         log_write(log, LOG_LEVEL_ERROR, "cannot list the data directory: %s", strerror(-error));
     else
-        error = refuse_aof(&f, log);
-    if (error == 0)
-        error = use_backup(&f, log);
+        error = use_files(&f, log);
     if (error == 0)
         tell_others(&f, log);
+    aof_list_close(&f.aof);
     buffer_close(&f.data);
     buffer_close(&f.others);
     return error == 0;

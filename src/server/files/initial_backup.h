@@ -6,7 +6,8 @@
  * journal of a node that has never had any data. If the node has data, the backup is not used, and
  * the log says so.
  *
- * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. */
+ * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. So
+ * do append-only files. */
 #ifndef KV_SERVER_FILES_INITIAL_BACKUP_H
 #define KV_SERVER_FILES_INITIAL_BACKUP_H
 

@@ -4,6 +4,8 @@
  * says which data they are, and their stamp is older than all writes: see kv/data/rdb_origin.h. */
 #include "initial_dump.h"
 
+#include "aof_replay.h"
+
 #include "kv/base/hash.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/rdb/read_file.h"
@@ -12,6 +14,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -31,7 +34,7 @@ bool initial_dump_is_aof_name(const char *name)
 
 bool initial_dump_is_unfinished(const char *name)
 {
-    return strncmp(name, "temp-", 5) == 0 && has_suffix(name, ".rdb");
+    return strncmp(name, "temp-", 5) == 0 && (has_suffix(name, ".rdb") || has_suffix(name, ".aof"));
 }
 
 static void warn_in_log(void *log, const char *line)
@@ -115,6 +118,49 @@ static int find_origin(FILE *dump, uint64_t *origin, struct allocator *allocator
     return ferror(dump) || fseeko(dump, 0, SEEK_SET) != 0 ? -EIO : 0;
 }
 
+/* --- the time ------------------------------------------------------------------------------ */
+
+struct dating {
+    FILE *dump;
+    int64_t begun_s;
+};
+
+static int64_t dating_read(void *context, uint8_t *at, size_t size)
+{
+    const struct dating *d = context;
+    return (int64_t)fread(at, 1, size, d->dump);
+}
+
+static void dating_fact(void *context, struct bytes name, struct bytes value)
+{
+    struct dating *d = context;
+    if (bytes_equal(name, bytes_text("ctime")))
+        bytes_parse_i64(value, &d->begun_s);
+}
+
+/* The facts come before the keys. */
+static int dating_key(void *context, const struct rdb_key *key)
+{
+    (void)context;
+    (void)key;
+    return -ECANCELED;
+}
+
+int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator)
+{
+    struct dating d = {.dump = dump};
+    struct rdb_outcome outcome;
+    const uint64_t no_time = 0;
+    const struct rdb_source source = {.read = dating_read, .context = &d};
+    const struct rdb_visitor visitor = {.fact = dating_fact,
+                                        .key = dating_key,
+                                        .sink = {.context = &d},
+                                        .lacks = survey_lack,
+                                        .now_ms = &no_time};
+    (void)rdb_read_file(&source, &visitor, allocator, &outcome);
+    return d.begun_s;
+}
+
 /* --- the conversion ------------------------------------------------------------------------ */
 
 static int choose_stamp(struct redis_dump *r)
@@ -154,8 +200,6 @@ bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                            .max_value_bytes = o->max_value_bytes,
                            .warn = warn_in_log,
                            .context = log};
-    log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
-              name);
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
     int error = fd < 0 ? -errno : convert_into(&r, dump, fd, d->allocator);
@@ -165,4 +209,36 @@ bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
               r.reason[0] != 0 ? r.reason : strerror(-error));
     unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return false;
+}
+
+/* Returns a file without a name; NULL after setting the reason. */
+static FILE *open_nameless(const struct file_disk *d, struct aof_list *aof)
+{
+    int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC,
+                    FILE_MODE);
+    bool made = fd >= 0 && unlinkat(d->directory, INITIAL_BACKUP_NAME, 0) == 0;
+    FILE *file = made ? fdopen(fd, "w+b") : NULL;
+    if (file == NULL)
+        aof_list_refuse(aof, "cannot write the keys: %s", strerror(errno));
+    if (file == NULL && fd >= 0)
+        close(fd);
+    return file;
+}
+
+bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
+                              struct log *log)
+{
+    FILE *dump = aof->reason[0] == 0 ? open_nameless(d, aof) : NULL;
+    bool converted =
+        dump != NULL && aof_replay(aof, dump, o, log) &&
+        (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
+    malloc_trim(0); /* the node keeps small keys in slabs, and would not use this memory again */
+    if (converted)
+        converted = initial_dump_convert(d, dump, aof->name, o, log);
+    else
+        log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", aof->name,
+                  aof->reason);
+    if (dump != NULL)
+        fclose(dump);
+    return converted;
 }

@@ -2,6 +2,7 @@
 #ifndef KV_SERVER_FILES_INITIAL_DUMP_H
 #define KV_SERVER_FILES_INITIAL_DUMP_H
 
+#include "aof_list.h"
 #include "initial_backup.h"
 
 #include <stdio.h>
@@ -9,12 +10,19 @@
 /* True for the name of an append-only file, or of the manifest in an appendonlydir. */
 bool initial_dump_is_aof_name(const char *name);
 
-/* True for the name of a dump that Redis has not finished. */
+/* True for the name of a dump or an append-only file that Redis has not finished. */
 bool initial_dump_is_unfinished(const char *name);
+
+/* Returns when Redis began to write the dump, in Unix seconds; 0 if the dump does not say. */
+int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator);
 
 /* Converts a dump.rdb to a synced backup with the name INITIAL_BACKUP_NAME. Returns false after logging why it cannot;
  * the directory is unchanged then. */
 bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                           const struct options *o, struct log *log);
+
+/* The same for append-only files. */
+bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
+                              struct log *log);
 
 #endif

@@ -80,7 +80,7 @@ static void take_fact(void *context, struct bytes name, struct bytes value)
 {
     struct converting *c = context;
     uint64_t number = 0;
-    if (c->begun || !bytes_parse_u64(value, &number) || number == 0)
+    if (c->begun || c->d->take != NULL || !bytes_parse_u64(value, &number) || number == 0)
         return;
     if (bytes_equal(name, bytes_text("aof-base")))
         c->d->warn(c->d->context, "this is the base of an append-only file, and lacks all later "
@@ -126,6 +126,11 @@ static void note_length(struct converting *c, uint64_t bytes)
            shown(c->key.key, name), bytes, c->d->max_value_bytes);
 }
 
+static int put_record(struct converting *c, const struct record *rec)
+{
+    return c->d->take != NULL ? c->d->take(c->d->context, rec) : new_backup_add(&c->backup, rec);
+}
+
 static int take_record(void *context, struct record *rec)
 {
     struct converting *c = context;
@@ -133,14 +138,17 @@ static int take_record(void *context, struct record *rec)
     if (has_expired(c))
         return 0;
     note_length(c, rec->value.size);
-    if (!c->key_counted && rec->kind != RECORD_KEY)
-        error = new_backup_add_collection(&c->backup, &c->key);
+    if (!c->key_counted && rec->kind != RECORD_KEY) {
+        struct record beginning = c->key; /* see new_backup_add_collection() */
+        beginning.tombstone = true;
+        error = put_record(c, &beginning);
+    }
     c->d->keys += !c->key_counted;
     c->key_counted = true;
     rec->key = c->key.key;
     rec->database = c->key.database;
     rec->expires_ms = rec->kind == RECORD_KEY ? c->key.expires_ms : 0;
-    return after_writing(c, error != 0 ? error : new_backup_add(&c->backup, rec));
+    return after_writing(c, error != 0 ? error : put_record(c, rec));
 }
 
 static void take_lack(void *context, const struct rdb_key *key, const char *what, struct bytes name)
@@ -206,6 +214,8 @@ static int convert(struct converting *c, struct allocator *allocator)
                                         .lacks = take_lack,
                                         .now_ms = &c->now_ms};
     int error = rdb_read_file(&source, &visitor, allocator, &outcome);
+    if (error == -EMSGSIZE && c->d->take != NULL)
+        error = 0;
     c->d->bytes = outcome.offset;
     c->d->records = c->backup.records;
     if (error == 0 && c->lacks > 0 && !c->d->skip_unsupported)
@@ -225,6 +235,8 @@ int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocat
     clock_gettime(CLOCK_REALTIME, &now);
     struct converting c = {.d = d,
                            .now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000};
+    if (d->take != NULL) /* a later command can extend any expiry */
+        c.now_ms = 0;
     new_backup_init(&c.backup, out, allocator);
     c.backup.dump_stamp = d->stamp;
     int error = plain_open(&c.plain, in, allocator);
