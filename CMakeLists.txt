@@ -42,6 +42,7 @@ pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
+pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 pkg_check_modules(LZF REQUIRED IMPORTED_TARGET liblzf)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
@@ -85,7 +86,7 @@ target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
 target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
-                      PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::MICROHTTPD
+                      PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::ZLIB PkgConfig::MICROHTTPD
                       PkgConfig::SYSTEMD PkgConfig::CARES ${CMAKE_DL_LIBS} m)
 
 if(SANITIZE)

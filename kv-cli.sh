@@ -86,9 +86,10 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
   export [FILE|-]     as JSON lines, for other programs; for Redis if the name ends in .rdb
   import [FILE|-]     write the keys of JSON lines
   import ADDRESS      write all keys of a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or
-                      rediss://… for TLS
-  restore and import also take a dump.rdb of Redis. If it holds something that simple-kv lacks,
-  they name it and write nothing; with --skip-unsupported, they write the rest
+                      rediss://… for TLS. With /NUMBER at the end, only the keys of this database
+  restore and import also take a dump.rdb of Redis, and files packed by gzip or zstd. If a dump
+  holds something that simple-kv lacks, they name it and write nothing; with --skip-unsupported,
+  they write the rest
 
 Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the

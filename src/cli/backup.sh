@@ -242,6 +242,9 @@ unpack() { # sets SOURCE to a plain file with what FILE holds
         require_zstd
         zstd -dcq "$SOURCE" >"$WORK/plain" || die 1 "cannot unpack $FILE; nothing was written"
         SOURCE=$WORK/plain
+    elif [[ $(head -c 2 "$SOURCE" | od -An -tx1) == ' 1f 8b' ]]; then
+        gzip -dcq <"$SOURCE" >"$WORK/plain" || die 1 "cannot unpack $FILE; nothing was written"
+        SOURCE=$WORK/plain
     fi
 }
 
@@ -427,6 +430,7 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
     local -a fetch=("${PROGRAM[@]}")
     [[ -z $CONTAINER ]] || fetch=(fetch_in_container)
     FILE=${FILE/:\/\/*@/://} FILE=${FILE%/} SOURCE=$WORK/dump.rdb
+    [[ ! $FILE =~ ^(.*://.*)/[0-9]+$ ]] || FILE=${BASH_REMATCH[1]}
     [[ $FILE =~ :[0-9]+$ ]] || FILE+=:6379
     REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
         show_progress "$FILE" >"$WORK/fetch.err"

@@ -209,7 +209,8 @@ int rdb_read_file(const struct rdb_source *source, const struct rdb_visitor *vis
         read_file_entry(&f, type);
     if (r->error == 0)
         read_end(r, version);
-    *outcome = (struct rdb_outcome){.offset = rdb_offset(r), .why = r->why, .type = type};
+    *outcome = (struct rdb_outcome){
+        .offset = rdb_offset(r), .why = r->why, .type = type, .is_at_end = type == END};
     buffer_close(&f.key_name);
     rdb_reader_close(r);
     return r->error;

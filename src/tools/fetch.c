@@ -7,6 +7,7 @@
 
 #include "upstream.h"
 
+#include "kv/options/escape.h"
 #include "kv/rdb/crc64.h"
 #include "kv/rdb/write_file.h"
 
@@ -35,6 +36,8 @@
 /* Values that are requested at once if the server does not say how large they are. */
 #define UNKNOWN_VALUES 4u
 
+#define SHOWN_KEY_BYTES 300u
+
 #define REFUSED " was refused: "
 
 /* Those of kv-cli.sh. */
@@ -50,6 +53,8 @@ struct fetch {
     struct buffer frame; /* what the dump gets before a value, or at its end */
     struct buffer info; /* the reply of INFO before the copy */
     struct buffer keys; /* of the last SCAN: each a size of 8 bytes, and the name */
+    struct bytes
+        failed_key; /* in `keys`: the one at which the copy has stopped; data NULL = none */
     struct buffer sizes; /* of the values of one window of keys, 8 bytes each */
     uint64_t values_bytes_max; /* see VALUES_BYTES_MIN */
     void *seen; /* tsearch() tree of such names, because SCAN can return a key twice */
@@ -268,8 +273,11 @@ static int copy_window(struct fetch *f, struct bytes unasked)
             sizes = bytes_after(sizes, 8);
         } while (unasked.size > 0 && bytes + get_u64(sizes.data) <= f->values_bytes_max);
         while (unanswered.size > unasked.size) {
-            if (receive_key(f, take_name(&unanswered)) != 0)
+            struct bytes name = take_name(&unanswered);
+            if (receive_key(f, name) != 0) {
+                f->failed_key = name;
                 return -1;
+            }
         }
     }
     return 0;
@@ -376,11 +384,17 @@ static bool has_mode(struct bytes info, const char *mode)
     return info_is(info, "redis_mode", mode) || info_is(info, "server_mode", mode);
 }
 
-static uint64_t count_keys(struct bytes info)
+static bool is_wanted(const struct fetch *f, uint64_t database)
+{
+    return !f->address.has_database || database == f->address.database;
+}
+
+/* Counts the keys of the databases that are wanted, or of the others. */
+static uint64_t count_keys(const struct fetch *f, struct bytes info, bool wanted)
 {
     uint64_t database, keys, sum = 0;
     while (take_database(&info, &database, &keys))
-        sum += keys;
+        sum += is_wanted(f, database) == wanted ? keys : 0;
     return sum;
 }
 
@@ -425,7 +439,7 @@ static int look_at_server(struct fetch *f)
         return upstream_fail(&f->redis, "%s", what_lacks(a.text));
     }
     f->values_bytes_max = values_bytes_max(a.text);
-    f->total = count_keys(a.text);
+    f->total = count_keys(f, a.text, true);
     buffer_append(&f->info, a.text);
     return buffer_failed(&f->info) ? upstream_fail(&f->redis, "out of memory") : 0;
 }
@@ -443,7 +457,14 @@ static int tell_losses(struct fetch *f)
                 "The source is full (maxmemory), and has evicted %" PRIu64
                 " %s during the copy. The copy may lack evicted keys.\n",
                 after - before, after - before == 1 ? "key" : "keys");
-    f->total = count_keys(a.text); /* shows if keys were added or deleted during the copy */
+    f->total =
+        count_keys(f, a.text, true); /* shows if keys were added or deleted during the copy */
+    uint64_t others = count_keys(f, a.text, false);
+    if (others > 0)
+        fprintf(f->messages,
+                "Only database %" PRIu64 " is copied. The other databases have %" PRIu64
+                " %s; to copy all, leave out /%" PRIu64 ".\n",
+                f->address.database, others, others == 1 ? "key" : "keys", f->address.database);
     if (info_is(a.text, "master_link_status", "down"))
         fputs("The source is a replica, and has lost the link to its primary during the copy. The "
               "copy may lack writes.\n",
@@ -487,11 +508,12 @@ static int copy_server(struct fetch *f)
     uint64_t database, keys;
     if (look_at_server(f) != 0)
         return -1;
-    /* Database 0 is scanned in any case: a proxy may list no databases. */
-    if (choose_expiry_command(f) != 0 || copy_functions(f) != 0 || copy_database(f, 0) != 0)
+    /* One database is scanned in any case: a proxy may list no databases. */
+    uint64_t first = f->address.database;
+    if (choose_expiry_command(f) != 0 || copy_functions(f) != 0 || copy_database(f, first) != 0)
         return -1;
     for (struct bytes info = buffer_bytes(&f->info); take_database(&info, &database, &keys);) {
-        if (database != 0 && copy_database(f, database) != 0)
+        if (database != first && is_wanted(f, database) && copy_database(f, database) != 0)
             return -1;
     }
     return tell_losses(f) != 0 ? -1 : put_end(f);
@@ -569,6 +591,12 @@ static void print_failure(struct fetch *f)
     } else {
         fprintf(f->messages, "cannot reach %s: %s", f->address.url, reason);
         print_advice(f, reason);
+    }
+    if (f->failed_key.data != NULL) {
+        char name[SHOWN_KEY_BYTES];
+        escape_text(name, sizeof name, (const char *)f->failed_key.data, f->failed_key.size,
+                    ESCAPE_TEXT);
+        fprintf(f->messages, "; stopped at the key \"%s\" in database %" PRIu64, name, f->database);
     }
     fputc('\n', f->messages);
 }

@@ -16,8 +16,8 @@ static int peek(FILE *in)
 
 bool import_rdb_is_meant(FILE *in)
 {
-    int first = peek(in); /* of REDIS, VALKEY, a command, zstd or pzstd */
-    return first > 0 && strchr("RV*(P", first) != NULL;
+    int first = peek(in); /* of REDIS, VALKEY, a command, zstd, pzstd or gzip */
+    return first > 0 && strchr("RV*(P\x1f", first) != NULL;
 }
 
 static void print_line(void *messages, const char *line)
@@ -42,9 +42,10 @@ int import_rdb(FILE *in, FILE *out, FILE *messages, const struct options *o)
     }
     int error = redis_dump_convert(&d, in, out, &allocator);
     if (error != 0) {
-        print_line(messages, error == -EILSEQ
-                                 ? "expected JSON lines, or a dump.rdb, which may be packed by zstd"
-                                 : d.reason);
+        print_line(messages,
+                   error == -EILSEQ
+                       ? "expected JSON lines, or a dump.rdb, which may be packed by zstd or gzip"
+                       : d.reason);
         return 1;
     }
     if (d.expired > 0)

@@ -27,7 +27,7 @@ int upstream_fail(struct upstream *c, const char *format, ...)
 
 #define ADDRESS_PATTERN                                                                            \
     "^(redis|valkey)(s?)://"                                                                       \
-    "(([^:]*):(.*)@)?([A-Za-z0-9._-]+|\\[[0-9A-Fa-f:.]+\\])(:([0-9]{1,5}))?(/[0-9]*)?$"
+    "(([^:]*):(.*)@)?([A-Za-z0-9._-]+|\\[[0-9A-Fa-f:.]+\\])(:([0-9]{1,5}))?(/[0-9]{0,9})?$"
 enum { AT_TLS = 2, AT_USER = 4, AT_PASSWORD, AT_HOST, AT_PORT = 8, AT_DATABASE, AT_COUNT };
 
 /* Copies a part of the address, and decodes each %XX. */
@@ -60,7 +60,8 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
     regfree(&pattern);
     if (!fits)
         return upstream_fail(
-            c, "the address should be redis://[USER:PASSWORD@]HOST[:PORT], or rediss://… for TLS");
+            c, "the address should be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or "
+               "rediss://… for TLS");
     if (at[AT_PASSWORD].rm_so != at[AT_PASSWORD].rm_eo)
         return upstream_fail(
             c,
@@ -76,9 +77,9 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
              host.rm_eo - host.rm_so, text + host.rm_so, a->port);
     decode(a->host, text,
            text[host.rm_so] == '[' ? (regmatch_t){host.rm_so + 1, host.rm_eo - 1} : host);
-    if (at[AT_DATABASE].rm_eo - at[AT_DATABASE].rm_so > 1)
-        return upstream_fail(c, "all databases of %s are copied; leave out %s", a->url,
-                             text + at[AT_DATABASE].rm_so);
+    a->has_database = at[AT_DATABASE].rm_eo - at[AT_DATABASE].rm_so > 1;
+    if (a->has_database)
+        a->database = strtoull(text + at[AT_DATABASE].rm_so + 1, NULL, 10);
     if (at[AT_TLS].rm_so == at[AT_TLS].rm_eo)
         return 0;
     a->ca = variable("REDIS_CA", SYSTEM_CA);

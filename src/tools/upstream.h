@@ -15,6 +15,8 @@
 
 /* Where a Redis is, and how to log in. */
 struct upstream_address {
+    bool has_database; /* false = all databases are meant */
+    uint64_t database;
     char url[UPSTREAM_TEXT_BYTES]; /* with the port, and without the login: for messages */
     char host[UPSTREAM_TEXT_BYTES], port[8];
     char user[UPSTREAM_TEXT_BYTES]; /* "" = the default user */

@@ -1,5 +1,6 @@
 """kv-cli.sh moves data from Redis and back; docs/moving.md works as it stands."""
 
+import gzip
 import os
 import pty
 import re
@@ -303,6 +304,32 @@ def test_protected_data_does_not_get_into_an_open_node_unnoticed(cli, node, star
     assert done.returncode == 0 and b"has none" in done.stderr, done
 
 
+def test_an_address_can_name_one_database(cli, node, start_redis):
+    source = start_redis()
+    fill(source.port)
+    expected = {}
+    for database, keys, others in (1, 5, 27), (0, 22, 10):
+        done = cli("import", f"redis://127.0.0.1:{source.port}/{database}")
+        assert done.stdout.decode() == f"{keys} keys came; redis://127.0.0.1:{source.port} has {keys}\n", done.stderr
+        assert f"The other databases have {others} keys" in done.stderr.decode()
+        expected.update({key: value for key, value in contents(source.port).items() if key[0] == database})
+        assert contents(node.port) == expected
+
+
+def test_import_takes_a_gzipped_dump_and_names_the_key_at_which_it_stops(kv, start_redis, tmp_path):
+    source, node = start_redis(), kv.node("a", max_value="1KiB")
+    cli, packed = Cli([node], KV_BINARY=BINARY), tmp_path / "dump.rdb.gz"
+    for size in 2000, 9 << 20, 1000:  # a node does not wait for all of the second value
+        tell(source, "SET", b"long\033", b"x" * size)
+        tell(source, "SAVE")
+        packed.write_bytes(gzip.compress((tmp_path / "redis/dump.rdb").read_bytes()))
+        if size > 1024:
+            fails(cli("import", str(packed)), SERVER, 'stopped at the key "long\\x1b" in database 0')
+    assert cli("import", str(packed)).stdout == b"OK 1 keys\n"
+    tell(source, "ACL", "SETUSER", "default", "-dump")
+    fails(cli("import", f"redis://127.0.0.1:{source.port}"), SERVER, 'stopped at the key "long\\x1b" in database 0')
+
+
 def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
     source, cluster = start_redis(), start_redis("--cluster-enabled", "yes", "--cluster-port", str(free_ports(1)[0]))
     without_auth = start_redis("--rename-command", "AUTH", "")
@@ -315,7 +342,7 @@ def test_errors_say_what_is_wrong_and_show_no_password(cli, start_redis):
             (f"redis://:hush@127.0.0.1:{without_auth.port}", SERVER, "unknown command"),
             (f"redis://:hush@127.0.0.1:{free_ports(1)[0]}", CONNECT, "no server listens"),
             (f"redis://:hush@127.0.0.1:{source.port + 65536}", USAGE, "the port should be from 1 to 65535"),
-            (f"redis://:hush@127.0.0.1:{source.port}/3", USAGE, "leave out /3"),
+            (f"redis://:hush@127.0.0.1:{source.port}/x", USAGE, "[/DATABASE]"),
             (f"redis://127.0.0.1:{source.port}?password=hush", USAGE, "the address should be"),
             (f"--from=redis://:hush@127.0.0.1:{source.port}", USAGE, "does not know")):
         assert b"hush" not in fails(cli("import", address), status, told).stderr

@@ -1,5 +1,6 @@
 """A dump.rdb of Redis or Valkey works wherever a backup does, and nothing of it is dropped silently."""
 
+import gzip
 import pathlib
 import shutil
 import subprocess
@@ -96,6 +97,20 @@ def test_import_and_check_take_a_dump_also_packed(kv, tmp_path, redis):
     assert data_of(kv.node(data_dir=directory_with(tmp_path / "data", {"backup": backup}))) == expected
     assert convert(dump + b"0123456789" * 4)[0] == 0  # as "redis-cli --rdb -" ends
     assert convert(b"REDIS0099" + dump[9:-8] + bytes(8))[0] == 0
+
+
+def test_import_takes_a_gzipped_dump_only_if_it_is_whole(redis):
+    dump, expected = redis
+    packed = gzip.compress(dump[:1000]) + gzip.compress(dump[1000:])
+    assert convert(packed)[::2] == (0, f"{len(expected)} keys\n")
+    for damaged in packed[:-1], packed[:-5] + bytes([packed[-5] ^ 1]) + packed[-4:]:
+        status, _, said = convert(damaged)
+        assert status == 1 and "compressed" in said
+
+
+def test_a_damaged_dump_is_refused_with_the_last_key():
+    said = convert(dump_of({"a": "1", "b\033": "12345"})[:-12])[2]
+    assert 'the last key that was read is "b\\x1b" in database 0' in said
 
 
 def test_a_node_starts_from_the_dump_that_simple_kv_has_made(kv, tmp_path, redis):

@@ -23,7 +23,7 @@
 #define RESTORE_TURN_RECORDS 200u
 #define RESTORE_TURN_BYTES   (64u << 10)
 
-#define BACKUP_REASON_BYTES 256u
+#define BACKUP_REASON_BYTES 448u
 
 struct clients;
 

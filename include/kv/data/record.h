@@ -197,6 +197,10 @@ size_t record_size_at(const uint8_t *from);
 /* Returns the key of an encoded record, borrowed. The header must be valid. */
 struct bytes record_key_at(const uint8_t *from);
 
+/* Sets the key and the database of *rec from the beginning of a record, whose header must be valid. Returns false if `from`
+ * does not contain the key yet. */
+bool record_read_key(struct record *rec, struct bytes from);
+
 /* Returns the stamp of an encoded record. */
 uint64_t record_stamp_at(const uint8_t *from);
 

@@ -1,4 +1,4 @@
-/* Converts a dump.rdb, packed by zstd or not, to a backup, and explains what stands in the way. */
+/* Converts a dump.rdb, packed by zstd or gzip or not, to a backup, and explains what stands in the way. */
 #ifndef KV_SERVER_REDIS_DUMP_H
 #define KV_SERVER_REDIS_DUMP_H
 
@@ -13,7 +13,7 @@
 /* What to do with an append-only file. */
 #define REDIS_DUMP_INSTEAD_OF_AOF                                                                  \
     "only a node without keys loads append-only files, from its data directory and under the "     \
-    "names that Redis gave them; otherwise start Redis on them, run \"redis-cli SAVE\", and use "   \
+    "names that Redis gave them; otherwise start Redis on them, run \"redis-cli SAVE\", and use "  \
     "the dump.rdb"
 
 struct record;

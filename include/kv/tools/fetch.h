@@ -6,7 +6,7 @@
 
 /* Connects, logs in, and writes the dump to `out`. Reads REDIS_PASSWORD, REDIS_CA, REDIS_CERT and KV_TIMEOUT.
  *
- * source    redis://[USER:@]HOST[:PORT], or rediss://… for TLS.
+ * source    redis://[USER:@]HOST[:PORT][/DATABASE], or rediss://… for TLS. Without a database, all are copied.
  *           The kv-cli.sh of 0.2.0 connects by itself, and passes the replies to `in` of two processes. Their source is
  *           "requests" or "dump", which is what they write. Any failure is then status 1.
  * messages  gets lines "progress COPIED TOTAL", which count keys, and warnings. The last line is "ADDRESS has KEYS", or

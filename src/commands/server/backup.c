@@ -12,6 +12,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define SHOWN_KEY_BYTES 120u /* of the text */
+
 static struct backup *backup_of_job(const struct job *j)
 {
     return container_of(j, struct backup, job);
@@ -77,17 +79,45 @@ bool backup_begin_job(struct session *s, struct moment now)
 
 /* --- restore ------------------------------------------------------------------------------- */
 
+__attribute__((format(printf, 2, 0))) static void add_to_reason_v(struct backup *b,
+                                                                  const char *format,
+                                                                  va_list arguments)
+{
+    size_t used = strlen(b->reason);
+    vsnprintf(b->reason + used, sizeof b->reason - used, format, arguments);
+}
+
+__attribute__((format(printf, 2, 3))) static void add_to_reason(struct backup *b,
+                                                                const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    add_to_reason_v(b, format, arguments);
+    va_end(arguments);
+}
+
 __attribute__((format(printf, 2, 3))) static void fail(struct backup *b, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    int used = vsnprintf(b->reason, sizeof b->reason, format, arguments);
+    add_to_reason_v(b, format, arguments);
     va_end(arguments);
     b->state = RESTORE_FAILED;
-    size_t at = used < 0 ? 0 : (size_t)used;
-    if (at < sizeof b->reason)
-        snprintf(b->reason + at, sizeof b->reason - at, "; %" PRIu64 " keys were written",
-                 b->written);
+}
+
+/* After fail(). A key can have any bytes, and the reply goes to a terminal. */
+static void name_key(struct backup *b, struct bytes key, uint8_t database)
+{
+    add_to_reason(b, "; stopped at the key \"");
+    size_t i = 0, end = strlen(b->reason) + SHOWN_KEY_BYTES;
+    for (; i < key.size && strlen(b->reason) < end; i++) {
+        if (key.data[i] >= ' ' && key.data[i] <= '~')
+            add_to_reason(b, "%c", key.data[i]);
+        else
+            add_to_reason(b, "\\x%02x", (unsigned)key.data[i]);
+    }
+    add_to_reason(b, "%s\" in database %u", i < key.size ? "..." : "",
+                  (unsigned)database);
 }
 
 static size_t backup_read_header(struct backup *b, struct bytes from)
@@ -164,6 +194,8 @@ static void take_record(struct backup *b, struct moment now, const struct record
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
     else if (shown_is_visible(&b->shown, read, now.wall_ms))
         write_record(b, now, read);
+    if (b->state == RESTORE_FAILED)
+        name_key(b, read->key, read->database);
 }
 
 /* The first pass over a backup that may have changes. */
@@ -186,9 +218,10 @@ static void keep_entry(struct backup *b, const struct segment_entry *entry, stru
     }
 }
 
-/* Refuses a value over --max-value before the session buffers all of it. */
-static bool fits_limits(struct backup *b, int64_t claims)
+/* Refuses a value over --max-value before the session buffers all of it: as soon as its key has arrived. */
+static bool fits_limits(struct backup *b, struct bytes from)
 {
+    int64_t claims = segment_entry_claims(from);
     uint64_t value_max = b->clients->replica->config.max_value_bytes;
     uint64_t overhead = RECORD_BYTES_MAX - RECORD_VALUE_BYTES_MAX + RECORD_PART_HEAD +
                         RECORD_SHARE_BYTES + RECORD_PART_BYTES_MAX;
@@ -196,8 +229,12 @@ static bool fits_limits(struct backup *b, int64_t claims)
     uint64_t limit = value_max + overhead > mark_max ? value_max + overhead : mark_max;
     if (claims <= 0 || (uint64_t)claims <= limit)
         return true;
+    struct record head;
+    if (!record_read_key(&head, from))
+        return false;
     fail(b, "a value at offset %" PRIu64 " is longer than %" PRIu64 " bytes (--max-value)",
          b->reader.offset, value_max);
+    name_key(b, head.key, head.database);
     return false;
 }
 
@@ -206,7 +243,7 @@ static size_t take_entry(struct backup *b, struct moment now, struct bytes from)
 {
     struct segment_entry entry = {.kind = ENTRY_RECORD};
     uint64_t value_max = b->clients->replica->config.max_value_bytes;
-    if (!fits_limits(b, segment_entry_claims(from)))
+    if (!fits_limits(b, from))
         return 0;
     int64_t size = segment_reader_next(&b->reader, from, false, &entry);
     if (size == 0)
@@ -219,6 +256,7 @@ static size_t take_entry(struct backup *b, struct moment now, struct bytes from)
     } else if (entry.kind == ENTRY_RECORD && entry.record.value.size > value_max) {
         fail(b, "a value at offset %" PRIu64 " is longer than %" PRIu64 " bytes (--max-value)",
              b->reader.offset - (uint64_t)size, value_max);
+        name_key(b, entry.record.key, entry.record.database);
     } else if (b->reader.header.may_have_changes) {
         keep_entry(b, &entry, bytes_of(from.data, (size_t)size));
     } else if (b->reader.complete) {
@@ -326,7 +364,7 @@ static void backup_answer(const struct job *j, struct reply *reply)
     if (b->state == RESTORE_COMPLETE)
         reply_status(reply, text);
     else
-        reply_error(reply, "%s", b->reason);
+        reply_error(reply, "%s; %" PRIu64 " keys were written", b->reason, b->written);
 }
 
 /* Replies only if the job cannot start. A started job replies itself. */

@@ -161,6 +161,14 @@ struct bytes record_key_at(const uint8_t *from)
     return bytes_of(from + key_at(from), get_u16(from + AT_KEY_BYTES));
 }
 
+bool record_read_key(struct record *rec, struct bytes from)
+{
+    if (from.size < key_at(from.data) + get_u16(from.data + AT_KEY_BYTES))
+        return false;
+    *rec = (struct record){.key = record_key_at(from.data), .database = from.data[AT_DATABASE]};
+    return true;
+}
+
 uint64_t record_stamp_at(const uint8_t *from)
 {
     return get_u64(from + AT_STAMP);

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <string.h>
 #include <time.h>
 
 #define SHOWN_BYTES 300u /* of a key in a message */
@@ -26,6 +27,7 @@ struct converting {
     uint64_t now_ms;
     bool begun; /* the backup has its header */
     struct record key; /* its name, database and expiry */
+    uint8_t key_name[SHOWN_BYTES]; /* the beginning of the name, for a message after the reading */
     bool key_counted, key_expired;
     uint64_t lacks;
     uint64_t longest_bytes; /* of a value, if one is too long; the reason then names its key */
@@ -46,6 +48,11 @@ static const char *shown(struct bytes text, char out[SHOWN_BYTES])
     escape_text(out, SHOWN_BYTES, text.size == 0 ? "" : (const char *)text.data, text.size,
                 ESCAPE_TEXT);
     return out;
+}
+
+static struct bytes beginning_of(struct bytes name)
+{
+    return bytes_of(name.data, name.size < SHOWN_BYTES ? name.size : SHOWN_BYTES);
 }
 
 static int64_t read_plain(void *context, uint8_t *at, size_t size)
@@ -100,6 +107,7 @@ static int take_key(void *context, const struct rdb_key *key)
     char name[SHOWN_BYTES];
     c->key = (struct record){
         .key = key->name, .database = (uint8_t)key->database, .expires_ms = key->expires_ms};
+    bytes_copy(beginning_of(key->name), c->key_name);
     c->key_counted = false;
     c->key_expired = has_expired(c);
     c->d->expired += c->key_expired;
@@ -193,6 +201,16 @@ static int explain(struct converting *c, int error, const struct rdb_outcome *o)
                   error == -EBADMSG ? "damaged" : "unreadable", o->offset, o->why);
 }
 
+static void name_last_key(struct converting *c)
+{
+    char name[SHOWN_BYTES];
+    size_t used = strlen(c->d->reason);
+    snprintf(c->d->reason + used, sizeof c->d->reason - used,
+             "; the last key that was read is \"%s\" in database %u",
+             shown(bytes_of(c->key_name, beginning_of(c->key.key).size), name),
+             (unsigned)c->key.database);
+}
+
 static int refuse_lacks(struct converting *c)
 {
     char named[40] = "";
@@ -226,7 +244,12 @@ static int convert(struct converting *c, struct allocator *allocator)
         error = begin_once(c);
     if (error == 0)
         error = after_writing(c, new_backup_end(&c->backup));
-    return error == 0 ? 0 : explain(c, error, &outcome);
+    if (error != 0)
+        explain(c, error, &outcome);
+    if ((error == -EBADMSG || error == -ENOTSUP || error == -E2BIG) && c->begun &&
+        !outcome.is_at_end)
+        name_last_key(c);
+    return error;
 }
 
 int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocator *allocator)
@@ -239,7 +262,7 @@ int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocat
         c.now_ms = 0;
     new_backup_init(&c.backup, out, allocator);
     c.backup.dump_stamp = d->stamp;
-    int error = plain_open(&c.plain, in, allocator);
+    int error = plain_open_with_gzip(&c.plain, in, allocator);
     error = error == 0 ? convert(&c, allocator) : refuse(&c, error, "out of memory");
     plain_close(&c.plain);
     new_backup_close(&c.backup);
