@@ -1,6 +1,7 @@
 /* simple-kv: reads the options, and runs the server or a tool. */
 #include "kv/options/options.h"
 #include "kv/options/variables.h"
+#include "kv/server/converter.h"
 #include "kv/server/log.h"
 #include "kv/server/server.h"
 #include "kv/tools/exchange.h"
@@ -8,6 +9,7 @@
 #include "kv/tools/fetch.h"
 #include "kv/tools/healthcheck.h"
 #include "kv/tools/import_rdb.h"
+#include "kv/tools/sync_answer.h"
 #include "kv/tools/verify.h"
 #include "version.h"
 
@@ -44,6 +46,8 @@ static void warn_of_variables(const struct options *o)
 int main(int argc, char **argv)
 {
     open_closed_streams();
+    if (argc == 2 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
+        return sync_answer_run(stdin, stdout, argv[1]);
     struct options options;
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(&options, argc, argv, environ, error, sizeof error) != 0) {

@@ -2,6 +2,7 @@
 #include "kv/server/process.h"
 
 #include "kv/base/check.h"
+#include "kv/server/converter.h"
 #include "net/conn.h"
 #include "os/ignored.h"
 #include "os/neighbour.h"
@@ -122,7 +123,8 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,
                                                   .addresses = tell_addresses,
-                                                  .is_neighbour = neighbour_is};
+                                                  .is_neighbour = neighbour_is,
+                                                  .converter = &converter_processes};
 }
 
 void host_end_turn(struct host *h)

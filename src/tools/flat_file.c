@@ -28,8 +28,7 @@ void flat_file_close(struct flat_file *f)
 
 /* --- the first pass ------------------------------------------------------------------------ */
 
-/* Returns a file without a name, or NULL with errno set. */
-static FILE *open_temporary(void)
+FILE *flat_file_temporary(void)
 {
     char path[PATH_MAX];
     const char *directory = getenv("TMPDIR");
@@ -51,7 +50,7 @@ static int copy_taken(struct flat_file *f)
 {
     size_t size = f->file.taken;
     if (f->copy == NULL)
-        f->copy = open_temporary();
+        f->copy = flat_file_temporary();
     f->copy_failed =
         f->copy == NULL || fwrite(buffer_bytes(&f->file.in).data, 1, size, f->copy) != size;
     return f->copy_failed ? -EIO : 0;

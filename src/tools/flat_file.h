@@ -33,4 +33,7 @@ int flat_file_survey(struct flat_file *f, struct segment_entry *e);
  * segment_file_next(). -EBADMSG comes after the records of the intact beginning. */
 int flat_file_next(struct flat_file *f, struct record *rec);
 
+/* Returns an empty file without a name, in the place of the copy; NULL with errno set. */
+FILE *flat_file_temporary(void);
+
 #endif

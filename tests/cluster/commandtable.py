@@ -22,7 +22,7 @@ getrange getset hdel hello hexists hget hgetall hincrby hincrbyfloat hkeys hlen 
 hsetnx hstrlen hvals incr incrby incrbyfloat info keys lastsave latency lcs lindex linsert llen lmove lmpop lpop lpos
 lpush lpushx lrange lrem lset ltrim memory mget monitor move mset msetnx multi object persist pexpire pexpireat
 pexpiretime pfadd pfcount pfmerge ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly
-readwrite rename renamenx reset restore
+readwrite rename renamenx replconf reset restore sync
 role rpop rpoplpush rpush rpushx sadd save scan scard script sdiff sdiffstore select
 set setbit setex setnx setrange shutdown sinter sintercard sinterstore sismember slowlog smembers smismember smove
 sort sort_ro spop spublish srandmember srem sscan ssubscribe strlen subscribe substr sunion sunionstore sunsubscribe

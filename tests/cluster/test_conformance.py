@@ -406,7 +406,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
     own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.0"] == "no"}
-    have -= {"shutdown", "monitor", "save"}  # they would end a story, or take long
+    have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 

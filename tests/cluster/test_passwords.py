@@ -27,7 +27,7 @@ USERS = ["monitor", "read", "write", "admin"]  # each is named like its class
 CLASSES = ["anybody", *USERS]
 REFUSED = re.compile(rb"-NOPERM this user has no permissions to run|-NOAUTH Authentication required|-EXECABORT .* NOAUTH ")
 FOREIGN_KEY = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
-FOR_ALL_KEYS = ["BACKUP", "FLUSHALL", "FLUSHDB", "RANDOMKEY", "RESTORE"]
+FOR_ALL_KEYS = ["BACKUP", "FLUSHALL", "FLUSHDB", "RANDOMKEY", "RESTORE", "SYNC"]
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 #ifndef KV_CLIENT_HOST_H
 #define KV_CLIENT_HOST_H
 
+#include "kv/base/bytes.h"
 #include "kv/base/histogram.h"
 
 #include <stdbool.h>
@@ -41,6 +42,18 @@ struct node_process {
     char executable[256];
 };
 
+/* For SYNC: takes a backup, and then gives the answer for the client: a dump.rdb after its size, or an error. */
+struct node_converter {
+    /* Returns NULL with a reason in *why. s: borrowed until close(). */
+    void *(*open)(void *owner, struct session *s, const char **why);
+    /* write() and read() return a number of bytes, or an error. After -EAGAIN, the server calls job_wake() when it is
+     * time to try again. read() returns 0 at the end. */
+    int64_t (*write)(void *converter, struct bytes bytes);
+    void (*end_input)(void *converter);
+    int64_t (*read)(void *converter, uint8_t *at, size_t size);
+    void (*close)(void *converter);
+};
+
 /* Functions of the server that the core calls. */
 struct node_host {
     void *owner;
@@ -52,6 +65,7 @@ struct node_host {
     void (*addresses)(void *owner, const struct session *s, char *theirs, char *ours, size_t size);
     /* True if a client with this IP address is in the node's own network: see --leader-publish. */
     bool (*is_neighbour)(const char *ip);
+    const struct node_converter *converter;
 };
 
 #endif

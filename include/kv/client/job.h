@@ -51,6 +51,9 @@ void job_begin(struct session *s, struct job *j, const struct job_kind *kind);
 void job_step(struct session *s, struct moment now);
 size_t job_read(struct session *s, struct moment now, struct bytes from);
 
+/* Continues a job that has set `reads` to wait for the server. */
+void job_wake(struct session *s);
+
 /* Replies to the job's command. */
 void job_answer(struct session *s, struct moment now);
 

@@ -55,4 +55,7 @@ struct backup {
 /* Starts the session's job. False when out of memory. */
 bool backup_begin_job(struct session *s, struct moment now);
 
+/* The `read` of a job with which the connection ends: discards later commands. */
+size_t backup_ignore_input(struct job *j, struct session *s, struct moment now, struct bytes from);
+
 #endif

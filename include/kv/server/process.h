@@ -12,6 +12,7 @@
 struct host {
     struct loop *loop; /* borrowed */
     uint16_t port; /* listening port */
+    uint32_t converters; /* processes of converter.h */
     uint64_t turn_end_ns; /* end of the last turn; 0 = none yet */
     uint64_t idle_ns; /* libuv's total idle time at turn_end_ns */
     uint64_t longest_ns; /* longest turn since the last reset */

@@ -64,6 +64,12 @@ size_t job_read(struct session *s, struct moment now, struct bytes from)
     return taken;
 }
 
+void job_wake(struct session *s)
+{
+    s->job->reads = false;
+    session_wake(s);
+}
+
 void job_answer(struct session *s, struct moment now)
 {
     const struct job *j = s->job;

@@ -55,8 +55,7 @@ static void send(struct job *j, struct session *s, struct moment now)
     s->closing = s->closing || j->done;
 }
 
-/* Discards commands sent after BACKUP: the connection ends with the backup. */
-static size_t ignore(struct job *j, struct session *s, struct moment now, struct bytes from)
+size_t backup_ignore_input(struct job *j, struct session *s, struct moment now, struct bytes from)
 {
     (void)j;
     (void)s;
@@ -66,7 +65,8 @@ static size_t ignore(struct job *j, struct session *s, struct moment now, struct
 
 bool backup_begin_job(struct session *s, struct moment now)
 {
-    static const struct job_kind KIND = {.step = send, .read = ignore, .close = backup_close_job};
+    static const struct job_kind KIND = {
+        .step = send, .read = backup_ignore_input, .close = backup_close_job};
     struct segment_header header = {
         .kind = SEGMENT_BACKUP, .created_ms = now.wall_ms, .origin = s->clients->replica->origin};
     struct backup *b = backup_begin(s, &KIND);
@@ -79,9 +79,8 @@ bool backup_begin_job(struct session *s, struct moment now)
 
 /* --- restore ------------------------------------------------------------------------------- */
 
-__attribute__((format(printf, 2, 0))) static void add_to_reason_v(struct backup *b,
-                                                                  const char *format,
-                                                                  va_list arguments)
+__attribute__((format(printf, 2, 0))) static void
+add_to_reason_v(struct backup *b, const char *format, va_list arguments)
 {
     size_t used = strlen(b->reason);
     vsnprintf(b->reason + used, sizeof b->reason - used, format, arguments);
@@ -116,8 +115,7 @@ static void name_key(struct backup *b, struct bytes key, uint8_t database)
         else
             add_to_reason(b, "\\x%02x", (unsigned)key.data[i]);
     }
-    add_to_reason(b, "%s\" in database %u", i < key.size ? "..." : "",
-                  (unsigned)database);
+    add_to_reason(b, "%s\" in database %u", i < key.size ? "..." : "", (unsigned)database);
 }
 
 static size_t backup_read_header(struct backup *b, struct bytes from)

@@ -1,0 +1,13 @@
+/* The process of a converter (kv/server/converter.h): turns a backup into the answer to SYNC. */
+#ifndef KV_TOOLS_SYNC_ANSWER_H
+#define KV_TOOLS_SYNC_ANSWER_H
+
+#include <stdio.h>
+
+/* Writes "$SIZE\r\n" and a dump.rdb, or an error of RESP. Keeps the backup and the dump in temporary files.
+ *
+ * directory  for these files, unless TMPDIR is set; "" = /tmp
+ * Returns    the exit status. */
+int sync_answer_run(FILE *in, FILE *out, const char *directory);
+
+#endif
