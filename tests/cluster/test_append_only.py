@@ -25,7 +25,8 @@ HISTORY = [
     ("SELECT", 1), ("SET", "flushed", 1), ("FLUSHDB",), ("SET", "swapped", 1), ("SWAPDB", 1, 15), ("SELECT", 0),
     ("MULTI",), ("INCR", "number:12"), ("SELECT", 1), ("RPUSH", "queue", "a", "b", "c"), ("SELECT", 0), ("EXEC",),
     ("EVAL", "redis.call('LPOP', KEYS[1]) return redis.call('SADD', 'popped', 'a', 'b', 'c')", 1, "list"),
-    ("SPOP", "popped"), ("BRPOPLPUSH", "list", "moved", 1), ("BZPOPMIN", "zset:small", 1), ("RENAME", "set:15", "renamed"),
+    ("SPOP", "popped"), ("BRPOPLPUSH", "list", "moved", 1), ("BZPOPMIN", "zset:small", 1),
+    ("RENAME", "set:15", "renamed"),
     ("INCRBYFLOAT", "float", "0.1"), ("HINCRBYFLOAT", "hash:large", 1, "0.5"), ("GETSET", "number:13", "new"),
     ("SETEX", "session", 10**9, "x"), ("SET", "lock", "x", "NX", "PX", 10**12), ("PERSIST", "expires:list"),
     ("PEXPIREAT", "hash:small", LATER), ("HSET", "hash:small", "later", 1), ("GETDEL", "number:0"),
@@ -39,7 +40,8 @@ HISTORY = [
 def write_files(path, *options, program="redis-server", read=lambda conn: None):
     """Returns what `read` returns."""
     path.mkdir(exist_ok=True)
-    with closing(RedisServer(path, "--appendonly", "yes", *options, program=program)) as server, server.connect() as conn:
+    server = RedisServer(path, "--appendonly", "yes", *options, program=program)
+    with closing(server), server.connect() as conn:
         fill(conn)
         conn.value("BGREWRITEAOF")
         eventually(lambda: b"aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0" in conn.value("INFO", "persistence"),
@@ -81,7 +83,8 @@ def test_a_node_starts_from_the_files_once_and_leaves_them_unchanged(kv, tmp_pat
 
 @pytest.mark.parametrize("name, preamble", [("installed", "no"), ("redis", "yes"), ("valkey", "yes")])
 def test_the_files_of_other_servers_load(kv, tmp_path, name, preamble):
-    program = shutil.which("redis-server") if name == "installed" else REPOSITORY / f"build-test/{name}/bin/{name}-server"
+    newer = REPOSITORY / f"build-test/{name}/bin/{name}-server"
+    program = shutil.which("redis-server") if name == "installed" else newer
     if not os.path.exists(program):
         pytest.skip(f"{name}-server is not installed in build-test")
     path = tmp_path / "data"

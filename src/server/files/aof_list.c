@@ -73,6 +73,11 @@ static bool is_file_name(struct bytes name)
            memchr(name.data, '/', name.size) == NULL && memchr(name.data, 0, name.size) == NULL;
 }
 
+static bool is_type(struct bytes type)
+{
+    return type.size == 1 && type.data[0] != 0 && strchr("bhi", type.data[0]) != NULL;
+}
+
 /* Adds the file of a line if it has this type. */
 static bool take_line(struct aof_list *l, const char *line, uint8_t wanted, unsigned number)
 {
@@ -82,7 +87,7 @@ static bool take_line(struct aof_list *l, const char *line, uint8_t wanted, unsi
     buffer_init(&words.words, l->paths.allocator);
     bool taken = resp_split_inline(bytes_of(line, strcspn(line, "\r\n")), &scratch, &words) == 0;
     struct bytes name = value_of(&words, "file"), type = value_of(&words, "type");
-    if (!taken || !is_file_name(name) || type.size != 1 || memchr("bhi", type.data[0], 3) == NULL)
+    if (!taken || !is_file_name(name) || !is_type(type))
         taken = aof_list_refuse(
             l, "line %u of the manifest is damaged; expected: file NAME seq NUMBER type b|h|i",
             number);
