@@ -194,6 +194,8 @@ def test_the_dumps_of_a_master_and_its_replica_come_once(kv, tmp_path):
         to_master.value("RPUSH", "queue", "a", "b", "c")
         to_master.value("SET", "later", "1")
         eventually(lambda: to_replica.value("EXISTS", "later") == 1, 20, "the replica has all keys")
+        eventually(lambda: b"rdb_bgsave_in_progress:0" in to_master.value("INFO", "persistence"), 20,
+                   "the master has noticed the end of its dump for the replica")
         to_replica.value("SAVE")
         to_master.value("DEL", "later")
         to_master.value("SAVE")
