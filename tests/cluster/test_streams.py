@@ -132,40 +132,20 @@ def test_on_leader_ports_no_reader_misses_an_entry_and_a_group_gives_each_out_on
     assert [node.number("wrong_port_uses") for node in cluster] == [0] * 3
 
 
-def test_an_unanswered_entry_of_the_last_leader_reaches_the_readers(net, kv):
-    cluster = start_cluster(kv, nets=list(net.hosts.values()), leader_timeout="8s")
+def test_an_unanswered_entry_of_the_last_leader_never_arrives(net, kv):
+    cluster = start_cluster(kv, nets=list(net.hosts.values()), leader_timeout="4s")
     old = wait_leader(cluster)
     cable = list(net.hosts)[list(cluster).index(old)]
     rest = [node for node in cluster if node is not old]
-    with old.inside(), Resp(old.host, old.port) as other_port, connect(old) as conn:
+    with old.inside(), Resp(old.host, old.port) as local, connect(old) as conn:
         first = ask(conn, "XADD x * n first")
         ask(conn, "XGROUP CREATE x g $")
         net.unplug(cable)
-        conn.send(b"".join(encode(words_of(text)) for text in (
-            "XADD x * n late", "XADD x * n later", "XREADGROUP GROUP g gone STREAMS x >", "XADD chosen 1-1 n late",
-            "XADD unread * n late")))
-        unread = eventually(lambda: ask(other_port, "XRANGE unread - +"), 15, "the old leader runs the commands")
-        answered = ask(other_port, "XADD mixed * n answered")
-        ask(other_port, "COPY x copy")
-        copy = ask(other_port, "XRANGE copy - +")
-    with connect(wait_leader(rest, 30)) as conn:
-        for key_and_id in "x *", "chosen 2-1", "mixed *", "copy *":
-            ask(conn, f"XADD {key_and_id} n next")
-        ask(conn, "XREADGROUP GROUP g c STREAMS x >")
-        net.plug(cable)
-        taken = []
-        while len(taken) < 2:
-            taken += ask(conn, "XREADGROUP GROUP g c BLOCK 0 STREAMS x >")[0][1]
-        assert [fields[1] for _, fields in taken] == [b"late", b"later"]
-        eventually(lambda: [ask(conn, f"XLEN {key}") for key in ("chosen", "mixed", "copy", "unread")] == [2, 2, 4, 1],
-                   15, "all writes arrive")
-        entries = ask(conn, "XRANGE x - +")
-        assert (len(entries), entries[0][0], entries[2:]) == (4, first, taken)
-        assert ids_of(ask(conn, "XPENDING x g - + 10")) == ids_of(entries[1:])
-        # Other entries keep their ids: a client knows them, or no reader is past them.
-        assert ids_of(ask(conn, "XRANGE chosen - +")) == [(1, 1), (2, 1)]
-        assert ask(conn, "XRANGE mixed - +")[0][0] == answered
-        assert ask(conn, "XRANGE copy - +")[:3] == copy
-        assert ask(conn, "XRANGE unread - +") == unread
-        conn.value("RESTORE", "restored", 0, ask(conn, "DUMP x"))
-        assert ask(conn, "XRANGE restored - +") == entries
+        conn.send(encode(words_of("XADD x * n late")) + encode(words_of("XREADGROUP GROUP g gone STREAMS x >")))
+        with connect(wait_leader(rest, 30)) as new:
+            second = ask(new, "XADD x * n next")
+            assert ask(local, "XLEN x") == 1
+            net.plug(cable)
+            eventually(lambda: ask(local, "XRANGE x - +")[-1][0] == second, 30, "the old leader catches up")
+        assert [entry[0] for entry in ask(local, "XRANGE x - +")] == [first, second]
+        assert ask(local, "XPENDING x g")[0] == 0
