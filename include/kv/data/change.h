@@ -6,7 +6,7 @@
 
 enum key_change {
     /* The record has won: that of a client, of a peer, of the disk or of an eviction. With `flush`, it can have deleted
-     * any key of its database. */
+     * any key of its database. Also: the sweep has ended a key's value, although the key has a later expiry. */
     CHANGE_WRITTEN,
     /* The key has expired. The record has only its key, database and expires_ms. This comes with the sweep, so after
      * the time of expiry. If a write comes first, only store_merge_noting() reports it. */
