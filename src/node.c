@@ -6,6 +6,7 @@
 #include "kv/client/events.h"
 #include "kv/client/evict.h"
 #include "kv/client/guests.h"
+#include "kv/client/invalidations.h"
 #include "kv/client/pubsub.h"
 #include "kv/commands/sentinel.h"
 #include "kv/commands/table.h"
@@ -219,6 +220,8 @@ void node_turn(struct node *n, struct moment now)
     if (awaited_has_ready(&n->clients.awaited))
         blocking_serve(&n->clients, now);
     release_acknowledged(n, now);
+    if (tracking_is_used(&n->clients.tracking))
+        invalidations_send(&n->clients, now);
     election_seal(&n->mesh);
     write_journal(n, now);
     if (routes_turn(&n->clients, now)) {
@@ -258,6 +261,7 @@ static void move_stamps(struct node *n, struct moment now)
     link_end_all(&n->mesh);
     join_refused_no_more(&n->mesh);
     uint64_t moved = shift_apply(r, now, &shift);
+    tracking_drop_all(&n->clients.tracking); /* expiries have moved */
     election_begin(&n->mesh, now);
     list_for_each (item, &n->clients.sessions) {
         session_shift(container_of(item, struct session, all), &shift);
@@ -381,5 +385,6 @@ bool node_is_busy(const struct node *n)
     return n->clients.script_session != NULL || awaited_has_ready(&n->clients.awaited) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||
            buffer_size(&n->clients.expired) > 0 || n->mesh.pass.hurries ||
-           throttle_has_turn(&n->clients);
+           throttle_has_turn(&n->clients) ||
+           (tracking_is_used(&n->clients.tracking) && invalidations_are_due(&n->clients));
 }

@@ -56,10 +56,12 @@ static void blocked_run_again(struct blocked *b, struct reply *reply)
     replica_begin(call.replica);
     if (s->route != NULL)
         replica_use_log(call.replica);
-    if (gate_waits(verdict))
+    if (gate_waits(verdict)) {
         b->stays = b->gated = true;
-    else if (verdict == GATE_RUN)
+    } else if (verdict == GATE_RUN) {
+        tracking_note_reads(&call); /* the change that has woken it has ended the tracking */
         call.command->run(&call); /* its first run was counted */
+    }
     if (gate_waits(verdict) && verdict != GATE_WAITS_FOR_LEADER) /* see route_may_run() */
         s->clients->woken_waits = true;
     b->job.written = replica_commit(call.replica);

@@ -33,6 +33,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     buffer_init(&clients->expired, r->allocator);
     awaited_init(&clients->awaited, r->allocator, &r->changes,
                  hash_mix(r->config.random_seed, r->origin));
+    tracking_init(&clients->tracking, r->allocator, clients->awaited.seed);
     list_init(&clients->sessions);
     list_init(&clients->waiting);
     list_init(&clients->monitors);
@@ -49,6 +50,16 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     clients->replies_stop_bytes = replies_full_bytes(clients);
     clients->slowlog = slowlog_new(r->allocator);
     return open_to_all(clients) && clients->slowlog != NULL;
+}
+
+struct session *clients_find(const struct clients *clients, uint64_t id)
+{
+    list_for_each (item, &clients->sessions) {
+        struct session *s = container_of(item, struct session, all);
+        if (s->id == id)
+            return session_is_gone(s) ? NULL : s;
+    }
+    return NULL;
 }
 
 struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp)
@@ -221,6 +232,7 @@ void clients_limit_replies(struct clients *clients, struct moment now)
 void clients_close(struct clients *clients)
 {
     CHECK(list_is_empty(&clients->sessions));
+    tracking_close(&clients->tracking);
     buffer_close(&clients->scratch);
     buffer_close(&clients->expired);
     buffer_close(&clients->held.messages);

@@ -5,6 +5,7 @@
 #include "kv/client/blocking.h"
 #include "kv/client/evict.h"
 #include "kv/client/gate.h"
+#include "kv/client/invalidations.h"
 #include "kv/client/monitor.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/transaction.h"
@@ -53,6 +54,21 @@ static void run_monitored(struct command_call *call, struct call_statistics *cal
         monitor_show(call);
 }
 
+/* Not inlined, so that it costs nothing without monitors and trackers. */
+__attribute__((noinline)) static void run_observed(struct command_call *call,
+                                                   struct call_statistics *calls)
+{
+    struct tracking *tracking = &call->clients->tracking;
+    const struct command_call *outer = tracking->running;
+    tracking_note_reads(call);
+    tracking->running = call;
+    if (list_is_empty(&call->clients->monitors))
+        run_timed(call, calls);
+    else
+        run_monitored(call, calls);
+    tracking->running = outer;
+}
+
 /* Runs the call unless the gate has refused it, and counts it. */
 static inline void run_call(struct command_call *call, enum gate_verdict verdict)
 {
@@ -62,10 +78,10 @@ static inline void run_call(struct command_call *call, enum gate_verdict verdict
         return;
     }
     struct call_statistics *calls = statistics_of(call);
-    if (list_is_empty(&call->clients->monitors))
+    if (call->clients->observers == 0)
         run_timed(call, calls);
     else
-        run_monitored(call, calls);
+        run_observed(call, calls);
     if (call->reply->errors == call->reply->errors_counted)
         calls->calls++;
     else
@@ -144,8 +160,11 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     /* Fast path: nearly every reply may be sent at once. */
     if (call.wait.wanted || out != &s->out || buffer_failed(out))
         session_settle(s, now, before, &call.wait);
-    if (s->subscriber != NULL)
+    if (s->subscriber != NULL) { /* every tracker has one */
         pubsub_send_late(s, now);
+        tracking_end_command(s);
+        invalidations_send(s->clients, now);
+    }
     return true;
 }
 

@@ -1,6 +1,7 @@
 /* Client sessions: run commands, and keep the replies in order. */
 #include "session/session_internal.h"
 
+#include "kv/client/invalidations.h"
 #include "kv/client/job.h"
 #include "kv/client/line.h"
 #include "kv/client/pubsub.h"
@@ -46,6 +47,7 @@ void session_close(struct session *s)
     if (s->route != NULL)
         route_close(s);
     transaction_free(s);
+    tracking_forget(s);
     pubsub_end(s);
     session_forget_partial(s);
     free_labels(s);
@@ -106,6 +108,9 @@ void session_read(struct session *s, struct moment now, struct bytes bytes)
     session_wake(s);
     if (s->closing || s->failed || (s->route != NULL && !route_read(s, now, bytes)))
         return;
+    if (s->subscriber !=
+        NULL) /* a reply then proves that the messages of earlier changes have come */
+        invalidations_send(s->clients, now);
     if (s->owed_bytes > 0 && session_unsent_bytes(s) == 0)
         s->owed_bytes = 0;
     struct bytes input = buffer_join(&s->in, bytes);

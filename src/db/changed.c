@@ -19,4 +19,5 @@ void db_key_changed(void *owner, enum key_change change, const struct record *re
         awaited_note(&clients->awaited, rec->database, rec->key); /* BLPOP, XREAD */
     if (change == CHANGE_EXPIRED)
         events_note_expired(clients, rec);
+    tracking_note_change(clients, change, rec); /* CLIENT TRACKING */
 }

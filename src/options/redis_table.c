@@ -40,6 +40,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     BECOMES("maxmemory-policy", SAME, MAX_MEMORY_POLICY, NULL),
     AT_MOST("maxclients", SAME, MAX_CLIENTS, NULL),
     BECOMES("databases", SAME, DATABASES, NULL),
+    AT_MOST("tracking-table-max-keys", SAME, TRACKED_KEYS, NULL),
     AT_MOST("io-threads", SAME, IO_THREADS, "1=0"),
     BECOMES("notify-keyspace-events", SAME, EVENTS, NULL),
     AT_MOST("busy-reply-threshold lua-time-limit", SAME, SCRIPT_TIMEOUT, "0=1d"),
@@ -169,7 +170,7 @@ static const struct redis_setting REDIS_TABLE[] = {
               "rdma-bind rdma-completion-vector rdma-rx-size "
               "acl-pubsub-default enable-debug-command enable-module-command "
               "enable-protected-configs extended-redis-compatibility locale-collate "
-              "tracking-table-max-keys latency-tracking latency-tracking-info-percentiles "
+              "latency-tracking latency-tracking-info-percentiles "
               "key-memory-histograms slowlog-entry-max-argc slowlog-entry-max-string-len "
               "commandlog-execution-slower-than commandlog-large-reply-max-len "
               "commandlog-large-request-max-len commandlog-reply-larger-than "

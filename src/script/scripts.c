@@ -191,6 +191,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                .how = how,
                                .session = {.clients = call->clients,
                                            .caller = call->session,
+                                           .id = call->session->id,
                                            .user = call->session->user,
                                            .database = call->database,
                                            .database_refused = call->session->database_refused,

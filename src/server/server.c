@@ -402,6 +402,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .max_value_bytes = o->max_value_bytes,
         .backlog_bytes = o->replication_backlog_bytes,
         .keys_limit = o->keys_limit,
+        .tracked_keys_max = o->tracked_keys_max,
         .max_clients = o->max_clients,
         .max_reply_grows = o->max_reply_bytes == OPTIONS_NO_NUMBER,
         .max_reply_bytes =

@@ -261,7 +261,7 @@ def test_hiredis(trio, tmp_path):
 
 NODE_PROGRAMS = ["redis.js redis", "redis.js redis 2", "redis.js redis 3", "redis.js redis5 3",
                  "redis.js redis4", "ioredis.js ioredis", "ioredis.js ioredis6", "ioredis.js iovalkey",
-                 "glide.js 2", "glide.js 3", "sessions.js"]
+                 "glide.js 2", "glide.js 3", "sessions.js", "cache.js"]
 
 
 @pytest.mark.parametrize("program", NODE_PROGRAMS)
@@ -281,8 +281,8 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     ports = {"8081": trio[0].port, "8082": trio[1].port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
     section = re.sub("|".join(ports), lambda found: str(ports[found[0]]), section)
-    shell, python, script, sentinel, channel, lock = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", section,
-                                                                re.M | re.S)
+    shell, python, script, sentinel, channel, cached, lock = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", section,
+                                                                        re.M | re.S)
     assert run("bash", "-e", "-c", shell) == "OK\na ripe apple\n"
     trio.wait_everywhere("fruit", "a ripe apple")
     run("/usr/bin/python3", "-c", python)
@@ -291,6 +291,8 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     program = tmp_path / re.match(r"// (\S+\.mjs)\b", script).group(1)
     program.write_text(script)
     assert run("node", program) == "token-1234\n"
+    program.write_text(cached)
+    assert run("node", program) == "a ripe apple\n" * 2
     assert run("/usr/bin/python3", "-c", sentinel) == "1\n"
     subscribe, publish = channel.splitlines()
     with subprocess.Popen(["bash", "-c", f"exec {subscribe}"], stdout=subprocess.PIPE, text=True) as subscriber:

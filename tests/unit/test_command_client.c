@@ -68,6 +68,8 @@ CLIENT_TEST(command_client_kill_ends_who_is_meant)
     assert_answer(p, "CLIENT KILL ID 2 ADDR 10.0.0.9:2 LADDR 10.0.0.1:8080 USER default", "1");
     assert_true(others[0].killed && session_finished(&others[0]));
     assert_false(list_is_empty(&others[0].ready));
+    assert_null(strstr(pair_command(p, 0, "CLIENT LIST"), "id=2 "));
+    assert_answer(p, "CLIENT LIST ID 2", "0");
     assert_answer(p, "CLIENT KILL TYPE pubsub", "0");
     assert_answer(p, "CLIENT KILL 10.0.0.9:3", "OK");
     assert_true(others[1].killed && !others[2].killed);

@@ -13,6 +13,7 @@
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
 #include "kv/client/throttle.h"
+#include "kv/client/tracking.h"
 #include "kv/peer/join.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/tunnel.h"
@@ -49,6 +50,7 @@ struct clients {
     struct node_periodic periodic;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list monitors; /* struct subscriber: see monitor.h */
+    uint32_t observers; /* monitors and trackers: without them, commands take a shorter way */
     struct awaited awaited; /* keys that clients watch or wait for */
     struct list blocked; /* commands that wait for an item: blocking.c */
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
@@ -77,6 +79,7 @@ struct clients {
     uint32_t session_count;
     uint32_t backups; /* being sent to clients */
     uint64_t last_session_id;
+    struct tracking tracking;
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
@@ -105,6 +108,9 @@ bool clients_have_turn(const struct clients *clients);
 
 /* Logs that a client is refused because of --max-clients, and returns the error for it. */
 struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp);
+
+/* Returns the session with this id. NULL if there is none, or if it only waits for its client to close the connection. */
+struct session *clients_find(const struct clients *clients, uint64_t id);
 
 /* All sessions must be closed before. */
 void clients_close(struct clients *clients);

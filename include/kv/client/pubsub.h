@@ -21,7 +21,7 @@
 
 struct subscription;
 
-/* What a session has if it has ever subscribed. */
+/* What a session has if it has ever subscribed, or gets other messages: monitor.h, tracking.h. */
 struct subscriber {
     struct session *session;
     struct list monitoring; /* in clients.monitors: see monitor.h */

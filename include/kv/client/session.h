@@ -22,6 +22,7 @@ struct record;
 struct resp_reader;
 struct route;
 struct subscriber;
+struct tracker;
 struct transaction;
 struct user;
 
@@ -46,7 +47,7 @@ struct session {
     struct buffer out; /* replies that may be sent */
     struct buffer pending_text; /* text of the first pending reply and of all later ones */
     struct buffer pending; /* struct pending_reply, oldest first */
-    uint64_t id; /* counts from 1 on this node */
+    uint64_t id; /* counts from 1 on this node. A script's session has that of its client */
     bool begun; /* its first line was checked for other protocols */
     bool line_returns; /* the current line ended with \r\n */
     enum reply_form form; /* of its replies; RESP after the first array or HELLO */
@@ -80,6 +81,8 @@ struct session {
     bool input_ended; /* the client has closed its side */
     bool closing; /* reads no more; close after all replies are sent */
     bool failed; /* close at once: out of memory, or over --max-output-total */
+    bool is_target; /* CLIENT TRACKING REDIRECT has named it */
+    struct tracker *tracker; /* CLIENT TRACKING: tracking.h; owned; NULL = off */
 };
 
 /* s: the caller's memory. clients: borrowed. */
@@ -122,6 +125,12 @@ bool session_wants_input(const struct session *s);
 
 /* True if the server must close the connection now. */
 bool session_finished(const struct session *s);
+
+/* True if the connection has ended for its client. The server keeps the socket a little longer, until the client closes it. */
+static inline bool session_is_gone(const struct session *s)
+{
+    return s->killed || (s->closing && session_finished(s));
+}
 
 /* Returns the bytes of replies that the client has not taken yet. */
 static inline size_t session_unsent_bytes(const struct session *s)

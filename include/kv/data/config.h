@@ -51,6 +51,7 @@ struct node_config {
     uint64_t max_value_bytes;
     uint64_t backlog_bytes; /* read this and tombstone_memory_bytes through headroom.h */
     uint64_t keys_limit;
+    uint64_t tracked_keys_max; /* --tracking-table-max-keys; 0 = no limit */
     uint32_t max_clients;
     uint32_t databases; /* SELECT takes 0 to this - 1 */
     uint64_t max_output_bytes; /* unsent replies of one client */

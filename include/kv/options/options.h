@@ -104,6 +104,7 @@ struct options {
     uint16_t http_port; /* 0 = no HTTP */
     char http_bind[OPTIONS_TEXT_MAX]; /* like bind */
     uint64_t replication_backlog_bytes; /* at least 1 MiB */
+    uint64_t tracked_keys_max; /* 0 = no limit */
     uint64_t keys_limit; /* keys in the store above which KEYS is refused, or OPTIONS_NO_NUMBER */
     uint64_t max_reply_bytes; /* at least 64 KiB, or OPTIONS_NO_NUMBER */
     uint64_t max_query_bytes; /* at least 64 KiB */

@@ -145,6 +145,8 @@ enum option_kind {
       "number of databases that SELECT chooses from")                                              \
     X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
       "number of keys in the store above which KEYS is refused")                                   \
+    X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, 0, UINT32_MAX, OPTION_AT(tracked_keys_max), \
+      "1000000", "N", "keys that are tracked for caches of clients; 0 = no limit")                 \
     X(MAX_OUTPUT, "max-output", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_output_bytes),       \
       "1MiB", "SIZE", "size of unsent replies at which a client's next commands wait")             \
     X(MAX_OUTPUT_TOTAL, "max-output-total", SIZE, OPTIONS_MIB, OPTIONS_TIB,                        \

@@ -11,8 +11,10 @@
 bool monitor_begin(struct session *s)
 {
     struct subscriber *subscriber = pubsub_subscriber(s);
-    if (subscriber != NULL && !monitor_is_on(s))
+    if (subscriber != NULL && !monitor_is_on(s)) {
         list_push_back(&s->clients->monitors, &subscriber->monitoring);
+        s->clients->observers++;
+    }
     return subscriber != NULL;
 }
 

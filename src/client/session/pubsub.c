@@ -119,6 +119,7 @@ void pubsub_end(struct session *s)
         while (s->subscriber->all[kind] != NULL)
             pubsub_remove(s, s->subscriber->all[kind]);
     }
+    s->clients->observers -= !list_is_empty(&s->subscriber->monitoring);
     list_remove(&s->subscriber->monitoring);
     buffer_close(&s->subscriber->late);
     allocator_free(s->clients->replica->allocator, s->subscriber);

@@ -1,4 +1,5 @@
 /* CLIENT: lists, closes and names client connections. */
+#include "client_tracking.h"
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
 #include "kv/client/clients.h"
@@ -61,10 +62,11 @@ static void print_flags(const struct session *s, struct buffer *out)
         buffer_append_text(out, "x");
     if (session_is_waiting(s))
         buffer_append_text(out, "b");
+    if (s->tracker != NULL)
+        buffer_printf(out, "t%s%s", s->tracker->is_broken ? "R" : "",
+                      s->tracker->mode.bcast ? "B" : "");
     if (s->closing)
         buffer_append_text(out, "c");
-    if (s->killed)
-        buffer_append_text(out, "A");
     if (buffer_size(out) == before)
         buffer_append_text(out, "N");
 }
@@ -108,7 +110,8 @@ static void print_client(const struct command_call *call, const struct session *
                   output_bytes(s) > 0 ? "w" : "");
     print_command(call, s, out);
     print_text(out, " user=", (s->user == NULL ? &s->clients->users.standard : s->user)->name);
-    buffer_printf(out, " redir=-1 resp=%d", s->form == REPLY_RESP3 ? 3 : 2);
+    buffer_printf(out, " redir=%" PRId64 " resp=%d", client_redirect(s),
+                  s->form == REPLY_RESP3 ? 3 : 2);
     print_text(out, " lib-name=", session_label(s, SESSION_LIBRARY_NAME));
     print_text(out, " lib-ver=", session_label(s, SESSION_LIBRARY_VERSION));
     buffer_append_text(out, "\n");
@@ -149,20 +152,10 @@ static void client_list_all(struct command_call *call, enum client_type type)
     buffer_init(&text, call->replica->allocator);
     list_for_each (item, &call->clients->sessions) {
         const struct session *s = container_of(item, struct session, all);
-        if (is_of_type(s, type))
+        if (is_of_type(s, type) && !session_is_gone(s))
             print_client(call, s, &text);
     }
     command_reply_text(call, &text);
-}
-
-static struct session *find_client(const struct clients *clients, uint64_t id)
-{
-    list_for_each (item, &clients->sessions) {
-        struct session *s = container_of(item, struct session, all);
-        if (s->id == id)
-            return s;
-    }
-    return NULL;
 }
 
 static void list_by_id(struct command_call *call)
@@ -176,7 +169,7 @@ static void list_by_id(struct command_call *call)
             buffer_close(&text);
             return;
         }
-        const struct session *s = id <= 0 ? NULL : find_client(call->clients, (uint64_t)id);
+        const struct session *s = id <= 0 ? NULL : clients_find(call->clients, (uint64_t)id);
         if (s != NULL)
             print_client(call, s, &text);
     }
@@ -210,7 +203,8 @@ static bool is_meant(const struct command_call *call, const struct session *s,
                      const struct client_filter *filter)
 {
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
-    if (!is_of_type(s, filter->type) || s->killed || (filter->skips_self && s == call->session) ||
+    if (!is_of_type(s, filter->type) || session_is_gone(s) ||
+        (filter->skips_self && s == call->session) ||
         (filter->id != 0 && s->id != (uint64_t)filter->id) ||
         (filter->user != NULL && s->user != filter->user) || !may_disturb(call, s))
         return false;
@@ -324,7 +318,7 @@ static void cmd_client_unblock(struct command_call *call)
     }
     if (!command_integer(call, 2, &id))
         return;
-    struct session *s = id <= 0 ? NULL : find_client(call->clients, (uint64_t)id);
+    struct session *s = id <= 0 ? NULL : clients_find(call->clients, (uint64_t)id);
     bool blocked = s != NULL && blocking_is_blocked(s) && may_disturb(call, s);
     if (blocked)
         blocking_end(s, call->now, with_error ? BLOCKING_ERROR : BLOCKING_TIMEOUT);
@@ -407,6 +401,10 @@ static void cmd_client_reply(struct command_call *call)
 static void cmd_client_help(struct command_call *call)
 {
     static const char *const lines[] = {
+        "CACHING (YES|NO)",
+        "    Track the keys of the next command (OPTIN), or do not track them (OPTOUT).",
+        "GETREDIR",
+        "    Return the ID of the connection that gets this connection's invalidations.",
         "GETNAME",
         "    Return the name of the current connection.",
         "ID",
@@ -443,6 +441,11 @@ static void cmd_client_help(struct command_call *call)
         "    Tell which client library the current connection uses.",
         "SETNAME <name>",
         "    Assign the name <name> to the current connection.",
+        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
+        "         [OPTIN] [OPTOUT] [NOLOOP]",
+        "    Send invalidations for the keys that this client may have cached.",
+        "TRACKINGINFO",
+        "    Return the tracking mode of the current connection.",
         "UNBLOCK <clientid> [TIMEOUT|ERROR]",
         "    Unblock the specified blocked client.",
     };
@@ -450,7 +453,9 @@ static void cmd_client_help(struct command_call *call)
 }
 
 static const struct command subcommands_client[] = {
+    {"CACHING", cmd_client_caching, .access = ACCESS_READ, .arity = 3},
     {"GETNAME", cmd_client_getname, .access = ACCESS_MONITOR, .arity = 2},
+    {"GETREDIR", cmd_client_getredir, .access = ACCESS_MONITOR, .arity = 2},
     {"HELP", cmd_client_help, .access = ACCESS_MONITOR, .arity = 2},
     {"ID", cmd_client_id, .access = ACCESS_MONITOR, .arity = 2},
     {"INFO", cmd_client_info, .access = ACCESS_MONITOR, .arity = 2},
@@ -463,6 +468,8 @@ static const struct command subcommands_client[] = {
     {"REPLY", cmd_client_reply, .access = ACCESS_MONITOR, .arity = 3},
     {"SETINFO", cmd_client_setinfo, .access = ACCESS_MONITOR, .arity = 4},
     {"SETNAME", cmd_client_setname, .access = ACCESS_MONITOR, .arity = 3},
+    {"TRACKING", cmd_client_tracking, .access = ACCESS_READ, .arity = -3},
+    {"TRACKINGINFO", cmd_client_trackinginfo, .access = ACCESS_MONITOR, .arity = 2},
     {"UNBLOCK", cmd_client_unblock, .access = ACCESS_WRITE, .arity = -3,
      .info = "+admin +@admin +@dangerous"},
     {0},

@@ -195,6 +195,7 @@ static void cmd_reset(struct command_call *call)
 {
     struct session *s = call->session;
     transaction_free(s);
+    tracking_end(s);
     pubsub_end(s);
     session_set_label(s, SESSION_NAME, bytes_of(NULL, 0));
     if (s->replies != SESSION_SKIPS_THIS) /* which also holds for this reply */

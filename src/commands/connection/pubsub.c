@@ -38,7 +38,7 @@ static bool is_of_sentinel(struct bytes name)
 }
 
 /* Checks words[first] to words[last], or replies with an error. Every user may subscribe to the channels of a sentinel.
- * Every user may subscribe to keyspace events, and gets only those of the user's keys. */
+ * Every user may subscribe to keyspace events and invalidations, and gets only those of the user's keys. */
 static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t first, size_t last,
                         bool subscribes)
 {
@@ -50,7 +50,8 @@ static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t 
             return false;
         }
         if (may_use(call, kind, name) || (subscribes && kind != TOPIC_SHARD &&
-                                          (pubsub_is_about_keys(name) || is_of_sentinel(name))))
+                                          (pubsub_is_about_keys(name) || is_of_sentinel(name) ||
+                                           bytes_equal(name, bytes_text(TRACKING_CHANNEL)))))
             continue;
         reply_known_error(
             call->reply,

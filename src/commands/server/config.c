@@ -80,6 +80,16 @@ static void set_latency_threshold(struct clients *clients, int64_t value)
     clients->slowlog->latency_threshold_ms = (uint64_t)value;
 }
 
+static int64_t tracked_keys(const struct clients *clients)
+{
+    return (int64_t)clients->replica->config.tracked_keys_max;
+}
+
+static void set_tracked_keys(struct clients *clients, int64_t value)
+{
+    clients->replica->config.tracked_keys_max = (uint64_t)value;
+}
+
 static int64_t max_clients(const struct clients *clients)
 {
     return clients->replica->config.max_clients;
@@ -150,6 +160,10 @@ static const struct setting settings[] = {
      .write = set_slow_length,
      .most = SLOWLOG_LENGTH_MAX},
     {.name = "timeout", .text = "0"},
+    {.name = "tracking-table-max-keys",
+     .read = tracked_keys,
+     .write = set_tracked_keys,
+     .most = UINT32_MAX},
 };
 #define SETTING_COUNT (sizeof settings / sizeof settings[0])
 

@@ -64,7 +64,7 @@ static void tell_clients(const struct facts *f)
                 "Maximum number of clients (--max-clients)");
     fact_number(f, "blocked_clients", waiting, "clients_waiting",
                 "Clients whose replies wait for peers, for the disk, or for an item of a list");
-    fact_info(f, "tracking_clients", 0);
+    fact_info(f, "tracking_clients", HASH_COUNT(clients->tracking.trackers));
     fact_info(f, "clients_in_timeout_table", 0);
 }
 
@@ -152,6 +152,10 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "pubsubshard_channels", topics_count(topics, TOPIC_SHARD));
     fact_info(f, "latest_fork_usec", 0);
     fact_info(f, "total_forks", 0);
+    const struct tracking *tracking = &f->clients->tracking;
+    fact_info(f, "tracking_total_keys", tracked_keys_count(&tracking->keys));
+    fact_info(f, "tracking_total_items", tracking->keys.readers);
+    fact_info(f, "tracking_total_prefixes", tracking->prefixes.count);
     fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
 }
 

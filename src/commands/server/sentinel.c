@@ -268,7 +268,9 @@ void sentinel_mark(struct session *guest, const struct buffer *out)
     /* A message must not follow half a reply, or come before the confirmation of its subscription. */
     bool is_complete = guest->job == NULL && buffer_size(&guest->pending_text) == 0 &&
                        (out == &guest->out || buffer_size(&guest->out) == 0);
-    if (guest->subscriber != NULL && is_complete && !guest->closing) {
+    /* A client with a cache must learn at once that it gets no more invalidations. */
+    bool may_wait = !guest->closing && guest->tracker == NULL && !guest->is_target;
+    if (guest->subscriber != NULL && is_complete && may_wait) {
         for (unsigned i = 0; i < MARKED_COUNT; i++)
             mark |= (unsigned)pubsub_has(guest, MARKED[i].kind, bytes_text(MARKED[i].name)) << i;
     }
