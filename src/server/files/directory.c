@@ -6,6 +6,8 @@
 #define _GNU_SOURCE /* F_OFD_SETLK */
 #include "file_disk_internal.h"
 
+#include "../os/container.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -88,15 +90,32 @@ static int lock_for_reading(int fd)
 
 /* --- open ---------------------------------------------------------------------------------- */
 
+#define ADVICE_BYTES 200
+
+/* The images of Redis and Valkey give their volume to a user of their own. */
+static void advise_owner(uid_t owner, char advice[ADVICE_BYTES])
+{
+    const unsigned own = geteuid();
+    const bool in_container = runs_in_container();
+    if (in_container && owner != 0 && owner != own)
+        snprintf(advice, ADVICE_BYTES,
+                 "; it belongs to uid %u, and simple-kv runs as uid %u: add the line user: \"%u\" "
+                 "to the service (docker run: --user %u)",
+                 (unsigned)owner, own, (unsigned)owner, (unsigned)owner);
+    else
+        snprintf(advice, ADVICE_BYTES, "; it must belong to the user that runs simple-kv, uid %u%s",
+                 own, in_container ? ": run chown -R on the host" : "");
+}
+
 /* Writes into `reason` what is wrong with the directory and how to fix it. Returns `error`. */
 static int directory_refuse(const struct file_disk *d, int error, const char *doing,
                             char reason[FILE_DISK_REASON_BYTES])
 {
     const char *advice = "";
-    char permission[120];
+    char permission[ADVICE_BYTES];
+    struct stat status;
     if (error == -EACCES || error == -EPERM) {
-        snprintf(permission, sizeof permission,
-                 "; it must belong to the user that runs simple-kv, uid %u", (unsigned)geteuid());
+        advise_owner(stat(d->path, &status) == 0 ? status.st_uid : 0, permission);
         advice = permission;
     } else if (error == -ENOENT) {
         advice = "; the directory that it is to be in has to exist";
@@ -154,6 +173,27 @@ static int open_path(struct file_disk *d, char reason[FILE_DISK_REASON_BYTES])
     return error == 0 ? 0 : directory_refuse(d, error, "sync the directory that it is in", reason);
 }
 
+/* Some images let every user write to their volume, but not read its files. This is checked before the lock file is
+ * created: after the advice, the node runs as another user, which could not write this file. */
+static int check_files_of_redis(const struct file_disk *d, char reason[FILE_DISK_REASON_BYTES])
+{
+    static const char *const NAMES[] = {"dump.rdb", "appendonlydir", "appendonly.aof"};
+    char advice[ADVICE_BYTES];
+    struct stat status;
+    if (d->mode != FILE_DISK_OWN || faccessat(d->directory, FILE_DISK_LOCK, F_OK, 0) == 0)
+        return 0;
+    for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
+        if (fstatat(d->directory, NAMES[i], &status, 0) != 0 ||
+            faccessat(d->directory, NAMES[i], R_OK, AT_EACCESS) == 0 || errno != EACCES)
+            continue;
+        advise_owner(status.st_uid, advice);
+        snprintf(reason, FILE_DISK_REASON_BYTES, "data directory \"%.200s\": cannot read %s: %s%s",
+                 d->path, NAMES[i], strerror(EACCES), advice);
+        return -EACCES;
+    }
+    return 0;
+}
+
 /* The kernel releases the lock when this process ends, even if it crashes. */
 static int take_lock(struct file_disk *d, char reason[FILE_DISK_REASON_BYTES])
 {
@@ -207,6 +247,8 @@ static void directory_note_absolute(struct file_disk *d)
 int directory_open(struct file_disk *d, char reason[FILE_DISK_REASON_BYTES])
 {
     int error = open_path(d, reason);
+    if (error == 0)
+        error = check_files_of_redis(d, reason);
     if (error != 0)
         return error;
     if (d->mode == FILE_DISK_LOOK)
