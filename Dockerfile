@@ -1,4 +1,4 @@
-# The simple-kv image: the server, a shell and nc, on Debian's slim base.
+# The simple-kv image: the server, redis-cli, a shell and nc, on Debian's slim base.
 #
 #   docker build -t simple-kv .
 #
@@ -26,20 +26,28 @@ RUN cmake -S . -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DBUILD_TESTS=OFF \
 # ---- run
 FROM ${BASE_IMAGE}
 
+# Numbers as users, so that `runAsNonRoot` of an orchestrator can see that they are not root. A named
+# volume mounted at /data takes over its owner. The volumes of Redis and Valkey belong to 999, so this
+# user can run the node, too. It comes before redis-tools, which would choose another number.
+RUN groupadd --gid 10001 kv \
+    && useradd --uid 10001 --gid kv --no-create-home --home-dir /data --shell /usr/sbin/nologin kv \
+    && groupadd --system --gid 999 redis \
+    && useradd --system --uid 999 --gid redis --groups kv --no-create-home --home-dir /data \
+        --shell /usr/sbin/nologin redis \
+    && install -d -o kv -g redis -m 0770 /data
+
+# redis-tools has redis-cli, which most health checks of Redis services call.
 COPY docker/packages-run.txt /tmp/packages.txt
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive xargs -a /tmp/packages.txt \
-        apt-get install -y --no-install-recommends \
+        apt-get install -y --no-install-recommends redis-tools \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /tmp/packages.txt
 
-# A number as user, so that `runAsNonRoot` of an orchestrator can see that it is not root. A named
-# volume mounted at /data takes over its owner.
-RUN groupadd --gid 10001 kv \
-    && useradd --uid 10001 --gid kv --no-create-home --home-dir /data --shell /usr/sbin/nologin kv \
-    && install -d -o kv -g kv -m 0750 /data
-
-# For `command:` lines that were written for the image of Redis and replace the entry point.
-RUN ln -s simple-kv /usr/local/bin/redis-server
+# The names that the `command:` and `healthcheck:` of a Redis or Valkey service use.
+RUN ln -s simple-kv /usr/local/bin/redis-server \
+    && ln -s simple-kv /usr/local/bin/valkey-server \
+    && ln -s /usr/bin/redis-cli /usr/local/bin/redis-cli \
+    && ln -s /usr/bin/redis-cli /usr/local/bin/valkey-cli
 
 USER 10001:10001
 WORKDIR /data
@@ -67,8 +75,9 @@ HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s \
 # The server is process 1 and needs no init: it starts no processes, and on SIGTERM it sends what it
 # owes and exits with 0.
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["simple-kv"]
+ENTRYPOINT ["docker-entrypoint.sh"]
 
+COPY docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
 COPY --from=build /build/simple-kv /usr/local/bin/simple-kv
 
 # Last, so that another version or revision builds nothing again. VERSION is that of CMakeLists.txt.

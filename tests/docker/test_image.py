@@ -11,6 +11,7 @@ import compose_cluster as kv
 pytestmark = pytest.mark.usefixtures("cluster")
 
 USER = 10001
+USER_OF_REDIS = 999
 STOP_TIMEOUT_S = 5
 
 
@@ -65,7 +66,7 @@ def test_the_user_is_a_number():
 
 
 def test_data_belongs_to_the_server_and_all_else_is_read_only():
-    assert inside("stat", "-c", "%u:%g", "/data").strip() == f"{USER}:{USER}"
+    assert inside("stat", "-c", "%u:%g %a", "/data").strip() == f"{USER}:{USER_OF_REDIS} 770"
     inside("sh", "-c", "echo x > /data/probe && rm /data/probe")
     for place in ("/probe", "/tmp/probe", "/usr/local/bin/probe"):
         kv.run("docker", "exec", kv.container("node1"), "touch", place, expect=1)
@@ -80,7 +81,7 @@ def test_labels_and_metadata():
     assert "/data" in config["Volumes"]
     assert "8080/tcp" in config["ExposedPorts"]
     assert config["StopSignal"] == "SIGTERM"
-    assert config["Entrypoint"] == ["simple-kv"]
+    assert config["Entrypoint"] == ["docker-entrypoint.sh"]
 
 
 def test_the_image_holds_a_shell_and_nc_but_no_compiler():

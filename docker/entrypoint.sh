@@ -1,0 +1,43 @@
+#!/bin/sh
+# The entry point of the image. It takes the arguments of simple-kv, and every `command:` that the images of Redis and
+# Valkey take. It always ends with exec, so that the program is process 1 and gets the signals.
+
+is_program() {
+    case $1 in
+        '' | -* | *.conf) return 1 ;;
+        */*) [ -f "$1" ] && [ -x "$1" ] ;;
+        *) command -v "$1" >/dev/null ;;
+    esac
+}
+
+# True if the text for sh -c only starts the server.
+is_only_server() {
+    case $1 in
+        *[\;\&\|]* | *'
+'?*) return 1 ;;
+        'redis-server '* | 'valkey-server '*) return 0 ;;
+    esac
+    return 1
+}
+
+set -f
+# shellcheck disable=SC2086 # as in Valkey's image, the variable is a list of words
+case ${1:-} in
+    redis-server | valkey-server | */redis-server | */valkey-server)
+        exec simple-kv "$@" ${VALKEY_EXTRA_FLAGS:-}
+        ;;
+    sh | */sh)
+        # Debian's shell would stay process 1, and keep SIGTERM from the server.
+        if [ $# = 3 ] && [ "$2" = -c ] && is_only_server "$3"; then
+            set -- "$1" -c "exec $3"
+        fi
+        ;;
+esac
+if is_program "${1:-}"; then
+    exec "$@"
+fi
+if [ -n "${VALKEY_EXTRA_FLAGS:-}" ]; then
+    # shellcheck disable=SC2086
+    exec simple-kv valkey-server "$@" $VALKEY_EXTRA_FLAGS
+fi
+exec simple-kv "$@"
