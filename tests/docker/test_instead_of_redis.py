@@ -1,0 +1,151 @@
+"""Compose services that were written for Redis get our image, and at most one changed line.
+
+All services are one project, so that they start together. The last test makes three nodes of one, as the README says.
+"""
+
+import json
+import re
+
+import pytest
+
+import compose_cluster as kv
+from resp import RedisServer
+
+PROJECT = "simple-kv-instead"
+SUBNET = "10.213.44.0/24"  # Docker could choose the addresses that another test needs
+TIMEOUT_S = 180
+README = re.findall(r"^```yaml\n(.*?)^```", (kv.REPOSITORY / "README.md").read_text(), re.M | re.S)
+
+
+def checked(*test):
+    return {"test": list(test), "interval": "2s", "timeout": "60s", "retries": 90}
+
+
+# name: (the service as it was written for Redis, the one line)
+SERVICES = {
+    "plain": ({"healthcheck": checked("CMD", "redis-cli", "ping")}, {"command": "redis-server --protected-mode no"}),
+    "shell": ({"command": 'sh -c "redis-server --requirepass $$PASSWORD --io-threads 32 --rename-command KEYS \'\'"',
+               "environment": {"PASSWORD": "secret"},
+               "healthcheck": checked("CMD-SHELL", "redis-cli -a $$PASSWORD --raw incr ping | grep '^[0-9]'")}, {}),
+    "valkey": ({"environment": {"VALKEY_EXTRA_FLAGS": "--requirepass secret --maxmemory 64mb"},
+                "healthcheck": checked("CMD-SHELL", "valkey-cli ping | grep PONG")}, {"user": "999:999"}),
+    "snapshot": ({"command": ["--save", "60", "1", "--requirepass", "secret", "--unixsocket", "/tmp/redis.sock"],
+                  "volumes": ["snapshot:/data"],
+                  "healthcheck": checked("CMD", "redis-cli", "-s", "/tmp/redis.sock", "ping")}, {"user": "999"}),
+}
+
+# As with Redis, the health check `redis-cli ping` also succeeds while the server answers LOADING.
+APPLICATION = {
+    "command": ["sh", "-ec", "for host in plain shell valkey snapshot redis; do "
+                "while redis-cli -h $$host PING | grep LOADING; do sleep 1; done; "
+                "redis-cli -e -h $$host SET k v; export REDISCLI_AUTH=secret; done"],
+    "depends_on": {name: {"condition": "service_healthy"} for name in (*SERVICES, "redis")},
+}
+
+
+def fill(volume, directory, *settings):
+    """A real Redis writes the files, and they get the owner and the modes that its image gives them."""
+    directory.mkdir()
+    redis = RedisServer(directory, *settings)
+    try:
+        with redis.connect() as client:
+            client.value("RPUSH", "jobs", "first")
+            client.value("SAVE")
+            client.value("RPUSH", "jobs", "second")
+    finally:
+        redis.close()
+    kv.docker("run", "--rm", "--user=0", "-v", f"{directory}:/from:ro", "-v", f"{PROJECT}_{volume}:/data",
+              kv.PROGRAM_IMAGE, "sh", "-c",
+              "cp -r /from/. /data && chown -R 999:999 /data && chmod -R go= /data && chmod 755 /data")
+
+
+class Project:
+    def __init__(self, directory):
+        self.directory, self.exit_code = directory, None
+        services = {name: {**old, **line} for name, (old, line) in SERVICES.items()} | {"app": APPLICATION}
+        (directory / "others.json").write_text(json.dumps({
+            "services": {name: {**service, "image": kv.PROGRAM_IMAGE} for name, service in services.items()},
+            "networks": {"default": {"ipam": {"config": [{"subnet": SUBNET}]}}},
+            "volumes": {"snapshot": {}, "data": {}}}))
+        self.write(README[0])
+
+    def write(self, text):
+        """On a busy machine, the health check gets more time."""
+        text = text.replace("interval: 2s", "interval: 2s, timeout: 60s, retries: 90")
+        (self.directory / "readme.yml").write_text(text.replace("image: simple-kv", f"image: {kv.PROGRAM_IMAGE}"))
+
+    def compose(self, *words):
+        return kv.compose("-p", PROJECT, "-f", str(self.directory / "readme.yml"),
+                          "-f", str(self.directory / "others.json"), *words, timeout_s=TIMEOUT_S)
+
+    @staticmethod
+    def container(service):
+        return kv.docker("ps", "-aq", "-f", f"label=com.docker.compose.project={PROJECT}",
+                         "-f", f"label=com.docker.compose.service={service}").strip()
+
+    def ask(self, service, *words):
+        """Runs redis-cli in the container of a service."""
+        return kv.run("docker", "exec", "-e", "REDISCLI_AUTH=secret", self.container(service), "redis-cli", *words,
+                      expect=None).split()
+
+
+@pytest.fixture(scope="module")
+def project(image, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("project")
+    made = Project(directory)
+    try:
+        fill("data", directory / "data", "--appendonly", "yes")
+        fill("snapshot", directory / "snapshot")
+        made.compose("up", "-d")
+        made.exit_code = kv.docker("wait", made.container("app"), timeout_s=TIMEOUT_S).strip()
+        yield made
+    finally:
+        print(made.compose("logs", "--no-color", "--tail=40"))
+        made.compose("down", "-v", "-t", "0", "--remove-orphans")
+        kv.run("docker", "volume", "rm", "-f", f"{PROJECT}_data", f"{PROJECT}_snapshot")
+
+
+def test_the_application_starts_after_all_health_checks_and_can_write(project):
+    assert project.exit_code == "0"
+
+
+def test_the_old_volumes_are_loaded(project):
+    assert project.ask("redis", "LRANGE", "jobs", "0", "-1") == ["first", "second"]
+    assert project.ask("snapshot", "-s", "/tmp/redis.sock", "LRANGE", "jobs", "0", "-1") == ["first"]
+
+
+def test_the_settings_take_effect(project):
+    assert project.ask("valkey", "CONFIG", "GET", "maxmemory") == ["maxmemory", str(64 << 20)]
+    assert "unknown" in project.ask("shell", "KEYS", "*")
+
+
+def test_the_server_gets_the_signals_in_spite_of_sh(project):
+    assert kv.docker("exec", project.container("shell"), "cat", "/proc/1/comm") == "redis-server\n"
+
+
+@pytest.mark.parametrize("mode", ["755", "1777"])
+def test_without_the_line_user_the_node_names_it_and_changes_nothing(image, mode):
+    script = (f"touch dump.rdb; chmod 600 dump.rdb; chown -R 999:999 .; chmod {mode} .; "
+              "setpriv --reuid 10001 --regid 10001 --clear-groups redis-server --requirepass x 2>&1; ls -A")
+    said = kv.docker("run", "--rm", "--network=none", "--user=0", kv.PROGRAM_IMAGE, "sh", "-c", script)
+    assert 'add the line user: "999"' in said and said.endswith(")\ndump.rdb\n")
+
+
+def test_one_node_becomes_three_and_then_may_fail(project):
+    def is_ready(service):
+        return {"leader_port_ready:1", "peers_linked:2"} <= set(project.ask(service, "-p", "8080", "INFO", "all"))
+
+    def jobs_seen_from(service):
+        return project.ask(service, "-h", "redis", "LRANGE", "jobs", "0", "-1")
+
+    jobs = ["first", "second", "third"]
+    assert project.ask("redis", "RPUSH", "jobs", "third") == ["3"]
+    secret = project.directory / "kv.secret"
+    kv.cli("secret", str(secret))
+    kv.docker("run", "--rm", "--network=none", "--user=0", "-v", f"{secret}:/secret", kv.PROGRAM_IMAGE,
+              "chgrp", "10001", "/secret")
+    project.write(README[1])
+    project.compose("up", "-d", "redis", "redis2", "redis3")
+    kv.until("the new nodes to be ready", lambda: is_ready("redis2") and is_ready("redis3"), TIMEOUT_S)
+    kv.docker("kill", project.container("redis"))
+    kv.until("the other nodes to answer", lambda: jobs_seen_from("snapshot") == jobs, TIMEOUT_S)
