@@ -23,6 +23,8 @@ struct check {
     uint16_t port;
     int fd; /* owned; -1 = none */
     uint64_t deadline_ms;
+    bool is_refused; /* nothing listens there */
+    char reason[2 * SHOWN_BYTES_MAX]; /* why the check has failed */
 };
 
 static uint64_t healthcheck_now_ms(void)
@@ -32,16 +34,12 @@ static uint64_t healthcheck_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-__attribute__((format(printf, 2, 3))) static int unhealthy(const struct check *c,
-                                                           const char *format, ...)
+__attribute__((format(printf, 2, 3))) static int unhealthy(struct check *c, const char *format, ...)
 {
-    char reason[2 * SHOWN_BYTES_MAX];
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, sizeof reason, format, arguments);
+    vsnprintf(c->reason, sizeof c->reason, format, arguments);
     va_end(arguments);
-    fprintf(stderr, "simple-kv: health check of %s port %u failed: %s\n", c->host,
-            (unsigned)c->port, reason);
     return -1;
 }
 
@@ -88,13 +86,14 @@ static int connect_to_node(struct check *c)
         return unhealthy(c, "%s", gai_strerror(result));
     result = start_connect(c, address);
     freeaddrinfo(address);
+    c->is_refused = result == -ECONNREFUSED;
     if (result != 0)
         return unhealthy(c, "cannot connect: %s", strerror(-result));
     return 0;
 }
 
 /* Reads until the node closes the connection or `answer` is full. */
-static int read_answer(const struct check *c, char answer[ANSWER_BYTES_MAX])
+static int read_answer(struct check *c, char answer[ANSWER_BYTES_MAX])
 {
     size_t used = 0;
     while (used < ANSWER_BYTES_MAX - 1) {
@@ -122,7 +121,7 @@ static const char *show(char shown[SHOWN_BYTES_MAX], const char *start)
     return shown;
 }
 
-static int healthcheck_judge(const struct check *c, const char *answer)
+static int healthcheck_judge(struct check *c, const char *answer)
 {
     static const char READY[] = "+PONG", ERROR[] = "ERROR ", FULL[] = "ERROR too many clients";
     char shown[SHOWN_BYTES_MAX];
@@ -136,18 +135,19 @@ static int healthcheck_judge(const struct check *c, const char *answer)
     return unhealthy(c, "it is not ready: %s", show(shown, answer + strlen(ERROR)));
 }
 
-static int healthcheck_ask(struct check *c)
+static int healthcheck_ask(struct check *c, const char *question, char answer[ANSWER_BYTES_MAX])
 {
-    static const char QUESTION[] = "PING\r\nQUIT\r\n";
-    char answer[ANSWER_BYTES_MAX];
-    if (connect_to_node(c) != 0)
-        return -1;
-    /* The empty send buffer of a new connection has room for the whole command. */
-    if (send(c->fd, QUESTION, strlen(QUESTION), MSG_NOSIGNAL) != (ssize_t)strlen(QUESTION))
-        return unhealthy(c, "cannot ask: %s", strerror(errno));
-    if (read_answer(c, answer) != 0)
-        return -1;
-    return healthcheck_judge(c, answer);
+    int result = connect_to_node(c);
+    /* The empty send buffer of a new connection has room for the whole question. */
+    if (result == 0 &&
+        send(c->fd, question, strlen(question), MSG_NOSIGNAL) != (ssize_t)strlen(question))
+        result = unhealthy(c, "cannot ask: %s", strerror(errno));
+    if (result == 0)
+        result = read_answer(c, answer);
+    if (c->fd >= 0)
+        close(c->fd);
+    c->fd = -1;
+    return result;
 }
 
 /* Returns the address at which a node that listens on `bind` can be reached. */
@@ -159,12 +159,29 @@ static const char *reachable(const char *bind)
     return strcmp(bind, "0.0.0.0") == 0 ? "127.0.0.1" : bind;
 }
 
+static bool is_ready_by_http(const struct options *o, uint64_t deadline_ms)
+{
+    struct check c = {.host = reachable(o->http_bind),
+                      .port = o->http_port,
+                      .fd = -1,
+                      .deadline_ms = deadline_ms};
+    char answer[ANSWER_BYTES_MAX] = "";
+    return healthcheck_ask(&c, "GET /readyz HTTP/1.0\r\n\r\n", answer) == 0 &&
+           strncmp(answer, "HTTP/1.1 200 ", strlen("HTTP/1.1 200 ")) == 0;
+}
+
 int healthcheck_run(const struct options *o)
 {
     struct check c = {.host = reachable(o->bind), .port = o->port, .fd = -1};
+    char answer[ANSWER_BYTES_MAX] = "";
     c.deadline_ms = healthcheck_now_ms() + HEALTHCHECK_TIMEOUT_MS;
-    int result = healthcheck_ask(&c);
-    if (c.fd >= 0)
-        close(c.fd);
-    return result == 0 ? 0 : 1;
+    if (healthcheck_ask(&c, "PING\r\nQUIT\r\n", answer) == 0 && healthcheck_judge(&c, answer) == 0)
+        return 0;
+    /* The health check of the image does not see the node's command line, which can move or close this port. */
+    if (c.is_refused && o->leader_port_is_auto && o->http_port != 0 &&
+        is_ready_by_http(o, c.deadline_ms))
+        return 0;
+    fprintf(stderr, "simple-kv: health check of %s port %u failed: %s\n", c.host, (unsigned)c.port,
+            c.reason);
+    return 1;
 }

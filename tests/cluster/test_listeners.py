@@ -98,6 +98,15 @@ def test_port_0_leaves_only_the_socket(path):
     assert node.returncode == 0
 
 
+def test_the_health_check_of_the_image_finds_a_node_whose_port_has_moved(kv):
+    closed, web = free_ports(2)
+    check = ["--healthcheck", "--port", closed, "--http-port", web]
+    assert kv.run(*check, "--leader-port", "auto", deadline_s=60).returncode == 1
+    kv.node(http_port=web)
+    eventually(lambda: kv.run(*check, "--leader-port", "auto", deadline_s=60).returncode == 0, 60, "it is healthy")
+    assert kv.run(*check, deadline_s=60).returncode == 1
+
+
 def test_a_node_listens_on_each_address_of_bind(kv):
     node = kv.prepare()
     node.arguments = lambda: ["redis-server", "--save", "", "--bind", "127.0.0.1", "127.0.0.2", "-203.0.113.7",
