@@ -23,6 +23,7 @@ def walk(image):
 def down(monkeypatch):
     """The cluster ends with the test, since others have other variables."""
     yield monkeypatch
+    kv.run("docker", "rm", "-f", "-v", "simple-kv-prometheus", expect=None)  # Compose v2 leaves the services of profiles
     kv.compose("down", "-v")
 
 
