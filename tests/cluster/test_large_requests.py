@@ -40,7 +40,7 @@ def test_a_script_returns_a_list_that_is_larger_than_its_usual_memory(kv, script
 def test_a_script_returns_more_than_a_million_items_that_it_has_removed(kv):
     node, count = kv.node(max_reply="1MiB", script_timeout="60s"), 1_100_000
     with node.connect(timeout_s=60) as conn:
-        conn.pipeline(b"EVAL \"for i = 1, 100000 do redis.call('RPUSH', 'l', 'x') end\" 0" for _ in range(11))
+        conn.pipeline(b"RPUSH l" + b" x" * 1000 for _ in range(count // 1000))
         conn.send(b"EVAL \"return redis.call('LPOP', 'l', %d)\" 0\nQUIT\n" % count)
         assert conn.rest().count(b"x\n") == count
 
