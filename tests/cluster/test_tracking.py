@@ -65,7 +65,7 @@ def play(server, mode, redirect, seed):
 
 
 def test_each_mode_invalidates_the_keys_that_redis_does(kv, redis):
-    node, seed = kv.node(), one_seed()
+    node, seed = kv.node(max_clock_drift="1h"), one_seed()  # drops no tombstone, which can cause a message
     for i, mode in enumerate(MODES):
         for redirect in (0, 2 + i % 2):
             for theirs, ours in zip(*(play(server, mode, redirect, seed + i) for server in (redis, node))):

@@ -142,6 +142,20 @@ PAIR_TEST(2, tracking_reports_a_value_that_expires_before_a_concurrent_expiry)
     session_close(&c.session);
 }
 
+CLIENT_TEST(tracking_is_silent_when_a_tombstone_goes)
+{
+    struct pair *p = *state;
+    struct cacher c;
+    start_alone(p);
+    join(&c, p, 0, LOCAL, "BCAST");
+    pair_command(p, 0, "SET k 1\nDEL k");
+    assert_news(&c, INVALIDATE("k"));
+    pair_run(p, 15000);
+    assert_int_equal(p->nodes[0].node->replica.counters.tombstones_dropped, 1);
+    assert_news(&c, "");
+    session_close(&c.session);
+}
+
 /* --- the order ------------------------------------------------------------------------------- */
 
 CLIENT_TEST(tracking_sends_its_message_between_replies)

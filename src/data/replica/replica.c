@@ -367,12 +367,21 @@ static int drop_with_journal(struct replica *r, const struct record *tombstone)
     return error;
 }
 
+/* A drop can remove a value or an expiry, or show parts that the expiry hid. Clients do not see a bare tombstone go. */
+static bool drop_may_show(struct replica *r, const struct record *tombstone)
+{
+    struct record own;
+    return tombstone->kind == RECORD_KEY &&
+           store_find_in(r->store, tombstone->database, tombstone->key, &own) &&
+           (!own.tombstone || store_parts_newest(r->store, tombstone) != 0);
+}
+
 int replica_drop(struct replica *r, const struct record *tombstone)
 {
     struct record dropped = *tombstone;
     dropped.drop = true;
     walks_note(r, &dropped);
-    if (dropped.kind == RECORD_KEY) /* the drop can remove an expiry, or show parts that it hid */
+    if (r->changes.listeners > 0 && drop_may_show(r, &dropped))
         changes_report(&r->changes, CHANGE_WRITTEN, &dropped);
     int error = drop_with_journal(r, tombstone);
     if (error != 0)
