@@ -164,7 +164,8 @@ static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
     /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
     if (n->replica.loading || free_removed(s, FREE_NS))
         return due;
-    uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes;
+    uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes +
+                          n->clients.tracking.keys.memory.bytes;
     bool soon = slabs_return_some(&s->slabs);
     soon |= heap_tick(&s->heap, now.mono_ms, used_bytes);
     return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;

@@ -319,7 +319,8 @@ CLIENT_TEST(tracking_takes_bounded_memory_for_a_request_with_many_keys)
     assert_answer(p, "CONFIG SET maxmemory 1mb", "OK");
     ask(&c, LONG_KEYS("'GET', k .. i"));
     assert_memory_equal(c.got, "_ " DROP_ALL, strlen("_ " DROP_ALL));
-    assert_in_range(tracking_of(p)->keys.memory.bytes, 2u << 20, (3u << 20) + (16u << 10));
+    assert_in_range(tracking_of(p)->keys.memory.bytes, 2u << 20, (5u << 19) + (16u << 10));
+    assert_true(pair_info(p, 0, "used_memory") >= 2u << 20);
 
     ask(&c, "CONFIG SET maxmemory 0\nCLIENT TRACKING OFF\nCLIENT TRACKING ON BCAST");
     pair_command(p, 0, LONG_KEYS("'SET', k .. i, 1"));

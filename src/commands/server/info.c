@@ -71,12 +71,14 @@ static void tell_clients(const struct facts *f)
 static void tell_memory(const struct facts *f)
 {
     const struct replica *r = f->clients->replica;
-    uint64_t used = store_memory_bytes(r->store), resident = f->process.resident_bytes;
+    uint64_t data = store_memory_bytes(r->store);
+    uint64_t used = data + f->clients->tracking.keys.memory.bytes;
+    uint64_t resident = f->process.resident_bytes;
     fact_number(f, "used_memory", used, "memory_bytes", "Memory of keys, values and their tables");
     tell_human(f, "used_memory_human", used);
     fact_info(f, "used_memory_rss", resident);
     tell_human(f, "used_memory_rss_human", resident);
-    fact_info(f, "used_memory_dataset", used);
+    fact_info(f, "used_memory_dataset", data);
     fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
                 "Maximum of memory_bytes (--max-memory), 0 = no limit");
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
@@ -86,9 +88,10 @@ static void tell_memory(const struct facts *f)
                 "Commands that had to wait, because writes came faster than memory was freed");
     fact_text(f, "maxmemory_policy", "%s", eviction_policy_name(r->config.eviction_policy));
     uint64_t counted = eviction_counted_bytes(r);
-    fact_number(f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
-                "memory_not_counted_bytes",
-                "Part of memory_bytes that does not count for the limit: tombstones");
+    fact_number(
+        f, "mem_not_counted_for_evict", used > counted ? used - counted : 0,
+        "memory_not_counted_bytes",
+        "Part of memory_bytes that does not count for the limit: tombstones and tracked keys");
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
     if (used > 0)
