@@ -172,9 +172,17 @@ static void cmd_sentinel_master(struct command_call *call)
     reply_coded_error(call->reply, "LOADING", "no leader: %s", reason);
 }
 
+/* Redis Insight takes every server that answers this for a sentinel. redis-py asks its next sentinel after an empty
+ * list, but not after an error. So the error comes only if no leader is to be expected. */
 static void cmd_sentinel_masters(struct command_call *call)
 {
     const struct member *m = master_of(call);
+    if (m == NULL && entrance_of(call->session)->leader_port == 0 &&
+        count_others(call->session) == 0 && !call->replica->joining) {
+        reply_error(call->reply, "this node is no sentinel, because no node has a --leader-port; "
+                                 "connect to it as to a single Redis");
+        return;
+    }
     reply_list(call->reply, m != NULL);
     if (m != NULL)
         reply_node(call, m, true);
