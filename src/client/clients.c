@@ -241,3 +241,8 @@ void clients_close(struct clients *clients)
     users_close(&clients->users);
     slowlog_free(clients->slowlog);
 }
+
+uint64_t clients_used_memory(const struct clients *clients)
+{
+    return store_memory_bytes(clients->replica->store) + clients->tracking.keys.memory.bytes;
+}

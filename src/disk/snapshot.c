@@ -110,6 +110,7 @@ static void snapshot_begin(struct storage *s, struct moment now)
     p->number = s->current.number;
     p->position = s->current.start;
     p->begun = now;
+    p->begun_records = s->replica->changed_records;
     snapshot_create(s);
 }
 
@@ -174,6 +175,7 @@ static void snapshot_published(struct storage *s, struct moment now)
     s->snapshots++;
     p->retry_mono_ms = 0;
     p->last_saved_ms = p->begun.wall_ms;
+    p->saved_records = p->begun_records;
     p->last_bytes = p->dump.bytes;
     p->last_ms = now.mono_ms - p->begun.mono_ms;
     if (!storage_add_file(s, STORAGE_SNAPSHOT, p->number, p->dump.bytes))

@@ -130,7 +130,8 @@ void cache_open(lua_State *lua)
     cache_empty(lua, SCRIPT_LOADED);
     cache_empty(lua, SCRIPT_YOUNG);
     cache_empty(lua, SCRIPT_OLD);
-    scripts_of(lua)->young = 0;
+    struct scripts *s = scripts_of(lua);
+    s->young = s->old = s->loaded = 0;
 }
 
 /* Replaces the SHA-1 on top of the stack by what the table has for it. If this is nothing, the SHA-1
@@ -156,6 +157,7 @@ static void cache_put(lua_State *lua, enum script_registry table, const char *sh
         lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_OLD);
         cache_empty(lua, SCRIPT_YOUNG);
         s->young = 1;
+        s->old = YOUNG_MAX;
     }
     lua_rawgeti(lua, LUA_REGISTRYINDEX, (int)table);
     lua_pushlstring(lua, sha, SCRIPT_SHA_BYTES);
@@ -205,6 +207,7 @@ bool cache_load(lua_State *lua, const char *sha, struct bytes text, struct reply
     if (!cache_make(lua, text, r))
         return false;
     cache_put(lua, SCRIPT_LOADED, sha);
+    scripts_of(lua)->loaded++;
     return true;
 }
 
@@ -216,7 +219,9 @@ static bool cache_get_any(lua_State *lua, const char *sha, const struct bytes *t
     lua_pushlstring(lua, sha, SCRIPT_SHA_BYTES);
     if (cache_get(lua, SCRIPT_YOUNG) || cache_get(lua, SCRIPT_LOADED))
         return true;
-    if (!cache_get(lua, SCRIPT_OLD)) {
+    if (cache_get(lua, SCRIPT_OLD)) {
+        scripts_of(lua)->old--;
+    } else {
         lua_pop(lua, 1);
         if (text == NULL) {
             errors_reply_unknown(r);

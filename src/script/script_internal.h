@@ -69,6 +69,8 @@ struct scripts {
     bool json_changed; /* a script has changed the settings of cjson */
     uint64_t random; /* state of math.random */
     uint32_t young; /* scripts in SCRIPT_YOUNG */
+    uint32_t old; /* in SCRIPT_OLD, and not in SCRIPT_YOUNG */
+    uint32_t loaded; /* in SCRIPT_LOADED */
     struct buffer words; /* struct bytes: those of the command that the script calls */
     struct buffer reply; /* the reply to it */
     struct buffer packed; /* of cmsgpack */

@@ -336,6 +336,14 @@ void cmd_script_exists(struct command_call *call)
     lua_settop(s->lua, 0);
 }
 
+struct scripts_size scripts_size(const struct clients *clients)
+{
+    const struct scripts *s = clients->scripts;
+    if (s == NULL || s->lua == NULL)
+        return (struct scripts_size){0};
+    return (struct scripts_size){(uint64_t)s->young + s->old + s->loaded, s->bytes};
+}
+
 void scripts_flush(struct command_call *call)
 {
     struct scripts *s = scripts_get(call);

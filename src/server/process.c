@@ -56,6 +56,9 @@ static void tell_process(void *owner, struct node_process *process)
     *process = (struct node_process){.pid = (uint32_t)uv_os_getpid(),
                                      .port = h->port,
                                      .resident_bytes = resident_bytes(),
+                                     .empty_bytes = h->empty_bytes,
+                                     .peak_used_bytes = h->peak_used_bytes,
+                                     .system_bytes = h->system_bytes,
                                      .open_files = count_open_files(),
                                      .stopping = h->loop->stopping,
                                      .credentials_invalid = h->loop->credentials_invalid,
@@ -66,7 +69,9 @@ static void tell_process(void *owner, struct node_process *process)
                                      .requests = h->requests,
                                      .commands_per_s = last.commands_per_s,
                                      .p50_us = last.p50_us,
-                                     .p99_us = last.p99_us};
+                                     .p99_us = last.p99_us,
+                                     .received_bytes_per_s = last.received_bytes_per_s,
+                                     .sent_bytes_per_s = last.sent_bytes_per_s};
     ignored_settings(h->loop, process->ignored_settings, sizeof process->ignored_settings);
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         process->max_files = (uint32_t)files.rlim_cur;
@@ -115,7 +120,10 @@ static void tell_addresses(void *owner, const struct session *s, char *theirs, c
 
 void host_begin(struct host *h, struct loop *loop, uint16_t port)
 {
-    *h = (struct host){.loop = loop, .port = port};
+    *h = (struct host){.loop = loop,
+                       .port = port,
+                       .empty_bytes = resident_bytes(),
+                       .system_bytes = uv_get_total_memory()};
     CHECK(uv_loop_configure(&loop->uv, UV_METRICS_IDLE_TIME) == 0);
     loop->node->clients.host = (struct node_host){.owner = h,
                                                   .process = tell_process,
@@ -132,6 +140,8 @@ void host_end_turn(struct host *h)
     uint64_t now_ns = uv_hrtime(), idle_ns = uv_metrics_idle_time(&h->loop->uv);
     uint64_t took_ns = now_ns - h->turn_end_ns - (idle_ns - h->idle_ns);
     uint64_t commands = h->loop->node->replica.counters.commands;
+    uint64_t used_bytes = clients_used_memory(&h->loop->node->clients);
+    h->peak_used_bytes = used_bytes > h->peak_used_bytes ? used_bytes : h->peak_used_bytes;
     if (h->turn_end_ns != 0) {
         h->longest_ns = took_ns > h->longest_ns ? took_ns : h->longest_ns;
         histogram_add(&h->turns, took_ns / 1000, 1);

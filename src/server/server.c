@@ -149,7 +149,9 @@ static void server_on_turn(uv_prepare_t *turn)
 static void note_history(struct server *s, struct moment now)
 {
     const struct node *n = s->loop.node;
-    history_tick(&s->loop.history, now.mono_ms, n->replica.counters.commands, &s->host.requests);
+    const struct counters *c = &n->replica.counters;
+    struct history_totals totals = {c->commands, c->client_bytes_received, c->client_bytes_sent};
+    history_tick(&s->loop.history, now.mono_ms, totals, &s->host.requests);
     if (s->loop.options->http_port != 0)
         view_note(&s->loop.past, n, now);
 }

@@ -20,7 +20,7 @@ eval_ro evalsha evalsha_ro exec exists expire expireat expiretime flushall flush
 geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore get getbit getdel getex
 getrange getset hdel hello hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset
 hsetnx hstrlen hvals incr incrby incrbyfloat info keys lastsave latency lcs lindex linsert llen lmove lmpop lpop lpos
-lpush lpushx lrange lrem lset ltrim memory mget monitor move mset msetnx multi object persist pexpire pexpireat
+lpush lpushx lrange lrem lset ltrim memory mget module monitor move mset msetnx multi object persist pexpire pexpireat
 pexpiretime pfadd pfcount pfmerge ping psetex psubscribe pttl publish pubsub punsubscribe quit randomkey readonly
 readwrite rename renamenx replconf reset restore sync
 role rpop rpoplpush rpush rpushx sadd save scan scard script sdiff sdiffstore select

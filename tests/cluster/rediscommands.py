@@ -271,6 +271,7 @@ FORMS = {
     "bgsave": [[], [[b"SCHEDULE", b"FROB"]]],
     "wait": [[b"0", [b"0", b"10"]], [b"1", b"1"], [[b"x", b"1.5", b"-1"], b"1"], [b"1", [b"-1", b"x"]]],
     "function": [[b"FLUSH"], [b"FLUSH", [b"async", b"SYNC"]], [b"FLUSH", b"FROB"], [b"FROB"]],
+    "module": [[b"LIST"], [b"LIST", b"x"], [b"FROB"]],
     "cluster": [[[b"INFO", b"nodes", b"SLOTS", b"MYID"]]],
     "readonly": [[], [b"x"]],
     "readwrite": [[], [b"x"]],
@@ -315,8 +316,8 @@ UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "config", "f
     redissortedsets.UNCHANGED | redislists.BLOCKING | redisstreams.UNCHANGED
 # A random change could give these a time of 1, and the key would expire in the midst of a story.
 EXPIRING = {"set", "setex", "psetex", "getex", "expire", "pexpire"}
-SUBCOMMANDS = {"acl", "client", "cluster", "command", "config", "function", "latency", "memory", "object",
-               "pubsub", "script", "slowlog", "xgroup", "xinfo"}
+SUBCOMMANDS = {"acl", "client", "cluster", "command", "config", "function", "latency", "memory", "module",
+               "object", "pubsub", "script", "slowlog", "xgroup", "xinfo"}
 NOT_QUEUED = CONNECTION | {"auth", "wait", "bgsave", "randomkey"}
 RARE = {"flushall", "flushdb", "quit", "reset", "hello", "bgsave", "info", "cluster", "command"} | redislists.BLOCKING
 OFTEN = ["set", "set", "get", "incr", "append", "expire", "multi", "exec", "exec"]

@@ -169,13 +169,16 @@ def test_data_survives_when_all_nodes_stop_at_once(kv, tmp_path):
 
 def test_snapshot_replaces_the_journal_before_it(kv, tmp_path):
     node = stored(kv, tmp_path / "data")
-    assert node.cmd("LASTSAVE") == "0"
+    assert node.number("snapshot_last_save") == 0
     node.write_many(values(2000))
+    assert node.number("rdb_changes_since_last_save") == 2000
     assert node.cmd("SNAPSHOT") == "OK"
     eventually(lambda: node.number("snapshots") == 1, 20, "it is made")
     eventually(lambda: len(list((tmp_path / "data").glob("journal-*"))) == 1, 20,
                "the segments that it covers are gone")
     assert abs(int(node.cmd("LASTSAVE")) - time.time()) < 60
+    assert int(node.cmd("LASTSAVE")) == node.number("snapshot_last_save")
+    assert node.number("rdb_changes_since_last_save") == 0
     assert node.number("snapshot_bytes") > 2000 * 100
     assert node.cmd("BGSAVE") == "OK"
     eventually(lambda: node.number("snapshots") == 2, 20, "and another one")
@@ -205,7 +208,7 @@ def test_starts_leave_little_behind(kv, tmp_path):
 
 def test_a_node_in_memory_has_no_snapshots(kv):
     node = kv.node()
-    assert "no --data-dir" in node.cmd("SNAPSHOT") and node.cmd("LASTSAVE") == "0"
+    assert "no --data-dir" in node.cmd("SNAPSHOT")
     assert (node.info()["data_dir"], node.info()["loading"]) == ("no", "0")
 
 

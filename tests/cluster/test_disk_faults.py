@@ -58,6 +58,7 @@ def snapshot(node, succeeds=True):
     assert node.cmd("SNAPSHOT") == "OK"
     counter = "snapshots" if succeeds else "snapshots_failed"
     eventually(lambda: node.number(counter) > int(before[counter]), 20, f"{counter} grows")
+    assert node.info()["rdb_last_bgsave_status"] == ("ok" if succeeds else "err")
 
 
 # --- writes --------------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
 """Commands that operators of Redis are used to: MONITOR, SAVE and CONFIG SET."""
 
 import re
+import time
 
 from disktest import ready
 from resp import RedisServer, Resp
@@ -43,8 +44,22 @@ def test_save_answers_when_its_snapshot_is_complete(kv, tmp_path):
         conn.value("BGSAVE")
         conn.value("SET", "late", 1)
         assert conn.ask("SAVE").raw == b"+OK\r\n"
-        assert conn.value("LASTSAVE") > 0 and not list((tmp_path / "data").glob("snapshot*.tmp"))
+        assert node.number("snapshot_last_save") > 0 and not list((tmp_path / "data").glob("snapshot*.tmp"))
     node.wait_log("snapshot of 20001 records")
+
+
+def test_dashboards_find_a_healthy_node_in_the_memory_and_persistence_fields(kv):
+    before = int(time.time())
+    node = kv.node()
+    assert before <= int(node.cmd("LASTSAVE")) == node.number("rdb_last_save_time") <= time.time()
+    assert node.cmd("SET", "large", "x" * 500_000) == "OK"
+    used = node.number("used_memory")
+    assert node.cmd("SET", "large", "x") == "OK"
+    info = node.info()
+    assert int(info["used_memory"]) < used <= int(info["used_memory_peak"])
+    assert int(info["total_system_memory"]) > int(info["used_memory_rss"])
+    assert 0 < float(info["mem_fragmentation_ratio"]) < 10
+    assert info["rdb_last_bgsave_status"] == info["aof_last_bgrewrite_status"] == "ok"
 
 
 def test_save_says_that_a_node_has_no_disk(kv):

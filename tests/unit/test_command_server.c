@@ -35,14 +35,18 @@ static const char INFO_FIELDS[] =
     "executable io_threads_active connected_clients cluster_connections "
     "maxclients blocked_clients tracking_clients clients_in_timeout_table "
     "used_memory used_memory_human used_memory_rss used_memory_rss_human "
-    "used_memory_dataset maxmemory maxmemory_human maxmemory_policy "
-    "mem_not_counted_for_evict loading "
-    "async_loading rdb_bgsave_in_progress rdb_last_save_time rdb_saves "
-    "aof_enabled aof_rewrite_in_progress aof_rewrite_scheduled "
+    "used_memory_peak used_memory_peak_human used_memory_dataset total_system_memory "
+    "total_system_memory_human used_memory_lua used_memory_lua_human number_of_cached_scripts "
+    "maxmemory maxmemory_human maxmemory_policy "
+    "mem_not_counted_for_evict mem_fragmentation_ratio mem_fragmentation_bytes loading "
+    "async_loading rdb_changes_since_last_save rdb_bgsave_in_progress rdb_last_save_time "
+    "rdb_last_bgsave_status rdb_saves "
+    "aof_enabled aof_rewrite_in_progress aof_rewrite_scheduled aof_last_bgrewrite_status "
     "aof_last_write_status total_connections_received total_commands_processed "
     "instantaneous_ops_per_sec "
     "total_net_input_bytes total_net_output_bytes total_net_repl_input_bytes "
-    "total_net_repl_output_bytes rejected_connections expired_keys evicted_keys "
+    "total_net_repl_output_bytes instantaneous_input_kbps instantaneous_output_kbps "
+    "rejected_connections expired_keys evicted_keys "
     "keyspace_hits keyspace_misses pubsub_channels pubsub_patterns pubsubshard_channels "
     "latest_fork_usec total_forks tracking_total_keys tracking_total_items "
     "tracking_total_prefixes total_error_replies role connected_slaves "
@@ -91,6 +95,36 @@ PAIR_TEST(2, command_info_gives_the_sections_that_are_asked_for)
     assert_non_null(strstr(pair_command(p, 0, "INFO all"), "# Keyspace\n"));
     pair_command(p, 0, "SET a 1\nSETEX b 100 1\nSETEX c 100 1\nDEL c");
     assert_answer(p, "INFO keyspace", "2\n# Keyspace\ndb0:keys=2,expires=1,avg_ttl=0");
+}
+
+PAIR_TEST(2, command_info_counts_the_changes_of_clients_and_of_peers)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    pair_command(p, 0, "MSET a 1 b 2\nGET a");
+    pair_command(p, 1, "SET c 3");
+    pair_settle(p);
+    assert_answer(p, "CONFIG RESETSTAT", "OK");
+    assert_int_equal(pair_info(p, 0, "rdb_changes_since_last_save"), 3);
+}
+
+PAIR_TEST(1, command_info_counts_the_scripts_that_are_kept)
+{
+    struct pair *p = *state;
+    char words[40];
+    pair_start(p, 0);
+    pair_command(p, 0, "SCRIPT LOAD return");
+    for (unsigned i = 0; i < 1200; i++) {
+        snprintf(words, sizeof words, "EVAL return(%u) 0", i % 600);
+        pair_command(p, 0, words);
+        if (i == 599)
+            assert_int_equal(pair_info(p, 0, "number_of_cached_scripts"), 601);
+    }
+    assert_in_range(pair_info(p, 0, "number_of_cached_scripts"), 501, 601);
+    assert_true(pair_info(p, 0, "used_memory_lua") > 10000);
+    assert_answer(p, "SCRIPT FLUSH", "OK");
+    assert_int_equal(pair_info(p, 0, "number_of_cached_scripts"), 0);
 }
 
 PAIR_TEST(2, command_info_counts_errors_by_their_codes)

@@ -28,7 +28,9 @@ static void tick(struct fixture *f, uint64_t ms, uint64_t commands)
 {
     f->mono_ms += ms;
     f->commands += commands;
-    history_tick(&f->history, f->mono_ms, f->commands, &f->requests);
+    history_tick(&f->history, f->mono_ms,
+                 (struct history_totals){f->commands, 20 * f->commands, 3 * f->commands},
+                 &f->requests);
 }
 
 FIXTURE_TEST(history_that_is_new_has_only_zeros)
@@ -50,6 +52,8 @@ FIXTURE_TEST(history_sample_describes_only_the_time_since_the_one_before)
     assert_int_equal(f->history.count, 1);
     struct history_sample newest = history_at(&f->history, 0);
     assert_int_equal(newest.commands_per_s, 50);
+    assert_int_equal(newest.received_bytes_per_s, 1000);
+    assert_int_equal(newest.sent_bytes_per_s, 150);
     assert_in_range(newest.p50_us, 64, 128);
     assert_in_range(newest.p99_us, newest.p50_us, 128);
     tick(f, 1, 0);

@@ -111,7 +111,8 @@ PAIR_TEST(2, sentinel_masters_fails_in_a_cluster_without_leader_ports)
     struct pair *p = *state;
     pair_start_all(p);
     pair_run(p, 3000);
-    assert_non_null(strstr(pair_command(p, 0, "SENTINEL MASTERS"), "ERROR this node is no sentinel"));
+    assert_non_null(
+        strstr(pair_command(p, 0, "SENTINEL MASTERS"), "ERROR this node is no sentinel"));
 }
 
 PAIR_TEST(3, election_lets_no_node_lead_alone_that_has_forgotten_its_peers)

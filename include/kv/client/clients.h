@@ -172,4 +172,7 @@ const char *clients_state_reason(const struct clients *clients, char text[NODE_R
 /* Returns the disk's error if it accepts no writes. NULL if it does, or if there is no disk. */
 const char *clients_disk_error(const struct clients *clients);
 
+/* Returns used_memory of INFO: the bytes of the data, and of the keys that clients track. */
+uint64_t clients_used_memory(const struct clients *clients);
+
 #endif

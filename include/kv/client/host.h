@@ -26,6 +26,9 @@ struct node_process {
     uint32_t pid;
     uint16_t port;
     uint64_t resident_bytes;
+    uint64_t empty_bytes; /* resident_bytes at the start, before the node had data */
+    uint64_t peak_used_bytes; /* the most that clients_used_memory() was at the end of a turn */
+    uint64_t system_bytes; /* the memory of the machine */
     uint64_t cpu_user_us, cpu_system_us;
     uint32_t open_files, max_files;
     bool stopping;
@@ -38,6 +41,7 @@ struct node_process {
     struct histogram requests; /* the same, counted once for each command of a turn */
     /* In the last seconds. p50_us: 50 % of the requests took no longer. */
     uint64_t commands_per_s, p50_us, p99_us;
+    uint64_t received_bytes_per_s, sent_bytes_per_s; /* from and to clients */
     char system[128]; /* "Linux 6.1 x86_64" */
     char executable[256];
 };

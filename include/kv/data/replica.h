@@ -111,6 +111,7 @@ struct replica {
     uint64_t last_write; /* stamp of this node's newest write, without those of the log */
     uint64_t written_bytes; /* encoded size of all writes of this node */
     uint64_t requested_bytes; /* the same, only of the requests of clients */
+    uint64_t changed_records; /* that this run has written, or has got from peers */
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */

@@ -178,6 +178,8 @@ struct storage_snapshot {
     struct moment begun;
     uint64_t last_saved_ms; /* Unix ms when the last complete snapshot began; 0 = none */
     uint64_t last_bytes, last_ms; /* size and duration of the last complete snapshot */
+    /* replica.changed_records when the current snapshot began, and when the last complete one did. */
+    uint64_t begun_records, saved_records;
 };
 
 /* The file with the list of members. */

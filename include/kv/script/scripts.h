@@ -27,6 +27,13 @@ void cmd_script_load(struct command_call *call);
 /* Replies whether the scripts with the SHA-1s in words[2] and later are kept. */
 void cmd_script_exists(struct command_call *call);
 
+/* How many scripts are kept, and the memory of the interpreter. A script that both EVAL and SCRIPT LOAD have sent can count
+ * twice. */
+struct scripts_size {
+    uint64_t count, bytes;
+};
+struct scripts_size scripts_size(const struct clients *clients);
+
 /* Forgets all scripts. */
 void scripts_flush(struct command_call *call);
 

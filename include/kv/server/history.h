@@ -1,4 +1,4 @@
-/* The last 15 minutes of a node: commands per second, and how long requests took. */
+/* The last 15 minutes of a node: commands and bytes per second, and how long requests took. */
 #ifndef KV_SERVER_HISTORY_H
 #define KV_SERVER_HISTORY_H
 
@@ -12,19 +12,25 @@
 /* Describes the HISTORY_STEP_MS before it was taken. */
 struct history_sample {
     uint64_t commands_per_s;
+    uint64_t received_bytes_per_s, sent_bytes_per_s; /* from and to clients */
     uint64_t p50_us, p99_us; /* 50 and 99 % of the requests took no longer; 0 = there were none */
+};
+
+struct history_totals {
+    uint64_t commands, received_bytes, sent_bytes;
 };
 
 struct history {
     struct history_sample samples[HISTORY_SAMPLES]; /* a ring */
     uint32_t next, count;
     /* When the last sample was taken, and the node's totals at that time. */
-    uint64_t mono_ms, commands;
+    uint64_t mono_ms;
+    struct history_totals totals;
     struct histogram requests;
 };
 
-/* Takes a sample if it is due. commands, requests: the node's totals. h: begins zeroed. */
-void history_tick(struct history *h, uint64_t mono_ms, uint64_t commands,
+/* Takes a sample if it is due. requests: all since the start. h: begins zeroed. */
+void history_tick(struct history *h, uint64_t mono_ms, struct history_totals totals,
                   const struct histogram *requests);
 
 /* Returns a sample; age: 0 = the newest. Zeros if there is none. */

@@ -17,7 +17,9 @@ struct host {
     uint64_t idle_ns; /* libuv's total idle time at turn_end_ns */
     uint64_t longest_ns; /* longest turn since the last reset */
     uint64_t commands; /* counted up to the end of the last turn */
-    struct histogram turns, requests; /* as in struct node_process */
+    /* As in struct node_process. */
+    struct histogram turns, requests;
+    uint64_t empty_bytes, peak_used_bytes, system_bytes;
 };
 
 /* Connects h to the node and starts to measure. h and loop: borrowed until the loop ends. */

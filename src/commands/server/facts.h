@@ -56,6 +56,9 @@ const char *config_sync_name(const struct clients *clients);
 /* info.c: prints those facts of INFO that are metrics. */
 void info_print_metrics(const struct facts *f);
 
+/* saving.c: when the last snapshot began, in Unix seconds. Before the first one, when the node started, as in Redis. */
+uint64_t saving_last_s(const struct clients *clients);
+
 /* leader_port.c: prints the facts about the leader. */
 void leader_port_tell(const struct facts *f);
 

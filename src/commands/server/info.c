@@ -6,6 +6,7 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
+#include "kv/script/scripts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -68,17 +69,38 @@ static void tell_clients(const struct facts *f)
     fact_info(f, "clients_in_timeout_table", 0);
 }
 
+/* Redis divides by used_memory, which there includes the program itself and its buffers. Here it does not. */
+static void tell_fragmentation(const struct facts *f)
+{
+    const struct replica *r = f->clients->replica;
+    uint64_t needed = f->process.empty_bytes + clients_used_memory(f->clients) +
+                      backlog_bytes(&r->backlog) + f->clients->replies.bytes +
+                      scripts_size(f->clients).bytes;
+    uint64_t resident = f->process.resident_bytes;
+    fact_text(f, "mem_fragmentation_ratio", "%.2f",
+              needed == 0 ? 1 : (double)resident / (double)needed);
+    fact_text(f, "mem_fragmentation_bytes", "%" PRId64, (int64_t)resident - (int64_t)needed);
+}
+
 static void tell_memory(const struct facts *f)
 {
     const struct replica *r = f->clients->replica;
-    uint64_t data = store_memory_bytes(r->store);
-    uint64_t used = data + f->clients->tracking.keys.memory.bytes;
+    uint64_t used = clients_used_memory(f->clients);
     uint64_t resident = f->process.resident_bytes;
     fact_number(f, "used_memory", used, "memory_bytes", "Memory of keys, values and their tables");
     tell_human(f, "used_memory_human", used);
     fact_info(f, "used_memory_rss", resident);
     tell_human(f, "used_memory_rss_human", resident);
-    fact_info(f, "used_memory_dataset", data);
+    uint64_t peak = f->process.peak_used_bytes > used ? f->process.peak_used_bytes : used;
+    fact_info(f, "used_memory_peak", peak);
+    tell_human(f, "used_memory_peak_human", peak);
+    fact_info(f, "used_memory_dataset", store_memory_bytes(r->store));
+    fact_info(f, "total_system_memory", f->process.system_bytes);
+    tell_human(f, "total_system_memory_human", f->process.system_bytes);
+    struct scripts_size scripts = scripts_size(f->clients);
+    fact_info(f, "used_memory_lua", scripts.bytes);
+    tell_human(f, "used_memory_lua_human", scripts.bytes);
+    fact_info(f, "number_of_cached_scripts", scripts.count);
     fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
                 "Maximum of memory_bytes (--max-memory), 0 = no limit");
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
@@ -94,8 +116,7 @@ static void tell_memory(const struct facts *f)
         "Part of memory_bytes that does not count for the limit: tombstones and tracked keys");
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
-    if (used > 0)
-        fact_text(f, "mem_fragmentation_ratio", "%.2f", (double)resident / (double)used);
+    tell_fragmentation(f);
 }
 
 static const char *yes_or_no(bool value)
@@ -108,23 +129,28 @@ static bool snapshot_is_running(const struct storage_snapshot *p)
     return p->wanted || p->dump.stage != DUMP_FILE_NONE;
 }
 
-/* Redis' AOF fields describe the journal, its RDB fields the snapshots. */
+/* Redis' AOF fields describe the journal, its RDB fields the snapshots. A snapshot also does the job of a rewrite. */
 static void tell_persistence(const struct facts *f)
 {
     const struct clients *clients = f->clients;
     const struct storage *storage = clients->storage;
+    const char *status = storage == NULL || storage->snapshot.retry_mono_ms == 0 ? "ok" : "err";
     fact_info(f, "loading", clients->replica->joining);
     fact_info(f, "async_loading", 0);
     if (clients->replica->loading && storage != NULL)
         fact_text(f, "loading_loaded_perc", "%u.00", clients->replica->loading_percent);
+    fact_info(f, "rdb_changes_since_last_save",
+              clients->replica->changed_records -
+                  (storage == NULL ? 0 : storage->snapshot.saved_records));
     fact_info(f, "rdb_bgsave_in_progress",
               storage != NULL && snapshot_is_running(&storage->snapshot));
-    fact_info(f, "rdb_last_save_time",
-              storage == NULL ? 0 : storage->snapshot.last_saved_ms / 1000);
+    fact_info(f, "rdb_last_save_time", saving_last_s(clients));
+    fact_text(f, "rdb_last_bgsave_status", "%s", status);
     fact_info(f, "rdb_saves", storage == NULL ? 0 : storage->snapshots);
     fact_info(f, "aof_enabled", storage != NULL);
     fact_info(f, "aof_rewrite_in_progress", 0);
     fact_info(f, "aof_rewrite_scheduled", 0);
+    fact_text(f, "aof_last_bgrewrite_status", "%s", status);
     fact_text(f, "aof_last_write_status", "%s", clients_disk_error(clients) == NULL ? "ok" : "err");
 }
 
@@ -141,6 +167,9 @@ static void tell_stats(const struct facts *f)
                 "Bytes sent to clients");
     fact_info(f, "total_net_repl_input_bytes", c->peer_bytes_received);
     fact_info(f, "total_net_repl_output_bytes", c->peer_bytes_sent);
+    fact_text(f, "instantaneous_input_kbps", "%.2f",
+              (double)f->process.received_bytes_per_s / 1024);
+    fact_text(f, "instantaneous_output_kbps", "%.2f", (double)f->process.sent_bytes_per_s / 1024);
     fact_number(f, "rejected_connections", c->sessions_refused, "connections_refused_total",
                 "Connections refused because of --max-clients, a password or TLS");
     fact_number(f, "expired_keys", c->expired, "keys_expired_total", "Keys that have expired");

@@ -1,4 +1,5 @@
 /* Commands for snapshots and backups. */
+#include "facts.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
@@ -87,10 +88,15 @@ static void cmd_save(struct command_call *call)
         job_begin(call->session, &save->job, &kind);
 }
 
+uint64_t saving_last_s(const struct clients *clients)
+{
+    uint64_t saved_ms = clients->storage == NULL ? 0 : clients->storage->snapshot.last_saved_ms;
+    return (saved_ms != 0 ? saved_ms : clients->replica->started.wall_ms) / 1000;
+}
+
 static void cmd_lastsave(struct command_call *call)
 {
-    const struct storage *s = call->clients->storage;
-    reply_number(call->reply, s == NULL ? 0 : (int64_t)(s->snapshot.last_saved_ms / 1000));
+    reply_number(call->reply, (int64_t)saving_last_s(call->clients));
 }
 
 /* BACKUP replies here only if its job cannot start. A started job replies itself. */
@@ -107,7 +113,7 @@ const struct command commands_saving[] = {
     {"BGSAVE", cmd_bgsave, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
      .usage = "[SCHEDULE]", .summary = "the same as SNAPSHOT", .info = "+no_async_loading"},
     {"LASTSAVE", cmd_lastsave, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
-     .summary = "when the last snapshot was begun, in Unix seconds; 0 = none by this run",
+     .summary = "when the last snapshot was begun, or else when the node started, in Unix seconds",
      .info = "+loading +stale +@admin +@dangerous"},
     {"SAVE", cmd_save, "server", ACCESS_ADMIN, .arity = 1, .flags = ADMIN | NO_MULTI | NO_SCRIPT,
      .usage = "", .summary = "like SNAPSHOT, but answer when it is complete",

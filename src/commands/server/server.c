@@ -59,6 +59,18 @@ static const struct command subcommands_function[] = {
     {0},
 };
 
+/* There are no modules, but tools ask which ones there are. */
+static void cmd_module_list(struct command_call *call)
+{
+    reply_list(call->reply, 0);
+}
+
+static const struct command subcommands_module[] = {
+    {"LIST", cmd_module_list, .access = ACCESS_MONITOR, .arity = 2,
+     .info = "+admin +noscript +@admin +@dangerous"},
+    {0},
+};
+
 const struct command commands_server[] = {
     {"FUNCTION", subcommand_run, "scripting", ACCESS_WRITE, .arity = -2, .flags = NO_SCRIPT,
      .usage = "FLUSH [ASYNC|SYNC]", .summary = "FLUSH: OK, as there are no functions",
@@ -66,6 +78,9 @@ const struct command commands_server[] = {
     {"INFO", cmd_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
      .info = "+@dangerous"},
+    {"MODULE", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = NO_SCRIPT,
+     .usage = "LIST", .summary = "LIST: an empty list, as there are no modules",
+     .subcommands = subcommands_module},
     {"SHUTDOWN", cmd_shutdown, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
      .summary =

@@ -347,6 +347,7 @@ int replica_write(struct replica *r, struct moment now, struct record *rec)
         r->requested_bytes += size;
     }
     r->written_bytes += size;
+    r->changed_records++;
     return 0;
 }
 
@@ -411,6 +412,7 @@ static int receive(struct replica *r, const struct record *rec, bool covered)
         return outcome;
     stamp_observe(&r->clock.stamps, rec->stamp);
     r->counters.records_received++;
+    r->changed_records += outcome == STORE_MERGED;
     return 0;
 }
 
