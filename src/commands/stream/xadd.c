@@ -2,8 +2,9 @@
 #include "kv/commands/table.h"
 #include "streams.h"
 
-/* With ~, a trim removes entries in such steps, so that few calls must write the state. */
+/* With ~, a trim removes entries in steps of so many entries or bytes, as Redis does. So few calls must write the state. */
 #define TRIM_STEP          100u
+#define TRIM_STEP_BYTES    4096u
 #define TRIM_LIMIT_DEFAULT 10000
 
 struct options {
@@ -95,25 +96,50 @@ static bool read_options(struct command_call *call, bool adds, struct options *o
 
 /* --- trimming -------------------------------------------------------------------------------- */
 
-/* Returns how many of the oldest entries a trim removes. excess: how many are beyond its threshold. */
-static uint64_t trim_count(const struct options *o, uint64_t length, uint64_t excess)
+static bool fills_a_step(struct db_elements *s, struct db_range range)
 {
-    if (o->limit != 0 && excess > (uint64_t)o->limit)
-        excess = (uint64_t)o->limit;
-    return !o->roughly || excess == length ? excess : excess - excess % TRIM_STEP;
+    struct db_walk w = db_elements_walk(s, range, DB_FORWARD);
+    struct db_element entry;
+    uint64_t bytes = 0;
+    while (bytes < TRIM_STEP_BYTES && db_elements_next(&w, &entry))
+        bytes += entry.value.size;
+    return bytes >= TRIM_STEP_BYTES;
 }
 
-static uint64_t trim_count_by_length(const struct options *o, uint64_t length)
+static uint64_t excess_by_length(const struct options *o, uint64_t length)
 {
-    return trim_count(o, length, length > (uint64_t)o->length ? length - (uint64_t)o->length : 0);
+    return length > (uint64_t)o->length ? length - (uint64_t)o->length : 0;
+}
+
+/* Returns how many of the oldest entries a trim removes. */
+static uint64_t trim_count(struct db_elements *s, const struct options *o)
+{
+    uint64_t length = db_elements_count(s);
+    uint64_t excess =
+        o->trim == TRIM_BY_ID ? db_stream_before(s, o->least) : excess_by_length(o, length);
+    if (o->limit != 0 && excess > (uint64_t)o->limit)
+        excess = (uint64_t)o->limit;
+    if (!o->roughly || excess == length)
+        return excess;
+    struct db_range rest = {excess - excess % TRIM_STEP, excess};
+    return fills_a_step(s, rest) ? excess : rest.first;
+}
+
+/* Returns false if XADD need not trim at this length. To measure a step, it must read all entries of the step. So it does
+ * this only when their number has doubled. */
+static bool trim_is_due(const struct options *o, uint64_t length)
+{
+    uint64_t excess = excess_by_length(o, length);
+    if (o->trim == TRIM_BY_ID)
+        return true;
+    return excess > 0 &&
+           (!o->roughly || excess >= TRIM_STEP || excess == length || (excess & (excess - 1)) == 0);
 }
 
 /* Returns how many entries it has removed, or -1 after replying with an error. */
 static int64_t trim_stream(struct db_elements *s, const struct options *o)
 {
-    uint64_t length = db_elements_count(s);
-    uint64_t count = o->trim == TRIM_BY_ID ? trim_count(o, length, db_stream_before(s, o->least))
-                                           : trim_count_by_length(o, length);
+    uint64_t count = trim_count(s, o);
     if (count == 0)
         return 0;
     if (!db_stream_trim(s, count))
@@ -155,8 +181,7 @@ static void cmd_xadd(struct command_call *call)
         reply_missing(call->reply);
         return;
     }
-    bool trims = o.trim == TRIM_BY_ID || (o.trim == TRIM_BY_LENGTH &&
-                                          trim_count_by_length(&o, db_elements_count(&s) + 1) > 0);
+    bool trims = o.trim != TRIM_NOTHING && trim_is_due(&o, db_elements_count(&s) + 1);
     if (!db_stream_add(&s, o.given, &o.id, o.id_at + 1))
         return;
     command_notify(call, EVENT_STREAM, "xadd", s.key);
