@@ -22,6 +22,9 @@ struct parts *elements_counted(struct db_elements *e);
 /* Walks over any parts. range: within their count. */
 struct db_walk elements_walk(struct parts *parts, struct db_range range, bool back);
 
+/* Returns how Redis would pack a collection, or NULL if it is too large for that. parts: counted. */
+const char *elements_compact_encoding(struct parts *parts);
+
 /* Returns `has_memory`. If it is false, replaces the reply by an error. */
 bool elements_have_memory(struct db_elements *e, bool has_memory);
 

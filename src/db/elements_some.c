@@ -83,9 +83,6 @@ void db_drawing_end(struct db_drawing *d)
 
 /* --- scans ------------------------------------------------------------------------------------- */
 
-/* Redis replies with all of a key that has so few elements, whatever COUNT is. Some clients rely on it. */
-#define AT_ONCE_ELEMENTS 512u
-
 /* A step ends after so many bytes of names and values. */
 #define STEP_BYTES (1u << 20)
 
@@ -109,7 +106,10 @@ void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e)
     struct db_walk w = s->walk = walk_from(e, known ? parts_rank(parts, s->cursor) : 0);
     struct db_element element;
     struct bytes last = {0};
-    uint64_t bytes = 0, count = parts->count <= AT_ONCE_ELEMENTS ? AT_ONCE_ELEMENTS : s->count;
+    uint64_t bytes = 0, count = s->count;
+    /* Redis replies with all of a compact collection, whatever COUNT is. Some clients rely on it. */
+    if (count < parts->count && elements_compact_encoding(parts) != NULL)
+        count = parts->count;
     count = count < SCAN_LOOKS_MAX ? count : SCAN_LOOKS_MAX;
     s->cursor = s->matches = 0;
     for (s->walk.left = 0; db_elements_next(&w, &element); s->walk.left++) {

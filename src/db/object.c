@@ -1,4 +1,5 @@
 /* What OBJECT and MEMORY say about a key. */
+#include "elements_inside.h"
 #include "key_record.h"
 #include "kv/data/eviction.h"
 #include "kv/data/type.h"
@@ -6,18 +7,27 @@
 /* Redis' limit for the encoding of a new string. */
 #define EMBEDDED_BYTES_MAX 44U
 
-static bool is_compact(struct store *s, const struct record *rec, const struct type *type)
+/* About what Redis adds to each value of a compact collection. */
+#define PACKED_HEAD_BYTES 2U
+
+const char *elements_compact_encoding(struct parts *parts)
 {
-    struct parts parts;
+    const struct type *type = type_of_kind((uint8_t)parts->kind);
+    bool integers = parts->count <= type->intset_count_max;
+    bool packed = parts->count <= type->compact_count_max;
     struct part part;
     int64_t number;
-    parts_of(s, rec, rec->holds, &parts);
-    bool compact = parts.count <= type->compact_count_max;
-    for (struct parts_walk w = parts_walk(&parts, 0); compact && parts_next(&w, &part);)
-        compact = type->compact_needs_integers ? command_parse_integer(part.name, &number)
+    uint64_t bytes = 0;
+    for (struct parts_walk w = parts_walk(parts, 0);
+         (integers || packed) && parts_next(&w, &part);) {
+        bytes += PACKED_HEAD_BYTES + part.value.size;
+        integers = integers && command_parse_integer(part.name, &number);
+        packed = packed &&
+                 (type->compact_bytes_max != 0 ? bytes <= type->compact_bytes_max
                                                : part.name.size <= TYPE_COMPACT_BYTES_MAX &&
-                                                     part.value.size <= TYPE_COMPACT_BYTES_MAX;
-    return compact;
+                                                     part.value.size <= TYPE_COMPACT_BYTES_MAX);
+    }
+    return integers ? "intset" : packed ? type->compact_encoding : NULL;
 }
 
 const char *db_encoding(const struct command_call *call, const struct db_key *key)
@@ -27,9 +37,12 @@ const char *db_encoding(const struct command_call *call, const struct db_key *ke
     if (key->type == DB_STRING && !db_is_patched(key) &&
         key->inside.value.size <= EMBEDDED_BYTES_MAX)
         return command_parse_integer(key->inside.value, &number) ? "int" : "embstr";
-    bool compact =
-        type->compact_encoding != NULL && is_compact(call->replica->store, &key->inside, type);
-    return compact ? type->compact_encoding : type->encoding;
+    if (type->compact_encoding == NULL)
+        return type->encoding;
+    struct parts parts;
+    parts_of(call->replica->store, &key->inside, key->inside.holds, &parts);
+    const char *compact = elements_compact_encoding(&parts);
+    return compact != NULL ? compact : type->encoding;
 }
 
 int64_t db_frequency(const struct command_call *call, const struct db_key *key)

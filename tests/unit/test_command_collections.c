@@ -95,16 +95,21 @@ CLIENT_TEST(commands_on_all_keys_know_all_types)
     assert_resp(p, "TYPE z", "+zset");
     assert_resp(p, "SCAN 0 TYPE zset", "*2\r\n$1\r\n0\r\n*1\r\n$1\r\nz");
     assert_resp(p, "DBSIZE", ":3");
-    assert_encoding(p, "l", "quicklist");
+    assert_encoding(p, "l", "listpack");
     assert_encoding(p, "s", "intset");
     assert_encoding(p, "z", "listpack");
     add_member(p, "s", "a");
-    assert_encoding(p, "s", "hashtable");
+    assert_encoding(p, "s", "listpack");
     for (int i = 0; i < 128; i++) {
         snprintf(name, sizeof name, "%d", i);
         add_score(p, "z", name, i);
+        add_member(p, "s", name);
+        snprintf(name, sizeof name, "%064d", i);
+        push(p, "l", POSITION_RIGHT, name);
     }
     assert_encoding(p, "z", "skiplist");
+    assert_encoding(p, "s", "hashtable");
+    assert_encoding(p, "l", "quicklist");
 }
 
 CLIENT_TEST(memory_usage_counts_members_and_items)

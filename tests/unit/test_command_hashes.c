@@ -113,6 +113,21 @@ static uint64_t scan(struct pair *p, uint64_t cursor, uint8_t *seen)
     return next;
 }
 
+CLIENT_TEST(a_scan_ignores_count_only_in_a_compact_hash)
+{
+    struct pair *p = *state;
+    char words[100];
+    pair_start(p, 0);
+    for (int i = 0; i < 72; i++) {
+        snprintf(words, sizeof words, "HSET h %064d v", i);
+        pair_command(p, 0, words);
+    }
+    assert_memory_equal(pair_command(p, 0, "HSCAN h 0 COUNT 50"), "145\n0\n", 6);
+    snprintf(words, sizeof words, "HSET h %065d v", 0);
+    pair_command(p, 0, words);
+    assert_memory_equal(pair_command(p, 0, "HSCAN h 0 COUNT 50"), "101\n", 4);
+}
+
 CLIENT_TEST(a_scan_returns_every_field_that_stays)
 {
     struct pair *p = *state;

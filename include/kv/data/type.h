@@ -29,7 +29,9 @@ struct type {
     const char *encoding;
     const char *compact_encoding; /* of a small collection; NULL = there is none */
     uint32_t compact_count_max; /* of its elements */
-    bool compact_needs_integers; /* as names */
+    uint32_t
+        compact_bytes_max; /* of all values together; 0 = TYPE_COMPACT_BYTES_MAX limits each one instead */
+    uint32_t intset_count_max; /* up to so many names that are all integers are an "intset" */
 
     const char *json_fields[2]; /* the field with texts, and the one with base64 or NULL */
     const char *json_example; /* for error messages */
