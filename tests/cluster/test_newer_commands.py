@@ -12,6 +12,7 @@ from seeds import one_seed
 # Few keys and values, so that conditions often hold. The long value gets pieces with an APPEND.
 KEYS = [b"a", b"b", b"c", b"h"]
 VALUES = [b"", b"1", b"11", b"x" * 2000, b"x" * 2000 + b"1"]
+STREAMS = [b"x", b"y"]
 PAIR = [KEYS, VALUES]
 OPTIONS = [b"NX", b"XX", b"KEEPTTL", b"GET", *EXPIRY]
 
@@ -20,6 +21,11 @@ BOTH = [
     ("set", [*PAIR, b"IFEQ", VALUES, Some([b"GET", b"KEEPTTL", *EXPIRY], 0, 2)]),
     ("msetex", [b"1", *PAIR, Some(OPTIONS, 0, 2)]),
     ("msetex", [b"2", *PAIR, *PAIR, Some(OPTIONS, 0, 2)]),
+    ("xadd", [STREAMS, b"1-*", b"f", b"v"]), ("xtrim", [STREAMS, b"MAXLEN", [b"0", b"2"]]),
+    ("xread", [Some([(b"COUNT", b"2")], 0, 1), b"STREAMS", STREAMS, [*STREAMS, b"h"], b"+", [b"+", b"1-1"]]),
+    ("client", [b"KILL", b"MAXAGE", [b"100000", b"0", b"x"]]),
+    ("hset", [b"one", b"f", VALUES]), ("scan", [b"0", b"NOVALUES"]),
+    ("hscan", [b"one", b"0", Some([b"NOVALUES", (b"MATCH", [b"f", b"novalues"]), (b"COUNT", b"5")], 0, 3)]),
 ]
 # Where the two differ, simple-kv answers like the server that has the form here.
 FORMS = {
@@ -54,4 +60,5 @@ def test_newer_commands_get_the_bytes_that_newer_servers_send(kv, newer):
         for _ in range(3000):
             words = command(*rng.choice(forms), rng)
             theirs, ours = their_end.ask(*words), our_end.ask(*words)
-            assert same(words, theirs, ours), (f"KV_SEED={seed}", words, theirs, ours)
+            assert theirs.raw == ours.raw or (words[0] != b"hscan" and same(words, theirs, ours)), \
+                (f"KV_SEED={seed}", words, theirs, ours)

@@ -36,11 +36,19 @@ def test_an_entry_serves_every_reader_and_one_consumer_of_each_group(kv):
         ahead, first, second, *others = [wait_in(stack, node, text) for text in (
             "XREAD BLOCK 0 STREAMS x 2", "XREADGROUP GROUP g a BLOCK 0 STREAMS x >",
             "XREADGROUP GROUP g b BLOCK 0 STREAMS x >", "XREADGROUP GROUP h a BLOCK 0 STREAMS x >",
-            "XREAD BLOCK 0 STREAMS x $", "XREAD BLOCK 0 STREAMS y x $ $")]
+            "XREAD BLOCK 0 STREAMS x $", "XREAD BLOCK 0 STREAMS y x + $")]
         for number, readers in (b"2-0", [first, *others]), (b"3-0", [ahead, second]):
             conn.value("XADD", "x", number, "f", "v")
             for reader in readers:
                 assert reader.reply().plain() == [[b"x", [[number, [b"f", b"v"]]]]]
+
+
+def test_a_reader_of_the_last_entry_waits_while_there_is_none(kv):
+    node = kv.node()
+    with ExitStack() as stack, Resp(node.host, node.port) as conn:
+        reader = wait_in(stack, node, "XREAD BLOCK 0 STREAMS x +")
+        ask(conn, "XADD x 1 f v")
+        assert ids_of(reader.reply().plain()[0][1]) == [(1, 0)]
 
 
 @pytest.mark.parametrize("text, error", [

@@ -308,7 +308,7 @@ const struct command commands_hashes[] = {
      .flags = READONLY | SLOW | LONG, .usage = "key [count [WITHVALUES]]",
      .summary = "random fields; with a count below 0, some can repeat"},
     {"HSCAN", cmd_hscan, "hash", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
-     .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number]",
+     .flags = READONLY | SLOW | LONG, .usage = "key cursor [MATCH glob] [COUNT number] [NOVALUES]",
      .summary =
          "some fields with their values, and the cursor for the next ones; begins and ends with 0"},
     {0},

@@ -151,7 +151,7 @@ void command_scan_elements(struct command_call *call, enum db_type type,
     struct db_elements_scan s = {o.cursor, (uint64_t)o.count,
                                  .glob = bytes_equal(o.pattern, bytes_text("*")) ? NULL : &glob};
     if (glob_init(&glob, o.pattern, false, db_allocator(call)))
-        reply_step(&e, s, form);
+        reply_step(&e, s, o.only_names ? &(struct element_form){reply_element_name, 1} : form);
     else
         reply_error(call->reply, "out of memory");
     glob_close(&glob);

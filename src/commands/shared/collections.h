@@ -36,7 +36,7 @@ struct random_forms {
 /* Runs them: key [count [option]]. */
 void command_random(struct command_call *call, enum db_type type, const struct random_forms *forms);
 
-/* Runs HSCAN and similar commands: key cursor [MATCH glob] [COUNT number]. */
+/* Runs HSCAN and similar commands: key cursor [MATCH glob] [COUNT number] [NOVALUES]. */
 void command_scan_elements(struct command_call *call, enum db_type type,
                            const struct element_form *form);
 

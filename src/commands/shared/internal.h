@@ -38,6 +38,7 @@ struct scan_options {
     int64_t count;
     struct bytes pattern;
     unsigned kinds; /* as in struct scan_filter; 0 = no key has this TYPE */
+    bool only_names; /* NOVALUES */
 };
 
 /* Read the cursor from words[index], and the options after it, or reply with an error. */

@@ -22,19 +22,26 @@ bool command_scan_options(struct command_call *call, size_t index, struct scan_o
     o->count = SCAN_COUNT_USUAL;
     o->pattern = bytes_text("*");
     o->kinds = ~0u;
-    for (size_t i = index; i < call->word_count; i += 2) {
+    o->only_names = false;
+    for (size_t i = index; i < call->word_count; i++) {
         bool followed = i + 1 < call->word_count;
         if (followed && command_word_is(call, i, "COUNT")) {
-            if (!command_integer(call, i + 1, &o->count))
+            if (!command_integer(call, ++i, &o->count))
                 return false;
             if (o->count >= 1)
                 continue;
         } else if (followed && command_word_is(call, i, "MATCH")) {
-            o->pattern = call->words[i + 1];
+            o->pattern = call->words[++i];
             continue;
         } else if (followed && of_keys && command_word_is(call, i, "TYPE")) {
-            o->kinds = kinds_of_type(call, i + 1);
+            o->kinds = kinds_of_type(call, ++i);
             continue;
+        } else if (command_word_is(call, i, "NOVALUES")) {
+            o->only_names = true;
+            if (strcmp(call->command->name, "HSCAN") == 0)
+                continue;
+            reply_error(call->reply, "NOVALUES option can only be used in HSCAN");
+            return false;
         }
         reply_error_syntax(call->reply);
         return false;

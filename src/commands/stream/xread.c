@@ -103,7 +103,7 @@ static bool id_is(const struct reading *r, size_t key, const char *text)
     return bytes_equal(r->keys[r->key_count + key], bytes_text(text));
 }
 
-/* Returns the id after which the call reads. XID_MAX for $ and >. */
+/* Returns the id after which the call reads. XID_MAX for $, + and >. */
 static struct xid id_of(const struct reading *r, size_t key)
 {
     struct xid id = XID_ZERO;
@@ -129,6 +129,8 @@ static bool check_key(const struct reading *r, size_t key, struct db_elements *s
                refuse(r, "The $ ID is meaningless in the context of XREADGROUP: you want to read "
                          "the history of this consumer by specifying a proper ID, or use the > ID "
                          "to get new messages. The $ ID would just return an empty result set.");
+    if (id_is(r, key, "+") && !r->of_group)
+        return true;
     if (id_is(r, key, ">"))
         return r->of_group || refuse(r, "The > ID can be specified only when calling XREADGROUP "
                                         "using the GROUP <group> <consumer> option.");
@@ -238,6 +240,8 @@ static bool read_stream(struct reading *r, size_t key, struct db_elements *s, st
     if (r->of_group)
         return read_group(r, key, g);
     struct batch b = batch_after(r, s, key, id_of(r, key));
+    if (id_is(r, key, "+") && db_elements_count(s) > 0)
+        b = (struct batch){key, db_elements_count(s) - 1, 1};
     if (b.count == 0)
         return true;
     buffer_append(&r->batches, bytes_of(&b, sizeof b));
@@ -341,7 +345,7 @@ static void reply_batches(const struct reading *r)
 
 /* --- waiting --------------------------------------------------------------------------------- */
 
-/* Lets the call wait with other words: each $ becomes the id that it means now. */
+/* Lets the call wait with other words: each $ or + becomes the stream's last id. */
 static void wait_from_now(const struct reading *r)
 {
     struct command_call *call = r->call;
@@ -358,7 +362,8 @@ static void wait_from_now(const struct reading *r)
     bool known = true;
     for (size_t key = 0; known && key < r->key_count; key++) {
         struct db_elements s;
-        if (id_is(r, key, "$") && (known = db_elements_open(call, keys[key], DB_STREAM, &s)))
+        if ((id_is(r, key, "$") || id_is(r, key, "+")) &&
+            (known = db_elements_open(call, keys[key], DB_STREAM, &s)))
             keys[r->key_count + key] =
                 xid_text(db_stream_state(&s).last, texts + key * XID_TEXT_BYTES);
     }
@@ -414,7 +419,8 @@ const struct command commands_xread[] = {
     {"XREAD", cmd_xread, "stream", ACCESS_READ, .arity = -4,
      .keys = {KEYS_OF_STREAMS(1, "RO access")}, .flags = READONLY | LONG | BLOCKS,
      .usage = "[COUNT number] [BLOCK ms] STREAMS key [key ...] id [id ...]",
-     .summary = "the entries after an id, or after $, the last one; BLOCK waits for them"},
+     .summary =
+         "the entries after an id; $ = after the last one, + = the last one; BLOCK waits for them"},
     {"XREADGROUP", cmd_xreadgroup, "stream", ACCESS_WRITE, .arity = -7,
      .keys = {KEYS_OF_STREAMS(4, "RO access")}, .flags = WRITE | READS_FIRST | LONG | BLOCKS,
      .usage = "GROUP group consumer [COUNT number] [BLOCK ms] [NOACK] STREAMS key [key ...] id "
