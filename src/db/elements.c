@@ -3,14 +3,17 @@
 
 #include "key_record.h"
 #include "kv/base/check.h"
+#include "kv/client/session.h"
 #include "kv/data/score.h"
 
 /* Returns false if the key holds something else, or if out of memory. */
 static bool find_parts(struct db_elements *e, bool by_name)
 {
     const struct command_call *call = e->call;
-    e->inside.parts = (struct parts){
-        .store = call->replica->store, .kind = (enum record_kind)e->type, .by_name = by_name};
+    e->inside.parts = (struct parts){.store = call->replica->store,
+                                     .kind = (enum record_kind)e->type,
+                                     .by_name = by_name,
+                                     .no_touch = call->session->no_touch};
     e->inside.written_bytes = call->replica->written_bytes;
     return parts_use(&e->inside.parts, call->database, e->key, call->now.wall_ms);
 }

@@ -5,6 +5,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/events.h"
+#include "kv/client/session.h"
 #include "kv/data/piece.h"
 #include "kv/data/type.h"
 #include "kv/peer/mesh.h"
@@ -68,7 +69,7 @@ bool db_find(const struct command_call *call, struct bytes name, enum db_purpose
     struct replica *r = call->replica;
     struct record *rec = &key->inside;
     key->name = name;
-    bool found = (purpose & DB_CHANGE) != 0
+    bool found = (purpose & DB_CHANGE) != 0 && (!call->session->no_touch || purpose == DB_TOUCH)
                      ? store_use(r->store, call->database, name, call->now.wall_ms, rec)
                      : store_get_in(r->store, call->database, name, call->now.wall_ms, rec);
     if ((purpose & DB_INSPECT) != 0)

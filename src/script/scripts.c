@@ -196,6 +196,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                            .database = call->database,
                                            .database_refused = call->session->database_refused,
                                            .of_leader_port = call->session->of_leader_port,
+                                           .no_touch = call->session->no_touch,
                                            .form = REPLY_RESP2},
                                .now = call->now,
                                .reply = call->reply,

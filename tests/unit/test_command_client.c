@@ -82,6 +82,37 @@ CLIENT_TEST(command_client_kill_ends_who_is_meant)
         session_close(&others[i]);
 }
 
+CLIENT_TEST(command_client_kill_maxage_ends_only_old_connections)
+{
+    struct pair *p = *state;
+    struct session old, young;
+    start(p);
+    session_init(&old, &p->nodes[0].node->clients);
+    session_init(&young, &p->nodes[0].node->clients);
+    old.opened_mono_ms = p->now.mono_ms;
+    young.opened_mono_ms = p->now.mono_ms + 1;
+    p->now.mono_ms += 5000;
+    assert_answer(p, "CLIENT KILL MAXAGE 5", "1");
+    assert_true(old.killed && !young.killed);
+    session_close(&old);
+    session_close(&young);
+}
+
+CLIENT_TEST(command_client_no_touch_lets_keys_stay_idle)
+{
+    struct pair *p = *state;
+    start(p);
+    pair_command(p, 0, "SET s v\nHSET h f v\nPFADD l a\nSETBIT b 100000 1\nCLIENT NO-TOUCH ON");
+    p->now.wall_ms += 9000;
+    pair_command(p, 0, "GET s\nHGET h f\nPFCOUNT l\nGETBIT b 0\nEVAL redis.call('GET','s') 0");
+    assert_answer(p, "OBJECT IDLETIME s\nOBJECT IDLETIME h\nOBJECT IDLETIME l\nOBJECT IDLETIME b",
+                  "9\n9\n9\n9");
+    assert_non_null(strstr(pair_command(p, 0, "CLIENT INFO"), " flags=T "));
+    assert_answer(p, "TOUCH s\nOBJECT IDLETIME s", "1\n0");
+    pair_command(p, 0, "RESET\nHGET h f");
+    assert_answer(p, "OBJECT IDLETIME h", "0");
+}
+
 /* Of RESP it ends the connection; of a line, it takes the place of an answer. */
 CLIENT_TEST(command_client_reply_leaves_out_the_errors_of_malformed_requests)
 {

@@ -22,6 +22,7 @@ struct parts {
     enum record_kind kind;
     /* The caller only uses parts_find(), so the store need not finish a trim first: see store_key_waits(). */
     bool by_name;
+    bool no_touch; /* parts_use() does not note the use */
     /* With by_name: parts that began before this are deleted, but still in the tree. */
     uint64_t ended;
     bool counted; /* if not, parts_count() sets the fields below */

@@ -34,7 +34,8 @@ enum db_purpose {
     DB_PEEK = 0, /* nothing */
     DB_INSPECT = 1, /* a hit or a miss (INFO): for EXISTS, TYPE, TTL and OBJECT */
     DB_CHANGE = 2, /* that the key was used (eviction, OBJECT IDLETIME): before a write */
-    DB_READ = DB_INSPECT | DB_CHANGE /* both: the client gets the content */
+    DB_READ = DB_INSPECT | DB_CHANGE, /* both: the client gets the content */
+    DB_TOUCH = DB_READ | 4 /* the same, even after CLIENT NO-TOUCH */
 };
 
 /* Finds a key. If it is missing, returns false, and *key has the type DB_NONE and no expiry. */

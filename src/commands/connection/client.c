@@ -26,6 +26,7 @@ enum client_type {
 /* The connections that CLIENT KILL closes. */
 struct client_filter {
     int64_t id; /* 0 = any */
+    int64_t age_s; /* at least */
     const struct bytes *theirs, *ours; /* remote and local address; NULL = any */
     enum client_type type;
     const struct user *user; /* NULL = any */
@@ -67,6 +68,8 @@ static void print_flags(const struct session *s, struct buffer *out)
                       s->tracker->mode.bcast ? "B" : "");
     if (s->closing)
         buffer_append_text(out, "c");
+    if (s->no_touch)
+        buffer_append_text(out, "T");
     if (buffer_size(out) == before)
         buffer_append_text(out, "N");
 }
@@ -206,6 +209,7 @@ static bool is_meant(const struct command_call *call, const struct session *s,
     if (!is_of_type(s, filter->type) || session_is_gone(s) ||
         (filter->skips_self && s == call->session) ||
         (filter->id != 0 && s->id != (uint64_t)filter->id) ||
+        (call->now.mono_ms - s->opened_mono_ms) / 1000 < (uint64_t)filter->age_s ||
         (filter->user != NULL && s->user != filter->user) || !may_disturb(call, s))
         return false;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
@@ -243,6 +247,16 @@ static bool client_read_user(struct command_call *call, size_t index, struct cli
     return false;
 }
 
+static bool read_age(struct command_call *call, size_t index, int64_t *age_s)
+{
+    bool is_number = command_parse_integer(call->words[index], age_s);
+    if (is_number && *age_s > 0)
+        return true;
+    reply_error(call->reply, is_number ? "maxage should be greater than 0"
+                                       : "maxage is not an integer or out of range");
+    return false;
+}
+
 /* Reads the option at words[index] and its value, or replies with an error. */
 static bool read_filter(struct command_call *call, size_t index, struct client_filter *filter)
 {
@@ -253,6 +267,8 @@ static bool read_filter(struct command_call *call, size_t index, struct client_f
         reply_error(call->reply, "client-id should be greater than 0");
         return false;
     }
+    if (command_word_is(call, index, "MAXAGE"))
+        return read_age(call, index + 1, &filter->age_s);
     if (command_word_is(call, index, "TYPE"))
         return read_type(call, index + 1, &filter->type);
     if (command_word_is(call, index, "USER"))
@@ -357,7 +373,6 @@ static void cmd_client_setname(struct command_call *call)
         reply_error(call->reply, SESSION_NAME_TEXT);
 }
 
-/* From Redis 7.2, because current client libraries send it. */
 static void cmd_client_setinfo(struct command_call *call)
 {
     bool name = command_word_is(call, 2, "LIB-NAME");
@@ -379,6 +394,17 @@ static void cmd_client_no_evict(struct command_call *call)
         reply_ok(call->reply);
     else
         reply_error_syntax(call->reply);
+}
+
+static void cmd_client_no_touch(struct command_call *call)
+{
+    bool on = command_word_is(call, 2, "ON");
+    if (!on && !command_word_is(call, 2, "OFF")) {
+        reply_error_syntax(call->reply);
+        return;
+    }
+    call->session->no_touch = on;
+    reply_ok(call->reply);
 }
 
 /* OFF and SKIP have no reply. */
@@ -425,6 +451,8 @@ static void cmd_client_help(struct command_call *call)
         "      Kill connections by type.",
         "    * USER <username>",
         "      Kill connections authenticated by <username>.",
+        "    * MAXAGE <seconds>",
+        "      Kill connections that are at least so old.",
         "    * SKIPME (YES|NO)",
         "      Skip killing current connection (default: yes).",
         "LIST [options ...]",
@@ -435,6 +463,8 @@ static void cmd_client_help(struct command_call *call)
         "      Return clients of specified type.",
         "NO-EVICT (ON|OFF)",
         "    Accepted: no client connection is ever evicted.",
+        "NO-TOUCH (ON|OFF)",
+        "    With ON, reads of the current connection do not count for eviction, except TOUCH.",
         "REPLY (ON|OFF|SKIP)",
         "    Control the replies sent to the current connection.",
         "SETINFO (LIB-NAME|LIB-VER) <value>",
@@ -465,6 +495,7 @@ static const struct command subcommands_client[] = {
      .info = "+admin +@admin +@dangerous"},
     {"NO-EVICT", cmd_client_no_evict, .access = ACCESS_MONITOR, .arity = 3,
      .info = "+admin +@admin +@dangerous"},
+    {"NO-TOUCH", cmd_client_no_touch, .access = ACCESS_MONITOR, .arity = 3},
     {"REPLY", cmd_client_reply, .access = ACCESS_MONITOR, .arity = 3},
     {"SETINFO", cmd_client_setinfo, .access = ACCESS_MONITOR, .arity = 4},
     {"SETNAME", cmd_client_setname, .access = ACCESS_MONITOR, .arity = 3},

@@ -38,7 +38,7 @@ static void cmd_exists(struct command_call *call)
 
 static void cmd_touch(struct command_call *call)
 {
-    keys_count_keys(call, DB_READ);
+    keys_count_keys(call, DB_TOUCH);
 }
 
 static void cmd_type(struct command_call *call)

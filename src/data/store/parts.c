@@ -67,7 +67,8 @@ static __attribute__((noinline)) bool use_any_key(struct parts *parts, uint8_t d
     struct entry *e = store_read_key(parts->store, database, key, &rec);
     if (e == NULL || rec.tombstone || record_expired(&rec, wall_ms))
         return true;
-    store_note_read(parts->store, e, wall_ms);
+    if (!parts->no_touch)
+        store_note_read(parts->store, e, wall_ms);
     return rec.holds == parts->kind && find_root(parts, e);
 }
 
@@ -82,7 +83,8 @@ bool parts_use(struct parts *parts, uint8_t database, struct bytes key, uint64_t
     if (slot == 0 || (slot & PARTS_FLAGS) != 0 || (e->size_and_flags & ENTRY_EXPIRES) != 0 ||
         record_kinds[tree_greatest_kind(root)].holds != parts->kind)
         return use_any_key(parts, database, key, wall_ms);
-    store_note_read(parts->store, e, wall_ms);
+    if (!parts->no_touch)
+        store_note_read(parts->store, e, wall_ms);
     parts->root = root;
     return true;
 }
