@@ -155,8 +155,11 @@ bool session_run(struct session *s, struct moment now, const struct command *com
         session_trim(out);
         call.wait.wanted = false;
     }
-    if (s->job != NULL)
+    if (s->job != NULL) {
         s->job->silent = silent;
+        /* A command that has written and now waits for an item has no reply to hold back. */
+        call.wait.wanted = call.wait.wanted && !blocking_is_blocked(s);
+    }
     /* Fast path: nearly every reply may be sent at once. */
     if (call.wait.wanted || out != &s->out || buffer_failed(out))
         session_settle(s, now, before, &call.wait);

@@ -11,6 +11,9 @@
 /* Each pending entry repeats the name of its consumer. */
 #define XCONSUMER_NAME_BYTES_MAX 1024u
 
+/* A consumer that polls in vain causes one write in this time, and not one for each call. */
+#define XCONSUMER_SEEN_STEP_MS 1000u
+
 #define PENDING_NAME_BYTES  (XGROUP_KEY_BYTES + XID_BYTES)
 #define CONSUMER_PART_BYTES (XGROUP_KEY_BYTES + XCONSUMER_NAME_BYTES_MAX)
 
@@ -82,6 +85,13 @@ static bool has_gap_from(const struct xcounts *c, struct xid id)
            xid_compare(id, c->state.deleted) <= 0;
 }
 
+/* True if the group's counter is right for the entries after its position: none was deleted or trimmed unread. */
+static bool is_counting(const struct xcounts *c, const struct xgroup *at)
+{
+    return at->read != -1 && xid_compare(at->delivered, c->first) >= 0 &&
+           !has_gap_from(c, at->delivered);
+}
+
 /* Returns how many entries were ever added up to this id, or -1 if this is unknown. */
 static int64_t added_up_to(const struct xcounts *c, struct xid id)
 {
@@ -101,8 +111,8 @@ void db_group_advance(struct db_group *g, struct db_range read)
     struct db_element entry;
     for (struct db_walk w = db_elements_walk(g->stream, read, DB_FORWARD);
          db_elements_next(&w, &entry);) {
+        bool counts = is_counting(&c, at);
         at->delivered = db_entry_id(&entry);
-        bool counts = at->read != -1 && !has_gap_from(&c, at->delivered);
         at->read = counts ? (int64_t)((uint64_t)at->read + 1) : added_up_to(&c, at->delivered);
     }
 }
@@ -112,8 +122,10 @@ bool db_group_lag(const struct db_group *g, int64_t *lag)
     struct xcounts c = xcounts_of(g->stream);
     const struct xgroup *at = &g->position;
     uint64_t added = c.state.removed + c.length;
-    bool counts = added > 0 && at->read != -1 && !has_gap_from(&c, at->delivered);
+    bool counts = c.length > 0 && is_counting(&c, at);
     int64_t read = counts ? at->read : added_up_to(&c, at->delivered);
+    if (c.length == 0)
+        read = (int64_t)added;
     *lag = (int64_t)(added - (uint64_t)read);
     if (g->stream->call->replica->has_peers) /* merges can leave the counters wrong */
         *lag = (int64_t)(c.length - db_stream_up_to(g->stream, at->delivered));
@@ -154,13 +166,13 @@ struct db_walk db_pending_walk(const struct db_group *g, struct xid from)
     return walk_from(g, RECORD_XPENDING, pending_name(g, from, name));
 }
 
-bool db_consumer_next(struct db_walk *w, struct bytes *name, uint64_t *seen_ms)
+bool db_consumer_next(struct db_walk *w, struct bytes *name, struct xconsumer *times)
 {
     struct db_element part;
     if (!db_elements_next(w, &part))
         return false;
     *name = bytes_after(part.name, XGROUP_KEY_BYTES);
-    *seen_ms = get_u64(part.value.data);
+    *times = xconsumer_read(part.value);
     return true;
 }
 
@@ -250,16 +262,22 @@ bool db_consumer_exists(const struct db_group *g, struct bytes name)
     return find_beside(g, RECORD_XCONSUMER, consumer_name(g, name, at), &seen);
 }
 
-bool db_consumer_touch(const struct db_group *g, struct bytes name)
+bool db_consumer_touch(const struct db_group *g, struct bytes name, bool is_active)
 {
     struct command_call *call = g->stream->call;
-    uint8_t at[CONSUMER_PART_BYTES], seen[XCONSUMER_BYTES];
+    uint64_t now_ms = call->now.wall_ms;
+    uint8_t at[CONSUMER_PART_BYTES], value[XCONSUMER_BYTES_MAX];
     struct bytes whole = consumer_name(g, name, at), old;
     bool known = find_beside(g, RECORD_XCONSUMER, whole, &old);
-    if (known && get_u64(old.data) == call->now.wall_ms)
+    struct xconsumer times = known ? xconsumer_read(old) : (struct xconsumer){0, -1};
+    if (known && (is_active ? times.active_ms == (int64_t)now_ms
+                            : now_ms - times.seen_ms < XCONSUMER_SEEN_STEP_MS))
         return true;
-    put_u64(seen, call->now.wall_ms);
-    if (!elements_write(g->stream, RECORD_XCONSUMER, whole, bytes_of(seen, sizeof seen)))
+    times.seen_ms = now_ms;
+    /* A node of 0.2.0 can store only one time. */
+    if (is_active || (call->replica->has_peers && !call->replica->marks_first))
+        times.active_ms = (int64_t)now_ms;
+    if (!elements_write(g->stream, RECORD_XCONSUMER, whole, xconsumer_write(&times, value)))
         return false;
     if (!known)
         command_notify(call, EVENT_STREAM, "xgroup-createconsumer", g->stream->key);
@@ -268,9 +286,9 @@ bool db_consumer_touch(const struct db_group *g, struct bytes name)
 
 bool db_consumer_create(const struct db_group *g, struct bytes name)
 {
-    uint64_t bytes = PARTS_HEAD_BYTES + XGROUP_KEY_BYTES + name.size + XCONSUMER_BYTES;
+    uint64_t bytes = PARTS_HEAD_BYTES + XGROUP_KEY_BYTES + name.size + XCONSUMER_BYTES_MAX;
     return db_admits_memory(g->stream->call, g->stream->key, bytes, 0) &&
-           db_consumer_touch(g, name);
+           db_consumer_touch(g, name, false);
 }
 
 /* An entry that another node delivered at the same time can be pending without its consumer. */

@@ -52,9 +52,8 @@ def test_a_reader_of_the_last_entry_waits_while_there_is_none(kv):
 
 
 @pytest.mark.parametrize("text, error", [
-    ("DEL x", b"-UNBLOCKED the stream key"), ("SET x v", b"-UNBLOCKED the stream key"),
-    ("FLUSHALL", b"-UNBLOCKED the stream key"), ("PEXPIRE x 1", b"-UNBLOCKED the stream key"),
-    ("XGROUP DESTROY x g", b"-NOGROUP the consumer group")])
+    ("DEL x", b"-NOGROUP No such key"), ("SET x v", b"-WRONGTYPE"), ("FLUSHALL", b"-NOGROUP No such key"),
+    ("PEXPIRE x 1", b"-NOGROUP No such key"), ("XGROUP DESTROY x g", b"-NOGROUP No such key")])
 def test_a_consumer_stops_waiting_without_its_group_and_a_reader_goes_on(kv, text, error):
     node = kv.node()
     with ExitStack() as stack, Resp(node.host, node.port) as conn:

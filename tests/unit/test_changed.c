@@ -104,7 +104,7 @@ PAIR_TEST(2, changed_wakes_the_readers_of_a_group_that_a_peer_destroys)
     pair_settle(p);
     assert_string_equal(pair_command(p, 1, "XGROUP DESTROY s g"), "1");
     pair_settle(p);
-    assert_non_null(strstr(pair_replies(p, 0), "no longer exists"));
+    assert_non_null(strstr(pair_replies(p, 0), "No such key"));
 }
 
 CLIENT_TEST(changed_has_listeners_only_while_clients_watch_wait_or_want_events)

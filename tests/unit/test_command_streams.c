@@ -15,3 +15,60 @@ CLIENT_TEST(xadd_and_xtrim_remove_large_entries_in_short_steps)
     pair_command(p, 0, "XTRIM x MAXLEN ~ 3");
     assert_answer(p, "XLEN x", "3");
 }
+
+CLIENT_TEST(a_group_that_has_read_all_of_a_capped_stream_has_no_lag)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    pair_command(p, 0, "XADD x 1 f v\nXGROUP CREATE x g 0\nXREADGROUP GROUP g c STREAMS x >");
+    for (int i = 0; i < 9; i++)
+        pair_command(p, 0, "XADD x MAXLEN 3 * f v");
+    assert_non_null(strstr(pair_command(p, 0, "XINFO GROUPS x"), "\nentries-read\n1\nlag\n3"));
+    pair_command(
+        p, 0, "XREADGROUP GROUP g c STREAMS x >\nXADD x * f v\nXREADGROUP GROUP g c STREAMS x >");
+    assert_non_null(strstr(pair_command(p, 0, "XINFO GROUPS x"), "\nentries-read\n11\nlag\n0"));
+}
+
+static void assert_times(struct pair *p, uint32_t node, const char *wanted)
+{
+    const char *times = strstr(pair_command(p, node, "XINFO CONSUMERS x g"), "idle\n");
+    assert_non_null(times);
+    assert_string_equal(times, wanted);
+}
+
+#define POLL "XREADGROUP GROUP g c STREAMS x >"
+
+PAIR_TEST(2, a_consumer_that_polls_in_vain_is_inactive_but_not_idle)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    pair_command(p, 0, "XGROUP CREATE x g $ MKSTREAM\n" POLL);
+    pair_run(p, 1000);
+    assert_times(p, 1, "idle\n1000\ninactive\n-1");
+    pair_command(p, 0, "XADD x * f v\n" POLL);
+    pair_run(p, 3000);
+    pair_command(p, 1, POLL);
+    pair_run(p, 500);
+    assert_times(p, 0, "idle\n500\ninactive\n3500");
+    uint64_t written = pair_info(p, 0, "master_repl_offset");
+    pair_command(p, 0, POLL);
+    assert_int_equal(pair_info(p, 0, "master_repl_offset"), written);
+    assert_true(pair_is_equal(p));
+}
+
+/* Its write is not confirmed in time, but the command has no reply yet that an error could replace. */
+PAIR_TEST(2, a_new_consumer_that_waits_gets_one_reply)
+{
+    struct pair *p = *state;
+    p->nodes[0].config.min_acks = 1;
+    p->nodes[0].config.ack_timeout_ms = 200;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    pair_command(p, 1, "XGROUP CREATE x g $ MKSTREAM");
+    pair_settle(p);
+    p->stalled[0][1] = true;
+    assert_answer(p, "XREADGROUP GROUP g c BLOCK 500 STREAMS x >", "");
+    pair_run(p, 1000);
+    assert_string_equal(pair_replies(p, 0), "NOT_FOUND");
+}

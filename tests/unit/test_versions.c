@@ -52,6 +52,8 @@ PAIR_TEST(1, versions_what_an_older_member_cannot_store_is_not_written)
     pair_start(p, 0);
     link_peer(p, &x, LINK_RECEIVER, VERSIONS_FORMAT_MIN);
     assert_string_equal(pair_command(p, 0, NEWER_WRITE "\nEXPIRE h 100"), "1\n1");
+    assert_string_equal(
+        pair_command(p, 0, "XGROUP CREATE x g $ MKSTREAM\nXGROUP CREATECONSUMER x g c"), "OK\n1");
     assert_int_equal(store_format(p->nodes[0].node->replica.store), VERSIONS_FORMAT_MIN);
     peer_close(&x);
 }
@@ -87,6 +89,16 @@ PAIR_TEST(2, versions_an_older_node_is_refused_if_it_could_not_store_all_records
             "peer runs simple-kv 0.2.0, which cannot store all records that a has: upgrade peer");
         peer_close(&x);
     }
+}
+
+PAIR_TEST(1, versions_a_consumer_with_two_times_needs_the_newer_format)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    pair_command(p, 0, "XADD x 1 f v\nXGROUP CREATE x g 0\nXREADGROUP GROUP g c STREAMS x >");
+    assert_true(store_format(p->nodes[0].node->replica.store) <= VERSIONS_FORMAT_MIN);
+    pair_command(p, 0, "XGROUP CREATECONSUMER x g other");
+    assert_int_equal(store_format(p->nodes[0].node->replica.store), RECORD_FORMAT);
 }
 
 PAIR_TEST(1, versions_before_0_2_0_are_refused)

@@ -34,6 +34,7 @@
 #include "kv/data/expiry.h"
 #include "kv/data/kind.h"
 #include "kv/data/stamp.h"
+#include "kv/data/xstream.h"
 
 #define RECORD_KEY_BYTES_MAX   65535u
 #define RECORD_VALUE_BYTES_MAX (512u << 20)
@@ -95,7 +96,10 @@ struct record {
 static inline unsigned record_format(const struct record *rec)
 {
     bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;
-    return rec->evicted || rec->first || has_witness ? 5 : record_kinds[rec->kind].format;
+    bool has_two_times = rec->kind == RECORD_XCONSUMER && rec->value.size > XCONSUMER_BYTES;
+    return rec->evicted || rec->first || has_witness || has_two_times
+               ? 5
+               : record_kinds[rec->kind].format;
 }
 
 /* A record that was made from another one can have `evicted` without the rest. */

@@ -116,7 +116,7 @@ struct replica {
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */
     bool notes_expired; /* for keyspace events: see store_merge_noting() */
-    bool marks_first; /* all members know the flag `first` of a record */
+    bool marks_first; /* there are members, and all know format 5, such as the flag `first` */
     bool has_peers; /* if false, nothing reads the backlog */
 
     bool joining; /* clients are not served yet; always true while loading or refilling */

@@ -4,7 +4,7 @@
  *     kind              name                       value
  *     RECORD_XSTATE     none                       last id, greatest deleted id, removed entries (8)
  *     RECORD_XGROUP     the group's                last delivered id, entries read (8)
- *     RECORD_XCONSUMER  group key (8), its name    when it was last seen (8)
+ *     RECORD_XCONSUMER  group key (8), its name    when it was last seen (8); when it last got an entry (8), if that differs
  *     RECORD_XPENDING   group key (8), id          when it was delivered (8), how often (8), the consumer's name
  *     RECORD_XENTRY     id                         field, value, field, value …: each a size and the bytes
  *
@@ -41,7 +41,12 @@ struct xgroup {
 };
 #define XGROUP_BYTES 24u
 
-#define XCONSUMER_BYTES 8u
+struct xconsumer {
+    uint64_t seen_ms; /* when it last asked for entries */
+    int64_t active_ms; /* when it last got one; -1 = never */
+};
+#define XCONSUMER_BYTES     8u /* if both are equal. Format 4 has only this form */
+#define XCONSUMER_BYTES_MAX 16u
 
 struct xpending {
     uint64_t delivered_ms, deliveries;
@@ -73,6 +78,9 @@ struct bytes xgroup_write(const struct xgroup *group, uint8_t at[XGROUP_BYTES]);
 struct xgroup xgroup_read(struct bytes value);
 /* Writes the hash of a group's name, with which the names of its consumers and pending entries begin. */
 struct bytes xgroup_key(struct bytes name, uint8_t at[XGROUP_KEY_BYTES]);
+
+struct bytes xconsumer_write(const struct xconsumer *consumer, uint8_t at[XCONSUMER_BYTES_MAX]);
+struct xconsumer xconsumer_read(struct bytes value);
 
 void xpending_append(struct buffer *value, const struct xpending *pending);
 struct xpending xpending_read(struct bytes value);

@@ -83,15 +83,15 @@ bool db_pending_remove(const struct db_group *g, struct xid id);
 
 /* Walks in the order of the names, which are borrowed. */
 struct db_walk db_consumer_walk(const struct db_group *g);
-bool db_consumer_next(struct db_walk *w, struct bytes *name, uint64_t *seen_ms);
+bool db_consumer_next(struct db_walk *w, struct bytes *name, struct xconsumer *times);
 
 /* Replies with an error and returns false if the name is too long. The functions below need a valid one. */
 bool db_consumer_is_valid(struct command_call *call, struct bytes name);
 bool db_consumer_exists(const struct db_group *g, struct bytes name);
 
-/* Notes that a consumer is active now. If it is new, creates it and sends the event. Only db_consumer_create() checks
- * --max-memory: a group must be able to read while the memory is full. */
-bool db_consumer_touch(const struct db_group *g, struct bytes name);
+/* Notes that a consumer has asked for entries now. is_active: it has got some. If it is new, creates it and sends the event.
+ * Only db_consumer_create() checks --max-memory: a group must be able to read while the memory is full. */
+bool db_consumer_touch(const struct db_group *g, struct bytes name, bool is_active);
 bool db_consumer_create(const struct db_group *g, struct bytes name);
 
 /* Removes a consumer, if it exists, and its pending entries. Returns how many these were. */

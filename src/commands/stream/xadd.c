@@ -246,6 +246,8 @@ static void cmd_xsetid(struct command_call *call)
         given.deleted = old.deleted;
     if (!db_elements_exist(&s)) {
         refuse(call, "no such key");
+    } else if (xid_compare(given.last, old.deleted) < 0) {
+        refuse(call, "The ID specified in XSETID is smaller than current max_deleted_entry_id");
     } else if (db_stream_up_to(&s, given.last) < length) {
         refuse(call, "The ID specified in XSETID is smaller than the target stream top item");
     } else if (added >= 0 && (uint64_t)added < length) {

@@ -56,7 +56,7 @@ static bool claim(struct claiming *c, struct xid id)
     pending.deliveries =
         c->deliveries >= 0 ? (uint64_t)c->deliveries : pending.deliveries + !c->only_ids;
     pending.consumer = call->words[3];
-    return note_id(call, &c->claimed, id) && db_consumer_touch(&c->group, pending.consumer) &&
+    return note_id(call, &c->claimed, id) && db_consumer_touch(&c->group, pending.consumer, true) &&
            db_pending_put(&c->group, id, &pending);
 }
 
@@ -127,7 +127,7 @@ static void cmd_xclaim(struct command_call *call)
     for (size_t i = 5; done && i < end; i++)
         done = xid_of_word(call, call->words[i], &id) && claim(&c, id);
     struct reply_mark begin = reply_mark(call->reply);
-    if (done)
+    if (done && db_consumer_touch(&c.group, call->words[3], false))
         reply_ids(&c, &c.claimed, c.only_ids, &begin);
     buffer_close(&c.claimed);
     buffer_close(&c.deleted);
@@ -182,7 +182,7 @@ static void cmd_xautoclaim(struct command_call *call)
     if (read_number(call, 4, "min-idle-time", &c.idle_ms) &&
         xid_of_start(call, call->words[5], &cursor) && read_scan_options(&c, &count) &&
         group_open(&c.group, &c.stream, call) && db_consumer_is_valid(call, call->words[3]) &&
-        claim_from(&c, &cursor, count)) {
+        claim_from(&c, &cursor, count) && db_consumer_touch(&c.group, call->words[3], false)) {
         struct reply_mark begin = reply_mark(call->reply);
         reply_list(call->reply, 3);
         reply_xid(call->reply, cursor);

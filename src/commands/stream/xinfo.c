@@ -61,7 +61,7 @@ static void cmd_xinfo_consumers(struct command_call *call)
     struct db_owners owners;
     struct db_walk w;
     struct bytes name;
-    uint64_t seen_ms;
+    struct xconsumer times;
     if (!open_stream(&s, call))
         return;
     if (!db_group_find(&g, &s, call->words[3])) {
@@ -71,11 +71,14 @@ static void cmd_xinfo_consumers(struct command_call *call)
     if (db_owners_count(&owners, &g)) {
         w = db_consumer_walk(&g);
         reply_list(call->reply, w.left);
-        while (db_consumer_next(&w, &name, &seen_ms)) {
-            reply_map(call->reply, 3);
+        while (db_consumer_next(&w, &name, &times)) {
+            reply_map(call->reply, 4);
             field_name(call->reply, name);
             field_number(call->reply, "pending", db_owners_pending(&owners, name));
-            field_number(call->reply, "idle", (uint64_t)xidle_ms(call, seen_ms));
+            field_number(call->reply, "idle", (uint64_t)xidle_ms(call, times.seen_ms));
+            int64_t inactive_ms =
+                times.active_ms < 0 ? -1 : xidle_ms(call, (uint64_t)times.active_ms);
+            field_number(call->reply, "inactive", (uint64_t)inactive_ms);
         }
     }
     buffer_close(&owners.memory);
@@ -171,7 +174,7 @@ static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t
     struct db_owners owners;
     struct db_walk w;
     struct bytes name;
-    uint64_t seen_ms;
+    struct xconsumer times;
     bool sorted = db_owners_count(&owners, g);
     if (sorted) {
         reply_map(r, 7);
@@ -181,10 +184,11 @@ static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t
         reply_value_text(r, "consumers");
         w = db_consumer_walk(g);
         reply_list(r, w.left);
-        while (db_consumer_next(&w, &name, &seen_ms)) {
-            reply_map(r, 4);
+        while (db_consumer_next(&w, &name, &times)) {
+            reply_map(r, 5);
             field_name(r, name);
-            field_number(r, "seen-time", seen_ms);
+            field_number(r, "seen-time", times.seen_ms);
+            field_number(r, "active-time", (uint64_t)times.active_ms);
             fields_of_pending(g, &name, db_owners_pending(&owners, name), most);
         }
     }

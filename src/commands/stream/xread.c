@@ -4,9 +4,6 @@
 #include "kv/commands/table.h"
 #include "streams.h"
 
-/* Without COUNT, a call that has waited gets at most so many entries, as in Redis. */
-#define WOKEN_COUNT_MAX 1000
-
 /* About what an entry takes in a reply, besides its fields and values. */
 #define ENTRY_REPLY_BYTES 48u
 
@@ -47,13 +44,10 @@ static bool read_timeout(struct reading *r, size_t at)
 {
     struct command_call *call = r->call;
     r->blocks = true;
-    if (call->in_script) {
-        reply_error(call->reply, "%.*s command is not allowed with BLOCK option from scripts",
-                    XQUOTED(call->words[0]));
-        return false;
-    }
     if (!command_parse_integer(call->words[at], &r->timeout_ms))
         return refuse(r, "timeout is not an integer or out of range");
+    if (r->timeout_ms > INT64_MAX - (int64_t)call->now.wall_ms)
+        return refuse(r, "timeout is out of range");
     return r->timeout_ms >= 0 || refuse(r, "timeout is negative");
 }
 
@@ -62,8 +56,10 @@ static bool read_keys(struct reading *r, size_t first)
     r->keys = r->call->words + first;
     r->key_count = (r->call->word_count - first) / 2;
     if ((r->call->word_count - first) % 2 != 0)
-        return refuse(r, "Unbalanced XREAD list of streams: for each stream key an ID or '$' must "
-                         "be specified.");
+        return refuse(r, r->of_group ? "Unbalanced 'xreadgroup' list of streams: for each stream "
+                                       "key an ID or '>' must be specified."
+                                     : "Unbalanced 'xread' list of streams: for each stream key an "
+                                       "ID or '$' must be specified.");
     return !r->of_group || r->group != NULL || refuse(r, "Missing GROUP option for XREADGROUP");
 }
 
@@ -195,7 +191,7 @@ static bool deliver(struct reading *r, const struct db_group *g, const struct ba
 {
     struct command_call *call = r->call;
     struct item item;
-    if (!db_consumer_touch(g, r->group[1]))
+    if (!db_consumer_touch(g, r->group[1], !b->again && !r->no_ack))
         return false;
     while (items.size > 0 && (b->again || !r->no_ack)) {
         take(&items, &item, sizeof item);
@@ -214,8 +210,8 @@ static bool read_group(struct reading *r, size_t key, struct db_group *g)
     size_t before = buffer_size(&r->batches);
     if (!b.again)
         b = batch_after(r, g->stream, key, g->position.delivered);
-    if (!b.again && b.count == 0)
-        return true;
+    if (!b.again && b.count == 0) /* a call that goes on waiting must not write */
+        return r->call->served != NULL || db_consumer_touch(g, r->group[1], false);
     buffer_append(&r->batches, bytes_of(&b, sizeof b));
     if (b.again)
         b.count = note_pending(r, g, id);
@@ -270,28 +266,12 @@ static bool read_all(struct reading *r)
     return true;
 }
 
-/* Reads the key for which the call was woken. */
-static bool read_served(struct reading *r)
+/* As in Redis, XREAD goes on waiting if its key has got another type. XREADGROUP fails. */
+static bool was_woken_in_vain(const struct reading *r)
 {
-    struct command_call *call = r->call;
-    struct db_key found;
-    struct db_elements s;
-    struct db_group g;
-    size_t key = 0;
-    while (!bytes_equal(r->keys[key], *call->served))
-        key++;
-    if (!db_find(call, r->keys[key], DB_PEEK, &found) || found.type != DB_STREAM) {
-        if (r->of_group)
-            reply_coded_error(call->reply, "UNBLOCKED", "the stream key no longer exists");
-        return !r->of_group;
-    }
-    if (!db_elements_open(call, r->keys[key], DB_STREAM, &s))
-        return false;
-    if (!r->of_group || db_group_find(&g, &s, *r->group))
-        return read_stream(r, key, &s, &g);
-    reply_coded_error(call->reply, "NOGROUP",
-                      "the consumer group this client was blocked on no longer exists");
-    return false;
+    struct db_key key;
+    return r->call->served != NULL && !r->of_group &&
+           (!db_find(r->call, *r->call->served, DB_PEEK, &key) || key.type != DB_STREAM);
 }
 
 /* --- the reply ------------------------------------------------------------------------------- */
@@ -398,9 +378,9 @@ static void run(struct command_call *call, bool of_group)
     if (!read_words(&r))
         return;
     if (r.count <= 0)
-        r.count = call->served != NULL ? WOKEN_COUNT_MAX : INT64_MAX;
+        r.count = INT64_MAX;
     buffer_init(&r.batches, db_allocator(call));
-    if (call->served != NULL ? read_served(&r) : read_all(&r))
+    if (was_woken_in_vain(&r) || read_all(&r))
         reply_or_wait(&r);
     buffer_close(&r.batches);
 }

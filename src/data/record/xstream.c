@@ -72,6 +72,19 @@ struct bytes xgroup_key(struct bytes name, uint8_t at[XGROUP_KEY_BYTES])
     return bytes_of(at, XGROUP_KEY_BYTES);
 }
 
+struct bytes xconsumer_write(const struct xconsumer *consumer, uint8_t at[XCONSUMER_BYTES_MAX])
+{
+    put_u64(at, consumer->seen_ms);
+    put_u64(at + XCONSUMER_BYTES, (uint64_t)consumer->active_ms);
+    return bytes_of(at, (uint64_t)consumer->active_ms == consumer->seen_ms ? XCONSUMER_BYTES
+                                                                           : XCONSUMER_BYTES_MAX);
+}
+
+struct xconsumer xconsumer_read(struct bytes value)
+{
+    return (struct xconsumer){get_u64(value.data), (int64_t)get_u64(value.data + value.size - 8)};
+}
+
 void xpending_append(struct buffer *value, const struct xpending *pending)
 {
     uint8_t head[XPENDING_HEAD_BYTES];
@@ -144,7 +157,8 @@ bool xgroup_is_valid(struct bytes name, const struct bytes *value)
 
 bool xconsumer_is_valid(struct bytes name, const struct bytes *value)
 {
-    return name.size >= XGROUP_KEY_BYTES && (value == NULL || value->size == XCONSUMER_BYTES);
+    return name.size >= XGROUP_KEY_BYTES &&
+           (value == NULL || value->size == XCONSUMER_BYTES || value->size == XCONSUMER_BYTES_MAX);
 }
 
 bool xpending_is_valid(struct bytes name, const struct bytes *value)
