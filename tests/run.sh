@@ -66,12 +66,22 @@ first_packages() {
 # Programs that Debian does not have, or only in older versions. Tests without theirs are skipped.
 install_programs() {
     [ "$long" = 0 ] || install_kubernetes
+    ! wanted cluster || install_reference
     export KV_TEST_PROGRAMS=$PWD/$out/programs/bin
     [ ! -x "$KV_TEST_PROGRAMS/consul" ] || [ ! -x "$KV_TEST_PROGRAMS/docker-compose" ] || return 0
     command -v micromamba >/dev/null || return 0
     say "installing consul and Compose v2 from conda-forge"
     micromamba create -q -y -p "$out/programs" --override-channels -c conda-forge consul docker-compose ||
         say "they could not be installed: their tests are skipped"
+}
+
+# The cluster tests compare the replies of simple-kv with those of Redis 7.2. Debian has 7.0.
+install_reference() {
+    [ ! -x "$out/redis-7.2/bin/redis-server" ] || return 0
+    command -v micromamba >/dev/null || return 0
+    say "installing Redis 7.2 from conda-forge"
+    micromamba create -q -y -p "$out/redis-7.2" --override-channels -c conda-forge redis-server=7.2.11 ||
+        say "it could not be installed: the comparisons with it are skipped"
 }
 
 install_kubernetes() {

@@ -76,15 +76,6 @@ size_t bytes_print_i64(int64_t number, uint8_t *to)
     return 1 + bytes_print_u64(0 - (uint64_t)number, to + 1);
 }
 
-size_t bytes_print_double(double number, uint8_t to[BYTES_DOUBLE_MAX])
-{
-    /* Most scores are whole numbers. The C library takes ten times as long for them. */
-    if (number > -1e17 && number < 1e17 && (double)(int64_t)number == number &&
-        (number != 0 || !__builtin_signbit(number)))
-        return bytes_print_i64((int64_t)number, to);
-    return (size_t)snprintf((char *)to, BYTES_DOUBLE_MAX, "%.17g", number);
-}
-
 bool bytes_parse_i64(struct bytes text, int64_t *out)
 {
     bool negative = text.size > 0 && text.data[0] == '-';

@@ -2,6 +2,7 @@
 #include "script_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/base/decimal.h"
 #include "kv/data/replica.h"
 
 #include <stdio.h>
@@ -198,13 +199,8 @@ static void convert_typed(struct result *r, const char *type, struct bytes text)
 
 static void convert_double(struct result *r, double number)
 {
-    char text[40];
-    bool infinite = number - number != 0 && number == number;
-    if (infinite)
-        snprintf(text, sizeof text, "%s", number > 0 ? "inf" : "-inf");
-    else
-        snprintf(text, sizeof text, "%.17g", number);
-    convert_typed(r, ",", bytes_text(text));
+    uint8_t text[DECIMAL_BYTES_MAX];
+    convert_typed(r, ",", bytes_of(text, decimal_print(number, text)));
 }
 
 static void convert_boolean(struct result *r, bool value)

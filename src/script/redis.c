@@ -2,20 +2,23 @@
 #include "script_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/base/decimal.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
 
 #include <stdio.h>
 
-#define VERSION_NUMBER 0x0007000F
+#define VERSION_NUMBER 0x00070204
+
+#define REFUSAL_BYTES (ACCESS_REFUSAL_BYTES + 32)
 
 /* --- redis.call and redis.pcall -------------------------------------------------------------- */
 
-/* Numbers as Redis passes them: all 17 digits. */
+/* Lua would print only 14 digits. Adding 0 turns -0 into 0, which commands accept as an integer. */
 static void redis_print_number(lua_State *lua, int index)
 {
-    uint8_t text[BYTES_DOUBLE_MAX];
-    size_t size = bytes_print_double(lua_tonumber(lua, index), text);
+    uint8_t text[DECIMAL_BYTES_MAX];
+    size_t size = decimal_print(lua_tonumber(lua, index) + 0.0, text);
     lua_pushlstring(lua, (const char *)text, size);
     lua_replace(lua, index);
 }
@@ -66,7 +69,8 @@ static bool redis_collect(lua_State *lua, struct command_call *call)
 }
 
 /* Returns why a script may not call the command, in Redis' words. NULL = it may. */
-static const char *redis_refusal(struct script_run *run, struct command_call *call)
+static const char *redis_refusal(struct script_run *run, struct command_call *call,
+                                 char text[REFUSAL_BYTES])
 {
     const struct command *c = call->command;
     const struct command *row = c == NULL ? NULL : command_row_of(call);
@@ -77,11 +81,12 @@ static const char *redis_refusal(struct script_run *run, struct command_call *ca
     if ((c->flags & COMMAND_NO_SCRIPT) != 0)
         return "This Redis command is not allowed from script";
     enum access_refusal refusal = access_refusal(call);
-    if (refusal == ACCESS_REFUSES_KEY)
-        return "The user executing the script can't access at least one of the keys mentioned in "
-               "the command arguments";
-    if (refusal != ACCESS_GRANTED)
-        return "The user executing the script can't run this command or subcommand";
+    if (refusal != ACCESS_GRANTED) {
+        char reason[ACCESS_REFUSAL_BYTES];
+        snprintf(text, REFUSAL_BYTES, "ACL failure in script: %s",
+                 access_refusal_text(call, refusal, reason));
+        return text;
+    }
     if (run->read_only && (c->flags & (COMMAND_WRITE | COMMAND_PUBLISHES)) != 0)
         return "Write commands are not allowed from read-only scripts.";
     return NULL;
@@ -115,7 +120,8 @@ static bool redis_command(lua_State *lua)
     struct command_call call;
     if (!redis_collect(lua, &call))
         return true;
-    const char *refusal = redis_refusal(&s->run, &call);
+    char text[REFUSAL_BYTES];
+    const char *refusal = redis_refusal(&s->run, &call, text);
     if (refusal != NULL) {
         error_counts_add(&s->clients->errors, "ERR");
         errors_push(lua, bytes_text(refusal));
@@ -254,7 +260,7 @@ static int redis_log(lua_State *lua)
 static int redis_set_repl(lua_State *lua)
 {
     if (lua_gettop(lua) != 1)
-        return errors_raise(lua, "redis.set_repl() requires two arguments.");
+        return errors_raise(lua, "redis.set_repl() requires one argument.");
     if ((lua_tointeger(lua, 1) & ~3) != 0)
         return errors_raise(lua, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL "
                                  "or REPL_NONE.");

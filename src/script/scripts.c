@@ -197,6 +197,8 @@ void scripts_run(struct command_call *call, unsigned how)
                                            .database_refused = call->session->database_refused,
                                            .of_leader_port = call->session->of_leader_port,
                                            .no_touch = call->session->no_touch,
+                                           .last_write = call->session->last_write,
+                                           .wrote_log = call->session->wrote_log,
                                            .form = REPLY_RESP2},
                                .now = call->now,
                                .reply = call->reply,

@@ -13,7 +13,7 @@ from resp import Resp
 
 GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitmap", "hyperloglog", "generic",
           "pubsub", "connection", "server", "transactions")
-REDIS_7_0 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
+REDIS_7_2 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
 brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard dump
 echo eval
 eval_ro evalsha evalsha_ro exec exists expire expireat expiretime flushall flushdb function geoadd geodist geohash
@@ -26,12 +26,12 @@ readwrite rename renamenx replconf reset restore sync
 role rpop rpoplpush rpush rpushx sadd save scan scard script sdiff sdiffstore select
 set setbit setex setnx setrange shutdown sinter sintercard sinterstore sismember slowlog smembers smismember smove
 sort sort_ro spop spublish srandmember srem sscan ssubscribe strlen subscribe substr sunion sunionstore sunsubscribe
-swapdb time touch ttl type unlink unsubscribe unwatch wait watch xack xadd xautoclaim xclaim xdel xgroup xinfo xlen
+swapdb time touch ttl type unlink unsubscribe unwatch wait waitaof watch xack xadd xautoclaim xclaim xdel xgroup xinfo xlen
 xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard
 zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank
 zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
 zunion zunionstore""".split()
-HEADINGS = ("command", "words", "what it does", "in Redis 7.0")
+HEADINGS = ("command", "words", "what it does", "in Redis 7.2")
 
 
 def row(*cells):
@@ -49,7 +49,7 @@ def of_node(node):
     for group in dict.fromkeys([*GROUPS, *sorted(fields["group"].decode()
                                                  for fields in commands.values())]):
         rows = [row(f"`{name.upper()}`", words_of(fields), fields["summary"].decode(),
-                    "yes" if name in REDIS_7_0 else "no")
+                    "yes" if name in REDIS_7_2 else "no")
                 for name, fields in sorted(commands.items()) if fields["group"].decode() == group]
         text += f"\n### {group}\n\n" + row(*HEADINGS) + "|---" * len(HEADINGS) + "|\n" + "".join(rows)
     return text.strip()

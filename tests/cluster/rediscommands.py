@@ -243,6 +243,7 @@ FORMS = {
                [b"KILL", b"TYPE", [b"frob", b"pubsub"]], [b"KILL", b"ADDR", b"1.2.3.4:5"],
                [b"KILL", b"SKIPME", [b"frob"]], [b"KILL", b"USER", [b"nobody"]],
                [b"NO-EVICT", [b"on", b"OFF", b"frob"]], [b"REPLY", [b"on", b"frob"]],
+               [b"NO-TOUCH", [b"on", b"OFF", b"frob"]], [b"SETINFO", [b"LIB-NAME", b"lib-ver", b"frob"], NAMES],
                [b"FROB"], [b"GETNAME", b"x"]],
     "quit": [[]],
     "reset": [[]],
@@ -270,6 +271,7 @@ FORMS = {
     "lastsave": [[]],
     "bgsave": [[], [[b"SCHEDULE", b"FROB"]]],
     "wait": [[b"0", [b"0", b"10"]], [b"1", b"1"], [[b"x", b"1.5", b"-1"], b"1"], [b"1", [b"-1", b"x"]]],
+    "waitaof": [[b"0", b"0", [b"0", b"10"]], [b"0", b"1", b"1"], [[b"x", b"2", b"0"], [b"0", b"-1", b"x"], [b"1", b"-1"]]],
     "function": [[b"FLUSH"], [b"FLUSH", [b"async", b"SYNC"]], [b"FLUSH", b"FROB"], [b"FROB"]],
     "module": [[b"LIST"], [b"LIST", b"x"], [b"FROB"]],
     "cluster": [[[b"INFO", b"nodes", b"SLOTS", b"MYID"]]],
@@ -310,7 +312,7 @@ FORMS.update(redisstreams.forms(Some))
 # outside a transaction only; and what a random change could turn into one that waits, or into one that
 # keeps its reply back, is not changed. Nor is one that would leave the connection without a database.
 CONNECTION = {"quit", "reset", "hello"}
-UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "config", "function", "cluster", "bgsave",
+UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "waitaof", "config", "function", "cluster", "bgsave",
              "auth", "scan", "select", "slowlog", "command", "subscribe", "psubscribe", "ssubscribe",
              "unsubscribe", "punsubscribe", "sunsubscribe", "spop", "hscan", "sscan", "zscan", "sort"} | \
     redissortedsets.UNCHANGED | redislists.BLOCKING | redisstreams.UNCHANGED
@@ -318,7 +320,7 @@ UNCHANGED = {"restore", "quit", "reset", "hello", "client", "wait", "config", "f
 EXPIRING = {"set", "setex", "psetex", "getex", "expire", "pexpire"}
 SUBCOMMANDS = {"acl", "client", "cluster", "command", "config", "function", "latency", "memory", "module",
                "object", "pubsub", "script", "slowlog", "xgroup", "xinfo"}
-NOT_QUEUED = CONNECTION | {"auth", "wait", "bgsave", "randomkey"}
+NOT_QUEUED = CONNECTION | {"auth", "wait", "waitaof", "bgsave", "randomkey"}
 RARE = {"flushall", "flushdb", "quit", "reset", "hello", "bgsave", "info", "cluster", "command"} | redislists.BLOCKING
 OFTEN = ["set", "set", "get", "incr", "append", "expire", "multi", "exec", "exec"]
 
@@ -523,6 +525,10 @@ def same(words, theirs, ours):
     if name in TIMES:
         near = theirs.value > 0 and ours.value > 0
         return near and abs(theirs.value - ours.value) <= NEAR_S * TIMES[name]
+    if name == "role":  # without the offset of the replication
+        return theirs.plain()[::2] == ours.plain()[::2]
+    if name == "waitaof":  # only simple-kv has a journal in these tests
+        return theirs.plain()[1:] == ours.plain()[1:]
     if name in redisstreams.TIMED:
         return redisstreams.same(theirs, ours)
     if name in UNORDERED:

@@ -8,6 +8,7 @@ ITEMS = [b"a", b"a", b"b", b"b", b"c", b"0", b"-1", b"007", b"3.25", b"", b"a b"
          b"9223372036854775807", b"long" * 900]
 INDEXES = [b"0", b"1", b"2", b"5", b"-1", b"-2", b"-3", b"100", b"-100", b"9223372036854775807",
            b"-9223372036854775808", b"9223372036854775808", b"x", b"1.5", b"", b"01"]
+SHORT_INDEXES = [index for index in INDEXES if len(index) < 10] + [b"9223372036854775808"]  # see docs/commands.md
 COUNTS = [b"0", b"1", b"1", b"2", b"3", b"100", b"9223372036854775807", b"-1", b"-2", b"-9223372036854775808",
           b"9223372036854775808", b"x", b"", b"01"]
 RANKS = [b"1", b"2", b"3", b"-1", b"-2", b"100", b"0", b"x"]
@@ -34,7 +35,7 @@ def forms(some):
         "llen": [[LISTS]],
         "lrange": [[LISTS, INDEXES, INDEXES], [LISTS, b"0", b"-1"]],
         "lindex": [[LISTS, INDEXES]],
-        "lset": [[LISTS, INDEXES, ITEMS]],
+        "lset": [[LISTS, SHORT_INDEXES, ITEMS]],
         "linsert": [[LISTS, [b"BEFORE", b"after", b"AFTER", b"before"], ITEMS, ITEMS], [LISTS, b"FROB", ITEMS, ITEMS]],
         "lrem": [[LISTS, COUNTS, ITEMS]],
         "ltrim": [[LISTS, INDEXES, INDEXES], [LISTS, b"0", [b"3", b"-2"]]],

@@ -78,8 +78,8 @@ def sorted_sets(some):
         "zscore": [[SORTED, MEMBERS]],
         "zmscore": [[SORTED, members]],
         "zcard": [[SORTED]],
-        "zrank": [[SORTED, MEMBERS]],
-        "zrevrank": [[SORTED, MEMBERS]],
+        "zrank": [[SORTED, MEMBERS], [SORTED, MEMBERS, some([b"WITHSCORE", b"withscore", b"FROB"], 1, 2)]],
+        "zrevrank": [[SORTED, MEMBERS], [SORTED, MEMBERS, some([b"WITHSCORE", b"withscore", b"FROB"], 1, 2)]],
         "zcount": [[SORTED, BOUNDS, BOUNDS], [SORTED, BOUNDS, BOUNDS], [SORTED, ODD_BOUNDS, BOUNDS]],
         "zlexcount": [[NAMES, NAME_BOUNDS, NAME_BOUNDS], [NAMES, ODD_NAME_BOUNDS, NAME_BOUNDS]],
         "zrange": ranges(some, RANKS, BOUNDS, NAME_BOUNDS, odd),
@@ -175,12 +175,23 @@ COMMANDS = {*sorted_sets(lambda *_: b""), *places(lambda *_: b"")}
 UNORDERED = {"zscan", "zrandmember"}
 
 
+def is_shortest_form(theirs, ours):
+    """Whether a score has the value of Redis' score, and the digits of Python. Redis sometimes misses the shortest."""
+    def digits(text):
+        return text.split(b"e")[0].replace(b".", b"").strip(b"-0")
+    try:
+        return float(theirs) == float(ours) and digits(theirs) != digits(ours) == digits(b"%r" % float(ours))
+    except (TypeError, ValueError):
+        return False
+
+
 def same(theirs, ours):
-    """Whether two replies are equal, but for the sign of a zero, which only Redis keeps: docs/commands.md."""
+    """Whether two replies are equal, but for the sign of a zero and the last digits of a score: docs/commands.md."""
     if isinstance(theirs.value, list) and isinstance(ours.value, list):
         return theirs.kind == ours.kind and len(theirs.value) == len(ours.value) and \
             all(map(same, theirs.value, ours.value))
-    return theirs.raw == ours.raw or (theirs.kind, theirs.value, ours.value) == (ours.kind, b"-0", b"0")
+    return theirs.raw == ours.raw or (theirs.kind, theirs.value, ours.value) == (ours.kind, b"-0", b"0") or \
+        (theirs.kind == ours.kind in "$," and is_shortest_form(theirs.value, ours.value))
 
 
 def same_pairs(theirs, ours):

@@ -4,7 +4,9 @@ import shlex
 import socket
 import subprocess
 
-from kvtest import SLOWNESS, Closed, eventually, free_ports, to_bytes
+import pytest
+
+from kvtest import REPOSITORY, SLOWNESS, Closed, eventually, free_ports, to_bytes
 
 
 def encode(words):
@@ -168,6 +170,19 @@ class RedisServer:
     def close(self):
         self.process.terminate()
         self.process.wait(30)
+
+
+def conda_server(directory, name="redis"):
+    """The path of a server that tests/run.sh installs into build-test. Skips the test if it is missing."""
+    program = REPOSITORY / "build-test" / directory / "bin" / f"{name}-server"
+    if not program.exists():
+        pytest.skip(f"tests/run.sh has not installed build-test/{directory}")
+    return str(program)
+
+
+def redis_7_2(directory, *options):
+    """The Redis whose replies simple-kv gives. Debian's is 7.0, which serves only where the two versions agree."""
+    return RedisServer(directory, *options, program=conda_server("redis-7.2"))
 
 
 def words_of(text):

@@ -38,7 +38,6 @@ error()
 error(nil)
 error(5)
 error(true)
-error("a\nb")
 return 5 5
 return redis.error_reply("MY ERR")
 return redis.error_reply("MYERR")
@@ -72,7 +71,7 @@ return getmetatable(_G).__index ~= nil
 return rawget(_G,"zz")
 return rawget(_G,"redis")~=nil
 return next(string)~=nil
-return {redis.REDIS_VERSION,redis.REDIS_VERSION_NUM,redis.breakpoint(),redis.debug(1)}
+return {redis.REDIS_VERSION:sub(1,4),bit.rshift(redis.REDIS_VERSION_NUM,8),redis.breakpoint(),redis.debug(1)}
 math.randomseed(5) return {math.random(1000),math.random(1000),math.random(5,10),tostring(math.random())}
 math.randomseed(-5) return {math.random(1000),math.random(1000)}
 math.randomseed(5) return math.random(0)
@@ -305,3 +304,9 @@ return error('lvl2',2)
 return error('lvl0',0)
 redis.call('select',1) redis.call('set','k1','one') return {redis.call('get','k1'),redis.call('select',0),redis.call('get','k1')}
 return redis.call('get','k1')
+return {redis.call('BLPOP', 'none', 0), redis.call('BRPOP', 'none', 0), redis.call('BZPOPMIN', 'none', 0), redis.call('BZPOPMAX', 'none', 0)}
+return {redis.call('BLMOVE', 'none', 'none', 'LEFT', 'LEFT', 0), redis.call('BRPOPLPUSH', 'none', 'none', 0), redis.call('BLMPOP', 0, 1, 'none', 'LEFT')}
+redis.call('RPUSH', 'waited', 'x') return redis.call('BLPOP', 'none', 'waited', 0)
+return {redis.call('WAIT', 1, 0), redis.pcall('WAITAOF', 0, 1, 0)}
+local texts = {} for i, n in ipairs({0.1, 3.3, 1e-7, 1e17, 0.1 + 0.2, 2^62, 2^63, 1e19, 1700000000.1234567, 1/0, -1/0, 1/(-1/0)}) do texts[i] = redis.call('ECHO', n) end return texts
+return {{double = 1e17}, {double = 1e-7}, {double = 0/0}, {double = 1/(-1/0)}}

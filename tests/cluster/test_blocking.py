@@ -15,7 +15,7 @@ import time
 import pytest
 
 from kvtest import Stopwatch, always, eventually
-from resp import RedisServer, Resp, encode, words_of
+from resp import Resp, encode, redis_7_2, words_of
 from seeds import some_seeds
 
 ROUNDS = int(os.environ.get("KV_ROUNDS", "30"))
@@ -90,6 +90,9 @@ scores: 0 BZPOPMIN x z 0 | 1 BZPOPMAX z 0 | 2 BZMPOP 0 1 z MIN COUNT 2 | 3 ZADD 
     3 ZRANGE z 0 -1 | 0 BZMPOP 0 2 x y MAX | 1 BZPOPMIN y 0 | 3 ZUNIONSTORE y 1 z | 3 ZINCRBY x 1 m | 3 ZRANGE x 0 -1
 two types: 0 BLPOP a 0 | 1 BZPOPMIN a 0 | 2 BLPOP a 0 | 3 ZADD a 1 m | 3 RPUSH a 1 2 3 | 3 DEL a | 3 ZADD a 1 m 2 n |
     3 ZRANGE a 0 -1
+streams: 3 XGROUP CREATE a g $ MKSTREAM | 0 XREAD BLOCK 0 STREAMS a b $ $ | 1 XREADGROUP GROUP g c BLOCK 0 STREAMS a > |
+    3 MULTI; XADD b 1 f v; XADD a 1 f v; XADD a 2 f v; EXEC | 0 XREAD BLOCK 0 STREAMS b $ | 3 SET b x | 3 DEL b |
+    3 XADD b 5 f v
 unblocked: 0 BLPOP a 0 | 1 BLMOVE a b LEFT LEFT 0 | 2 BRPOPLPUSH a b 0 | 3 RPUSH b 1
 errors: 0 BLPOP a -1 | 0 BLPOP a x | 3 CLIENT UNBLOCK 99999 | 3 CLIENT UNBLOCK x | 3 CLIENT UNBLOCK 1 FROB |
     3 CLIENT UNBLOCK 1 ERROR x | 3 CLIENT UNBLOCK
@@ -134,7 +137,7 @@ class Conversation:
 
 @pytest.fixture
 def redis(tmp_path):
-    server = RedisServer(tmp_path)
+    server = redis_7_2(tmp_path)
     yield server
     server.close()
 
@@ -162,7 +165,7 @@ ACTS = ("RPUSH {k} {n}", "LPUSH {k} {n} {n}", "RPUSH {k} {n} {n} {n}", "LPOP {k}
         "RENAME {k} {k}", "COPY {k} {k} REPLACE", "LMOVE {k} {k} {end} {end}", "LRANGE {k} 0 -1", "RPUSHX {k} {n}",
         "LINSERT {k} AFTER {n} {n}", "LTRIM {k} 1 -1", "SADD {k} {n}", "ZADD {k} {n} a {n} b",
         "ZADD {k} {n} {n}", "ZPOPMIN {k}",
-        # They delete the old key first: Redis 7.0 does not wake waiting clients if a command replaces a key.
+        # They delete the old key first: Redis 7.2 does not wake waiting clients if a command replaces a key.
         "DEL a; SORT b STORE a", "DEL b; SORT c STORE b", "DEL b; ZUNIONSTORE b 2 a c", "DEL c; ZUNIONSTORE c 1 b")
 
 

@@ -1,4 +1,4 @@
-"""Every command, compared with a real Redis 7.0: the same commands to both, in RESP2 and RESP3, one by one
+"""Every command, compared with a real Redis 7.2: the same commands to both, in RESP2 and RESP3, one by one
 and pipelined, and the bytes of their replies must be equal.
 
 KV_SEED                replays one story: the number that a failure shows
@@ -28,7 +28,7 @@ from kvtest import REPOSITORY, eventually
 from leadertest import followers, leader_port, start_cluster
 from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMANDS, Some, Story, forms_of, name_of,
                            same, same_list)
-from resp import RedisServer, Resp, encode, encode_inline, words_of
+from resp import Resp, encode, encode_inline, redis_7_2, words_of
 from seeds import one_seed, some_seeds
 
 DOCUMENT = (REPOSITORY / "docs" / "commands.md").read_text()
@@ -39,7 +39,7 @@ KINDS = [(protocol, pipelined) for protocol in (2, 3) for pipelined in (False, T
 
 @pytest.fixture
 def redis(tmp_path):
-    server = RedisServer(tmp_path)
+    server = redis_7_2(tmp_path)
     yield server
     server.close()
 
@@ -63,6 +63,10 @@ class Pair:
 
     def run(self, batch, inline=False):
         """Sends the commands; (words, Redis' reply, ours, whether that is the same) of each."""
+        # Redis 7.2 leaves out the error of a login if earlier replies are unsent.
+        login = next((i for i, words in enumerate(batch) if i > 0 and name_of(words) in ("auth", "hello")), None)
+        if login is not None:
+            return self.run(batch[:login], inline) + self.run(batch[login:], inline)
         encoded = b"".join((encode_inline if inline else encode)(words) for words in batch)
         for end in self.ends:
             end.send(encoded)
@@ -168,7 +172,7 @@ def test_random_commands_get_the_bytes_that_redis_sends(kv, redis, protocol, pip
 def test_random_commands_get_the_same_bytes_through_the_leader_port_of_another_node(kv, redis, protocol, pipelined):
     node = followers(start_cluster(kv, 2, max_value=VALUE_BYTES_MAX, leader_timeout="1m"))[0]
     entrance = SimpleNamespace(host=node.host, port=leader_port(node))
-    names = [name for name in FORMS if name != "wait"]  # this Redis has no replica
+    names = [name for name in FORMS if not name.startswith("wait")]  # this Redis has no replica
     seeds = some_seeds(ROUNDS)
     print("seeds:", *seeds)
     for seed in seeds:
@@ -274,7 +278,7 @@ HRANDFIELD h|HRANDFIELD h 5|HRANDFIELD h 5 WITHVALUES|HRANDFIELD h x|HRANDFIELD 
 HSET h f v|HRANDFIELD h|HRANDFIELD h 5|HRANDFIELD h -3|HRANDFIELD h 5 withvalues|HRANDFIELD h -2 WITHVALUES|HRANDFIELD h 0
 HSET h f v|HRANDFIELD h -9223372036854775808|HRANDFIELD h 4611686018427387904 WITHVALUES|HRANDFIELD h 4611686018427387904
 HSCAN h 0|HSCAN h x|HSCAN h 0 FROB|HSCAN h 0 COUNT 0|HSET h f v|HSCAN h 0|HSCAN h 7|HSCAN h 18446744073709551615|HSCAN h 0 MATCH x
-HSET h f v|HSCAN h 0 MATCH f* COUNT 1|HSCAN h 0 COUNT 0|HSCAN h 0 COUNT x|HSCAN h 0 COUNT|HSCAN h 0 TYPE hash|HSCAN h 0 NOVALUES
+HSET h f v|HSCAN h 0 MATCH f* COUNT 1|HSCAN h 0 COUNT 0|HSCAN h 0 COUNT x|HSCAN h 0 COUNT|HSCAN h 0 TYPE hash|HSCAN h 0 FROB
 SET s v|HSET s f v|HSETNX s f v|HMSET s f v|HGET s f|HMGET s f|HDEL s f|HEXISTS s f|HLEN s|HSTRLEN s f|HKEYS s|HVALS s|HGETALL s
 SET s v|HINCRBY s f 1|HINCRBY s f x|HINCRBYFLOAT s f 1|HINCRBYFLOAT s f x|HRANDFIELD s|HRANDFIELD s 1|HRANDFIELD s x|HSCAN s 0|HSCAN s x
 SADD s m|SPOP s|EXISTS s|SPOP s|SPOP s 1|SADD s m|SPOP s 0|SPOP s 1|EXISTS s|SADD s m|SPOP s x|SPOP s 1 1|SRANDMEMBER s|SRANDMEMBER s -3
@@ -405,7 +409,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
-    own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.0"] == "no"}
+    own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.2"] == "no"}
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
@@ -624,7 +628,7 @@ def test_hello(kv, redis):
         for field in theirs:
             if field not in (b"id", b"version"):
                 assert theirs[field] == ours[field], field
-        assert re.fullmatch(rb"7\.0\.\d+", ours[b"version"]), ours
+        assert re.fullmatch(rb"7\.2\.\d+", ours[b"version"]), ours
 
 
 def fields(text):
@@ -651,7 +655,7 @@ def test_client_list_has_the_fields_of_redis(kv, redis):
         assert lines[0][:2] == lines[1][:2]
         theirs, ours = lines[0][2], lines[1][2]
         assert set(theirs) - set(ours) == {"fd", "multi-mem", "rbs", "rbp"}
-        assert set(ours) - set(theirs) == {"lib-name", "lib-ver"}
+        assert set(ours) - set(theirs) == set()
         order = [field for field in theirs if field in ours]
         assert [field for field in ours if field in theirs] == order
 
@@ -687,7 +691,7 @@ def test_info_has_what_exporters_read(kv, redis):
                 found = dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
                 assert set(INFO_FIELDS) <= set(found), set(INFO_FIELDS) - set(found)
                 assert re.match(r"keys=2,expires=1,avg_ttl=\d+$", found["db0"]), found["db0"]
-                assert re.fullmatch(r"7\.0\.\d+", found["redis_version"])
+                assert re.fullmatch(r"7\.2\.\d+", found["redis_version"])
                 assert found["role"] == "master" and found["loading"] == "0"
                 sections = re.findall(r"^# (\w+)\r$", text, re.M)
                 wanted = ["Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU",

@@ -1,12 +1,11 @@
-"""The commands that Redis 7.0 lacks, compared with the newest Redis and Valkey. tests/run.sh installs both."""
+"""The commands that Redis 7.2 lacks, compared with the newest Redis and Valkey. tests/run.sh installs both."""
 
 import random
 
 import pytest
 
-from kvtest import REPOSITORY
 from rediscommands import EXPIRY, Some, command, same
-from resp import RedisServer, Resp
+from resp import RedisServer, Resp, conda_server, encode
 from seeds import one_seed
 
 # Few keys and values, so that conditions often hold. The long value gets pieces with an APPEND.
@@ -23,6 +22,7 @@ BOTH = [
     ("msetex", [b"2", *PAIR, *PAIR, Some(OPTIONS, 0, 2)]),
     ("xadd", [STREAMS, b"1-*", b"f", b"v"]), ("xtrim", [STREAMS, b"MAXLEN", [b"0", b"2"]]),
     ("xread", [Some([(b"COUNT", b"2")], 0, 1), b"STREAMS", STREAMS, [*STREAMS, b"h"], b"+", [b"+", b"1-1"]]),
+    ("eval", [b"return redis.call('XREAD', 'BLOCK', 0, 'STREAMS', KEYS[1], 0)", b"1", STREAMS]),
     ("client", [b"KILL", b"MAXAGE", [b"100000", b"0", b"x"]]),
     ("hset", [b"one", b"f", VALUES]), ("scan", [b"0", b"NOVALUES"]),
     ("hscan", [b"one", b"0", Some([b"NOVALUES", (b"MATCH", [b"f", b"novalues"]), (b"COUNT", b"5")], 0, 3)]),
@@ -44,10 +44,7 @@ FORMS = {
 @pytest.fixture(params=FORMS)
 def newer(request, tmp_path):
     """The server, and the forms that are compared with it."""
-    program = REPOSITORY / "build-test" / request.param / "bin" / f"{request.param}-server"
-    if not program.exists():
-        pytest.skip(f"{request.param}-server is not installed in build-test")
-    server = RedisServer(tmp_path, program=str(program))
+    server = RedisServer(tmp_path, program=conda_server(request.param, request.param))
     yield server, FORMS[request.param]
     server.close()
 
@@ -62,3 +59,26 @@ def test_newer_commands_get_the_bytes_that_newer_servers_send(kv, newer):
             theirs, ours = their_end.ask(*words), our_end.ask(*words)
             assert theirs.raw == ours.raw or (words[0] != b"hscan" and same(words, theirs, ours)), \
                 (f"KV_SEED={seed}", words, theirs, ours)
+
+
+IDS = [b"0", *(b"1-%d" % sequence for sequence in range(12))]
+COUNTING = [*[("xadd", [b"x", b"1-*", b"f", b"v"])] * 4,
+            *[("xreadgroup", [b"GROUP", b"g", b"c", b"COUNT", [b"1", b"2", b"9"], b"STREAMS", b"x", b">"])] * 3,
+            ("xdel", [b"x", IDS]), ("xtrim", [b"x", b"MAXLEN", [b"0", b"1", b"3"]]),
+            ("xgroup", [b"SETID", b"x", b"g", [b"$", *IDS], Some([(b"ENTRIESREAD", [b"-1", b"0", b"1"])], 0, 1)])]
+
+
+@pytest.mark.parametrize("newer", ["redis"], indirect=True)
+def test_a_group_counts_what_it_has_read_like_the_newest_redis(kv, newer):
+    node, seed = kv.node(), one_seed()
+    rng = random.Random(seed)
+    with newer[0].connect() as their_end, Resp(node.host, node.port) as our_end:
+        for _ in range(100):
+            story = [[b"DEL", b"x"], b"XGROUP CREATE x g 0 MKSTREAM".split(), b"XADD x 1-* f v".split()]
+            for _ in range(20):
+                story += [command(*rng.choice(COUNTING), rng), [b"XINFO", b"GROUPS", b"x"]]
+            for end in their_end, our_end:
+                end.send(b"".join(map(encode, story)))
+            for count in range(1, len(story) + 1):
+                assert our_end.reply().raw == their_end.reply().raw, \
+                    f"KV_SEED={seed}: {[b' '.join(words) for words in story[:count] if words[0] != b'XINFO']}"

@@ -13,7 +13,7 @@ import pytest
 
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Cluster, Conn, Stopwatch, always, eventually, free_ports
 from load import Load
-from resp import RedisServer, Resp, encode
+from resp import Resp, encode, redis_7_2
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, user_line
 
 # The least class that may run each command, as the sample calls have it. Subcommands
@@ -25,8 +25,8 @@ EXPECTED = {(f"{name}|{second}" if name in WITH_SUBCOMMANDS and second else name
 NEW_PASSWORD = "another-horse-battery"
 USERS = ["monitor", "read", "write", "admin"]  # each is named like its class
 CLASSES = ["anybody", *USERS]
-REFUSED = re.compile(rb"-NOPERM this user has no permissions to run|-NOAUTH Authentication required|-EXECABORT .* NOAUTH ")
-FOREIGN_KEY = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+REFUSED = re.compile(rb"-NOPERM User \S+ has no permissions to run|-NOAUTH Authentication required|-EXECABORT .* NOAUTH ")
+FOREIGN_KEY = b"-NOPERM No permissions to access a key\r\n"
 FOR_ALL_KEYS = ["BACKUP", "FLUSHALL", "FLUSHDB", "RANDOMKEY", "RESTORE", "SYNC"]
 
 
@@ -217,7 +217,6 @@ TALKS = [
     [["HELLO", "3", "AUTH", "nobody", PASSWORD, "SETNAME", "x"], ["GET", "k"]],
     [["AUTH"]], [["AUTH", "wrong"]], [["AUTH", "default", "wrong"], ["GET", "k"]], [["AUTH", "nobody", PASSWORD]],
     [["AUTH", ""]], [["AUTH", "a", "b", "c"]], [["AUTH", PASSWORD], ["ACL", "WHOAMI"], ["RESET"], ["GET", "k"]],
-    [["AUTH", "default", PASSWORD], ["AUTH", "wrong"], ["ACL", "WHOAMI"]],
     [["AUTH", "read", password_of("read")], ["ACL", "WHOAMI"], ["SET", "k", "v"], ["CONFIG", "SET", "x", "y"],
      ["FLUSHALL"], ["SET"], ["MULTI"], ["SET", "k", "v"], ["EXEC"], ["ACL", "USERS"]],
     [["AUTH", "app", password_of("app")], ["SET", "other", "v"], ["MGET", "app:1", "other"], ["COPY", "app:1", "b"],
@@ -232,7 +231,7 @@ RIGHTS = {  # in Redis, of the node's users
 
 @pytest.fixture(scope="module")
 def redis(tmp_path_factory):
-    server = RedisServer(tmp_path_factory.mktemp("redis"))
+    server = redis_7_2(tmp_path_factory.mktemp("redis"))
     with server.connect() as conn:
         for name, rights in RIGHTS.items():
             conn.value("ACL", "SETUSER", name, "on", f">{password_of(name)}", *rights)
@@ -257,6 +256,14 @@ def test_replies_about_logins_and_rights_are_those_of_redis(node, redis):
         for conn in pair:
             conn.close()
     assert not different, "\n".join(different)
+
+
+def test_a_wrong_login_in_a_pipeline_is_answered_and_keeps_the_user(node):
+    """Redis 7.2 leaves out the error if earlier replies are unsent."""
+    with client(node, "read") as conn:
+        conn.send(b"".join(map(encode, (["PING"], ["AUTH", "wrong"], ["ACL", "WHOAMI"]))))
+        assert [conn.reply().raw for _ in range(3)] == [
+            b"+PONG\r\n", b"-WRONGPASS invalid username-password pair or user is disabled.\r\n", b"$4\r\nread\r\n"]
 
 
 def test_a_login_inside_multi_is_refused(node):

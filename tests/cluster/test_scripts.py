@@ -1,4 +1,4 @@
-"""Lua scripts, compared with a real Redis 7.0, and what only a cluster can show.
+"""Lua scripts, compared with a real Redis 7.2, and what only a cluster can show.
 
 KV_SEED  replays the random scripts of one seed, which a failure shows
 """
@@ -11,7 +11,7 @@ import pytest
 
 from kvtest import eventually
 from rediscommands import forms_of
-from resp import RedisServer, Resp, encode
+from resp import Resp, encode, redis_7_2
 from seeds import one_seed
 
 SCRIPTS = [line for line in (Path(__file__).parent / "scripts.lua").read_text().split("\n")[1:] if line]
@@ -27,7 +27,7 @@ VALUES = ("1", "-2.5", "'text'", "true", "false", "nil", "{}", "{1, 'x', {2}}", 
 
 @pytest.fixture
 def redis(tmp_path):
-    server = RedisServer(tmp_path)
+    server = redis_7_2(tmp_path)
     yield server
     server.close()
 
@@ -93,6 +93,13 @@ def test_other_forms_reply_as_in_redis(kv, redis):
         both.compare(*words)
 
 
+def test_the_error_of_a_script_stays_on_one_line(kv):
+    """Redis 7.2 passes the line end on, and later versions do not."""
+    node = kv.node()
+    with Resp(node.host, node.port) as conn:
+        assert conn.ask("EVAL", r'error("a\nb")', 0).raw.startswith(b"-ERR user_script:1: a b script: ")
+
+
 def test_a_script_replicates_what_it_has_written(kv):
     nodes = kv.cluster(2, min_acks=1)
     with Resp(nodes[0].host, nodes[0].port) as conn:
@@ -127,12 +134,12 @@ def test_a_script_may_do_what_its_user_may(kv, tmp_path):
     password.write_text("long-password-of-all\n")
     password.chmod(0o600)
     node = kv.node(password_file=password, users_file=users)
-    refused = b"The user executing the script can't "
+    refused = b"ACL failure in script: "
     for user, script, reply in (
             ("reader", "return redis.call('GET', 'a')", b"$-1\r\n"),
-            ("reader", "return redis.call('SET', 'a', 1)", b"run this command or subcommand"),
+            ("reader", "return redis.call('SET', 'a', 1)", b"User reader has no permissions to run the 'set' command"),
             ("app", "return redis.call('SET', 'app:a', 1)", b"+OK\r\n"),
-            ("app", "return redis.call('SET', 'a', 1)", b"access at least one of the keys"),
+            ("app", "return redis.call('SET', 'a', 1)", b"No permissions to access a key"),
             ("app", "return redis.call('DBSIZE')", None)):
         with Resp(node.host, node.port) as conn:
             assert conn.ask("AUTH", user, f"long-password-for-{user}").raw == b"+OK\r\n"

@@ -1,11 +1,12 @@
-"""Large sorted sets, compared with a real Redis 7.0, which stores them in another way than the small ones of
+"""Large sorted sets, compared with a real Redis 7.2, which stores them in another way than the small ones of
 test_conformance.py."""
 
 import random
 
 import pytest
 
-from resp import RedisServer, Resp
+from redissortedsets import same
+from resp import Resp, redis_7_2
 from seeds import one_seed
 
 MEMBERS = 1000
@@ -14,7 +15,7 @@ MEMBERS = 1000
 @pytest.fixture
 def pair(kv, tmp_path):
     """Connections to Redis and to a node."""
-    server = RedisServer(tmp_path)
+    server = redis_7_2(tmp_path)
     node = kv.node()
     with server.connect(protocol=3) as theirs, Resp(node.host, node.port, protocol=3) as ours:
         yield theirs, ours
@@ -30,7 +31,7 @@ def rng():
 
 def ask_both(pair, *words):
     theirs, ours = (conn.ask(*words) for conn in pair)
-    assert ours.raw == theirs.raw, words
+    assert ours.raw == theirs.raw or same(theirs, ours), words
     return theirs
 
 

@@ -91,7 +91,7 @@ def test_python3_redis(pair, authority):
     assert one.set("app:large", value) and one.get("app:large") == value
     eventually(lambda: other.get("app:large") == value, 10, "the other node has it")
     assert one.pipeline().incr("app:count").get("app:count").execute() == [1, b"1"]
-    with pytest.raises(redis.ResponseError, match="no permissions to access one of the keys"):
+    with pytest.raises(redis.ResponseError, match="No permissions to access a key"):
         one.get("other")
     with pytest.raises(redis.ResponseError, match="WRONGPASS|invalid username-password pair"):
         redis.Redis(FAR, pair[0].port, username="app", password="wrong", ssl=True,

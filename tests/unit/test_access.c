@@ -7,10 +7,11 @@
 #define SECRET "correct-horse-battery"
 #define OTHER  "a-second-one-to-replace-it"
 
-#define NOAUTH           "-NOAUTH Authentication required."
-#define WRONGPASS        "-WRONGPASS invalid username-password pair or user is disabled."
-#define NO_KEY           "-NOPERM this user has no permissions to access one of the keys used as arguments"
-#define NO_COMMAND(name) "-NOPERM this user has no permissions to run the '" name "' command"
+#define NOAUTH    "-NOAUTH Authentication required."
+#define WRONGPASS "-WRONGPASS invalid username-password pair or user is disabled."
+#define NO_KEY    "-NOPERM No permissions to access a key"
+#define NO_COMMAND(user, name)                                                                     \
+    "-NOPERM User " user " has no permissions to run the '" name "' command"
 
 static bool read_both(struct clients *clients, const char *passwords, const char *users,
                       char error[ACCESS_ERROR_BYTES])
@@ -281,7 +282,7 @@ CLIENT_TEST(a_user_keeps_the_connection_but_gets_the_new_rights)
     client_log_in(p, "writer");
     assert_resp(p, "SET a 1", "+OK");
     use(p, SECRET, "writer read " CLIENT_DIGEST " b:\n");
-    assert_resp(p, "SET b:a 1", NO_COMMAND("set"));
+    assert_resp(p, "SET b:a 1", NO_COMMAND("writer", "set"));
     assert_resp(p, "GET a", NO_KEY);
     assert_resp(p, "GET b:a", "$-1");
     use(p, SECRET, "");
@@ -294,15 +295,15 @@ CLIENT_TEST(classes_include_those_before_them)
 {
     struct pair *p = start(state);
     client_log_in(p, "watcher");
-    assert_resp(p, "GET a", NO_COMMAND("get"));
-    assert_resp(p, "CONFIG SET maxmemory 0", NO_COMMAND("config|set"));
+    assert_resp(p, "GET a", NO_COMMAND("watcher", "get"));
+    assert_resp(p, "CONFIG SET maxmemory 0", NO_COMMAND("watcher", "config|set"));
     assert_resp(p, "DBSIZE", ":0");
     client_log_in(p, "reader");
     assert_resp(p, "GET a", "$-1");
-    assert_resp(p, "SET a 1", NO_COMMAND("set"));
+    assert_resp(p, "SET a 1", NO_COMMAND("reader", "set"));
     client_log_in(p, "writer");
     assert_resp(p, "SET a 1", "+OK");
-    assert_resp(p, "FLUSHALL", NO_COMMAND("flushall"));
+    assert_resp(p, "FLUSHALL", NO_COMMAND("writer", "flushall"));
     client_log_in(p, "boss");
     assert_resp(p, "FLUSHALL", "+OK");
 }

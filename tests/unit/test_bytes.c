@@ -87,29 +87,6 @@ TEST(bytes_parse_i64_refuses_anything_else)
     }
 }
 
-static void assert_printed_like_printf(double number)
-{
-    char wanted[BYTES_DOUBLE_MAX];
-    uint8_t text[BYTES_DOUBLE_MAX + 1];
-    snprintf(wanted, sizeof wanted, "%.17g", number);
-    text[bytes_print_double(number, text)] = 0;
-    assert_string_equal((char *)text, wanted);
-}
-
-TEST(bytes_print_double_prints_like_printf)
-{
-    static const double ODD[] = {0, 0.1, 1e-320, 1e17 - 16, 1e17, 0x1p63, 1e308, __builtin_inf()};
-    for (size_t i = 0; i < sizeof ODD / sizeof ODD[0]; i++) {
-        assert_printed_like_printf(ODD[i]);
-        assert_printed_like_printf(-ODD[i]);
-    }
-    for (uint64_t whole = 1; whole < UINT64_MAX / 3; whole = whole * 3 - 1) {
-        assert_printed_like_printf((double)whole);
-        assert_printed_like_printf(-(double)whole);
-        assert_printed_like_printf((double)whole + 0.5);
-    }
-}
-
 TEST(bytes_put_and_get_are_little_endian)
 {
     uint8_t at[8];

@@ -127,6 +127,15 @@ PAIR_TEST(1, command_info_counts_the_scripts_that_are_kept)
     assert_int_equal(pair_info(p, 0, "number_of_cached_scripts"), 0);
 }
 
+PAIR_TEST(2, command_wait_in_a_script_answers_at_once_and_knows_its_writes)
+{
+    struct pair *p = *state;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    assert_answer(p, "EVAL return(redis.call('WAIT',2,0)) 0", "1");
+    assert_answer(p, "EVAL redis.call('SET','k',1);return(redis.call('WAIT',1,0)) 0", "0");
+}
+
 PAIR_TEST(2, command_info_counts_errors_by_their_codes)
 {
     struct pair *p = *state;

@@ -149,7 +149,7 @@ CLIENT_TEST(pubsub_client_reply_suppresses_no_message)
     assert_resp(p, "SUBSCRIBE a", ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1");
     assert_resp(p, "PUBLISH a hi", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$2\r\nhi");
     assert_resp(p, "CLIENT REPLY ON", "+OK");
-    assert_resp(p, "PUBLISH a hi", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$2\r\nhi\r\n:1");
+    assert_resp(p, "PUBLISH a hi", ":1\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$2\r\nhi");
 }
 
 /* A long value is sent in pieces; a message between them would be a part of it. */

@@ -5,7 +5,7 @@
 
 #define WORDS_MAX 16u
 #define REPLY_MAX 256u
-#define NO_KEY    "-NOPERM this user has no permissions to access one of the keys"
+#define NO_KEY    "-NOPERM No permissions to access a key"
 
 /* A script allocates thousands of times; test_script.c goes on from here. */
 #define FAILURES_MAX 40u

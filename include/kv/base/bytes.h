@@ -56,10 +56,6 @@ bool bytes_parse_i64(struct bytes text, int64_t *out);
 size_t bytes_print_u64(uint64_t number, uint8_t *to);
 size_t bytes_print_i64(int64_t number, uint8_t *to);
 
-/* The same for a double, exactly like %.17g. */
-#define BYTES_DOUBLE_MAX 32u
-size_t bytes_print_double(double number, uint8_t to[BYTES_DOUBLE_MAX]);
-
 /* The functions below copy integers without swapping their bytes. */
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian");
 

@@ -121,6 +121,11 @@ enum access_refusal {
 /* Checks whether the session's user may run the call, which must be well-formed. */
 enum access_refusal access_refusal(const struct command_call *call);
 
+/* Returns Redis' words for a refusal, which may be in `text`. */
+#define ACCESS_REFUSAL_BYTES 256u
+const char *access_refusal_text(const struct command_call *call, enum access_refusal refusal,
+                                char text[ACCESS_REFUSAL_BYTES]);
+
 /* The same, but replies with an error and returns false. */
 bool access_check(struct command_call *call);
 

@@ -9,8 +9,8 @@
 
 #include <stdbool.h>
 
-/* The Redis version that this node reports. Clients use it to choose commands. */
-#define REDIS_VERSION "7.0.15"
+/* The Redis version that this node reports. Clients use it to choose commands. Valkey reports the same one. */
+#define REDIS_VERSION "7.2.4"
 
 struct command;
 struct clients;

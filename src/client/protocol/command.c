@@ -165,7 +165,7 @@ void subcommand_help(struct command_call *call, const char *const *lines, size_t
     for (size_t i = 0; i < count; i++)
         reply_status(call->reply, lines[i]);
     reply_status(call->reply, "HELP");
-    reply_status(call->reply, "    Prints this help.");
+    reply_status(call->reply, "    Print this help.");
 }
 
 /* --- words ---------------------------------------------------------------------------------- */

@@ -3,6 +3,7 @@
 #include "kv/client/reply.h"
 
 #include "kv/base/check.h"
+#include "kv/base/decimal.h"
 #include "kv/client/line.h"
 
 #include <inttypes.h>
@@ -282,8 +283,8 @@ void reply_digits(struct reply *r, struct bytes digits)
 
 void reply_double(struct reply *r, double number)
 {
-    uint8_t digits[BYTES_DOUBLE_MAX];
-    reply_digits(r, bytes_of(digits, bytes_print_double(number, digits)));
+    uint8_t digits[DECIMAL_BYTES_MAX];
+    reply_digits(r, bytes_of(digits, decimal_print(number, digits)));
 }
 
 /* --- several ------------------------------------------------------------------------------- */

@@ -410,12 +410,29 @@ static bool has_keys(const struct command_call *call)
     return !needs_all_keys(call);
 }
 
+#define NO_KEY_TEXT "No permissions to access a key"
+
+const char *access_refusal_text(const struct command_call *call, enum access_refusal refusal,
+                                char text[ACCESS_REFUSAL_BYTES])
+{
+    const struct user *u = call->session->user;
+    char name[COMMAND_FULL_NAME_BYTES];
+    if (refusal == ACCESS_REFUSES_KEY)
+        return NO_KEY_TEXT;
+    if (u == NULL)
+        return "Authentication required.";
+    snprintf(text, ACCESS_REFUSAL_BYTES, "User %.*s has no permissions to run the '%s' command",
+             (int)u->name.size, (const char *)u->name.data,
+             command_name(command_row_of(call), name));
+    return text;
+}
+
 static void refuse_command(struct command_call *call)
 {
     const struct command *row = command_row_of(call);
-    char name[COMMAND_FULL_NAME_BYTES], known[160];
-    snprintf(known, sizeof known, "NOPERM this user has no permissions to run the '%s' command",
-             command_name(row, name));
+    char known[sizeof "NOPERM " + ACCESS_REFUSAL_BYTES], text[ACCESS_REFUSAL_BYTES];
+    snprintf(known, sizeof known, "NOPERM %s",
+             access_refusal_text(call, ACCESS_REFUSES_COMMAND, text));
     reply_known_error(call->reply, known, "user '%.*s' is %s; this command needs %s (--users-file)",
                       (int)call->session->user->name.size,
                       (const char *)call->session->user->name.data,
@@ -439,11 +456,9 @@ enum access_refusal access_refusal(const struct command_call *call)
 static void refuse_key(struct command_call *call)
 {
     const struct user *u = call->session->user;
-    reply_known_error(
-        call->reply,
-        "NOPERM this user has no permissions to access one of the keys used as arguments",
-        "user '%.*s' may only use keys with certain prefixes (--users-file)", (int)u->name.size,
-        (const char *)u->name.data);
+    reply_known_error(call->reply, "NOPERM " NO_KEY_TEXT,
+                      "user '%.*s' may only use keys with certain prefixes (--users-file)",
+                      (int)u->name.size, (const char *)u->name.data);
 }
 
 bool access_check(struct command_call *call)

@@ -182,7 +182,6 @@ struct delivery {
     struct clients *clients;
     struct moment now;
     struct session *publisher;
-    bool follows_reply; /* the publisher is in the middle of a reply */
     enum audience audience;
     const struct message *message;
     const struct topic *topic;
@@ -233,7 +232,6 @@ static void disconnect_slow(struct session *s, struct moment now)
 static void push_text(const struct delivery *d, struct session *s, const struct buffer *written)
 {
     struct bytes text = buffer_bytes(written);
-    bool own = s == d->publisher;
     if (s->failed)
         return;
     if (buffer_failed(written)) {
@@ -246,9 +244,8 @@ static void push_text(const struct delivery *d, struct session *s, const struct 
         return;
     }
     d->clients->pushed_bytes += text.size;
-    /* With CLIENT REPLY OFF, session_run() removes what its command has replied. */
-    if ((s->job != NULL && !s->job->waits) ||
-        (own && (d->follows_reply || s->replies != SESSION_REPLIES))) {
+    /* The publisher is in the middle of a reply. */
+    if ((s->job != NULL && !s->job->waits) || s == d->publisher) {
         buffer_append(&s->subscriber->late, text);
         s->failed = s->failed || buffer_failed(&s->subscriber->late);
         return;
@@ -256,8 +253,7 @@ static void push_text(const struct delivery *d, struct session *s, const struct 
     struct buffer *out = session_reply_buffer(s);
     size_t before = buffer_size(out);
     buffer_append(out, text);
-    if (!own) /* session_run() does it for its own session */
-        session_settle(s, d->now, before, &(struct command_wait){.wanted = false});
+    session_settle(s, d->now, before, &(struct command_wait){.wanted = false});
     session_wake(s);
 }
 
@@ -328,11 +324,7 @@ uint64_t pubsub_publish(struct clients *clients, struct moment now, struct sessi
 void pubsub_publish_event(struct clients *clients, struct moment now, struct session *running,
                           const struct message *m, bool travels)
 {
-    publish(&(struct delivery){.clients = clients,
-                               .now = now,
-                               .publisher = running,
-                               .follows_reply = true,
-                               .message = m},
+    publish(&(struct delivery){.clients = clients, .now = now, .publisher = running, .message = m},
             travels);
 }
 

@@ -12,9 +12,9 @@
     "your configuration is correct?"
 
 #define HELLO_STRANGER_TEXT                                                                        \
-    "HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> " \
-    "<pass> option can be used to authenticate the client and select the RESP protocol version "   \
-    "at the same time"
+    "HELLO must be called with the client already authenticated, otherwise the HELLO <proto> "     \
+    "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "        \
+    "protocol version at the same time"
 
 /* In RESP3, PING answers a subscriber as usual, because messages have a mark of their own. */
 static void pong_to_subscriber(struct command_call *call)

@@ -53,11 +53,10 @@ static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t 
                                           (pubsub_is_about_keys(name) || is_of_sentinel(name) ||
                                            bytes_equal(name, bytes_text(TRACKING_CHANNEL)))))
             continue;
-        reply_known_error(
-            call->reply,
-            "NOPERM this user has no permissions to access one of the channels used as arguments",
-            "user '%.*s' may only use channels with certain prefixes (--users-file)",
-            (int)call->session->user->name.size, (const char *)call->session->user->name.data);
+        reply_known_error(call->reply, "NOPERM No permissions to access a channel",
+                          "user '%.*s' may only use channels with certain prefixes (--users-file)",
+                          (int)call->session->user->name.size,
+                          (const char *)call->session->user->name.data);
         return false;
     }
     return true;

@@ -78,21 +78,6 @@ static void cmd_discard(struct command_call *call)
 /* Maximum size of the reason why EXEC runs nothing. */
 #define REASON_BYTES 400u
 
-/* Replies to WAIT and WAITAOF, which do not wait within EXEC. */
-static void answer_at_once(struct command_call *call)
-{
-    const struct command_wait *wait = &call->wait;
-    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
-    if (wait->counts_synced) {
-        reply_list(call->reply, 2);
-        reply_number(call->reply, replica_is_on_disk(call->replica, origin, wait->stamp));
-        reply_number(call->reply,
-                     mesh_disk_confirmations(call->clients->mesh, origin, wait->stamp));
-    } else {
-        reply_number(call->reply, mesh_confirmations(call->clients->mesh, origin, wait->stamp));
-    }
-}
-
 /* Takes the first command from `queue`, and runs it. exec_begun: start of EXEC's reply. */
 static void run_queued(struct command_call *exec, size_t exec_begun, struct bytes *queue,
                        struct resp_reader *words)
@@ -103,11 +88,8 @@ static void run_queued(struct command_call *exec, size_t exec_begun, struct byte
         return;
     }
     call.in_exec = true;
-    call.wait = (struct command_wait){.wanted = false};
     struct reply_mark before = reply_mark(exec->reply);
     command_run(&call);
-    if (call.wait.wanted)
-        answer_at_once(&call);
     size_t size = buffer_size(exec->reply->out);
     if (size - before.size > REFUSAL_BYTES && size - exec_begun > command_reply_bytes_max(exec)) {
         reply_take_back(exec->reply, &before);

@@ -78,10 +78,19 @@ static bool read_timeout(struct command_call *call, size_t index, const char *pe
     return false;
 }
 
+/* Returns the stamp of the write that the call asks about. A script can ask about its own, which no peer has yet. */
+static uint64_t write_in_question(const struct command_call *call, uint64_t *origin)
+{
+    const struct replica_request *q = &call->replica->request;
+    bool own = call->in_script && q->written != 0;
+    *origin = replica_origin_of(call->replica, own ? q->logged : call->session->wrote_log);
+    return own ? q->written : call->session->last_write;
+}
+
 static void cmd_wait(struct command_call *call)
 {
     static const char people[] = "WAIT takes a number of peers and milliseconds up to 4294967295";
-    uint64_t timeout_ms, stamp = call->session->last_write;
+    uint64_t timeout_ms, origin, stamp = write_in_question(call, &origin);
     int64_t peers;
     if (!command_parse_integer(call->words[1], &peers)) {
         reply_known_error(call->reply, "ERR value is not an integer or out of range", "%s", people);
@@ -89,9 +98,8 @@ static void cmd_wait(struct command_call *call)
     }
     if (!read_timeout(call, 2, people, &timeout_ms))
         return;
-    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
     uint32_t confirmed = mesh_confirmations(call->clients->mesh, origin, stamp);
-    if (peers <= (int64_t)confirmed) {
+    if (peers <= (int64_t)confirmed || call->in_exec) {
         reply_number(call->reply, confirmed);
         return;
     }
@@ -106,11 +114,14 @@ static void cmd_waitaof(struct command_call *call)
 {
     static const char people[] = "WAITAOF takes 0 or 1, a number of peers, and milliseconds up to "
                                  "4294967295";
-    uint64_t timeout_ms, stamp = call->session->last_write;
+    uint64_t timeout_ms, origin, stamp = write_in_question(call, &origin);
     int64_t here, peers;
-    if (!command_parse_integer(call->words[1], &here) || here < 0 || here > 1) {
-        reply_known_error(call->reply, "ERR value is out of range, must be between 0 and 1", "%s",
-                          people);
+    bool parsed = command_parse_integer(call->words[1], &here);
+    if (!parsed || here < 0 || here > 1) {
+        reply_known_error(call->reply,
+                          parsed ? "ERR value is out of range, value must between 0 and 1"
+                                 : "ERR value is not an integer or out of range",
+                          "%s", people);
         return;
     }
     if (!command_parse_integer(call->words[2], &peers) || peers < 0) {
@@ -126,10 +137,9 @@ static void cmd_waitaof(struct command_call *call)
             "this node has no --data-dir: its data is in memory only");
         return;
     }
-    uint64_t origin = replica_origin_of(call->replica, call->session->wrote_log);
     uint32_t confirmed = mesh_disk_confirmations(call->clients->mesh, origin, stamp);
     bool synced = replica_is_on_disk(call->replica, origin, stamp);
-    if (confirmed >= (uint64_t)peers && synced >= here) {
+    if ((confirmed >= (uint64_t)peers && synced >= here) || call->in_exec) {
         reply_list(call->reply, 2);
         reply_number(call->reply, synced);
         reply_number(call->reply, confirmed);
@@ -191,13 +201,13 @@ const struct command commands_cluster[] = {
      .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
     {"READWRITE", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
      .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .flags = NO_SCRIPT,
-     .usage = "peers milliseconds",
+    {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",
      .summary = "wait until so many peers have this connection's last write; answers how many do",
      .info = "+@connection -@keyspace"},
     {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
      .usage = "0|1 peers milliseconds",
      .summary =
-         "likewise until it is on this node's disk (1) and on so many peers' disks; answers both"},
+         "likewise until it is on this node's disk (1) and on so many peers' disks; answers both",
+     .info = "+@connection -@keyspace"},
     {0},
 };

@@ -455,7 +455,7 @@ static void cmd_command_help(struct command_call *call)
 static const struct command subcommands_command[] = {
     {"COUNT", cmd_command_count, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
     {"DOCS", cmd_command_docs, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
-    {"GETKEYS", cmd_command_getkeys, .access = ACCESS_MONITOR, .arity = -4, .info = "+@connection"},
+    {"GETKEYS", cmd_command_getkeys, .access = ACCESS_MONITOR, .arity = -3, .info = "+@connection"},
     {"HELP", cmd_command_help, .access = ACCESS_MONITOR, .arity = 2, .info = "+@connection"},
     {"INFO", cmd_command_info, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},
     {"LIST", cmd_command_list, .access = ACCESS_MONITOR, .arity = -2, .info = "+@connection"},

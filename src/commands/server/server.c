@@ -65,7 +65,14 @@ static void cmd_module_list(struct command_call *call)
     reply_list(call->reply, 0);
 }
 
+static void cmd_module_help(struct command_call *call)
+{
+    static const char *const lines[] = {"LIST", "    Return an empty list: there are no modules."};
+    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
+}
+
 static const struct command subcommands_module[] = {
+    {"HELP", cmd_module_help, .access = ACCESS_MONITOR, .arity = 2},
     {"LIST", cmd_module_list, .access = ACCESS_MONITOR, .arity = 2,
      .info = "+admin +noscript +@admin +@dangerous"},
     {0},
@@ -79,7 +86,7 @@ const struct command commands_server[] = {
      .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
      .info = "+@dangerous"},
     {"MODULE", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = NO_SCRIPT,
-     .usage = "LIST", .summary = "LIST: an empty list, as there are no modules",
+     .usage = "LIST|HELP", .summary = "LIST: an empty list, as there are no modules",
      .subcommands = subcommands_module},
     {"SHUTDOWN", cmd_shutdown, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",

@@ -14,8 +14,8 @@ bool popping_timeout(struct command_call *call, size_t index, uint64_t *timeout_
         return false;
     }
     ms *= 1000;
-    if (ms <= -1 || ms >= (long double)INT64_MAX) { /* Redis also says this if it is too long */
-        reply_error(call->reply, "timeout is negative");
+    if (ms <= -1 || ms >= (long double)(INT64_MAX - (int64_t)call->now.wall_ms)) {
+        reply_error(call->reply, ms < 0 ? "timeout is negative" : "timeout is out of range");
         return false;
     }
     *timeout_ms = ms <= 0 ? 0 : (uint64_t)ms;
@@ -82,9 +82,7 @@ static void pop_from_first(struct command_call *call, struct popping p, const st
     p.with_key = true;
     if (timeout_index != 0 && !popping_timeout(call, timeout_index, &timeout_ms))
         return;
-    if (call->served != NULL && popping_from(call, *call->served, &p))
-        return;
-    for (size_t i = 0; call->served == NULL && i < key_count; i++) {
+    for (size_t i = 0; i < key_count; i++) {
         if (popping_from(call, keys[i], &p))
             return;
     }

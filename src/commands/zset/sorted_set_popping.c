@@ -90,15 +90,14 @@ const struct command commands_sorted_pops[] = {
                 "that has some"},
     {"BZPOPMIN", cmd_bzpopmin, "sorted-set", ACCESS_WRITE, .arity = -3,
      .keys = {KEYS(1, -2, 1, "RW access delete")},
-     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS | NO_SCRIPT,
-     .usage = "key [key ...] seconds",
+     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS, .usage = "key [key ...] seconds",
      .summary = "take the member with the smallest score of the first sorted set that has one; "
                 "wait for it if "
                 "there is none"},
     {"BZPOPMAX", cmd_bzpopmax, "sorted-set", ACCESS_WRITE, .arity = -3,
      .keys = {KEYS(1, -2, 1, "RW access delete")},
-     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS | NO_SCRIPT,
-     .usage = "key [key ...] seconds", .summary = "the same as BZPOPMIN, with the greatest score"},
+     .flags = WRITE | READS_FIRST | FAST | LONG | BLOCKS, .usage = "key [key ...] seconds",
+     .summary = "the same as BZPOPMIN, with the greatest score"},
     {"BZMPOP", cmd_bzmpop, "sorted-set", ACCESS_WRITE, .arity = -5,
      .keys = {KEYS_AFTER_COUNT(2, "RW access delete")},
      .flags = WRITE | READS_FIRST | LONG | BLOCKS,

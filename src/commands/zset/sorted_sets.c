@@ -1,6 +1,7 @@
 /* Commands on one sorted set.  */
 #include "sorted_sets.h"
 #include "../shared/internal.h"
+#include "kv/base/decimal.h"
 #include "kv/commands/table.h"
 
 /* --- reading ------------------------------------------------------------------------------- */
@@ -48,14 +49,27 @@ static void reply_rank(struct command_call *call, bool reverse)
 {
     struct db_elements set;
     struct db_element member;
+    bool with_score = call->word_count > 3;
+    if (call->word_count > 4) {
+        command_refuse_arity(call);
+        return;
+    }
+    if (with_score && !command_word_is(call, 3, "WITHSCORE")) {
+        reply_error_syntax(call->reply);
+        return;
+    }
     if (!read_members(call, &set))
         return;
     if (!db_elements_get(&set, call->words[2], &member)) {
-        reply_missing(call->reply);
+        (with_score ? reply_missing_list : reply_missing)(call->reply);
         return;
     }
     uint64_t rank = db_zset_before(&set, member.score, call->words[2]);
+    if (with_score)
+        reply_list(call->reply, 2);
     reply_number(call->reply, (int64_t)(reverse ? db_elements_count(&set) - 1 - rank : rank));
+    if (with_score)
+        reply_double(call->reply, member.score);
 }
 
 static void cmd_zrank(struct command_call *call)
@@ -79,9 +93,9 @@ void reply_scored_member(struct reply *r, const struct db_element *member)
 /* A scan has scores as strings, also in RESP3. */
 static void reply_scanned(struct reply *r, const struct db_element *member)
 {
-    uint8_t digits[BYTES_DOUBLE_MAX];
+    uint8_t digits[DECIMAL_BYTES_MAX];
     reply_key(r, member->name);
-    reply_value(r, bytes_of(digits, bytes_print_double(member->score, digits)));
+    reply_value(r, bytes_of(digits, decimal_print(member->score, digits)));
 }
 
 void reply_nested_member(struct reply *r, const struct db_element *member)
@@ -254,11 +268,11 @@ const struct command commands_sorted_sets[] = {
      .summary = "the scores of several members"},
     {"ZCARD", cmd_zcard, "sorted-set", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
      .flags = READONLY | FAST, .usage = "key", .summary = "the number of members"},
-    {"ZRANK", cmd_zrank, "sorted-set", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
-     .flags = READONLY | FAST, .usage = "key member",
+    {"ZRANK", cmd_zrank, "sorted-set", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
+     .flags = READONLY | FAST, .usage = "key member [WITHSCORE]",
      .summary = "how many members have smaller scores"},
-    {"ZREVRANK", cmd_zrevrank, "sorted-set", ACCESS_READ, .arity = 3, .keys = {KEY(1, "RO access")},
-     .flags = READONLY | FAST, .usage = "key member",
+    {"ZREVRANK", cmd_zrevrank, "sorted-set", ACCESS_READ, .arity = -3,
+     .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key member [WITHSCORE]",
      .summary = "how many members have greater scores"},
     {"ZRANDMEMBER", cmd_zrandmember, "sorted-set", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | SLOW | LONG,
