@@ -13,6 +13,7 @@ import pytest
 
 from backupfile import Damaged, File
 from kvtest import BINARY, SANITIZED, Stopwatch, always, eventually, free_ports
+from leadertest import connect, start_cluster
 
 P99_MS = 60 if SANITIZED else 20  # of a client beside a backup; more where it is more without one
 KEYS = 20000
@@ -409,6 +410,23 @@ def given(path, data):
 
 
 GIVEN = ["plain", "packed in parts", "after a login", "after a telnet login", "a link", "of a long name"]
+
+
+@pytest.mark.parametrize("has_key", [False, True])
+def test_only_a_key_of_the_leader_port_keeps_a_backup_from_starting_its_cluster(kv, has_key):
+    source = kv.node()
+    fill(source, 100)
+    cluster = start_cluster(kv)
+    with connect(cluster[0]) as conn:
+        conn.value(*(("SET", "key", "1") if has_key else ("GET", "key")))
+    eventually(lambda: all(node.number("keys") == has_key for node in cluster), 15, "all nodes have the log")
+    for node in cluster:
+        node.stop()
+    (cluster[2].options["data_dir"] / "all.backup").write_bytes(backup_of(source))
+    for node in cluster:
+        node.start()
+    eventually(lambda: all(node.number("keys") == (1 if has_key else 100) for node in cluster), 30, "the keys are back")
+    assert ("not loaded" in cluster[2].log()) == has_key
 
 
 @pytest.mark.parametrize("how", GIVEN)

@@ -279,6 +279,12 @@ int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged)
                      log->is_intact && !is_damaged && (has_stopped || r->waits_for_sync));
 }
 
+bool replica_note_is_empty(const struct record *rec)
+{
+    return rec->origin == REPLICA_NOTE_ORIGIN && rec->key.size == 1 &&
+           (rec->key.data[0] != NOTE_ENTRY || rec->value.size == OPLOG_HEAD_BYTES);
+}
+
 int replica_restore_note(struct replica *r, const struct record *note, struct buffer *pending,
                          replica_restorer *restore, void *owner)
 {

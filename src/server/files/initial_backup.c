@@ -4,6 +4,7 @@
 
 #include "initial_dump.h"
 
+#include "kv/data/replica_log.h"
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
 #include "kv/server/segment_file.h"
@@ -98,8 +99,9 @@ static bool initial_backup_is_blank(const struct file_disk *d, const char *name)
     }
     bool blank = more == 0;
     while (blank && (more = segment_file_next(&f, &e)) > 0)
-        blank =
-            e.kind == ENTRY_ZEROS || (e.kind == ENTRY_MARK && !has_dropped(&e.mark, d->allocator));
+        blank = e.kind == ENTRY_RECORD
+                    ? replica_note_is_empty(&e.record)
+                    : e.kind == ENTRY_ZEROS || !has_dropped(&e.mark, d->allocator);
     segment_file_close(&f);
     fclose(file);
     return blank && more == 0;
