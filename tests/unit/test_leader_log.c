@@ -68,6 +68,77 @@ PAIR_TEST(3, log_hides_the_tail_from_the_local_port_which_does_not_wait)
     session_close(&v.session);
 }
 
+#define SESSIONS 40u
+
+/* line: has one %u. */
+static void ask_each(struct visitor *v, const char *line)
+{
+    char text[1200];
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        snprintf(text, sizeof text, line, i, i);
+        assert_string_equal(visitor_ask(v, text), "1\n");
+    }
+}
+
+/* The leader renews sessions that expire on a follower, whose own clients need their room. Returns how many of their
+ * writes the follower has accepted. */
+static unsigned renew_beside_full_follower(struct pair *p, enum eviction_policy policy)
+{
+    struct visitor v;
+    char text[1200];
+    unsigned accepted = 0;
+    for (uint32_t i = 0; i < 3; i++) {
+        p->nodes[i].config.tombstone_memory_bytes = 1;
+        p->nodes[i].config.eviction_policy = policy;
+    }
+    begin((void **)&p, &v);
+    ask_each(&v, "HSET s%u cart %01000u\n");
+    ask_each(&v, "EXPIRE s%u 3\n");
+    pair_run(p, 1000);
+    cut_off(p, 2);
+    struct replica *follower = &p->nodes[2].node->replica;
+    follower->config.max_memory_bytes = store_data_bytes(follower->store);
+    ask_each(&v, "EXPIRE s%u 1000\n");
+    ask_each(&v, "HSET s%u seen %u\n");
+    pair_run(p, 20000);
+    for (unsigned i = 0; i < SESSIONS / 2; i++) {
+        snprintf(text, sizeof text, "SET t%u %01000u", i, i);
+        accepted += strcmp(pair_command(p, 2, text), "OK") == 0;
+        pair_run(p, 200);
+    }
+    follower->config.max_memory_bytes *= 3;
+    heal(p, 2);
+    pair_run(p, 20000);
+    assert_true(pair_is_equal(p));
+    session_close(&v.session);
+    return accepted;
+}
+
+static unsigned sessions_with(struct pair *p, const char *fields)
+{
+    char text[32];
+    unsigned count = 0;
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        snprintf(text, sizeof text, "HLEN s%u", i);
+        count += strcmp(pair_command(p, 0, text), fields) == 0;
+    }
+    return count;
+}
+
+PAIR_TEST(3, log_renews_keys_for_which_a_full_follower_refuses_writes)
+{
+    assert_in_range(renew_beside_full_follower(*state, EVICTION_NONE), 1, SESSIONS / 4);
+    assert_int_equal(sessions_with(*state, "2"), SESSIONS);
+    assert_string_equal(pair_command(*state, 2, "SET again 1"), "OK");
+}
+
+PAIR_TEST(3, log_renews_keys_that_a_full_follower_evicts_whole)
+{
+    assert_int_equal(renew_beside_full_follower(*state, EVICTION_ALLKEYS_LRU), SESSIONS / 2);
+    assert_in_range(sessions_with(*state, "0"), 1, SESSIONS - 1);
+    assert_int_equal(sessions_with(*state, "1"), 0);
+}
+
 PAIR_TEST(3, log_tells_subscribers_and_waiting_clients_only_after_the_commit)
 {
     struct visitor v;

@@ -67,7 +67,7 @@ static inline bool eviction_is_by_frequency(const struct node_config *config)
            config->eviction_policy == EVICTION_VOLATILE_LFU;
 }
 
-/* Returns the memory that counts for --max-memory. Tombstones do not count. */
+/* Returns the memory that counts for --max-memory. Tombstones do not count, and expired keys only with `counts_expired`. */
 uint64_t eviction_counted_bytes(const struct replica *r);
 
 /* True if eviction can make room for a write of this size after the write. */

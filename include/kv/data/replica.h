@@ -116,6 +116,8 @@ struct replica {
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */
     bool notes_expired; /* for keyspace events: see store_merge_noting() */
+    bool
+        counts_expired; /* for max_memory: the node needs the room of expired keys, but must keep them */
     bool marks_first; /* there are members, and all know format 5, such as the flag `first` */
     bool has_peers; /* if false, nothing reads the backlog */
 

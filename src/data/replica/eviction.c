@@ -77,7 +77,8 @@ static bool needs_expiry(const struct replica *r)
 
 uint64_t eviction_counted_bytes(const struct replica *r)
 {
-    return store_data_bytes(r->store);
+    bool counts_expired = r->counts_expired && !eviction_is_on(&r->config);
+    return store_data_bytes(r->store) + (counts_expired ? store_expired_bytes(r->store) : 0);
 }
 
 bool eviction_can_make_room(const struct replica *r, uint64_t bytes)

@@ -142,14 +142,16 @@ static bool has_unshared(struct link *l, const struct record *key)
 }
 
 /* If the sender has had all elements, its eviction has ended them all. Then the comparison leaves nothing either, or the
- * delete was a client's. */
+ * delete was a client's. A scrub cannot tell which elements the sender has had. It finds the keys that the sender has
+ * forced out after their expiry, and that were renewed here. */
 int fragments_before_delete(struct link *l, const struct record *rec)
 {
     struct replica *r = l->replica;
     struct record key;
-    if (r->config.eviction_policy == EVICTION_NONE || l->delta_in.scrub ||
-        !find_key(r->store, rec, l->now.wall_ms, &key) || !eviction_may_take(r, &key) ||
-        !has_unshared(l, &key))
+    if (r->config.eviction_policy == EVICTION_NONE ||
+        !find_key(r->store, rec, l->now.wall_ms, &key) || !eviction_may_take(r, &key))
+        return 0;
+    if (l->delta_in.scrub ? key.expires_ms == 0 || rec->kind == RECORD_KEY : !has_unshared(l, &key))
         return 0;
     int error = evict_rest(l->mesh, l->now, &key);
     return error != 0 ? error : 1;

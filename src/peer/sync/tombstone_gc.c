@@ -45,7 +45,8 @@ static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdi
 {
     struct replica *r = mesh->replica;
     CHECK(rec->tombstone);
-    if (verdict == STAYS)
+    r->counts_expired = r->counts_expired || verdict == STAYS_AS_DATA;
+    if (verdict == STAYS || verdict == STAYS_AS_DATA)
         return false;
     /* No vector will ever cover a stranded one, so every later delta would compare lists. */
     if (verdict != GOES_STRANDED && vector_advance(&r->dropped, rec->origin, rec->stamp) != 0)
@@ -155,6 +156,8 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
     if (replica_expired_excess(mesh->replica) == 0 ||
         mesh->pass.paid_bytes > mesh->replica->requested_bytes)
         mesh->pass.paid_bytes = mesh->replica->requested_bytes;
+    if (replica_expired_excess(mesh->replica) == 0 || !verdict_is_over_limit(mesh))
+        mesh->replica->counts_expired = false;
     if (store_tombstone_count(mesh->replica->store) == 0 || !replica_take_store(mesh->replica))
         return false;
     struct collection c = verdict_plan(mesh, now);

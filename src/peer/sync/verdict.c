@@ -122,18 +122,27 @@ uint64_t verdict_price(const struct mesh *mesh, const struct record *expired)
     return store_key_bytes(mesh->replica->store, expired) / BYTES_PER_REQUESTED;
 }
 
-/* A member may have renewed the key. A minority gives it up only for its own clients, so a node without clients never does. */
+/* Returns true if the members that are linked would have confirmed the expiry by now. */
+static bool is_overdue(const struct record *expired, const struct collection *c)
+{
+    return record_ended(expired) + stamp_of_wall(LINK_SILENCE_MS) < c->old;
+}
+
+/* A member may have renewed the key. A minority gives it up only for its own clients, so a node without clients never does.
+ * Without eviction, it never gives up a key that a leader may have renewed. */
 static enum verdict judge_renewable(const struct mesh *mesh, const struct record *rec,
-                                    enum renewal renewal)
+                                    enum renewal renewal, const struct collection *c)
 {
     const struct replica *r = mesh->replica;
     if (replica_expired_excess(r) == 0 || !verdict_is_over_limit(mesh) ||
         store_has_removed(r->store) || is_promised(mesh, mesh->pass.partition, rec))
         return STAYS;
-    return renewal == RENEWAL_BY_MINORITY ||
-                   r->requested_bytes >= mesh->pass.paid_bytes + verdict_price(mesh, rec)
-               ? GOES_FOR_ROOM
-               : STAYS;
+    if (renewal == RENEWAL_BY_MINORITY)
+        return GOES_FOR_ROOM;
+    if (r->log.now.promised != 0 && !eviction_is_on(&r->config))
+        return is_overdue(rec, c) ? STAYS_AS_DATA : STAYS;
+    bool is_paid = r->requested_bytes >= mesh->pass.paid_bytes + verdict_price(mesh, rec);
+    return is_paid ? GOES_FOR_ROOM : STAYS;
 }
 
 /* An expiry must not hide the parts of a later life for as long as a member is away. */
@@ -141,9 +150,8 @@ static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *exp
                                const struct collection *c)
 {
     struct store *store = mesh->replica->store;
-    bool is_overdue = record_ended(expired) + stamp_of_wall(LINK_SILENCE_MS) < c->old;
     return exceeds_limit(mesh, store_tombstone_bytes(store)) ||
-           (is_overdue && store_parts_newest(store, expired) >= record_end(expired));
+           (is_overdue(expired, c) && store_parts_newest(store, expired) >= record_end(expired));
 }
 
 enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
@@ -158,7 +166,7 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
     if (is_expired && needed_until(mesh->replica, rec) >= mesh_unsettled_stamp(mesh))
         renewal = RENEWAL_BY_MAJORITY;
     if (renewal != RENEWAL_NONE)
-        return judge_renewable(mesh, rec, renewal);
+        return judge_renewable(mesh, rec, renewal, c);
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
     if (c->early && may_go_early(mesh, rec))

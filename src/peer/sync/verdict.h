@@ -17,7 +17,8 @@ struct collection {
     uint64_t shared; /* see shared_stamp(); UINT64_MAX = not computed yet */
 };
 
-enum verdict { STAYS, GOES, GOES_STRANDED, GOES_UNCONFIRMED, GOES_FOR_ROOM };
+/* STAYS_AS_DATA: the node needs the room of this expired key, and must refuse writes instead. */
+enum verdict { STAYS, STAYS_AS_DATA, GOES, GOES_STRANDED, GOES_UNCONFIRMED, GOES_FOR_ROOM };
 
 /* Notes what the members have confirmed, and returns the limits for a search. */
 struct collection verdict_plan(struct mesh *mesh, struct moment now);
