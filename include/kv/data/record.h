@@ -95,6 +95,8 @@ struct record {
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
+    if (rec->kind == RECORD_KEY && !rec->evicted) /* every SET gets here */
+        return 1;
     bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;
     bool has_two_times = rec->kind == RECORD_XCONSUMER && rec->value.size > XCONSUMER_BYTES;
     return rec->evicted || rec->first || has_witness || has_two_times
