@@ -99,8 +99,8 @@ static void advise_owner(uid_t owner, char advice[ADVICE_BYTES])
     const bool in_container = runs_in_container();
     if (in_container && owner != 0 && owner != own)
         snprintf(advice, ADVICE_BYTES,
-                 "; it belongs to uid %u, and simple-kv runs as uid %u: add the line user: \"%u\" "
-                 "to the service (docker run: --user %u)",
+                 "; it belongs to uid %u, and simple-kv runs as uid %u: add the line "
+                 "user: \"%u\" to the service (docker run: --user %u)",
                  (unsigned)owner, own, (unsigned)owner, (unsigned)owner);
     else
         snprintf(advice, ADVICE_BYTES, "; it must belong to the user that runs simple-kv, uid %u%s",
