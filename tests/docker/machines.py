@@ -61,5 +61,5 @@ def build_package(version):
     kv.docker("cp", f"{container}:/usr/local/bin/simple-kv", str(BUILD))
     kv.docker("rm", container)
     kv.run("cpack", "--config", BUILD / "CPackConfig.cmake", "-B", BUILD,
-           "-D", f"CPACK_PACKAGE_VERSION={version}")
+           "-D", f"CPACK_PACKAGE_VERSION={version}", timeout_s=600)
     return next(BUILD.glob(f"simple-kv_{version}_*.deb"))
