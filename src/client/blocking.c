@@ -5,6 +5,8 @@
 #include "kv/client/gate.h"
 #include "kv/client/job.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/shard_map.h"
+#include "kv/client/shards.h"
 #include "kv/data/parts.h"
 #include "session/session_internal.h"
 
@@ -74,6 +76,8 @@ static void blocked_answer(const struct job *j, struct reply *reply)
         blocked_run_again(b, reply);
     else if (b->end == BLOCKING_ERROR)
         reply_coded_error(reply, "UNBLOCKED", "client unblocked via CLIENT UNBLOCK");
+    else if (b->end == BLOCKING_MOVED)
+        shards_redirect(b->session->clients, reply, shard_slot_of(b->keys[0]));
     else
         reply_missing_list(reply);
 }
@@ -271,7 +275,9 @@ void blocking_tick(struct clients *clients, struct moment now)
 {
     list_for_each (item, &clients->blocked) {
         struct blocked *b = container_of(item, struct blocked, all);
-        if (b->deadline_mono_ms <= now.mono_ms)
+        if (b->session->is_sharded && !shards_have(clients, b->keys[0]))
+            blocking_end(b->session, now, BLOCKING_MOVED);
+        else if (b->deadline_mono_ms <= now.mono_ms)
             blocking_end(b->session, now, BLOCKING_TIMEOUT);
         else if (b->group != NULL && !replica_is_paused(clients->replica))
             blocked_check_group(b, clients->replica, now);

@@ -239,6 +239,7 @@ void clients_close(struct clients *clients)
     buffer_close(&clients->inline_scratch);
     buffer_close(&clients->reader.words);
     users_close(&clients->users);
+    allocator_free(clients->replica->allocator, clients->shards);
     slowlog_free(clients->slowlog);
 }
 

@@ -4,6 +4,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/keys.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/shards.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -144,6 +145,15 @@ static bool database_is_selected(const struct command_call *call)
     return false;
 }
 
+/* The two flags lie side by side, so the usual case takes one comparison. */
+static inline bool keys_are_in_reach(struct command_call *call)
+{
+    const struct session *s = call->session;
+    if (!s->is_sharded && !s->database_refused)
+        return true;
+    return database_is_selected(call) && (!s->is_sharded || shards_allow(call));
+}
+
 /* RESP2 and the line protocol have no mark that tells messages from replies. So their subscribers
  * may run only few commands, as in Redis. */
 static bool subscriber_may_run(struct command_call *call)
@@ -252,5 +262,5 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_REFUSED;
     if ((call->command->flags & COMMAND_READS_FIRST) != 0 && command_refuse_rmw(call))
         return GATE_REFUSED;
-    return keys_are_valid(call) && database_is_selected(call) ? GATE_RUN : GATE_REFUSED;
+    return keys_are_valid(call) && keys_are_in_reach(call) ? GATE_RUN : GATE_REFUSED;
 }

@@ -6,6 +6,7 @@
 #include "kv/client/line.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/resp.h"
+#include "kv/client/shard_map.h"
 #include "kv/client/transaction.h"
 
 /* Longer input is a pipeline, or has a value so large that a cache miss matters little. */
@@ -23,6 +24,9 @@ void session_init(struct session *s, struct clients *clients)
     buffer_init(&s->pending, &clients->replies.allocator);
     list_init(&s->waiting);
     list_init(&s->ready);
+    /* Without a file and a leader port, the local port stands for the only shard. */
+    s->is_sharded = clients->shards != NULL && clients->shards->node_count == 0 &&
+                    clients->replica->config.leader_port == 0;
     access_log_out(s);
     list_push_back(&clients->sessions, &s->all);
     clients->session_count++;

@@ -451,6 +451,26 @@ static int check_leader_port(struct parser *p)
     return 0;
 }
 
+/* One of the two variables alone may belong to another program: see variables_are_strict(). */
+static int check_shards(struct parser *p)
+{
+    struct options *o = p->o;
+    const bool has_file = o->shards_file[0] != '\0';
+    const enum option_id given = has_file ? OPTION_SHARDS_ID : OPTION_SHARD_ID;
+    if (has_file == (o->shard[0] != '\0'))
+        return has_file && o->leader_port == 0
+                   ? fail(p, "--shards without --leader-port: expected the port that the file "
+                             "lists for this node")
+                   : 0;
+    int result = fail(p, "--%s without --%s: expected both, or none of them",
+                      OPTION_TABLE[given].name, has_file ? "shard" : "shards");
+    if (p->sources[given].kind != SOURCE_ENVIRONMENT)
+        return result;
+    ignore_variable(p, &OPTION_TABLE[given]);
+    o->shards_file[0] = o->shard[0] = '\0';
+    return 0;
+}
+
 /* Rejects options that contradict each other. */
 static int check_conflicts(struct parser *p)
 {
@@ -485,7 +505,7 @@ static int check_conflicts(struct parser *p)
                     "--healthcheck with --port \"0\": expected the port that the node listens on");
     int result = 0;
     if (!o->healthcheck && o->check[0] == '\0')
-        result = check_credentials(p) != 0 ? -EINVAL : check_discover(p);
+        result = check_credentials(p) != 0 || check_shards(p) != 0 ? -EINVAL : check_discover(p);
     return result != 0 ? result : check_disk_options(p);
 }
 

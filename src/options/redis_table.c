@@ -54,6 +54,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     KEPT("unixsocket", SOCKET, NULL),
     KEPT("unixsocketperm", SOCKET_MODE, NULL),
     KEPT("protected-mode", PROTECTED, "yes|no"),
+    KEPT("cluster-enabled", CLUSTER, "yes|no"),
     KEPT("dir", DIR, NULL),
     KEPT("appendonly", APPENDONLY, "yes|no"),
     KEPT("appendfsync", FSYNC, "always|everysec|no"),
@@ -76,7 +77,6 @@ static const struct redis_setting REDIS_TABLE[] = {
     LACKING("replicaof slaveof", "no one",
             "every node takes writes; join nodes with --peers, and "
             "copy the data of a Redis as docs/moving.md shows"),
-    LACKING("cluster-enabled", "no", "every node has all keys; join nodes with --peers"),
     LACKING("sentinel", NULL, "the nodes choose a leader and answer SENTINEL; see --leader-port"),
     LACKING("min-replicas-to-write min-slaves-to-write", "0",
             "use --min-acks, which waits until peers have confirmed each write"),
@@ -125,7 +125,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     NO_EFFECT("--password-file encrypts the links of nodes",
               "tls-replication tls-cluster tls-client-cert-file tls-client-key-file "
               "tls-client-key-file-pass"),
-    NO_EFFECT("it is for Redis Cluster",
+    NO_EFFECT("the file of --shards describes the shards",
               "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down "
               "cluster-allow-replica-migration cluster-announce-bus-port "
               "cluster-announce-client-ipv4 cluster-announce-client-ipv6 "

@@ -195,6 +195,7 @@ void scripts_run(struct command_call *call, unsigned how)
                                            .user = call->session->user,
                                            .database = call->database,
                                            .database_refused = call->session->database_refused,
+                                           .is_sharded = call->session->is_sharded,
                                            .of_leader_port = call->session->of_leader_port,
                                            .no_touch = call->session->no_touch,
                                            .last_write = call->session->last_write,

@@ -7,6 +7,7 @@
 #include "net/conn.h"
 #include "net/dial.h"
 #include "net/listeners.h"
+#include "net/probe.h"
 #include "version.h"
 
 #include <errno.h>
@@ -209,6 +210,7 @@ static void on_tick(uv_timer_t *timer)
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
     discover_tick(&s->discover);
+    probes_tick(&s->loop);
     list_for_each (dialing, &s->loop.dials) {
         dial_tick(container_of(dialing, struct dial, all), now);
     }
@@ -225,6 +227,7 @@ static void close_handles(struct server *s)
     list_for_each (dialing, &s->loop.dials) {
         dial_cancel(container_of(dialing, struct dial, all));
     }
+    probes_cancel(&s->loop);
     discover_close(&s->discover);
     listeners_close(&s->loop);
     http_close(&s->http);
@@ -515,8 +518,8 @@ static int run_loop(struct server *s)
     if (s->status == 0)
         log_write(&s->loop.log, LOG_LEVEL_INFO, "stopped");
     bool backups_closed = periodic_close(&s->periodic);
-    if (!list_is_empty(&s->loop.dials) || !backups_closed || s->credentials.deriving ||
-        !persistence_close(&s->persistence))
+    if (!list_is_empty(&s->loop.dials) || !list_is_empty(&s->loop.probes) || !backups_closed ||
+        s->credentials.deriving || !persistence_close(&s->persistence))
         _exit(s->status); /* a thread still uses the memory */
     backlog_close(&s->loop.node->replica.backlog); /* a search for leaks would read all of it */
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
@@ -543,6 +546,7 @@ int server_run(const struct options *options)
     watchdog_init(&s->loop.watchdog, &s->loop.log, &s->loop.allocator, options->leader_timeout_ms);
     list_init(&s->loop.conns);
     list_init(&s->loop.dials);
+    list_init(&s->loop.probes);
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* until the node can read its files again */
     signal(SIGXFSZ, SIG_IGN); /* writes above ulimit -f then fail, as on a full disk */

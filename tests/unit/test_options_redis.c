@@ -153,7 +153,6 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
 {
     static const char *const CASES[][2] = {
         {"replicaof primary 6379", "--peers"},
-        {"cluster-enabled yes", "--peers"},
         {"min-replicas-to-write 1", "--min-acks"},
         {"rename-command FLUSHALL tiger", "--users-file"},
         {"rename-command FLUSHALL", "such as FLUSHALL \"\""},

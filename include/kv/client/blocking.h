@@ -28,12 +28,13 @@ void blocking_serve(struct clients *clients, struct moment now);
 /* Has blocking_serve() try the woken commands again that the gate has let wait. */
 void blocking_retry(struct clients *clients);
 
-/* Ends the commands that have waited for too long, and notes the streams that have lost a group. */
+/* Ends the commands that have waited for too long or whose slot has moved, and notes the streams that have lost a group. */
 void blocking_tick(struct clients *clients, struct moment now);
 
 enum blocking_end {
     BLOCKING_TIMEOUT, /* the reply is that of a timeout */
-    BLOCKING_ERROR /* … an error */
+    BLOCKING_ERROR, /* … an error */
+    BLOCKING_MOVED /* … MOVED: a new map gives the keys to another shard */
 };
 
 bool blocking_is_blocked(const struct session *s);

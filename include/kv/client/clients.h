@@ -24,6 +24,7 @@ struct member;
 struct mesh;
 struct replica;
 struct scripts;
+struct shard_map;
 struct storage;
 
 /* A result of PFCOUNT: see db/hyperloglog.c. */
@@ -41,6 +42,7 @@ struct clients {
     struct statistics statistics;
     struct error_counts errors;
     struct users users;
+    struct shard_map *shards; /* owned; NULL = CLUSTER is turned off: shards.h */
     struct throttle throttle;
     struct slowlog *slowlog; /* owned */
     struct scripts *scripts; /* owned by scripts.h; NULL = no script has run */

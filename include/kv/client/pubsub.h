@@ -39,6 +39,10 @@ int pubsub_subscribe(struct session *s, enum topic_kind kind, struct bytes name)
 /* Does nothing if the session is not subscribed. */
 void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct bytes name);
 
+/* Ends the subscriptions to the shard channels that `stays` refuses, and tells the client so, as SUNSUBSCRIBE does. */
+void pubsub_keep_shard_channels(struct session *s, struct moment now,
+                                bool (*stays)(const struct clients *clients, struct bytes name));
+
 /* Ends all subscriptions of the session, and frees its subscriber. */
 void pubsub_end(struct session *s);
 

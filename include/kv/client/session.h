@@ -61,8 +61,9 @@ struct session {
     bool killed; /* CLIENT KILL: close the connection at once */
     bool no_touch; /* CLIENT NO-TOUCH: its reads do not count as uses of keys */
     uint8_t database; /* SELECT */
-    struct session *caller; /* of a script's session: the one whose EVAL runs now; else NULL */
+    bool is_sharded; /* it may use only the slots of this shard: shards.h */
     bool database_refused; /* the last SELECT failed: no command may use another database instead */
+    struct session *caller; /* of a script's session: the one whose EVAL runs now; else NULL */
     const struct user *user; /* in clients.users; NULL = not logged in */
     uint8_t password; /* index of the user's password with which it logged in */
     uint64_t stranger_mono_ms; /* since when it has not been logged in */

@@ -58,6 +58,8 @@ struct options {
     bool leader_port_is_auto; /* the node also starts if another program has the port */
     uint64_t leader_timeout_ms;
     struct options_address leader_publish; /* host "" = not set */
+    char shards_file[OPTIONS_TEXT_MAX], shard[OPTIONS_TEXT_MAX]; /* both or none */
+    bool cluster_enabled; /* Redis' setting: without a file, one shard has all slots */
     char name[OPTIONS_TEXT_MAX]; /* "" = host name and port */
     char cluster[OPTIONS_TEXT_MAX]; /* see value_is_name() */
     struct options_address peers[OPTIONS_PEERS_MAX]; /* without duplicates */

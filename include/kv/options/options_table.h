@@ -63,6 +63,10 @@ enum option_kind {
       "address at which peers reach this node (default: the one they see)")                        \
     X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
       "name of the cluster; nodes of other clusters are refused")                                  \
+    X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
+      "file with the slots and nodes of all shards, for cluster clients")                          \
+    X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \
+      "name of this node's shard in the file of --shards")                                         \
     X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
       "file with the password of clients and peers; none: anybody may connect")                    \
     X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \

@@ -1,5 +1,5 @@
-/* The files that protect a node: password, users and certificates. Reads them at the start, and again
- * when they change. */
+/* The files that say what clients may do: password, users, certificates and shards. Reads them at the start, and
+ * again when they change. */
 #ifndef KV_SERVER_CREDENTIALS_H
 #define KV_SERVER_CREDENTIALS_H
 
@@ -16,6 +16,7 @@ enum credentials_file {
     CREDENTIALS_CERTIFICATE = CREDENTIALS_ACCESS_FILES,
     CREDENTIALS_KEY,
     CREDENTIALS_CA,
+    CREDENTIALS_SHARDS,
     CREDENTIALS_FILES
 };
 
@@ -34,6 +35,7 @@ struct credentials {
     bool access_read; /* `passwords` and `users` are new */
     struct users users;
     SSL_CTX *clients; /* NULL = no new certificate */
+    struct shard_map *shards; /* owned; NULL = no new map */
     /* A thread derives the keys of the passwords. */
     uv_work_t work;
     bool deriving;

@@ -39,6 +39,7 @@ struct loop {
     size_t listener_count;
     struct list conns; /* struct conn */
     struct list dials; /* struct dial */
+    struct list probes; /* of the nodes of the shards: probe.h */
     struct input input; /* shared by all connections */
     struct tls_shared tls;
     struct io io;

@@ -23,6 +23,7 @@ bool route_begin(struct session *s)
     buffer_init(&r->held, s->out.allocator);
     s->route = r;
     s->of_leader_port = true;
+    s->is_sharded = s->clients->shards != NULL;
     return true;
 }
 

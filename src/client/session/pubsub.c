@@ -379,3 +379,26 @@ void pubsub_send_late(struct session *s, struct moment now)
     session_settle(s, now, before, &(struct command_wait){.wanted = false});
     session_wake(s);
 }
+
+void pubsub_keep_shard_channels(struct session *s, struct moment now,
+                                bool (*stays)(const struct clients *clients, struct bytes name))
+{
+    struct subscription *next = s->subscriber == NULL ? NULL : s->subscriber->all[TOPIC_SHARD];
+    while (next != NULL) {
+        struct subscription *one = next;
+        struct buffer text;
+        struct reply reply;
+        next = one->hh.next;
+        if (stays(s->clients, topic_name(one->topic)))
+            continue;
+        buffer_init(&text, s->clients->replica->allocator);
+        reply_init(&reply, &text, s->form);
+        reply_push(&reply, 3);
+        reply_value_text(&reply, "sunsubscribe");
+        reply_key(&reply, topic_name(one->topic));
+        pubsub_remove(s, one);
+        reply_number(&reply, pubsub_count(s, TOPIC_SHARD));
+        pubsub_send(s, now, &text);
+        buffer_close(&text);
+    }
+}

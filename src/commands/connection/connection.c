@@ -3,6 +3,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/shards.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -52,6 +53,9 @@ static void cmd_quit(struct command_call *call)
 static void cmd_select(struct command_call *call)
 {
     int64_t number;
+    if (command_parse_integer(call->words[1], &number) && number != 0 &&
+        shards_forbid(call, "SELECT"))
+        return;
     if (command_database(call, 1, &call->session->database)) {
         call->session->database_refused = false;
         reply_ok(call->reply);
@@ -124,7 +128,7 @@ static void greet(struct command_call *call)
     reply_value_text(r, "id");
     reply_number(r, (int64_t)call->session->id);
     reply_value_text(r, "mode");
-    reply_value_text(r, "standalone");
+    reply_value_text(r, call->session->is_sharded ? "cluster" : "standalone");
     reply_value_text(r, "role");
     reply_value_text(r, "master");
     reply_value_text(r, "modules");

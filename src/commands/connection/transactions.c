@@ -2,6 +2,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/gate.h"
 #include "kv/client/resp.h"
+#include "kv/client/shards.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -162,13 +163,15 @@ static void cmd_exec(struct command_call *call)
     }
     /* The queued commands run outside the transaction. Otherwise, UNWATCH would free `t`. */
     s->transaction = NULL;
-    if (t->failed)
+    if (t->failed) {
         reply_coded_error(call->reply, "EXECABORT",
                           "Transaction discarded because of previous errors.");
-    else if (transaction_is_outdated(t, call))
-        reply_missing_list(call->reply);
-    else if (may_run_all(call, t))
-        run_all(call, t);
+    } else if (!s->is_sharded || shards_allow_all(call, t)) {
+        if (transaction_is_outdated(t, call))
+            reply_missing_list(call->reply);
+        else if (may_run_all(call, t))
+            run_all(call, t);
+    }
     transaction_close(s, t);
 }
 

@@ -2,6 +2,7 @@
 #include "kv/client/keys.h"
 #include "../shared/arguments.h"
 #include "kv/client/events.h"
+#include "kv/client/shards.h"
 #include "kv/commands/table.h"
 #include "kv/db/key.h"
 
@@ -255,7 +256,8 @@ static void cmd_copy(struct command_call *call)
     struct db_key key;
     struct db_destination to = {.name = call->words[2]};
     bool replace;
-    if (!read_copy_options(call, &to.database, &replace))
+    if (!read_copy_options(call, &to.database, &replace) ||
+        (to.database != call->database && shards_forbid(call, "Copying to another database")))
         return;
     if (call->database == to.database && bytes_equal(call->words[1], call->words[2]))
         reply_error(call->reply, "source and destination objects are the same");
@@ -270,7 +272,7 @@ static void cmd_move(struct command_call *call)
 {
     struct db_key key;
     struct db_destination to = {.name = call->words[1], .moves = true};
-    if (!command_database(call, 2, &to.database))
+    if (shards_forbid(call, "MOVE") || !command_database(call, 2, &to.database))
         return;
     if (call->database == to.database)
         reply_error(call->reply, "source and destination objects are the same");

@@ -1,4 +1,5 @@
 /* SWAPDB: exchanges the keys of two databases. */
+#include "kv/client/shards.h"
 #include "kv/commands/table.h"
 #include "kv/db/keyspace.h"
 
@@ -15,7 +16,8 @@ static bool swapdb_read_number(struct command_call *call, size_t index, const ch
 static void cmd_swapdb(struct command_call *call)
 {
     int64_t first, second, count = db_config(call)->databases;
-    if (!swapdb_read_number(call, 1, "invalid first DB index", &first) ||
+    if (shards_forbid(call, "SWAPDB") ||
+        !swapdb_read_number(call, 1, "invalid first DB index", &first) ||
         !swapdb_read_number(call, 2, "invalid second DB index", &second))
         return;
     if (first < 0 || second < 0 || first >= count || second >= count)

@@ -181,26 +181,11 @@ static void cmd_forget(struct command_call *call)
     reply_ok(call->reply);
 }
 
-static void cmd_cluster(struct command_call *call)
-{
-    reply_error(call->reply, "This instance has cluster support disabled");
-}
-
 const struct command commands_cluster[] = {
-    {"ASKING", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST, .usage = "",
-     .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"CLUSTER", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = -2, .flags = LOADING,
-     .usage = "subcommand [argument ...]",
-     .summary = "refused: there are no slots, every node holds every key; PEERS shows the members",
-     .info = "-loading -stale"},
     {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
      .usage = "member", .summary = "keep no deletes for a member that is gone for good"},
     {"PEERS", cmd_peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
      .summary = "the other members, as this node sees them"},
-    {"READONLY", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
-     .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
-    {"READWRITE", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
-     .usage = "", .summary = "refused, as CLUSTER is", .info = "+@connection"},
     {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",
      .summary = "wait until so many peers have this connection's last write; answers how many do",
      .info = "+@connection -@keyspace"},

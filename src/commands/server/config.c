@@ -118,6 +118,11 @@ static const char *append_only(const struct clients *clients)
     return clients->storage != NULL ? "yes" : "no";
 }
 
+static const char *cluster_enabled(const struct clients *clients)
+{
+    return clients->shards != NULL ? "yes" : "no";
+}
+
 const char *config_sync_name(const struct clients *clients)
 {
     static const char *const modes[] = {[STORAGE_SYNC_ALWAYS] = "always",
@@ -130,7 +135,7 @@ static const struct setting settings[] = {
     {.name = "appendfsync", .read_text = config_sync_name},
     {.name = "appendonly", .read_text = append_only},
     {.name = "client-query-buffer-limit", .read = max_query},
-    {.name = "cluster-enabled", .text = "no"},
+    {.name = "cluster-enabled", .read_text = cluster_enabled},
     {.name = "daemonize", .text = "no"},
     {.name = "databases", .read = config_databases},
     {.name = "latency-monitor-threshold",

@@ -15,6 +15,7 @@ struct facts {
     struct moment now;
     struct node_process process; /* zeros if host.process is NULL */
     struct buffer *out;
+    bool is_sharded; /* the client that asks: shards.h */
     bool metrics; /* print metrics, not lines of INFO */
 };
 
@@ -58,6 +59,9 @@ void info_print_metrics(const struct facts *f);
 
 /* saving.c: when the last snapshot began, in Unix seconds. Before the first one, when the node started, as in Redis. */
 uint64_t saving_last_s(const struct clients *clients);
+
+/* slots.c: prints the facts about the shards. */
+void slots_tell(const struct facts *f);
 
 /* leader_port.c: prints the facts about the leader. */
 void leader_port_tell(const struct facts *f);

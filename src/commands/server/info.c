@@ -34,7 +34,7 @@ static void tell_server(const struct facts *f)
     uint64_t uptime_s = (f->now.mono_ms - r->started.mono_ms) / 1000;
     fact_text(f, "redis_version", "%s", REDIS_VERSION);
     fact_text(f, "simplekv_version", "%s", r->config.version);
-    fact_text(f, "redis_mode", "standalone");
+    fact_text(f, "redis_mode", f->is_sharded ? "cluster" : "standalone");
     fact_text(f, "os", "%s", p->system);
     fact_info(f, "arch_bits", 8 * sizeof(void *));
     fact_info(f, "process_id", p->pid);
@@ -235,11 +235,6 @@ static void tell_errors(const struct facts *f)
                       errors->list[i].count);
 }
 
-static void tell_cluster(const struct facts *f)
-{
-    fact_info(f, "cluster_enabled", 0);
-}
-
 static void tell_keyspace(const struct facts *f)
 {
     for (unsigned i = 0; i < STORE_DATABASES && !f->metrics; i++) {
@@ -284,9 +279,9 @@ static void tell_state(const struct facts *f)
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
     fact_text(f, "ignored_settings", "%s",
               f->process.ignored_settings[0] != 0 ? f->process.ignored_settings
-              : f->process.credentials_invalid
-                  ? "a changed file of passwords, users or certificates cannot be used: see the log"
-                  : "-");
+              : f->process.credentials_invalid ? "a changed file of passwords, users, certificates "
+                                                 "or shards cannot be used: see the log"
+                                               : "-");
 }
 
 static void tell_peers(const struct facts *f)
@@ -460,7 +455,7 @@ static const struct section {
     {"Memory", tell_memory, false},     {"Persistence", tell_persistence, false},
     {"Stats", tell_stats, false},       {"Replication", tell_replication, false},
     {"CPU", tell_cpu, false},           {"Commandstats", tell_commands, true},
-    {"Errorstats", tell_errors, false}, {"Cluster", tell_cluster, false},
+    {"Errorstats", tell_errors, false}, {"Cluster", slots_tell, false},
     {"Keyspace", tell_keyspace, false}, {"simple-kv", tell_own, false},
 };
 
@@ -490,6 +485,7 @@ void cmd_info(struct command_call *call)
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     struct facts f = facts_of(call->clients, call->now, &text, false);
+    f.is_sharded = call->session->is_sharded;
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (!is_asked_for(call, &SECTIONS[i]))
             continue;

@@ -35,7 +35,7 @@ static void print_state(const struct facts *f)
     fact_number(f, NULL, clients_are_welcome(f->clients) && !stopping, "ready",
                 "1 if the node accepts reads and writes, and its peers accept it");
     fact_number(f, NULL, !f->process.credentials_invalid, "credentials_valid",
-                "0 if a changed file of passwords, users or certificates cannot be used");
+                "0 if a changed file of passwords, users, certificates or shards cannot be used");
     fact_number(f, NULL, f->clients->mesh->clock_disagrees, "clock_disagrees",
                 "1 if the clock differs from that of most peers, so that the node refuses writes");
     metric_begin(f->out, "state", "1 for the state of the node, 0 for the others", NULL);

@@ -9,76 +9,19 @@
 #include "kv/leader/election.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
+#include "places.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* --- addresses ------------------------------------------------------------------------------- */
-
-/* A leader port, as one client can reach it. */
-struct place {
-    char host[ADDRESS_HOST_BYTES + 1];
-    char port[8];
-};
-
-/* Turns "IP:port" or "[IPv6]:port" into the IP. */
-static const char *host_of(char *address)
-{
-    static const char mapped[] = "[::ffff:";
-    size_t end = strlen(address);
-    while (end > 0 && address[end] != ':')
-        end--;
-    address[end > 0 && address[end - 1] == ']' ? end - 1 : end] = 0;
-    if (strncmp(address, mapped, sizeof mapped - 1) == 0 && strchr(address, '.') != NULL)
-        return address + sizeof mapped - 1;
-    return address + (address[0] == '[');
-}
-
-static bool is_loopback(const char *host)
-{
-    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 ||
-           strcmp(host, "localhost") == 0;
-}
-
-/* Returns where a node is that has not said so, or that is on this machine. The address that the client has used is
- * best, but that of a guest belongs to another node. That one knows where this node is. */
-static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
-{
-    const char *known = m->host;
-    if (s->is_guest && known[0] == 0)
-        known = s->route->tunnel->link == NULL ? "" : s->route->tunnel->link->own_host;
-    return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
-}
-
-static struct place place_of(const struct session *s, const struct member *m)
-{
-    const struct node_host *host = &s->clients->host;
-    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
-    struct place p;
-    session_addresses(s, theirs, ours, sizeof ours);
-    bool published = m->published_port != 0 && host->is_neighbour != NULL &&
-                     !host->is_neighbour(host_of(theirs));
-    snprintf(p.host, sizeof p.host, "%s",
-             published ? m->published_host : host_nearby(s, m, host_of(ours)));
-    snprintf(p.port, sizeof p.port, "%u", published ? m->published_port : m->leader_port);
-    return p;
-}
-
 /* --- SENTINEL -------------------------------------------------------------------------------- */
-
-/* Returns the node that has taken the client's connection. */
-static const struct member *entrance_of(const struct session *s)
-{
-    const struct link *l = s->is_guest ? s->route->tunnel->link : NULL;
-    return l != NULL ? l->member : &s->clients->mesh->election.self;
-}
 
 /* Returns the i-th node if it is another sentinel for this client, or NULL. i: up to the number of members. */
 static const struct member *other_sentinel(const struct session *s, uint32_t i)
 {
     const struct mesh *mesh = s->clients->mesh;
     const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
-    return m != entrance_of(s) && m->leader_port != 0 && m->forgotten_ms == 0 ? m : NULL;
+    return m != place_entrance(s) && m->leader_port != 0 && m->forgotten_ms == 0 ? m : NULL;
 }
 
 static uint32_t count_others(const struct session *s)
@@ -94,13 +37,14 @@ static void reply_node(struct command_call *call, const struct member *m, bool a
 {
     bool is_self = m == &call->clients->mesh->election.self;
     struct place p = place_of(call->session, m);
-    char run[48], others[16];
+    char port[8], run[48], others[16];
+    snprintf(port, sizeof port, "%u", (unsigned)p.port);
     snprintf(run, sizeof run, "%016" PRIx64 "%024d", is_self ? call->replica->origin : m->origin,
              0);
     snprintf(others, sizeof others, "%u", count_others(call->session));
     const char *const fields[][2] = {{"name", as_master ? call->replica->config.cluster : m->name},
                                      {"ip", p.host},
-                                     {"port", p.port},
+                                     {"port", port},
                                      {"runid", run},
                                      {"flags", as_master ? "master" : "sentinel"},
                                      {"num-slaves", "0"},
@@ -152,9 +96,11 @@ static void cmd_sentinel_get_master_addr_by_name(struct command_call *call)
         return;
     }
     struct place p = place_of(call->session, m);
+    char port[8];
+    snprintf(port, sizeof port, "%u", (unsigned)p.port);
     reply_list(call->reply, 2);
     reply_value_text(call->reply, p.host);
-    reply_value_text(call->reply, p.port);
+    reply_value_text(call->reply, port);
 }
 
 static void cmd_sentinel_master(struct command_call *call)
@@ -177,7 +123,7 @@ static void cmd_sentinel_master(struct command_call *call)
 static void cmd_sentinel_masters(struct command_call *call)
 {
     const struct member *m = master_of(call);
-    if (m == NULL && entrance_of(call->session)->leader_port == 0 &&
+    if (m == NULL && place_entrance(call->session)->leader_port == 0 &&
         count_others(call->session) == 0 && !call->replica->joining) {
         reply_error(call->reply, "this node is no sentinel, because no node has a --leader-port; "
                                  "connect to it as to a single Redis");
@@ -256,12 +202,12 @@ static void announce(struct session *s, struct moment now, const struct member *
 {
     const char *cluster = s->clients->replica->config.cluster;
     struct place from = place_of(s, was), to = place_of(s, is);
-    char text[4 * sizeof(struct place) + MEMBER_NAME_BYTES];
+    char text[4 * ADDRESS_TEXT_BYTES + MEMBER_NAME_BYTES];
     struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text(SWITCH_CHANNEL)};
-    snprintf(text, sizeof text, "%s %s %s %s %s", cluster, from.host, from.port, to.host, to.port);
+    snprintf(text, sizeof text, "%s %s %u %s %u", cluster, from.host, from.port, to.host, to.port);
     m.text = bytes_text(text);
     pubsub_tell(s, now, &m);
-    snprintf(text, sizeof text, "slave %s:%s %s %s @ %s %s %s", from.host, from.port, from.host,
+    snprintf(text, sizeof text, "slave %s:%u %s %u @ %s %s %u", from.host, from.port, from.host,
              from.port, cluster, to.host, to.port);
     m.channel = bytes_text(SLAVE_CHANNEL);
     m.text = bytes_text(text);

@@ -2,6 +2,7 @@
 #include "conn.h"
 
 #include "kv/base/check.h"
+#include "probe.h"
 
 #include <inttypes.h>
 
@@ -191,12 +192,20 @@ static void tell_failed_handshake(const struct conn *c)
 
 /* --- the first bytes ----------------------------------------------------------------------- */
 
-/* Returns true if the byte continues one of the two beginnings of a peer. */
+/* Returns true if the byte continues the beginning of a peer or of a probe. */
 static bool fits_magic(const struct conn *c, uint8_t byte)
 {
-    static const uint8_t plain[] = FRAME_MAGIC, tls[] = FRAME_MAGIC_TLS;
+    static const uint8_t plain[] = FRAME_MAGIC, tls[] = FRAME_MAGIC_TLS, probe[] = PROBE_MAGIC;
     return byte == plain[c->sniffed_bytes] ||
-           (byte == tls[c->sniffed_bytes] && c->socket.tls == NULL);
+           ((byte == tls[c->sniffed_bytes] || byte == probe[c->sniffed_bytes]) &&
+            c->socket.tls == NULL);
+}
+
+static void answer_probe(struct conn *c)
+{
+    char text[PROBE_ANSWER_BYTES];
+    socket_say(&c->socket, probe_answer(c->loop, &c->session, text));
+    conn_close(c);
 }
 
 /* rest: the bytes after the magic. Returns how many of them it consumed. */
@@ -267,6 +276,11 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
     while (used < bytes.size && c->sniffed_bytes < FRAME_MAGIC_BYTES &&
            fits_magic(c, bytes.data[used]))
         c->sniffed[c->sniffed_bytes++] = bytes.data[used++];
+    if (c->sniffed_bytes == FRAME_MAGIC_BYTES &&
+        memcmp(c->sniffed, PROBE_MAGIC, FRAME_MAGIC_BYTES) == 0) {
+        answer_probe(c);
+        return bytes.size;
+    }
     if (c->sniffed_bytes == FRAME_MAGIC_BYTES)
         return used + welcome_peer(c, bytes_after(bytes, used));
     if (used < bytes.size)

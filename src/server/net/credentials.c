@@ -4,6 +4,8 @@
 #include "../os/container.h"
 #include "conn.h"
 #include "kv/base/check.h"
+#include "kv/client/shards.h"
+#include "kv/server/shards_file.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -26,6 +28,7 @@ static const char *const OPTION_NAMES[] = {
     [CREDENTIALS_CERTIFICATE] = "--tls-cert",
     [CREDENTIALS_KEY] = "--tls-key",
     [CREDENTIALS_CA] = "--tls-ca",
+    [CREDENTIALS_SHARDS] = "--shards",
 };
 
 #define NOTE_BYTES 4096
@@ -47,7 +50,8 @@ static const char *path_of(const struct options *o, enum credentials_file file)
                                  [CREDENTIALS_USERS] = o->users_file,
                                  [CREDENTIALS_CERTIFICATE] = o->tls_cert,
                                  [CREDENTIALS_KEY] = o->tls_key,
-                                 [CREDENTIALS_CA] = o->tls_ca};
+                                 [CREDENTIALS_CA] = o->tls_ca,
+                                 [CREDENTIALS_SHARDS] = o->shards_file};
     bool open = file == CREDENTIALS_PASSWORD && options_are_open(o);
     return open || is_null_device(paths[file]) ? "" : paths[file];
 }
@@ -293,6 +297,25 @@ static void load_certificate(struct credentials *c)
     changed[CREDENTIALS_CERTIFICATE] = changed[CREDENTIALS_KEY] = changed[CREDENTIALS_CA] = false;
 }
 
+static void load_shards(struct credentials *c, struct bytes text)
+{
+    const struct options *o = c->loop->options;
+    const bool has_file = path_of(o, CREDENTIALS_SHARDS)[0] != '\0';
+    char error[SHARDS_FILE_ERROR_BYTES] = "out of memory";
+    if (!c->changed[CREDENTIALS_SHARDS] || (!has_file && !o->cluster_enabled))
+        return;
+    struct shard_map *map = allocator_zalloc(&c->loop->allocator, sizeof *map);
+    if (map != NULL && !has_file) {
+        shard_map_init_whole(map, o->cluster);
+    } else if (map == NULL || !shards_file_read(map, text, o->shard, error)) {
+        allocator_free(&c->loop->allocator, map);
+        c->changed[CREDENTIALS_SHARDS] = refuse(c, CREDENTIALS_SHARDS, "%s", error);
+        return;
+    }
+    allocator_free(&c->loop->allocator, c->shards);
+    c->shards = map;
+}
+
 /* Reads the files that have changed. Returns false if one is invalid. While the node runs, it keeps the old
  * content of this one, and takes the others. */
 static bool load(struct credentials *c)
@@ -303,10 +326,13 @@ static bool load(struct credentials *c)
         buffer_init(&texts[i], &c->loop->allocator);
     if (read_files(c, texts) || runs)
         load_access(c, texts);
-    if (c->access_read || runs)
+    if (c->access_read || runs) {
         load_certificate(c);
+        load_shards(c, buffer_bytes(&texts[CREDENTIALS_SHARDS]));
+    }
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
-        bool renewed = i < CREDENTIALS_ACCESS_FILES ? c->changed[i] : c->clients != NULL;
+        bool of_tls = i >= CREDENTIALS_CERTIFICATE && i <= CREDENTIALS_CA;
+        bool renewed = of_tls ? c->clients != NULL : c->changed[i];
         c->invalid[i] = c->invalid[i] && !renewed;
         valid = valid && !c->invalid[i];
         close_text(&texts[i]);
@@ -389,6 +415,16 @@ static void apply_certificate(struct credentials *c)
     l->tls.clients = c->clients;
     io_set_certificate(&l->io, l->tls.clients);
     c->clients = NULL;
+}
+
+/* A script that has paused must find its keys until it ends, so the map waits for that. */
+static void apply_shards(struct credentials *c)
+{
+    struct clients *clients = &c->loop->node->clients;
+    if (c->shards == NULL || clients->script_session != NULL)
+        return;
+    shards_replace(clients, c->shards, loop_now(c->loop));
+    c->shards = NULL;
 }
 
 /* Runs in a thread. Meanwhile, the event loop only reads the old keys. */
@@ -586,6 +622,7 @@ bool credentials_open(struct credentials *c, struct loop *l)
 void credentials_begin(struct credentials *c)
 {
     apply_access(c);
+    apply_shards(c);
     if (c->clients != NULL)
         apply_certificate(c);
     if (c->loop->tls.waits)
@@ -602,13 +639,15 @@ static bool may_be_half_written(const char *path)
 void credentials_tick(struct credentials *c, bool now)
 {
     uint64_t mono_ms = uv_now(&c->loop->uv);
+    apply_shards(c);
     if (now)
         c->checked_mono_ms = 0;
     if (c->deriving ||
         (c->checked_mono_ms != 0 && mono_ms - c->checked_mono_ms < CREDENTIALS_CHECK_MS))
         return;
     if (c->checked_mono_ms != 0 &&
-        may_be_half_written(path_of(c->loop->options, CREDENTIALS_USERS)))
+        (may_be_half_written(path_of(c->loop->options, CREDENTIALS_USERS)) ||
+         may_be_half_written(path_of(c->loop->options, CREDENTIALS_SHARDS))))
         return;
     c->checked_mono_ms = mono_ms;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
@@ -622,6 +661,7 @@ void credentials_tick(struct credentials *c, bool now)
         start_deriving(c);
     if (c->clients != NULL)
         apply_certificate(c);
+    apply_shards(c);
     log_changes(c);
 }
 
@@ -630,6 +670,7 @@ void credentials_close(struct credentials *c)
     for (size_t i = 0; i < CREDENTIALS_ACCESS_FILES; i++)
         close_text(&c->texts[i]);
     users_close(&c->users);
+    allocator_free(&c->loop->allocator, c->shards);
     SSL_CTX_free(c->clients);
     tls_shared_close(&c->loop->tls);
 }

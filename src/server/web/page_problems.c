@@ -2,6 +2,7 @@
 #include "page_internal.h"
 
 #include "../os/ignored.h"
+#include "kv/client/shard_map.h"
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
 #include "kv/server/credentials.h"
@@ -249,6 +250,47 @@ static void check_nodes(struct page *p)
     }
 }
 
+/* --- shards --------------------------------------------------------------------------------- */
+
+static void report_disagreement(struct page *p, const struct shard_map *map,
+                                const struct shard_node *n)
+{
+    char address[ADDRESS_TEXT_BYTES], what[WHAT_BYTES + SHARD_NAME_BYTES];
+    address_text(n->host, n->port, address);
+    if (n->health == SHARD_NODE_WRONG) {
+        snprintf(what, sizeof what, "%s is no leader port of shard %s", address,
+                 map->shards[n->shard].name);
+        report(p, true, what,
+               "The file of `--shards` says so, but that node does not. Correct the file, or "
+               "`--shards` and `--shard` of that node.");
+        return;
+    }
+    snprintf(what, sizeof what, "%s has another map of the shards", address);
+    report(p, true, what,
+           "Clients may write a key to one shard, and look for it in another. Give all nodes the "
+           "same file for `--shards`. A node reads it within 10 seconds, or logs why it cannot.");
+}
+
+/* check_leader() reports this node's own shard. */
+static void check_shard_map(struct page *p)
+{
+    const struct shard_map *map = p->loop->node->clients.shards;
+    char what[WHAT_BYTES];
+    if (map == NULL)
+        return;
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        if (shard_node_disagrees(map, &map->nodes[i]))
+            report_disagreement(p, map, &map->nodes[i]);
+    }
+    for (uint32_t i = 0; i < map->shard_count; i++) {
+        snprintf(what, sizeof what, "No node of shard %s serves clients", map->shards[i].name);
+        if (i != map->own && shard_is_down(map, i))
+            report(p, map->shards[i].slot_count > 0, what,
+                   "The keys of the other shards are not affected. Start its nodes, and check that "
+                   "this node can reach their addresses in the file of `--shards`.");
+    }
+}
+
 /* --- this node ------------------------------------------------------------------------------ */
 
 static void check_state(struct page *p)
@@ -430,11 +472,11 @@ static void check_certificate(struct page *p)
 static void check_access(struct page *p)
 {
     if (p->loop->credentials_invalid)
-        report(
-            p, false, "A changed file cannot be used",
-            "It is one of those with passwords, users or certificates; the log of this node says "
-            "which, and what is wrong. The node keeps its old content. Correct the file before "
-            "you restart the node, or it will not start.");
+        report(p, false, "A changed file cannot be used",
+               "It is one of those with passwords, users, certificates or shards; the log of this "
+               "node says "
+               "which, and what is wrong. The node keeps its old content. Correct the file before "
+               "you restart the node, or it will not start.");
     if (credentials_are_open(p->loop))
         report(p, false, "Everybody can read and change all data",
                "Other machines can reach this node, and it needs no password. Create one with "
@@ -456,6 +498,7 @@ void page_find_problems(struct page *p)
     check_script(p);
     check_leader(p);
     check_nodes(p);
+    check_shard_map(p);
     check_clocks(p);
     check_confirmations(p);
     check_look_ups(p);

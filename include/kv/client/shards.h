@@ -1,0 +1,31 @@
+/* Keeps clients to the slots of this node's shard, with the errors of Redis Cluster. Only for sessions with
+ * `is_sharded`. */
+#ifndef KV_CLIENT_SHARDS_H
+#define KV_CLIENT_SHARDS_H
+
+#include "kv/client/command.h"
+
+struct shard_map;
+struct transaction;
+
+/* Lets a map take effect. The first one must come before the first session, and no script may be paused. Subscriptions
+ * to shard channels of other shards end. map: taken; from the node's allocator. */
+void shards_replace(struct clients *clients, struct shard_map *map, struct moment now);
+
+/* True if the key belongs to this node's shard. */
+bool shards_have(const struct clients *clients, struct bytes key);
+
+/* Replies with MOVED for a slot of another shard. */
+void shards_redirect(const struct clients *clients, struct reply *reply, uint16_t slot);
+
+/* True if all keys of a well-formed call are in one slot of this shard. Otherwise replies with an error. */
+bool shards_allow(struct command_call *call);
+
+/* The same for all commands of a transaction together. */
+bool shards_allow_all(struct command_call *exec, const struct transaction *t);
+
+/* For commands that would use another database than 0. If the session is sharded, replies that `what` is not allowed, and
+ * returns true. */
+bool shards_forbid(struct command_call *call, const char *what);
+
+#endif

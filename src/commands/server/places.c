@@ -1,0 +1,57 @@
+/* Chooses the address of a node that a client can reach. */
+#include "places.h"
+
+#include "kv/client/clients.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+
+#include <stdio.h>
+
+/* Turns "IP:port" or "[IPv6]:port" into the IP. */
+static const char *host_of(char *address)
+{
+    static const char mapped[] = "[::ffff:";
+    size_t end = strlen(address);
+    while (end > 0 && address[end] != ':')
+        end--;
+    address[end > 0 && address[end - 1] == ']' ? end - 1 : end] = 0;
+    if (strncmp(address, mapped, sizeof mapped - 1) == 0 && strchr(address, '.') != NULL)
+        return address + sizeof mapped - 1;
+    return address + (address[0] == '[');
+}
+
+static bool is_loopback(const char *host)
+{
+    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 ||
+           strcmp(host, "localhost") == 0;
+}
+
+/* Returns where a node is that has not said so, or that is on this machine. The address that the client has used is
+ * best, but that of a guest belongs to another node. That one knows where this node is. */
+static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
+{
+    const char *known = m->host;
+    if (s->is_guest && known[0] == 0)
+        known = s->route->tunnel->link == NULL ? "" : s->route->tunnel->link->own_host;
+    return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
+}
+
+struct place place_of(const struct session *s, const struct member *m)
+{
+    const struct node_host *host = &s->clients->host;
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+    struct place p;
+    session_addresses(s, theirs, ours, sizeof ours);
+    bool published = m->published_port != 0 && host->is_neighbour != NULL &&
+                     !host->is_neighbour(host_of(theirs));
+    snprintf(p.host, sizeof p.host, "%s",
+             published ? m->published_host : host_nearby(s, m, host_of(ours)));
+    p.port = published ? m->published_port : m->leader_port;
+    return p;
+}
+
+const struct member *place_entrance(const struct session *s)
+{
+    const struct link *l = s->is_guest ? s->route->tunnel->link : NULL;
+    return l != NULL ? l->member : &s->clients->mesh->election.self;
+}

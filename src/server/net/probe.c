@@ -1,0 +1,248 @@
+/* Sends probes, and answers them. */
+#include "probe.h"
+
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
+#include "kv/client/shard_map.h"
+#include "kv/commands/leader_port.h"
+#include "kv/peer/frame.h"
+#include "kv/server/socket.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Between two probes of a node. In a large map it is longer, so that a node sends about 100 probes a second at most. */
+#define PROBE_PAUSE_MS          400u
+#define PROBE_PAUSE_PER_NODE_MS 10u
+
+struct probe {
+    struct list all; /* in loop.probes */
+    struct loop *loop;
+    char host[ADDRESS_HOST_BYTES +
+              1]; /* with `port`, finds the node: the map can change meanwhile */
+    uint16_t port;
+    char ip[SHARD_IP_BYTES]; /* of the current attempt */
+    uv_getaddrinfo_t resolve;
+    struct addrinfo *found, *next; /* owned result of the look-up; the next address to try */
+    bool resolving;
+    uv_tcp_t tcp;
+    uv_connect_t connect;
+    uint64_t deadline_mono_ms; /* of the current attempt */
+    char answer[PROBE_ANSWER_BYTES];
+    size_t answer_bytes;
+};
+
+/* --- the answer ------------------------------------------------------------------------------ */
+
+static uint64_t hash_of_shard(const struct shard_map *map, uint32_t shard)
+{
+    return hash_key(bytes_text(map->shards[shard].name));
+}
+
+static const char *own_state(const struct loop *l, const struct session *s)
+{
+    const struct mesh *mesh = &l->node->mesh;
+    if (!s->of_leader_port)
+        return "local";
+    if (!leader_port_serves(mesh) || l->stopping)
+        return "waits";
+    return mesh->election.leader == &mesh->election.self ? "leads" : "serves";
+}
+
+struct bytes probe_answer(const struct loop *l, const struct session *s,
+                          char text[PROBE_ANSWER_BYTES])
+{
+    const struct shard_map *map = l->node->clients.shards;
+    if (map == NULL)
+        return bytes_text("local 0 0 0\n");
+    snprintf(text, PROBE_ANSWER_BYTES, "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", own_state(l, s),
+             map->digest, hash_of_shard(map, map->own), shard_run_of(l->node->replica.origin));
+    return bytes_text(text);
+}
+
+/* Notes an answer in the node. Returns false if it is none. */
+static bool take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text)
+{
+    struct bytes line = bytes_take_until(&text, '\n'), state = bytes_take_until(&line, ' ');
+    uint64_t shard = 0;
+    if (!bytes_parse_u64(bytes_take_until(&line, ' '), &n->digest) ||
+        !bytes_parse_u64(bytes_take_until(&line, ' '), &shard) || !bytes_parse_u64(line, &n->run))
+        return false;
+    if (shard != hash_of_shard(map, n->shard) || bytes_equal(state, bytes_text("local")))
+        n->health = SHARD_NODE_WRONG;
+    else if (bytes_equal(state, bytes_text("leads")))
+        n->health = SHARD_NODE_LEADS;
+    else
+        n->health = bytes_equal(state, bytes_text("serves")) ? SHARD_NODE_SERVES : SHARD_NODE_WAITS;
+    return true;
+}
+
+/* --- one probe ------------------------------------------------------------------------------- */
+
+static bool is_answered(const struct probe *p)
+{
+    return memchr(p->answer, '\n', p->answer_bytes) != NULL;
+}
+
+/* Maps differ for a moment whenever the file is replaced, so only the status page and the metrics report that. */
+static void note_result(const struct probe *p, struct shard_map *map, struct shard_node *n)
+{
+    enum shard_health was = n->health;
+    uint64_t pause_ms = (uint64_t)map->node_count * PROBE_PAUSE_PER_NODE_MS;
+    bool answered = is_answered(p) && take_answer(map, n, bytes_of(p->answer, p->answer_bytes));
+    if (!answered)
+        n->health = SHARD_NODE_DOWN;
+    snprintf(n->ip, sizeof n->ip, "%s", n->health > SHARD_NODE_UNKNOWN ? p->ip : "");
+    n->is_probed = false;
+    n->due_mono_ms = uv_now(&p->loop->uv) + (pause_ms > PROBE_PAUSE_MS ? pause_ms : PROBE_PAUSE_MS);
+    if (n->health == SHARD_NODE_WRONG && was != SHARD_NODE_WRONG)
+        log_write(&p->loop->log, LOG_LEVEL_WARN,
+                  "%s:%u is no leader port of shard %s, although --shards says so; correct the "
+                  "file, or --shards and --shard of that node",
+                  n->host, (unsigned)n->port, map->shards[n->shard].name);
+}
+
+static void probe_end(struct probe *p)
+{
+    struct shard_map *map = p->loop->node->clients.shards;
+    struct shard_node *n = shard_map_find(map, p->host, p->port);
+    if (n != NULL)
+        note_result(p, map, n);
+    list_remove(&p->all);
+    uv_freeaddrinfo(p->found);
+    allocator_free(&p->loop->allocator, p);
+}
+
+static void probe_next(struct probe *p);
+
+static void probe_on_closed(uv_handle_t *tcp)
+{
+    probe_next(container_of(tcp, struct probe, tcp));
+}
+
+static void end_attempt(struct probe *p)
+{
+    if (!uv_is_closing((uv_handle_t *)&p->tcp))
+        uv_close((uv_handle_t *)&p->tcp, probe_on_closed);
+}
+
+static void probe_on_room(uv_handle_t *tcp, size_t wanted, uv_buf_t *room)
+{
+    struct probe *p = container_of(tcp, struct probe, tcp);
+    (void)wanted;
+    *room =
+        uv_buf_init(p->answer + p->answer_bytes, (unsigned)(sizeof p->answer - p->answer_bytes));
+}
+
+/* If there is no more room, libuv reports an error. */
+static void probe_on_read(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
+{
+    struct probe *p = container_of(tcp, struct probe, tcp);
+    (void)room;
+    p->answer_bytes += size > 0 ? (size_t)size : 0;
+    if (size < 0 || is_answered(p))
+        end_attempt(p);
+}
+
+static void probe_on_connected(uv_connect_t *connect, int status)
+{
+    struct probe *p = container_of(connect, struct probe, connect);
+    char magic[] = PROBE_MAGIC;
+    uv_buf_t question = uv_buf_init(magic, FRAME_MAGIC_BYTES);
+    uv_stream_t *tcp = (uv_stream_t *)&p->tcp;
+    if (status != 0 || uv_try_write(tcp, &question, 1) != (int)FRAME_MAGIC_BYTES ||
+        uv_read_start(tcp, probe_on_room, probe_on_read) != 0)
+        end_attempt(p);
+}
+
+static void begin_attempt(struct probe *p, const struct sockaddr *address)
+{
+    p->answer_bytes = 0;
+    p->deadline_mono_ms = uv_now(&p->loop->uv) + p->loop->options->leader_timeout_ms;
+    uv_ip_name(address, p->ip, sizeof p->ip);
+    uv_tcp_init(&p->loop->uv, &p->tcp);
+    if (uv_tcp_connect(&p->connect, &p->tcp, address, probe_on_connected) != 0)
+        end_attempt(p);
+}
+
+/* Tries the next address of the host, or ends the probe. */
+static void probe_next(struct probe *p)
+{
+    const struct addrinfo *a = p->next;
+    if (a == NULL || is_answered(p)) {
+        probe_end(p);
+        return;
+    }
+    p->next = a->ai_next;
+    begin_attempt(p, a->ai_addr);
+}
+
+static void probe_on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *found)
+{
+    struct probe *p = container_of(resolve, struct probe, resolve);
+    p->resolving = false;
+    p->found = found;
+    p->next = status == 0 && !p->loop->stopping ? found : NULL;
+    probe_next(p);
+}
+
+/* A host name is looked up again only after a probe has failed. So DNS gets few questions, and may fail. */
+static void probe_begin(struct loop *l, struct shard_node *n)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct sockaddr_storage address;
+    char port[8];
+    struct probe *p = allocator_zalloc(&l->allocator, sizeof *p);
+    if (p == NULL)
+        return;
+    p->loop = l;
+    p->port = n->port;
+    memcpy(p->host, n->host, sizeof p->host);
+    list_push_back(&l->probes, &p->all);
+    n->is_probed = true;
+    if (socket_address(n->ip[0] != 0 ? n->ip : n->host, n->port, &address) == 0) {
+        begin_attempt(p, (struct sockaddr *)&address);
+        return;
+    }
+    snprintf(port, sizeof port, "%u", (unsigned)n->port);
+    p->resolving = true;
+    if (uv_getaddrinfo(&l->uv, &p->resolve, probe_on_resolved, p->host, port, &hints) != 0)
+        probe_end(p);
+}
+
+/* --- all probes ------------------------------------------------------------------------------ */
+
+/* After a long turn of this node's own loop, an answer may wait in the socket. So it reads once more. */
+static void check_deadline(struct probe *p, uint64_t mono_ms)
+{
+    if (p->resolving || mono_ms < p->deadline_mono_ms)
+        return;
+    if (p->deadline_mono_ms == 0)
+        end_attempt(p);
+    p->deadline_mono_ms = 0;
+}
+
+void probes_tick(struct loop *l)
+{
+    struct shard_map *map = l->node->clients.shards;
+    uint64_t mono_ms = uv_now(&l->uv);
+    list_for_each (item, &l->probes) {
+        check_deadline(container_of(item, struct probe, all), mono_ms);
+    }
+    for (uint32_t i = 0; map != NULL && !l->stopping && i < map->node_count; i++) {
+        if (!map->nodes[i].is_probed && mono_ms >= map->nodes[i].due_mono_ms)
+            probe_begin(l, &map->nodes[i]);
+    }
+}
+
+void probes_cancel(struct loop *l)
+{
+    list_for_each (item, &l->probes) {
+        struct probe *p = container_of(item, struct probe, all);
+        p->next = NULL;
+        if (p->resolving)
+            uv_cancel((uv_req_t *)&p->resolve);
+        else
+            end_attempt(p);
+    }
+}

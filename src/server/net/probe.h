@@ -1,0 +1,23 @@
+/* Probes: find out which nodes of the shards work, and which map they have.
+ *
+ * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with one line, and closes
+ * the connection. Neither side sends a secret, so a probe needs no password and no TLS. docs/protocol.md has the line. */
+#ifndef KV_SERVER_NET_PROBE_H
+#define KV_SERVER_NET_PROBE_H
+
+#include "kv/server/loop.h"
+
+#define PROBE_MAGIC        "\0KVM" /* as long as FRAME_MAGIC */
+#define PROBE_ANSWER_BYTES 128u
+
+/* Writes this node's answer to a probe, and returns it. s: the session of the probe's connection. */
+struct bytes probe_answer(const struct loop *l, const struct session *s,
+                          char text[PROBE_ANSWER_BYTES]);
+
+/* Starts the probes that are due, and cancels those that take longer than --leader-timeout. */
+void probes_tick(struct loop *l);
+
+/* Cancels all probes; callbacks free them later. A look-up that is already running ends first. */
+void probes_cancel(struct loop *l);
+
+#endif

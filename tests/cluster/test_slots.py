@@ -1,0 +1,148 @@
+"""docs/sharding.md: the map, CLUSTER, MOVED and CROSSSLOT, and the probes."""
+
+import urllib.request
+
+import pytest
+
+from kvtest import SLOWNESS, eventually, free_ports
+from leadertest import connect, leader_port, start_cluster, wait_leader
+from resp import RedisServer, Resp, encode, words_of
+from securitytest import PASSWORD, Authority, Client, SafeLab
+from shardtest import Shards, give_map, leader_address, slot_of
+
+HALVES = {"a": "0-8191", "b": "8192-16383"}
+OF_A, OF_B = "bar", "foo"  # slots 5061 and 12182
+
+AS_IN_REDIS = """
+CLUSTER KEYSLOT foo; CLUSTER KEYSLOT {user}:1; CLUSTER KEYSLOT a{}b; CLUSTER KEYSLOT {{a}}; CLUSTER KEYSLOT a}{
+CLUSTER KEYSLOT ''; CLUSTER KEYSLOT größe; CLUSTER KEYSLOT; CLUSTER SLOTS x; CLUSTER FROB; READONLY; READWRITE; ASKING
+MSET a 1 b 2; MSET {a}1 1 {a}2 2; MGET {a}1 {a}2; DEL a b; BLPOP a b 1; ZUNIONSTORE a 1 b; XREAD STREAMS a b 0 0
+SELECT 0; SELECT 1; SELECT x; GET {a}1; MOVE a 1; SWAPDB 0 1; COPY {a}1 {a}3 DB 1; COPY {a}1 {a}3 DB 0
+SORT l BY w*; SORT l BY nosort; SORT l GET w*; SORT a STORE b; WATCH a b; SSUBSCRIBE a b; SPUBLISH a text
+MULTI; SET a 1; SET b 1; EXEC; EXEC; GET a; MULTI; MSET a 1 b 1; EXEC; MULTI; PING; SET a 1; GET {a}1; EXEC
+EVAL 'return 1' 2 a b; EVAL 'return redis.call("GET", "b")' 1 a; CONFIG GET cluster-enabled
+"""
+
+
+def masters(client):
+    """{first slot: the address to which the map sends clients}"""
+    return {first: f"{master[0].decode()}:{master[1]}" for first, _, master, *_ in client.value("CLUSTER", "SLOTS")}
+
+
+def page_of(node):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}/", timeout=15 * SLOWNESS) as answer:
+        return answer.read().decode()
+
+
+def test_one_node_without_a_file_answers_as_a_redis_with_all_slots(kv):
+    node = kv.node(cluster_enabled="yes")
+    redis = RedisServer(kv.directory, "--cluster-enabled", "yes", "--cluster-port", str(free_ports(1)[0]))
+    try:
+        with redis.connect() as theirs, Resp(node.host, node.port) as ours:
+            theirs.value("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+            eventually(lambda: b"cluster_state:ok" in theirs.value("CLUSTER", "INFO"), 20, "Redis is ready")
+            for command in AS_IN_REDIS.strip().replace("\n", ";").split(";"):
+                assert ours.ask(*words_of(command)).raw == theirs.ask(*words_of(command)).raw, command
+            assert ours.value("CLUSTER", "INFO").split()[:7] == theirs.value("CLUSTER", "INFO").split()[:7]
+            assert ours.value("CLUSTER", "NODES").split()[2:] == theirs.value("CLUSTER", "NODES").split()[2:]
+            assert ours.value("CLUSTER", "SLOTS") == [
+                [0, 16383, [b"127.0.0.1", node.port, ours.value("CLUSTER", "MYID"), []]]]
+            assert b"cluster_enabled:1" in ours.value("INFO") and b"cluster" in ours.value("HELLO")
+    finally:
+        redis.close()
+
+
+def test_a_cluster_without_a_file_lists_its_leader_ports(kv):
+    nodes = start_cluster(kv, 2, cluster_enabled="yes", leader_timeout="60s")
+    with connect(nodes[1]) as client:
+        (_, _, *listed), = client.value("CLUSTER", "SLOTS")
+    assert sorted(node[1] for node in listed) == sorted(map(leader_port, nodes))
+    assert "disabled" in nodes[0].cmd("CLUSTER", "SLOTS")
+
+
+def test_the_leader_port_keeps_to_its_slots(kv):
+    shards = Shards(kv, {"a": "0-8191,16000", "b": "8192-15999,16001-16383", "c": "-"})
+    a, b, c = shards.nodes
+    moved = f"-MOVED {slot_of(OF_B)} {leader_address(b)}\r\n".encode()
+    with connect(a) as client, connect(b) as other:
+        assert masters(client) == {0: leader_address(a), 8192: leader_address(b), 16000: leader_address(a),
+                                   16001: leader_address(b)}
+        assert [shard[1] for shard in client.value("CLUSTER", "SHARDS")] == [
+            [0, 8191, 16000, 16000], [8192, 15999, 16001, 16383], []]
+        lines = [line.split() for line in client.value("CLUSTER", "NODES").decode().splitlines()]
+        assert [line[8:] for line in lines] == [["0-8191", "16000"], ["8192-15999", "16001-16383"], []]
+        assert [line[0].encode() for line in lines[:2]] == [one.value("CLUSTER", "MYID") for one in (client, other)]
+        assert lines[0][1:3] == [f"{leader_address(a)}@0", "myself,master"]
+
+        assert client.value("SET", OF_A, "v") == b"OK"
+        for command in (f"SET {OF_B} v", f"SPUBLISH {OF_B} text", f"SSUBSCRIBE {OF_B}", f"EVAL '' 1 {OF_B}"):
+            assert client.ask(*words_of(command)).raw == moved
+        assert b"non local key" in client.ask("EVAL", f"redis.call('SET', '{OF_B}', 1)", 0).raw
+        client.value("MULTI")
+        assert client.ask("GET", OF_B).raw == moved and client.ask("EXEC").raw.startswith(b"-EXECABORT")
+    assert a.number("keys") == 1
+    assert c.cmd("MSET", OF_A, "1", OF_B, "2") == "OK" and c.info()["cluster_enabled"] == "0"
+
+
+def test_a_new_map_sends_waiting_clients_on_and_shows_until_all_nodes_have_it(kv):
+    shards = Shards(kv, HALVES)
+    a, b = shards.nodes
+    a.stop().options["http_port"] = free_ports(1)[0]
+    a.start().wait_ready()
+    digest, swapped = a.info()["shards_map"], shards.text({"a": "0-99", "b": "100-16383"})
+    give_map(a, f"# the same\r\n\r\nb\t16383,8192-16382 {leader_address(b)} # b\r\n a 0-8191  {leader_address(a)}")
+    give_map(a, shards.text({"a": "0-99", "b": "8192-16383"}), "no shard has the slots 100-8191")
+    assert a.info()["shards_map"] == digest and "cannot be used" in a.info()["ignored_settings"]
+
+    moved = f"-MOVED {slot_of(OF_A)} {leader_address(b)}\r\n".encode()
+    stays = next(key for key in map(str, range(9999)) if slot_of(key) < 100)
+    with connect(a) as blocked, connect(a) as subscriber, connect(a) as queued:
+        blocked.send(encode(["BLPOP", OF_A, 0]))
+        subscriber.value("SSUBSCRIBE", OF_A), subscriber.value("SSUBSCRIBE", stays)
+        queued.value("MULTI"), queued.value("SET", OF_A, "v")
+        eventually(lambda: a.number("blocked_clients") == 1, 10, "BLPOP waits")
+        give_map(a, swapped)
+        assert blocked.reply().raw == moved and queued.ask("EXEC").raw == moved
+        assert subscriber.reply().plain() == [b"sunsubscribe", OF_A.encode(), 1]
+        assert queued.value("SPUBLISH", stays, "text") == 1
+        assert subscriber.reply().plain() == [b"smessage", stays.encode(), b"text"]
+    assert a.info()["ignored_settings"] == "-" and a.number("keys") == 0
+
+    eventually(lambda: b.number("shards_nodes_disagreeing") == 1, 15, "b sees the other map")
+    eventually(lambda: f"{leader_address(b)} has another map" in page_of(a), 15, "the page of a shows it")
+    give_map(b, swapped)
+    eventually(lambda: a.number("shards_nodes_disagreeing") + b.number("shards_nodes_disagreeing") == 0, 15, "agreed")
+    give_map(a, swapped.replace(leader_address(b), b.address))
+    eventually(lambda: f"{b.address} is no leader port of shard b" in page_of(a), 15, "the local port is noticed")
+
+
+@pytest.mark.parametrize("text, error", [
+    ("a 0-9000 h:1\nb 9000-16383 h:2", "line 2: slot 9000 belongs to shard a already"),
+    ("a 0-16382 h:1", "no shard has the slots 16383-16383")])
+def test_a_node_does_not_start_with_a_wrong_map(kv, text, error):
+    path = kv.directory / "shards"
+    path.write_text(text)
+    done = kv.run("--port", 0, "--leader-port", free_ports(1)[0], "--shards", path, "--shard", "a")
+    assert done.returncode == 1 and error in done.stderr
+
+
+def test_the_map_names_a_node_that_works_also_with_passwords_and_tls(tmp_path):
+    authority = Authority(tmp_path, "ca")
+    certificate, key = authority.sign("node")
+    with SafeLab(tmp_path) as lab:
+        shards = Shards(lab, HALVES, size={"b": 3}, tls_cert=certificate, tls_key=key, tls_ca=authority.certificate)
+        a, b = shards["a"][0], list(shards["b"])
+
+        def names_the_leader_of(nodes):
+            with Client(a.host, leader_port(a), authority.trust((certificate, key)), [PASSWORD]) as client:
+                address = leader_address(wait_leader(nodes))
+                return (masters(client)[8192] == address and address.encode() in client.ask("GET", OF_B).raw and
+                        len(client.value("CLUSTER", "SLOTS")[1]) == 2 + len(nodes))
+
+        eventually(lambda: names_the_leader_of(b), 30, "the map names the leader")
+        frozen = wait_leader(b)
+        frozen.pause()
+        b.remove(frozen)
+        eventually(lambda: names_the_leader_of(b), 30, "the map names the next leader")
+        frozen.kill(), b[0].kill()
+        eventually(lambda: a.number("shards_down") == 1, 30, "a shard without a majority is down")
