@@ -5,8 +5,22 @@
 #   kubectl apply -f docker/kubernetes.yml
 #
 # Applications connect to simple-kv:6379, where the leader answers, or to simple-kv:8080, where any node that
-# is ready does. docs/operations.md explains the rest.
-
+# is ready does. docs/kubernetes.md explains the rest.
+#
+# After a change of the chart, replace all lines below with the output of `helm template simple-kv docker/chart`.
+---
+# Source: simple-kv/templates/nodes.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: simple-kv
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: simple-kv
+---
+# Source: simple-kv/templates/services.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,6 +34,7 @@ spec:
     - name: leader
       port: 6379
 ---
+# Source: simple-kv/templates/services.yaml
 # The nodes find each other by this name. It also leads to nodes that are not ready: otherwise nodes that
 # start together would not see each other.
 apiVersion: v1
@@ -34,17 +49,9 @@ spec:
   ports:
     - name: kv
       port: 8080
+
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: simple-kv
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app: simple-kv
----
+# Source: simple-kv/templates/nodes.yaml
 # A StatefulSet gives each node the same name and the same disk after every restart.
 apiVersion: apps/v1
 kind: StatefulSet

@@ -68,11 +68,11 @@ install_programs() {
     [ "$long" = 0 ] || install_kubernetes
     ! wanted cluster || install_reference
     export KV_TEST_PROGRAMS=$PWD/$out/programs/bin
-    [ ! -x "$KV_TEST_PROGRAMS/consul" ] || [ ! -x "$KV_TEST_PROGRAMS/docker-compose" ] || return 0
+    ! ls "$KV_TEST_PROGRAMS"/{consul,docker-compose,helm} >/dev/null 2>&1 || return 0
     command -v micromamba >/dev/null || return 0
-    say "installing consul and Compose v2 from conda-forge"
-    micromamba create -q -y -p "$out/programs" --override-channels -c conda-forge consul docker-compose ||
-        say "they could not be installed: their tests are skipped"
+    say "installing consul, Compose v2 and Helm from conda-forge"
+    micromamba create -q -y -p "$out/programs" --override-channels -c conda-forge \
+        consul docker-compose kubernetes-helm || say "they could not be installed: their tests are skipped"
 }
 
 # The cluster tests compare the replies of simple-kv with those of Redis 7.2. Debian has 7.0.

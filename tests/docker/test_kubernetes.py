@@ -1,4 +1,4 @@
-"""docker/kubernetes.yml in a real Kubernetes: what its first lines and docs/operations.md tell a reader to do."""
+"""docker/kubernetes.yml in a real Kubernetes: what its first lines and docs/kubernetes.md tell a reader to do."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from kubernetes import Kubernetes
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
 MANIFEST = kv.REPOSITORY / "docker/kubernetes.yml"
-OPERATIONS = (kv.REPOSITORY / "docs/operations.md").read_text()
+DOCUMENT = (kv.REPOSITORY / "docs/kubernetes.md").read_text()
 NODES = ("simple-kv-0", "simple-kv-1", "simple-kv-2")
 ROLL_TIMEOUT_S = 180
 
@@ -113,6 +113,6 @@ def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path)
 
     kubernetes.kubectl("scale", "statefulset/simple-kv", "--replicas=2")
     kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
-    forget = re.search(r"^kubectl (exec .*?)\n```", OPERATIONS, re.MULTILINE | re.DOTALL).group(1)
+    forget = re.search(r"^kubectl (exec .*?)\n```", DOCUMENT, re.MULTILINE | re.DOTALL).group(1)
     forget = forget.replace("\\\n", "").replace("simple-kv-4", "simple-kv-2")
     assert kubernetes.kubectl(*shlex.split(forget)).count("OK\nOK\n") == 2  # of AUTH and FORGET, on each node

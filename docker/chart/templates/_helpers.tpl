@@ -1,0 +1,70 @@
+{{/* The name of the service. A chart that depends on this one usually has the name of the release itself. */}}
+{{- define "simple-kv.name" -}}
+{{- $release := .Release.Name -}}
+{{- .Values.fullnameOverride | default (contains .Chart.Name $release | ternary $release (print $release "-" .Chart.Name)) -}}
+{{- end -}}
+
+{{/* JSON: {name of each StatefulSet: its shard, or ""}. Shard "a" keeps the names, and so the disks, of a release
+without shards. */}}
+{{- define "simple-kv.clusters" -}}
+{{- $name := include "simple-kv.name" . -}}
+{{- $clusters := dict $name "" -}}
+{{- range $shard, $_ := .Values.shards -}}
+{{- $_ := set $clusters (eq $shard "a" | ternary $name (print $name "-" $shard)) $shard -}}
+{{- end -}}
+{{- toJson $clusters -}}
+{{- end -}}
+
+{{/* A value as text. Helm reads numbers as floats, and would print a million as 1e+06. */}}
+{{- define "simple-kv.text" -}}
+{{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
+{{- end -}}
+
+{{/* The --max-memory for a container's limit. "Plan the memory" in docs/operations.md explains the numbers. */}}
+{{- define "simple-kv.maxMemory" -}}
+{{- $limit := include "simple-kv.text" . -}}
+{{- $number := regexFind "^[0-9.]+" $limit -}}
+{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $mib := divf (mulf $number (get $units (trimPrefix $number $limit))) 1048576 -}}
+{{- if lt $mib 32.0 -}}
+{{- fail (printf "resources.limits.memory is %s, but a node needs at least 32Mi" $limit) -}}
+{{- end -}}
+{{- divf (subf $mib 25) 1.25 | floor | int64 }}MiB
+{{- end -}}
+
+{{/* The users file, or nothing. */}}
+{{- define "simple-kv.users" -}}
+{{- range .Values.users }}{{ println . }}{{ end -}}
+{{- if and .Values.serviceMonitor.enabled .Values.serviceMonitor.password -}}
+{{- println "metrics monitor" (trim .Values.serviceMonitor.password | sha256sum) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* JSON: {option: value} for the nodes of one StatefulSet. Takes a dict with root, name and shard. */}}
+{{- define "simple-kv.options" -}}
+{{- $values := .root.Values -}}
+{{- $options := $values.options | default dict | deepCopy -}}
+{{- /* Pods get each other's old addresses. Nodes refuse the nodes of a cluster with another name. */ -}}
+{{- if ne .name "simple-kv" -}}
+{{- $_ := set $options "cluster" .name -}}
+{{- end -}}
+{{- $limit := $values.resources | default dict | dig "limits" "memory" "" -}}
+{{- if and $limit (not (hasKey $options "max-memory")) -}}
+{{- $_ := set $options "max-memory" (include "simple-kv.maxMemory" $limit) -}}
+{{- end -}}
+{{- if include "simple-kv.users" .root -}}
+{{- $_ := set $options "users-file" "/run/secrets/simple-kv-users/users" -}}
+{{- end -}}
+{{- if $values.tls.existingSecret -}}
+{{- $_ := set $options "tls-cert" "/run/secrets/simple-kv-tls/tls.crt" -}}
+{{- $_ := set $options "tls-key" "/run/secrets/simple-kv-tls/tls.key" -}}
+{{- end -}}
+{{- if $values.tls.clientCertificates -}}
+{{- $_ := set $options "tls-ca" "/run/secrets/simple-kv-tls/ca.crt" -}}
+{{- end -}}
+{{- if .shard -}}
+{{- $_ := set $options "shard" .shard -}}
+{{- $_ := set $options "shards" "/etc/simple-kv/shards" -}}
+{{- end -}}
+{{- toJson $options -}}
+{{- end -}}

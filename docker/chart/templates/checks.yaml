@@ -1,0 +1,30 @@
+{{- /* Refuses values that do not fit together. values.schema.json checks each value alone. */ -}}
+{{- $name := include "simple-kv.name" . }}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,45}[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %s must begin with a letter, and have at most 47 letters, digits and hyphens; set fullnameOverride" $name) }}
+{{- end }}
+{{- with .Values }}
+{{- if and .password .existingSecret }}
+{{- fail "set either password or existingSecret, not both" }}
+{{- end }}
+{{- if and .tls.clientCertificates (not .tls.existingSecret) }}
+{{- fail "tls.clientCertificates needs tls.existingSecret" }}
+{{- end }}
+{{- if hasKey (.podLabels | default dict) "app" }}
+{{- fail "podLabels cannot change the label app, because the services select the nodes by it" }}
+{{- end }}
+{{- if ge (int (get (.options | default dict) "min-acks")) (int .nodes) }}
+{{- fail "options.min-acks counts the other nodes, so it must be less than nodes" }}
+{{- end }}
+{{- if .serviceMonitor.enabled }}
+{{- if eq (empty .serviceMonitor.password) (empty .serviceMonitor.existingSecret) }}
+{{- fail "Prometheus must log in: set either serviceMonitor.password or serviceMonitor.existingSecret" }}
+{{- end }}
+{{- if and .serviceMonitor.existingSecret (not .users) }}
+{{- fail "add the user of serviceMonitor.existingSecret to users, with the class monitor" }}
+{{- end }}
+{{- if and .networkPolicy.enabled (not .networkPolicy.monitoring) }}
+{{- fail "the network policy would keep Prometheus out: add its pods to networkPolicy.monitoring" }}
+{{- end }}
+{{- end }}
+{{- end }}

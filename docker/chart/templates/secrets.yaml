@@ -1,0 +1,29 @@
+{{- $name := include "simple-kv.name" . }}
+{{- with .Values.password }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+data:
+  password: {{ b64enc . | quote }}
+{{- end }}
+{{- with include "simple-kv.users" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-users
+data:
+  users: {{ b64enc . | quote }}
+{{- end }}
+{{- if and .Values.serviceMonitor.enabled .Values.serviceMonitor.password }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-metrics
+data:
+  username: {{ b64enc "metrics" | quote }}
+  password: {{ trim .Values.serviceMonitor.password | b64enc | quote }}
+{{- end }}

@@ -1,0 +1,38 @@
+{{- range $name, $_ := include "simple-kv.clusters" . | fromJson }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+spec:
+  selector:
+    app: {{ $name }}
+  ports:
+    - name: kv
+      port: 8080
+    - name: leader
+      port: 6379
+---
+# The nodes find each other by this name. It also leads to nodes that are not ready: otherwise nodes that
+# start together would not see each other.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-nodes
+  {{- if $.Values.serviceMonitor.enabled }}
+  labels:
+    app: {{ $name }}
+  {{- end }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app: {{ $name }}
+  ports:
+    - name: kv
+      port: 8080
+    {{- if $.Values.serviceMonitor.enabled }}
+    - name: http
+      port: 8090
+    {{- end }}
+{{- end }}

@@ -1,0 +1,74 @@
+# The values of the chart, with their defaults. docs/kubernetes.md has examples.
+
+# The name of the service, and the beginning of all other names. The default is RELEASE-simple-kv, or the name of the
+# release if it contains "simple-kv". With another name, the nodes get new, empty disks.
+fullnameOverride: ""
+
+image:
+  repository: simple-kv   # the name of the image in your registry
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []         # names of secrets
+
+# The number of nodes; with shards, in each shard. Three survive the loss of one. Change it by one at a time.
+nodes: 3
+
+# The disk of each node. Kubernetes refuses to change these values after the installation.
+storage:
+  enabled: true           # false: a node loses its data with its pod, and fetches the data from the others
+  size: 10Gi
+  className: ""           # the default class of the Kubernetes cluster
+
+# The requests and limits of each container. With limits.memory, the chart sets --max-memory to (limit - 25 MiB) / 1.25.
+resources: {}
+
+# The password of clients and nodes, with at least 16 characters. Or the name of your own secret with the key
+# "password". Without either, create a secret with the name of the service.
+password: null
+existingSecret: ""
+
+# Further users, as lines of the users file: "NAME CLASS SHA-256 [PREFIX ...]".
+users: []
+
+tls:
+  existingSecret: ""          # a secret with tls.crt and tls.key. Clients must then use TLS
+  clientCertificates: false   # true: clients need a certificate that ca.crt of this secret has signed
+
+# Further options of the nodes, such as "fsync: always". docs/configuration.md explains them.
+options: {}
+
+# Scheduling, as in the spec of a pod.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+
+# The nodes of a cluster or shard are spread evenly over each of these labels of the machines.
+spread:
+  topologyKeys: [kubernetes.io/hostname]
+  whenUnsatisfiable: ScheduleAnyway   # or DoNotSchedule
+
+podAnnotations: {}
+podLabels: {}
+
+# Admits only the nodes, pods of the namespace with the label "NAME-OF-THE-SERVICE-client: true", and these lists.
+# Their items are those of "from" in a NetworkPolicy.
+networkPolicy:
+  enabled: false
+  clients: []             # may connect to the ports 6379 and 8080
+  monitoring: []          # may connect to the port 8090
+
+# For the Prometheus Operator. Prometheus logs in as a user of the class "monitor": set password or existingSecret.
+serviceMonitor:
+  enabled: false
+  password: null          # the chart adds the user "metrics" with this password
+  existingSecret: ""      # or a secret with the keys "username" and "password", of one of the users above
+  labels: {}              # those by which your Prometheus selects ServiceMonitors
+  interval: 15s
+
+# The shards and their slots, such as {a: 0-8191, b: 8192-16383}. Shard "a" has the nodes and the data of the release
+# without shards. Read docs/kubernetes.md before you change the slots: Helm does not move keys.
+shards: {}
+
+# The DNS domain of the Kubernetes cluster, for the addresses in the map of shards.
+clusterDomain: cluster.local

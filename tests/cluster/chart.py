@@ -1,0 +1,178 @@
+"""The Helm chart in docker/chart, and nodes that start from its output.
+
+    render(values)      {"Kind/name": object}, as `helm template` prints them
+    Pods                stands in for the kubelet and the DNS of Kubernetes
+"""
+
+import base64
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+from kvtest import REPOSITORY, Conn, Node, eventually
+from securitytest import PASSWORD, Client, replace_text
+
+CHART = REPOSITORY / "docker/chart"
+MANIFEST = REPOSITORY / "docker/kubernetes.yml"
+HELM = shutil.which("helm", path=os.environ.get("KV_TEST_PROGRAMS"))
+HELM_TIMEOUT_S = 300
+NAMESPACE = "shop"
+DOCKERFILE = (REPOSITORY / "Dockerfile").read_text()
+IMAGE_VARIABLES = dict(word.split("=") for line in re.findall(r"^ENV (.*)", DOCKERFILE, re.M) for word in line.split())
+
+needs_helm = pytest.mark.skipif(not HELM, reason="needs helm (from conda-forge), in the PATH or in KV_TEST_PROGRAMS")
+
+
+class Refused(Exception):
+    """The message with which Helm has failed."""
+
+
+def helm(*words, values=None, config=os.devnull):
+    """Helm sees only the Kubernetes in `config`, never one of the person who runs the tests."""
+    done = subprocess.run([HELM, *map(str, words), *([] if values is None else ["--values", "-"])],
+                          input=json.dumps(values), capture_output=True, text=True, timeout=HELM_TIMEOUT_S,
+                          env={"KUBECONFIG": str(config), "HOME": "/nonexistent", "GOGC": "off"})
+    if done.returncode != 0:
+        raise Refused(done.stderr)
+    return done.stdout
+
+
+def objects_in(text):
+    found = [item for item in yaml.safe_load_all(text) if item]
+    objects = {f"{item['kind']}/{item['metadata']['name']}": item for item in found}
+    assert len(objects) == len(found), "two objects have the same name"
+    return objects
+
+
+def render(values=None, release="simple-kv", chart=CHART):
+    return objects_in(helm("template", release, chart, "--namespace", NAMESPACE, values=values))
+
+
+def pod_of(stateful_set):
+    return stateful_set["spec"]["template"]["spec"]
+
+
+def variables_of(stateful_set, pod_name=None):
+    fields = {"metadata.name": pod_name}
+    return {item["name"]: item["value"] if "value" in item else fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
+            for item in pod_of(stateful_set)["containers"][0]["env"]}
+
+
+def secret(files):
+    return {"kind": "Secret", "data": {key: base64.b64encode(text.encode()).decode() for key, text in files.items()}}
+
+
+def files_of(source):
+    """{key: text} of a Secret or ConfigMap."""
+    if source["kind"] == "ConfigMap":
+        return source["data"]
+    return {key: base64.b64decode(text).decode() for key, text in source["data"].items()}
+
+
+class Pod(Node):
+    """A node with only the arguments of its container, and the variables of the container and the image."""
+
+    def __init__(self, directory, name, stateful_set, **options):
+        self.stateful_set, self.root = stateful_set, directory / name
+        self.container, = pod_of(stateful_set)["containers"]
+        assert "command" not in self.container
+        variables = {**IMAGE_VARIABLES, **variables_of(stateful_set, name)}
+        # Every path leads into a directory that has only the volumes of this pod.
+        variables = {key: f"{self.root}{value}" if value.startswith("/") else value for key, value in variables.items()}
+        variables["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:detect_leaks=0"  # saves time
+        super().__init__(directory, name, env=variables, **options)
+
+    def arguments(self):
+        return self.container.get("args", [])
+
+    def mount(self, objects):
+        """Writes the files of the volumes, also while the node runs."""
+        claims = self.stateful_set["spec"].get("volumeClaimTemplates", [])
+        volumes = {claim["metadata"]["name"]: {} for claim in claims}
+        volumes.update({volume["name"]: volume for volume in pod_of(self.stateful_set)["volumes"]})
+        for mount in self.container["volumeMounts"]:
+            volume, path = volumes[mount["name"]], self.root / mount["mountPath"].lstrip("/")
+            path.mkdir(parents=True, exist_ok=True)
+            files = {}
+            if "secret" in volume:
+                files = files_of(objects["Secret/" + volume["secret"]["secretName"]])
+            elif "configMap" in volume:
+                files = files_of(objects["ConfigMap/" + volume["configMap"]["name"]])
+            for key, text in files.items():
+                replace_text(path / key, text)
+
+    def port_named(self, name):
+        return next(port["containerPort"] for port in self.container["ports"] if port["name"] == name)
+
+
+class Pods:
+    """Runs each pod on a host of a netns.Network, which must have a further host "client". A file of hosts has the
+    names that the headless services give."""
+
+    def __init__(self, lab, network):
+        self.lab, self.pods = lab, {}
+        self.client_host = network["client"]
+        self.free_hosts = [host for host in network.hosts.values() if host is not self.client_host]
+        (lab.directory / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+        mounts = " && ".join(f"mount --bind {lab.directory}/{name} /etc/{name}" for name in ("resolv.conf", "hosts"))
+        self.prefix = ["unshare", "-m", "sh", "-c", f'{mounts} && exec "$@"', "sh"]
+
+    def __getitem__(self, name):
+        return self.pods[name]
+
+    def apply(self, objects):
+        """Starts the pods that are new, and updates the files of the others. Returns when all are ready."""
+        for stateful_set in (item for item in objects.values() if item["kind"] == "StatefulSet"):
+            for number in range(stateful_set["spec"]["replicas"]):
+                self._create(f"{stateful_set['metadata']['name']}-{number}", stateful_set)
+        self._write_hosts(objects)
+        for pod in self.pods.values():
+            pod.mount(objects)
+            if not pod.process:
+                pod.start()
+        for pod in self.pods.values():
+            for probe in ("livenessProbe", "readinessProbe"):
+                eventually(lambda: self.get(pod, **pod.container[probe]["httpGet"]).startswith("HTTP/1.1 200"), 60,
+                           f"the {probe} of {pod.name} passes")
+
+    def _create(self, name, stateful_set):
+        if name in self.pods:
+            assert self.pods[name].stateful_set["spec"]["template"] == stateful_set["spec"]["template"], \
+                f"Kubernetes would restart {name}"
+            return
+        host = self.free_hosts.pop(0)
+        self.pods[name] = Pod(self.lab.directory, name, stateful_set, host=host.address, net=host, prefix=self.prefix)
+        self.lab.nodes.append(self.pods[name])
+
+    def _write_hosts(self, objects):
+        lines = []
+        for pod in self.pods.values():
+            service = pod.stateful_set["spec"]["serviceName"]
+            spec = objects["Service/" + service]["spec"]
+            assert spec["clusterIP"] == "None"
+            assert spec["selector"].items() <= pod.stateful_set["spec"]["template"]["metadata"]["labels"].items()
+            lines += [f"{pod.host} {service}\n", f"{pod.host} {pod.name}.{service}.{NAMESPACE}.svc.cluster.local\n"]
+        (self.lab.directory / "hosts").write_text("".join(lines))
+
+    def get(self, pod, port, path, login=None):
+        """The answer to an HTTP request from another host. login: "user:password"."""
+        header = f"Authorization: Basic {base64.b64encode(login.encode()).decode()}\r\n" if login else ""
+        with self.client_host.entered():
+            conn = Conn(pod.host, pod.port_named(port))
+        with conn:
+            conn.send(f"GET {path} HTTP/1.1\r\nHost: {pod.host}\r\nConnection: close\r\n{header}\r\n".encode())
+            return conn.rest().decode()
+
+    def ask(self, name, *words, port="leader", login=(PASSWORD,), tls=None):
+        """The reply to a client on another host, or the error with which its login has failed."""
+        with self.client_host.entered():
+            client = Client(self[name].host, self[name].port_named(port), tls=tls)
+        with client:
+            if login and (reply := client.ask("AUTH", *login)).is_error:
+                return reply.plain()
+            return client.ask(*words).plain()

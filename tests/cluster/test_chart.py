@@ -1,0 +1,209 @@
+"""What the Helm chart renders and refuses, and nodes that start from it. test_chart_install.py has an API server."""
+
+import re
+import shutil
+import signal
+
+import pytest
+import yaml
+
+import netns
+from chart import CHART, MANIFEST, Pods, Refused, files_of, needs_helm, objects_in, render, secret, variables_of
+from kvtest import MIB, REPOSITORY, eventually
+from securitytest import PASSWORD, Authority, password_of, user_line
+
+pytestmark = needs_helm
+
+PROMETHEUS = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
+SCHEDULING = {
+    "nodeSelector": {"disk": "fast"},
+    "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+        {"weight": 1, "preference": {"matchExpressions": [{"key": "new", "operator": "Exists"}]}}]}},
+    "priorityClassName": "high",
+}
+# For the release "cache". Its secrets "login" and "certificate" are the user's.
+MANY_VALUES = {
+    "image": {"repository": "registry.example:5000/simple-kv", "tag": "0.3.0", "pullPolicy": "Always",
+              "pullSecrets": ["registry"]},
+    "storage": {"size": "2Gi", "className": "fast"},
+    "resources": {"requests": {"cpu": 0.5}, "limits": {"memory": "1Gi"}},
+    "existingSecret": "login",
+    "users": [user_line("bob", "read").strip()],
+    "tls": {"existingSecret": "certificate", "clientCertificates": True},
+    "options": {"max-memory-policy": "allkeys-lru", "tracking-table-max-keys": 2000000},
+    "spread": {"topologyKeys": ["kubernetes.io/hostname", "topology.kubernetes.io/zone"],
+               "whenUnsatisfiable": "DoNotSchedule"},
+    "podLabels": {"team": "shop"},
+    "podAnnotations": {"note": "a: b # c"},
+    "networkPolicy": {"enabled": True, "clients": [{"podSelector": {"matchLabels": {"app": "web"}}}],
+                      "monitoring": [PROMETHEUS]},
+    "serviceMonitor": {"enabled": True, "password": password_of("metrics"), "labels": {"release": "prometheus"}},
+    **SCHEDULING,
+}
+
+
+@pytest.fixture(scope="module")
+def many():
+    return render(MANY_VALUES, release="cache")
+
+
+@pytest.fixture
+def network():
+    """A test names it before kv, whose nodes end first."""
+    reason = netns.why_not()
+    if reason:
+        pytest.skip(reason)
+    made = netns.Network(["client", "a", "b", "c", "d"])
+    yield made
+    made.close()
+
+
+def test_the_manifest_is_the_output_of_the_chart_with_default_values():
+    assert objects_in(MANIFEST.read_text()) == render(), "the first lines of the manifest say how to update it"
+
+
+def test_the_manifest_keeps_the_names_and_fields_that_kubernetes_cannot_change():
+    objects = objects_in(MANIFEST.read_text())
+    assert sorted(objects) == ["PodDisruptionBudget/simple-kv", "Service/simple-kv", "Service/simple-kv-nodes",
+                               "StatefulSet/simple-kv"]
+    spec = objects["StatefulSet/simple-kv"]["spec"]
+    assert {key: value for key, value in spec.items() if key not in ("template", "replicas")} == {
+        "serviceName": "simple-kv-nodes", "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": {"app": "simple-kv"}},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}}]}
+
+
+def test_the_chart_has_the_version_and_the_options_of_the_program(kv):
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert chart["version"] == chart["appVersion"] and chart["version"] in kv.run("--version").stdout
+    schema = yaml.safe_load((CHART / "values.schema.json").read_text())
+    options = re.findall(r"^  --([a-z-]+)", kv.run("--help").stdout, re.M)
+    assert set(schema["properties"]["options"]["propertyNames"]["enum"]) <= set(options)
+
+
+def test_values_reach_the_pods(many):
+    spec = many["StatefulSet/cache-simple-kv"]["spec"]
+    pod = spec["template"]["spec"]
+    container, = pod["containers"]
+    assert (container["image"], container["imagePullPolicy"]) == ("registry.example:5000/simple-kv:0.3.0", "Always")
+    assert pod["imagePullSecrets"] == [{"name": "registry"}]
+    assert container["resources"] == MANY_VALUES["resources"]
+    assert {key: pod[key] for key in SCHEDULING} == SCHEDULING
+    assert [(rule["topologyKey"], rule["whenUnsatisfiable"]) for rule in pod["topologySpreadConstraints"]] == [
+        ("kubernetes.io/hostname", "DoNotSchedule"), ("topology.kubernetes.io/zone", "DoNotSchedule")]
+    assert spec["template"]["metadata"] == {"labels": {"app": "cache-simple-kv", "team": "shop"},
+                                            "annotations": MANY_VALUES["podAnnotations"]}
+    disk = spec["volumeClaimTemplates"][0]["spec"]
+    assert (disk["storageClassName"], disk["resources"]["requests"]["storage"]) == ("fast", "2Gi")
+
+
+def test_the_network_policy_admits_only_nodes_clients_and_prometheus(many):
+    policy = many["NetworkPolicy/cache-simple-kv"]["spec"]
+    nodes = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["cache-simple-kv"]}]}
+    assert policy["podSelector"] == nodes
+    assert policy["ingress"] == [
+        {"ports": [{"port": 6379}, {"port": 8080}],
+         "from": [{"podSelector": nodes}, {"podSelector": {"matchLabels": {"cache-simple-kv-client": "true"}}},
+                  *MANY_VALUES["networkPolicy"]["clients"]]},
+        {"ports": [{"port": 8090}], "from": [PROMETHEUS]}]
+
+
+def test_the_service_monitor_finds_each_node_once_under_a_job_that_the_alerts_know(many):
+    monitor = many["ServiceMonitor/cache-simple-kv"]
+    assert monitor["metadata"]["labels"] == {"release": "prometheus"}
+    wanted = monitor["spec"]["selector"]["matchLabels"].items()
+    service, = (item["spec"] for item in many.values()
+                if item["kind"] == "Service" and wanted <= item["metadata"].get("labels", {}).items())
+    endpoint, = monitor["spec"]["endpoints"]
+    assert service["publishNotReadyAddresses"] and {"name": endpoint["port"], "port": 8090} in service["ports"]
+    jobs = re.search(r'job=~"(.*?)"', (REPOSITORY / "docker/monitoring/alerts.yml").read_text()).group(1)
+    assert re.fullmatch(jobs, endpoint["relabelings"][0]["replacement"])
+
+
+def test_the_limit_of_the_data_follows_the_container_also_in_a_chart_that_depends_on_this_one(tmp_path):
+    expected = {"512Mi": "389MiB", "1.5Gi": "1208MiB", "2G": "1505MiB", 268435456: "184MiB"}
+    values = {f"kv{number}": {"resources": {"limits": {"memory": limit}}} for number, limit in enumerate(expected)}
+    values["own"] = {"resources": {"limits": {"memory": "1Gi"}}, "options": {"max-memory": "500MiB"}}
+    shutil.copytree(CHART, tmp_path / "charts/simple-kv")
+    (tmp_path / "Chart.yaml").write_text(yaml.dump({
+        "apiVersion": "v2", "name": "shop", "version": "1.0.0",
+        "dependencies": [{"name": "simple-kv", "version": "*", "alias": alias} for alias in values]}))
+    objects = render(values, release="shop", chart=tmp_path)
+    assert [variables_of(objects[f"StatefulSet/shop-{alias}"])["KV_MAX_MEMORY"] for alias in values] == [
+        *expected.values(), "500MiB"]
+
+
+def test_the_schema_names_every_wrong_value():
+    with pytest.raises(Refused, match="schema") as refusal:
+        render({"replicas": 3, "nodes": 0, "password": "short", "image": {"tag": 1.10}, "storage": {"size": "10GB"},
+                "resources": {"limits": {"memory": "512m"}}, "users": ["bob read secret"], "tls": {"enabled": True},
+                "options": {"fsync": "sometimes", "max-memroy": "1GiB", "peers": "other:8080"},
+                "networkPolicy": {"clients": [{"app": "web"}]}, "serviceMonitor": {"interval": 15},
+                "shards": {"a": "all"}})
+    for name in ("replicas", "nodes", "password", "image.tag", "storage.size", "limits.memory", "users.0", "enabled",
+                 "options.fsync", "max-memroy", "peers", "app", "serviceMonitor.interval", "shards.a"):
+        assert re.search(rf"(?<![-\w]){name}(?![-\w])", str(refusal.value)), name
+
+
+@pytest.mark.parametrize("values, message", [
+    ({"password": PASSWORD, "existingSecret": "login"}, "either password or existingSecret"),
+    ({"resources": {"limits": {"memory": 512}}}, "is 512, but a node needs at least 32Mi"),
+    ({"tls": {"clientCertificates": True}}, "needs tls.existingSecret"),
+    ({"options": {"min-acks": 3}}, "must be less than nodes"),
+    ({"podLabels": {"app": "web"}}, "cannot change the label app"),
+    ({"fullnameOverride": "k" * 48}, "at most 47"),
+    ({"shards": {"a": "0-99", "b": "101-16383"}}, "exactly one shard; look at slot 100$"),
+    ({"shards": {"a": "0-8191,16000", "b": "8192-16383"}}, "exactly one shard; look at slot 16000$"),
+    ({"serviceMonitor": {"enabled": True}}, "Prometheus must log in"),
+    ({"serviceMonitor": {"enabled": True, "existingSecret": "metrics"}}, "with the class monitor"),
+    ({"serviceMonitor": MANY_VALUES["serviceMonitor"], "networkPolicy": {"enabled": True}}, "keep Prometheus out"),
+])
+def test_values_that_cannot_work_are_refused(values, message):
+    with pytest.raises(Refused, match="(?m)" + message):
+        render(values)
+
+
+def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
+    authority = Authority(kv.directory, "authority")
+    certificate, key = authority.sign("nodes")
+    tls = authority.trust(authority.sign("client"))
+    tls.check_hostname = False
+    pods = Pods(kv, network)
+    pods.apply({**many, "Secret/login": secret({"password": PASSWORD}), "Secret/certificate": secret(
+        {"tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.certificate.read_text()})})
+    first, second, third = (f"cache-simple-kv-{number}" for number in range(3))
+
+    eventually(lambda: pods.ask(first, "SET", "fruit", "apple", tls=tls) == b"OK", 60, "the leader port serves")
+    bob = ("bob", password_of("bob"))
+    eventually(lambda: pods.ask(second, "GET", "fruit", port="kv", login=bob, tls=tls) == b"apple", 60, "bob reads")
+    for option, value in (("maxmemory", 799 * MIB), ("maxmemory-policy", "allkeys-lru"),
+                          ("tracking-table-max-keys", 2000000)):
+        assert pods.ask(third, "CONFIG", "GET", option, port="kv", tls=tls)[1].decode() == str(value)
+    assert b"TLS" in pods.ask(third, "GET", "fruit", port="kv", login=())
+    anonymous = authority.trust()
+    anonymous.check_hostname = False
+    with pytest.raises(OSError):
+        pods.ask(third, "GET", "fruit", port="kv", tls=anonymous)
+
+    endpoint, = many["ServiceMonitor/cache-simple-kv"]["spec"]["endpoints"]
+    login = ":".join(files_of(many["Secret/" + source["name"]])[source["key"]]
+                     for source in (endpoint["basicAuth"]["username"], endpoint["basicAuth"]["password"]))
+    assert "simplekv_credentials_valid 1" in pods.get(pods[first], endpoint["port"], "/metrics", login)
+
+
+def test_shards_start_from_the_output_of_the_chart_and_follow_its_map_without_a_restart(network, kv):
+    values = {"nodes": 2, "password": PASSWORD, "storage": {"enabled": False}}
+    pods = Pods(kv, network)
+    pods.apply(render({**values, "shards": {"a": "0-16383", "b": "-"}}))
+    eventually(lambda: pods.ask("simple-kv-1", "GET", "foo") is None, 60, "shard a has all slots")
+
+    pods.apply(render({**values, "shards": {"a": "0-8191", "b": "8192-16383"}}))
+    for pod in kv.nodes:
+        pod.send_signal(signal.SIGHUP)  # otherwise a node takes up to 10 s to see the new file
+    moved = re.compile(rb"MOVED 12182 (simple-kv-b-[01])\.simple-kv-b-nodes\.shop\.svc\.cluster\.local:6379")
+    owner = eventually(lambda: moved.fullmatch(pods.ask("simple-kv-1", "GET", "foo") or b""), 60, "the key moves")
+    eventually(lambda: pods.ask(owner.group(1).decode(), "SET", "foo", "1") == b"OK", 60, "shard b takes the key")
+    # Otherwise a pod that gets the old address of another shard's pod would join this shard.
+    assert pods["simple-kv-0"].env.get("KV_CLUSTER") != pods["simple-kv-b-0"].env["KV_CLUSTER"]
