@@ -95,7 +95,6 @@ static void list_shard(const struct command_call *call, uint32_t shard, struct l
 {
     const struct shard_map *map = call->clients->shards;
     const struct shard *s = &map->shards[shard];
-    bool has_entrance = false;
     l->count = 0;
     if (map->node_count == 0) {
         list_members(call, l);
@@ -107,10 +106,16 @@ static void list_shard(const struct command_call *call, uint32_t shard, struct l
                 list_node(call, &map->nodes[i], l);
         }
     }
-    for (uint32_t i = 0; i < l->count; i++)
-        has_entrance = has_entrance || l->nodes[i].is_entrance;
-    if (shard == map->own && !has_entrance) /* clients need one node with "myself" */
-        l->nodes[0].is_entrance = true;
+    if (shard != map->own)
+        return;
+    /* Clients need one node with "myself". It works, whatever its last probe has found. */
+    struct listed *entrance = l->nodes;
+    for (uint32_t i = 0; i < l->count; i++) {
+        entrance = l->nodes[i].is_entrance ? &l->nodes[i] : entrance;
+        l->nodes[i].is_entrance = false;
+    }
+    entrance->is_entrance = true;
+    entrance->is_down = false;
 }
 
 /* --- replies --------------------------------------------------------------------------------- */
