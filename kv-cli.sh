@@ -719,6 +719,8 @@ status_row() { # NODE: its row, fields parted by tabs
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
             "${INFO[version]}" "${INFO[digest]:--}"
+        [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $reason != - ]] ||
+            reason="other nodes do not agree with its map of the shards: its status page names them"
         printf '%s\t%s\t%s\n' "$reason" "${INFO[ignored_settings]:--}" "$leader"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client

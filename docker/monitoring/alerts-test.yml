@@ -429,3 +429,19 @@ tests:
             exp_annotations:
               summary: node1 has no leader, so its leader port refuses clients
               runbook: docs/operations.md#there-is-no-leader
+
+  - name: another node has not got the new map of the shards
+    interval: 1m
+    input_series:
+      - series: simplekv_shards_nodes_disagreeing{job="simple-kv", instance="node1"}
+        values: 0x9 1x20
+    alert_rule_test:
+      - alertname: SimpleKvShardMapsDiffer
+        eval_time: 14m
+      - alertname: SimpleKvShardMapsDiffer
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: simple-kv, instance: node1}
+            exp_annotations:
+              summary: node1 and other nodes have different maps of the shards
+              runbook: docs/sharding.md#check-the-map

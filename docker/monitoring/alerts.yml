@@ -201,3 +201,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use a changed file, and would not start with it"
           runbook: docs/operations.md#a-changed-file-cannot-be-used
+
+      # The maps differ for a moment whenever the file is replaced.
+      - alert: SimpleKvShardMapsDiffer
+        expr: simplekv_shards_nodes_disagreeing > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} and other nodes have different maps of the shards"
+          runbook: docs/sharding.md#check-the-map

@@ -4,6 +4,7 @@ import urllib.request
 
 import pytest
 
+from clitest import Cli
 from kvtest import SLOWNESS, eventually, free_ports
 from leadertest import connect, leader_port, start_cluster, wait_leader
 from resp import RedisServer, Resp, encode, words_of
@@ -110,6 +111,7 @@ def test_a_new_map_sends_waiting_clients_on_and_shows_until_all_nodes_have_it(kv
 
     eventually(lambda: b.number("shards_nodes_disagreeing") == 1, 15, "b sees the other map")
     eventually(lambda: f"{leader_address(b)} has another map" in page_of(a), 15, "the page of a shows it")
+    eventually(lambda: b"do not agree with its map" in Cli([b])("status").stdout, 30, "kv-cli.sh shows it")
     give_map(b, swapped)
     eventually(lambda: a.number("shards_nodes_disagreeing") + b.number("shards_nodes_disagreeing") == 0, 15, "agreed")
     give_map(a, swapped.replace(leader_address(b), b.address))
