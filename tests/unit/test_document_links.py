@@ -6,7 +6,8 @@ import re
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+INDEXES = [ROOT / "README.md", ROOT / "docs" / "README.md"]
 README_LINES_MAX = 150
 
 
@@ -22,11 +23,15 @@ def anchors(page):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
+def links(page):
+    """The targets of the page's links, except those on the web."""
+    targets = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`\n]*`", "", text_of(page)))
+    return [target for target in targets if not re.match(r"https?://", target)]
+
+
 def faults(page):
     found = []
-    for target in re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`\n]*`", "", text_of(page))):
-        if re.match(r"https?://", target):
-            continue
+    for target in links(page):
         path, _, anchor = target.partition("#")
         other = page.parent / path if path else page
         if not other.exists():
@@ -36,7 +41,7 @@ def faults(page):
     return found
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_links_lead_somewhere(page):
     assert faults(page) == []
 
@@ -47,9 +52,10 @@ def test_a_link_that_leads_nowhere_is_found(tmp_path):
     assert faults(page) == ["#another: no such heading", "none.md: no such file"]
 
 
-def test_every_page_is_reached_from_the_readme():
-    readme = PAGES[0].read_text()
-    assert [page.name for page in PAGES[1:] if f"docs/{page.name}" not in readme] == []
+def test_every_page_is_listed_in_the_readme_or_the_index():
+    listed = {(index.parent / target.partition("#")[0]).resolve()
+              for index in INDEXES if index.exists() for target in links(index)}
+    assert [str(page.relative_to(ROOT)) for page in PAGES[1:] if page not in listed] == []
 
 
 def test_the_readme_is_short():
