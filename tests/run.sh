@@ -2,7 +2,8 @@
 # The one test command: installs what is missing, builds, and tests everything.
 #
 #   tests/run.sh            everything, 15 to 30 minutes on a bare machine with two cores
-#   tests/run.sh unit       only some parts; any of: lint unit sim fuzz cluster bench docker
+#   tests/run.sh unit       only the unit tests; installs and builds only what they need
+#   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster bench docker
 #   tests/run.sh --long     everything, with an hour of the simulator, an hour of chaos, a minute of each
 #                           fuzz target, an upgrade from the last release, a Kubernetes, and the whole benchmark
 #                           instead of a smoke run of it
@@ -25,6 +26,9 @@ logs=$out/logs
 unit_timeout_s=1800 # ends a test that hangs. On a busy machine, valgrind can take 15 minutes
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
 many_starts=(tests/cluster/test_cli*.py tests/cluster/test_crash*.py)
+# What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
+unit_packages=(clang libclang-rt-14-dev libcmocka-dev lld nettle-dev valgrind)
+build_targets=() # options of `cmake --build`; none = build everything
 passed=0
 failed=0
 skipped=0
@@ -37,6 +41,8 @@ as_root() {
 }
 
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; } # PART
+
+only_unit() { [ "${parts[*]}" = unit ]; }
 
 install_packages() { # those on stdin
     local packages package missing=()
@@ -58,6 +64,10 @@ install_packages() { # those on stdin
 
 # What the builds and the Docker tests need. Those of tests/packages-late.txt are installed while these run.
 first_packages() {
+    if only_unit; then
+        cat docker/packages-build.txt && printf '%s\n' "${unit_packages[@]}"
+        return
+    fi
     cat docker/packages-*.txt tests/packages.txt
     [ "$long" = 0 ] || { echo lintian && cat tests/packages-late.txt; } # Kubernetes needs etcd
     ! wanted docker || tests/docker/engine.sh packages
@@ -165,7 +175,7 @@ build() { # DIRECTORY COMPILER CMAKE_OPTIONS...
     shift 2
     cmake -S . -B "$directory" -G Ninja -DCMAKE_C_COMPILER="$compiler" -DBUILD_TESTS=ON \
         -DCMAKE_EXPORT_COMPILE_COMMANDS=ON "$@" &&
-        nice -n 5 cmake --build "$directory"
+        nice -n 5 cmake --build "$directory" "${build_targets[@]}"
 }
 
 # Line numbers are enough for valgrind and the sanitizers. With no more than these, and with another linker, the
@@ -403,7 +413,7 @@ start_lane() { # NICENESS NAME STEPS...
 # Builds the plain programs while the last packages are installed.
 prepare_plain() {
     local installing status
-    install_packages <tests/packages-late.txt >"$logs/packages.log" 2>&1 &
+    { only_unit || install_packages <tests/packages-late.txt; } >"$logs/packages.log" 2>&1 &
     installing=$!
     build_plain
     status=$?
@@ -456,13 +466,14 @@ main() {
         esac
     done
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
+    ! only_unit || build_targets=(--target unit_tests)
     mkdir -p "$logs"
     # Fixed seeds, so that a change fails only for what it has changed. --long draws fresh ones.
     export KV_FIRST_SEED=${KV_FIRST_SEED:-$((long == 1 ? SRANDOM : 1))}
     say "seeds from KV_FIRST_SEED=$KV_FIRST_SEED"
     first_packages | install_packages &
     installing=$!
-    install_programs # meanwhile: apt uses one core only
+    only_unit || install_programs # meanwhile: apt uses one core only
     ! wanted bench || install_stores
     wait "$installing" || {
         echo "tests/run.sh: the packages could not be installed" >&2
