@@ -1,6 +1,7 @@
 """pytest wiring of the harness in kvtest.py."""
 
 import os
+import random
 import subprocess
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 import netns
 import nodepackages
 from kvtest import BINARY, Lab
+from seeds import one_seed
 from sourcetree import Tree
 
 LOG_LINES_SHOWN = 80
@@ -16,6 +18,12 @@ LOG_LINES_SHOWN = 80
 def pytest_sessionstart(session):
     if not os.access(BINARY, os.X_OK):
         pytest.exit(f"{BINARY} is not there: build it first, or name it in KV_BINARY", returncode=2)
+
+
+@pytest.fixture(autouse=True)
+def seeded_random():
+    """Makes the functions of the module random follow KV_FIRST_SEED, too."""
+    random.seed(one_seed())
 
 
 @pytest.fixture

@@ -6,6 +6,8 @@
 uint64_t unit_seed(const char *test)
 {
     const char *given = getenv("KV_SEED");
+    if (given == NULL)
+        given = getenv("KV_FIRST_SEED");
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     uint64_t seed = (uint64_t)now.tv_sec * 1000000007u + (uint64_t)now.tv_nsec;

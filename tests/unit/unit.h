@@ -32,8 +32,8 @@
     static void name(void **state __attribute__((unused)))
 void unit_add(const struct CMUnitTest *test);
 
-/* The seed of a test on random input: KV_SEED of the environment, else another one each time. It is
- * printed, since a failure without its seed is lost. */
+/* The seed of a test on random input: KV_SEED of the environment, else KV_FIRST_SEED, which tests/run.sh sets,
+ * else a new one each time. Prints the seed, so that a failure can be repeated. */
 uint64_t unit_seed(const char *test);
 
 /* How many rounds a long random test shall run: KV_ROUNDS of the environment, else `usual`, or a
