@@ -543,7 +543,7 @@ def same(words, theirs, ours):
 
 
 def same_list(commands, theirs, ours):
-    """Likewise the reply to EXEC of these commands."""
+    """Whether our reply to EXEC of these commands matches theirs."""
     if theirs.raw == ours.raw:
         return True
     if theirs.kind != "*" or ours.kind != "*" or theirs.value is None or ours.value is None:

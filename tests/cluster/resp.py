@@ -17,7 +17,7 @@ def encode(words):
 
 
 def encode_inline(words):
-    """Likewise as a person types it into a connection: every byte that is not plain is escaped."""
+    """An inline command, as a person types it. Every byte that is not plain is escaped."""
     def quoted(word):
         plain = bytes(range(0x21, 0x7f)).translate(None, b"\"'\\")
         if word and not word.strip(plain):

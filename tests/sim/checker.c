@@ -547,7 +547,7 @@ void checker_started(struct sim *s, const struct sim_node *n)
     checker_join_started(s, n);
 }
 
-/* Whether what the node drops now may be dropped without everybody's consent. */
+/* Notes whether the node may now drop tombstones that some member has not confirmed. */
 static void note_forced(struct sim *s, const struct sim_node *n)
 {
     struct node_view *v = &s->checker->views[n->index];

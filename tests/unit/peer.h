@@ -57,7 +57,7 @@ void peer_delta_records(struct peer *x, const struct record *records, size_t cou
 void peer_number(struct peer *x, enum frame_type type, uint64_t number); /* STREAM, GAP */
 /* Asks for everything that the vector does not cover. */
 void peer_ask(struct peer *x, const struct vector *vector);
-/* Likewise with flags, and with the digests of `groups` groups from `first` on, which are those of
+/* Sends a DELTA_REQUEST with flags, and with the digests of `groups` groups from `first` on. The digests are those of
  * `like`, or all 1 if that is NULL. */
 void peer_request(struct peer *x, uint16_t flags, uint16_t first, uint16_t groups,
                   const struct vector *vector, const struct store *like);
@@ -77,7 +77,7 @@ void peer_heartbeat(struct peer *x, const struct vector *changes);
 void peer_heartbeat_durable(struct peer *x, const struct vector *changes,
                             const struct vector *durable);
 void peer_members(struct peer *x, const char *name, const char *host, uint16_t port);
-/* Likewise, of a member that was forgotten at that time. */
+/* Sends MEMBERS with one member, which was forgotten at wall_ms. */
 void peer_members_forgotten(struct peer *x, const char *name, uint64_t wall_ms);
 
 void peer_subscribers(struct peer *x, uint16_t kind, uint32_t clients, const char *name);

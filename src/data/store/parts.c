@@ -104,7 +104,7 @@ static inline void view(const struct parts *parts, struct bytes cell, struct par
     part->value = cell_shown(&c);
 }
 
-/* Leaves out what has ended of a part that was just viewed. False if it is all. */
+/* Subtracts deleted increments from the part. Returns false if nothing survives. */
 static bool view_rest(const struct parts *parts, struct bytes cell, struct part *part)
 {
     struct cell c;
