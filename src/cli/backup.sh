@@ -422,7 +422,7 @@ mind_protection() { # of data that Redis has behind a password
     [[ -z $(login) ]] || die 1 "$FILE has a password, but $NODE runs without the one in KV_PASSWORD_FILE" \
         "(./kv-cli.sh restart applies it); nothing was written"
     say "$FILE has a password, but $NODE has none: every program that reaches it can read the copy." \
-        "docs/moving.md shows how to set one."
+        "docs/guide/from-redis.md shows how to set one."
 }
 
 import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PASSWORD

@@ -76,7 +76,7 @@ static const struct redis_setting REDIS_TABLE[] = {
 
     LACKING("replicaof slaveof", "no one",
             "every node takes writes; join nodes with --peers, and "
-            "copy the data of a Redis as docs/moving.md shows"),
+            "copy the data of a Redis as docs/guide/from-redis.md shows"),
     LACKING("sentinel", NULL, "the nodes choose a leader and answer SENTINEL; see --leader-port"),
     LACKING("min-replicas-to-write min-slaves-to-write", "0",
             "use --min-acks, which waits until peers have confirmed each write"),

@@ -274,14 +274,13 @@ def test_node_packages(trio, node_packages, program):
 
 
 def test_the_examples_of_the_document(kv, node_packages, tmp_path):
-    """Those of docs/clients.md run as they stand, in their order, but with other ports."""
-    text = (REPOSITORY / "docs" / "clients.md").read_text()
-    section = re.search(r"^## Redis clients\n(.*?)^## ", text, re.M | re.S).group(1)
+    """Those of docs/guide/clients.md run as they stand, in their order, but with other ports."""
+    text = (REPOSITORY / "docs/guide/clients.md").read_text()
     trio = start_cluster(kv, leader_timeout="20s")
     ports = {"8081": trio[0].port, "8082": trio[1].port,
              **{f"807{i}": leader_port(node) for i, node in enumerate(trio, 1)}}
-    section = re.sub("|".join(ports), lambda found: str(ports[found[0]]), section)
-    shell, python, script, sentinel, channel, cached, lock = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", section,
+    text = re.sub("|".join(ports), lambda found: str(ports[found[0]]), text)
+    shell, python, script, sentinel, lock, channel, cached = re.findall(r"^```(?:bash|python|js)\n(.*?)^```", text,
                                                                         re.M | re.S)
     assert run("bash", "-e", "-c", shell) == "OK\na ripe apple\n"
     trio.wait_everywhere("fruit", "a ripe apple")

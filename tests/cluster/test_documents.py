@@ -13,8 +13,8 @@ SEVERAL_LINES = ("KEYS", "INFO", "PEERS", "HELP")
 
 
 def nc_session():
-    """[(request, its answer's lines)] of the session with nc in docs/clients.md."""
-    block = re.search(r"^\$ nc localhost 8081\n(.*?)^```$", (REPOSITORY / "docs/clients.md").read_text(),
+    """[(request, its answer's lines)] of the session with nc in docs/guide/clients.md."""
+    block = re.search(r"^\$ nc localhost 8081\n(.*?)^```$", (REPOSITORY / "docs/guide/clients.md").read_text(),
                       re.DOTALL | re.MULTILINE).group(1)
     lines = iter(block.splitlines())
     session = []
@@ -28,7 +28,7 @@ def nc_session():
 
 def protocol_session():
     session = []
-    for sign, text in re.findall(r"^    ([<>]) (.*)$", (REPOSITORY / "docs/protocol.md").read_text(),
+    for sign, text in re.findall(r"^    ([<>]) (.*)$", (REPOSITORY / "docs/reference/line-protocol.md").read_text(),
                                  re.MULTILINE):
         if sign == ">":
             session.append((text, []))
@@ -74,7 +74,7 @@ def squeezed(text):
     return re.sub(" +", " ", text)
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/clients.md"])
+@pytest.mark.parametrize("page", ["README.md", "docs/guide/clients.md"])
 def test_commands_show_what_the_page_says(tree, page):
     """The end of what they show, since progress messages are left out."""
     steps = typed(page)

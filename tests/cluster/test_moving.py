@@ -1,4 +1,4 @@
-"""kv-cli.sh moves data from Redis and back; docs/moving.md works as it stands."""
+"""kv-cli.sh moves data from Redis and back; docs/guide/from-redis.md works as it stands."""
 
 import gzip
 import os
@@ -130,12 +130,12 @@ def tell(server, *words):
 
 
 class Guide:
-    """Types docs/moving.md into one shell, with other ports."""
+    """Types docs/guide/from-redis.md into one shell, with other ports."""
 
     def __init__(self, tree, ports):
         self.tree, self.exports = tree, ""
         self.page = re.sub(r"\b(6379|6380|8071)\b", lambda port: str(ports[int(port[0])]),
-                           (REPOSITORY / "docs/moving.md").read_text())
+                           (REPOSITORY / "docs/guide/from-redis.md").read_text())
         self.blocks = re.findall(r"^```(\w+)\n(.*?)^```", self.page, re.M | re.S)
 
     def next(self, kind):
@@ -175,6 +175,9 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
         eventually(lambda port=port: contents(port, "swordfish") == expected, 30, "the node has all data")
     guide.next("python")
     guide.type()
+    assert "3 of 3 up" in guide.run(guide.next("sh"))
+    policy = guide.run(f"redis-cli -p {tree.ports['node1']} CONFIG GET maxmemory-policy")
+    assert "allkeys-lru" in policy
     try:
         guide.run(guide.next("bash"))
         eventually(lambda: contents(back, "swordfish") == expected, 30, "the new Redis has all data")
@@ -230,7 +233,8 @@ def test_a_user_with_few_rights_copies_from_a_service_without_sync(cli, node, st
     """Without PEXPIRETIME, too, like Redis 6.2."""
     source, password = start_redis("--rename-command", "PEXPIRETIME", ""), "p@ss:/ '\"\\%41$x"
     tell(source, "SET", "key", "value", "PXAT", LATER_MS)
-    rights = re.search(r"The user needs `(.*?)`", (REPOSITORY / "docs/moving.md").read_text())[1].replace("\\", "")
+    page = (REPOSITORY / "docs/guide/from-redis.md").read_text()
+    rights = re.search(r"The user needs `(.*?)`", page)[1].replace("\\", "")
     tell(source, "ACL", "SETUSER", "a@b", "on", f">{password}", *rights.split())
     address = f"127.0.0.1:{source.port}"
     told = f"1 key came; redis://{address} has 1\n".encode()
