@@ -5,7 +5,7 @@
 #   ./kv-cli.sh status          shows it
 #
 # Only this machine can reach the nodes, because they have no password. With Docker before version 28,
-# machines in the same network can reach them, too: see docs/security.md. To open them to other
+# machines in the same network can reach them, too: see docs/guide/security.md. To open them to other
 # machines, create a password that the nodes can read:
 #
 #   ./kv-cli.sh secret kv.secret && sudo chgrp 10001 kv.secret

@@ -63,7 +63,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node2}
             exp_annotations:
               summary: node2 does not answer
-              runbook: docs/operations.md#a-node-does-not-answer
+              runbook: docs/guide/runbook.md#a-node-does-not-answer
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 30m
@@ -157,7 +157,7 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node3}
             exp_annotations:
               summary: The clock of node3 differs by 1.5s
-              runbook: docs/operations.md#the-clock-of-a-node-was-wrong
+              runbook: docs/guide/runbook.md#the-clock-of-a-node-was-wrong
 
   - name: a peer lags behind
     interval: 1m
@@ -175,7 +175,7 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1, peer: node2}
             exp_annotations:
               summary: node2 is 1m 30s behind node1
-              runbook: docs/operations.md#a-node-lags-behind
+              runbook: docs/guide/runbook.md#a-node-lags-behind
 
   - name: data differed, and the alert ends an hour later
     interval: 1m
@@ -237,7 +237,7 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 uses 95% of --max-memory
-              runbook: docs/operations.md#the-memory-is-almost-full
+              runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
   - name: backups fail, on node2 since its start; node3 is empty
     interval: 1m
@@ -277,11 +277,11 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 has made no backup for 1h 51m 0s
-              runbook: docs/operations.md#a-backup-is-missing
+              runbook: docs/guide/runbook.md#a-backup-is-missing
           - exp_labels: {severity: warning, job: simple-kv, instance: node2}
             exp_annotations:
               summary: node2 has made no backup for 1h 41m 0s
-              runbook: docs/operations.md#a-backup-is-missing
+              runbook: docs/guide/runbook.md#a-backup-is-missing
 
   - name: the certificate of node1 expires in 14 days, that of node2 later
     interval: 1m
@@ -299,7 +299,7 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1}
             exp_annotations:
               summary: The certificate of node1 expires in 13d 23h 49m 0s
-              runbook: docs/operations.md#a-certificate-expires
+              runbook: docs/guide/runbook.md#a-certificate-expires
 
   - name: writes to node1 need two peers, and one is gone
     interval: 1m
@@ -319,7 +319,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: Writes to node1 fail, because too few peers are linked for --min-acks
-              runbook: docs/operations.md#writes-fail-with-noreplicas
+              runbook: docs/guide/runbook.md#writes-fail-with-noreplicas
 
   - name: node1 refuses writes because of its memory, and node2 has done so long ago
     interval: 1m
@@ -337,7 +337,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 refuses writes, because they would exceed --max-memory
-              runbook: docs/operations.md#the-memory-is-almost-full
+              runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
   - name: node1 refuses clients, and node2 has room for one more
     interval: 1m
@@ -359,7 +359,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 refuses new clients, because there are too many
-              runbook: docs/operations.md#there-are-too-many-clients
+              runbook: docs/guide/runbook.md#there-are-too-many-clients
 
   - name: node1 cannot look up its peers, and somebody has broken a file of node2
     interval: 1m
@@ -379,14 +379,14 @@ tests:
           - exp_labels: {severity: warning, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 cannot look up its peers
-              runbook: docs/operations.md#a-node-cannot-look-up-its-peers
+              runbook: docs/guide/runbook.md#a-node-cannot-look-up-its-peers
       - alertname: SimpleKvFileInvalid
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, job: simple-kv, instance: node2}
             exp_annotations:
               summary: node2 cannot use a changed file, and would not start with it
-              runbook: docs/operations.md#a-changed-file-cannot-be-used
+              runbook: docs/guide/runbook.md#a-changed-file-cannot-be-used
 
   - name: a certificate expires after 10 minutes
     interval: 1m
@@ -404,7 +404,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: The certificate of node1 has expired
-              runbook: docs/operations.md#a-certificate-expires
+              runbook: docs/guide/runbook.md#a-certificate-expires
 
   - name: node1 loses its leader, node2 has no leader port, and node3 is starting
     interval: 1m
@@ -428,7 +428,7 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 has no leader, so its leader port refuses clients
-              runbook: docs/operations.md#there-is-no-leader
+              runbook: docs/guide/runbook.md#there-is-no-leader
 
   - name: another node has not got the new map of the shards
     interval: 1m
@@ -444,4 +444,4 @@ tests:
           - exp_labels: {severity: critical, job: simple-kv, instance: node1}
             exp_annotations:
               summary: node1 and other nodes have different maps of the shards
-              runbook: docs/sharding.md#check-the-map
+              runbook: docs/guide/sharding.md#check-the-map

@@ -18,7 +18,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook: docs/operations.md#a-node-does-not-answer
+          runbook: docs/guide/runbook.md#a-node-does-not-answer
 
       # A node that starts is not ready until it has read its data and caught up. Five minutes are
       # enough for tens of GiB. Disks and clocks have their own alerts.
@@ -29,7 +29,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} runs, but refuses clients"
-          runbook: docs/operations.md#a-node-is-not-ready
+          runbook: docs/guide/runbook.md#a-node-is-not-ready
 
       # The node tries again every second, so a disk that is full for a moment raises no alert.
       - alert: SimpleKvDiskRefusesWrites
@@ -39,7 +39,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk and refuses writes"
-          runbook: docs/operations.md#a-nodes-disk-is-full
+          runbook: docs/guide/runbook.md#a-nodes-disk-is-full
 
       # NTP may correct a clock within the first minute after a reboot.
       - alert: SimpleKvClockWrong
@@ -49,7 +49,7 @@ groups:
           severity: critical
         annotations:
           summary: "The clock of {{ $labels.instance }} is wrong, so it refuses writes"
-          runbook: docs/operations.md#the-clock-of-a-node-was-wrong
+          runbook: docs/guide/runbook.md#the-clock-of-a-node-was-wrong
 
       # With --min-acks, each write needs peers. A restart of one of them takes seconds.
       - alert: SimpleKvTooFewPeers
@@ -59,7 +59,7 @@ groups:
           severity: critical
         annotations:
           summary: "Writes to {{ $labels.instance }} fail, because too few peers are linked for --min-acks"
-          runbook: docs/operations.md#writes-fail-with-noreplicas
+          runbook: docs/guide/runbook.md#writes-fail-with-noreplicas
 
       # An election takes seconds. Only nodes with a leader port have this metric. Nodes that are not
       # ready have their own alerts.
@@ -70,7 +70,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has no leader, so its leader port refuses clients"
-          runbook: docs/operations.md#there-is-no-leader
+          runbook: docs/guide/runbook.md#there-is-no-leader
 
       - alert: SimpleKvMemoryFull
         expr: increase(simplekv_memory_refusals_total[5m]) > 0
@@ -79,7 +79,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses writes, because they would exceed --max-memory"
-          runbook: docs/operations.md#the-memory-is-almost-full
+          runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
       - alert: SimpleKvTooManyClients
         expr: simplekv_clients >= simplekv_clients_limit
@@ -88,7 +88,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses new clients, because there are too many"
-          runbook: docs/operations.md#there-are-too-many-clients
+          runbook: docs/guide/runbook.md#there-are-too-many-clients
 
       - alert: SimpleKvCertificateExpired
         expr: simplekv_certificate_expiry_timestamp_seconds <= time()
@@ -96,7 +96,7 @@ groups:
           severity: critical
         annotations:
           summary: "The certificate of {{ $labels.instance }} has expired"
-          runbook: docs/operations.md#a-certificate-expires
+          runbook: docs/guide/runbook.md#a-certificate-expires
 
       # Only the wrong clock differs from those of all peers. At 5 s, nodes refuse each other.
       - alert: SimpleKvClockDrifts
@@ -106,7 +106,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#the-clock-of-a-node-was-wrong
+          runbook: docs/guide/runbook.md#the-clock-of-a-node-was-wrong
 
       # Nodes connect again within 5 s. Nodes that are down and clocks that are wrong have their own
       # alerts.
@@ -117,7 +117,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is not linked to {{ $labels.peer }}"
-          runbook: docs/operations.md#two-nodes-are-not-linked
+          runbook: docs/guide/runbook.md#two-nodes-are-not-linked
 
       # The node stays linked to the peers that it knows.
       - alert: SimpleKvLookUpFails
@@ -127,7 +127,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot look up its peers"
-          runbook: docs/operations.md#a-node-cannot-look-up-its-peers
+          runbook: docs/guide/runbook.md#a-node-cannot-look-up-its-peers
 
       # A peer that was away needs some time to catch up.
       - alert: SimpleKvPeerLags
@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
-          runbook: docs/operations.md#a-node-lags-behind
+          runbook: docs/guide/runbook.md#a-node-lags-behind
 
       # This never happens in a healthy cluster, so there is nothing to wait for.
       - alert: SimpleKvDataDiffered
@@ -146,7 +146,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has repaired data that differed for no known reason"
-          runbook: docs/operations.md#data-differed-and-was-repaired
+          runbook: docs/guide/runbook.md#data-differed-and-was-repaired
 
       # Each item may be a job that ran twice, so there is nothing to wait for.
       - alert: SimpleKvWrongPort
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} and another node took the same item from a queue, or a group missed an entry of a stream; the clients need the leader port"
-          runbook: docs/operations.md#two-nodes-took-the-same-item
+          runbook: docs/guide/runbook.md#two-nodes-took-the-same-item
 
       # A short peak does no harm: writes are refused only at 100 %. A cache is meant to be full.
       - alert: SimpleKvMemoryAlmostFull
@@ -167,7 +167,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of --max-memory"
-          runbook: docs/operations.md#the-memory-is-almost-full
+          runbook: docs/guide/runbook.md#the-memory-is-almost-full
 
       # A backup that fails is tried again every minute, for half an interval. A node that has made
       # no backup yet (0) counts from its start. An empty node makes none.
@@ -180,7 +180,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has made no backup for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#a-backup-is-missing
+          runbook: docs/guide/runbook.md#a-backup-is-missing
 
       # Tools renew certificates 30 days before they expire. After 16 days without success, ask why.
       - alert: SimpleKvCertificateExpires
@@ -190,7 +190,7 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#a-certificate-expires
+          runbook: docs/guide/runbook.md#a-certificate-expires
 
       # Somebody may still be writing it.
       - alert: SimpleKvFileInvalid
@@ -200,7 +200,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot use a changed file, and would not start with it"
-          runbook: docs/operations.md#a-changed-file-cannot-be-used
+          runbook: docs/guide/runbook.md#a-changed-file-cannot-be-used
 
       # The maps differ for a moment whenever the file is replaced.
       - alert: SimpleKvShardMapsDiffer
@@ -210,4 +210,4 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} and other nodes have different maps of the shards"
-          runbook: docs/sharding.md#check-the-map
+          runbook: docs/guide/sharding.md#check-the-map

@@ -59,8 +59,8 @@ def typed(page):
 
 
 def security_page():
-    """{heading: [(kind, block)]} of docs/security.md. Blocks of sh need containers or a Redis exporter."""
-    page = (REPOSITORY / "docs/security.md").read_text()
+    """{heading: [(kind, block)]} of docs/guide/security.md. Blocks of sh need containers or a Redis exporter."""
+    page = (REPOSITORY / "docs/guide/security.md").read_text()
     found = {}
     for heading, text in re.findall(r"^##+ (.*)\n((?:(?!^##).*\n)*)", page, re.M):
         blocks = re.findall(r"^```(bash|console)\n(.*?)^```", text, re.M | re.S)
@@ -90,7 +90,7 @@ def test_commands_show_what_the_page_says(tree, page):
 
 
 class Reader:
-    """Types the blocks of docs/security.md into one shell: what is exported stays."""
+    """Types the blocks of docs/guide/security.md into one shell: what is exported stays."""
 
     def __init__(self, tree):
         self.tree, self.exports, self.page = tree, "", security_page()

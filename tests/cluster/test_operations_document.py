@@ -1,20 +1,22 @@
-"""The steps of docs/operations.md run as they stand; docs/troubleshooting.md explains the log."""
+"""The steps of the guides for operators run as they stand; docs/troubleshooting.md explains the log."""
 
 import re
 
 from kvtest import REPOSITORY, Conn
 
-OPERATIONS = (REPOSITORY / "docs" / "operations.md").read_text()
+GUIDES = "".join((REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("deploy", "backups", "runbook"))
 TROUBLESHOOTING = (REPOSITORY / "docs" / "troubleshooting.md").read_text()
 LITERAL = r'"(?:[^"\\\n]|\\.)*"'
 RUN = re.compile(rf"{LITERAL}(?:\s*(?:PRI\w+|[A-Z_]+)?\s*{LITERAL})*")
-SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c", "src/server/files/persistence.c", "src/server/files/backups.c",
+SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c",
+           "src/server/files/persistence.c", "src/server/files/backups.c",
            "src/server/files/initial_backup.c", "src/server/files/file_disk.c", "src/server/files/directory.c"]
 
 
 def steps():
     """{heading: its block of bash}, in order. Blocks of sh need containers, or other machines."""
-    found = re.findall(r"^### ([^\n]+)\n(?:(?!^#).)*?^```bash\n(.*?)^```", OPERATIONS, re.M | re.S)
+    found = re.findall(r"^##+ ([^\n]+)\n(?:(?!^#).)*?^```bash\n(.*?)^```", GUIDES, re.M | re.S)
+    assert len(dict(found)) == GUIDES.count("```bash\n")
     return dict(found)
 
 

@@ -96,7 +96,7 @@ def test_a_node_starts_on_a_full_disk_and_says_so():
 
 
 def test_the_intact_part_of_damaged_data_can_be_used():
-    """As docs/operations.md says."""
+    """As docs/guide/runbook.md says."""
     on_machine("systemctl stop simple-kv")
     on_machine("printf damaged | dd conv=notrunc bs=1 seek=70 of=$(ls /var/lib/simple-kv/journal* | head -n 1)")
     on_machine("systemctl start simple-kv", 1)

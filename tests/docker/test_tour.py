@@ -1,4 +1,4 @@
-"""The tour of docs/operations.md, from three bare machines to a complete cluster, as it is typed."""
+"""The tour of docs/guide/deploy.md, from three bare machines to a complete cluster, as it is typed."""
 
 import json
 import re
@@ -17,8 +17,8 @@ TREE = "/root/simple-kv"
 
 def commands():
     """The blocks of the tour. Its first two lines build the package, as test_package.py does."""
-    page = (kv.REPOSITORY / "docs" / "operations.md").read_text()
-    tour = page[page.index("### On several machines"):page.index("### In Kubernetes")]
+    page = (kv.REPOSITORY / "docs/guide/deploy.md").read_text()
+    tour = page[page.index("## On several machines"):page.index("### The systemd service")]
     blocks = re.findall(r"^```sh\n(.*?)^```", tour, re.M | re.S)
     return [blocks[0].split("\n", 2)[2], *blocks[1:]]
 

@@ -1,4 +1,4 @@
-/* Users: who may run which commands on which keys. docs/security.md explains both files.
+/* Users: who may run which commands on which keys. docs/guide/security.md explains both files.
  *
  * The password file contains the password of the user "default", who may do everything. Peers prove
  * to each other that they know it, too. The client password file adds a password of "default" that
