@@ -185,9 +185,9 @@ COMMAND_TEST(command_help_has_a_line_for_every_command)
 COMMAND_TEST(command_help_of_one_command_is_one_line)
 {
     struct pair *p = *state;
-    assert_true(
-        starts_with(pair_command(p, 0, "HELP setex"),
-                    "1\nSETEX         key seconds value               store a value that expires"));
+    assert_true(starts_with(pair_command(p, 0, "HELP setex"),
+                            "1\nSETEX         key seconds value               Sets the value of a "
+                            "key, with an expiry in seconds."));
     assert_string_equal(pair_command(p, 0, "HELP nosuch"),
                         "ERROR no such command; HELP lists the commands");
 }

@@ -452,7 +452,7 @@ static void cmd_client_help(struct command_call *call)
         "    * USER <username>",
         "      Kill connections authenticated by <username>.",
         "    * MAXAGE <seconds>",
-        "      Kill connections that are at least so old.",
+        "      Kill connections that are at least <seconds> old.",
         "    * SKIPME (YES|NO)",
         "      Skip killing current connection (default: yes).",
         "LIST [options ...]",
@@ -509,7 +509,7 @@ static const struct command subcommands_client[] = {
 const struct command commands_client[] = {
     {"CLIENT", subcommand_run, "connection", ACCESS_MONITOR, .arity = -2,
      .flags = SLOW | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
-     .summary = "who is connected, and what a connection says of itself; CLIENT HELP",
+     .summary = "Lists, configures and closes client connections. See CLIENT HELP.",
      .subcommands = subcommands_client},
     {0},
 };

@@ -102,13 +102,11 @@ static void cmd_restore(struct command_call *call)
 const struct command commands_dump_restore[] = {
     {"DUMP", cmd_dump, "generic", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO access")},
      .flags = READONLY | LONG | SLOW, .usage = "key",
-     .summary = "the value in the format of Redis, for RESTORE"},
+     .summary = "Serializes a value in the format of Redis, for RESTORE."},
     {"RESTORE", cmd_restore, "generic", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "OW update")},
      .flags = WRITE | GROWS | SLOW,
      .usage = "key ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ number]",
-     .summary =
-         "write a reply of DUMP. Without arguments: take this connection over and write what "
-         "a backup sent on it holds",
+     .summary = "Creates a key from the output of DUMP. Without arguments, reads a whole backup.",
      .info = "+@dangerous", .alone = &command_restore_backup},
     {0},
 };

@@ -428,12 +428,12 @@ const struct command commands_sort[] = {
      .flags = WRITE | GROWS | SLOW | LONG,
      .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE "
               "new-key]",
-     .summary = "the items of a list, a set or a sorted set in order; or write them as a list",
+     .summary = "Sorts a list, a set or a sorted set, and returns or stores the result.",
      .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
     {"SORT_RO", cmd_sort, "generic", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access"), KEYS_OF_PATTERNS("RO access")}, .flags = READONLY | SLOW | LONG,
      .usage = "key [BY pattern] [LIMIT first count] [GET pattern ...] [ASC|DESC] [ALPHA]",
-     .summary = "the same as SORT, but without STORE",
+     .summary = "Sorts a list, a set or a sorted set, and returns the result.",
      .info = "+@set +@sortedset +@list +@dangerous -@keyspace"},
     {0},
 };

@@ -28,7 +28,7 @@ static void cmd_swapdb(struct command_call *call)
 
 const struct command commands_swapdb[] = {
     {"SWAPDB", cmd_swapdb, "server", ACCESS_ADMIN, .arity = 3, .flags = WRITE | SLOW | ALL_KEYS,
-     .usage = "database database", .summary = "exchange the keys of two databases",
+     .usage = "database database", .summary = "Exchanges the keys of two databases.",
      .info = "+fast +@keyspace +@fast +@dangerous -@slow"},
     {0},
 };

@@ -183,16 +183,17 @@ static void cmd_forget(struct command_call *call)
 
 const struct command commands_cluster[] = {
     {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
-     .usage = "member", .summary = "keep no deletes for a member that is gone for good"},
+     .usage = "member",
+     .summary = "Makes this node stop waiting for a cluster member that is gone for good."},
     {"PEERS", cmd_peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
-     .summary = "the other members, as this node sees them"},
+     .summary = "Lists the other nodes of the cluster, with connection state and replication lag."},
     {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",
-     .summary = "wait until so many peers have this connection's last write; answers how many do",
+     .summary = "Waits until a number of peers have this connection's last write.",
      .info = "+@connection -@keyspace"},
     {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
      .usage = "0|1 peers milliseconds",
      .summary =
-         "likewise until it is on this node's disk (1) and on so many peers' disks; answers both",
+         "Waits until this connection's last write is on the disks of this node and of peers.",
      .info = "+@connection -@keyspace"},
     {0},
 };

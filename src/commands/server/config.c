@@ -397,7 +397,7 @@ static void cmd_config_help(struct command_call *call)
         "RESETSTAT",
         "    Reset statistics reported by the INFO command.",
         "REWRITE",
-        "    Refused: what CONFIG SET changes lasts until the node ends.",
+        "    Not supported: the node never writes its configuration file.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -414,6 +414,7 @@ static const struct command subcommands_config[] = {
 const struct command commands_config[] = {
     {"CONFIG", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = ADMIN | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
-     .summary = "what is set, under Redis' names; CONFIG HELP", .subcommands = subcommands_config},
+     .summary = "Reads and changes settings, under the names of Redis. See CONFIG HELP.",
+     .subcommands = subcommands_config},
     {0},
 };

@@ -473,7 +473,7 @@ static void cmd_command(struct command_call *call)
 const struct command commands_introspection[] = {
     {"COMMAND", cmd_command, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
      .usage = "[subcommand [argument ...]]",
-     .summary = "the commands, for Redis' clients; COMMAND HELP", .info = "+@connection",
+     .summary = "Describes the commands of this server. See COMMAND HELP.", .info = "+@connection",
      .subcommands = subcommands_command},
     {0},
 };

@@ -189,14 +189,13 @@ static void cmd_monitor(struct command_call *call)
 const struct command commands_monitoring[] = {
     {"MONITOR", cmd_monitor, "server", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | ALL_KEYS | LOADING | NO_SCRIPT, .usage = "",
-     .summary = "show each command that this node runs, until RESET"},
+     .summary = "Shows each command that this node runs, until RESET."},
     {"LATENCY", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = ADMIN | LOADING | NO_SCRIPT, .usage = "subcommand [argument ...]",
-     .summary = "how long slow commands took, by the second; LATENCY HELP",
-     .subcommands = subcommands_latency},
+     .summary = "Reports latency spikes. See LATENCY HELP.", .subcommands = subcommands_latency},
     {"SLOWLOG", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = SLOW | ADMIN | LOADING, .usage = "subcommand [argument ...]",
-     .summary = "the last commands that took long; SLOWLOG HELP",
+     .summary = "Lists recent slow commands. See SLOWLOG HELP.",
      .subcommands = subcommands_slowlog},
     {0},
 };

@@ -162,13 +162,13 @@ static void cmd_sentinel_help(struct command_call *call)
         "MASTER <cluster>",
         "    Describe the leader.",
         "MASTERS",
-        "    The same, as a list.",
+        "    Describe the leader, as a list with one element.",
         "SENTINELS <cluster>",
         "    List the other nodes that have a leader port.",
         "REPLICAS <cluster>",
         "    Return an empty list: every node is a master.",
         "SLAVES <cluster>",
-        "    The same.",
+        "    Return an empty list, like REPLICAS.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -293,10 +293,11 @@ static const struct command subcommands_sentinel[] = {
 
 const struct command commands_sentinel[] = {
     {"ROLE", cmd_role, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
-     .usage = "", .summary = "answers master, as every node does", .info = "+@admin +@dangerous"},
+     .usage = "", .summary = "Returns the replication role, which is master on every node.",
+     .info = "+@admin +@dangerous"},
     {"SENTINEL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
      .flags = LOADING | BUSY | NO_SCRIPT, .usage = "subcommand [argument ...]",
-     .summary = "where the leader is, for clients that know Redis Sentinel; SENTINEL HELP",
+     .summary = "Names the leader to clients that use Redis Sentinel. See SENTINEL HELP.",
      .subcommands = subcommands_sentinel},
     {0},
 };

@@ -80,20 +80,19 @@ static const struct command subcommands_module[] = {
 
 const struct command commands_server[] = {
     {"FUNCTION", subcommand_run, "scripting", ACCESS_WRITE, .arity = -2, .flags = NO_SCRIPT,
-     .usage = "FLUSH [ASYNC|SYNC]", .summary = "FLUSH: OK, as there are no functions",
+     .usage = "FLUSH [ASYNC|SYNC]",
+     .summary = "Accepts only FLUSH, which does nothing: functions are not supported.",
      .subcommands = subcommands_function},
     {"INFO", cmd_info, "server", ACCESS_MONITOR, .arity = -1, .flags = LOADING,
-     .usage = "[section ...]", .summary = "facts and counters of this node, name:value",
+     .usage = "[section ...]", .summary = "Returns the state and the statistics of this node.",
      .info = "+@dangerous"},
     {"MODULE", subcommand_run, "server", ACCESS_MONITOR, .arity = -2, .flags = NO_SCRIPT,
-     .usage = "LIST|HELP", .summary = "LIST: an empty list, as there are no modules",
+     .usage = "LIST|HELP", .summary = "Lists the modules. The list is always empty.",
      .subcommands = subcommands_module},
     {"SHUTDOWN", cmd_shutdown, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | ALL_KEYS | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[NOSAVE|SAVE]",
-     .summary =
-         "stop this node, as SIGTERM does. NOSAVE: also while a script hangs, whose writes are "
-         "discarded"},
+     .summary = "Stops this node. NOSAVE also aborts a running script, and discards its writes."},
     {"TIME", cmd_time, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING, .usage = "",
-     .summary = "this node's clock: Unix seconds, and microseconds"},
+     .summary = "Returns this node's clock as Unix seconds and microseconds."},
     {0},
 };

@@ -134,10 +134,10 @@ static void cmd_replconf(struct command_call *call)
 const struct command commands_sync[] = {
     {"REPLCONF", cmd_replconf, "server", ACCESS_ADMIN, .arity = -1,
      .flags = ADMIN | LOADING | NO_SCRIPT | BUSY, .usage = "[CAPA name] [RDB-ONLY 1]",
-     .summary = "what redis-cli --rdb sends before SYNC; it has no effect"},
+     .summary = "Has no effect. redis-cli --rdb sends it before SYNC."},
     {"SYNC", cmd_sync, "server", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT, .usage = "",
-     .summary = "send all data as a dump.rdb, for redis-cli --rdb, and close the connection",
+     .summary = "Sends all data as a dump.rdb for redis-cli --rdb, and closes the connection.",
      .info = "+no_async_loading"},
     {0},
 };

@@ -198,10 +198,10 @@ const struct command commands_xclaim[] = {
      .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key group consumer idle-ms id [id ...] [IDLE ms] [TIME unix-ms] [RETRYCOUNT number] "
               "[FORCE] [JUSTID] [LASTID id]",
-     .summary = "give these pending entries to a consumer, if they have been idle for so long"},
+     .summary = "Transfers the given pending entries to a consumer if they are idle long enough."},
     {"XAUTOCLAIM", cmd_xautoclaim, "stream", ACCESS_WRITE, .arity = -6,
      .keys = {KEY(1, "RW delete")}, .flags = WRITE | READS_FIRST | FAST | LONG,
      .usage = "key group consumer idle-ms start [COUNT number] [JUSTID]",
-     .summary = "the same as XCLAIM, for the pending entries from an id on"},
+     .summary = "Transfers idle pending entries to a consumer, starting at an ID."},
     {0},
 };

@@ -149,7 +149,7 @@ static void cmd_xgroup_help(struct command_call *call)
         "DESTROY <key> <group>",
         "    Remove a group, its consumers and its pending entries.",
         "SETID <key> <group> <id|$> [ENTRIESREAD <number>]",
-        "    Let a group go on after <id>.",
+        "    Make a group continue with the entries after <id>.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -171,7 +171,7 @@ static const struct command subcommands_xgroup[] = {
 const struct command commands_xgroup[] = {
     {"XGROUP", subcommand_run, "stream", ACCESS_WRITE, .arity = -2, .flags = WRITE | SLOW,
      .usage = "subcommand [argument ...]",
-     .summary = "create and remove consumer groups and consumers; XGROUP HELP",
+     .summary = "Manages consumer groups and their consumers. See XGROUP HELP.",
      .subcommands = subcommands_xgroup},
     {0},
 };

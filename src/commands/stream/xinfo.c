@@ -264,7 +264,7 @@ static const struct command subcommands_xinfo[] = {
 const struct command commands_xinfo[] = {
     {"XINFO", subcommand_run, "stream", ACCESS_READ, .arity = -2, .flags = READONLY | SLOW | LONG,
      .usage = "subcommand [argument ...]",
-     .summary = "describe a stream, its groups or their consumers; XINFO HELP",
+     .summary = "Describes a stream, its groups or their consumers. See XINFO HELP.",
      .subcommands = subcommands_xinfo},
     {0},
 };

@@ -126,9 +126,9 @@ static void cmd_xpending(struct command_call *call)
 const struct command commands_xpending[] = {
     {"XACK", cmd_xack, "stream", ACCESS_WRITE, .arity = -4, .keys = {KEY(1, "RW update")},
      .flags = WRITE | FAST, .usage = "key group id [id ...]",
-     .summary = "mark entries as done; answers how many were pending"},
+     .summary = "Acknowledges stream entries, and returns how many were pending."},
     {"XPENDING", cmd_xpending, "stream", ACCESS_READ, .arity = -3, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key group [[IDLE ms] start end number [consumer]]",
-     .summary = "the entries that a group has given out, and that are not done yet"},
+     .summary = "Returns the entries that a group has delivered, but that are not acknowledged."},
     {0},
 };

@@ -56,12 +56,12 @@ static void cmd_xrevrange(struct command_call *call)
 
 const struct command commands_xrange[] = {
     {"XLEN", cmd_xlen, "stream", ACCESS_READ, .arity = 2, .keys = {KEY(1, "RO")},
-     .flags = READONLY | FAST, .usage = "key", .summary = "the number of entries of a stream"},
+     .flags = READONLY | FAST, .usage = "key", .summary = "Counts the entries of a stream."},
     {"XRANGE", cmd_xrange, "stream", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key start end [COUNT number]",
-     .summary = "the entries between two ids; - and + are the ends of the stream"},
+     .summary = "Returns the stream entries between two IDs. - and + are the ends of the stream."},
     {"XREVRANGE", cmd_xrevrange, "stream", ACCESS_READ, .arity = -4, .keys = {KEY(1, "RO access")},
      .flags = READONLY | SLOW | LONG, .usage = "key end start [COUNT number]",
-     .summary = "the same as XRANGE, the newest entry first"},
+     .summary = "Returns the stream entries between two IDs, newest first."},
     {0},
 };

@@ -399,13 +399,11 @@ const struct command commands_xread[] = {
     {"XREAD", cmd_xread, "stream", ACCESS_READ, .arity = -4,
      .keys = {KEYS_OF_STREAMS(1, "RO access")}, .flags = READONLY | LONG | BLOCKS,
      .usage = "[COUNT number] [BLOCK ms] STREAMS key [key ...] id [id ...]",
-     .summary =
-         "the entries after an id; $ = after the last one, + = the last one; BLOCK waits for them"},
+     .summary = "Returns the stream entries after an ID. BLOCK waits for new entries."},
     {"XREADGROUP", cmd_xreadgroup, "stream", ACCESS_WRITE, .arity = -7,
      .keys = {KEYS_OF_STREAMS(4, "RO access")}, .flags = WRITE | READS_FIRST | LONG | BLOCKS,
      .usage = "GROUP group consumer [COUNT number] [BLOCK ms] [NOACK] STREAMS key [key ...] id "
               "[id ...]",
-     .summary = "with the id >, take entries that the group has not given out yet; with another "
-                "id, read the consumer's pending entries again"},
+     .summary = "Delivers new entries (ID >) or pending entries to a consumer of a group."},
     {0},
 };

@@ -267,9 +267,9 @@ const struct command commands_bitfield[] = {
     {"BITFIELD", cmd_bitfield, "bitmap", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RW access update variable_flags")}, .flags = WRITE | GROWS,
      .usage = "key [GET|SET|INCRBY type offset [number]|OVERFLOW WRAP|SAT|FAIL ...]",
-     .summary = "read and change integers of 1 to 64 bits within the value"},
+     .summary = "Reads and changes integers of 1 to 64 bits within a string."},
     {"BITFIELD_RO", cmd_bitfield_ro, "bitmap", ACCESS_READ, .arity = -2,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key [GET type offset ...]",
-     .summary = "the same as BITFIELD, with GET alone"},
+     .summary = "Reads integers of 1 to 64 bits within a string."},
     {0},
 };

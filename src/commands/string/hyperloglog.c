@@ -30,13 +30,13 @@ static void cmd_pfmerge(struct command_call *call)
 const struct command commands_hyperloglog[] = {
     {"PFADD", cmd_pfadd, "hyperloglog", ACCESS_WRITE, .arity = -2, .keys = {KEY(1, "RW insert")},
      .flags = WRITE | GROWS | FAST, .usage = "key [element ...]",
-     .summary = "add elements to a HyperLogLog; answers 1 if it has changed"},
+     .summary = "Adds elements to a HyperLogLog, and returns 1 if it has changed."},
     {"PFCOUNT", cmd_pfcount, "hyperloglog", ACCESS_READ, .arity = -2,
      .keys = {KEYS(1, -1, 1, "RW access")}, .flags = READONLY | SLOW, .usage = "key [key ...]",
-     .summary = "estimate how many different elements the HyperLogLogs have together"},
+     .summary = "Estimates the number of distinct elements in the union of HyperLogLogs."},
     {"PFMERGE", cmd_pfmerge, "hyperloglog", ACCESS_WRITE, .arity = -2,
      .keys = {KEY(1, "RW access insert"), KEYS(2, -1, 1, "RO access")},
      .flags = WRITE | READS_FIRST | GROWS | SLOW, .usage = "key [other-key ...]",
-     .summary = "add the elements of other HyperLogLogs to the first one"},
+     .summary = "Merges other HyperLogLogs into the first one."},
     {0},
 };
