@@ -132,7 +132,7 @@ void options_print_help(FILE *out)
 {
     fputs("Usage: simple-kv [OPTION]…\n"
           "\n"
-          "A replicated in-memory key-value store: every node takes reads and writes.\n"
+          "A replicated in-memory key-value store: every node accepts reads and writes.\n"
           "\n"
           "Options, with their defaults in brackets:\n",
           out);
@@ -140,17 +140,17 @@ void options_print_help(FILE *out)
         print_option(out, &OPTION_TABLE[i]);
     fputs(
         "\n"
-        "SIZE is a number of bytes, or one with KiB, MiB or GiB behind it: 64MiB.\n"
-        "TIME is a number of milliseconds, or one with ms, s, m, h or d behind it: 5s.\n"
-        "An option is written --option value or --option=value; the last one counts.\n"
+        "SIZE is a number of bytes, or a number with the unit KiB, MiB or GiB: 64MiB.\n"
+        "TIME is a number of milliseconds, or a number with the unit ms, s, m, h or d: 5s.\n"
+        "Write --option value or --option=value. If an option is repeated, the last value wins.\n"
         "\n"
         "Each option that takes a value may also be set by an environment variable, such as\n"
         "KV_ACK_TIMEOUT for --ack-timeout, or in the file that --config or KV_CONFIG names, as\n"
-        "ack-timeout = 5s, without a section or in [simple-kv]. The command line comes before the\n"
-        "environment, the environment before the file, the file before the default. An empty\n"
-        "variable counts as not set. The log names KV_ variables that have no effect.\n"
+        "ack-timeout = 5s, without a section or in [simple-kv]. The command line overrides the\n"
+        "environment, which overrides the file. An empty variable counts as not set. The log\n"
+        "names KV_ variables that have no effect.\n"
         "\n"
-        "Settings of Redis are translated, from a redis.conf as the first argument and from the\n"
-        "command line: simple-kv redis-server --requirepass secret --maxmemory 256mb\n",
+        "The node also accepts the settings of Redis, from a redis.conf as the first argument or\n"
+        "on the command line: simple-kv redis-server --requirepass secret --maxmemory 256mb\n",
         out);
 }

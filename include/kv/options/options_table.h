@@ -36,13 +36,13 @@ enum option_kind {
 /* X(id, name, kind, min, max, field, default, placeholder, help) */
 #define OPTIONS(X)                                                                                 \
     X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
-      "local port, for clients and peers; 0 picks a free one")                                     \
+      "local port, for clients and peers; 0 picks a free port")                                    \
     X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
-      "TCP port where the cluster answers as one Redis; 0 = none; or auto")                        \
+      "linearizable port; 0 = none, auto = 6379 if possible")                                      \
     X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
-      "TIME", "time after which another node replaces a silent leader")                            \
+      "TIME", "time that the leader may be unreachable before a failover")                         \
     X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
-      "HOST:PORT", "in a container: where SENTINEL sends clients from outside its network")        \
+      "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
     X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
       "numeric address to listen on; 0.0.0.0 or :: listens on all")                                \
     X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \
@@ -50,17 +50,17 @@ enum option_kind {
     X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
       "nodes to join; one is enough, and the list may contain this node")                          \
     X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \
-      "etcd in which the nodes find each other; etcds:// uses TLS")                                \
+      "etcd prefix for service discovery; etcds:// uses TLS")                                      \
     X(DISCOVER_LOGIN, "discover-login", PATH, 0, 0, OPTION_AT(discover_login), NULL, "FILE",       \
       "file with the line user:password for etcd")                                                 \
     X(DISCOVER_CA, "discover-ca", PATH, 0, 0, OPTION_AT(discover_ca), NULL, "FILE",                \
-      "authority of etcd's certificate (default: those of the system)")                            \
+      "CA certificate that verifies etcd (default: the system's CAs)")                             \
     X(DISCOVER_CERT, "discover-cert", PATH, 0, 0, OPTION_AT(discover_cert), NULL, "FILE",          \
-      "certificate of this node, if etcd requires one")                                            \
+      "client certificate for etcd, if etcd requires one")                                         \
     X(DISCOVER_KEY, "discover-key", PATH, 0, 0, OPTION_AT(discover_key), NULL, "FILE",             \
       "private key of --discover-cert")                                                            \
     X(ADVERTISE, "advertise", ADDRESS, 0, 0, OPTION_AT(advertise), NULL, "HOST:PORT",              \
-      "address at which peers reach this node (default: the one they see)")                        \
+      "address that peers connect to (default: --bind, or the source IP)")                         \
     X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
       "name of the cluster; nodes of other clusters are refused")                                  \
     X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
@@ -68,21 +68,21 @@ enum option_kind {
     X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \
       "name of this node's shard in the file of --shards")                                         \
     X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
-      "file with the password of clients and peers; none: anybody may connect")                    \
+      "file with the password of clients and peers; none = no password")                           \
     X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
-      NULL, "FILE", "file with a further password, for clients only; it may be short")             \
+      NULL, "FILE", "file with an extra password for clients only, which may be short")            \
     X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
-      "file with further users, who may do less")                                                  \
+      "file with additional users and their permissions")                                          \
     X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \
-      "certificate of this node; clients on other machines then must use TLS")                     \
+      "certificate of this node; remote clients must then use TLS")                                \
     X(TLS_KEY, "tls-key", PATH, 1, 0, OPTION_AT(tls_key), NULL, "FILE",                            \
       "private key of --tls-cert")                                                                 \
     X(TLS_CA, "tls-ca", PATH, 1, 0, OPTION_AT(tls_ca), NULL, "FILE",                               \
-      "authority whose certificates clients must have (default: they need none)")                  \
+      "CA that must have signed client certificates (default: none needed)")                       \
     X(PUBLISH, "publish", BIND, 0, 0, OPTION_AT(publish), NULL, "ADDRESS",                         \
-      "in a container: address on which its port is published")                                    \
+      "host address on which the container's port is published")                                   \
     X(LOGIN_TIMEOUT, "login-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(login_timeout_ms),      \
-      "60s", "TIME", "time after which a client that has not logged in is closed")                 \
+      "60s", "TIME", "time that a client has to log in before it is disconnected")                 \
     X(HTTP_PORT, "http-port", NUMBER, 0, UINT16_MAX, OPTION_AT(http_port), "0", "N",               \
       "TCP port for the status page, metrics and health checks; 0 = none")                         \
     X(HTTP_BIND, "http-bind", BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",            \
@@ -95,9 +95,9 @@ enum option_kind {
       "64MiB", "SIZE", "maximum size of a journal file in --data-dir")                             \
     X(SNAPSHOT_SIZE, "snapshot-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                         \
       OPTION_AT(snapshot_bytes), "64MiB", "SIZE",                                                  \
-      "journal size at which a snapshot replaces the journal, …")                                  \
+      "minimum journal size for an automatic snapshot")                                            \
     X(SNAPSHOT_PERCENT, "snapshot-percent", NUMBER, 0, 100000, OPTION_AT(snapshot_percent), "150", \
-      "N", "… if journal and last snapshot exceed N percent of the data")                          \
+      "N", "snapshot only if the files exceed N percent of the data")                              \
     X(BACKUP_DIR, "backup-dir", PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",                   \
       "directory for periodic backups (default: none are made)")                                   \
     X(BACKUP_INTERVAL, "backup-interval", TIME, 1000, 3650 * OPTIONS_DAY_MS,                       \
@@ -109,31 +109,31 @@ enum option_kind {
     X(ACK_TIMEOUT, "ack-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms), "1000ms",    \
       "TIME", "maximum time that a reply waits for --min-acks")                                    \
     X(JOIN_TIMEOUT, "join-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(join_timeout_ms), "5s",   \
-      "TIME", "maximum time that a start waits for a peer that sends nothing")                     \
+      "TIME", "time that a starting node waits for a stalled peer's data")                         \
     X(MAX_CLOCK_DRIFT, "max-clock-drift", TIME, 10, OPTIONS_DAY_MS, OPTION_AT(max_clock_drift_ms), \
       "5000ms", "TIME", "maximum clock difference; peers further ahead are refused")               \
     X(TOMBSTONE_MEMORY, "tombstone-memory", SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
       OPTION_AT(tombstone_memory_bytes), "auto", "SIZE",                                           \
-      "maximum memory for deletes that some node has not confirmed")                               \
+      "maximum memory for tombstones (unconfirmed deletes)")                                       \
     X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
-      "7d", "TIME", "time for which deletes are kept for an absent node")                          \
+      "7d", "TIME", "time for which tombstones are kept for an absent node")                       \
     X(MAX_MEMORY, "max-memory", SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0", "SIZE",    \
       "maximum memory for data; 0 = no limit")                                                     \
     X(MAX_MEMORY_POLICY, "max-memory-policy", WORD, 0, 0, OPTION_AT(max_memory_policy),            \
       "noeviction",                                                                                \
       "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \
       "volatile-random|volatile-ttl",                                                              \
-      "keys that are evicted at --max-memory, as in Redis")                                        \
+      "eviction policy at --max-memory, as in Redis")                                              \
     X(MAX_VALUE, "max-value", SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes), "16MiB",     \
       "SIZE", "maximum size of a value, up to 512MiB")                                             \
     X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
       "1GiB", "SIZE", "maximum size of one command from a Redis client")                           \
     X(MAX_REPLY, "max-reply", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_reply_bytes),     \
-      "auto", "SIZE", "maximum size of a list in a reply; auto: 64MiB + twice the data")           \
+      "auto", "SIZE", "maximum size of an array reply; auto = 64MiB + twice the data")             \
     X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),             \
-      "2147483647", "N", "maximum number of words in one command from a Redis client")             \
+      "2147483647", "N", "maximum number of arguments of a command, with its name")                \
     X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
-      "run or refuse commands that read and then write, such as INCR")                             \
+      "run or refuse read-modify-write commands on the local port")                                \
     X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
       "keyspace events to publish, as in Redis (default: none)")                                   \
     X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
@@ -141,23 +141,23 @@ enum option_kind {
     X(MAX_CLIENTS, "max-clients", NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000", "N",        \
       "maximum number of client connections")                                                      \
     X(IO_THREADS, "io-threads", NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads), "0",     \
-      "N", "number of threads that do the socket work and TLS of clients")                         \
+      "N", "number of extra threads for client I/O and TLS")                                       \
     X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
       OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
       "memory for recent writes that peers may still need")                                        \
     X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
       "number of databases that SELECT chooses from")                                              \
     X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
-      "number of keys in the store above which KEYS is refused")                                   \
+      "number of keys in a database above which KEYS is refused")                                  \
     X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, 0, UINT32_MAX, OPTION_AT(tracked_keys_max), \
-      "1000000", "N", "keys that are tracked for caches of clients; 0 = no limit")                 \
+      "1000000", "N", "maximum keys for client-side caching; 0 = no limit")                        \
     X(MAX_OUTPUT, "max-output", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_output_bytes),       \
-      "1MiB", "SIZE", "size of unsent replies at which a client's next commands wait")             \
+      "1MiB", "SIZE", "size of a client's unsent replies that pauses its commands")                \
     X(MAX_OUTPUT_TOTAL, "max-output-total", SIZE, OPTIONS_MIB, OPTIONS_TIB,                        \
       OPTION_AT(max_output_total_bytes), "256MiB", "SIZE",                                         \
-      "memory for unsent replies; beyond it, clients are closed")                                  \
+      "maximum memory for the unsent replies of all clients")                                      \
     X(OUTPUT_TIMEOUT, "output-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(output_timeout_ms),     \
-      "60s", "TIME", "time after which a client that takes no replies is closed")                  \
+      "60s", "TIME", "time after which a client that reads no replies is disconnected")            \
     X(SHUTDOWN_TIMEOUT, "shutdown-timeout", TIME, 0, OPTIONS_DAY_MS,                               \
       OPTION_AT(shutdown_timeout_ms), "5s", "TIME",                                                \
       "maximum time to send replies and sync writes before exiting")                               \
@@ -170,11 +170,11 @@ enum option_kind {
     X(SALVAGE, "salvage", SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                              \
       "start with the intact part of a damaged --data-dir")                                        \
     X(CHECK, "check", PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                                  \
-      "verify a data directory or a backup; exit status 0, 1 or 2")                                \
+      "verify a data directory or backup; exit 0 intact, 1 damaged, 2 error")                      \
     X(REPAIR_TAIL, "repair-tail", SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",                  \
-      "with --check: cut off the incomplete end that a crash has left")                            \
+      "with --check: truncate a journal write that a crash left incomplete")                       \
     X(HEALTHCHECK, "healthcheck", SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",                  \
-      "ask the node at --bind and --port whether it is ready; exit 0 or 1")                        \
+      "exit 0 if the node at --bind and --port is ready, otherwise 1")                             \
     X(EXPORT, "export", SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                            \
       "convert a backup on standard input to JSON lines on standard output")                       \
     X(EXPORT_RDB, "export-rdb", SWITCH, 0, 0, OPTION_AT(export_rdb), NULL, "",                     \
@@ -182,7 +182,7 @@ enum option_kind {
     X(IMPORT, "import", SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                            \
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
     X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
-      "leave out the parts of a dump.rdb that simple-kv lacks, and name them")                     \
+      "skip and list the unsupported parts of a dump.rdb")                                         \
     X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
       "copy the Redis at redis://HOST into a dump.rdb on standard output")                         \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
