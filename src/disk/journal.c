@@ -58,8 +58,8 @@ void storage_segment_created(struct storage *s, int status, struct moment now)
     s->creation_mono_ms = now.mono_ms + STORAGE_SNAPSHOT_RETRY_MS;
     s->snapshot.wanted = s->snapshot.wanted && !s->stopping;
     notice_add(&s->replica->notices, NOTICE_WARN,
-               "disk: cannot create %s: %s; going on in the segment before it", s->creation.name,
-               s->disk->error_text(s->disk, status));
+               "disk: cannot create %s: %s; continuing in the current journal file",
+               s->creation.name, s->disk->error_text(s->disk, status));
 }
 
 /* type: MARK_END or MARK_STOP. */

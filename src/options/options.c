@@ -164,15 +164,15 @@ static int set_from_file(void *user, int line, const char *key, const char *valu
         char advice[OPTIONS_EXPECTED_BYTES] = "--help lists those that take a value";
         if (nearest != NULL)
             snprintf(advice, sizeof advice, "did you mean %s?", nearest->name);
-        return fail(p, SHOWN ":%d: \"" SHOWN "\" = \"" SHOWN "\" is no option here: %s", p->path,
-                    line, key, variables_is_secret(key) ? "..." : value, advice);
+        return fail(p, SHOWN ":%d: \"" SHOWN "\" = \"" SHOWN "\" is not an option here: %s",
+                    p->path, line, key, variables_is_secret(key) ? "..." : value, advice);
     }
     p->above = option;
     if (!continues || option->kind == OPTION_PEERS)
         return set_written(p, option, source, value, continues);
     return fail(p,
                 "--%s \"" SHOWN "\" (" SHOWN
-                ":%d): expected no indent, since only peers go on on a second line",
+                ":%d): expected no indent, because only peers can continue on a second line",
                 option->name, value, p->path, line);
 }
 
@@ -253,11 +253,13 @@ static int fail_unknown_flag(struct parser *p, const char *argument)
     const int bytes = (int)strcspn(argument, "=");
     const struct option *nearest = option_nearest(name, strcspn(name, "="));
     if (argument[0] != '-')
-        return fail(p, "\"" SHOWN "\" is no option: expected --option value, such as --port 8080",
+        return fail(p,
+                    "\"" SHOWN "\" is not an option: expected --option value, such as --port 8080",
                     argument);
     if (nearest == NULL)
-        return fail(p, "%.*s is no option: --help lists them", bytes < 100 ? bytes : 100, argument);
-    return fail(p, "%.*s is no option: did you mean --%s?", bytes < 100 ? bytes : 100, argument,
+        return fail(p, "unknown option %.*s; --help lists the options", bytes < 100 ? bytes : 100,
+                    argument);
+    return fail(p, "unknown option %.*s; did you mean --%s?", bytes < 100 ? bytes : 100, argument,
                 nearest->name);
 }
 

@@ -283,7 +283,7 @@ static void stop_step(struct server *s)
     if (owed || !stopped)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "stopping without waiting any longer (--shutdown-timeout): %" PRIu32
-                  " clients were owed replies, peers had%s confirmed every write%s",
+                  " clients still waited for replies, peers had%s confirmed every write%s",
                   waiting, mesh_is_drained(&s->loop.node->mesh) ? "" : " not",
                   stopped ? "" : ", the disk had not synced everything");
     end_loop(s, s->persistence.incomplete ? 1 : 0);
@@ -292,7 +292,8 @@ static void stop_step(struct server *s)
 static void begin_stop(struct server *s, const char *cause)
 {
     log_write(&s->loop.log, LOG_LEVEL_INFO,
-              "%s: no new connections; stopping once everything owed was sent", cause);
+              "%s: no new connections; stopping after sending the pending replies and writes",
+              cause);
     systemd_stopping();
     s->loop.stopping = true;
     node_begin_stop(s->loop.node, loop_now(&s->loop));

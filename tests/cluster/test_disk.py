@@ -314,7 +314,7 @@ def test_much_is_read_with_a_second_thread_if_there_is_a_processor_for_it(kv, tm
     assert content(node, 60_000) == before
     told = re.findall("reading the data directory with (.*)", node.log())
     assert told == 4 * ["one thread" if processors == 1 else
-                        "two threads: one reads, one readies memory"]
+                        "two threads: one reads, one preallocates memory"]
 
 
 def test_peers_are_dialled_when_the_data_is_read_and_not_before(kv, tmp_path):

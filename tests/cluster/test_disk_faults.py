@@ -244,7 +244,7 @@ def test_without_a_new_segment_the_old_one_goes_on(kv, faults, tmp_path, fault):
     node = faulty_node(kv, faults, tmp_path)
     faults.set(fault)
     pairs = fill(node, 600)
-    node.wait_log("cannot create journal-.*; going on in the segment before it")
+    node.wait_log("cannot create journal-.*; continuing in the current journal file")
     faults.set()
     pairs |= fill(node, prefix="after")
     node.kill()
@@ -353,8 +353,8 @@ def test_a_start_on_a_full_file_system_serves_reads_until_there_is_room(kv, tmp_
             ready(node.start())
             assert_holds(node, pairs)
             told = refusal(node)
-            assert told == ("ERROR the disk takes no writes (No space left on device); reads go on, and "
-                            "writes as soon as it does again")
+            assert told == ("ERROR the disk takes no writes (No space left on device); reads still work; "
+                            "writes resume when the disk is writable")
             assert "No space left" in refusal(node)
             info = node.info()
             assert (info["ready"], info["disk_error"]) == ("no", "No space left on device")

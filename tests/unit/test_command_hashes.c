@@ -69,9 +69,8 @@ CLIENT_TEST(a_long_reply_is_refused)
     assert_resp(p, "HSET h 1 12345678901234567890 2 12345678901234567890 3 12345678901234567890",
                 ":3");
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
-        assert_resp(
-            p, refused[i],
-            "-ERR the answer would be over 60 bytes (--max-reply); it takes several requests");
+        assert_resp(p, refused[i],
+                    "-ERR the answer would be over 60 bytes (--max-reply); ask for less at a time");
     assert_resp(p, "HLEN h", ":3");
 }
 

@@ -44,8 +44,7 @@ CLIENT_TEST(keys_refuses_a_store_over_the_limit)
     pair_command(p, 0, "SET a 1\nSET b 1");
     assert_int_equal(strtol(pair_command(p, 0, "KEYS *"), NULL, 10), 2);
     pair_command(p, 0, "SET c 1");
-    assert_true(
-        client_is_refused(p, "KEYS *", "at most 2 (--keys-limit); there are 3; SCAN goes through"));
+    assert_true(client_is_refused(p, "KEYS *", "at most 2 (--keys-limit); there are 3; use SCAN"));
     assert_answer(p, "COUNT", "3");
 }
 

@@ -45,9 +45,8 @@ CLIENT_TEST(a_refused_reply_removes_nothing)
     assert_resp(p, "ZADD z 1 a2345678901234567890 2 b2345678901234567890 3 c2345678901234567890",
                 ":3");
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
-        assert_resp(
-            p, refused[i],
-            "-ERR the answer would be over 60 bytes (--max-reply); it takes several requests");
+        assert_resp(p, refused[i],
+                    "-ERR the answer would be over 60 bytes (--max-reply); ask for less at a time");
     assert_resp(p, "ZCARD z", ":3");
 }
 

@@ -136,8 +136,7 @@ CLIENT_TEST(a_list_that_is_too_long_is_refused)
     assert_resp(p, set, "+OK");
     assert_resp(p, "MGET a a", two);
     assert_resp(p, "MGET a a a",
-                "-ERR the answer would be over 500 bytes (--max-reply); it takes "
-                "several requests");
+                "-ERR the answer would be over 500 bytes (--max-reply); ask for less at a time");
     /* Of a transaction that only reads, what does not fit is left out. */
     assert_resp(p, "MULTI", "+OK");
     assert_resp(p, "MGET a a", "+QUEUED");
@@ -145,9 +144,8 @@ CLIENT_TEST(a_list_that_is_too_long_is_refused)
     assert_resp(p, "SELECT 0", "+QUEUED");
     const char *reply = client_send(p, "EXEC");
     assert_memory_equal(reply, "*3\r\n*2\r\n$200", 12);
-    assert_non_null(strstr(reply,
-                           "\r\n-ERR the answer would be over 500 bytes (--max-reply); it takes "
-                           "several requests\r\n+OK"));
+    assert_non_null(strstr(reply, "\r\n-ERR the answer would be over 500 bytes (--max-reply); ask "
+                                  "for less at a time\r\n+OK"));
 }
 
 CLIENT_TEST(a_list_that_is_too_long_is_refused_in_a_line_too)

@@ -144,7 +144,7 @@ PAIR_TEST(3, link_refuses_a_name_that_a_live_node_uses)
     pair_run(p, 1000);
     pair_start(p, 2);
     pair_run(p, 1000);
-    assert_true(noticed(p, 0, "name 'b' is in use by another live node; --name gives another"));
+    assert_true(noticed(p, 0, "name 'b' is in use by another live node; choose another --name"));
     assert_true(noticed(p, 2, "name 'b' is in use"));
     assert_true(p->nodes[0].node->mesh.members.list[0]->origin == p->nodes[1].config.origin);
 }

@@ -333,15 +333,15 @@ FIXTURE_TEST(options_parse_names_an_option_like_no_other)
     struct fixture *f = *state;
     static const char *const CASES[] = {"--frobnicate", "--zookeeper", "-x", "-", "--", "--=1"};
     for (size_t i = 0; i < COUNT_OF(CASES); i++)
-        assert_refused(f, ARGUMENTS(CASES[i]), NULL, "is no option", "--help lists them");
+        assert_refused(f, ARGUMENTS(CASES[i]), NULL, "unknown option", "--help lists the options");
 }
 
 FIXTURE_TEST(options_parse_refuses_arguments_that_are_no_options)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("stray"), NULL, "\"stray\" is no option", "--port 8080");
-    assert_refused(f, ARGUMENTS("--port=1", "2"), NULL, "\"2\" is no option", "--port 8080");
-    assert_refused(f, ARGUMENTS(""), NULL, "\"\" is no option", "--port 8080");
+    assert_refused(f, ARGUMENTS("stray"), NULL, "\"stray\" is not an option", "--port 8080");
+    assert_refused(f, ARGUMENTS("--port=1", "2"), NULL, "\"2\" is not an option", "--port 8080");
+    assert_refused(f, ARGUMENTS(""), NULL, "\"\" is not an option", "--port 8080");
 }
 
 FIXTURE_TEST(options_parse_names_an_option_without_its_value)

@@ -146,7 +146,7 @@ FIXTURE_TEST(options_parse_names_the_line_of_a_bad_setting)
         {"port = x", 1, "--port \"x\""},
         {"\n# c\nport = 65536\n", 3, "--port \"65536\""},
         {"port = 80#1", 1, "80#1"},
-        {"prot = 80\n", 1, "\"prot\" = \"80\" is no option here: did you mean port?"},
+        {"prot = 80\n", 1, "\"prot\" = \"80\" is not an option here: did you mean port?"},
         {"port = 1\n\nfrobnicate = 7\nport = x\n", 3, "frobnicate"},
         {"help = 1\n", 1, "help"},
         {"healthcheck = 1\n", 1, "healthcheck"},
@@ -159,8 +159,8 @@ FIXTURE_TEST(options_parse_names_the_line_of_a_bad_setting)
         {"port = 1\n  2\n", 2, "expected no indent"},
         {"port = 1\n[simple-kv]\n  whatever\n", 3, "whatever"},
         {"requirepass tiger\n", 1, "\"requirepass\": expected option = value"},
-        {"requirepass = tiger\n", 1, "\"requirepass\" = \"...\" is no option here"},
-        {"= 1\n", 1, "is no option here"},
+        {"requirepass = tiger\n", 1, "\"requirepass\" = \"...\" is not an option here"},
+        {"= 1\n", 1, "is not an option here"},
     };
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
         char place[128];

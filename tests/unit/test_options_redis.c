@@ -39,7 +39,7 @@ FIXTURE_TEST(redis_settings_leave_our_options_their_meaning)
     assert_non_null(strstr(f->o.notes, "--data-dir overrides it"));
     assert_int_equal(f->o.shutdown_timeout_ms, 10000);
     assert_refused(f, ARGUMENTS("--config", write_file(f, "maxmemory = 1mb\n")), NULL,
-                   "is no option", "max-memory");
+                   "is not an option", "max-memory");
 }
 
 FIXTURE_TEST(redis_port_is_the_leader_port_of_the_image)

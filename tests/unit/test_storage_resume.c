@@ -134,9 +134,8 @@ TEST(storage_refuses_client_writes_until_then_and_reads_go_on)
 {
     struct stored t;
     struct session client;
-    const char *refusal =
-        "ERROR the disk takes no writes (no space); reads go on, and writes as soon "
-        "as it does again\n10\n";
+    const char *refusal = "ERROR the disk takes no writes (no space); reads still work; writes "
+                          "resume when the disk is writable\n10\n";
     open_journal(&t, false);
     fill(&t);
     start_again(&t);

@@ -327,8 +327,8 @@ bool command_refuse_rmw(struct command_call *call)
         return false;
     call->refused = true;
     reply_error(call->reply,
-                "%s reads before it writes: if two nodes run it at once, one change is lost; this "
-                "node refuses such commands (--rmw reject)",
+                "%s reads before it writes: two nodes that run it at once can act on the same old "
+                "value; this node refuses such commands (--rmw reject)",
                 call->command->name);
     return true;
 }
@@ -358,14 +358,15 @@ bool command_refuse_unwritable(struct command_call *call)
     if (error == NULL && call->session->of_leader_port &&
         call->clients->mesh->election.is_stalled) {
         reply_coded_error(call->reply, "MISCONF",
-                          "the disks of too many nodes take no writes; reads go on, and writes as "
-                          "soon as most nodes can keep them again");
+                          "the disks of too many nodes take no writes; reads still work; writes "
+                          "resume when a majority of the disks is writable");
         return true;
     }
     if (error == NULL)
         return false;
     snprintf(known, sizeof known, "MISCONF Errors writing to the AOF file: %s", error);
-    reply_known_error(call->reply, known, "%s; reads go on, and writes as soon as it does again",
+    reply_known_error(call->reply, known,
+                      "%s; reads still work; writes resume when the disk is writable",
                       clients_state_reason(call->clients, reason));
     return true;
 }
@@ -386,7 +387,7 @@ void command_refuse_over_clock(struct command_call *call)
 {
     char reason[NODE_REASON_BYTES];
     reply_error(call->reply,
-                "%s; it takes no writes until that is set right (PEERS tells by how much)",
+                "%s; it takes no writes until the clock is corrected (PEERS shows the difference)",
                 clients_state_reason(call->clients, reason));
 }
 
@@ -424,8 +425,7 @@ uint64_t command_reply_bytes_max(const struct command_call *call)
 static void refuse_reply_over(struct command_call *call, uint64_t limit_bytes)
 {
     reply_error(call->reply,
-                "the answer would be over %" PRIu64
-                " bytes (--max-reply); it takes several requests",
+                "the answer would be over %" PRIu64 " bytes (--max-reply); ask for less at a time",
                 limit_bytes);
 }
 

@@ -33,7 +33,7 @@ static void adopt_policy(struct clients *clients)
         return;
     notice_add(&r->notices, NOTICE_WARN,
                "the policy for a full memory is %s, not %s: CONFIG SET "
-               "maxmemory-policy has set it for the whole cluster, and only that can change it",
+               "maxmemory-policy has set it for the whole cluster, and overrides the option",
                eviction_policy_name(policy), eviction_policy_name(r->config.eviction_policy));
     r->config.eviction_policy = policy;
 }

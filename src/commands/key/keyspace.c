@@ -31,8 +31,8 @@ static void cmd_keys(struct command_call *call)
     uint64_t limit = db_config(call)->keys_limit;
     if (count > limit) {
         reply_error(call->reply,
-                    "KEYS looks at every key, at most %" PRIu64
-                    " (--keys-limit); there are %" PRIu64 "; SCAN goes through any number",
+                    "KEYS reads every key, and is allowed for at most %" PRIu64
+                    " (--keys-limit); there are %" PRIu64 "; use SCAN instead",
                     limit, count);
         return;
     }
@@ -41,11 +41,11 @@ static void cmd_keys(struct command_call *call)
     if (read)
         db_keys(call, &glob, command_reply_bytes_max(call), &keys);
     if (!read || buffer_failed(&keys.list))
-        reply_error(call->reply, "out of memory; a narrower glob is needed");
+        reply_error(call->reply, "out of memory; use a narrower pattern, or SCAN");
     else if (keys.bytes > command_reply_bytes_max(call))
         reply_error(call->reply,
                     "the answer would be over %" PRIu64
-                    " bytes (--max-reply); a narrower glob is needed",
+                    " bytes (--max-reply); use a narrower pattern, or SCAN",
                     command_reply_bytes_max(call));
     else
         keyspace_reply_keys(call, &keys);

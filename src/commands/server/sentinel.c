@@ -106,7 +106,8 @@ static void cmd_sentinel_get_master_addr_by_name(struct command_call *call)
 static void cmd_sentinel_master(struct command_call *call)
 {
     const struct member *m = master_of(call);
-    char reason[ELECTION_TEXT_BYTES] = "this node has no --leader-port, and hears none that leads";
+    char reason[ELECTION_TEXT_BYTES] =
+        "this node has no --leader-port, and is not connected to a leader";
     if (!name_is_known(call))
         return;
     if (m != NULL) {

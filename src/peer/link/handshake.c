@@ -157,7 +157,7 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
     bool alive = m != NULL && (is_heard(m->sender, now) || is_heard(m->receiver, now));
     if (bytes_equal(h->name, bytes_text(l->replica->config.name)) ||
         (alive && m->origin != h->origin)) {
-        snprintf(reason, size, "name '%.*s' is in use by another live node; --name gives another",
+        snprintf(reason, size, "name '%.*s' is in use by another live node; choose another --name",
                  (int)h->name.size, (const char *)h->name.data);
         return REFUSED_NAME;
     }

@@ -57,7 +57,7 @@ void mesh_restore_members(struct mesh *mesh)
     bool has_form = settings_parse(&mesh->settings, &lines);
     if (!members_parse(&mesh->members, lines, r->config.name) || !has_form)
         notice_add(&r->notices, NOTICE_WARN,
-                   "disk: the list of members has lines of another form; they are left out");
+                   "disk: the list of members has malformed lines; the node ignores them");
     r->has_peers = r->has_peers || mesh->members.count > 0;
     mesh->members_noted = mesh->members.generation;
     versions_update(mesh);

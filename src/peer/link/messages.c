@@ -52,10 +52,10 @@ static bool put_message(struct link *l, struct moment now, const struct message 
 {
     size_t waiting = buffer_size(&l->messages);
     if (waiting > 0 && waiting + m->text.size > MESSAGES_WAITING_BYTES) {
-        notice_warn_once(&l->replica->notices, now.mono_ms, NULL,
-                         "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB "
-                         "wait already",
-                         l->member->name, MESSAGES_WAITING_BYTES >> 20);
+        notice_warn_once(
+            &l->replica->notices, now.mono_ms, NULL,
+            "%s misses messages of PUBLISH: the link to it is too slow, and %u MiB are queued",
+            l->member->name, MESSAGES_WAITING_BYTES >> 20);
         return false;
     }
     size_t begun = frame_begin(&l->messages);

@@ -133,7 +133,7 @@ static bool compare(struct mesh *mesh, struct moment now)
     if (disagrees && !mesh->clock_disagrees)
         notice_add(&mesh->replica->notices, NOTICE_WARN,
                    "the clock differs from %u of %u peers' by more than %" PRIu64
-                   " ms (--max-clock-drift); writes are refused until it is set right",
+                   " ms (--max-clock-drift); writes are refused until the clock is corrected",
                    disagree, peers, mesh->replica->config.max_clock_drift_ms);
     if (!disagrees && mesh->clock_disagrees)
         notice_add(&mesh->replica->notices, NOTICE_INFO,

@@ -148,7 +148,7 @@ bool periodic_open(struct periodic *p, struct loop *l)
         error = take_listing(p, &listing);
     buffer_close(&listing);
     if (error != 0)
-        log_write(&p->loop->log, LOG_LEVEL_ERROR, "--backup-dir: cannot look through \"%s\": %s",
+        log_write(&p->loop->log, LOG_LEVEL_ERROR, "--backup-dir: cannot list \"%s\": %s",
                   p->loop->options->backup_dir, strerror(-error));
     p->loop->node->clients.periodic.wanted = true;
     p->loop->node->clients.periodic.interval_ms = p->loop->options->backup_interval_ms;

@@ -95,7 +95,7 @@ static int read_on(struct persistence *p, struct moment now)
     if (first && p->storage->recovery.bytes_total >= PERSISTENCE_PREFAULT_BYTES) {
         prefault_begin(&p->prefault);
         log_write(&p->loop->log, LOG_LEVEL_DEBUG, "reading the data directory with %s",
-                  p->prefault.running ? "two threads: one reads, one readies memory"
+                  p->prefault.running ? "two threads: one reads, one preallocates memory"
                                       : "one thread");
     }
     if (p->storage->recovery.bytes_read / PREFAULT_READ_BYTES != before / PREFAULT_READ_BYTES)
