@@ -31,7 +31,7 @@
 #   echo KV_SUBNET=172.30.0.0/16 >>.env
 #
 # docker-compose --profile monitoring up -d also starts Prometheus and Grafana: see
-# docs/monitoring.md.
+# docs/guide/monitoring.md.
 #
 # For docker-compose 1.29 and for Compose v2. All names are fixed, so that they are the same whatever
 # the directory is called.

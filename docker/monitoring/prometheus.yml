@@ -1,5 +1,5 @@
 # The configuration of the Prometheus that `docker-compose --profile monitoring up -d` starts.
-# docs/monitoring.md shows how to add simple-kv to a Prometheus of your own.
+# docs/guide/monitoring.md shows how to add simple-kv to a Prometheus of your own.
 
 global:
   scrape_interval: 15s

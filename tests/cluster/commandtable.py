@@ -1,4 +1,4 @@
-"""The table of all commands in docs/commands.md, as a running node tells it. This command writes it there:
+"""The tables of commands in docs/reference/commands.md, from a running node. This command writes them:
 
     /usr/bin/python3 tests/cluster/commandtable.py build/simple-kv
 """
@@ -31,28 +31,40 @@ xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff 
 zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank
 zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
 zunion zunionstore""".split()
-HEADINGS = ("command", "words", "what it does", "in Redis 7.2")
+SHARED = ("group", "commands of Redis 7.2")
+OWN = ("command", "arguments", "what it does")
 
 
 def row(*cells):
     return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |\n"
 
 
+def table(headings, rows):
+    return row(*headings) + "|---" * len(headings) + "|\n" + "".join(rows)
+
+
+def pattern(headings):
+    return "^" + re.escape(row(*headings)) + r"(?:\|.*\n)+"
+
+
 def of_node(node):
+    """{headings: table}: the commands that Redis 7.2 has too, and the others."""
     with Resp(node.host, node.port) as conn:
         docs = conn.value("COMMAND", "DOCS")
     commands = {}
     for name, pairs in zip(docs[::2], docs[1::2]):
         fields = {key.decode(): value for key, value in zip(pairs[::2], pairs[1::2])}
         commands[name.decode()] = fields
-    text = ""
-    for group in dict.fromkeys([*GROUPS, *sorted(fields["group"].decode()
-                                                 for fields in commands.values())]):
-        rows = [row(f"`{name.upper()}`", words_of(fields), fields["summary"].decode(),
-                    "yes" if name in REDIS_7_2 else "no")
-                for name, fields in sorted(commands.items()) if fields["group"].decode() == group]
-        text += f"\n### {group}\n\n" + row(*HEADINGS) + "|---" * len(HEADINGS) + "|\n" + "".join(rows)
-    return text.strip()
+    groups = {group: [] for group in GROUPS}
+    own = []
+    for name, fields in sorted(commands.items()):
+        shown = f"`{name.upper()}`"
+        if name in REDIS_7_2:
+            groups.setdefault(fields["group"].decode(), []).append(shown)
+        else:
+            own.append(row(shown, words_of(fields), fields["summary"].decode()))
+    shared = [row(group, " ".join(names)) for group, names in groups.items()]
+    return {SHARED: table(SHARED, shared), OWN: table(OWN, own)}
 
 
 def words_of(fields):
@@ -66,20 +78,27 @@ def words_of(fields):
 
 
 def read(document):
-    """The rows of the document's table."""
-    found = re.findall(r"^\| `([A-Z_]+)` \| (.*) \| (.*) \| (yes|no) \|$", document, re.M)
-    return [dict(zip(HEADINGS, cells)) for cells in found]
+    """{headings: table} of the document."""
+    return {headings: re.search(pattern(headings), document, re.M).group() for headings in (SHARED, OWN)}
+
+
+def own_commands(document):
+    """The names of the commands that Redis 7.2 lacks, according to the document."""
+    return {name.lower() for name in re.findall(r"^\| `([A-Z_]+)` \|", read(document)[OWN], re.M)}
 
 
 def write(binary):
-    path = REPOSITORY / "docs" / "commands.md"
+    path = REPOSITORY / "docs" / "reference" / "commands.md"
     with tempfile.TemporaryDirectory() as directory:
         lab = Lab(Path(directory))
         try:
             tables = of_node(lab.node(binary=binary))
         finally:
             lab.close()
-    path.write_text(re.sub(r"(?<=^# All commands\n\n).*?(?=\n\n# )", lambda _: tables, path.read_text(), flags=re.M | re.S))
+    text = path.read_text()
+    for headings, old in read(text).items():
+        text = text.replace(old, tables[headings])
+    path.write_text(text)
 
 
 if __name__ == "__main__":

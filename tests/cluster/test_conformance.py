@@ -5,7 +5,7 @@ KV_SEED                replays one story: the number that a failure shows
 KV_CONFORMANCE_ROUNDS  how many stories of each kind (default 8)
 
 What cannot be equal, such as times, is compared as far as it can be: rediscommands.py. What is not equal
-on purpose is in the table of docs/commands.md, and each row of it is tested here.
+on purpose is in the table of docs/reference/commands.md, and each row of it is tested here.
 """
 
 import codecs
@@ -31,7 +31,7 @@ from rediscommands import (CONNECTION, COUNTING, EXPIRES_THEM, FORMS, SUBCOMMAND
 from resp import Resp, encode, encode_inline, redis_7_2, words_of
 from seeds import one_seed, some_seeds
 
-DOCUMENT = (REPOSITORY / "docs" / "commands.md").read_text()
+DOCUMENT = (REPOSITORY / "docs" / "reference" / "commands.md").read_text()
 ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
 VALUE_BYTES_MAX = 512 << 20
 KINDS = [(protocol, pipelined) for protocol in (2, 3) for pipelined in (False, True)]
@@ -93,14 +93,14 @@ class Pair:
         return same(words, theirs, ours)
 
     def has_forgotten(self, words, theirs, ours):
-        """Whether only Redis knows that a key came and went while it was watched: docs/commands.md. The
+        """Whether only Redis knows that a key came and went while it was watched: docs/reference/commands.md. The
         two hold different keys from there on."""
         return self.watches_missing and name_of(words) == "exec" and theirs.value is None and \
             ours.kind == "*"
 
     def has_seen_groups_change(self, history, words, theirs, ours):
         """Whether only simple-kv has called off a transaction, after a command on the groups or the last id of a
-        watched stream: docs/commands.md. The two hold different keys from there on."""
+        watched stream: docs/reference/commands.md. The two hold different keys from there on."""
         return name_of(words) == "exec" and ours.value is None and theirs.value is not None and \
             any(name_of(before) in redisstreams.UNWATCHED and self.watched & set(before) and not reply.is_error
                 for before, reply, *_ in history)
@@ -409,7 +409,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         known = {name.decode() for name in theirs.value("COMMAND", "LIST")}
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
-    own = {row["command"].lower() for row in commandtable.read(DOCUMENT) if row["in Redis 7.2"] == "no"}
+    own = commandtable.own_commands(DOCUMENT)
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
@@ -902,13 +902,13 @@ def test_randomkey_gives_keys_that_are_there(kv):
                    "every key comes, and no other")
 
 
-# --- docs/commands.md ------------------------------------------------------------------------------
+# --- docs/reference/commands.md --------------------------------------------------------------------
 
 
 def test_the_document_lists_every_command(kv):
     node = kv.node()
-    assert commandtable.of_node(node) in DOCUMENT, \
-        "docs/commands.md is out of date: run tests/cluster/commandtable.py with the path of the program"
+    assert commandtable.of_node(node) == commandtable.read(DOCUMENT), \
+        "the page is out of date: run tests/cluster/commandtable.py with the path of the program"
 
 
 def test_the_document_names_every_command_that_is_missing(kv, redis):
@@ -919,7 +919,7 @@ def test_the_document_names_every_command_that_is_missing(kv, redis):
         docs = theirs.value("COMMAND", "DOCS")
     groups = {name.decode(): dict(zip(fields[::2], fields[1::2]))[b"group"].decode()
               for name, fields in zip(docs[::2], docs[1::2])}
-    section = re.search(r"\*\*Unknown commands\*\*\n(.*?)\n\*\*", DOCUMENT, re.DOTALL).group(1)
+    section = re.search(r"\n## Missing commands\n(.*?)\n## ", DOCUMENT, re.DOTALL).group(1)
     named = {name.lower() for name in re.findall("`([A-Z_-]+)`", section)} - have
     assert named == {name for name, group in groups.items()
                      if name not in have and group in ("string", "generic", "server", "connection", "cluster")}

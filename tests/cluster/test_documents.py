@@ -175,7 +175,7 @@ def test_the_session_of_the_protocol(kv):
 
 def test_the_configuration_lists_every_option_with_its_default(kv):
     rows = dict(re.findall(r"^\| `--([a-z-]+)[^`]*`(?:, `--help`)? \| *(.*?) *\|",
-                           (REPOSITORY / "docs/configuration.md").read_text(), re.MULTILINE))
+                           (REPOSITORY / "docs/reference/options.md").read_text(), re.MULTILINE))
     told = dict(re.findall(r"^  --([a-z-]+).*?(?:\[([^][]*)\])?$", kv.run("--help").stdout,
                            re.MULTILINE))
     assert set(rows) | {"help"} == set(told)

@@ -1,4 +1,4 @@
-"""docker/monitoring and docs/monitoring.md, with a real Prometheus that watches a real cluster."""
+"""docker/monitoring and the pages on monitoring and metrics, with a real Prometheus and a real cluster."""
 
 import base64
 import http.client
@@ -16,7 +16,8 @@ from kvtest import REPOSITORY, Cluster, eventually, free_ports
 from securitytest import Authority, SafeLab, password_of, user_line
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
-PAGE = (REPOSITORY / "docs" / "monitoring.md").read_text()
+PAGE = (REPOSITORY / "docs" / "guide" / "monitoring.md").read_text()
+METRICS_PAGE = (REPOSITORY / "docs" / "reference" / "metrics.md").read_text()
 DASHBOARD = json.loads((MONITORING / "grafana" / "dashboards" / "simple-kv.json").read_text())
 QUERIES = [target["expr"] for panel in DASHBOARD["panels"] for target in panel.get("targets", [])]
 RATE_INTERVAL = "5s"  # Grafana uses four scrape intervals, too
@@ -129,7 +130,7 @@ def test_promtool_finds_no_fault_with_the_metrics(metrics):
 
 
 def test_the_page_lists_every_metric_with_its_type_and_labels(metrics):
-    rows = re.findall(r"^\| `(\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|", PAGE, re.M)
+    rows = re.findall(r"^\| `(\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|", METRICS_PAGE, re.M)
     listed = {f"{name} {kind} {sorted(re.findall('[a-z]+', labels))}" for name, labels, kind in rows}
     served = set()
     for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", metrics, re.M):
@@ -159,7 +160,7 @@ def rules(watched):
 
 def test_the_page_lists_every_alert(rules):
     listed = re.findall(r"^\| `(\w+)` \| (critical|warning) \|.*\((\S+)\) \|$", PAGE, re.M)
-    assert listed == [(rule["name"], rule["labels"]["severity"], rule["annotations"]["runbook"].removeprefix("docs/"))
+    assert listed == [(rule["name"], rule["labels"]["severity"], rule["annotations"]["runbook"].removeprefix("docs/guide/"))
                       for rule in rules]
 
 

@@ -1,11 +1,11 @@
-"""The steps of the guides for operators run as they stand; docs/troubleshooting.md explains the log."""
+"""The steps of the guides for operators run as they stand; messages.md explains the log."""
 
 import re
 
 from kvtest import REPOSITORY, Conn
 
 GUIDES = "".join((REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("deploy", "backups", "runbook"))
-TROUBLESHOOTING = (REPOSITORY / "docs" / "troubleshooting.md").read_text()
+MESSAGES = (REPOSITORY / "docs" / "reference" / "messages.md").read_text()
 LITERAL = r'"(?:[^"\\\n]|\\.)*"'
 RUN = re.compile(rf"{LITERAL}(?:\s*(?:PRI\w+|[A-Z_]+)?\s*{LITERAL})*")
 SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c",
@@ -76,7 +76,7 @@ def messages(path):
     for run in RUN.finditer(source):
         text = re.sub(r'"\s*PRI\w+\s*"', "u", run.group())
         text = re.sub(r'"\s*[A-Z_]+\s*"', "%s", text)
-        text = re.sub(r'"\s*"', "", text)[1:-1].replace('\\"', '"').replace("%%", "\0")
+        text = re.sub(r'(?<!\\)"\s*"', "", text)[1:-1].replace('\\"', '"').replace("%%", "\0")
         parts = [part.replace("\0", "%").strip(' "') for part in
                  re.split(r"%[-.\d]*(?:l{0,2}|z)[a-z]", text)]
         if text.count(" ") >= 2:
@@ -84,7 +84,7 @@ def messages(path):
 
 
 def test_every_line_of_the_log_about_the_start_and_the_disk_is_explained():
-    told = re.sub(r"\s+", " ", TROUBLESHOOTING)
+    told = re.sub(r"\s+", " ", MESSAGES)
     count = 0
     for pattern in SOURCES:
         paths = list(REPOSITORY.glob(pattern))
@@ -93,6 +93,6 @@ def test_every_line_of_the_log_about_the_start_and_the_disk_is_explained():
             for text, parts in messages(path):
                 for part in parts:
                     assert re.sub(r"\s+", " ", part) in told, \
-                        f"{path.name} can say {text!r}; docs/troubleshooting.md lacks {part!r}"
+                        f"{path.name} can say {text!r}; docs/reference/messages.md lacks {part!r}"
                 count += 1
     assert count > 35

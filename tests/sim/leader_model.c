@@ -351,7 +351,7 @@ void model_run(struct model_call *call, const char *commands)
     }
 }
 
-/* Unlike in Redis, a key that was missing and is missing again counts as unchanged: see docs/commands.md. */
+/* Unlike in Redis, a key that was missing and is missing again counts as unchanged: see docs/reference/commands.md. */
 uint32_t model_watch(const struct model_call *call, const char *key)
 {
     return find(call, key, NULL) == NULL ? 0 : call->model->changes[key_of(key)];

@@ -1,4 +1,4 @@
-/* The metrics of a node, as Prometheus reads them. docs/monitoring.md lists them. */
+/* The metrics of a node, as Prometheus reads them. docs/reference/metrics.md lists them. */
 #ifndef KV_COMMANDS_METRICS_H
 #define KV_COMMANDS_METRICS_H
 
