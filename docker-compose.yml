@@ -1,5 +1,5 @@
 # A cluster of three nodes on this machine, at localhost:8081, 8082 and 8083. Their leader ports
-# (docs/leader.md) are 8071, 8072 and 8073, and their status pages are at http://localhost:8091, 8092 and 8093.
+# (docs/guide/guarantees.md) are 8071, 8072 and 8073, and their status pages are at http://localhost:8091, 8092 and 8093.
 #
 #   docker-compose up -d        builds the image if it is not there, and starts the cluster
 #   ./kv-cli.sh status          shows it

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # kv-cli.sh: talk to a simple-kv cluster, look at it, test it, start it and stop it.
 #
-# It speaks the line protocol (docs/protocol.md) over bash's /dev/tcp, so that a person needs
+# It speaks the line protocol (docs/reference/line-protocol.md) over bash's /dev/tcp, so that a person needs
 # nothing but bash and coreutils to use a cluster; TLS also needs openssl. Data goes to stdout,
 # messages to stderr. What needs the whole source tree is in src/cli/.
 #

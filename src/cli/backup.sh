@@ -146,7 +146,7 @@ little_endian() { # NUMBER BYTES: sets HEX
     done
 }
 
-# Looks for the end mark of docs/file-format.md: of 52 bytes, and 16 for each origin.
+# Looks for the end mark of docs/internals/files.md: of 52 bytes, and 16 for each origin.
 has_end() { # SIZE FILE, which holds the last bytes: sets RECORDS; false unless it ends with a mark
     local size=$1 hex from start at wanted i
     hex=$(od -An -v -tx1 "$2" | tr -d ' \n')

@@ -214,10 +214,11 @@ static int import_xstream(struct exchange *x, struct record *rec, const char *fi
     for (size_t i = 0; i < json_array_size(parts) && result == 0; i++) {
         int error = xstream_from_json(x, json_array_get(parts, i), rec);
         if (error == -EINVAL)
-            result = wrong(x,
-                           "expected \"%s\" to look like %s, or as in docs/file-format.md; see its "
-                           "element %zu",
-                           field, x->type->json_example, i + 1);
+            result =
+                wrong(x,
+                      "expected \"%s\" to look like %s, or as in docs/internals/files.md; see its "
+                      "element %zu",
+                      field, x->type->json_example, i + 1);
         else
             result = error != 0 ? exchange_out_of_memory(x) : add_record(x, rec);
     }

@@ -1,4 +1,4 @@
-/* Converts the parts of a stream to JSON objects, and back. docs/file-format.md shows them. */
+/* Converts the parts of a stream to JSON objects, and back. docs/internals/files.md shows them. */
 #include "exchange_internal.h"
 
 #include "kv/base/base64.h"

@@ -1,4 +1,4 @@
-"""A reader of the files of simple-kv, written from docs/file-format.md alone.
+"""A reader of the files of simple-kv, written from docs/internals/files.md alone.
 
 Needs python3-xxhash (a Debian package).
 """

@@ -1,4 +1,4 @@
-"""A peer written from docs/protocol.md, part 2, alone: the proof that one can be.
+"""A peer written from docs/internals/wire.md alone: the proof that one can be.
 
     Peer        what a node needs to know of itself to take part; dials and accepts
     Link        one connection to a node, from either side

@@ -1,4 +1,4 @@
-"""An expiry on one node meets a delete or a write on another one: docs/convergence.md ("Expiry")."""
+"""An expiry on one node meets a delete or a write on another one: docs/internals/replication.md ("Expiry")."""
 
 import pytest
 

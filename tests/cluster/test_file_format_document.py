@@ -1,4 +1,4 @@
-"""docs/file-format.md says what files hold: a reader written from it alone reads real ones."""
+"""docs/internals/files.md says what files hold: a reader written from it alone reads real ones."""
 
 import re
 import struct
@@ -150,7 +150,7 @@ def test_every_flipped_bit_of_a_backup_is_damage(kv):
 
 
 def test_the_limits_in_the_document_are_those_of_the_headers():
-    document = (REPOSITORY / "docs" / "file-format.md").read_text()
+    document = (REPOSITORY / "docs" / "internals" / "files.md").read_text()
     header = "".join((REPOSITORY / "include" / "kv" / name).read_text()
                      for name in ("disk/segment.h", "data/record.h", "data/vector.h"))
 

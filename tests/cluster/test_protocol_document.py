@@ -1,4 +1,4 @@
-"""docs/protocol.md, part 2, says what the program does: a peer written from it takes part."""
+"""docs/internals/wire.md says what the program does: a peer written from it takes part."""
 
 import struct
 import threading

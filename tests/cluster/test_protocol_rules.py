@@ -1,4 +1,4 @@
-"""What docs/protocol.md, part 2, forbids a peer, and what it says a node does about it."""
+"""What docs/internals/wire.md forbids a peer, and what it says a node does about it."""
 
 import socket
 import struct

@@ -1,4 +1,7 @@
-"""A key that has expired on one node is not taken for deleted: docs/convergence.md ("Expired is not deleted")."""
+"""A key that has expired on one node is not taken for deleted.
+
+docs/internals/replication.md ("Expired is not deleted") has the rules.
+"""
 
 import time
 

@@ -1,5 +1,5 @@
 /* Runs with a leader port: applications that must see one Redis, beside the ordinary clients of the local port.
- * docs/leader.md has the promises. In other runs, these functions do nothing. */
+ * docs/guide/guarantees.md has the promises. In other runs, these functions do nothing. */
 #ifndef LEADER_H
 #define LEADER_H
 

@@ -152,7 +152,7 @@ static bool snapshot_is_written(struct sim *s)
            leader->disk.storage->snapshot.dump.stage == DUMP_FILE_WRITING;
 }
 
-/* --- the stories. docs/leader.md has the rules ------------------------------------------------ */
+/* --- the stories. docs/internals/leader.md has the rules ------------------------------------------------ */
 
 /* Rules 2, 4 and 5: the leader goes on reading and writing while the next one begins. */
 static void tell_deposed(struct sim *s, struct sim_node *leader)

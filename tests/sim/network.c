@@ -15,7 +15,7 @@
 #define SEGMENTS_MAX      4u
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
-#define HELLO_FORMAT_5 256u /* docs/protocol.md */
+#define HELLO_FORMAT_5 256u /* docs/internals/wire.md */
 
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {

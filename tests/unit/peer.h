@@ -22,7 +22,7 @@ struct peer {
     bool open;
 };
 
-/* What a DELTA_REQUEST and a DELTA_BEGIN may say, as docs/protocol.md has it. */
+/* What a DELTA_REQUEST and a DELTA_BEGIN may say, as docs/internals/wire.md has it. */
 #define PEER_IS_EMPTY 1u
 #define PEER_SCRUBS   2u
 #define PEER_CHECKED  1u

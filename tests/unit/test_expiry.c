@@ -1,5 +1,5 @@
 /* The expiry of keys with parts, on nodes that write at the same time. The numbers of the rules are those of
- * docs/convergence.md ("Expiry"). */
+ * docs/internals/replication.md ("Expiry"). */
 #include "client.h"
 #include "records.h"
 

@@ -127,7 +127,7 @@ static void send_frame(struct peer *x, enum frame_type type)
     }
 }
 
-/* What may come when, as docs/protocol.md and the table of states tell it. */
+/* What may come when, as docs/internals/wire.md and the table of states tell it. */
 static bool is_allowed(enum situation s, enum frame_type type)
 {
     bool receiver = s < SENDER_HELLO;

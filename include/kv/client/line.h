@@ -1,4 +1,4 @@
-/* The line protocol: splits bytes into lines and words. docs/protocol.md specifies it. */
+/* The line protocol: splits bytes into lines and words. docs/reference/line-protocol.md specifies it. */
 #ifndef KV_CLIENT_LINE_H
 #define KV_CLIENT_LINE_H
 

@@ -1,4 +1,4 @@
-/* Replies of commands, independent of the protocol. docs/protocol.md describes both formats.
+/* Replies of commands, independent of the protocol. See docs/reference/line-protocol.md for the format of lines.
  *
  * A command gives one reply: an element, a list or a map. For a list, call reply_list with the
  * number of elements, and then add each element, which may be a list itself. In the line protocol,

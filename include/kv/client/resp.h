@@ -1,4 +1,4 @@
-/* Parses requests of Redis clients: arrays and inline commands. docs/protocol.md specifies them. */
+/* Parses requests of Redis clients: arrays and inline commands. docs/internals/wire.md specifies them. */
 #ifndef KV_CLIENT_RESP_H
 #define KV_CLIENT_RESP_H
 

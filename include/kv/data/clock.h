@@ -1,4 +1,4 @@
-/* The clock that makes a node's stamps, even if the wall clock is wrong. See docs/convergence.md.
+/* The clock that makes a node's stamps, even if the wall clock is wrong. See docs/internals/replication.md.
  *
  * Stamps order writes, so they must never go back. If the wall clock is set back, stamps continue
  * from where they were: they *lead* the clock, and peers whose stamps do not lead refuse them.

@@ -1,4 +1,4 @@
-/* Eviction: chooses the keys that a full node deletes on all nodes. docs/convergence.md ("Eviction")
+/* Eviction: chooses the keys that a full node deletes on all nodes. docs/internals/replication.md ("Eviction")
  * has the rules. client/evict.h decides when, and writes the tombstones. */
 #ifndef KV_DATA_EVICTION_H
 #define KV_DATA_EVICTION_H

@@ -1,4 +1,4 @@
-/* When a key expires. docs/convergence.md ("Expiry") has the rules and their reasons.
+/* When a key expires. docs/internals/replication.md ("Expiry") has the rules and their reasons.
  *
  * A string has its expiry in its own record. A key with parts has it in a part of its own (RECORD_EXPIRY), so that
  * EXPIRE does not share the fate of an older life of the key. Without such a part, the expiry in the key's own record

@@ -1,4 +1,4 @@
-/* The log of the leader port: the requests that a leader has run, in their order. docs/leader.md has the rules.
+/* The log of the leader port: the requests that a leader has run, in their order. docs/internals/leader.md has the rules.
  *
  * An *entry* holds the records of whole requests. They count only when the entry is committed. Until a node knows
  * this, the entry is in its *tail*: in the journal, but not in the vector, a snapshot, a backup or a delta.

@@ -63,7 +63,7 @@ enum record_flag {
     RECORD_FIRST = 64 /* of a part */
 };
 
-/* The newest format of files, and of the records in them. docs/file-format.md says what each one has added. */
+/* The newest format of files, and of the records in them. docs/internals/files.md says what each one has added. */
 #define RECORD_FORMAT 5u
 
 struct record {

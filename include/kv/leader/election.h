@@ -1,5 +1,5 @@
-/* The election: chooses the node that answers the clients of all leader ports. docs/leader.md has its promises and
- * its rules, whose numbers the code uses.
+/* The election: chooses the node that answers the clients of all leader ports. docs/internals/leader.md has
+ * the rules, whose numbers the code uses.
  *
  *     candidate (sender of the link)                 voter (receiver)
  *       | CANDIDATE  I could lead -------------------> |   every tick

@@ -1,4 +1,4 @@
-/* Frames: the messages between peers. docs/protocol.md describes every payload.
+/* Frames: the messages between peers. docs/internals/wire.md describes every payload.
  *
  *     offset  bytes
  *          0      4  checksum: hash_checksum of the header from offset 4 on, and of the payload.

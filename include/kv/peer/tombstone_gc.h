@@ -1,4 +1,4 @@
-/* Drops tombstones that are no longer needed. docs/convergence.md has all rules and reasons.
+/* Drops tombstones that are no longer needed. docs/internals/replication.md has all rules and reasons.
  *
  * A tombstone only carries the message of the delete. It is dropped once all of these are true:
  *   - It is older than clocks may differ.

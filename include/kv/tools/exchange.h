@@ -1,6 +1,6 @@
 /* --export and --import: convert a backup to JSON lines and back.
  *
- * Each line is an object with a key, what it holds, and perhaps its expiry: see "JSON lines" in docs/file-format.md.
+ * Each line is an object with a key, what it holds, and perhaps its expiry: see "JSON lines" in docs/internals/files.md.
  *
  * Both functions return the exit status: 0, or 1 with the reason written to `messages`. */
 #ifndef KV_TOOLS_EXCHANGE_H

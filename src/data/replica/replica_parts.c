@@ -1,5 +1,5 @@
 /* Writes parts of keys and their expiry, so that a key expires on all nodes whatever these do at the same time. The
- * numbers of the rules are those of docs/convergence.md ("Expiry"). */
+ * numbers of the rules are those of docs/internals/replication.md ("Expiry"). */
 #include "kv/data/replica.h"
 
 #include "../tree/tally.h"

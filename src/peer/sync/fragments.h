@@ -1,6 +1,6 @@
-/* An evicted key goes whole. A node that has not heard of an eviction yet can add elements to the key, and these outlive
+/* Keys are evicted whole. A node that has not heard of an eviction yet can add elements to the key, and these outlive
  * the tombstone. Such a fragment would look like a hit. So this node evicts the rest when it hears of the eviction.
- * docs/convergence.md ("An evicted key goes whole") has the rules. */
+ * docs/internals/replication.md ("Keys are evicted whole") has the rules. */
 #ifndef KV_PEER_SYNC_FRAGMENTS_H
 #define KV_PEER_SYNC_FRAGMENTS_H
 
