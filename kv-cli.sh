@@ -14,7 +14,7 @@ export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
-readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test forget up down restart logs secret help)
+readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test forget reshard up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly TOP_SECONDS=2 # between two looks
 readonly ENDED_EARLY="the connection ended before the answer was complete"
@@ -100,6 +100,9 @@ Cluster:
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
   forget NAME         tell every running node that the node with this name is gone for good
+  reshard copy MAP    copy each key whose slot has another shard in this new map; deletes nothing
+  reshard finish MAP  once all nodes run the map: compare both copies, and delete the old one.
+                      With --keep-new, also if a client has changed the key on the new shard
 
 Local nodes, with data and logs in .run/; or containers, with --docker:
   up [--docker] [NODE…]        install what is missing, build, start, wait until all are linked
@@ -136,7 +139,7 @@ Environment:
   KV_CERT           certificate of this client, followed by its private key; with --tls-ca, the
                     nodes need one
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
-  KV_BINARY         the program simple-kv, which verifies and converts backups
+  KV_BINARY         the program simple-kv, which verifies and converts backups, and moves keys
   REDIS_PASSWORD    for import ADDRESS: the password, if the address has none
   REDIS_CA          for import rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for import rediss://…: like KV_CERT
@@ -270,15 +273,22 @@ talk() { # HOST PORT
 TALK="CONNECTED='$CONNECTED'; $(declare -f say_all hear_all talk); talk \"\$@\""
 readonly TALK
 
-login() { # prints the line that logs in, if there is a password
+password() { # prints the first one of KV_PASSWORD_FILE, if there is any
     local line
     [[ -n ${KV_PASSWORD_FILE-} && $KV_PASSWORD_FILE != none ]] || return 0
     while IFS= read -r line || [[ -n $line ]]; do
         line=${line%$'\r'}
         [[ $line == *[![:blank:]]* && $line != none ]] || continue
-        printf 'AUTH %s %s\n' "$(wire_word "${KV_USER:-default}")" "$(wire_word "$line")"
+        printf '%s' "$line"
         return
     done <"$KV_PASSWORD_FILE"
+}
+
+login() { # prints the line that logs in, if there is a password
+    local word
+    [[ -n ${KV_PASSWORD_FILE-} ]] || return 0
+    word=$(password)
+    [[ -z $word ]] || printf 'AUTH %s %s\n' "$(wire_word "${KV_USER:-default}")" "$(wire_word "$word")"
 }
 
 require_login_files() { # ends the script unless the files that these variables name can be used
@@ -971,6 +981,7 @@ cmd_backup() { part backup.sh && backup "$@"; }
 cmd_restore() { part backup.sh && restore "$@"; }
 cmd_export() { part backup.sh && export_keys "$@"; }
 cmd_import() { part backup.sh && import_keys "$@"; }
+cmd_reshard() { part backup.sh && part reshard.sh && reshard "$@"; }
 cmd_test() { part test.sh && test_cluster "$@"; }
 cmd_up() { part local.sh && up "$@"; }
 cmd_down() { part local.sh && down "$@"; }

@@ -9,6 +9,7 @@
 #include "kv/tools/fetch.h"
 #include "kv/tools/healthcheck.h"
 #include "kv/tools/import_rdb.h"
+#include "kv/tools/reshard.h"
 #include "kv/tools/sync_answer.h"
 #include "kv/tools/verify.h"
 #include "version.h"
@@ -74,6 +75,8 @@ int main(int argc, char **argv)
         return exchange_import(stdin, stdout, stderr, options.databases);
     if (options.fetch[0] != '\0')
         return fetch_run(options.fetch, stdin, stdout, stderr);
+    if (options.reshard[0] != '\0')
+        return reshard_run(options.reshard, stdin, stdout, stderr);
     if (options.healthcheck)
         return healthcheck_run(&options);
     warn_of_variables(&options);

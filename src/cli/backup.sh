@@ -6,7 +6,7 @@
 # beginning and end are looked at.
 # shellcheck disable=SC2153,SC2034
 set -o pipefail
-export -n REDIS_PASSWORD # only simple-kv --fetch gets it
+export -n REDIS_PASSWORD # only simple-kv --fetch and --reshard get it
 
 readonly END_BYTES=65536 # of a file, kept to find its end mark in
 readonly MAJORITY_WAIT_S=300
@@ -381,12 +381,12 @@ restore() {
 
 # A node's container has another localhost, and none of this machine's files. So a new one is started from its image.
 # Without a log driver, Docker keeps no copy of the data.
-fetch_in_container() { # --fetch ADDRESS
+run_in_container() { # --fetch ADDRESS, or --reshard STEP
     local name image address=$2 ca=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
     local -a options=(--rm --init --read-only --network host --log-driver none -e REDIS_PASSWORD -e KV_TIMEOUT)
     [[ -z ${REDIS_CA-}${REDIS_CERT-} ]] || options+=(--user 0) # these files may be private
-    local REDIS_CA=$ca
-    for name in REDIS_CA ${REDIS_CERT:+REDIS_CERT}; do
+    if [[ $1 == --fetch ]]; then local REDIS_CA=$ca; else options+=(-i -e KV_USER); fi
+    for name in ${REDIS_CA:+REDIS_CA} ${REDIS_CERT:+REDIS_CERT}; do
         [[ ${!name} == /* ]] || local "$name=$PWD/${!name}"
         options+=(-e "$name=${!name}")
         [[ ! -r ${!name} ]] || options+=(-v "${!name}:${!name}:ro")
@@ -428,7 +428,7 @@ mind_protection() { # of data that Redis has behind a password
 import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PASSWORD
     local address=$FILE status counted came keys=keys
     local -a fetch=("${PROGRAM[@]}")
-    [[ -z $CONTAINER ]] || fetch=(fetch_in_container)
+    [[ -z $CONTAINER ]] || fetch=(run_in_container)
     FILE=${FILE/:\/\/*@/://} FILE=${FILE%/} SOURCE=$WORK/dump.rdb
     [[ ! $FILE =~ ^(.*://.*)/[0-9]+$ ]] || FILE=${BASH_REMATCH[1]}
     [[ $FILE =~ :[0-9]+$ ]] || FILE+=:6379

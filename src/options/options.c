@@ -237,8 +237,8 @@ static int read_environment(struct parser *p, char **env)
 static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
-    if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->export_json || p->o->export_rdb ||
-        p->o->import_json)
+    if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->reshard[0] != '\0' ||
+        p->o->export_json || p->o->export_rdb || p->o->import_json)
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED)

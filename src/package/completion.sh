@@ -38,7 +38,7 @@ _kv_cli() {
         -n:* | --node:* | *:status:*) _simple_kv_offer "$(_kv_cli_nodes)" ;;
         *:*:-*) _simple_kv_offer "-n $(grep -oP -- '--[a-z]+(?![a-z-])' <<<"$help")" ;;
         *::*) _simple_kv_offer "$commands" ;;
-        *:backup:* | *:restore:* | *:export:* | *:import:* | *:secret:*) _filedir ;;
+        *:backup:* | *:restore:* | *:export:* | *:import:* | *:reshard:* | *:secret:*) _filedir ;;
     esac
 }
 

@@ -4,10 +4,10 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/headroom.h"
+#include "kv/server/probe.h"
 #include "net/conn.h"
 #include "net/dial.h"
 #include "net/listeners.h"
-#include "net/probe.h"
 #include "version.h"
 
 #include <errno.h>

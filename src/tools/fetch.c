@@ -18,9 +18,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define TIMEOUT_S     5 /* without KV_TIMEOUT */
-#define TIMEOUT_S_MAX 86400
-#define SCAN_COUNT    "1000"
+#define SCAN_COUNT "1000"
 /* Requests that are sent before their replies are read must fit into a pipe, or both sides wait. */
 #define WINDOW_BYTES       32768u
 #define REQUESTS_BYTES     64u /* for one key, besides its name */
@@ -39,9 +37,6 @@
 #define SHOWN_KEY_BYTES 300u
 
 #define REFUSED " was refused: "
-
-/* Those of kv-cli.sh. */
-enum { STATUS_FAILED = 1, STATUS_USAGE, STATUS_CONNECT, STATUS_SERVER };
 
 struct fetch {
     struct upstream redis;
@@ -357,26 +352,15 @@ static bool take_database(struct bytes *info, uint64_t *database, uint64_t *keys
     return false;
 }
 
-/* Returns the value of a line of INFO; empty if there is none. */
-static struct bytes info_text(struct bytes info, const char *field)
-{
-    while (info.size > 0) {
-        struct bytes line = bytes_take_until(&info, '\n');
-        if (bytes_equal(bytes_take_until(&line, ':'), bytes_text(field)))
-            return bytes_take_until(&line, '\r');
-    }
-    return info;
-}
-
 static uint64_t info_number(struct bytes info, const char *field)
 {
     uint64_t number = 0;
-    return bytes_parse_u64(info_text(info, field), &number) ? number : 0;
+    return bytes_parse_u64(upstream_info_text(info, field), &number) ? number : 0;
 }
 
 static bool info_is(struct bytes info, const char *field, const char *value)
 {
-    return bytes_equal(info_text(info, field), bytes_text(value));
+    return bytes_equal(upstream_info_text(info, field), bytes_text(value));
 }
 
 static bool has_mode(struct bytes info, const char *mode)
@@ -524,12 +508,7 @@ static int copy_server(struct fetch *f)
 static int log_in(struct fetch *f)
 {
     struct upstream_reply a;
-    struct bytes user = bytes_text(f->address.user), password = bytes_text(f->address.password);
-    if (user.size + password.size == 0)
-        return 0;
-    upstream_ask(&f->redis, user.size == 0 ? 2 : 3,
-                 (struct bytes[]){bytes_text("AUTH"), user.size == 0 ? password : user, password});
-    return expect(f, "AUTH", '+', &a);
+    return upstream_ask_login(&f->redis, &f->address) ? expect(f, "AUTH", '+', &a) : 0;
 }
 
 /* Ends a message with what the user can do. */
@@ -603,11 +582,7 @@ static void print_failure(struct fetch *f)
 
 static int copy_from_address(struct fetch *f, const char *address)
 {
-    const char *timeout = getenv("KV_TIMEOUT");
-    double timeout_s = timeout == NULL ? 0 : strtod(timeout, NULL);
-    f->redis.timeout_s = timeout_s > TIMEOUT_S_MAX ? TIMEOUT_S_MAX
-                         : timeout_s > 0           ? timeout_s
-                                                   : TIMEOUT_S;
+    f->redis.timeout_s = upstream_timeout_s();
     f->status = STATUS_CONNECT;
     if (upstream_parse_address(&f->redis, address, &f->address) != 0) {
         f->status = STATUS_USAGE;

@@ -12,6 +12,8 @@
 
 #define READ_BYTES     65536u
 #define LINE_BYTES_MAX 65536u
+#define TIMEOUT_S      5 /* without KV_TIMEOUT */
+#define TIMEOUT_S_MAX  86400
 #define SYSTEM_CA      "/etc/ssl/certs/ca-certificates.crt"
 
 int upstream_fail(struct upstream *c, const char *format, ...)
@@ -47,6 +49,12 @@ static const char *variable(const char *name, const char *otherwise)
 {
     const char *value = getenv(name);
     return value != NULL && value[0] != '\0' ? value : otherwise;
+}
+
+double upstream_timeout_s(void)
+{
+    double timeout_s = strtod(variable("KV_TIMEOUT", "0"), NULL);
+    return timeout_s > TIMEOUT_S_MAX ? TIMEOUT_S_MAX : timeout_s > 0 ? timeout_s : TIMEOUT_S;
 }
 
 int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a)
@@ -239,6 +247,16 @@ void upstream_ask(struct upstream *c, size_t count, const struct bytes *words)
     }
 }
 
+bool upstream_ask_login(struct upstream *c, const struct upstream_address *a)
+{
+    struct bytes user = bytes_text(a->user), password = bytes_text(a->password);
+    if (user.size + password.size == 0)
+        return false;
+    upstream_ask(c, user.size == 0 ? 2 : 3,
+                 (struct bytes[]){bytes_text("AUTH"), user.size == 0 ? password : user, password});
+    return true;
+}
+
 static int read_line(struct upstream *c, struct bytes *line)
 {
     for (;;) {
@@ -254,6 +272,14 @@ static int read_line(struct upstream *c, struct bytes *line)
         if (read_more(c) != 0)
             return -1;
     }
+}
+
+int upstream_read_first_line(struct upstream *c, struct bytes *line)
+{
+    if (read_line(c, line) != 0)
+        return -1;
+    line->size = c->parsed;
+    return 0;
 }
 
 int upstream_read(struct upstream *c, struct upstream_reply *reply)
@@ -278,4 +304,14 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
     reply->text = bytes_of(buffer_bytes(&c->replies).data + start, size);
     c->parsed += size + 2;
     return 0;
+}
+
+struct bytes upstream_info_text(struct bytes info, const char *field)
+{
+    while (info.size > 0) {
+        struct bytes line = bytes_take_until(&info, '\n');
+        if (bytes_equal(bytes_take_until(&line, ':'), bytes_text(field)))
+            return bytes_take_until(&line, '\r');
+    }
+    return info;
 }

@@ -1,4 +1,4 @@
-/* The connection to the Redis that --fetch copies, with or without TLS. It blocks, so only tools use it.
+/* A connection of --fetch to a Redis, or of --reshard to a node, with or without TLS. It blocks, so only tools use it.
  *
  * A function that fails returns -1, and leaves a message in `reason`. */
 #ifndef KV_TOOLS_UPSTREAM_H
@@ -12,6 +12,9 @@
 #define UPSTREAM_TEXT_BYTES   1024u
 #define UPSTREAM_SILENCE_S    60
 #define UPSTREAM_NOT_PROTOCOL "the answer is not in the protocol of Redis"
+
+/* The exit statuses of kv-cli.sh. */
+enum { STATUS_FAILED = 1, STATUS_USAGE, STATUS_CONNECT, STATUS_SERVER };
 
 /* Where a Redis is, and how to log in. */
 struct upstream_address {
@@ -42,6 +45,9 @@ struct upstream_reply {
     struct bytes text; /* borrowed until the next reply is read */
 };
 
+/* Returns KV_TIMEOUT, or its default. */
+double upstream_timeout_s(void);
+
 /* Reads redis://[USER:@]HOST[:PORT] or rediss://…, and the variables REDIS_PASSWORD, REDIS_CA and REDIS_CERT.
  * Sets only the `reason` of c. It does not repeat a wrong address, because a part of it may be a password. */
 int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a);
@@ -57,8 +63,17 @@ void upstream_close(struct upstream *c);
 /* Queues a request. The words are copied. */
 void upstream_ask(struct upstream *c, size_t count, const struct bytes *words);
 
+/* Queues AUTH. False if the address has no login. */
+bool upstream_ask_login(struct upstream *c, const struct upstream_address *a);
+
 /* Sends the queued requests if it must wait, and reads one reply; of an array, only its size. */
 int upstream_read(struct upstream *c, struct upstream_reply *reply);
+
+/* For another protocol than that of Redis: sends `requests`, and reads a line with its end. */
+int upstream_read_first_line(struct upstream *c, struct bytes *line);
+
+/* Returns the value of a line of INFO; empty if there is none. */
+struct bytes upstream_info_text(struct bytes info, const char *field);
 
 /* Sets `reason`, and returns -1. */
 __attribute__((format(printf, 2, 3))) int upstream_fail(struct upstream *c, const char *format,

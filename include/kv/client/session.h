@@ -62,6 +62,7 @@ struct session {
     bool no_touch; /* CLIENT NO-TOUCH: its reads do not count as uses of keys */
     uint8_t database; /* SELECT */
     bool is_sharded; /* it may use only the slots of this shard: shards.h */
+    bool moves_keys; /* it has sent RESHARD, so a word may be longer than --max-value */
     bool database_refused; /* the last SELECT failed: no command may use another database instead */
     struct session *caller; /* of a script's session: the one whose EVAL runs now; else NULL */
     const struct user *user; /* in clients.users; NULL = not logged in */

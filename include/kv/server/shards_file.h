@@ -14,7 +14,7 @@
 /* Reads the text of the file. Each slot must have exactly one shard.
  *
  * map      zeroed; complete on success only
- * own      the name of this node's shard
+ * own      the name of this node's shard; NULL = the caller is no node
  * Returns  false and an error that says what would be right. */
 bool shards_file_read(struct shard_map *map, struct bytes text, const char *own,
                       char error[SHARDS_FILE_ERROR_BYTES]);

@@ -330,6 +330,41 @@ static void cmd_without_effect(struct command_call *call)
         reply_ok(call->reply);
 }
 
+/* The leader port of a member that is away may not be known. */
+static uint32_t count_possible_leaders(const struct mesh *mesh)
+{
+    uint32_t count = 1;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        count += m->forgotten_ms == 0 && (m->leader_port != 0 || !mesh_hears(m));
+    }
+    return count;
+}
+
+/* For --reshard. The payload of RESTORE is a whole collection, so it can be longer than --max-value. */
+static void cmd_reshard(struct command_call *call)
+{
+    const struct shard_map *map = call->clients->shards;
+    struct buffer text;
+    if (refuse_unsharded(call))
+        return;
+    call->session->is_sharded = false;
+    call->session->moves_keys = true;
+    buffer_init(&text, call->replica->allocator);
+    buffer_printf(&text, "shard:%s\nmay_lead:%" PRIu32 "\nwith_slots:", map->shards[map->own].name,
+                  count_possible_leaders(call->clients->mesh));
+    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        if (map->shards[shard].slot_count > 0)
+            buffer_printf(&text, "%s ", map->shards[shard].name);
+    }
+    buffer_append_text(&text, "\n");
+    if (buffer_failed(&text))
+        reply_error(call->reply, "out of memory");
+    else
+        reply_info(call->reply, buffer_bytes(&text));
+    buffer_close(&text);
+}
+
 void slots_tell(const struct facts *f)
 {
     const struct shard_map *map = f->clients->shards;
@@ -362,5 +397,9 @@ const struct command commands_slots[] = {
     {"READWRITE", cmd_without_effect, "cluster", ACCESS_MONITOR, .arity = 1,
      .flags = FAST | LOADING, .usage = "", .summary = "with shards: OK, and no effect",
      .info = "+@connection"},
+    {"RESHARD", cmd_reshard, "cluster", ACCESS_ADMIN, .arity = 1,
+     .flags = ADMIN | NO_MULTI | NO_SCRIPT, .usage = "",
+     .summary =
+         "with shards, for kv-cli.sh reshard: this connection may use all slots from now on"},
     {0},
 };

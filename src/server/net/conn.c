@@ -2,7 +2,7 @@
 #include "conn.h"
 
 #include "kv/base/check.h"
-#include "probe.h"
+#include "kv/server/probe.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,5 @@
 /* Sends probes, and answers them. */
-#include "probe.h"
+#include "kv/server/probe.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
@@ -60,8 +60,7 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
     return bytes_text(text);
 }
 
-/* Notes an answer in the node. Returns false if it is none. */
-static bool take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text)
+bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text)
 {
     struct bytes line = bytes_take_until(&text, '\n'), state = bytes_take_until(&line, ' ');
     uint64_t shard = 0;
@@ -89,7 +88,8 @@ static void note_result(const struct probe *p, struct shard_map *map, struct sha
 {
     enum shard_health was = n->health;
     uint64_t pause_ms = (uint64_t)map->node_count * PROBE_PAUSE_PER_NODE_MS;
-    bool answered = is_answered(p) && take_answer(map, n, bytes_of(p->answer, p->answer_bytes));
+    bool answered =
+        is_answered(p) && probe_take_answer(map, n, bytes_of(p->answer, p->answer_bytes));
     if (!answered)
         n->health = SHARD_NODE_DOWN;
     snprintf(n->ip, sizeof n->ip, "%s", n->health > SHARD_NODE_UNKNOWN ? p->ip : "");

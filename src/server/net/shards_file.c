@@ -158,7 +158,7 @@ bool shards_file_read(struct shard_map *map, struct bytes text, const char *own,
                               (unsigned)slot, (unsigned)shard_map_range_end(map, slot) - 1,
                               SHARD_SLOTS - 1);
     }
-    map->own = (uint8_t)find_shard(map, bytes_text(own));
+    map->own = own == NULL ? 0 : (uint8_t)find_shard(map, bytes_text(own));
     if (map->own == map->shard_count)
         return map_refuse(&r, "expected a line for the shard of this node, %s (--shard)", own);
     shard_map_seal(map);

@@ -2,9 +2,10 @@
  *
  * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with one line, and closes
  * the connection. Neither side sends a secret, so a probe needs no password and no TLS. docs/protocol.md has the line. */
-#ifndef KV_SERVER_NET_PROBE_H
-#define KV_SERVER_NET_PROBE_H
+#ifndef KV_SERVER_PROBE_H
+#define KV_SERVER_PROBE_H
 
+#include "kv/client/shard_map.h"
 #include "kv/server/loop.h"
 
 #define PROBE_MAGIC        "\0KVM" /* as long as FRAME_MAGIC */
@@ -13,6 +14,9 @@
 /* Writes this node's answer to a probe, and returns it. s: the session of the probe's connection. */
 struct bytes probe_answer(const struct loop *l, const struct session *s,
                           char text[PROBE_ANSWER_BYTES]);
+
+/* Notes an answer in the node. Returns false if it is none. */
+bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text);
 
 /* Starts the probes that are due, and cancels those that take longer than --leader-timeout. */
 void probes_tick(struct loop *l);
