@@ -6,9 +6,10 @@ import subprocess
 import sys
 from contextlib import ExitStack
 
-from kvtest import REPOSITORY, eventually
+from clitest import CONNECT, SERVER, Cli
+from kvtest import BINARY, REPOSITORY, eventually
 from leadertest import connect, followers, wait_leader
-from shardtest import Shards, leader_address
+from shardtest import Shards, give_map, leader_address
 
 TAGS = {"a": "{bar}", "b": "{foo}"}
 MORE_ROUNDS = 12 if os.environ.get("KV_LONG") else 0
@@ -56,10 +57,28 @@ def values_of(nodes, keys):
     return eventually(read, 30, "a leader answers")
 
 
-def test_no_answered_write_is_lost_while_nodes_are_killed(kv, node_packages):
-    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, size={"a": 3, "b": 3})
+def move_to_third_shard(kv, shards):
+    """It gets the slots of both tags."""
+    path = kv.directory / "new.shards"
+    path.write_text(shards.text({"a": "0-4999", "b": "12500-16383", "c": "5000-12499"}))
+
+    def run(step):  # a stall can change a leader, and the command then must run again
+        done = Cli(shards.nodes, KV_BINARY=str(BINARY), KV_TIMEOUT="60")("reshard", step, path)
+        assert done.returncode in (0, CONNECT, SERVER), done
+        return done.returncode == 0
+
+    eventually(lambda: run("copy"), 60, "the keys are copied while two nodes are down")
+    for node in shards.nodes:
+        if not node.running:
+            node.start().wait_ready()
+        give_map(node, path.read_text())
+    eventually(lambda: run("finish"), 60, "the old copies are deleted")
+
+
+def test_no_answered_write_is_lost_while_nodes_are_killed_and_a_shard_is_added(kv, node_packages):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383", "c": "-"}, size={"a": 3, "b": 3})
     source = random.Random(1)
-    addresses = [leader_address(node) for node in shards.nodes]
+    addresses = [leader_address(node) for name in TAGS for node in shards[name]]
 
     def kill_and_write(victims):
         for node in victims:
@@ -87,6 +106,7 @@ def test_no_answered_write_is_lost_while_nodes_are_killed(kv, node_packages):
             eventually(lambda writer=writer: "finished" in writer.out.read_text(), 60, f"{writer.library} finishes")
         eventually(lambda: jobs.said("wrote") <= jobs.said("ran"), 60, "each accepted job has run")
 
-    for name, tag in TAGS.items():
+    move_to_third_shard(kv, shards)
+    for tag in TAGS.values():
         keys = sorted(key for writer in plain for key in writer.said("wrote", tag))
-        assert values_of(shards[name], keys) == [key.removeprefix(tag).encode() for key in keys]
+        assert values_of(shards["c"], keys) == [key.removeprefix(tag).encode() for key in keys]
