@@ -5,7 +5,7 @@
 #   kubectl apply -f docker/kubernetes.yml
 #
 # Applications connect to simple-kv:6379, where the leader answers, or to simple-kv:8080, where any node that
-# is ready does. docs/kubernetes.md explains the rest.
+# is ready does. docs/guide/kubernetes.md explains the rest.
 #
 # After a change of the chart, replace all lines below with the output of `helm template simple-kv docker/chart`.
 ---

@@ -1,4 +1,4 @@
-# The values of the chart, with their defaults. docs/kubernetes.md has examples.
+# The values of the chart, with their defaults. docs/guide/kubernetes.md has examples.
 
 # The name of the service, and the beginning of all other names. The default is RELEASE-simple-kv, or the name of the
 # release if it contains "simple-kv". With another name, the nodes get new, empty disks.
@@ -34,7 +34,7 @@ tls:
   existingSecret: ""          # a secret with tls.crt and tls.key. Clients must then use TLS
   clientCertificates: false   # true: clients need a certificate that ca.crt of this secret has signed
 
-# Further options of the nodes, such as "fsync: always". docs/configuration.md explains them.
+# Further options of the nodes, such as "fsync: always". docs/reference/options.md explains them.
 options: {}
 
 # Scheduling, as in the spec of a pod.
@@ -67,7 +67,7 @@ serviceMonitor:
   interval: 15s
 
 # The shards and their slots, such as {a: 0-8191, b: 8192-16383}. Shard "a" has the nodes and the data of the release
-# without shards. Read docs/kubernetes.md before you change the slots: Helm does not move keys.
+# without shards. Read docs/guide/kubernetes.md before you change the slots: Helm does not move keys.
 shards: {}
 
 # The DNS domain of the Kubernetes cluster, for the addresses in the map of shards.

@@ -16,7 +16,7 @@ from securitytest import PASSWORD
 from test_chart import MANY_VALUES
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
-DOCUMENT = (REPOSITORY / "docs/kubernetes.md").read_text()
+DOCUMENT = (REPOSITORY / "docs/guide/kubernetes.md").read_text()
 READY_TIMEOUT_S = 180
 
 # Stands in for the definition that the Prometheus Operator installs.

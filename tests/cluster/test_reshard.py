@@ -1,4 +1,4 @@
-"""`kv-cli.sh reshard` adds a shard, and loses nothing (docs/sharding.md)."""
+"""`kv-cli.sh reshard` adds a shard, and loses nothing (docs/guide/sharding.md)."""
 
 import pytest
 

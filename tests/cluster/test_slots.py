@@ -1,4 +1,4 @@
-"""docs/sharding.md: the map, CLUSTER, MOVED and CROSSSLOT, and the probes."""
+"""docs/guide/sharding.md: the map, CLUSTER, MOVED and CROSSSLOT, and the probes."""
 
 import urllib.request
 

@@ -1,4 +1,4 @@
-"""docker/kubernetes.yml in a real Kubernetes: what its first lines and docs/kubernetes.md tell a reader to do."""
+"""docker/kubernetes.yml in a real Kubernetes: what its first lines and docs/guide/kubernetes.md tell a reader to do."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from kubernetes import Kubernetes
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
 MANIFEST = kv.REPOSITORY / "docker/kubernetes.yml"
-DOCUMENT = (kv.REPOSITORY / "docs/kubernetes.md").read_text()
+DOCUMENT = (kv.REPOSITORY / "docs/guide/kubernetes.md").read_text()
 NODES = ("simple-kv-0", "simple-kv-1", "simple-kv-2")
 ROLL_TIMEOUT_S = 180
 

@@ -20,7 +20,7 @@ without shards. */}}
 {{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
 {{- end -}}
 
-{{/* The --max-memory for a container's limit. "Plan the memory" in docs/operations.md explains the numbers. */}}
+{{/* The --max-memory for a container's limit. "Plan the memory" in docs/guide/deploy.md explains the numbers. */}}
 {{- define "simple-kv.maxMemory" -}}
 {{- $limit := include "simple-kv.text" . -}}
 {{- $number := regexFind "^[0-9.]+" $limit -}}

@@ -1,4 +1,4 @@
-/* The map of the shards: which cluster has which slots, and what this node knows of their nodes (docs/sharding.md). */
+/* The map of the shards: which cluster has which slots, and what this node knows of their nodes (docs/guide/sharding.md). */
 #ifndef KV_CLIENT_SHARD_MAP_H
 #define KV_CLIENT_SHARD_MAP_H
 

@@ -1,4 +1,4 @@
-/* --reshard: moves keys to the shards that own their slots in a new map. docs/sharding.md describes the steps. */
+/* --reshard: moves keys to the shards that own their slots in a new map. docs/guide/sharding.md describes the steps. */
 #ifndef KV_TOOLS_RESHARD_H
 #define KV_TOOLS_RESHARD_H
 

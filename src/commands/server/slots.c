@@ -387,19 +387,18 @@ void slots_tell(const struct facts *f)
 
 const struct command commands_slots[] = {
     {"ASKING", cmd_without_effect, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST,
-     .usage = "", .summary = "with shards: OK, and no effect", .info = "+@connection"},
+     .usage = "", .summary = "Returns OK with shards, and has no effect.", .info = "+@connection"},
     {"CLUSTER", cmd_cluster, "cluster", ACCESS_MONITOR, .arity = -2, .flags = LOADING,
      .usage = "subcommand [argument ...]",
-     .summary = "with shards: which nodes have which slots; CLUSTER HELP",
+     .summary = "Describes the shards, their slots and their nodes. See CLUSTER HELP.",
      .info = "-loading -stale"},
     {"READONLY", cmd_without_effect, "cluster", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING,
-     .usage = "", .summary = "with shards: OK, and no effect", .info = "+@connection"},
+     .usage = "", .summary = "Returns OK with shards, and has no effect.", .info = "+@connection"},
     {"READWRITE", cmd_without_effect, "cluster", ACCESS_MONITOR, .arity = 1,
-     .flags = FAST | LOADING, .usage = "", .summary = "with shards: OK, and no effect",
+     .flags = FAST | LOADING, .usage = "", .summary = "Returns OK with shards, and has no effect.",
      .info = "+@connection"},
     {"RESHARD", cmd_reshard, "cluster", ACCESS_ADMIN, .arity = 1,
      .flags = ADMIN | NO_MULTI | NO_SCRIPT, .usage = "",
-     .summary =
-         "with shards, for kv-cli.sh reshard: this connection may use all slots from now on"},
+     .summary = "Lets this connection use the keys of all slots, for kv-cli.sh reshard."},
     {0},
 };
