@@ -160,8 +160,8 @@ def rules(watched):
 
 def test_the_page_lists_every_alert(rules):
     listed = re.findall(r"^\| `(\w+)` \| (critical|warning) \|.*\((\S+)\) \|$", PAGE, re.M)
-    assert listed == [(rule["name"], rule["labels"]["severity"], rule["annotations"]["runbook"].removeprefix("docs/guide/"))
-                      for rule in rules]
+    assert listed == [(rule["name"], rule["labels"]["severity"],
+                       rule["annotations"]["runbook"].removeprefix("docs/guide/")) for rule in rules]
 
 
 def test_every_metric_of_the_alerts_exists(watched, rules):
