@@ -19,8 +19,9 @@ from securitytest import PASSWORD, Client, replace_text
 
 CHART = REPOSITORY / "docker/chart"
 MANIFEST = REPOSITORY / "docker/kubernetes.yml"
+DOCUMENT = REPOSITORY / "docs/guide/kubernetes.md"
 HELM = shutil.which("helm", path=os.environ.get("KV_TEST_PROGRAMS"))
-HELM_TIMEOUT_S = 300
+COMMAND_TIMEOUT_S = 300
 NAMESPACE = "shop"
 DOCKERFILE = (REPOSITORY / "Dockerfile").read_text()
 IMAGE_VARIABLES = dict(word.split("=") for line in re.findall(r"^ENV (.*)", DOCKERFILE, re.M) for word in line.split())
@@ -35,7 +36,7 @@ class Refused(Exception):
 def helm(*words, values=None, config=os.devnull):
     """Helm sees only the Kubernetes in `config`, never one of the person who runs the tests."""
     done = subprocess.run([HELM, *map(str, words), *([] if values is None else ["--values", "-"])],
-                          input=json.dumps(values), capture_output=True, text=True, timeout=HELM_TIMEOUT_S,
+                          input=json.dumps(values), capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S,
                           env={"KUBECONFIG": str(config), "HOME": "/nonexistent", "GOGC": "off"})
     if done.returncode != 0:
         raise Refused(done.stderr)
@@ -105,6 +106,13 @@ class Pod(Node):
                 files = files_of(objects["ConfigMap/" + volume["configMap"]["name"]])
             for key, text in files.items():
                 replace_text(path / key, text)
+
+    def execute(self, command, stdin):
+        """As `kubectl exec` runs a command of the shell."""
+        variables = {**self.env, "PATH": f"{os.path.dirname(self.binary)}:{os.environ['PATH']}"}
+        with self.inside():
+            return subprocess.run([*self.prefix, "sh", "-c", command], input=stdin, capture_output=True, text=True,
+                                  env=variables, timeout=COMMAND_TIMEOUT_S)
 
     def port_named(self, name):
         return next(port["containerPort"] for port in self.container["ports"] if port["name"] == name)

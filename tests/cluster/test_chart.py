@@ -8,7 +8,8 @@ import pytest
 import yaml
 
 import netns
-from chart import CHART, MANIFEST, Pods, Refused, files_of, needs_helm, objects_in, render, secret, variables_of
+from chart import (CHART, DOCUMENT, MANIFEST, Pods, Refused, files_of, needs_helm, objects_in, render, secret,
+                   variables_of)
 from kvtest import MIB, REPOSITORY, eventually
 from securitytest import PASSWORD, Authority, password_of, user_line
 
@@ -193,17 +194,28 @@ def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
     assert "simplekv_credentials_valid 1" in pods.get(pods[first], endpoint["port"], "/metrics", login)
 
 
-def test_shards_start_from_the_output_of_the_chart_and_follow_its_map_without_a_restart(network, kv):
+def test_shards_start_from_the_output_of_the_chart_and_keys_move_as_the_document_says(network, kv):
     values = {"nodes": 2, "password": PASSWORD, "storage": {"enabled": False}}
     pods = Pods(kv, network)
     pods.apply(render({**values, "shards": {"a": "0-16383", "b": "-"}}))
-    eventually(lambda: pods.ask("simple-kv-1", "GET", "foo") is None, 60, "shard a has all slots")
-
-    pods.apply(render({**values, "shards": {"a": "0-8191", "b": "8192-16383"}}))
-    for pod in kv.nodes:
-        pod.send_signal(signal.SIGHUP)  # otherwise a node takes up to 10 s to see the new file
-    moved = re.compile(rb"MOVED 12182 (simple-kv-b-[01])\.simple-kv-b-nodes\.shop\.svc\.cluster\.local:6379")
-    owner = eventually(lambda: moved.fullmatch(pods.ask("simple-kv-1", "GET", "foo") or b""), 60, "the key moves")
-    eventually(lambda: pods.ask(owner.group(1).decode(), "SET", "foo", "1") == b"OK", 60, "shard b takes the key")
+    eventually(lambda: pods.ask("simple-kv-1", "SET", "foo", "1") == b"OK", 60, "shard a has all slots")
     # Otherwise a pod that gets the old address of another shard's pod would join this shard.
     assert pods["simple-kv-0"].env.get("KV_CLUSTER") != pods["simple-kv-b-0"].env["KV_CLUSTER"]
+
+    split = render({**values, "shards": {"a": "0-8191", "b": "8192-16383"}})
+    name, command = re.search(r"kubectl exec -i (\S+) -- sh -c '(.*)' <new.conf", DOCUMENT.read_text()).groups()
+
+    def reshard(step):
+        """An election can interrupt it, and the document then says to run it again."""
+        done = pods[name].execute(command.replace("copy", step), split["ConfigMap/simple-kv-shards"]["data"]["shards"])
+        print(done.stdout, done.stderr)
+        return done.returncode == 0
+
+    eventually(lambda: reshard("copy"), 60, "the keys are copied")
+    pods.apply(split)
+    for pod in kv.nodes:
+        pod.send_signal(signal.SIGHUP)  # otherwise a node takes up to 10 s to see the new file
+    eventually(lambda: reshard("finish"), 60, "the old keys are deleted")
+    moved = re.compile(rb"MOVED 12182 (simple-kv-b-[01])\.simple-kv-b-nodes\.shop\.svc\.cluster\.local:6379")
+    owner = eventually(lambda: moved.fullmatch(pods.ask("simple-kv-1", "GET", "foo")), 60, "shard a redirects")
+    eventually(lambda: pods.ask(owner.group(1).decode(), "GET", "foo") == b"1", 60, "shard b has the key")

@@ -9,14 +9,13 @@ from contextlib import ExitStack
 
 import pytest
 
-from chart import CHART, MANIFEST, Refused, files_of, helm, needs_helm, variables_of
+from chart import CHART, DOCUMENT, MANIFEST, Refused, files_of, helm, needs_helm, variables_of
 from discoverytest import Service
-from kvtest import REPOSITORY, eventually, free_ports
+from kvtest import eventually, free_ports
 from securitytest import PASSWORD
 from test_chart import MANY_VALUES
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
-DOCUMENT = (REPOSITORY / "docs/guide/kubernetes.md").read_text()
 READY_TIMEOUT_S = 180
 
 # Stands in for the definition that the Prometheus Operator installs.
@@ -166,7 +165,7 @@ def test_helm_takes_over_the_manifest_without_a_restart(plane):
     space.kubectl("apply", "--filename", MANIFEST)
     space.wait_pods(simple_kv=3)
     before = space.get("statefulset/simple-kv")
-    command = re.search(r"^helm (.*--take-ownership.*)$", DOCUMENT, re.M).group(1)
+    command = re.search(r"^helm (.*--take-ownership.*)$", DOCUMENT.read_text(), re.M).group(1)
     space.helm(*shlex.split(command.replace("docker/chart", str(CHART)).replace("--values values.yaml", "")))
     after = space.get("statefulset/simple-kv")
     assert (after["metadata"]["uid"], after["spec"]) == (before["metadata"]["uid"], before["spec"])
