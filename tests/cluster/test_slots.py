@@ -118,6 +118,18 @@ def test_a_new_map_sends_waiting_clients_on_and_shows_until_all_nodes_have_it(kv
     eventually(lambda: f"{b.address} is no leader port of shard b" in page_of(a), 15, "the local port is noticed")
 
 
+def test_a_new_map_waits_for_the_end_of_a_script(kv):
+    shards = Shards(kv, HALVES, script_timeout="10ms")
+    a = shards["a"][0]
+    with connect(a) as client:
+        client.send(encode(["EVAL", "while true do redis.call('GET', KEYS[1]) end", 1, OF_A]))
+        eventually(lambda: "script" in a.cmd("GET", OF_A), 15, "the script has paused")
+        give_map(a, shards.text({"a": "-", "b": "0-16383"}))
+        assert "script" in a.cmd("GET", OF_A) and a.cmd("SCRIPT", "KILL") == "OK"
+        assert b"killed" in client.reply().raw
+        eventually(lambda: client.ask("GET", OF_A).raw.startswith(b"-MOVED"), 15, "the map takes effect")
+
+
 @pytest.mark.parametrize("text, error", [
     ("a 0-9000 h:1\nb 9000-16383 h:2", "line 2: slot 9000 belongs to shard a already"),
     ("a 0-16382 h:1", "no shard has the slots 16383-16383")])
