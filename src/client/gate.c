@@ -145,11 +145,11 @@ static bool database_is_selected(const struct command_call *call)
     return false;
 }
 
-/* The two flags lie side by side, so the usual case takes one comparison. */
+/* Every command runs this, so the usual case takes one branch. */
 static inline bool keys_are_in_reach(struct command_call *call)
 {
     const struct session *s = call->session;
-    if (!s->is_sharded && !s->database_refused)
+    if ((s->is_sharded | s->database_refused) == 0)
         return true;
     return database_is_selected(call) && (!s->is_sharded || shards_allow(call));
 }
