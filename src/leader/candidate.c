@@ -109,11 +109,19 @@ static uint64_t latest_term(const struct mesh *mesh, struct moment now)
     return latest;
 }
 
-/* If out of memory, the next step tries again. */
+static uint64_t answered_round(const struct vote *v)
+{
+    return v->answer.round;
+}
+
+/* A leader that has stood still can hear of its successor while it still has old votes. A term taken with these would
+ * depose the successor. If out of memory, the next step tries again. */
 static void take_term(struct mesh *mesh, struct moment now)
 {
     struct replica *r = mesh->replica;
-    if (r->log.term != 0 || replica_is_paused(r))
+    mesh->election.own.answer.round = UINT64_MAX;
+    if (r->log.term != 0 || replica_is_paused(r) ||
+        quorum_value(mesh, now, answered_round) < mesh->election.deposed_round)
         return;
     uint64_t term = oplog_next_term(latest_term(mesh, now), random_next(&r->random));
     if (term <= r->log.now.promised || replica_promise(r, term) != 0)
@@ -226,6 +234,8 @@ void candidate_step(struct mesh *mesh, struct moment now)
     if (e->began != 0 &&
         (!has_votes || is_outdated)) /* it may be the only voter that knows its own clock */
         e->led_ms = stamp_greater(e->led_ms, now.wall_ms);
+    if (e->began != 0 && is_outdated)
+        e->deposed_round = requests_next_round(e, true);
     if ((!has_votes || is_outdated) && (e->term != 0 || e->began != 0))
         candidate_give_up(mesh);
     if (r->log.term != 0 && r->log.term != e->term)

@@ -68,6 +68,25 @@ PAIR_TEST(3, log_hides_the_tail_from_the_local_port_which_does_not_wait)
     session_close(&v.session);
 }
 
+/* The leader stands still until the others have elected another one. It then reads the answer of one voter long before
+ * that of the other. */
+PAIR_TEST(3, log_keeps_its_new_leader_when_the_old_one_wakes_with_an_old_vote)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    const struct election *next = &p->nodes[1].node->mesh.election;
+    p->nodes[0].node->replica.config.leader_timeout_ms = 60000; /* it notices no silence */
+    p->stalled[0][1] = p->stalled[1][0] = p->stalled[0][2] = p->stalled[2][0] = true;
+    while (next->began == 0)
+        pair_run(p, PAIR_STEP_MS);
+    uint64_t term = next->term;
+    p->stalled[0][2] = p->stalled[2][0] = false;
+    pair_run(p, 500);
+    p->stalled[0][1] = p->stalled[1][0] = false;
+    pair_run(p, 3000);
+    assert_true(next->began != 0 && next->term == term);
+}
+
 #define SESSIONS 40u
 
 /* line: has one %u. */

@@ -127,6 +127,7 @@ struct election {
     uint64_t term; /* that it asks for, or leads in; 0 = none */
     uint64_t round; /* the last one that was sent on any link */
     uint64_t wanted, wanted_of_all; /* this round is due: for the near voters; for all */
+    uint64_t deposed_round; /* the first one after it has last lost the lead to a later term */
     uint64_t answers; /* how many have come */
 
     /* as the leader */
