@@ -254,6 +254,18 @@ static void read_page(struct reshard *r, uint32_t shard, enum pass pass, uint64_
         reshard_node_fail(n, STATUS_FAILED, "this program is out of memory");
 }
 
+/* A shard that evicts could drop a copy after the old one is deleted, or the note that protects a key. */
+static int check_keeps_keys(const struct reshard *r, const struct reshard_node *n)
+{
+    struct bytes policy = reshard_node_info(n, "policy");
+    if (bytes_equal(policy, bytes_text("noeviction")))
+        return 0;
+    return complain(r, STATUS_FAILED,
+                    "shard %s could evict the keys that it gets (%.*s); send it CONFIG SET "
+                    "maxmemory-policy noeviction, and set its policy again after the move",
+                    n->shard, (int)policy.size, policy.data);
+}
+
 /* Handles the keys of r->page that have this other shard. Returns a status. */
 static int move_page(struct reshard *r, uint32_t shard, uint32_t other, enum pass pass)
 {
@@ -276,6 +288,9 @@ static int move_page(struct reshard *r, uint32_t shard, uint32_t other, enum pas
     }
     if (buffer_failed(&r->names))
         return complain(r, STATUS_FAILED, "out of memory");
+    int status = move.from != NULL && buffer_size(&r->names) > 0 ? check_keeps_keys(r, move.to) : 0;
+    if (status != 0)
+        return status;
     /* The buffer contains only struct bytes, so it is aligned. */
     reshard_keys(&move, (const void *)buffer_bytes(&r->names).data,
                  buffer_size(&r->names) / sizeof(struct bytes));
@@ -335,11 +350,10 @@ static int tell_result(const struct reshard *r)
     print_count(r, "keys deleted on their old shard", c->deleted);
     fflush(r->out);
     if (c->unequal > 0)
-        complain(
-            r, 0,
-            "clients have written on the new shard, or it has evicted keys. Both copies of the "
-            "listed keys are kept. Correct the new copies if needed, and run: reshard finish "
-            "--keep-new");
+        complain(r, 0,
+                 "clients have written on the new shard. Both copies of the "
+                 "listed keys are kept. Correct the new copies if needed, and run: reshard finish "
+                 "--keep-new");
     if (c->busy > 0)
         complain(r, 0, "clients are writing; stop the applications, and run this command again");
     if (c->unequal + c->busy > 0)

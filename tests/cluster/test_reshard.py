@@ -194,7 +194,10 @@ def test_a_write_just_before_one_of_the_move_is_not_lost(kv, command, shard, old
 
 def test_a_new_shard_without_room_stops_the_move_and_the_old_map_calls_it_off(shards):
     shards.run("a", *(["SET", f"{FROM_A}{i}", "x" * 500_000] for i in range(6)))
-    shards.run("c", "CONFIG SET maxmemory 2000000")
+    shards.run("c", "CONFIG SET maxmemory 2000000", "CONFIG SET maxmemory-policy allkeys-lru")
+    fails(shards.reshard("copy"), 1, "shard c could evict", "maxmemory-policy noeviction")
+    assert shards.run("c", "DBSIZE") == 0
+    shards.run("c", "CONFIG SET maxmemory-policy noeviction")
     fails(shards.reshard("copy"), SERVER, "shard c", "OOM", f'stopped at the key "{FROM_A}')
     shards.run("c", "CONFIG SET maxmemory 0")
     assert "written since" not in shards.must("copy")

@@ -351,8 +351,9 @@ static void cmd_reshard(struct command_call *call)
     call->session->is_sharded = false;
     call->session->moves_keys = true;
     buffer_init(&text, call->replica->allocator);
-    buffer_printf(&text, "shard:%s\nmay_lead:%" PRIu32 "\nwith_slots:", map->shards[map->own].name,
-                  count_possible_leaders(call->clients->mesh));
+    buffer_printf(&text, "shard:%s\nmay_lead:%" PRIu32 "\npolicy:%s\nwith_slots:",
+                  map->shards[map->own].name, count_possible_leaders(call->clients->mesh),
+                  eviction_policy_name(call->replica->config.eviction_policy));
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
         if (map->shards[shard].slot_count > 0)
             buffer_printf(&text, "%s ", map->shards[shard].name);
