@@ -102,6 +102,15 @@ def test_the_single_file_of_redis_6_loads(kv, tmp_path):
             assert data_of(node) == contents(conn)
 
 
+def test_the_files_of_a_replica_bring_no_deleted_key_back(kv, tmp_path):
+    def start(name, *lines, **options):
+        return kv.node(name, data_dir=directory_with(tmp_path / name, {"appendonly.aof": commands(*lines)}), **options)
+    first = start("primary", "SET kept 1", "SET session 1", "DEL session").wait_ready()
+    second = start("replica", "SET kept 1", "SET session 1", peers=first.address).wait_ready()
+    second.wait_log("that this node has read is not loaded")
+    assert values_of(first) == values_of(second) == {"kept": b"1"}
+
+
 def test_keys_expire_only_after_the_last_command(kv, tmp_path):
     def expired(name):
         return b"\xfc" + (10**12).to_bytes(8, "little") + b"\x01\x01" + name + b"\x01\x01a"

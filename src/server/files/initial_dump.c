@@ -21,6 +21,9 @@
 
 #define FILE_MODE 0640
 
+/* Append-only files have no repl-id. All count as those of one Redis: a replica's would bring deleted keys back. */
+#define REDIS_OF_AOF 1u
+
 static bool has_suffix(const char *name, const char *suffix)
 {
     size_t size = strlen(name), wanted = strlen(suffix);
@@ -95,10 +98,11 @@ static void survey_lack(void *context, const struct rdb_key *key, const char *wh
 }
 
 /* Reads the whole dump, and returns to its beginning. Expired keys count, so the result does not depend on the time.
- * *origin: 0 if the dump has no keys. Damage is no error here, because the conversion explains it. */
-static int find_origin(FILE *dump, uint64_t *origin, struct allocator *allocator)
+ * redis: for a dump without a repl-id; 0 = unknown. *origin: 0 if the dump has no keys. Damage is no error here, because
+ * the conversion explains it. */
+static int find_origin(FILE *dump, uint64_t redis, uint64_t *origin, struct allocator *allocator)
 {
-    struct survey s = {0};
+    struct survey s = {.redis = redis};
     struct rdb_outcome outcome;
     const uint64_t no_time = 0;
     const struct rdb_source source = {.read = survey_read, .context = &s};
@@ -174,14 +178,15 @@ static int choose_stamp(struct redis_dump *r)
     return -ERANGE;
 }
 
-static int convert_into(struct redis_dump *r, FILE *dump, int fd, struct allocator *allocator)
+static int convert_into(struct redis_dump *r, FILE *dump, uint64_t redis, int fd,
+                        struct allocator *allocator)
 {
     FILE *out = fdopen(fd, "wb");
     if (out == NULL) {
         close(fd);
         return -ENOMEM;
     }
-    int error = find_origin(dump, &r->origin, allocator);
+    int error = find_origin(dump, redis, &r->origin, allocator);
     if (error == 0 && r->origin != 0)
         error = choose_stamp(r);
     if (error == 0)
@@ -192,8 +197,8 @@ static int convert_into(struct redis_dump *r, FILE *dump, int fd, struct allocat
     return error;
 }
 
-bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
-                          const struct options *o, struct log *log)
+static bool convert(struct file_disk *d, FILE *dump, uint64_t redis, const char *name,
+                    const struct options *o, struct log *log)
 {
     struct redis_dump r = {.databases = o->databases,
                            .skip_unsupported = o->skip_unsupported,
@@ -202,13 +207,19 @@ bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                            .context = log};
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
-    int error = fd < 0 ? -errno : convert_into(&r, dump, fd, d->allocator);
+    int error = fd < 0 ? -errno : convert_into(&r, dump, redis, fd, d->allocator);
     if (error == 0)
         return true;
     log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", name,
               r.reason[0] != 0 ? r.reason : strerror(-error));
     unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return false;
+}
+
+bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
+                          const struct options *o, struct log *log)
+{
+    return convert(d, dump, 0, name, o, log);
 }
 
 /* Returns a file without a name; NULL after setting the reason. */
@@ -234,7 +245,7 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
     malloc_trim(0); /* the node keeps small keys in slabs, and would not use this memory again */
     if (converted)
-        converted = initial_dump_convert(d, dump, aof->name, o, log);
+        converted = convert(d, dump, REDIS_OF_AOF, aof->name, o, log);
     else
         log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", aof->name,
                   aof->reason);
