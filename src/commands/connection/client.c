@@ -381,8 +381,8 @@ static void cmd_client_setinfo(struct command_call *call)
         reply_error(call->reply, "Unrecognized option '%.*s'",
                     (int)(option.size < 128 ? option.size : 128), (const char *)option.data);
     else if (!session_label_is_valid(call->words[3]))
-        reply_error(call->reply, "%s cannot contain spaces, newlines or special characters.",
-                    name ? "lib-name" : "lib-ver");
+        reply_error(call->reply, "%.*s cannot contain spaces, newlines or special characters.",
+                    (int)option.size, (const char *)option.data);
     else
         set_label(call, name ? SESSION_LIBRARY_NAME : SESSION_LIBRARY_VERSION, call->words[3]);
 }
