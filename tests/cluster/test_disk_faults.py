@@ -93,7 +93,7 @@ def test_failing_writes_are_refused_and_reads_go_on(kv, faults, tmp_path, error,
     first, second = refusal(node, "first"), refusal(node, "second")
     for reply in (first, second):
         assert reply.startswith("ERROR") and text in reply, reply
-    assert "reads go on" in second
+    assert "reads still work" in second
     assert_holds(node, pairs)
     assert text in node.info()["disk_error"]
     with node.connect() as conn:
