@@ -119,7 +119,7 @@ void link_on_delta_request(struct link *l, struct moment now, struct frame_reade
     if (l->replica->refilling) {
         /* This node may have records that were deleted elsewhere. A receiver that must be refilled,
          * too, would take the delta for a complete comparison. */
-        link_fail(l, "%s has a damaged disk, and must first get its own data back",
+        link_fail(l, "%s must first get its own data back, after damage to its disk",
                   l->replica->config.name);
         return;
     }
