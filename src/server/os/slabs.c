@@ -126,7 +126,7 @@ size_t slabs_region_bytes(void)
 {
     struct rlimit addresses;
     const char *preloaded = getenv("LD_PRELOAD");
-    if (SANITIZED || (preloaded != NULL && strstr(preloaded, "vgpreload_memcheck") != NULL))
+    if ((preloaded != NULL && strstr(preloaded, "vgpreload_memcheck") != NULL) || SANITIZED)
         return 0;
     if (sizeof(void *) < sizeof(uint64_t) || getrlimit(RLIMIT_AS, &addresses) != 0 ||
         addresses.rlim_cur != RLIM_INFINITY)
