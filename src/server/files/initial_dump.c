@@ -197,8 +197,14 @@ static int convert_into(struct redis_dump *r, FILE *dump, uint64_t redis, int fd
     return error;
 }
 
-static bool convert(struct file_disk *d, FILE *dump, uint64_t redis, const char *name,
-                    const struct options *o, struct log *log)
+struct source {
+    FILE *dump;
+    uint64_t redis; /* see find_origin() */
+    const char *name; /* for the log */
+};
+
+static bool convert(struct file_disk *d, struct source from, const struct options *o,
+                    struct log *log)
 {
     struct redis_dump r = {.databases = o->databases,
                            .skip_unsupported = o->skip_unsupported,
@@ -207,10 +213,10 @@ static bool convert(struct file_disk *d, FILE *dump, uint64_t redis, const char 
                            .context = log};
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
-    int error = fd < 0 ? -errno : convert_into(&r, dump, redis, fd, d->allocator);
+    int error = fd < 0 ? -errno : convert_into(&r, from.dump, from.redis, fd, d->allocator);
     if (error == 0)
         return true;
-    log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", name,
+    log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", from.name,
               r.reason[0] != 0 ? r.reason : strerror(-error));
     unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return false;
@@ -219,7 +225,7 @@ static bool convert(struct file_disk *d, FILE *dump, uint64_t redis, const char 
 bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                           const struct options *o, struct log *log)
 {
-    return convert(d, dump, 0, name, o, log);
+    return convert(d, (struct source){dump, 0, name}, o, log);
 }
 
 /* Returns a file without a name; NULL after setting the reason. */
@@ -245,7 +251,7 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
     malloc_trim(0); /* the node keeps small keys in slabs, and would not use this memory again */
     if (converted)
-        converted = convert(d, dump, REDIS_OF_AOF, aof->name, o, log);
+        converted = convert(d, (struct source){dump, REDIS_OF_AOF, aof->name}, o, log);
     else
         log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", aof->name,
                   aof->reason);
