@@ -24,15 +24,14 @@ void option_describe_expected(const struct option *option, char out[OPTIONS_EXPE
         value_format_size(min, option->min);
         value_format_size(max, option->max);
         snprintf(out, OPTIONS_EXPECTED_BYTES,
-                 "a size from %s to %s: bytes, or a number with the unit KiB, MiB or GiB", min,
-                 max);
+                 "a size from %s to %s: bytes, or a whole number with KiB, MiB or GiB", min, max);
         break;
     case OPTION_TIME:
         value_format_time(min, option->min);
         value_format_time(max, option->max);
         snprintf(out, OPTIONS_EXPECTED_BYTES,
-                 "a time from %s to %s: milliseconds, or a number with the unit ms, s, m, h or d",
-                 min, max);
+                 "a time from %s to %s: milliseconds, or a whole number with ms, s, m, h or d", min,
+                 max);
         break;
     case OPTION_CHOICE:
     case OPTION_WORD:
