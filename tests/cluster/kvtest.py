@@ -283,7 +283,7 @@ class Node:
             self.options.setdefault("password_file", "none")  # reachable from outside on purpose
         self.env, self.net, self.prefix = env or {}, net, list(prefix)
         self.clock = clock
-        self.binary = binary or (PLAIN_BINARY if clock else BINARY)
+        self.binary = binary or BINARY
         self.log_path = Path(directory) / f"{name}.log"
         self.log_path.touch()
         self.process = None
@@ -311,9 +311,10 @@ class Node:
         self.awaited = False
         self._run_offset = self.log_path.stat().st_size
         clock = self.clock.environment() if self.clock else {}
+        binary = PLAIN_BINARY if clock and self.binary == BINARY else self.binary
         with open(self.log_path, "ab") as log, self.inside():
             self.process = subprocess.Popen(
-                [*self.prefix, self.binary, *self.arguments()], stdin=subprocess.DEVNULL,
+                [*self.prefix, binary, *self.arguments()], stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **self.env, **clock}),
                 start_new_session=True)
         eventually(self._listening, 15, f"{self.name} listens; log: {self.log()[-2000:]}")

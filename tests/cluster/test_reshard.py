@@ -220,7 +220,7 @@ def test_a_wrong_map_or_clock_changes_nothing(kv):
     shards.install(short)
     fails(shards.reshard("finish", slots=short), UNFINISHED, "shard c has 2 nodes, but the map lists only 1")
     ahead = shards["b"][0].stop()
-    ahead.env = {**ahead.env, **Clock(kv.directory / "clock", 86400).environment()}
+    ahead.clock = Clock(kv.directory / "clock", 86400)
     ahead.start()
     shards.wait_ready()
     fails(shards.reshard("copy"), UNFINISHED, "the clocks of the shards a and b differ")
