@@ -14,7 +14,6 @@
 /* A consumer that polls in vain causes one write in this time, and not one for each call. */
 #define XCONSUMER_SEEN_STEP_MS 1000u
 
-#define PENDING_NAME_BYTES  (XGROUP_KEY_BYTES + XID_BYTES)
 #define CONSUMER_PART_BYTES (XGROUP_KEY_BYTES + XCONSUMER_NAME_BYTES_MAX)
 
 static bool find_beside(const struct db_group *g, enum record_kind kind, struct bytes name,
@@ -134,12 +133,12 @@ bool db_group_lag(const struct db_group *g, int64_t *lag)
 
 /* --- walks ----------------------------------------------------------------------------------- */
 
-static struct bytes pending_name(const struct db_group *g, struct xid id,
-                                 uint8_t at[PENDING_NAME_BYTES])
+static struct bytes pending_name(const uint8_t *group_key, struct xid id,
+                                 uint8_t at[XPENDING_NAME_BYTES])
 {
-    memcpy(at, g->key, XGROUP_KEY_BYTES);
+    memcpy(at, group_key, XGROUP_KEY_BYTES);
     xid_write(id, at + XGROUP_KEY_BYTES);
-    return bytes_of(at, PENDING_NAME_BYTES);
+    return bytes_of(at, XPENDING_NAME_BYTES);
 }
 
 static struct db_walk walk_from(const struct db_group *g, enum record_kind kind, struct bytes name)
@@ -160,10 +159,27 @@ struct db_walk db_consumer_walk(const struct db_group *g)
     return walk_from(g, RECORD_XCONSUMER, bytes_of(g->key, sizeof g->key));
 }
 
-struct db_walk db_pending_walk(const struct db_group *g, struct xid from)
+struct db_walk db_pending_walk(const struct db_group *g, const struct bytes *consumer,
+                               struct xid from)
 {
-    uint8_t name[PENDING_NAME_BYTES];
-    return walk_from(g, RECORD_XPENDING, pending_name(g, from, name));
+    uint8_t name[XPENDING_NAME_BYTES], owner[XOWNER_NAME_BYTES + 1] = {0};
+    if (consumer == NULL)
+        return walk_from(g, RECORD_XPENDING, pending_name(g->key, from, name));
+    uint64_t key = xconsumer_key(*consumer);
+    struct parts owners = parts_beside(elements_parts(g->stream), RECORD_XOWNER);
+    uint64_t first =
+        parts_before_name(&owners, xowner_name(pending_name(g->key, from, name), key, owner));
+    xowner_name(pending_name(g->key, XID_MAX, name), key, owner);
+    uint64_t end = parts_before_name(
+        &owners, bytes_of(owner, sizeof owner)); /* it is longer than the last name */
+    return elements_walk(&owners, (struct db_range){first, end}, false);
+}
+
+/* Returns a walk over only the last parts of another one. */
+static struct db_walk walk_last(struct db_walk w, uint64_t count)
+{
+    uint64_t end = w.inside.walk.rank + w.left;
+    return elements_walk(&w.inside.parts, (struct db_range){end - count, end}, false);
 }
 
 bool db_consumer_next(struct db_walk *w, struct bytes *name, struct xconsumer *times)
@@ -181,8 +197,14 @@ bool db_pending_next(struct db_walk *w, struct xid *id, struct xpending *pending
     struct db_element part;
     if (!db_elements_next(w, &part))
         return false;
-    *id = xid_read(part.name.data + XGROUP_KEY_BYTES);
-    *pending = xpending_read(part.value);
+    struct part found = {.value = part.value};
+    *id = xid_read(part.name.data + part.name.size - XID_BYTES);
+    if (w->inside.parts.kind == RECORD_XOWNER) {
+        uint8_t name[XPENDING_NAME_BYTES];
+        struct parts all = parts_beside(&w->inside.parts, RECORD_XPENDING);
+        CHECK(parts_find(&all, pending_name(part.name.data, *id, name), &found));
+    }
+    *pending = xpending_read(found.value);
     return true;
 }
 
@@ -190,9 +212,9 @@ bool db_pending_next(struct db_walk *w, struct xid *id, struct xpending *pending
 
 bool db_pending_get(const struct db_group *g, struct xid id, struct xpending *pending)
 {
-    uint8_t name[PENDING_NAME_BYTES];
+    uint8_t name[XPENDING_NAME_BYTES];
     struct bytes value;
-    if (!find_beside(g, RECORD_XPENDING, pending_name(g, id, name), &value))
+    if (!find_beside(g, RECORD_XPENDING, pending_name(g->key, id, name), &value))
         return false;
     *pending = xpending_read(value);
     return true;
@@ -200,37 +222,35 @@ bool db_pending_get(const struct db_group *g, struct xid id, struct xpending *pe
 
 bool db_pending_put(const struct db_group *g, struct xid id, const struct xpending *pending)
 {
-    uint8_t name[PENDING_NAME_BYTES];
+    uint8_t name[XPENDING_NAME_BYTES];
     struct buffer value;
     buffer_init(&value, g->stream->call->replica->allocator);
     xpending_append(&value, pending);
-    bool written =
-        elements_have_memory(g->stream, !buffer_failed(&value)) &&
-        elements_write(g->stream, RECORD_XPENDING, pending_name(g, id, name), buffer_bytes(&value));
+    bool written = elements_have_memory(g->stream, !buffer_failed(&value)) &&
+                   elements_write(g->stream, RECORD_XPENDING, pending_name(g->key, id, name),
+                                  buffer_bytes(&value));
     buffer_close(&value);
     return written;
 }
 
 bool db_pending_remove(const struct db_group *g, struct xid id)
 {
-    uint8_t name[PENDING_NAME_BYTES];
-    return elements_erase(g->stream, RECORD_XPENDING, pending_name(g, id, name));
+    uint8_t name[XPENDING_NAME_BYTES];
+    return elements_erase(g->stream, RECORD_XPENDING, pending_name(g->key, id, name));
 }
 
 /* Removes the pending entries of a consumer, or of all if it is NULL. Returns how many, or -1 after an error reply. */
 static int64_t clear_pending(const struct db_group *g, const struct bytes *consumer)
 {
-    struct db_walk w;
+    uint8_t name[XPENDING_NAME_BYTES];
     struct buffer names;
-    struct db_element part;
-    int64_t count = 0;
+    struct xpending pending;
+    struct xid id;
+    struct db_walk w = db_pending_walk(g, consumer, XID_ZERO);
+    int64_t count = (int64_t)w.left;
     buffer_init(&names, g->stream->call->replica->allocator);
-    for (w = db_pending_walk(g, XID_ZERO); db_elements_next(&w, &part);) {
-        if (consumer == NULL || bytes_equal(xpending_read(part.value).consumer, *consumer)) {
-            db_copies_add(&names, part.name, 0);
-            count++;
-        }
-    }
+    while (db_pending_next(&w, &id, &pending))
+        db_copies_add(&names, pending_name(g->key, id, name), 0);
     return elements_erase_copies(g->stream, RECORD_XPENDING, &names) ? count : -1;
 }
 
@@ -359,74 +379,28 @@ bool db_names_of_groups(struct db_names *names, struct db_elements *s)
 
 /* --- the owners of pending entries ----------------------------------------------------------- */
 
-/* Returns NULL if the name is not among the sorted owners. */
-static struct db_owner *find_owner(const struct db_owners *owners, struct bytes name)
-{
-    for (size_t first = 0, end = owners->count; first < end;) {
-        size_t middle = first + (end - first) / 2;
-        int order = bytes_compare(owners->sorted[middle].name, name);
-        if (order == 0)
-            return &owners->sorted[middle];
-        if (order < 0)
-            first = middle + 1;
-        else
-            end = middle;
-    }
-    return NULL;
-}
-
-/* Sorts the owners that were appended in among the others, and adds up those with the same name. */
-static void sort_owners(struct db_owners *owners)
-{
-    _Static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
-    struct db_owner *all = owners->sorted;
-    size_t count = buffer_size(&owners->memory) / sizeof *all, kept = 0;
-    if (count > 1)
-        qsort(all, count, sizeof *all, compare_names);
-    for (size_t i = 0; i < count; i++) {
-        if (kept > 0 && bytes_equal(all[kept - 1].name, all[i].name))
-            all[kept - 1].pending += all[i].pending;
-        else
-            all[kept++] = all[i];
-    }
-    owners->count = kept;
-    buffer_truncate(&owners->memory, kept * sizeof *all);
-}
-
-/* New owners wait unsorted until the list has doubled. So many consumers do not take quadratic time. */
-static bool add_owner(struct db_owners *owners, struct bytes name)
-{
-    struct db_owner added = {name, 1};
-    buffer_append(&owners->memory, bytes_of(&added, sizeof added));
-    if (buffer_failed(&owners->memory))
-        return false;
-    owners->sorted = (void *)owners->memory.data;
-    if (buffer_size(&owners->memory) > 2 * owners->count * sizeof added)
-        sort_owners(owners);
-    return true;
-}
-
 bool db_owners_count(struct db_owners *owners, const struct db_group *g)
 {
+    _Static_assert(offsetof(struct db_owner, name) == 0, "for compare_names()");
     struct xpending pending;
-    *owners = (struct db_owners){.count = 0};
+    struct xid id;
+    struct db_walk w = db_pending_walk(g, NULL, XID_ZERO);
+    *owners = (struct db_owners){.pending = w.left};
     buffer_init(&owners->memory, g->stream->call->replica->allocator);
-    for (struct db_walk w = db_pending_walk(g, XID_ZERO);
-         db_pending_next(&w, &owners->last, &pending);) {
-        if (owners->pending++ == 0)
-            owners->first = owners->last;
-        struct db_owner *owner = find_owner(owners, pending.consumer);
-        if (owner != NULL)
-            owner->pending++;
-        else if (!add_owner(owners, pending.consumer))
-            return elements_have_memory(g->stream, false);
+    if (owners->pending == 0)
+        return true;
+    struct db_walk last = walk_last(w, 1);
+    db_pending_next(&w, &owners->first, &pending);
+    db_pending_next(&last, &owners->last, &pending);
+    w = walk_from(g, RECORD_XOWNER, bytes_of(g->key, sizeof g->key));
+    while (db_pending_next(&w, &id, &pending)) {
+        struct db_owner owner = {pending.consumer, db_pending_walk(g, &pending.consumer, id).left};
+        buffer_append(&owners->memory, bytes_of(&owner, sizeof owner));
+        w = walk_last(w, w.left + 1 - owner.pending);
     }
-    sort_owners(owners);
-    return true;
-}
-
-uint64_t db_owners_pending(const struct db_owners *owners, struct bytes name)
-{
-    const struct db_owner *owner = find_owner(owners, name);
-    return owner == NULL ? 0 : owner->pending;
+    owners->sorted = (const void *)owners->memory.data;
+    owners->count = buffer_size(&owners->memory) / sizeof(struct db_owner);
+    if (owners->count > 1)
+        qsort(owners->memory.data, owners->count, sizeof(struct db_owner), compare_names);
+    return elements_have_memory(g->stream, !buffer_failed(&owners->memory));
 }

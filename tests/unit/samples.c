@@ -285,7 +285,7 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "SREM k:s 1 2"},
     {ACCESS_WRITE, "SUNIONSTORE k:new k:s k:t"},
     {ACCESS_WRITE, "UNLINK k:n k:l", SAMPLE_ANY_TYPE},
-    {ACCESS_WRITE, "XACK k:x g 1 2"},
+    {ACCESS_WRITE, "XACK k:x g 1 2", SAMPLE_SHRINKS},
     {ACCESS_WRITE, "XADD k:new * f v"},
     {ACCESS_WRITE, "XADD k:x MAXLEN 1 * f v", SAMPLE_VARIES},
     {ACCESS_WRITE, "XAUTOCLAIM k:x g d 0 0"},

@@ -228,7 +228,7 @@ CLIENT_TEST(sets_and_sorted_sets_are_copied_whole)
     }
 }
 
-CLIENT_TEST(xpending_reads_each_pending_entry_once_and_counts_for_each_consumer)
+CLIENT_TEST(xpending_counts_for_each_consumer_without_reading_all_its_entries)
 {
     struct pair *p = *state;
     char line[64];
@@ -248,5 +248,5 @@ CLIENT_TEST(xpending_reads_each_pending_entry_once_and_counts_for_each_consumer)
                 "*2\r\n$1\r\na\r\n$2\r\n50\r\n*2\r\n$1\r\nb\r\n$3\r\n100\r\n"
                 "*2\r\n$1\r\nc\r\n$1\r\n1\r\n*2\r\n$1\r\nd\r\n$2\r\n99\r\n"
                 "*2\r\n$1\r\ne\r\n$2\r\n50");
-    assert_in_range(store_steps(s) - steps, 1, 310);
+    assert_in_range(store_steps(s) - steps, 1, 10);
 }

@@ -29,6 +29,35 @@ CLIENT_TEST(a_group_that_has_read_all_of_a_capped_stream_has_no_lag)
     assert_non_null(strstr(pair_command(p, 0, "XINFO GROUPS x"), "\nentries-read\n11\nlag\n0"));
 }
 
+CLIENT_TEST(commands_on_one_consumer_do_not_read_the_pending_entries_of_others)
+{
+    static const char *const ASKED[][2] = {
+        {"XPENDING x g", "2001\n1-0\n2001-0\nbusy\n1999\nlate\n2"},
+        {"XINFO CONSUMERS x g", "late\npending\n2\n"},
+        {"XINFO STREAM x FULL COUNT 1", "pel-count\n1999\n"},
+        {"XPENDING x g (7 + 9 late", "2001-0\nlate\n"},
+        {"XREADGROUP GROUP g late STREAMS x 0", "7-0\nf\nv\n2001-0\nf\nv"},
+        {"XGROUP DELCONSUMER x g late", "2"},
+        {"XPENDING x g", "1999\n1-0\n2000-0\nbusy\n1999"}};
+    struct pair *p = *state;
+    pair_start(p, 0);
+    const struct store *s = p->nodes[0].node->replica.store;
+    for (int i = 1; i <= 2001; i++) {
+        char words[40];
+        snprintf(words, sizeof words, "XADD x %d f v", i);
+        pair_command(p, 0, words);
+    }
+    pair_command(p, 0, "XGROUP CREATE x g 0\nXREADGROUP GROUP g busy COUNT 2000 STREAMS x >");
+    pair_command(p, 0, "XREADGROUP GROUP g late STREAMS x >\nXCLAIM x g late 0 7");
+    for (size_t i = 0; i < sizeof ASKED / sizeof ASKED[0]; i++) {
+        uint64_t steps = store_steps(s);
+        const char *answer = pair_command(p, 0, ASKED[i][0]);
+        if (strstr(answer, ASKED[i][1]) == NULL)
+            fail_msg("%s: %s", ASKED[i][0], answer);
+        assert_in_range(store_steps(s) - steps, 1, 30);
+    }
+}
+
 static void assert_times(struct pair *p, uint32_t node, const char *wanted)
 {
     const char *times = strstr(pair_command(p, node, "XINFO CONSUMERS x g"), "idle\n");

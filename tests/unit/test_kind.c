@@ -75,7 +75,7 @@ TEST(kind_of_an_element_has_a_row_in_the_table_of_types)
     }
 }
 
-TEST(kind_of_a_part_has_a_place_of_its_own_and_comes_last_without_a_format)
+TEST(kind_of_a_part_has_a_place_of_its_own)
 {
     for (unsigned i = RECORD_KEY + 1; i < KINDS; i++) {
         for (unsigned k = RECORD_KEY + 1; k < KINDS; k++) {
@@ -83,7 +83,7 @@ TEST(kind_of_a_part_has_a_place_of_its_own_and_comes_last_without_a_format)
             if (i == k || !is_known(a) || !is_known(b))
                 continue;
             assert_int_not_equal(a->place, b->place);
-            assert_true(a->format == 0 || b->format != 0 || a->place < b->place);
+            assert_int_equal(kind_at_place(a->place)->name_order, a->name_order);
         }
     }
 }

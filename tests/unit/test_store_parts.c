@@ -19,6 +19,7 @@ struct fixture {
     struct record records[RECORDS];
     uint8_t sums[RECORDS][EXPIRY_VALUE_BYTES];
     uint8_t positions[RECORDS][POSITION_BYTES];
+    uint8_t pending[RECORDS][XPENDING_NAME_BYTES];
 };
 
 static const char *const NAMES[] = {"",  "a",  "b", "c", "field", "another field",
@@ -63,6 +64,22 @@ static void make_item(struct fixture *f, uint32_t i)
         rec->part = f->records[of].part;
 }
 
+#define GROUPS    2u
+#define CONSUMERS 3u
+
+/* Gives a pending entry one of a few names and consumers. Some values fill half a page. */
+static void make_pending(struct fixture *f, uint32_t i)
+{
+    struct record *rec = &f->records[i];
+    uint64_t name = below(f, f->names), consumer = below(f, CONSUMERS);
+    memset(f->pending[i], (int)(name % GROUPS), XPENDING_NAME_BYTES);
+    xid_write(name < GROUPS ? XID_MAX : (struct xid){name, 0}, f->pending[i] + XGROUP_KEY_BYTES);
+    rec->part = bytes_of(f->pending[i], XPENDING_NAME_BYTES);
+    rec->tombstone = below(f, 3) == 0;
+    if (!rec->tombstone)
+        rec->value = bytes_of(VALUES, XPENDING_HEAD_BYTES + consumer * consumer * 200);
+}
+
 /* Makes the record an expiry part: one that ends, "never", or a tombstone. */
 static void make_expiry(struct fixture *f, uint32_t i)
 {
@@ -93,6 +110,10 @@ static void make_record(struct fixture *f, uint32_t i)
                           : below(f, 4) == 0 ? RECORD_COUNT
                           : below(f, 9) == 0 ? RECORD_FIELD + below(f, 4)
                                              : f->kind);
+    if (rec->kind == RECORD_XPENDING) {
+        make_pending(f, i);
+        return;
+    }
     if (rec->kind == RECORD_ITEM)
         make_item(f, i);
     else if (rec->kind > RECORD_COUNT)
@@ -125,7 +146,7 @@ static void make_records(struct fixture *f)
 {
     f->keys = 1 + (uint32_t)below(f, 3);
     f->names = 1 + (uint32_t)below(f, sizeof NAMES / sizeof NAMES[0]);
-    f->kind = (uint8_t)(RECORD_FIELD + below(f, 4));
+    f->kind = (uint8_t)(below(f, 5) == 0 ? RECORD_XPENDING : RECORD_FIELD + below(f, 4));
     for (uint32_t i = 0; i < RECORDS; i++)
         make_record(f, i);
 }
@@ -151,6 +172,24 @@ static uint64_t seen_ranks(struct parts *members)
     return hash;
 }
 
+/* Each pending entry has one owner, and there are no others. Returns a hash over the entries. */
+static uint64_t seen_pending(const struct parts *any)
+{
+    struct parts pending = parts_beside(any, RECORD_XPENDING);
+    struct parts owners = parts_beside(any, RECORD_XOWNER);
+    struct part part, owner;
+    uint8_t name[XOWNER_NAME_BYTES];
+    uint64_t hash = 0;
+    assert_int_equal(parts_count(&owners), parts_count(&pending));
+    for (struct parts_walk w = parts_walk(&pending, 0); parts_next(&w, &part);) {
+        uint64_t consumer = xconsumer_key(xpending_read(part.value).consumer);
+        assert_true(parts_find(&owners, xowner_name(part.name, consumer, name), &owner));
+        assert_int_equal(owner.since, part.since);
+        hash = hash_mix(hash, hash_mix(hash_key(part.name), consumer));
+    }
+    return hash;
+}
+
 /* What clients see of a key, at a time. */
 static uint64_t seen(struct store *s, const char *key, uint64_t wall_ms)
 {
@@ -163,6 +202,9 @@ static uint64_t seen(struct store *s, const char *key, uint64_t wall_ms)
     if (!record_is_collection(&rec))
         return hash_mix(hash, rec.holds);
     parts_of(s, &rec, rec.holds, &parts);
+    hash = hash_mix(hash, seen_pending(&parts));
+    if (rec.holds == RECORD_XENTRY)
+        return hash;
     uint64_t rank = 0, last = 0;
     for (struct parts_walk w = parts_walk(&parts, 0); parts_next(&w, &part); rank++) {
         struct part again;
@@ -270,6 +312,7 @@ static void assert_counted_right(struct fixture *f, struct store *s, uint64_t wa
     store_expire(s, wall_ms, UINT64_MAX);
     assert_int_equal(store_live_count(s), count_seen(s, wall_ms, &expiring));
     assert_int_equal(store_expiring_count(s), expiring);
+    seen(s, "k", wall_ms);
     records_copy_store(copy, s);
     store_free_removed(copy, UINT64_MAX);
     store_expire(copy, wall_ms, UINT64_MAX);
@@ -377,6 +420,28 @@ TEST(store_shift_keeps_one_rank_for_each_member)
     struct parts ranks = parts_by_score(&members);
     assert_int_equal(parts_count(&members), 1);
     assert_int_equal(parts_count(&ranks), 1);
+    store_free(s);
+}
+
+/* The entry was delivered again ahead of time. After the shift, it has begun no later than its new stamp. */
+TEST(store_shift_moves_the_owner_of_a_pending_entry)
+{
+    struct stamp_shift shift = {.after = 1600, .by = 1000, .floor = 900, .origin = 9};
+    struct record rec = {.key = bytes_text("k"),
+                         .part = bytes_of(VALUES, XPENDING_NAME_BYTES),
+                         .value = bytes_of(VALUES, XPENDING_HEAD_BYTES),
+                         .since = 1500,
+                         .stamp = 2000,
+                         .origin = 1,
+                         .kind = RECORD_XPENDING};
+    struct fixture f;
+    open_fixture(&f, __func__);
+    struct store *s = new_store(&f);
+    assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    assert_int_equal(store_reserve_origin(s, shift.origin), 0);
+    assert_int_equal(store_shift(s, &shift), 1);
+    assert_int_not_equal(seen(s, "k", 1), 0);
+    assert_int_equal(store_part_count(s), 1);
     store_free(s);
 }
 

@@ -24,7 +24,8 @@ enum record_kind {
     RECORD_XCONSUMER = 11,
     RECORD_XPENDING = 12,
     RECORD_XENTRY = 13,
-    RECORD_RANK = 14 /* only inside the store: a member once more, in the order of the scores */
+    RECORD_RANK = 14, /* only inside the store: a member once more, in the order of the scores */
+    RECORD_XOWNER = 15 /* the same for a pending entry, in the order of the consumers */
 };
 #define RECORD_KIND_MAX RECORD_XENTRY
 
@@ -42,7 +43,7 @@ struct kind {
     /* The oldest file format that has such records. 0 = the kind never leaves the store. */
     uint8_t format;
     /* The order of the kinds among the parts of a key, which is the same on all nodes. If two nodes have created a key
-     * at once, the key holds what its last part says. Kinds without a format come last. */
+     * at once, the key holds what its last part says. */
     uint8_t place;
     uint8_t holds; /* what a key holds whose last part has this kind: enum record_kind */
     uint8_t merge; /* enum kind_merge */
@@ -58,5 +59,15 @@ struct kind {
 
 /* By enum record_kind. The row of an unknown kind is all zeros. */
 extern const struct kind record_kinds[KINDS];
+
+/* The place that RECORD_EXPIRY has left free. It lies before the entries of a stream, so these stay at the end of their
+ * key, where adding is cheapest. */
+#define KIND_PLACE_OF_XOWNER RECORD_EXPIRY
+
+/* Returns a row that says how the parts at a place are ordered. */
+static inline const struct kind *kind_at_place(uint64_t place)
+{
+    return &record_kinds[place == KIND_PLACE_OF_XOWNER ? RECORD_XOWNER : place];
+}
 
 #endif

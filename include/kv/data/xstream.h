@@ -10,7 +10,9 @@
  *
  * An id has 16 bytes: the milliseconds and the sequence number, both big-endian, so that ids are in the order of their
  * bytes. Other numbers are little-endian, and times are Unix ms. A size has 7 bits in each byte, the low ones first;
- * 128 says that another byte follows. An entry can end with a mark: see xentry_without_mark(). */
+ * 128 says that another byte follows. An entry can end with a mark: see xentry_without_mark().
+ *
+ * For each pending entry, the store keeps a RECORD_XOWNER without a value. Its name: group key (8), consumer key (8), id. */
 #ifndef KV_DATA_XSTREAM_H
 #define KV_DATA_XSTREAM_H
 
@@ -53,6 +55,8 @@ struct xpending {
     struct bytes consumer; /* borrowed */
 };
 #define XPENDING_HEAD_BYTES 16u
+#define XPENDING_NAME_BYTES (XGROUP_KEY_BYTES + XID_BYTES)
+#define XOWNER_NAME_BYTES   (XGROUP_KEY_BYTES + 8u + XID_BYTES)
 
 /* Returns < 0, 0 or > 0. */
 static inline int xid_compare(struct xid a, struct xid b)
@@ -84,6 +88,12 @@ struct xconsumer xconsumer_read(struct bytes value);
 
 void xpending_append(struct buffer *value, const struct xpending *pending);
 struct xpending xpending_read(struct bytes value);
+
+/* Returns the hash of a consumer's name, by which the store orders the pending entries of a group once more. */
+uint64_t xconsumer_key(struct bytes name);
+/* Writes the name of a RECORD_XOWNER. pending: the name of its RECORD_XPENDING. */
+struct bytes xowner_name(struct bytes pending, uint64_t consumer_key,
+                         uint8_t at[XOWNER_NAME_BYTES]);
 
 /* Appends a field or a value to the value of an entry. */
 void xentry_append(struct buffer *value, struct bytes text);

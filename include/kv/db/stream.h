@@ -71,8 +71,9 @@ bool db_group_lag(const struct db_group *g, int64_t *lag);
 
 /* --- pending entries and consumers ------------------------------------------------------------- */
 
-/* Walks in the order of the ids. The consumer's name is borrowed. */
-struct db_walk db_pending_walk(const struct db_group *g, struct xid from);
+/* Walks over those of one consumer, or of all if it is NULL, in the order of the ids. pending->consumer is borrowed. */
+struct db_walk db_pending_walk(const struct db_group *g, const struct bytes *consumer,
+                               struct xid from);
 bool db_pending_next(struct db_walk *w, struct xid *id, struct xpending *pending);
 
 bool db_pending_get(const struct db_group *g, struct xid id, struct xpending *pending);
@@ -115,17 +116,13 @@ struct db_owner {
 
 struct db_owners {
     struct buffer memory;
-    struct db_owner *sorted; /* by name */
+    const struct db_owner *sorted; /* by name */
     size_t count;
     uint64_t pending; /* of all together */
     struct xid first, last; /* of the pending entries, if there are any */
 };
 
-/* Counts the pending entries of each consumer, or replies with an error. Reads all pending entries of the group. The caller
- * always closes owners->memory. */
+/* Counts the pending entries of each consumer, or replies with an error. The caller always closes owners->memory. */
 bool db_owners_count(struct db_owners *owners, const struct db_group *g);
-
-/* Returns how many entries are pending for a consumer. */
-uint64_t db_owners_pending(const struct db_owners *owners, struct bytes name);
 
 #endif

@@ -160,7 +160,7 @@ static bool claim_from(struct claiming *c, struct xid *cursor, int64_t count)
     struct xpending pending;
     for (int64_t attempts = count * ATTEMPTS_PER_CLAIM;; attempts--) {
         size_t found = (buffer_size(&c->claimed) + buffer_size(&c->deleted)) / XID_BYTES;
-        w = db_pending_walk(&c->group, *cursor);
+        w = db_pending_walk(&c->group, NULL, *cursor);
         if (!db_pending_next(&w, cursor, &pending))
             break;
         if (attempts == 0 || found == (uint64_t)count)

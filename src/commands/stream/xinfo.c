@@ -58,7 +58,6 @@ static void cmd_xinfo_consumers(struct command_call *call)
 {
     struct db_elements s;
     struct db_group g;
-    struct db_owners owners;
     struct db_walk w;
     struct bytes name;
     struct xconsumer times;
@@ -68,20 +67,16 @@ static void cmd_xinfo_consumers(struct command_call *call)
         group_refuse_missing(&g);
         return;
     }
-    if (db_owners_count(&owners, &g)) {
-        w = db_consumer_walk(&g);
-        reply_list(call->reply, w.left);
-        while (db_consumer_next(&w, &name, &times)) {
-            reply_map(call->reply, 4);
-            field_name(call->reply, name);
-            field_number(call->reply, "pending", db_owners_pending(&owners, name));
-            field_number(call->reply, "idle", (uint64_t)xidle_ms(call, times.seen_ms));
-            int64_t inactive_ms =
-                times.active_ms < 0 ? -1 : xidle_ms(call, (uint64_t)times.active_ms);
-            field_number(call->reply, "inactive", (uint64_t)inactive_ms);
-        }
+    w = db_consumer_walk(&g);
+    reply_list(call->reply, w.left);
+    while (db_consumer_next(&w, &name, &times)) {
+        reply_map(call->reply, 4);
+        field_name(call->reply, name);
+        field_number(call->reply, "pending", db_pending_walk(&g, &name, XID_ZERO).left);
+        field_number(call->reply, "idle", (uint64_t)xidle_ms(call, times.seen_ms));
+        int64_t inactive_ms = times.active_ms < 0 ? -1 : xidle_ms(call, (uint64_t)times.active_ms);
+        field_number(call->reply, "inactive", (uint64_t)inactive_ms);
     }
-    buffer_close(&owners.memory);
 }
 
 static void cmd_xinfo_groups(struct command_call *call)
@@ -97,7 +92,7 @@ static void cmd_xinfo_groups(struct command_call *call)
             reply_map(call->reply, 6);
             field_name(call->reply, g.name);
             field_number(call->reply, "consumers", db_consumer_walk(&g).left);
-            field_number(call->reply, "pending", db_pending_walk(&g, XID_ZERO).left);
+            field_number(call->reply, "pending", db_pending_walk(&g, NULL, XID_ZERO).left);
             fields_of_position(call->reply, &g);
         }
     }
@@ -143,57 +138,45 @@ static void reply_stream(struct reply *r, struct db_elements *s)
     field_entry(r, "last-entry", db_elements_walk(s, DB_ALL, DB_BACKWARD));
 }
 
-/* Describes the `count` pending entries of a consumer, or of the group if it is NULL. Lists at most `most`. */
-static void fields_of_pending(const struct db_group *g, const struct bytes *consumer,
-                              uint64_t count, uint64_t most)
+/* Describes the pending entries of a consumer, or of the group if it is NULL. Lists at most `most`. */
+static void fields_of_pending(const struct db_group *g, const struct bytes *consumer, uint64_t most)
 {
     struct reply *r = g->stream->call->reply;
-    struct db_walk w;
+    struct db_walk w = db_pending_walk(g, consumer, XID_ZERO);
     struct xpending pending;
     struct xid id;
-    uint64_t left = count < most ? count : most;
-    field_number(r, "pel-count", count);
+    uint64_t left = w.left < most ? w.left : most;
+    field_number(r, "pel-count", w.left);
     reply_value_text(r, "pending");
     reply_list(r, left);
-    for (w = db_pending_walk(g, XID_ZERO); left > 0 && db_pending_next(&w, &id, &pending);) {
-        if (consumer != NULL && !bytes_equal(pending.consumer, *consumer))
-            continue;
+    for (; left > 0 && db_pending_next(&w, &id, &pending); left--) {
         reply_list(r, consumer == NULL ? 4 : 3);
         reply_xid(r, id);
         if (consumer == NULL)
             reply_value(r, pending.consumer);
         reply_number(r, (int64_t)pending.delivered_ms);
         reply_number(r, (int64_t)pending.deliveries);
-        left--;
     }
 }
 
-/* False after replying with an error. */
-static bool reply_full_group(struct reply *r, const struct db_group *g, uint64_t most)
+static void reply_full_group(struct reply *r, const struct db_group *g, uint64_t most)
 {
-    struct db_owners owners;
-    struct db_walk w;
+    struct db_walk w = db_consumer_walk(g);
     struct bytes name;
     struct xconsumer times;
-    bool sorted = db_owners_count(&owners, g);
-    if (sorted) {
-        reply_map(r, 7);
-        field_name(r, g->name);
-        fields_of_position(r, g);
-        fields_of_pending(g, NULL, owners.pending, most);
-        reply_value_text(r, "consumers");
-        w = db_consumer_walk(g);
-        reply_list(r, w.left);
-        while (db_consumer_next(&w, &name, &times)) {
-            reply_map(r, 5);
-            field_name(r, name);
-            field_number(r, "seen-time", times.seen_ms);
-            field_number(r, "active-time", (uint64_t)times.active_ms);
-            fields_of_pending(g, &name, db_owners_pending(&owners, name), most);
-        }
+    reply_map(r, 7);
+    field_name(r, g->name);
+    fields_of_position(r, g);
+    fields_of_pending(g, NULL, most);
+    reply_value_text(r, "consumers");
+    reply_list(r, w.left);
+    while (db_consumer_next(&w, &name, &times)) {
+        reply_map(r, 5);
+        field_name(r, name);
+        field_number(r, "seen-time", times.seen_ms);
+        field_number(r, "active-time", (uint64_t)times.active_ms);
+        fields_of_pending(g, &name, most);
     }
-    buffer_close(&owners.memory);
-    return sorted;
 }
 
 static void reply_full(struct db_elements *s, const struct db_names *names, uint64_t most)
@@ -209,7 +192,8 @@ static void reply_full(struct db_elements *s, const struct db_names *names, uint
     reply_value_text(r, "groups");
     reply_list(r, names->count);
     for (size_t i = 0; i < names->count && db_group_find(&g, s, names->sorted[i]); i++) {
-        if (!reply_full_group(r, &g, most) || command_refuse_long_reply(s->call, &s->begin))
+        reply_full_group(r, &g, most);
+        if (command_refuse_long_reply(s->call, &s->begin))
             return;
     }
 }

@@ -75,8 +75,7 @@ static bool next_match(const struct command_call *call, struct db_walk *w, const
                        struct xid *id, struct xpending *pending)
 {
     while (db_pending_next(w, id, pending) && xid_compare(*id, f->end) <= 0) {
-        if (xidle_ms(call, pending->delivered_ms) >= f->idle_ms &&
-            (f->consumer == NULL || bytes_equal(pending->consumer, *f->consumer)))
+        if (xidle_ms(call, pending->delivered_ms) >= f->idle_ms)
             return true;
     }
     return false;
@@ -90,11 +89,11 @@ static void reply_matches(struct command_call *call, const struct db_group *g,
     struct xpending pending;
     struct xid id;
     int64_t count = 0;
-    w = db_pending_walk(g, f->start);
+    w = db_pending_walk(g, f->consumer, f->start);
     while (count < f->count && next_match(call, &w, f, &id, &pending))
         count++;
     reply_list(call->reply, (uint64_t)count);
-    w = db_pending_walk(g, f->start);
+    w = db_pending_walk(g, f->consumer, f->start);
     for (; count > 0 && next_match(call, &w, f, &id, &pending); count--) {
         reply_list(call->reply, 4);
         reply_xid(call->reply, id);

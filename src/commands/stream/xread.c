@@ -167,9 +167,8 @@ static uint64_t note_pending(struct reading *r, const struct db_group *g, struct
     struct db_element entry;
     int64_t count = 0;
     xid_increment(&id);
-    for (w = db_pending_walk(g, id); count < r->count && db_pending_next(&w, &id, &pending);) {
-        if (!bytes_equal(pending.consumer, r->group[1]))
-            continue;
+    for (w = db_pending_walk(g, &r->group[1], id);
+         count < r->count && db_pending_next(&w, &id, &pending);) {
         bool found = db_stream_get(g->stream, id, &entry);
         note_item(r, (struct item){id, found ? pending.deliveries + 1 : 0},
                   found ? entry.value.size : 0);

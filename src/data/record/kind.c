@@ -8,7 +8,7 @@
 /* A key holds a stream whichever of these parts it has. */
 #define OF_STREAM(kind) .format = 4, .place = (kind), .holds = RECORD_XENTRY, .is_element = true
 
-/* The place of a kind is its number, unless the kind must come before all others. */
+/* The place of a kind is its number, except for the first kind of all and the one that fills its gap. */
 const struct kind record_kinds[KINDS] = {
     [RECORD_KEY] = {.format = 1, .holds = RECORD_KEY},
     [RECORD_EXPIRY] = {.format = 4, .place = 0, .holds = RECORD_KEY},
@@ -63,4 +63,8 @@ const struct kind record_kinds[KINDS] = {
                      .is_element = true,
                      .name_order = true,
                      .is_sorted = true},
+    [RECORD_XOWNER] = {.place = KIND_PLACE_OF_XOWNER,
+                       .holds = RECORD_XENTRY,
+                       .is_element = true,
+                       .name_order = true},
 };

@@ -100,6 +100,19 @@ struct xpending xpending_read(struct bytes value)
                              bytes_after(value, XPENDING_HEAD_BYTES)};
 }
 
+uint64_t xconsumer_key(struct bytes name)
+{
+    return hash_key(name);
+}
+
+struct bytes xowner_name(struct bytes pending, uint64_t consumer_key, uint8_t at[XOWNER_NAME_BYTES])
+{
+    memcpy(at, pending.data, XGROUP_KEY_BYTES);
+    put_u64(at + XGROUP_KEY_BYTES, consumer_key);
+    memcpy(at + XOWNER_NAME_BYTES - XID_BYTES, pending.data + XGROUP_KEY_BYTES, XID_BYTES);
+    return bytes_of(at, XOWNER_NAME_BYTES);
+}
+
 void xentry_append(struct buffer *value, struct bytes text)
 {
     uint8_t *at = buffer_reserve(value, SIZE_BYTES_MAX + text.size);
@@ -163,7 +176,7 @@ bool xconsumer_is_valid(struct bytes name, const struct bytes *value)
 
 bool xpending_is_valid(struct bytes name, const struct bytes *value)
 {
-    return name.size == XGROUP_KEY_BYTES + XID_BYTES &&
+    return name.size == XPENDING_NAME_BYTES &&
            (value == NULL || value->size >= XPENDING_HEAD_BYTES);
 }
 

@@ -21,7 +21,7 @@ uint64_t parts_count(struct parts *parts)
         uint64_t first = part_order_of((uint8_t)parts->kind, 0);
         uint64_t end = tree_greatest_kind(t.root) == parts->kind
                            ? tree_count(t.root)
-                           : tree_rank_from(&t, first + (UINT64_C(1) << PART_ORDER_BITS));
+                           : tree_rank_from(&t, part_order_after((uint8_t)parts->kind));
         parts->first = tree_least_kind(t.root) == parts->kind ? 0 : tree_rank_from(&t, first);
         parts->count = end - parts->first;
     }

@@ -216,9 +216,13 @@ static bool next_part(struct store_cursor *c, struct record *rec)
     while (e != NULL && (known || find_part_again(c, e))) {
         struct tree_page *p = c->page;
         cell_read(page_cell(p, c->offset), &cell);
-        if (record_kinds[cell.kind].format ==
-            0) /* this cell is no record, nor are those that follow */
-            return false;
+        if (record_kinds[cell.kind].format == 0) { /* these cells are no records */
+            c->order = part_order_after(cell.kind);
+            c->cells = c->share = c->name_bytes = 0;
+            c->page = NULL;
+            known = false;
+            continue;
+        }
         cell.name = cell_full_name(page_cell(p, c->offset), c->store->forest.origins, c->position);
         c->entry = e;
         c->changes = c->store->changes;

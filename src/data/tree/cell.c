@@ -41,7 +41,7 @@ sum_of_cell(struct bytes cell, uint64_t order, const uint64_t *origins)
     struct cell c;
     struct sum sum = {.count = 1, .bytes = cell.size, .oldest = UINT64_MAX};
     cell_read(cell, &c);
-    if (c.kind == RECORD_RANK) /* no record: it belongs to one */
+    if (record_kinds[c.kind].format == 0) /* no record: it belongs to one */
         return (struct sum){.count = 1, .newest = c.stamp, .oldest = c.stamp};
     if (c.kind == RECORD_ITEM && c.name.size < POSITION_BYTES)
         sum.bytes += POSITION_BYTES - c.name.size;
@@ -121,7 +121,7 @@ uint64_t cell_shift(uint8_t *at, size_t size, const struct stamp_shift *shift, u
     struct cell c;
     uint64_t moved = 0;
     cell_read(bytes_of(at, size), &c);
-    if (c.stamp > shift->after && c.kind == RECORD_RANK) {
+    if (c.stamp > shift->after && record_kinds[c.kind].format == 0) {
         put_u64(at + cell_stamp_at(at[0]), stamp_shifted(shift, c.stamp));
     } else if (c.stamp > shift->after) {
         bool wide = (at[0] & CELL_WIDE) != 0, since = (at[0] & CELL_SINCE) != 0;

@@ -34,6 +34,12 @@ static inline uint64_t part_order_of(uint8_t kind, uint64_t place)
     return (uint64_t)record_kinds[kind].place << PART_ORDER_BITS | place >> (64 - PART_ORDER_BITS);
 }
 
+/* Returns the first order after all parts of a kind. */
+static inline uint64_t part_order_after(uint8_t kind)
+{
+    return part_order_of(kind, 0) + (UINT64_C(1) << PART_ORDER_BITS);
+}
+
 static inline uint64_t part_order(uint8_t kind, struct bytes name)
 {
     return part_order_of(kind, record_kinds[kind].name_order ? __builtin_bswap64(get_u64(name.data))

@@ -269,7 +269,7 @@ static void find(const struct tree *t, const struct target *target, bool gap, st
     while (n->level > 0)
         n = descend(at, n, child_for(t->forest, as_inner(n), target));
     at->page = as_page(n);
-    const struct kind *kind = &record_kinds[target->order >> PART_ORDER_BITS];
+    const struct kind *kind = kind_at_place(target->order >> PART_ORDER_BITS);
     /* The cells of these large pages are read one after the other, and each could miss the cache. */
     if (kind->is_sorted && at->height > 0) {
         prefetch_node(n);
@@ -309,7 +309,7 @@ void tree_prefetch(struct tree_node **nodes, const struct bytes *names, size_t c
         uint8_t kind = nodes[i]->count < 2 /* after a lack of memory */
                            ? RECORD_ITEM
                            : (uint8_t)(as_inner(nodes[i])->children[1].order >> PART_ORDER_BITS);
-        if (record_kinds[kind].name_order) { /* no command names these */
+        if (kind_at_place(kind)->name_order) { /* no command names these */
             nodes[i] = NULL;
             continue;
         }
