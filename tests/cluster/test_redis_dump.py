@@ -8,9 +8,11 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from clitest import Cli
 from kvtest import BINARY, SLOWNESS, Cluster, clean_environment, eventually, free_ports
 from redisdumps import contents, fill
 from resp import RedisServer, Resp
+from test_page import page_of
 
 DUMPS = pathlib.Path(__file__).parent / "data/rdb"
 FIELDS = ['hash fields: key "fields:small" in database 0', 'hash fields: key "fields:large"', "name=library"]
@@ -219,6 +221,18 @@ def test_a_later_dump_undoes_no_write_and_no_delete(kv, tmp_path, facts):
     second = prepare_from(kv, tmp_path, "b", dump_of(keys, **facts), peers=first.address)
     second.start().wait_ready().wait_log("dump.rdb that this node has read is not loaded")
     assert values_of(first) == values_of(second) == {"queue": [b"b"], "orders": b"11"}
+    assert ("dump" in Cli([second]).out("status").decode()) == (facts == {}), "only another Redis is missing"
+
+
+def test_a_dump_that_comes_after_a_change_shows_as_a_problem(kv, tmp_path):
+    first = kv.node("a")
+    first.cmd("SADD", "visitors", "x")
+    second = prepare_from(kv, tmp_path, "b", dump_of({"key": "1"}), peers=first.address, http_port=free_ports(1)[0])
+    second.start().wait_ready().wait_log("is not loaded: a has newer writes that the dump could undo")
+    assert "the dump of Redis is not loaded" in Cli([second]).out("status").decode()
+    assert "The data of Redis is not loaded" in page_of(second)
+    second.stop().start().wait_ready()
+    assert "dump" not in Cli([second]).out("status").decode()
 
 
 def test_nodes_that_link_later_keep_the_pops_of_both(kv, tmp_path):

@@ -266,6 +266,20 @@ static uint32_t forgotten_count(const struct clients *clients)
     return count;
 }
 
+/* Returns what the operator has given this node in vain. */
+static const char *ignored_text(const struct facts *f)
+{
+    if (f->clients->replica->lacks_own_dump)
+        return "the dump of Redis is not loaded, because it could undo newer writes: use "
+               "./kv-cli.sh import";
+    if (f->process.ignored_settings[0] != 0)
+        return f->process.ignored_settings;
+    if (f->process.credentials_invalid)
+        return "a changed file of passwords, users, certificates or shards cannot be used: see the "
+               "log";
+    return "-";
+}
+
 static void tell_state(const struct facts *f)
 {
     char reason[NODE_REASON_BYTES];
@@ -277,11 +291,7 @@ static void tell_state(const struct facts *f)
                   ? "the memory is full: writes that add data are refused (--max-memory)"
                   : reason);
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
-    fact_text(f, "ignored_settings", "%s",
-              f->process.ignored_settings[0] != 0 ? f->process.ignored_settings
-              : f->process.credentials_invalid ? "a changed file of passwords, users, certificates "
-                                                 "or shards cannot be used: see the log"
-                                               : "-");
+    fact_text(f, "ignored_settings", "%s", ignored_text(f));
 }
 
 static void tell_peers(const struct facts *f)

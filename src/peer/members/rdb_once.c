@@ -132,6 +132,27 @@ int rdb_once_judge(struct link *l, const struct vector *theirs)
     return error;
 }
 
+static bool has_same_redis(const struct vector *v, const struct vector_entry *dump)
+{
+    const struct vector_entry *other;
+    for (uint32_t at = v->count; (other = next_dump(v, &at)) != NULL;) {
+        if (has_taken(other->stamp) && rdb_is_same_redis(other->origin, dump->origin))
+            return true;
+    }
+    return false;
+}
+
+static void warn_of_own_dump(struct link *l, bool is_replaced)
+{
+    struct replica *r = l->replica;
+    r->lacks_own_dump = r->lacks_own_dump || !is_replaced;
+    notice_add(&r->notices, NOTICE_WARN,
+               "the dump.rdb that this node has read is not loaded: %s has %s. %s", l->member->name,
+               is_replaced ? "the data of the same Redis (repl-id) already"
+                           : "newer writes that the dump could undo",
+               HOW_TO_IMPORT);
+}
+
 int rdb_once_delta_begins(struct link *l, const struct vector *theirs)
 {
     struct replica *r = l->replica;
@@ -146,10 +167,7 @@ int rdb_once_delta_begins(struct link *l, const struct vector *theirs)
                        "already, from a dump that was read earlier",
                        l->member->name);
         else
-            notice_add(&r->notices, NOTICE_WARN,
-                       "the dump.rdb that this node has read is not loaded: %s has the data of the "
-                       "same Redis (repl-id) already, or newer writes that the dump could undo. %s",
-                       l->member->name, HOW_TO_IMPORT);
+            warn_of_own_dump(l, has_same_redis(theirs, own));
     }
     return rdb_once_judge(l, theirs);
 }

@@ -414,6 +414,13 @@ static void check_data(struct page *p)
                "%" PRIu64 " records were not the same on all nodes, for no known reason. Check the "
                "memory and the disks of all machines.",
                r->counters.divergence_repaired);
+    if (r->lacks_own_dump)
+        report(
+            p, false, "The data of Redis is not loaded",
+            "Clients had changed data before this node brought its dump, which could have undone "
+            "their writes. The file in %s is unchanged. To write its keys over the data of the "
+            "cluster, use `./kv-cli.sh import`. A restart of this node clears this message.",
+            p->loop->options->data_dir);
 }
 
 /* Only the log names the key: users of the class `monitor` see the page, and must see no keys. */
