@@ -551,7 +551,7 @@ def test_check_of_a_snapshot_plain_compressed_and_cut(kv, tmp_path):
         done = check(kv, path)
         assert done.returncode == 0 and re.search(r"keys +200$", done.stdout, re.MULTILINE), done
     whole = packed.read_bytes()
-    for size in range(30, len(whole), 97):
+    for size in *range(30, len(whole), 97), len(whole) - 4, len(whole) - 1:  # the last two cut only zstd's checksum
         cut.write_bytes(whole[:size])
         assert check(kv, cut).returncode in (1, 2), size
     plain = snapshot.read_bytes()

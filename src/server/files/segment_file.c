@@ -37,6 +37,17 @@ int segment_file_header(struct segment_file *f)
     return size < 0 ? (int)size : 0;
 }
 
+/* A compressed file has a checksum after the end mark. A node does not start from it if that is wrong or missing. */
+static int read_to_end(struct segment_file *f)
+{
+    int error = 0;
+    while (error == 0 && f->plain.zstd != NULL && !f->ended) {
+        buffer_truncate(&f->in, 0);
+        error = read_more(f);
+    }
+    return error;
+}
+
 int segment_file_next(struct segment_file *f, struct segment_entry *e)
 {
     buffer_consume(&f->in, f->taken);
@@ -52,7 +63,7 @@ int segment_file_next(struct segment_file *f, struct segment_entry *e)
         if (size > 0)
             return 1;
     }
-    return 0;
+    return read_to_end(f);
 }
 
 void segment_file_close(struct segment_file *f)
