@@ -170,8 +170,8 @@ struct db_walk db_pending_walk(const struct db_group *g, const struct bytes *con
     uint64_t first =
         parts_before_name(&owners, xowner_name(pending_name(g->key, from, name), key, owner));
     xowner_name(pending_name(g->key, XID_MAX, name), key, owner);
-    uint64_t end = parts_before_name(
-        &owners, bytes_of(owner, sizeof owner)); /* it is longer than the last name */
+    /* With one more byte, the name comes after the greatest id. */
+    uint64_t end = parts_before_name(&owners, bytes_of(owner, sizeof owner));
     return elements_walk(&owners, (struct db_range){first, end}, false);
 }
 
@@ -393,7 +393,7 @@ bool db_owners_count(struct db_owners *owners, const struct db_group *g)
     db_pending_next(&w, &owners->first, &pending);
     db_pending_next(&last, &owners->last, &pending);
     w = walk_from(g, RECORD_XOWNER, bytes_of(g->key, sizeof g->key));
-    while (db_pending_next(&w, &id, &pending)) {
+    while (db_pending_next(&w, &id, &pending)) { /* only the first entry of each consumer */
         struct db_owner owner = {pending.consumer, db_pending_walk(g, &pending.consumer, id).left};
         buffer_append(&owners->memory, bytes_of(&owner, sizeof owner));
         w = walk_last(w, w.left + 1 - owner.pending);

@@ -96,8 +96,7 @@ struct replica {
     struct vector durable; /* the part of `vector` that survives a crash */
     struct vector dropped; /* per origin, greatest stamp of a tombstone dropped here or by a peer */
     uint64_t unconfirmed_stamp; /* greatest stamp of a tombstone dropped unconfirmed */
-    bool
-        lacks_own_dump; /* this run has read a dump of Redis, and the cluster has none of its keys */
+    bool lacks_own_dump; /* the cluster has left out the dump of Redis that this run has read */
     struct clock clock; /* makes this node's stamps */
     struct claim claim;
     struct replica_request request;
