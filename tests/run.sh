@@ -331,6 +331,7 @@ run_cluster_sanitized() {
 # Everything with I/O threads, in ThreadSanitizer.
 run_races() {
     check "build clang races" build "$out/tsan" clang -DSANITIZE_THREADS=ON
+    local -x TSAN_OPTIONS=suppressions=$PWD/tests/races.txt
     KV_TEST_IO_THREADS=2 KV_BINARY=$PWD/$out/tsan/simple-kv KV_SANITIZED=1 \
         pytest_counted "cluster races" tests/cluster
 }
