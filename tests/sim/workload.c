@@ -98,6 +98,9 @@ static void send_line(struct sim *s, struct sim_node *n, struct sim_client *c, c
     size_t cut = random_below(&s->work, 4) == 0 ? random_below(&s->work, size) : 0;
     session_read(&c->session, sim_now(s, n), bytes_of((const uint8_t *)line, cut));
     session_read(&c->session, sim_now(s, n), bytes_of((const uint8_t *)line + cut, size - cut));
+    /* If an allocation has failed while the store took back, the command has not run yet. */
+    if (n->node->replica.log.must_close)
+        session_read(&c->session, sim_now(s, n), bytes_of((const uint8_t *)line, 0));
     c->wrote = c->session.last_write != before;
     c->stamp = c->session.last_write;
     struct bytes value = bytes_of(line + size - 1 - c->value_bytes, c->value_bytes);

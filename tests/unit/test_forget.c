@@ -316,6 +316,23 @@ PAIR_TEST(3, node_listens_to_who_has_forgotten_somebody_it_has_not_met_since)
     peer_close(&x);
 }
 
+/* Within --max-clock-drift, its clock cannot show that it has spoken since. It must still count for the majority. */
+PAIR_TEST(3, node_does_not_forget_again_who_has_returned_and_is_gone_soon)
+{
+    struct pair *p = *state;
+    start_meshed(p);
+    pair_stop(p, 2);
+    pair_run(p, 300);
+    assert_string_equal(pair_command(p, 0, "FORGET c"), "OK");
+    pair_run(p, 300);
+    assert_true(forgotten(p, 1, "c"));
+    pair_start(p, 2);
+    pair_run(p, 300);
+    pair_stop(p, 2);
+    pair_run(p, 1000);
+    assert_false(forgotten(p, 0, "c") || forgotten(p, 1, "c"));
+}
+
 /* Nodes notice at different times that a member is gone. */
 PAIR_TEST(3, node_listens_before_it_has_noticed_that_the_member_is_gone)
 {

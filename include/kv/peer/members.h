@@ -72,6 +72,7 @@ struct member {
     uint64_t forgotten_ms; /* Unix time at which it was forgotten; 0 = it is not */
     bool
         still_counts; /* it was forgotten only by --forget-after, so the majority stays as it was */
+    uint64_t returned_after_ms; /* the latest forgetting that was known when it came back */
     bool is_dismissed; /* it was forgotten by a FORGET to this node, so it holds no expired keys */
     uint64_t forgotten_by_peer_ms; /* when a peer forgot it, the latest such time; 0 = never */
     unsigned refusals; /* why it refuses writes, as it last said: enum replica_refusal */

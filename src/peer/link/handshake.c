@@ -246,6 +246,8 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     m->had_data = (m->refusals & MEMBER_IS_NEW) == 0;
     m->keeps_disk = (h->flags & HELLO_KEEPS_DISK) != 0;
     if (m->forgotten_ms != 0) {
+        m->returned_after_ms =
+            m->forgotten_ms > m->forgotten_by_peer_ms ? m->forgotten_ms : m->forgotten_by_peer_ms;
         m->forgotten_ms = 0;
         mesh->members.generation++;
     }

@@ -232,10 +232,11 @@ void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms)
 }
 
 /* Returns true if a peer has forgotten the member and this node has not heard from it since. What
- * counts is when the member has spoken: a node that hangs hears it later. */
+ * counts is when the member has spoken: a node that hangs hears it later. What the member has
+ * returned from never counts again: that would shrink the majority without an operator. */
 static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m)
 {
-    return m->forgotten_by_peer_ms != 0 &&
+    return m->forgotten_by_peer_ms > m->returned_after_ms &&
            m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
 }
 
