@@ -27,6 +27,7 @@ BUILD_TIMEOUT_S = 600
 READY_TIMEOUT_S = 30  # started, listening and linked to both peers
 HEALTHY_TIMEOUT_S = 30  # the engine probes every 10 s
 CONVERGE_TIMEOUT_S = 30
+SCRAPE_TIMEOUT_S = 90  # Prometheus asks every 15 s, and the first time it can be too early for a node
 ASK_TIMEOUT_S = 10
 
 

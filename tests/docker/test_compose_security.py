@@ -85,8 +85,9 @@ def test_prometheus_watches_a_cluster_with_a_password(down, secret, tmp_path):
     down.setenv("KV_METRICS_PASSWORD_FILE", str(tmp_path / "metrics.secret"))
     down.setenv("KV_USERS_FILE", str(tmp_path / "kv.users"))
     kv.compose("up", "-d", "prometheus", *map(kv.service, kv.NODES), timeout_s=kv.BUILD_TIMEOUT_S)
-    kv.until("three nodes that are ready", lambda: "=> 3 @" in kv.docker(
-        "exec", "simple-kv-prometheus", "promtool", "query", "instant", "http://localhost:9090", "sum(simplekv_ready)"))
+    query = "docker exec simple-kv-prometheus promtool query instant http://localhost:9090 sum(simplekv_ready)"
+    # It fails while Prometheus starts.
+    kv.until("three nodes that are ready", lambda: "=> 3 @" in kv.run(*query.split(), expect=None), kv.SCRAPE_TIMEOUT_S)
 
 
 @pytest.fixture

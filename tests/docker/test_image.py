@@ -187,4 +187,4 @@ def logs():
 
 
 def last_probe():
-    return state(kv.container("node1"))["Health"]["Log"][-1]["End"]
+    return state(kv.container("node1"))["Health"]["Log"][-1:]

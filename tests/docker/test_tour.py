@@ -48,8 +48,10 @@ def machines(image):
 
 
 def healthy_targets():
-    answer = json.loads(DESK.run("curl -s localhost:9090/api/v1/targets"))
-    return [target["labels"]["instance"] for target in answer["data"]["activeTargets"] if target["health"] == "up"]
+    """None while Prometheus starts: it refuses connections, and then answers 503."""
+    answer = DESK.run("curl -s --fail localhost:9090/api/v1/targets", expect=None)
+    targets = json.loads(answer)["data"]["activeTargets"] if answer else []
+    return [target["labels"]["instance"] for target in targets if target["health"] == "up"]
 
 
 # A person goes on when the status shows that all nodes are linked. The script has to wait for that.
@@ -66,7 +68,7 @@ def test_the_tour_leads_to_a_complete_cluster():
     assert DESK.run(f"cd {TREE} && KV_NODES=localhost:6379 KV_PASSWORD_FILE=secrets/kv.secret KV_CA=secrets/node.crt "
                     "./kv-cli.sh incr ids") == "1\n"  # a leader port, through HAProxy
     assert "ripe" in DESK.run(f"cd {TREE} && build/simple-kv --export <all.backup.zst")
-    kv.until("Prometheus to reach all nodes", lambda: len(healthy_targets()) == 3)
+    kv.until("Prometheus to reach all nodes", lambda: len(healthy_targets()) == 3, kv.SCRAPE_TIMEOUT_S)
     # Nobody gets in without a password, and nothing is sent in the clear.
     assert "this node needs TLS" in DESK.run(f"echo GET fruit | nc -N {USED}1 8080")
     assert "log in" in DESK.run(f"curl -s {USED}1:8090/metrics")
