@@ -56,3 +56,10 @@ bool notice_take(struct notices *n, struct notice *out)
     n->count--;
     return true;
 }
+
+void notice_join(char *text, size_t size, const char *sentence)
+{
+    size_t used = strlen(text);
+    if (sentence[0] != '\0')
+        snprintf(text + used, size - used, "%s%s", used == 0 ? "" : ". ", sentence);
+}

@@ -1,6 +1,7 @@
 /* Decides on the settings of Redis that depend on each other: ports, TLS, the disk, the password. */
 #include "kv/options/redis_translation.h"
 
+#include "kv/base/notice.h"
 #include "kv/options/value.h"
 
 #include <errno.h>
@@ -39,11 +40,9 @@ void redis_note(struct redis_translation *t, const char *format, ...)
 void redis_ignore(struct redis_translation *t, const char *name, const char *why)
 {
     char sentence[NOTE_BYTES_MAX], *ignored = t->o->ignored;
-    const size_t used = strlen(ignored);
     snprintf(sentence, sizeof sentence, "Redis setting %s has no effect: %s", name, why);
     if (strstr(ignored, sentence) == NULL)
-        snprintf(ignored + used, sizeof t->o->ignored - used, "%s%s", used == 0 ? "" : ". ",
-                 sentence);
+        notice_join(ignored, sizeof t->o->ignored, sentence);
 }
 
 int redis_set(struct redis_translation *t, const char *origin, enum option_id id, const char *value)

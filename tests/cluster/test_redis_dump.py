@@ -227,9 +227,12 @@ def test_a_later_dump_undoes_no_write_and_no_delete(kv, tmp_path, facts):
 def test_a_dump_that_comes_after_a_change_shows_as_a_problem(kv, tmp_path):
     first = kv.node("a")
     first.cmd("SADD", "visitors", "x")
-    second = prepare_from(kv, tmp_path, "b", dump_of({"key": "1"}), peers=first.address, http_port=free_ports(1)[0])
+    second = prepare_from(kv, tmp_path, "b", dump_of({"key": "1"}), peers=first.address, http_port=free_ports(1)[0],
+                          timeout=300)
     second.start().wait_ready().wait_log("is not loaded: a has newer writes that the dump could undo")
-    assert "the dump of Redis is not loaded" in Cli([second]).out("status").decode()
+    status = Cli([second]).out("status").decode()
+    assert "the dump of Redis is not loaded" in status
+    assert "Redis setting timeout has no effect" in status, "one problem hides no other"
     assert "The data of Redis is not loaded" in page_of(second)
     second.stop().start().wait_ready()
     assert "dump" not in Cli([second]).out("status").decode()

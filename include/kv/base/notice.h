@@ -3,6 +3,7 @@
 #define KV_BASE_NOTICE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define NOTICE_TEXT_BYTES 320
@@ -44,5 +45,8 @@ notice_warn_once(struct notices *n, uint64_t mono_ms, const char *cause, const c
 
 /* Takes the oldest notice. False if there is none. */
 bool notice_take(struct notices *n, struct notice *out);
+
+/* Appends a sentence to a text of sentences, as far as it fits. An empty one adds nothing. */
+void notice_join(char *text, size_t size, const char *sentence);
 
 #endif

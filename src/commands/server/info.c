@@ -1,6 +1,7 @@
 /* INFO: Redis' sections, with the fields that apply to this node, and one of simple-kv. Many facts are
  * metrics, too: see facts.h. */
 #include "facts.h"
+#include "kv/base/notice.h"
 #include "kv/client/clients.h"
 #include "kv/client/statistics.h"
 #include "kv/data/replica.h"
@@ -266,18 +267,20 @@ static uint32_t forgotten_count(const struct clients *clients)
     return count;
 }
 
-/* Returns what the operator has given this node in vain. */
-static const char *ignored_text(const struct facts *f)
+/* Tells all that the operator has given this node in vain. */
+static void tell_ignored(const struct facts *f)
 {
+    char text[sizeof f->process.ignored_settings] = "";
     if (f->clients->replica->lacks_own_dump)
-        return "the dump of Redis is not loaded, because it could undo newer writes: use "
-               "./kv-cli.sh import";
-    if (f->process.ignored_settings[0] != 0)
-        return f->process.ignored_settings;
+        notice_join(text, sizeof text,
+                    "the dump of Redis is not loaded, because it could undo newer writes: use "
+                    "./kv-cli.sh import");
     if (f->process.credentials_invalid)
-        return "a changed file of passwords, users, certificates or shards cannot be used: see the "
-               "log";
-    return "-";
+        notice_join(text, sizeof text,
+                    "a changed file of passwords, users, certificates or shards cannot be used: "
+                    "see the log");
+    notice_join(text, sizeof text, f->process.ignored_settings);
+    fact_text(f, "ignored_settings", "%s", text[0] == 0 ? "-" : text);
 }
 
 static void tell_state(const struct facts *f)
@@ -291,7 +294,7 @@ static void tell_state(const struct facts *f)
                   ? "the memory is full: writes that add data are refused (--max-memory)"
                   : reason);
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
-    fact_text(f, "ignored_settings", "%s", ignored_text(f));
+    tell_ignored(f);
 }
 
 static void tell_peers(const struct facts *f)
