@@ -115,6 +115,13 @@ static const char *const JSON[] = {
 
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
+/* As Redis logs them. The last ones end too early. */
+static const char *const LOGGED[] = {
+    "SELECT 0\nMULTI\nSET a 1 IFEQ 0 PXAT 5\nDEL b\nEXEC\n",
+    "XADD s NOMKSTREAM KEEPREF MAXLEN = 12 LIMIT 5 1-1 f v\nXTRIM s MINID ~ 5 KEEPREF\n",
+    "HSETEX h KEEPTTL FIELDS 1 f 1.5\nHSETEX h PXAT 5 FIELDS 1 f v\n",
+    "SET a 1 IFEQ\nXTRIM s LIMIT\nXADD s MAXLEN ~\nHSETEX h FIELDS\n"};
+
 /* An array of bulk strings for each line. */
 static struct bytes arrays_of(const char *lines, char *out, size_t room)
 {
@@ -156,6 +163,9 @@ void seeds_of_texts(void)
         seeds_write("session_resp", 0, bytes_text(RESP_AND_INLINE[i]));
         seeds_write("resp", (uint8_t)(2 + i % 2), bytes_text(RESP_AND_INLINE[i]));
     }
+    for (size_t i = 0; i < COUNT_OF(LOGGED); i++)
+        seeds_write("aof", 0, arrays_of(LOGGED[i], arrays, sizeof arrays));
+    seeds_write("aof", 1, bytes_text("#TS:1700000000\r\n*1\r\n$5\r\nMULTI\r\n"));
     for (size_t i = 0; i < COUNT_OF(OPTIONS); i++)
         seeds_write("options", 1, OPTIONS[i]);
     for (size_t i = 0; i < COUNT_OF(REDIS_CONFS); i++)
