@@ -74,6 +74,11 @@ def squeezed(text):
     return re.sub(" +", " ", text)
 
 
+def without_chance(text):
+    """Without what differs between two true tables of `status`: which node leads, and the lag."""
+    return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
+
+
 @pytest.mark.parametrize("page", ["README.md", "docs/guide/clients.md"])
 def test_commands_show_what_the_page_says(tree, page):
     """The end of what they show, since progress messages are left out."""
@@ -86,7 +91,8 @@ def test_commands_show_what_the_page_says(tree, page):
                        f"{command} shows {shown}")
         else:
             found = tree.type(command)
-            assert squeezed(found).endswith(squeezed(shown)), (command, found, shown)
+            assert without_chance(found).endswith(without_chance(shown)), (command, found, shown)
+            assert found.count("(leads)") == shown.count("(leads)")
 
 
 class Reader:
