@@ -7,7 +7,7 @@
 RUN_DIR=$(readlink -m "${KV_RUN_DIR:-$ROOT/.run}")
 readonly RUN_DIR
 readonly LINK_SECONDS=20 # what `up` gives the nodes to find each other
-readonly ELECTION_SECONDS=3 # what it then waits for a leader
+readonly ELECTION_SECONDS=10 # what it then waits for a leader: a split vote or a slow disk takes seconds
 readonly STOP_SECONDS=10 # what `down` gives a node to end by itself
 # The variables that are for this script and for docker-compose. All others are for the nodes.
 readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_BINARY KV_SUBNET
