@@ -464,8 +464,8 @@ def test_a_refused_connection_is_status_3():
     for command in ["get", "key"], ["set", "key", "value"], ["del", "key"], ["ttl", "key"]:
         fails(cli(*command), CONNECT, f"cannot reach node1 at 127.0.0.1:{port}: Connection refused",
               "kv-cli.sh up")
-    fails(cli("get", "key", env={"KV_NODES": "no-such-host.invalid:80"}), CONNECT,
-          "cannot reach node1 at no-such-host", "KV_NODES")
+    unknown = "no-such-host" + "x" * 60  # too long for DNS, so that the answer depends on no server
+    fails(cli("get", "key", env={"KV_NODES": f"{unknown}:80"}), CONNECT, f"cannot reach node1 at {unknown}", "KV_NODES")
     assert "kv-cli.sh up" in rows(cli("status").stdout)[1]
 
 
