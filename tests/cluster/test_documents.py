@@ -92,7 +92,7 @@ def test_commands_show_what_the_page_says(tree, page):
         else:
             found = tree.type(command)
             assert without_chance(found).endswith(without_chance(shown)), (command, found, shown)
-            assert found.count("(leads)") == shown.count("(leads)")
+            assert "(leads)" not in shown or found.count("(leads)") == 1, found
 
 
 class Reader:

@@ -48,7 +48,7 @@ def machines(image):
 
 
 def healthy_targets():
-    """None while Prometheus starts: it refuses connections, and then answers 503."""
+    """Empty while Prometheus starts: it refuses connections, and then answers 503."""
     answer = DESK.run("curl -s --fail localhost:9090/api/v1/targets", expect=None)
     targets = json.loads(answer)["data"]["activeTargets"] if answer else []
     return [target["labels"]["instance"] for target in targets if target["health"] == "up"]
