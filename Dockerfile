@@ -81,7 +81,7 @@ COPY docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
 COPY --from=build /build/simple-kv /usr/local/bin/simple-kv
 
 # Last, so that another version or revision builds nothing again. VERSION is that of CMakeLists.txt.
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="simple-kv" \
       org.opencontainers.image.description="Replicated key-value store; every node takes reads and writes" \

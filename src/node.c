@@ -8,6 +8,7 @@
 #include "kv/client/guests.h"
 #include "kv/client/invalidations.h"
 #include "kv/client/pubsub.h"
+#include "kv/commands/orders.h"
 #include "kv/commands/sentinel.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica_log.h"
@@ -226,6 +227,7 @@ void node_turn(struct node *n, struct moment now)
     write_journal(n, now);
     if (routes_turn(&n->clients, now)) {
         sentinel_turn(&n->clients, now);
+        command_orders_turn(&n->clients);
         serve_after_commit(n, now);
     }
     if (!list_is_empty(&n->clients.guests_ready))

@@ -172,7 +172,7 @@ static bool can_resume(const struct session *s)
         s->is_throttled || session_output_is_full(s) || route_is_remote(s))
         return false;
     if (s->job != NULL)
-        return !s->job->reads && !s->job->waits && !session_has_pending(s);
+        return !s->job->reads && !s->job->waits && !s->job->sleeps && !session_has_pending(s);
     return pending > s->in_searched || s->input_ended;
 }
 

@@ -158,7 +158,7 @@ static bool change_own_expiry(struct command_call *call, struct bytes name,
 /* Returns true if all members put the expiry of this value into a part. Nodes of 0.2.0 do not. */
 static bool expires_by_part(const struct mesh *mesh, const struct record *own)
 {
-    return own->value.size > EXPIRY_REWRITE_BYTES_MAX && versions_know(mesh, RECORD_FORMAT);
+    return own->value.size > EXPIRY_REWRITE_BYTES_MAX && versions_know(mesh, RECORD_FORMAT_FIRST);
 }
 
 /* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
@@ -192,7 +192,7 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
     struct store_cursor c;
     uint32_t work = 0;
     bool found = false;
-    if (mesh->members.count < 2 || !versions_know(mesh, RECORD_FORMAT))
+    if (mesh->members.count < 2 || !versions_know(mesh, RECORD_FORMAT_FIRST))
         return false;
     store_cursor_open_parts(&c, r->store, key->database, key->key, 0);
     while (!found && store_pass_next(&c, &work, UINT32_MAX, element))

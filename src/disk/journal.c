@@ -335,7 +335,7 @@ void storage_begin_sync(struct storage *s, struct moment now)
         s->syncing_log = s->replica->log.written;
         s->sync.file = s->current.file;
     }
-    s->sync_mono_ms = now.mono_ms;
+    s->sync_mono_ms = s->replica->sync_mono_ms = now.mono_ms;
     s->syncs++;
     disk_begin(s->disk, &s->sync, DISK_SYNC, NULL, NULL);
 }
@@ -353,6 +353,7 @@ void storage_fail_for_good(struct storage *s, int status)
 void storage_sync_done(struct storage *s, int status, struct moment now)
 {
     s->syncs_ms += now.mono_ms - s->sync_mono_ms;
+    s->replica->sync_mono_ms = 0;
     if (status != 0) {
         storage_fail_for_good(s, status);
         return;
@@ -484,11 +485,12 @@ void storage_journal_tick(struct storage *s, struct moment now)
 
 void storage_journal_step(struct storage *s, struct moment now)
 {
+    const struct oplog *log = &s->replica->log;
     sync_group(s, now);
     storage_create_ahead(s, now);
-    /* No other segment can end before this sync, and an election waits for the promise. */
-    if (s->ended.file != NULL ||
-        s->replica->log.written.promised != s->replica->log.synced.promised)
+    /* No other segment can end before this sync, and an election waits for promises and voters. */
+    if (s->ended.file != NULL || log->written.promised != log->synced.promised ||
+        !oplog_is_same(log->written.voters, log->synced.voters))
         storage_begin_sync(s, now);
 }
 

@@ -2,7 +2,7 @@
  *
  *     node2 10.0.0.2 8080 4        a line for each member: name, host, port, and the format that it can store
  *     node3 10.0.0.3 8080 3
- *     =name 1178530942 text        then the settings of the cluster: kv/peer/settings.h
+ *     =name 1178530942 text        then the settings of the cluster, and more: peer/members/members_text.c
  *     checksum=1f0c99ab            hash_checksum() of the lines before, in hexadecimal
  *
  * The mesh writes and parses the lines. When they change, a new file replaces the old one. If the
@@ -18,8 +18,8 @@
 
 #define TEMPORARY_NAME "members.tmp"
 
-/* Enough for 128 members with the longest names and hosts. */
-#define FILE_BYTES_MAX (64u << 10)
+/* Enough for 128 members with the longest names and hosts, and for all other lines. */
+#define FILE_BYTES_MAX (96u << 10)
 
 #define CHECKSUM       "checksum=%08" PRIx32 "\n" /* names cannot contain = */
 #define CHECKSUM_BYTES 18u

@@ -15,15 +15,50 @@ bool candidate_reaches(const struct member *m, struct moment now)
            (m->receiver != NULL || m->sender->vote.confirmed != 0);
 }
 
-static void note_hindrance(struct mesh *mesh, struct moment now, struct headcount reached,
-                           bool others_follow)
+struct headcount candidate_count_others(const struct mesh *mesh, struct moment now)
 {
-    struct election *e = &mesh->election;
-    enum election_hindrance is = (e->own.answer.flags & VOTE_KEEPS) == 0 ? ELECTION_UNFIT
-                                 : !mesh_is_majority(mesh, e->reached)   ? ELECTION_MINORITY
-                                 : others_follow && e->leader == NULL    ? ELECTION_CUT_OFF
-                                 : !quorum_is_reached(e, reached)        ? ELECTION_BLANK
-                                                                         : ELECTION_UNHINDERED;
+    struct headcount others = quorum_none(&mesh->election);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (candidate_reaches(m, now))
+            quorum_count(&others, &m->sender->vote);
+    }
+    return others;
+}
+
+/* During a change, the set that is further from a majority counts. */
+static void note_reached(struct election *e, const struct headcount *t)
+{
+    const uint32_t *sizes = e->census.sizes;
+    e->reached = e->nodes_reached = t->nodes - e->census.written_off.nodes;
+    if (e->census.rules != CENSUS_ROSTER)
+        return;
+    bool is_old_worse = t->sets[ROSTER_OLD].seats + sizes[ROSTER_NEW] / 2 <
+                        t->sets[ROSTER_NEW].seats + sizes[ROSTER_OLD] / 2;
+    enum roster_set set = is_old_worse ? ROSTER_OLD : ROSTER_NEW;
+    e->voters = sizes[set];
+    e->reached = t->sets[set].seats - e->census.written_off.sets[set].seats;
+}
+
+static enum election_hindrance find_hindrance(const struct election *e, struct headcount reached)
+{
+    bool has_quorum = quorum_is_reached(e, &reached);
+    if ((e->own.answer.flags & VOTE_KEEPS) == 0)
+        return ELECTION_UNFIT;
+    reached.nodes = UINT16_MAX;
+    bool lacks_only_nodes =
+        e->census.rules == CENSUS_ROSTER
+            ? quorum_is_reached(e, &reached)
+            : e->census.rules == CENSUS_FOUNDING && e->census.expect != e->voters / 2 + 1;
+    if (!has_quorum && !lacks_only_nodes && e->reached <= e->voters / 2)
+        return ELECTION_MINORITY;
+    if (e->others_follow && e->leader == NULL)
+        return ELECTION_CUT_OFF;
+    return has_quorum ? ELECTION_UNHINDERED : lacks_only_nodes ? ELECTION_TOO_FEW : ELECTION_BLANK;
+}
+
+static void note_hindrance(struct election *e, struct moment now, enum election_hindrance is)
+{
     /* A disk that fails now and then must not let the clients of a minority wait for ever. */
     bool alternates = (is == ELECTION_UNFIT && e->hindrance == ELECTION_MINORITY) ||
                       (is == ELECTION_MINORITY && e->hindrance == ELECTION_UNFIT);
@@ -38,33 +73,36 @@ static void note_hindrance(struct mesh *mesh, struct moment now, struct headcoun
  * data. They must not take themselves for the whole cluster before the others have dialled them again. */
 static bool may_have_unknown_peers(const struct mesh *mesh, struct moment now)
 {
-    return mesh->replica->has_peers && mesh->election.voters <= 2 &&
+    const struct election *e = &mesh->election;
+    bool guesses =
+        e->census.rules == CENSUS_LEGACY ||
+        (e->census.rules == CENSUS_FOUNDING && mesh->replica->config.bootstrap_expect == 0);
+    return guesses && mesh->replica->has_peers && e->voters <= 2 &&
            now.mono_ms - mesh->replica->started.mono_ms < 3 * DIAL_BACKOFF_CANDIDATE_MS;
 }
 
 void candidate_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct headcount reached = {0};
-    bool others_follow = false, others_may_lead = false;
-    e->voters = 1 + members_known_nodes(&mesh->members);
-    e->own.answer.flags = voter_state(mesh);
+    struct headcount reached = candidate_count_others(mesh, now);
+    bool others_may_lead = false;
+    e->others_follow = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (!candidate_reaches(m, now))
             continue;
-        quorum_count(&reached, &m->sender->vote);
-        others_follow = others_follow || (m->sender->vote.answer.flags & VOTE_FOLLOWS) != 0;
+        e->others_follow = e->others_follow || (m->sender->vote.answer.flags & VOTE_FOLLOWS) != 0;
         others_may_lead = others_may_lead || m->leader_port != 0;
     }
-    others_may_lead = others_may_lead && quorum_is_reached(e, reached);
+    others_may_lead = others_may_lead && quorum_is_reached(e, &reached);
     quorum_count(&reached, &e->own);
-    e->reached = reached.intact + reached.blank;
-    note_hindrance(mesh, now, reached, others_follow);
+    note_reached(e, &reached);
+    note_hindrance(e, now, find_hindrance(e, reached));
     bool keeps = (e->own.answer.flags & VOTE_KEEPS) != 0, runs = e->stage != ELECTION_RETIRED;
     /* While a script has paused, the node cannot catch up. */
-    bool may_begin = !replica_is_paused(mesh->replica) && !may_have_unknown_peers(mesh, now);
-    bool able = runs && keeps && quorum_is_reached(e, reached) && (e->began != 0 || may_begin);
+    bool may_begin = !replica_is_paused(mesh->replica) && !mesh->replica->joining &&
+                     !may_have_unknown_peers(mesh, now);
+    bool able = runs && keeps && quorum_is_reached(e, &reached) && (e->began != 0 || may_begin);
     /* A leader with a full disk still answers reads, unless the others can do more without it. */
     bool stays = runs && (e->own.answer.flags & VOTE_COUNTS) != 0 && (keeps || !others_may_lead);
     e->flags = (stays ? e->flags & ~CANDIDATE_ABLE : 0) | (able ? CANDIDATE_ABLE : 0);
@@ -88,7 +126,18 @@ void candidate_give_up(struct mesh *mesh)
     }
     e->term = e->began = e->confirmed = e->own.needs = e->own.answer.kept = 0;
     e->commits_in_pairs = e->is_stalled = e->hides_tail = false;
+    e->successor = NULL;
+    e->stage = e->stage == ELECTION_YIELDS ? ELECTION_RUNS : e->stage;
     e->flags &= CANDIDATE_ABLE;
+}
+
+/* This node may be the only voter that knows its own clock. */
+void candidate_step_down(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    if (e->began != 0)
+        e->led_ms = stamp_greater(e->led_ms, now.wall_ms);
+    candidate_give_up(mesh);
 }
 
 /* Returns the latest term of which this node knows. */
@@ -96,6 +145,7 @@ static uint64_t latest_term(const struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
     uint64_t latest = stamp_greater(r->log.now.promised, oplog_position_of(&r->vector).term);
+    latest = stamp_greater(latest, r->log.voters.at.term);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->sender;
         if (!election_hears(l, now))
@@ -169,6 +219,7 @@ static void adopt(struct link *l, struct moment now)
     if (error != 0 && error != -ENOENT)
         return;
     v->is_adopted = true;
+    l->mesh->election.progress_mono_ms = now.mono_ms;
     v->came = requests_next_round(&l->mesh->election, true);
     vector_close(&v->vector);
     buffer_close(&l->entries.in);
@@ -179,7 +230,7 @@ static uint64_t confirmed_after_report(const struct vote *v)
     return v->is_adopted ? v->confirmed : 0;
 }
 
-/* Rule 7: a voter can have lost its promise since it gave it. So a quorum must answer once more, after the last report. */
+/* A voter can have lost its promise since it gave it. So a quorum must answer once more, after the last report. */
 static bool is_elected(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
@@ -192,20 +243,29 @@ static bool is_elected(struct mesh *mesh, struct moment now)
             adopt(m->sender, now);
         came = v != NULL && v->is_adopted ? stamp_greater(came, v->came) : came;
     }
+    if (replica_follow_vector(r) != 0)
+        return false;
+    quorum_take_census(mesh, now); /* the adopted log may have other voters */
     e->own.is_adopted =
-        replica_log_kept(r).promised == e->term || (e->voters == 1 && r->outbox.blocked);
+        replica_log_kept(r).promised == e->term || (e->decides_alone && r->outbox.blocked);
     e->own.confirmed = UINT64_MAX;
-    return quorum_value(mesh, now, confirmed_after_report) >= came;
+    return !e->census.is_hearsay && quorum_value(mesh, now, confirmed_after_report) >= came;
 }
 
-/* The voters that have elected this node count as intact in its term. */
+/* Under the rules of 0.3.0, the voters that have elected this node count as intact in its term. */
 static void begin_to_lead(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
-    if (replica_follow_vector(r) != 0 || replica_lead(r, now) != 0)
+    struct roster roster;
+    changes_first_roster(mesh, now, &roster);
+    if (replica_lead(r, now, &roster) != 0)
         return;
-    e->first = e->own.needs = r->log.last;
+    e->solitude = ELECTION_IN_CLUSTER;
+    quorum_take_census(mesh, now);
+    e->unlogged = r->last_write;
+    e->term_mono_ms = now.mono_ms;
+    e->first = e->idle_until = e->own.needs = r->log.last;
     e->began = e->began != 0 ? e->began : e->first;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         struct vote *v = quorum_vote_of(mesh->members.list[i], now);
@@ -230,19 +290,17 @@ void candidate_step(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
     bool has_votes = quorum_value(mesh, now, is_given) != 0;
-    bool is_outdated = e->term != 0 && latest_term(mesh, now) > e->term;
-    if (e->began != 0 &&
-        (!has_votes || is_outdated)) /* it may be the only voter that knows its own clock */
-        e->led_ms = stamp_greater(e->led_ms, now.wall_ms);
+    bool has_met_voters = e->began != 0 && r->log.term == 0 && !mesh_is_own_voter(mesh);
+    bool is_outdated = has_met_voters || (e->term != 0 && latest_term(mesh, now) > e->term);
     if (e->began != 0 && is_outdated)
         e->deposed_round = requests_next_round(e, true);
     if ((!has_votes || is_outdated) && (e->term != 0 || e->began != 0))
-        candidate_give_up(mesh);
+        candidate_step_down(mesh, now);
     if (r->log.term != 0 && r->log.term != e->term)
         (void)replica_resign(r); /* after a paused script, or when there is memory */
     if (!has_votes)
         return;
-    if (!election_uses_log(r)) {
+    if (!election_uses_log(mesh)) {
         lead_alone(mesh, now);
         return;
     }
@@ -253,5 +311,5 @@ void candidate_step(struct mesh *mesh, struct moment now)
     if (e->term != 0 && r->log.term == 0 && !replica_is_paused(r) && is_elected(mesh, now))
         begin_to_lead(mesh, now);
     if (e->term != 0 && r->log.term == e->term && !leader_step(mesh, now))
-        candidate_give_up(mesh);
+        candidate_step_down(mesh, now);
 }

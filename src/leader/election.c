@@ -5,8 +5,6 @@
 
 #include "kv/base/check.h"
 
-#include <stdio.h>
-
 /* If the leader was not heard for this long, new clients wait until it is, or until another node leads. */
 #define FRESH_MS (3 * NODE_TICK_MS)
 
@@ -24,7 +22,7 @@ void election_begin(struct mesh *mesh, struct moment now)
     e->flags = 0;
     e->led_ms = 0;
     e->awake_mono_ms = now.mono_ms;
-    e->due = true;
+    e->due = e->census.is_stale = true;
 }
 
 static void forgive(uint64_t *mono_ms, uint64_t still_ms, struct moment now)
@@ -40,6 +38,9 @@ void election_wake(struct mesh *mesh, struct moment now)
     e->awake_mono_ms = stamp_greater(last_ms, now.mono_ms);
     if (now.mono_ms < last_ms + STILL_MS || mesh->replica->log.now.promised == 0)
         return;
+    forgive(&e->progress_mono_ms, now.mono_ms - last_ms, now);
+    if (mesh->replica->sync_mono_ms != 0)
+        forgive(&mesh->replica->sync_mono_ms, now.mono_ms - last_ms, now);
     list_for_each (item, &mesh->links) {
         struct link *l = container_of(item, struct link, all);
         forgive(&l->heard_mono_ms, now.mono_ms - last_ms, now);
@@ -59,6 +60,8 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
     if (e->leader == was)
         return;
     e->changes += e->leader != NULL;
+    if (e->leader == NULL)
+        requests_next_round(e, true); /* the ranks depend on fresh answers */
     e->leaderless_mono_ms = now.mono_ms;
     if (e->leader != NULL)
         notice_add(notices, NOTICE_INFO, "%s is the leader",
@@ -77,7 +80,7 @@ static bool step_is_due(const struct mesh *mesh)
     if (e->due || e->members_noted != mesh->members.generation)
         return true;
     if (r->log.now.promised == 0)
-        return e->own.answer.number != 0 && (e->began == 0 || election_uses_log(r));
+        return e->own.answer.number != 0 && (e->began == 0 || election_uses_log(mesh));
     struct oplog_state kept = replica_log_kept(r);
     return oplog_has_tail(&r->log) || r->log.term != e->term || kept.promised != e->kept.promised ||
            !oplog_is_same(kept.end, e->kept.end) ||
@@ -105,6 +108,33 @@ void election_seal(struct mesh *mesh)
         requests_next_round(&mesh->election, true);
 }
 
+/* Rule 8 of docs/internals/voters.md. */
+static bool is_alone(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    return mesh->election.self.leader_port != 0 && !r->loading && !r->has_peers &&
+           r->config.bootstrap_expect <= 1 && r->log.now.promised == 0 &&
+           !oplog_knows_voters(&r->log);
+}
+
+static void look_around(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
+    if (is_alone(mesh))
+        e->solitude = ELECTION_ALONE;
+    e->census.is_stale = e->census.is_stale || e->members_noted != mesh->members.generation;
+    e->members_noted = mesh->members.generation;
+    if (!r->loading && !r->request.paused)
+        (void)replica_note_state(r);
+    quorum_take_census(mesh, now);
+    e->own.answer.flags = voter_state(mesh, now);
+    if (e->self.leader_port == 0)
+        return;
+    candidate_count_voters(mesh, now);
+    rank_update(mesh, now);
+}
+
 bool election_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
@@ -114,10 +144,8 @@ bool election_step(struct mesh *mesh, struct moment now)
         return false;
     e->due = false;
     e->steps++;
-    e->members_noted = mesh->members.generation;
     e->kept = replica_log_kept(r);
-    if (e->self.leader_port != 0)
-        candidate_count_voters(mesh, now);
+    look_around(mesh, now);
     struct link *from = voter_choose(mesh, now);
     /* A delta can show a leader that a later term has begun. Then its log must end first. */
     if (!r->loading && !r->request.paused && (r->log.term == 0 || !is_overtaken(r)))
@@ -126,6 +154,7 @@ bool election_step(struct mesh *mesh, struct moment now)
         candidate_step(mesh, now);
     follower_step(mesh, now);
     note_leader(mesh, now, from);
+    orders_step(mesh, now);
     if (e->flags != flags) {
         requests_next_round(e, true);
         e->due = true; /* its own vote may change now */
@@ -147,10 +176,11 @@ void election_tick(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES];
-    e->due = true;
+    e->due = e->census.is_stale = true;
     requests_next_round(e, true);
-    /* A slow client must not delay the next leader for long. */
-    if (e->stage == ELECTION_RESIGNS &&
+    /* A slow client must not delay the next leader for long. A leader that keeps running has time for its tail. */
+    bool has_yielded = e->stage == ELECTION_YIELDS && !oplog_has_tail(&mesh->replica->log);
+    if ((e->stage == ELECTION_RESIGNS || has_yielded) &&
         now.mono_ms - e->stage_mono_ms >= mesh->replica->config.leader_timeout_ms / 2)
         election_retire(mesh, now);
     if (e->self.leader_port == 0 || e->leader != NULL || mesh->replica->joining ||
@@ -180,7 +210,7 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
     if (e->stage != ELECTION_RUNS || e->began == 0)
         return false;
     if (log->term == 0)
-        return !election_uses_log(r);
+        return !election_uses_log(mesh);
     if (r->request.paused) /* only commands that do not use the store get past a script */
         return true;
     if (log->must_close || is_behind_last_leader(mesh, now))
@@ -198,7 +228,7 @@ void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_bes
     claim->round = requests_next_round(e, false);
     if (!is_beside && !e->hides_tail)
         claim->written = r->request.paused && r->request.logged ? PAUSED_REQUEST : r->log.last;
-    e->due = e->due || e->voters == 1; /* no answer will come */
+    e->due = e->due || e->decides_alone; /* no answer will come */
 }
 
 bool election_confirms(const struct mesh *mesh, struct election_claim *claim)
@@ -235,77 +265,24 @@ bool election_is_hopeless(const struct mesh *mesh, struct moment now, uint64_t w
             now.mono_ms - e->hindrance_mono_ms >= config->leader_timeout_ms / 2);
 }
 
-static void name_missing(const struct mesh *mesh, struct moment now, char *text)
-{
-    const char *before = "; missing: ";
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        size_t used = strlen(text);
-        if (!member_counts(m) || candidate_reaches(m, now))
-            continue;
-        const char *why = !mesh_hears(m)                ? ""
-                          : m->format < ELECTION_FORMAT ? " (not upgraded)"
-                                                        : " (linked, but not ready)";
-        snprintf(text + used, ELECTION_TEXT_BYTES - used, "%s%s%s", before, m->name, why);
-        before = ", ";
-    }
-}
-
-void election_describe(const struct mesh *mesh, struct moment now, bool names,
-                       char text[ELECTION_TEXT_BYTES])
-{
-    const struct election *e = &mesh->election;
-    const char *reason = "the election is not over";
-    if (mesh->replica->joining) {
-        reason = "this node is starting";
-    } else if (e->stage != ELECTION_RUNS) {
-        reason = "this node is stopping";
-    } else if (e->leader != NULL && !mesh->replica->log.is_intact) {
-        reason = "the leader has not brought this node up to date yet";
-    } else if (e->hindrance == ELECTION_MINORITY) {
-        snprintf(text, ELECTION_TEXT_BYTES,
-                 "a leader needs %u of the %u nodes, and this one reaches only %s%.0u%s",
-                 e->voters / 2 + 1, e->voters, e->reached == 1 ? "itself" : "itself and ",
-                 e->reached - 1, e->reached == 1 ? "" : " more");
-        if (names)
-            name_missing(mesh, now, text);
-        return;
-    } else if (e->hindrance == ELECTION_UNFIT &&
-               (mesh->clock_disagrees || mesh->replica->outbox.blocked)) {
-        reason = mesh->clock_disagrees ? "this node cannot vote, because its clock is wrong"
-                                       : "this node cannot vote, because its disk takes no writes";
-    } else if (e->hindrance == ELECTION_BLANK) {
-        snprintf(text, ELECTION_TEXT_BYTES,
-                 "a node has started without its data, so an absent one may have the only copy of "
-                 "a write. Start it, or FORGET it if it is gone for good");
-        if (names)
-            name_missing(mesh, now, text);
-        return;
-    } else if (e->hindrance == ELECTION_CUT_OFF) {
-        reason = "this node cannot reach the leader that other nodes have; use one of them";
-    }
-    snprintf(text, ELECTION_TEXT_BYTES, "%s", reason);
-}
-
-/* --- a node that stops ------------------------------------------------------------------------ */
-
-static void enter_stage(struct election *e, struct moment now, enum election_stage stage)
-{
-    e->stage = stage;
-    e->stage_mono_ms = now.mono_ms;
-    e->due = true;
-}
+/* --- a node that stops, or hands over --------------------------------------------------------- */
 
 void election_resign(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     e->hands_over = e->began != 0;
-    enter_stage(e, now, e->hands_over ? ELECTION_RESIGNS : ELECTION_RETIRED);
+    election_enter_stage(e, now, e->hands_over ? ELECTION_RESIGNS : ELECTION_RETIRED);
 }
 
 void election_retire(struct mesh *mesh, struct moment now)
 {
-    enter_stage(&mesh->election, now, ELECTION_RETIRED);
+    struct election *e = &mesh->election;
+    bool only_yields = e->stage == ELECTION_YIELDS;
+    if (only_yields) {
+        candidate_step_down(mesh, now);
+        requests_next_round(e, true);
+    }
+    election_enter_stage(e, now, only_yields ? ELECTION_RUNS : ELECTION_RETIRED);
 }
 
 bool election_is_handed_over(const struct mesh *mesh, struct moment now)

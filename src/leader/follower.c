@@ -122,6 +122,8 @@ static int follow(struct link *l, struct moment now)
     const struct vote_request *q = &l->candidacy.request;
     int error = q->term > r->log.now.promised ? replica_promise(r, q->term) : 0;
     if (error == 0)
+        error = replica_note_state(r);
+    if (error == 0)
         error = close_gap(l);
     if (error == 0)
         error = replica_follow_vector(r);

@@ -18,7 +18,7 @@ static uint64_t can_keep(const struct vote *v)
 
 /* --- the voters ------------------------------------------------------------------------------ */
 
-/* Rule 7: once a quorum has confirmed this term after a blank voter came, no promise that it has lost can matter. */
+/* Rules of 0.3.0: once a quorum has confirmed this term after a blank voter came, no promise that it has lost can matter. */
 static void vouch_for(struct mesh *mesh, struct vote *v)
 {
     struct election *e = &mesh->election;
@@ -38,29 +38,72 @@ static bool is_quicker(const struct vote *a, const struct vote *b)
 /* Each tick asks all voters. Until the next one, reads ask only those that have answered first. */
 static bool is_near(const struct mesh *mesh, struct moment now, const struct vote *v)
 {
-    struct headcount quicker = {0};
+    struct headcount quicker = quorum_none(&mesh->election);
     quorum_count(&quicker, &mesh->election.own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *other = quorum_vote_of(mesh->members.list[i], now);
         if (other != NULL && is_quicker(other, v))
             quorum_count(&quicker, other);
     }
-    return !quorum_is_reached(&mesh->election, quicker);
+    return !quorum_is_reached(&mesh->election, &quicker);
+}
+
+/* Under load, a voter never has the whole log. It is fit if it keeps each entry within --leader-timeout. */
+static void note_fitness(const struct replica *r, struct vote *v, struct moment now)
+{
+    bool has_reached = v->goal != 0 && v->answer.kept >= v->goal;
+    bool is_late = v->answer.kept < r->log.now.end.stamp &&
+                   now.mono_ms - v->goal_mono_ms >= r->config.leader_timeout_ms;
+    if (is_late || (v->answer.flags & (VOTE_KEEPS | VOTE_AILS)) != VOTE_KEEPS)
+        v->fit_mono_ms = 0;
+    else if (has_reached && v->fit_mono_ms == 0)
+        v->fit_mono_ms = now.mono_ms;
+    if (has_reached || v->goal == 0) {
+        v->goal = r->log.now.end.stamp;
+        v->goal_mono_ms = now.mono_ms;
+    }
+}
+
+/* The log lacks what this node has written while it was alone, and what a dump or a backup has brought. */
+static bool has_caught_up(const struct link *l)
+{
+    const struct replica *r = l->replica;
+    const struct vote *v = &l->vote;
+    uint64_t unlogged = l->mesh->election.unlogged;
+    return v->fit_mono_ms != 0 && v->answer.kept >= r->log.voters.at.stamp &&
+           (v->answer.flags & VOTE_FETCHES) == 0 && l->profile.identity.name_count > 0 &&
+           (v->has_caught_up || vector_get(&l->member->confirmed, r->origin) >= unlogged);
+}
+
+static void look_at_voter(struct link *l, struct moment now)
+{
+    struct election *e = &l->mesh->election;
+    struct vote *v = &l->vote;
+    bool counts = quorum_vote_of(l->member, now) != NULL, had_caught_up = v->has_caught_up;
+    if (v->answer.number != 0 && e->census.rules == CENSUS_LEGACY)
+        vouch_for(l->mesh, v); /* a node that joins waits for this */
+    note_fitness(l->replica, v, now);
+    v->fit_mono_ms = counts ? v->fit_mono_ms : 0;
+    v->has_caught_up = has_caught_up(l);
+    v->is_pair = counts && quorum_is_pair(e, &e->own, v);
+    if (counts)
+        v->is_near = is_near(l->mesh, now, v);
+    e->reviews_voters = e->reviews_voters || v->has_caught_up != had_caught_up;
+    e->commits_in_pairs = e->commits_in_pairs || v->is_pair;
 }
 
 /* Returns how many nodes have the first entry of the term, with this one. */
 static uint32_t look_at_voters(struct mesh *mesh, struct moment now)
 {
+    unsigned unsettled = mesh->election.census.rules == CENSUS_LEGACY ? VOTE_BLANK : 0;
     uint32_t following = 1;
+    mesh->election.commits_in_pairs = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        struct link *l = mesh->members.list[i]->sender;
-        struct vote *v = quorum_vote_of(mesh->members.list[i], now);
-        if (l != NULL && l->vote.answer.number != 0) /* a node that joins waits for this */
-            vouch_for(mesh, &l->vote);
-        if (v == NULL)
-            continue;
-        v->is_near = is_near(mesh, now, v);
-        following += v->answer.kept != 0 && (v->answer.flags & VOTE_BLANK) == 0;
+        const struct member *m = mesh->members.list[i];
+        const struct vote *v = quorum_vote_of(m, now);
+        if (m->sender != NULL)
+            look_at_voter(m->sender, now);
+        following += v != NULL && v->answer.kept != 0 && (v->answer.flags & unsettled) == 0;
     }
     return following;
 }
@@ -72,9 +115,8 @@ static void note_own(struct mesh *mesh)
     struct election *e = &mesh->election;
     const struct replica *r = mesh->replica;
     uint64_t kept = voter_kept(r, e->term);
-    if (e->voters == 1 && r->outbox.blocked) /* it still answers reads */
+    if (e->decides_alone && r->outbox.blocked) /* it still answers reads */
         kept = stamp_greater(kept, e->first);
-    e->commits_in_pairs = quorum_is_reached(e, (struct headcount){.intact = 2});
     if (kept != e->own.answer.kept && e->commits_in_pairs)
         requests_next_round(e, true);
     e->own.answer.kept = kept;
@@ -102,13 +144,17 @@ bool leader_step(struct mesh *mesh, struct moment now)
     if (kept != 0)
         follower_commit(mesh, now, (struct oplog_position){e->term, kept});
     bool has_begun = r->log.merged.term == e->term;
-    if (has_begun && !r->request.paused)
+    if (has_begun && !r->request.paused && e->census.rules == CENSUS_LEGACY)
         (void)replica_become_intact(r);
     e->confirmed = quorum_value(mesh, now, confirmed_round);
-    bool is_settled = look_at_voters(mesh, now) >= e->reached && has_begun;
-    e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS |
-               (e->stage == ELECTION_RESIGNS ? CANDIDATE_RESIGNS : 0) |
-               (is_settled ? CANDIDATE_SETTLED : 0);
+    bool is_settled = look_at_voters(mesh, now) >= e->nodes_reached && has_begun;
     note_stall(mesh, now);
-    return has_begun || !e->is_stalled;
+    if (has_begun && !e->is_stalled && (e->reviews_voters || e->successor != NULL)) {
+        changes_step(mesh, now);
+        handover_step(mesh, now);
+    }
+    e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS |
+               (e->stage != ELECTION_RUNS ? CANDIDATE_RESIGNS : 0) |
+               (is_settled ? CANDIDATE_SETTLED : 0);
+    return (has_begun || !e->is_stalled) && !rank_leader_is_stuck(mesh, now);
 }

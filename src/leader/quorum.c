@@ -1,20 +1,68 @@
-/* Which sets of voters may decide. */
+/* Which sets of nodes may decide. The rules are those of docs/internals/voters.md. */
 #include "kv/leader/voting.h"
+
+#include "kv/base/check.h"
+
+/* --- counting -------------------------------------------------------------------------------- */
+
+bool quorum_has_seat(const struct headcount *t, enum roster_set set, uint32_t row)
+{
+    return (t->sets[set].rows[row / 8] & 1u << row % 8) != 0;
+}
+
+/* A node and its copy fill one seat. */
+static void fill_seat(struct headcount *t, enum roster_set set, uint32_t row)
+{
+    t->sets[set].seats += !quorum_has_seat(t, set, row);
+    t->sets[set].rows[row / 8] |= (uint8_t)(1u << row % 8);
+}
 
 void quorum_count(struct headcount *t, const struct vote *v)
 {
-    bool is_blank = (v->answer.flags & VOTE_BLANK) != 0 && v->needs == 0;
-    t->blank += is_blank;
-    t->intact += !is_blank;
+    t->nodes++;
+    t->blank += (v->answer.flags & VOTE_BLANK) != 0 && v->needs == 0;
+    for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
+        t->sets[set].ids += v->seats[set].is_own;
+        if (v->seats[set].is_taken)
+            fill_seat(t, set, v->seats[set].row);
+    }
 }
 
-/* Rule 7. A quorum must share an intact node with every earlier majority. If it has all nodes, it has all that is left. If
- * most nodes are blank, the cluster is new, or has lost more than any rule could keep. */
-bool quorum_is_reached(const struct election *e, struct headcount t)
+/* Rule 11. A quorum must share an intact node with every earlier majority, or have all nodes, or be new. */
+static bool is_legacy_quorum(uint32_t members, const struct headcount *t)
 {
-    uint32_t majority = e->voters / 2 + 1, all = t.intact + t.blank;
-    return all >= majority &&
-           (t.intact > e->voters - majority || all >= e->voters || t.blank >= majority);
+    uint32_t majority = members / 2 + 1;
+    return t->nodes >= majority && (t->nodes - t->blank > members - majority ||
+                                    t->nodes >= members || t->blank >= majority);
+}
+
+/* Rule 3. An id has never lost anything, and a full house has all that is left. */
+static bool is_quorum_of_set(const struct census *c, const struct headcount *t, enum roster_set set)
+{
+    bool is_full_house = t->sets[set].seats == c->sizes[set] && t->nodes >= c->expect;
+    return t->sets[set].ids > c->sizes[set] / 2 || is_full_house;
+}
+
+bool quorum_is_reached(const struct election *e, const struct headcount *t)
+{
+    const struct census *c = &e->census;
+    if (c->rules == CENSUS_ROSTER)
+        return is_quorum_of_set(c, t, ROSTER_OLD) && is_quorum_of_set(c, t, ROSTER_NEW);
+    return c->rules == CENSUS_LEGACY ? is_legacy_quorum(e->voters, t) : t->nodes >= c->expect;
+}
+
+static bool is_pair_of_set(const struct census *c, const struct vote *a, const struct vote *b,
+                           enum roster_set set)
+{
+    return (uint32_t)(a->seats[set].is_own + b->seats[set].is_own) > c->sizes[set] / 2;
+}
+
+bool quorum_is_pair(const struct election *e, const struct vote *a, const struct vote *b)
+{
+    if (e->census.rules == CENSUS_LEGACY)
+        return e->voters <= 3 && (b->answer.flags & VOTE_BLANK) == 0;
+    return is_pair_of_set(&e->census, a, b, ROSTER_OLD) &&
+           is_pair_of_set(&e->census, a, b, ROSTER_NEW);
 }
 
 struct vote *quorum_vote_of(const struct member *m, struct moment now)
@@ -30,7 +78,7 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
 {
     const struct election *e = &mesh->election;
     const struct vote *sorted[MEMBERS_MAX];
-    struct headcount t = {0};
+    struct headcount t = quorum_none(e);
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = quorum_vote_of(mesh->members.list[i], now);
@@ -43,11 +91,165 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
     }
     uint64_t value = e->own.answer.number == 0 ? 0 : value_of(&e->own);
     quorum_count(&t, &e->own);
-    for (uint32_t i = 0; !quorum_is_reached(e, t); i++) {
+    for (uint32_t i = 0; !quorum_is_reached(e, &t); i++) {
         if (i == count)
             return 0;
         quorum_count(&t, sorted[i]);
         value = value_of(sorted[i]) < value ? value_of(sorted[i]) : value;
     }
     return value;
+}
+
+/* --- the census ------------------------------------------------------------------------------ */
+
+/* Rule 5: true if this candidate would adopt the uncommitted voters of the link's other end. A node that knows no voters
+ * must not begin a cluster beside them either. */
+static bool would_adopt_voters(const struct link *l, struct moment now)
+{
+    const struct oplog *log = &l->replica->log;
+    struct oplog_position at = l->profile.voters_at;
+    if (buffer_size(&l->profile.voters) == 0 || !election_hears(l, now) ||
+        !oplog_is_before(log->voters.at, at))
+        return false;
+    if (!oplog_knows_voters(log) && !log->is_legacy)
+        return !mesh_is_own_voter(l->mesh);
+    return oplog_is_before(log->now.end, at) &&
+           (l->vote.answer.flags & (VOTE_KEEPS | VOTE_AILS)) == VOTE_KEEPS &&
+           (l->mesh->election.term == 0 || l->vote.answer.number != 0);
+}
+
+static const struct profile *find_hearsay(const struct mesh *mesh, struct moment now)
+{
+    const struct profile *newest = NULL;
+    if (mesh->replica->log.term != 0)
+        return NULL;
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (would_adopt_voters(l, now) &&
+            (newest == NULL || oplog_is_before(newest->voters_at, l->profile.voters_at)))
+            newest = &l->profile;
+    }
+    return newest;
+}
+
+static void choose_voters(struct mesh *mesh, const struct profile *hearsay)
+{
+    struct census *c = &mesh->election.census;
+    const struct oplog *log = &mesh->replica->log;
+    c->is_hearsay = hearsay != NULL;
+    if (hearsay != NULL) {
+        c->voters.at = hearsay->voters_at;
+        CHECK(roster_decode(&c->voters.roster, buffer_bytes(&hearsay->voters)));
+    } else if (mesh_is_own_voter(mesh)) {
+        profile_own_voters(log, &c->voters);
+    } else if (!oplog_is_same(c->voters.at, log->voters.at)) {
+        c->voters = log->voters;
+    }
+    c->rules = c->voters.roster.count > 0 ? CENSUS_ROSTER
+               : log->is_legacy           ? CENSUS_LEGACY
+                                          : CENSUS_FOUNDING;
+    for (enum roster_set set = 0; set < ROSTER_SETS; set++)
+        c->sizes[set] = roster_size(&c->voters.roster, set);
+}
+
+/* Rule 1. */
+static void find_seats(const struct roster *roster, const struct identity *who, struct vote *v)
+{
+    for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
+        const struct roster_row *row = roster_seat_of(roster, set, who);
+        v->seats[set] = (struct seat){.is_taken = row != NULL,
+                                      .is_own = row != NULL && row->ids[set] == who->id,
+                                      .row = row == NULL ? 0 : (uint8_t)(row - roster->rows)};
+    }
+}
+
+/* Rule 7: a write-off lasts until its node is heard again, or is removed. */
+static void revoke_write_offs(struct mesh *mesh, struct moment now)
+{
+    const struct roster *committed = &mesh->replica->log.committed.roster;
+    write_offs_revoke(&mesh->write_offs, mesh->replica->config.name);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (election_hears_member(m, now))
+            write_offs_revoke(&mesh->write_offs, m->name);
+    }
+    for (uint32_t i = 0; i < committed->count; i++) {
+        const struct roster_row *row = &committed->rows[i];
+        const struct roster_row *newest =
+            roster_find(&mesh->election.census.voters.roster, row->name);
+        if (row->exit != ROSTER_STAYS && !row->votes[ROSTER_OLD] &&
+            (newest == NULL || !newest->votes[ROSTER_NEW]))
+            write_offs_revoke(&mesh->write_offs, row->name);
+    }
+}
+
+static void count_write_offs(struct mesh *mesh, struct moment now)
+{
+    struct census *c = &mesh->election.census;
+    c->written_off = (struct headcount){0};
+    if (mesh->write_offs.count == 0)
+        return;
+    revoke_write_offs(mesh, now);
+    for (uint32_t i = 0; i < c->voters.roster.count; i++) {
+        const struct roster_row *row = &c->voters.roster.rows[i];
+        if (!write_offs_have(&mesh->write_offs, row->name))
+            continue;
+        c->written_off.nodes++;
+        for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
+            if (row->votes[set])
+                fill_seat(&c->written_off, set, i);
+        }
+    }
+}
+
+/* Once there are voters, only listed nodes count: members can be the earlier names of renamed nodes. */
+static void note_own_expect(struct mesh *mesh)
+{
+    struct election *e = &mesh->election;
+    uint32_t expect = mesh->replica->config.bootstrap_expect;
+    uint32_t nodes = 1 + members_known_nodes(&mesh->members);
+    e->voters = e->census.rules == CENSUS_ROSTER ? e->census.sizes[ROSTER_NEW] : nodes;
+    if (e->census.rules == CENSUS_ROSTER)
+        nodes = 1 + members_listed_nodes(&mesh->members);
+    expect = expect != 0 ? expect : nodes / 2 + 1;
+    e->generation += expect != e->expect;
+    e->expect = (uint16_t)expect;
+}
+
+static void recount(struct mesh *mesh, struct moment now, const struct profile *hearsay)
+{
+    struct election *e = &mesh->election;
+    struct census *c = &e->census;
+    c->is_stale = false;
+    c->log_noted = mesh->replica->log.generation;
+    choose_voters(mesh, hearsay);
+    find_seats(&c->voters.roster, &mesh->replica->log.identity, &e->own);
+    list_for_each (item, &mesh->links) {
+        struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_SENDER)
+            find_seats(&c->voters.roster, &l->profile.identity, &l->vote);
+    }
+    count_write_offs(mesh, now);
+    note_own_expect(mesh);
+    e->reviews_voters = true;
+}
+
+void quorum_take_census(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct census *c = &e->census;
+    const struct profile *hearsay = find_hearsay(mesh, now);
+    if (c->is_stale || c->log_noted != mesh->replica->log.generation || c->rules != CENSUS_ROSTER ||
+        c->is_hearsay || hearsay != NULL)
+        recount(mesh, now, hearsay);
+    c->expect = e->expect;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->sender;
+        if (election_hears(l, now) && l->profile.expect > c->expect &&
+            (l->vote.answer.flags & VOTE_COUNTS) != 0)
+            c->expect = l->profile.expect;
+    }
+    struct headcount own = quorum_none(e);
+    quorum_count(&own, &e->own);
+    e->decides_alone = e->self.leader_port != 0 && quorum_is_reached(e, &own);
 }

@@ -1,29 +1,30 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
- * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags (2)
+ * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags (2), since 0.4.0: rank (4)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
  *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
 #include "kv/leader/voting.h"
 
 /* --- requests -------------------------------------------------------------------------------- */
 
-static bool admits(const struct vote *v)
+static bool admits(const struct link *l)
 {
-    return v->needs != 0 && v->answer.kept >= v->needs;
+    return l->mesh->election.census.rules == CENSUS_LEGACY && l->vote.needs != 0 &&
+           l->vote.answer.kept >= l->vote.needs;
 }
 
 static struct vote_request request_for(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
-    const struct vote *v = &l->vote;
-    bool is_pair = e->commits_in_pairs && (v->answer.flags & VOTE_BLANK) == 0 &&
-                   (v->answer.flags & VOTE_COUNTS) != 0;
+    unsigned personal =
+        (admits(l) ? CANDIDATE_ADMITS : 0) | (e->successor == l->member ? CANDIDATE_APPOINTS : 0);
     return (struct vote_request){.round = e->wanted,
                                  .term = e->term,
                                  .merged = l->replica->log.merged,
-                                 .commits = is_pair ? e->own.answer.kept : 0,
+                                 .commits = l->vote.is_pair ? e->own.answer.kept : 0,
                                  .wall_ms = l->now.wall_ms,
-                                 .flags = e->flags | (admits(v) ? CANDIDATE_ADMITS : 0)};
+                                 .flags = e->flags | personal,
+                                 .rank = e->rank};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages. */
@@ -42,12 +43,14 @@ static bool has_to_ask(const struct link *l)
     const struct election *e = &l->mesh->election;
     const struct vote *v = &l->vote;
     return v->told.round < (v->is_near ? e->wanted : e->wanted_of_all) || lacks_commit(l) ||
-           (admits(v) && (v->told.flags & CANDIDATE_ADMITS) == 0);
+           (admits(l) && (v->told.flags & CANDIDATE_ADMITS) == 0);
 }
 
 static bool takes_part(const struct link *l)
 {
-    return l->mesh->election.self.leader_port != 0 &&
+    const struct election *e = &l->mesh->election;
+    bool leads_without_log = e->term == 0 && (e->flags & CANDIDATE_LEADS) != 0;
+    return e->self.leader_port != 0 && !leads_without_log &&
            (l->state == LINK_HOLD || l->state == LINK_LIVE) && l->member->format >= ELECTION_FORMAT;
 }
 
@@ -67,6 +70,8 @@ static void ask(struct link *l)
     frame_put_u64(&l->out, q.commits);
     frame_put_u64(&l->out, q.wall_ms);
     frame_put_u16(&l->out, (uint16_t)q.flags);
+    if (l->member->format >= PROFILE_FORMAT)
+        frame_put_u32(&l->out, q.rank);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
     l->vote.told = q;
     l->mesh->election.round = q.round;
@@ -93,7 +98,8 @@ void requests_forget_vote(struct link *l)
     struct vote *v = &l->vote;
     v->confirmed = v->came = v->needs = v->answer.kept = l->entries.session = 0;
     v->answer.flags &= ~VOTE_REPORTS;
-    v->is_adopted = false;
+    v->goal = v->fit_mono_ms = 0;
+    v->is_adopted = v->is_pair = v->has_caught_up = false;
     vector_close(&v->vector);
     buffer_close(&l->entries.in);
 }

@@ -2,55 +2,74 @@
  * requests.c has the formats of the frames. */
 #include "kv/leader/voting.h"
 
-unsigned voter_state(const struct mesh *mesh)
+#include "kv/peer/catch_up.h"
+
+static bool disk_hangs(const struct replica *r, struct moment now)
+{
+    return r->sync_mono_ms != 0 && now.mono_ms >= r->sync_mono_ms + r->config.leader_timeout_ms;
+}
+
+unsigned voter_state(const struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
-    bool is_alone = mesh->election.voters == 1; /* then no other node could do better */
-    bool counts = !r->joining && (!mesh->clock_disagrees || is_alone);
+    bool is_alone = mesh->election.decides_alone; /* then no other node could do better */
+    bool has_joined = !r->joining || (mesh->join_seat_mono_ms != 0 && !r->refilling);
+    bool counts = has_joined && (!mesh->clock_disagrees || is_alone);
     return (counts ? VOTE_COUNTS : 0) |
            (counts && (!r->outbox.blocked || is_alone) ? VOTE_KEEPS : 0) |
-           (r->log.is_intact ? 0 : VOTE_BLANK);
+           (r->log.is_intact ? 0 : VOTE_BLANK) |
+           (disk_hangs(r, now) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_AILS : 0) |
+           (catch_up_is_under_way(mesh) ? VOTE_FETCHES : 0) |
+           (now.mono_ms - r->started.mono_ms >= ELECTION_SEASONED_MS ? VOTE_SEASONED : 0);
 }
 
 /* --- rule 1: the choice ---------------------------------------------------------------------- */
 
-enum rank { RANK_UNABLE, RANK_ABLE, RANK_LEADS };
+enum bid { BID_UNABLE, BID_ABLE, BID_LEADS };
 
 struct choice {
-    enum rank rank;
+    enum bid bid;
+    uint32_t rank;
     const char *name;
     struct link *link; /* NULL = this node */
 };
 
-static enum rank rank_of(unsigned flags)
+static enum bid bid_of(unsigned flags)
 {
     if ((flags & CANDIDATE_LEADS) != 0)
-        return RANK_LEADS;
-    return (flags & CANDIDATE_ABLE) != 0 ? RANK_ABLE : RANK_UNABLE;
+        return BID_LEADS;
+    return (flags & CANDIDATE_ABLE) != 0 ? BID_ABLE : BID_UNABLE;
 }
 
 /* This node could not follow a leader whose term is before its promise. */
-static enum rank rank_of_link(const struct link *l)
+static enum bid bid_of_link(const struct link *l)
 {
     const struct vote_request *q = &l->candidacy.request;
-    bool is_outdated = rank_of(q->flags) == RANK_LEADS && q->term < l->replica->log.now.promised;
-    return is_outdated ? RANK_UNABLE : rank_of(q->flags);
+    bool is_outdated = bid_of(q->flags) == BID_LEADS && q->term < l->replica->log.now.promised;
+    return is_outdated ? BID_UNABLE : bid_of(q->flags);
+}
+
+static bool is_better(const struct choice *a, const struct choice *b)
+{
+    if (a->bid != b->bid)
+        return a->bid > b->bid;
+    return a->rank != b->rank ? a->rank > b->rank : strcmp(a->name, b->name) < 0;
 }
 
 static struct choice best_candidate(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
-    struct choice best = {.rank = rank_of(e->flags), .name = e->self.name};
-    if (best.rank == RANK_LEADS)
+    struct choice best = {.bid = bid_of(e->flags), .rank = e->rank, .name = e->self.name};
+    if (best.bid == BID_LEADS)
         return best;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (!election_hears(m->receiver, now))
+        struct link *l = mesh->members.list[i]->receiver;
+        if (!election_hears(l, now))
             continue;
-        struct choice c = {rank_of_link(m->receiver), m->name, m->receiver};
-        if (c.rank == RANK_LEADS && c.link == e->chosen)
+        struct choice c = {bid_of_link(l), l->candidacy.request.rank, l->member->name, l};
+        if (c.bid == BID_LEADS && c.link == e->chosen)
             return c;
-        if (c.rank > best.rank || (c.rank == best.rank && strcmp(c.name, best.name) < 0))
+        if (is_better(&c, &best))
             best = c;
     }
     return best;
@@ -77,7 +96,7 @@ static void promise(struct link *l)
 {
     struct replica *r = l->replica;
     const struct vote_request *q = &l->candidacy.request;
-    if (rank_of(q->flags) == RANK_ABLE && q->term > r->log.now.promised && r->log.term == 0 &&
+    if (bid_of(q->flags) == BID_ABLE && q->term > r->log.now.promised && r->log.term == 0 &&
         !r->request.paused && replica_promise(r, q->term) == 0)
         l->candidacy.promise = q->term;
 }
@@ -87,14 +106,14 @@ struct link *voter_choose(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct choice best = best_candidate(mesh, now);
-    enum rank needed = (voter_state(mesh) & VOTE_KEEPS) != 0 ? RANK_ABLE : RANK_LEADS;
-    if (best.rank < needed)
+    enum bid needed = (e->own.answer.flags & VOTE_KEEPS) != 0 ? BID_ABLE : BID_LEADS;
+    if (best.bid < needed)
         voter_take_vote_back(e);
     else if (best.link != e->chosen || (best.link == NULL && e->own.answer.number == 0))
         give_vote(e, best.link);
     if (e->chosen != NULL)
         promise(e->chosen);
-    return best.rank == RANK_LEADS ? best.link : NULL;
+    return best.bid == BID_LEADS ? best.link : NULL;
 }
 
 /* --- requests and answers -------------------------------------------------------------------- */
@@ -109,8 +128,8 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     q.commits = frame_read_u64(payload);
     q.wall_ms = frame_read_u64(payload);
     q.flags = frame_read_u16(payload);
+    q.rank = payload->rest.size > 0 ? frame_read_u32(payload) : 0;
     bool leads = (q.flags & CANDIDATE_LEADS) != 0;
-    (void)now;
     payload->failed =
         payload->failed || q.round == 0 || ((leads || q.term != 0) && q.term <= OPLOG_TERM_MARK);
     if (payload->failed)
@@ -119,6 +138,8 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
         follower_reset(l);
     if (leads && l == e->chosen && q.wall_ms > e->led_ms)
         e->led_ms = q.wall_ms;
+    if (leads && l == e->chosen)
+        e->appointed_mono_ms = (q.flags & CANDIDATE_APPOINTS) != 0 ? now.mono_ms : 0;
     l->candidacy.request = q;
     e->due = true;
 }
@@ -141,7 +162,7 @@ static struct vote_answer answer_for(struct link *l)
     struct vote_answer a = {.round = c->request.round,
                             .promised = log->now.promised,
                             .merged = log->merged,
-                            .flags = voter_state(l->mesh)};
+                            .flags = e->own.answer.flags};
     a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
     if (l != e->chosen)
         return a;

@@ -73,9 +73,10 @@ static const struct rule rules[] = {
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
     {FRAME_BUSY, BOTH, LINKED, 0, 0, on_busy},
-    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 50, link_on_candidate},
+    {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 54, link_on_candidate},
     {FRAME_VOTE, TO_SENDER, LINKED, 50, 58 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
+    {FRAME_PROFILE, BOTH, LINKED, 54, PROFILE_BYTES_MAX, link_on_profile},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -126,9 +127,10 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     vector_init(&l->vote.vector, allocator);
     vector_init(&l->candidacy.after_gap, allocator);
     buffer_init(&l->entries.in, allocator);
+    buffer_init(&l->profile.voters, allocator);
     list_push_back(&mesh->links, &l->all);
-    mesh->replica->has_peers = true;
     if (address != NULL) {
+        mesh->replica->has_peers = true;
         address->state = ADDRESS_LINKED;
         address->dial_anew = false;
         buffer_append(&l->out, bytes_of(FRAME_MAGIC, FRAME_MAGIC_BYTES));
@@ -181,7 +183,8 @@ static void dial_failed(struct mesh *mesh, struct address *a, struct moment now,
     if (a->refusal == REFUSED_LOADING)
         join_peer_ended(mesh, a);
     a->refusal = REFUSED_NOT;
-    a->own = a->own || is_advertised(&mesh->replica->config, a);
+    if (is_advertised(&mesh->replica->config, a))
+        members_note_own(&mesh->members, a);
     if (absent && !a->absent && mesh->is_new)
         a->awaited_mono_ms = 0; /* from now on, the node may be starting */
     a->was_unreachable = a->was_unreachable || !absent;
@@ -215,7 +218,8 @@ static void leave_election(struct link *l)
     struct election *e = &l->mesh->election;
     e->chosen = e->chosen == l ? NULL : e->chosen;
     e->leader_link = e->leader_link == l ? NULL : e->leader_link;
-    e->due = true;
+    e->due = e->census.is_stale = true;
+    buffer_close(&l->profile.voters);
     tunnels_cut_all(l);
     vector_close(&l->vote.vector);
     follower_reset(l);
@@ -513,6 +517,7 @@ struct buffer *link_output(struct link *l, struct moment now)
     link_resume(l);
     if (l->settings_told != l->mesh->settings.generation)
         link_send_settings(l);
+    profile_send(l);
     if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
         requests_send(l); /* the news of a commit goes ahead of the replies in the tunnels */
         link_sender_fill(l);

@@ -324,6 +324,7 @@ static void init_node(struct sim *s, uint32_t index)
     n->config = (struct node_config){.name = n->name,
                                      .cluster = "sim",
                                      .version = "0",
+                                     .boot = 1,
                                      .advertise_host = "",
                                      .advertise_port = SIM_PORT,
                                      .min_acks = s->plan.min_acks,

@@ -23,6 +23,18 @@ TEST(link_ends_at_bytes_that_are_no_frame)
 
 /* --- frames out of place ------------------------------------------------------------------- */
 
+/* Of a node that knows no voters. */
+static void send_profile(struct peer *x)
+{
+    struct identity who = {.id = 7};
+    uint8_t identity[IDENTITY_BYTES_MAX], no_order_and_voters[12 + 2 * 18] = {0};
+    identity_rename(&who, x->name);
+    frame_put_u32(peer_begin(x), 0);
+    frame_put_text(&x->frame, bytes_of(identity, identity_encode(&who, identity)));
+    buffer_append(&x->frame, bytes_of(no_order_and_voters, sizeof no_order_and_voters));
+    peer_send(x, FRAME_PROFILE);
+}
+
 /* A well-formed frame of each type. */
 static void send_frame(struct peer *x, enum frame_type type)
 {
@@ -119,6 +131,9 @@ static void send_frame(struct peer *x, enum frame_type type)
         frame_put_text(&x->frame, bytes_text("gxE"));
         peer_send(x, FRAME_SETTING);
         break;
+    case FRAME_PROFILE:
+        send_profile(x);
+        break;
     case FRAME_FREQUENCIES:
         frame_put_u16(peer_begin(x), 9 << 8);
         frame_put_text(&x->frame, bytes_text("key"));
@@ -139,6 +154,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_HEARTBEAT:
     case FRAME_MEMBERS:
     case FRAME_TUNNEL:
+    case FRAME_PROFILE:
     case FRAME_SETTING:
     case FRAME_ENTRIES:
     case FRAME_BUSY:

@@ -64,6 +64,7 @@ struct clients {
     struct held_messages held;
     struct buffer no_output; /* always empty: for route_output() */
     struct list routes_uninformed; /* struct route: subscribers that sentinel.h has to tell */
+    struct session *order_session; /* waits for its FORGET or FAILOVER; NULL = none does */
     const struct member *announced; /* the leader of which sentinel.h has last told */
     struct counting_allocator replies; /* the memory of all unsent replies */
     uint64_t replies_stop_bytes; /* if `replies` take so much, commands with long replies wait */

@@ -38,6 +38,7 @@ struct job {
     enum reply_form form; /* protocol of its reply */
     bool reads; /* waits for input from the client, not for the next turn */
     bool waits; /* … for something that another client does: blocking.h */
+    bool sleeps; /* … for job_wake(). The client gets its reply even if its input has ended */
     bool silent; /* CLIENT REPLY suppresses the reply */
     bool done;
     uint64_t written; /* stamp of its last write, 0 = none: the reply waits for its confirmation */
@@ -51,7 +52,7 @@ void job_begin(struct session *s, struct job *j, const struct job_kind *kind);
 void job_step(struct session *s, struct moment now);
 size_t job_read(struct session *s, struct moment now, struct bytes from);
 
-/* Continues a job that has set `reads` to wait for the server. */
+/* Continues a job that has set `reads` or `sleeps` to wait for the server. */
 void job_wake(struct session *s);
 
 /* Replies to the job's command. */

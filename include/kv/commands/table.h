@@ -47,11 +47,11 @@ extern const struct command commands_strings[], commands_numbers[], commands_bit
     commands_bitfield[], commands_lcs[], commands_keys[], commands_keyspace[],
     commands_connection[], commands_client[], commands_config[], commands_server[],
     commands_introspection[], commands_monitoring[], commands_saving[], commands_transactions[],
-    commands_swapdb[], commands_cluster[], commands_pubsub[], commands_scripts[], commands_hashes[],
-    commands_sets[], commands_set_algebra[], commands_sort[], commands_sorted_sets[],
-    commands_sorted_ranges[], commands_sorted_pops[], commands_sorted_algebra[], commands_geo[],
-    commands_geo_search[], commands_lists[], commands_list_ends[], commands_popping[],
-    commands_sentinel[], commands_hyperloglog[];
+    commands_swapdb[], commands_cluster[], commands_orders[], commands_pubsub[], commands_scripts[],
+    commands_hashes[], commands_sets[], commands_set_algebra[], commands_sort[],
+    commands_sorted_sets[], commands_sorted_ranges[], commands_sorted_pops[],
+    commands_sorted_algebra[], commands_geo[], commands_geo_search[], commands_lists[],
+    commands_list_ends[], commands_popping[], commands_sentinel[], commands_hyperloglog[];
 extern const struct command commands_xadd[], commands_xrange[], commands_xread[], commands_xgroup[],
     commands_xpending[], commands_xclaim[], commands_xinfo[], commands_dump_restore[];
 extern const struct command commands_sync[], commands_slots[];

@@ -35,6 +35,8 @@ struct node_config {
     const char *published_host; /* --leader-publish */
     uint16_t published_port; /* 0 = it is not set */
     uint64_t leader_timeout_ms;
+    uint16_t leader_priority; /* the greater one is preferred */
+    uint16_t bootstrap_expect; /* nodes that begin a cluster; 0 = a majority of the listed ones */
     uint64_t login_timeout_ms; /* for guests; the server closes its own clients */
     uint64_t origin; /* > 0, random, new at every start */
     uint64_t boot; /* changes with each start of the machine; 0 = unknown */

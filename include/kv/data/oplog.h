@@ -14,12 +14,13 @@
  *     offset  bytes
  *          0     16  after: the position of the entry before it: term (8), stamp (8)
  *         16     16  its own position. The stamp is that of its last record, or a later one
- *         32      8  records_bytes
- *         40         records (record.h), whose origin is the term */
+ *         32      8  the number of bytes that follow. The highest bit is set in a voters entry
+ *         40         records (record.h), whose origin is the term; in a voters entry, a roster (roster.h) */
 #ifndef KV_DATA_OPLOG_H
 #define KV_DATA_OPLOG_H
 
 #include "kv/base/buffer.h"
+#include "kv/data/roster.h"
 #include "kv/data/vector.h"
 
 #define OPLOG_HEAD_BYTES 40u
@@ -67,7 +68,7 @@ struct oplog_position oplog_position_of(const struct vector *v);
 
 struct oplog_entry {
     struct oplog_position after, at;
-    struct bytes records, whole; /* borrowed */
+    struct bytes records, roster, whole; /* borrowed. Only a voters entry has a roster */
 };
 
 /* Reads the entry at the front of `from`. Returns false if it is not complete. */
@@ -80,6 +81,13 @@ bool oplog_is_valid(const struct oplog_entry *e);
 struct oplog_state {
     uint64_t promised; /* the node accepts no entry from the leader of an earlier term */
     struct oplog_position end; /* of the last sealed entry; without a tail, `merged` */
+    struct oplog_position voters; /* of the newest voters */
+};
+
+/* The voters that an entry names. */
+struct oplog_voters {
+    struct oplog_position at;
+    struct roster roster;
 };
 
 struct oplog {
@@ -88,8 +96,12 @@ struct oplog {
     uint64_t offset; /* of the first byte in `entries`. It leaps if entries are replaced */
     struct oplog_position merged; /* all up to here is committed, and in the store */
     struct oplog_state now, written, synced; /* in memory, in the journal, and on the disk */
-    bool is_intact; /* this node has all that it has ever promised and acknowledged */
-    uint64_t boot; /* config.boot of the run that has last noted the state */
+    uint64_t boot; /* config.boot of the run that has last noted the state … */
+    bool synced_all; /* … and whether that run had --fsync always */
+    bool is_legacy; /* the cluster comes from 0.3.0, whose rules hold until there are voters */
+    bool is_intact; /* for these rules: the node has all that it has promised and acknowledged */
+    bool is_unnoted; /* the state has changed: see replica_note_state() */
+    uint64_t generation; /* rises if `is_legacy`, the identity or the voters change */
 
     /* only on the leader */
     uint64_t term; /* 0 = this node does not lead */
@@ -100,6 +112,11 @@ struct oplog {
 
     uint64_t noted_term; /* while an entry is merged whose records are in the journal already */
     bool repeats; /* … and that clients of the leader port have seen before */
+
+    struct identity identity;
+    struct oplog_voters
+        committed; /* the newest that are committed, also if the node lacks their entry */
+    struct oplog_voters voters; /* the newest of these and of those in the tail */
 };
 
 void oplog_init(struct oplog *log, struct allocator *allocator);
@@ -109,6 +126,17 @@ void oplog_close(struct oplog *log);
 static inline bool oplog_has_tail(const struct oplog *log)
 {
     return buffer_size(&log->entries) > log->tail_at;
+}
+
+static inline bool oplog_knows_voters(const struct oplog *log)
+{
+    return log->voters.roster.count > 0;
+}
+
+/* True while the rules of 0.3.0 hold. */
+static inline bool oplog_is_legacy(const struct oplog *log)
+{
+    return log->is_legacy && !oplog_knows_voters(log);
 }
 
 /* Finds the first sealed entry of the tail. */
@@ -129,6 +157,13 @@ uint8_t *oplog_reserve(struct oplog *log, size_t bytes);
 /* Completes the head of the entry that is being written, and returns the entry. oplog_sealed() then adds it to the tail. */
 struct bytes oplog_finish(struct oplog *log);
 void oplog_sealed(struct oplog *log);
+
+/* Adds a voters entry at the position log->term, log->last, and returns it. All other entries must be sealed.
+ * Returns no bytes if out of memory. */
+struct bytes oplog_add_voters(struct oplog *log, struct bytes roster);
+
+/* Notes voters that are committed, unless the log knows newer ones. roster: valid. Returns true if they are news. */
+bool oplog_learn_voters(struct oplog *log, struct oplog_position at, struct bytes roster);
 
 /* Adds a copy of an entry that the tail lacks. Removes the entries of the tail that do not lead to it. Returns 0, or
  * -ENOMEM with the log unchanged. */

@@ -64,7 +64,10 @@ enum record_flag {
 };
 
 /* The newest format of files, and of the records in them. docs/internals/files.md says what each one has added. */
-#define RECORD_FORMAT 5u
+#define RECORD_FORMAT 6u
+
+/* The format that has added the flag `first` and the witness of an expiry. */
+#define RECORD_FORMAT_FIRST 5u
 
 struct record {
     struct bytes key; /* borrowed */

@@ -114,6 +114,7 @@ struct replica {
     uint64_t requested_bytes; /* the same, only of the requests of clients */
     uint64_t changed_records; /* that this run has written, or has got from peers */
     uint64_t acks_wanted; /* a client waits until peers confirm this stamp */
+    uint64_t sync_mono_ms; /* when the running sync of the journal began; 0 = none runs */
     bool acks_arrived; /* pending replies may be due */
     bool waits_for_sync; /* --fsync always: replies wait for the sync */
     bool notes_expired; /* for keyspace events: see store_merge_noting() */

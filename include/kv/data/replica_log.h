@@ -2,7 +2,9 @@
  *
  * A *note* is a record with the origin REPLICA_NOTE_ORIGIN. It never enters the store. Its key is one letter:
  *
- *     S  state    the promised term (8), config.boot (8), and 1 if the node is intact (1)
+ *     S  state    the promised term (8), config.boot (8), and flags (1): 1 intact, 2 legacy, 4 --fsync always. Since
+ *                 format 6: the position of the committed voters (16), the size of the identity (2), the identity, and the
+ *                 roster of these voters (roster.h)
  *     E  entry    the bytes of an entry for the tail. A large entry takes several notes
  *     M  merged   a position (16): the node has merged the records of the tail up to there
  *     P  passed   a position (16): the node has got the log up to there as ordinary records
@@ -21,16 +23,24 @@
 /* Promises not to accept entries of earlier terms. The storage syncs the promise at once. */
 int replica_promise(struct replica *r, uint64_t term);
 
-/* Notes that a leader has brought this node up to date. */
+/* Notes the committed voters that a peer has named, and other changes of the state, if there are any. Call it before the
+ * vector covers entries that were not in the tail: the journal must have their voters first. */
+int replica_note_state(struct replica *r);
+
+/* Under the rules of 0.3.0: notes that a leader has brought this node up to date. */
 int replica_become_intact(struct replica *r);
 
-/* Returns what a crash would not take from this node, as far as --fsync asks for that. */
+/* Returns what a crash would not take from this node, as far as --fsync asks for that. Promises and voters always wait
+ * for a sync. */
 struct oplog_state replica_log_kept(const struct replica *r);
 
 /* --- the leader --- */
 
-/* Begins the term that this node has promised, with an entry without records. */
-int replica_lead(struct replica *r, struct moment now);
+/* Begins the term that this node has promised, with a voters entry. Under the rules of 0.3.0, the roster has no rows. */
+int replica_lead(struct replica *r, struct moment now, const struct roster *roster);
+
+/* Adds a voters entry. Commands of the leader port wait until it is committed. */
+int replica_write_voters(struct replica *r, struct moment now, const struct roster *roster);
 
 /* Adds the requests that have run since the last call to the tail, as one entry. */
 int replica_seal(struct replica *r);
@@ -49,7 +59,7 @@ int replica_commit_entry(struct replica *r, const struct oplog_entry *e);
 /* Removes from the tail what a delta has brought, or has made void. */
 int replica_follow_vector(struct replica *r);
 
-/* Call before stamps move. If a stamp of the log would move, empties the log: the node is then not intact. */
+/* Call before stamps move. If a stamp of the log would move, empties the log: the node then has a new id. */
 int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
 
 /* --- the disk --- */
@@ -57,7 +67,7 @@ int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
 /* Notes the state and the tail again, because the journal files with their notes will go. */
 int replica_note_log_again(struct replica *r);
 
-/* Call when all notes are read. A power cut takes what was not synced, so the node is blank after a new start of its machine,
+/* Call when all notes are read. A power cut takes what was not synced, so the node draws a new id after a new start of its machine,
  * unless it has stopped in order or syncs every write. is_damaged: the files have lost data that was synced. */
 int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged);
 

@@ -12,17 +12,31 @@ static inline bool election_hears(const struct link *l, struct moment now)
            now.mono_ms - l->heard_mono_ms < l->replica->config.leader_timeout_ms;
 }
 
-/* A node that has never had a peer leads without a log: its writes count at once. */
-static inline bool election_uses_log(const struct replica *r)
+/* m: may be NULL. */
+static inline bool election_hears_member(const struct member *m, struct moment now)
 {
-    return r->has_peers || r->log.now.promised != 0;
+    return m != NULL && (election_hears(m->sender, now) || election_hears(m->receiver, now));
+}
+
+/* A node that has never had a peer leads without a log: its writes count at once. */
+static inline bool election_uses_log(const struct mesh *mesh)
+{
+    return mesh->election.solitude != ELECTION_ALONE;
+}
+
+static inline void election_enter_stage(struct election *e, struct moment now,
+                                        enum election_stage stage)
+{
+    e->stage = stage;
+    e->stage_mono_ms = now.mono_ms;
+    e->due = true;
 }
 
 /* --- voter.c --- */
 
 link_handler link_on_candidate;
-/* Returns the flags VOTE_COUNTS, VOTE_KEEPS and VOTE_BLANK of this node. */
-unsigned voter_state(const struct mesh *mesh);
+/* Returns the flags of VOTE that describe this node, whichever candidate asks. */
+unsigned voter_state(const struct mesh *mesh, struct moment now);
 /* Returns the stamp up to which a crash would not take the entries of a term from this node. */
 static inline uint64_t voter_kept(const struct replica *r, uint64_t term)
 {
@@ -53,12 +67,18 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
 
 /* --- quorum.c --- */
 
-/* Nodes that agree to something. */
-struct headcount {
-    uint32_t intact, blank;
-};
+/* Finds the voters that count now, and the seat of each node. Call it whenever the log may have other voters. */
+void quorum_take_census(struct mesh *mesh, struct moment now);
+/* Returns a count without nodes. */
+static inline struct headcount quorum_none(const struct election *e)
+{
+    return e->census.written_off;
+}
 void quorum_count(struct headcount *t, const struct vote *v);
-bool quorum_is_reached(const struct election *e, struct headcount t);
+bool quorum_has_seat(const struct headcount *t, enum roster_set set, uint32_t row);
+bool quorum_is_reached(const struct election *e, const struct headcount *t);
+/* True if the two nodes are a quorum, and neither can have lost anything. */
+bool quorum_is_pair(const struct election *e, const struct vote *a, const struct vote *b);
 /* Returns the member's vote for this node if it counts, or NULL. */
 struct vote *quorum_vote_of(const struct member *m, struct moment now);
 /* Returns the greatest value that the votes of a quorum reach, among them this node's. 0 = there is no quorum. */
@@ -69,15 +89,61 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
 
 /* True if the member could vote for this node. */
 bool candidate_reaches(const struct member *m, struct moment now);
-/* Counts the nodes, and those that this one reaches. */
+/* Counts the members that could vote for this node. */
+struct headcount candidate_count_others(const struct mesh *mesh, struct moment now);
+/* Finds out whether this node could lead. */
 void candidate_count_voters(struct mesh *mesh, struct moment now);
 /* Takes a term, wins it, or gives it up. */
 void candidate_step(struct mesh *mesh, struct moment now);
 void candidate_give_up(struct mesh *mesh);
+/* The same, and the next leader waits for this node's clock. */
+void candidate_step_down(struct mesh *mesh, struct moment now);
+
+/* --- rank.c --- */
+
+/* Bits of a rank, in the order of their weight. */
+#define RANK_APPOINTED      (1u << 31) /* the leader wants it to lead next */
+#define RANK_DISK_WORKS     (1u << 30)
+#define RANK_SEATED         (1u << 29) /* it is a voter or an heir */
+#define RANK_SETBACKS_SHIFT 17u /* RANK_SETBACKS_MAX minus its setbacks */
+#define RANK_SETBACKS_MAX   0xfffu
+#define RANK_CAUGHT_UP      (1u << 16)
+#define RANK_PRIORITY       0xffffu
+
+/* Sets this node's rank. A candidate without progress stands back. */
+void rank_update(struct mesh *mesh, struct moment now);
+/* Returns the rank of a member that could lead now, or 0. */
+uint32_t rank_of_member(const struct member *m, struct moment now);
+/* Returns the member with the best rank, or NULL. */
+const struct member *rank_best_member(const struct mesh *mesh, struct moment now);
+/* True if only this leader's disk keeps the log from being committed, and another node could lead. */
+bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
+
+/* --- changes.c --- */
+
+/* Returns the voters with which this candidate begins its term. */
+void changes_first_roster(const struct mesh *mesh, struct moment now, struct roster *roster);
+/* True unless the newest voters are committed, and are one set. */
+bool changes_are_running(const struct oplog *log);
+/* Lets the leader write the next voters entry, if one is due. */
+void changes_step(struct mesh *mesh, struct moment now);
+
+/* --- handover.c --- */
+
+/* Chooses whether another node should lead, and begins to hand over when that node is ready. */
+void handover_step(struct mesh *mesh, struct moment now);
+
+/* --- orders.c --- */
+
+/* Returns the order of this node (i = 0) or of a member (i - 1), if it is of this kind. */
+const struct operator_order *orders_of_node(const struct mesh *mesh, struct moment now, uint32_t i,
+                                            enum order_kind kind);
+/* Finds out whether this node's order is done or has failed. */
+void orders_step(struct mesh *mesh, struct moment now);
 
 /* --- leader.c --- */
 
-/* Commits what a quorum keeps, and notes which round it has confirmed. Returns false if the term cannot begin. */
+/* Commits what a quorum keeps, and notes which round it has confirmed. Returns false if another node must lead. */
 bool leader_step(struct mesh *mesh, struct moment now);
 
 /* --- requests.c --- */

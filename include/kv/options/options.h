@@ -57,6 +57,8 @@ struct options {
     uint16_t leader_port; /* 0 = none */
     bool leader_port_is_auto; /* the node also starts if another program has the port */
     uint64_t leader_timeout_ms;
+    uint16_t leader_priority;
+    uint16_t bootstrap_expect; /* 0 = it is not set */
     struct options_address leader_publish; /* host "" = not set */
     char shards_file[OPTIONS_TEXT_MAX], shard[OPTIONS_TEXT_MAX]; /* both or none */
     bool cluster_enabled; /* Redis' setting: without a file, one shard has all slots */

@@ -41,12 +41,16 @@ enum option_kind {
       "linearizable port; 0 = none, auto = 6379 if possible")                                      \
     X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
       "TIME", "time that the leader may be unreachable before a failover")                         \
+    X(LEADER_PRIORITY, "leader-priority", NUMBER, 0, 1000, OPTION_AT(leader_priority), "0", "N",   \
+      "the healthy node with the highest number leads")                                            \
     X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
       "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
     X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
       "numeric address to listen on; 0.0.0.0 or :: listens on all")                                \
     X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \
       "name of this node, unique in the cluster (default: host name:port)")                        \
+    X(BOOTSTRAP_EXPECT, "bootstrap-expect", NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", "N", \
+      "nodes that a new cluster waits for; 0 = most of those listed")                              \
     X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
       "nodes to join; one is enough, and the list may contain this node")                          \
     X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \

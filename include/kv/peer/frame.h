@@ -53,9 +53,10 @@ enum frame_type {
     FRAME_BUSY,
     FRAME_CANDIDATE,
     FRAME_VOTE,
-    FRAME_ENTRIES
+    FRAME_ENTRIES,
+    FRAME_PROFILE
 };
-#define FRAME_TYPE_LAST FRAME_ENTRIES
+#define FRAME_TYPE_LAST FRAME_PROFILE
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {
@@ -67,7 +68,8 @@ enum refusal {
     REFUSED_FULL,
     REFUSED_CLOCK,
     REFUSED_LOADING, /* temporary: the node is still reading its disk */
-    REFUSED_PASSWORD /* the node accepts only peers with its password */
+    REFUSED_PASSWORD, /* the node accepts only peers with its password */
+    REFUSED_STRANGER /* the node has the former address of a member of another cluster */
 };
 
 /* Size of the fields before the records in a RECORDS payload. */

@@ -13,7 +13,8 @@
  *
  * A *new* node has no data. If it started alone while its peers run, its first writes would replace
  * their data. So until it has caught up with one node that has data, it has no timeouts: it starts only
- * if it knows of each address that no node runs there, or that the node there is new, too.
+ * if it knows of each address that no node runs there, or that the node there is new, too. With --bootstrap-expect,
+ * it also waits for so many nodes, unless it learns that the cluster has begun.
  *
  * After damage to its disk, a node stays joining until a peer has sent it a complete delta. */
 #ifndef KV_PEER_JOIN_H
@@ -56,6 +57,9 @@ struct join_target {
 
 /* Ends the joining if there is nothing left to wait for. Does nothing if the node is ready. */
 void join_step(struct mesh *mesh, struct moment now);
+
+/* True if this new node waits for more nodes because of --bootstrap-expect. */
+bool join_awaits_founders(const struct mesh *mesh);
 
 /* Makes the vector that the other end has just sent the link's target. 0 or -ENOMEM. */
 int join_link_made(struct link *l);

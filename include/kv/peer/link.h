@@ -209,6 +209,8 @@ struct link {
     uint64_t heard_mono_ms;
     uint64_t members_told; /* members.generation last sent */
     uint64_t settings_told; /* settings.generation last sent */
+    uint64_t profile_told; /* a sum of generations: profile_send() */
+    struct profile profile; /* of the other end */
     bool searches_told; /* whether this node searches, as last sent: join.h */
     struct vector vector; /* the other end's, as last received */
     struct join_target target; /* while this node is joining */

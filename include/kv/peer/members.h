@@ -1,19 +1,23 @@
 /* Members and addresses: the nodes of the cluster, where to dial them, and what they confirmed.
  *
  * A member is a node's name. An address is a place to dial, from --peers, from a look-up (DNS or
- * etcd) or from a member. The handshake shows which member answers at an address. */
+ * etcd) or from a member. The handshake shows which member answers at an address.
+ *
+ * An address is *familiar* if a member or this node has ever had it. No unknown node may answer there. */
 #ifndef KV_PEER_MEMBERS_H
 #define KV_PEER_MEMBERS_H
 
 #include "kv/base/buffer.h"
 #include "kv/base/moment.h"
 #include "kv/base/random.h"
+#include "kv/data/roster.h"
 #include "kv/data/vector.h"
 #include "kv/peer/frame.h"
 
 #define MEMBERS_MAX         128u
 #define ADDRESSES_MAX       256u
-#define MEMBER_NAME_BYTES   64u /* longest name, without NUL */
+#define FAMILIAR_MAX        512u /* beyond it, the oldest familiar address goes */
+#define MEMBER_NAME_BYTES   ROSTER_NAME_BYTES
 #define ADDRESS_HOST_BYTES  253u /* longest host name (RFC 1035), without NUL */
 #define ADDRESS_TEXT_BYTES  (ADDRESS_HOST_BYTES + 10u)
 #define MEMBER_REASON_BYTES 256u
@@ -125,6 +129,9 @@ struct members {
     struct address address_memory[ADDRESSES_MAX]; /* where they are */
     uint32_t address_count;
     uint64_t generation; /* rises with every change that peers must learn */
+    uint64_t familiar[FAMILIAR_MAX]; /* hashes of "host:port", oldest first */
+    uint32_t familiar_count;
+    uint64_t familiar_generation;
 };
 
 /* m must stay where it is. */
@@ -143,7 +150,7 @@ void members_set_address(struct members *m, struct member *member, struct bytes 
 /* Notes the run from which this node has just heard. It replaces what peers have said about the member. */
 void members_meet_run(struct members *m, struct member *member, uint64_t origin, uint64_t stamp);
 
-/* True if the member counts for the majority that a leader needs. */
+/* True if no operator has forgotten the member. Under the rules of 0.3.0, it then counts for the majority. */
 static inline bool member_counts(const struct member *m)
 {
     return m->forgotten_ms == 0 || m->still_counts;
@@ -155,6 +162,16 @@ const struct vector *member_kept(const struct member *m);
 /* Returns false if the host is too long, or has spaces or control bytes: these would break the lines
  * of PEERS and of the log. */
 bool address_host_is_valid(struct bytes host);
+
+bool members_is_familiar(const struct members *m, const struct address *a);
+void members_note_familiar(struct members *m, const char *host, uint16_t port);
+void members_restore_familiar(struct members *m, uint64_t hash);
+
+/* Lets any node answer at the address "host:port". Returns false if the address was not familiar. */
+bool members_release_address(struct members *m, struct bytes text);
+
+/* Notes that the address leads to this node. */
+void members_note_own(struct members *m, struct address *a);
 
 /* Returns the address "host:port" if no member is known there, or NULL. */
 struct address *members_find_unmet(struct members *m, struct bytes text);
@@ -197,6 +214,9 @@ uint32_t members_expected(const struct members *m);
 
 /* Returns how many peers there are at least. An address whose member is unknown may belong to a member that is down. */
 uint32_t members_known_nodes(const struct members *m);
+
+/* Returns how many peers --peers, DNS and etcd list. */
+uint32_t members_listed_nodes(const struct members *m);
 
 /* Prints a line "name host port" for each member that counts. */
 void members_print(const struct members *m, struct buffer *out);

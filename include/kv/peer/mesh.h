@@ -46,14 +46,18 @@ struct mesh {
     uint32_t look_ups_failing; /* those whose last attempt has failed */
     uint64_t listed_mono_ms; /* until then, etcd may not list nodes that run; 0 = it is not used */
     bool is_new; /* joining without data, or before it is known whether there is any: join.h */
+    bool began_new; /* it was new at its start */
     bool has_part; /* … but with a part of what a peer had */
     bool searches; /* new, and waits for more than the nodes that are linked */
     uint64_t join_step_mono_ms; /* when join_step() last ran; 0 = not yet */
-    uint64_t join_blank_mono_ms; /* since when it waits only for the leader; 0 = it does not */
+    uint64_t join_seat_mono_ms; /* since when it waits only to become a voter; 0 = it does not */
     uint64_t join_log_mono_ms; /* when the log last said what the node waits for */
-    uint64_t members_noted; /* members.generation that replica.members_text contains */
+    uint64_t members_noted; /* the generations of `members` that replica.members_text contains */
+    uint64_t earlier_name_hash; /* of this node's name in its last run; 0 = unknown */
+    struct write_offs write_offs;
+    uint64_t write_offs_noted;
     struct settings settings;
-    uint64_t settings_noted; /* the same for settings.generation */
+    uint64_t settings_noted; /* settings.generation that replica.members_text contains */
     struct expiry_sweep sweep;
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
@@ -107,17 +111,20 @@ uint32_t mesh_linked_count(const struct mesh *mesh);
  * Its clients then read old values, until somebody corrects its settings. */
 const struct address *mesh_refused_by(const struct mesh *mesh);
 
-/* True if so many nodes are more than half of all. Only a node with a leader port counts them. */
-static inline bool mesh_is_majority(const struct mesh *mesh, uint32_t nodes)
-{
-    return nodes > mesh->election.voters / 2;
-}
+/* True if this node or a member has a leader port. */
+bool mesh_has_leader_ports(const struct mesh *mesh);
+
+/* True if this node has begun without peers, and has neither met nor written other voters. */
+bool mesh_is_own_voter(const struct mesh *mesh);
+
+/* True if the leader still has to make this node a voter. Until then, one node less may fail. */
+bool mesh_awaits_seat(const struct mesh *mesh);
 
 /* Forgets a member, which must not be linked: tombstones are no longer kept for it. Peers learn of
  * this. The member counts again as soon as it links again. */
 void mesh_forget(struct mesh *mesh, struct member *m, uint64_t wall_ms);
 
-/* Forgets members that a peer has forgotten. After --forget-after, forgets members that are absent, and
+/* Forgets members that a peer or the voters have forgotten. After --forget-after, forgets members that are absent, and
  * addresses never reached. Neither can turn a minority into a majority. */
 void mesh_forget_absent(struct mesh *mesh, struct moment now);
 

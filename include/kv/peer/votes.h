@@ -5,24 +5,32 @@
 #include "kv/data/oplog.h"
 #include "kv/data/vector.h"
 #include "kv/peer/members.h"
+#include "kv/peer/profile.h"
 
 /* The oldest format whose nodes take part. Nodes of 0.2.0 have an election of their own. */
 #define ELECTION_FORMAT 5u
 
 /* Flags of CANDIDATE. */
-#define CANDIDATE_ABLE    1u /* it could lead */
-#define CANDIDATE_LEADS   2u
-#define CANDIDATE_RESIGNS 4u /* it still leads, but runs no more commands */
-#define CANDIDATE_ADMITS  8u /* the receiver has caught up, and is intact from now on */
-#define CANDIDATE_SETTLED 16u /* all nodes that it reaches have the first entry of its term */
+#define CANDIDATE_ABLE     1u /* it could lead */
+#define CANDIDATE_LEADS    2u
+#define CANDIDATE_RESIGNS  4u /* it still leads, but runs no more commands */
+#define CANDIDATE_ADMITS   8u /* rules of 0.3.0: the receiver has caught up, and is intact now */
+#define CANDIDATE_SETTLED  16u /* all nodes that it reaches have the first entry of its term */
+#define CANDIDATE_APPOINTS 32u /* it wants the receiver to lead next */
 
 /* Flags of VOTE. */
 #define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
 #define VOTE_KEEPS    2u /* … and its disk takes writes */
 #define VOTE_FOLLOWS  4u /* it hears another node that leads */
-#define VOTE_BLANK    8u /* it may have lost promises and entries */
+#define VOTE_BLANK    8u /* rules of 0.3.0: it may have lost promises and entries */
 #define VOTE_PROMISES 16u /* it has promised the candidate's term with this vote */
 #define VOTE_REPORTS  32u /* … on its disk, and has sent its log */
+#define VOTE_AILS     64u /* its disk hangs, or it stops */
+#define VOTE_FETCHES  128u /* it needs a delta */
+#define VOTE_SEASONED 256u /* it has run for ELECTION_SEASONED_MS */
+
+/* A forgotten node that has started again votes after this time. A pod that is about to be deleted does not get so old. */
+#define ELECTION_SEASONED_MS 30000u
 
 /* What a CANDIDATE frame says. */
 struct vote_request {
@@ -33,6 +41,7 @@ struct vote_request {
         commits; /* the entries of its term up to this stamp are committed once the receiver keeps them */
     uint64_t wall_ms;
     unsigned flags;
+    uint32_t rank; /* the greater one is fitter to lead: leader/rank.c */
 };
 
 /* What a VOTE frame says, except for the report. */
@@ -68,12 +77,21 @@ struct candidacy {
     struct vector after_gap; /* the committed entries that it has merged meanwhile */
 };
 
+/* The voter for which a node counts in one set of the roster. */
+struct seat {
+    bool is_taken; /* false = the node is neither a voter nor an heir */
+    bool is_own; /* the voter has the node's id */
+    uint8_t row;
+};
+
 /* A voter, as a candidate sees it: in the link to the voter. */
 struct vote {
     struct vote_answer answer; /* the last one */
     uint64_t arrival; /* election.answers when the answer to its round came */
     struct vote_request told; /* the last request to it */
     bool is_near; /* it is among the quickest voters that a majority needs */
+    bool is_pair; /* it makes a quorum with the leader */
+    struct seat seats[ROSTER_SETS];
 
     /* with this number, and in this term */
     uint64_t
@@ -83,10 +101,52 @@ struct vote {
     bool is_adopted; /* this node has all that the voter has reported */
     uint64_t
         needs; /* a blank voter has caught up when it keeps this stamp; 0 = it still counts as blank */
+    uint64_t goal,
+        goal_mono_ms; /* the end of the log at a time; it moves when the voter keeps it */
+    uint64_t
+        fit_mono_ms; /* since when it is healthy, and reaches its goals in time; 0 = it does not */
+    bool has_caught_up; /* it is fit, and has the voters and all data from before the term */
 };
+
+/* Nodes that agree to something. */
+struct headcount {
+    uint32_t nodes;
+    uint32_t blank; /* of them, for the rules of 0.3.0 */
+    struct {
+        uint32_t ids, seats; /* voters that are there in person; also by an heir */
+        uint8_t rows[ROSTER_ROWS_MAX / 8]; /* a bit for each of these seats */
+    } sets[ROSTER_SETS];
+};
+
+enum census_rules {
+    CENSUS_FOUNDING, /* no voters are known: enough nodes begin a cluster */
+    CENSUS_LEGACY, /* those of 0.3.0: all members vote */
+    CENSUS_ROSTER
+};
+
+/* What a quorum is now: leader/quorum.c. */
+struct census {
+    bool is_stale;
+    uint64_t log_noted; /* oplog.generation when it was taken */
+    enum census_rules rules;
+    uint32_t sizes[ROSTER_SETS];
+    uint32_t expect; /* nodes that a full house needs */
+    struct headcount written_off; /* every count begins with these */
+    bool is_hearsay; /* a peer has named the voters, and this node lacks their entry */
+    struct oplog_voters voters;
+};
+
+enum election_solitude {
+    ELECTION_IN_CLUSTER,
+    ELECTION_ALONE, /* this node has no peers: it is its own voter, and needs no log */
+    ELECTION_GROWS /* it has met only nodes that know no voters, and begins a log as the only voter */
+};
+
+enum order_outcome { ORDER_RUNS, ORDER_DONE, ORDER_FAILED };
 
 enum election_stage {
     ELECTION_RUNS,
+    ELECTION_YIELDS, /* like the next one, but this leader only hands over, and keeps running */
     ELECTION_RESIGNS, /* this leader stops: it runs no more commands, but still owes replies */
     ELECTION_RETIRED /* this node stops, and only votes */
 };
@@ -97,6 +157,7 @@ enum election_hindrance {
     ELECTION_UNFIT, /* this node may not vote */
     ELECTION_MINORITY,
     ELECTION_BLANK, /* it reaches a majority, but too many of these nodes have lost their data */
+    ELECTION_TOO_FEW, /* it reaches all voters, but fewer nodes than census.expect */
     ELECTION_CUT_OFF /* other nodes have a leader that this one does not hear */
 };
 
@@ -112,6 +173,12 @@ struct election {
     struct oplog_state kept; /* replica_log_kept() at the last step */
     uint64_t awake_mono_ms; /* when the event loop last ran */
     uint64_t led_ms; /* the latest time by the clock of a leader that this node has heard of */
+    enum election_solitude solitude;
+    uint16_t expect; /* for this node's profile, like the order */
+    struct operator_order order; /* of a client of this node, while it runs */
+    uint64_t order_until_mono_ms;
+    enum order_outcome order_outcome;
+    uint64_t generation; /* rises if the profile changes */
 
     /* as a voter */
     struct link *chosen; /* from the candidate; NULL = this node votes for itself, or for none */
@@ -120,7 +187,14 @@ struct election {
     /* as a candidate */
     struct vote own; /* its vote for itself */
     unsigned flags; /* for CANDIDATE */
-    uint32_t voters, reached; /* all nodes; those that could vote for this one. Both include it */
+    uint32_t rank; /* for CANDIDATE */
+    uint32_t setbacks; /* how often it has stood back since it last saw a leader at work */
+    uint64_t progress_mono_ms; /* when its candidacy last made progress */
+    uint64_t appointed_mono_ms; /* when the leader last wanted it to lead next; 0 = it does not */
+    uint32_t voters, reached; /* all voters; those that could vote for this node, or their heirs */
+    uint32_t nodes_reached; /* voters or not, and with this node */
+    bool others_follow; /* one of them hears a leader */
+    bool decides_alone; /* this node is a quorum */
     enum election_hindrance hindrance;
     uint64_t hindrance_mono_ms; /* when it last changed */
     uint64_t warned; /* `changes` + 1 when the log last said that there is no leader */
@@ -134,12 +208,19 @@ struct election {
     uint64_t began; /* the stamp at which it began to lead; 0 = it does not lead */
     uint64_t first; /* the stamp of the first entry of its term */
     uint64_t confirmed; /* the last round that a quorum has confirmed */
-    bool commits_in_pairs; /* any intact voter makes a quorum with this node */
+    uint64_t idle_until; /* up to this stamp, its entries have no records */
+    uint64_t unlogged; /* replica.last_write when the term began */
+    uint64_t term_mono_ms; /* when that was */
+    bool reviews_voters; /* they may have to change */
+    const struct member *successor; /* to which it hands over; NULL = none */
+    bool commits_in_pairs; /* a voter makes a quorum with this node */
     bool is_stalled; /* too many disks take no writes, so nothing can be committed */
     bool hides_tail; /* since a stall, commands read the store without the tail */
     enum election_stage stage;
     uint64_t stage_mono_ms; /* when the stage began */
     bool hands_over; /* it has led until it retired */
+
+    struct census census;
 };
 
 #endif

@@ -58,6 +58,9 @@ void messages_begin(struct link *l);
 bool messages_step(struct link *l);
 bool messages_can_step(const struct link *l);
 
+/* profile.c */
+link_handler link_on_profile;
+
 /* frequencies.c */
 link_handler link_on_frequencies;
 

@@ -380,7 +380,7 @@ bool routes_turn(struct clients *clients, struct moment now)
             session_wake(r->session);
         }
     }
-    if (e->stage == ELECTION_RESIGNS && !owes_replies(clients))
+    if ((e->stage == ELECTION_RESIGNS || e->stage == ELECTION_YIELDS) && !owes_replies(clients))
         election_retire(mesh, now);
     return true;
 }

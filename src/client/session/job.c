@@ -66,7 +66,7 @@ size_t job_read(struct session *s, struct moment now, struct bytes from)
 
 void job_wake(struct session *s)
 {
-    s->job->reads = false;
+    s->job->reads = s->job->sleeps = false;
     session_wake(s);
 }
 

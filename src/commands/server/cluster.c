@@ -153,38 +153,7 @@ static void cmd_waitaof(struct command_call *call)
                                        .synced = here == 1};
 }
 
-static void cmd_forget(struct command_call *call)
-{
-    struct clients *clients = call->clients;
-    struct bytes name = call->words[1];
-    int shown = (int)(name.size < MEMBER_NAME_BYTES ? name.size : MEMBER_NAME_BYTES);
-    struct member *m = members_find(&clients->mesh->members, name);
-    struct address *unmet = m == NULL ? members_find_unmet(&clients->mesh->members, name) : NULL;
-    if (m == NULL && unmet == NULL) {
-        reply_error(call->reply, "no member '%.*s'; PEERS lists them", shown,
-                    (const char *)name.data);
-        return;
-    }
-    if (m != NULL && mesh_hears(m)) {
-        reply_error(call->reply, "member '%.*s' is linked; only one that is gone can be forgotten",
-                    shown, (const char *)name.data);
-        return;
-    }
-    if (unmet != NULL) {
-        unmet->forgotten = true;
-        unmet->still_counts = false;
-    } else {
-        if (member_counts(m))
-            mesh_forget(clients->mesh, m, call->now.wall_ms);
-        m->is_dismissed = true;
-    }
-    reply_ok(call->reply);
-}
-
 const struct command commands_cluster[] = {
-    {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
-     .usage = "member",
-     .summary = "Makes this node stop waiting for a cluster member that is gone for good."},
     {"PEERS", cmd_peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
      .summary = "Lists the other nodes of the cluster, with connection state and replication lag."},
     {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",

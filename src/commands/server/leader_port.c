@@ -4,18 +4,17 @@
 #include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
+#include "kv/leader/health.h"
 #include "kv/peer/mesh.h"
 
 #include <stdio.h>
 
-/* A blank node could pass clients on, but the cluster would not survive the loss of another node yet. */
+/* A node that does not vote yet could pass clients on, but the cluster might not survive the loss of another node. */
 bool leader_port_serves(const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
-    const struct replica *r = mesh->replica;
-    bool catches_up = r->log.now.promised != 0 && !r->log.is_intact && !r->outbox.blocked;
-    return e->self.leader_port != 0 && e->leader != NULL && e->stage == ELECTION_RUNS &&
-           !catches_up;
+    return e->self.leader_port != 0 && e->leader != NULL && e->stage < ELECTION_RESIGNS &&
+           !mesh_awaits_seat(mesh);
 }
 
 void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,
@@ -47,6 +46,26 @@ static void tell_own_port(const struct facts *f)
                 "Nodes whose votes a leader needs");
 }
 
+static void tell_voters(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    struct health h = health_of(mesh, f->now);
+    struct buffer names;
+    buffer_init(&names, mesh->replica->allocator);
+    health_print_voters(mesh, &names);
+    struct bytes text = buffer_size(&names) > 0 ? buffer_bytes(&names) : bytes_text("-");
+    fact_text(f, "voters", "%.*s", (int)text.size, (const char *)text.data);
+    buffer_close(&names);
+    fact_text(f, "voters_state", "%s", h.state);
+    fact_number(f, "voters_count", h.voters, "voters", "Nodes that vote");
+    fact_number(f, "voters_may_fail", h.may_fail, "voters_may_fail",
+                "Further voters that may fail before the leader port stops");
+    fact_number(f, "is_voter", health_is_voter(mesh, &mesh->election.self), "is_voter",
+                "1 if this node votes");
+    fact_number(f, "safe_to_stop", h.is_safe_to_stop, "safe_to_stop",
+                "1 if the other nodes keep a leader when this node stops");
+}
+
 void leader_port_tell(const struct facts *f)
 {
     const struct election *e = &f->clients->mesh->election;
@@ -65,4 +84,6 @@ void leader_port_tell(const struct facts *f)
                 "The leader port of this node (--leader-port), 0 = none");
     if (e->self.leader_port != 0)
         tell_own_port(f);
+    if (mesh_has_leader_ports(f->clients->mesh))
+        tell_voters(f);
 }

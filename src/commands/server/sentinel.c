@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/route.h"
+#include "kv/commands/orders.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
@@ -155,9 +156,17 @@ static void cmd_sentinel_replicas(struct command_call *call)
         reply_list(call->reply, 0);
 }
 
+static void cmd_sentinel_failover(struct command_call *call)
+{
+    if (name_is_known(call))
+        command_failover(call, NULL, 0);
+}
+
 static void cmd_sentinel_help(struct command_call *call)
 {
     static const char *const lines[] = {
+        "FAILOVER <cluster>",
+        "    Move the lead to another node.",
         "GET-MASTER-ADDR-BY-NAME <cluster>",
         "    Return the host and the leader port of the leader.",
         "MASTER <cluster>",
@@ -281,6 +290,7 @@ void sentinel_turn(struct clients *clients, struct moment now)
 }
 
 static const struct command subcommands_sentinel[] = {
+    {"FAILOVER", cmd_sentinel_failover, .access = ACCESS_ADMIN, .arity = 3},
     {"GET-MASTER-ADDR-BY-NAME", cmd_sentinel_get_master_addr_by_name, .access = ACCESS_MONITOR,
      .arity = 3},
     {"HELP", cmd_sentinel_help, .access = ACCESS_MONITOR, .arity = 2},

@@ -9,6 +9,9 @@
 /* A buffer that one large entry has grown beyond this is replaced when the entry has gone. */
 #define CAPACITY_KEPT_BYTES (8 * (size_t)OPLOG_KEPT_BYTES)
 
+/* In the size of an entry. */
+#define VOTERS_MARK (UINT64_C(1) << 63)
+
 /* --- terms and positions ------------------------------------------------------------------- */
 
 uint64_t oplog_next_term(uint64_t term, uint64_t random)
@@ -31,13 +34,15 @@ struct oplog_position oplog_position_of(const struct vector *v)
 
 bool oplog_read(struct bytes from, struct oplog_entry *e)
 {
-    if (from.size < OPLOG_HEAD_BYTES || from.size - OPLOG_HEAD_BYTES < get_u64(from.data + 32))
+    if (from.size < OPLOG_HEAD_BYTES)
         return false;
-    size_t records_bytes = (size_t)get_u64(from.data + 32);
+    uint64_t marked = get_u64(from.data + 32), size = marked & ~VOTERS_MARK;
+    if (from.size - OPLOG_HEAD_BYTES < size)
+        return false;
     *e = (struct oplog_entry){.after = {get_u64(from.data), get_u64(from.data + 8)},
                               .at = {get_u64(from.data + 16), get_u64(from.data + 24)},
-                              .records = bytes_of(from.data + OPLOG_HEAD_BYTES, records_bytes),
-                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + records_bytes)};
+                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + (size_t)size)};
+    *(marked == size ? &e->records : &e->roster) = bytes_after(e->whole, OPLOG_HEAD_BYTES);
     return true;
 }
 
@@ -45,7 +50,7 @@ bool oplog_is_valid(const struct oplog_entry *e)
 {
     struct record rec;
     if (e->at.term <= OPLOG_TERM_MARK || e->at.stamp == 0 || e->at.stamp > STAMP_MAX ||
-        !oplog_is_before(e->after, e->at))
+        !oplog_is_before(e->after, e->at) || (e->roster.size > 0 && !roster_is_valid(e->roster)))
         return false;
     for (struct bytes rest = e->records; rest.size > 0;) {
         int64_t size = record_read(&rec, rest);
@@ -106,6 +111,48 @@ bool oplog_has(const struct oplog *log, struct oplog_position at)
     return find_after(log, log->tail_at, at, &last) > log->tail_at && oplog_is_same(last, at);
 }
 
+/* --- the voters ---------------------------------------------------------------------------- */
+
+static bool take_voters(struct oplog *log, struct oplog_voters *into, const struct oplog_entry *e)
+{
+    if (e->roster.size == 0 || !oplog_is_before(into->at, e->at))
+        return false;
+    CHECK(roster_decode(&into->roster, e->roster));
+    into->at = e->at;
+    log->generation++;
+    return true;
+}
+
+static bool tail_has_voters(const struct oplog *log)
+{
+    return !oplog_is_same(log->voters.at, log->committed.at);
+}
+
+/* Takes the newest voters of the tail, up to the byte `end`. */
+static void take_voters_of_tail(struct oplog *log, struct oplog_voters *into, size_t end)
+{
+    struct oplog_entry e;
+    for (size_t at = log->tail_at; at < end && read_at(log, at, &e); at += e.whole.size)
+        take_voters(log, into, &e);
+}
+
+/* Call it when the tail has lost entries that were not committed. */
+static void revert_voters(struct oplog *log)
+{
+    if (!tail_has_voters(log))
+        return;
+    log->voters = log->committed;
+    log->generation++;
+    take_voters_of_tail(log, &log->voters, log->sealed_bytes);
+}
+
+bool oplog_learn_voters(struct oplog *log, struct oplog_position at, struct bytes roster)
+{
+    struct oplog_entry e = {.at = at, .roster = roster};
+    take_voters(log, &log->voters, &e);
+    return take_voters(log, &log->committed, &e);
+}
+
 /* --- changes ------------------------------------------------------------------------------- */
 
 static uint8_t *reserve(struct oplog *log, size_t bytes)
@@ -144,6 +191,21 @@ void oplog_sealed(struct oplog *log)
     log->now.end = (struct oplog_position){log->term, log->last};
 }
 
+struct bytes oplog_add_voters(struct oplog *log, struct bytes roster)
+{
+    CHECK(log->sealed_bytes == buffer_size(&log->entries));
+    uint8_t *at = oplog_reserve(log, roster.size);
+    if (at == NULL)
+        return bytes_of(NULL, 0);
+    buffer_append(&log->entries, roster);
+    struct bytes whole = oplog_finish(log);
+    put_u64(at - 8, roster.size == 0 ? 0 : roster.size | VOTERS_MARK);
+    oplog_sealed(log);
+    take_voters(log, &log->voters, &(struct oplog_entry){.at = log->now.end, .roster = roster});
+    log->now.voters = log->voters.at;
+    return whole;
+}
+
 /* Removes the entries from this byte on. Every offset that a link has is too small afterwards. */
 static void cut(struct oplog *log, size_t at)
 {
@@ -151,6 +213,7 @@ static void cut(struct oplog *log, size_t at)
     buffer_truncate(&log->entries, at);
     log->sealed_bytes = at;
     log->tail_at = log->tail_at < at ? log->tail_at : at;
+    revert_voters(log);
 }
 
 int oplog_append(struct oplog *log, const struct oplog_entry *e)
@@ -166,6 +229,8 @@ int oplog_append(struct oplog *log, const struct oplog_entry *e)
     buffer_append(&log->entries, e->whole);
     log->sealed_bytes += e->whole.size;
     log->now.end = e->at;
+    if (take_voters(log, &log->voters, e))
+        log->now.voters = e->at;
     return 0;
 }
 
@@ -182,12 +247,17 @@ void oplog_pass(struct oplog *log, struct oplog_position merged)
     struct oplog_position last = log->merged;
     if (!oplog_is_before(log->merged, merged))
         return;
-    log->tail_at = find_after(log, log->tail_at, merged, &last);
+    size_t end = find_after(log, log->tail_at, merged, &last);
+    if (oplog_is_same(last, merged) && tail_has_voters(log))
+        take_voters_of_tail(log, &log->committed, end);
+    log->tail_at = end;
     log->merged = merged;
     if (oplog_is_before(log->now.end, merged))
         log->now.end = merged;
-    if (!oplog_is_same(last, merged)) /* the entries that were passed may be void */
-        drop_front(log, log->tail_at);
+    if (oplog_is_same(last, merged))
+        return;
+    drop_front(log, log->tail_at); /* the entries that were passed may be void */
+    revert_voters(log);
 }
 
 void oplog_clear(struct oplog *log)

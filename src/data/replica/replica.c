@@ -18,13 +18,15 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     r->log_share = hash_mix(OPLOG_TERM_MARK, hash_key(bytes_text(config->name))) | 1;
     r->allocator = allocator;
     r->started = now;
-    r->joining = config->join_timeout_ms != 0;
+    r->joining = config->join_timeout_ms != 0 || config->bootstrap_expect > 1;
     random_init(&r->random, config->random_seed);
     vector_init(&r->vector, allocator);
     vector_init(&r->durable, allocator);
     vector_init(&r->dropped, allocator);
     outbox_init(&r->outbox, allocator);
     oplog_init(&r->log, allocator);
+    r->log.identity.id = config->origin;
+    identity_rename(&r->log.identity, config->name);
     buffer_init(&r->members_text, allocator);
     buffer_init(&r->eviction.key, allocator);
     list_init(&r->walks);

@@ -2,6 +2,7 @@
 #include "kv/data/replica_log.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -14,7 +15,10 @@ enum note {
     NOTE_VOID = 'V'
 };
 
-#define STATE_BYTES         17u
+enum state_flag { STATE_INTACT = 1, STATE_LEGACY = 2, STATE_SYNCS_ALL = 4 };
+
+#define STATE_5_BYTES       17u
+#define STATE_BYTES         35u /* without the identity and the roster */
 #define POSITION_NOTE_BYTES 16u
 
 /* Maximum bytes of an entry in one note. */
@@ -51,16 +55,51 @@ static void note_position(struct replica *r, enum note kind, struct oplog_positi
 
 static int set_state(struct replica *r, uint64_t promised, bool is_intact)
 {
-    uint8_t value[STATE_BYTES] = {[16] = is_intact};
-    int error = reserve(r, sizeof value);
-    if (error != 0)
-        return error;
+    struct oplog *log = &r->log;
+    uint8_t value[STATE_BYTES + IDENTITY_BYTES_MAX + ROSTER_BYTES_MAX];
+    size_t size = STATE_BYTES + identity_encode(&log->identity, value + STATE_BYTES);
     put_u64(value, promised);
     put_u64(value + 8, r->config.boot);
-    note(r, NOTE_STATE, bytes_of(value, sizeof value));
-    r->log.now.promised = promised;
-    r->log.is_intact = is_intact;
+    value[16] = (uint8_t)((is_intact ? STATE_INTACT : 0) | (log->is_legacy ? STATE_LEGACY : 0) |
+                          (r->waits_for_sync ? STATE_SYNCS_ALL : 0));
+    put_u64(value + 17, log->committed.at.term);
+    put_u64(value + 25, log->committed.at.stamp);
+    put_u16(value + 33, (uint16_t)(size - STATE_BYTES));
+    size += roster_encode(&log->committed.roster, value + size);
+    int error = reserve(r, size);
+    if (error != 0)
+        return error;
+    note(r, NOTE_STATE, bytes_of(value, size));
+    log->now.promised = promised;
+    log->now.voters = log->voters.at;
+    log->is_intact = is_intact;
+    log->is_unnoted = false;
     return 0;
+}
+
+static bool has_state(const struct oplog *log)
+{
+    return log->now.promised != 0 || oplog_knows_voters(log);
+}
+
+int replica_note_state(struct replica *r)
+{
+    struct oplog *log = &r->log;
+    /* A voter is no longer the heir of its earlier names. */
+    if (log->identity.name_count > 1 && roster_has_voter(&log->committed.roster, &log->identity)) {
+        log->identity.name_count = 1;
+        log->generation++;
+        log->is_unnoted = true;
+    }
+    return log->is_unnoted ? set_state(r, log->now.promised, log->is_intact) : 0;
+}
+
+static void draw_id(struct replica *r)
+{
+    r->log.identity.id = hash_mix(r->origin, r->log.identity.id) | 1;
+    r->log.is_intact = false;
+    r->log.is_unnoted = true;
+    r->log.generation++;
 }
 
 int replica_promise(struct replica *r, uint64_t term)
@@ -79,15 +118,17 @@ struct oplog_state replica_log_kept(const struct replica *r)
     const struct oplog *log = &r->log;
     if (!r->outbox.open)
         return log->now;
-    return (struct oplog_state){.promised = log->synced.promised,
-                                .end = r->waits_for_sync ? log->synced.end : log->written.end};
+    struct oplog_state kept = log->synced;
+    if (!r->waits_for_sync && oplog_is_same(log->written.voters, log->synced.voters))
+        kept.end = log->written.end;
+    return kept;
 }
 
 int replica_note_log_again(struct replica *r)
 {
     struct oplog *log = &r->log;
     struct bytes tail = oplog_bytes_from(log, log->offset + log->tail_at);
-    if (log->now.promised == 0)
+    if (!has_state(log))
         return 0;
     int error = set_state(r, log->now.promised, log->is_intact);
     if (error == 0)
@@ -99,17 +140,43 @@ int replica_note_log_again(struct replica *r)
 
 /* --- the leader ---------------------------------------------------------------------------- */
 
-int replica_lead(struct replica *r, struct moment now)
+static int add_voters(struct replica *r, struct moment now, const struct roster *roster)
+{
+    struct oplog *log = &r->log;
+    uint8_t encoded[ROSTER_BYTES_MAX];
+    size_t size = roster_encode(roster, encoded);
+    uint64_t last = log->last;
+    int error = reserve(r, OPLOG_HEAD_BYTES + size);
+    if (error != 0)
+        return error;
+    log->last = clock_stamp(&r->clock, now);
+    struct bytes entry = oplog_add_voters(log, bytes_of(encoded, size));
+    if (entry.size == 0) {
+        log->last = last;
+        return -ENOMEM;
+    }
+    note(r, NOTE_ENTRY, entry);
+    return 0;
+}
+
+int replica_lead(struct replica *r, struct moment now, const struct roster *roster)
 {
     struct oplog *log = &r->log;
     CHECK(log->term == 0 && log->now.end.term < log->now.promised);
-    int error = reserve(r, OPLOG_HEAD_BYTES);
-    if (error != 0 || oplog_reserve(log, 0) == NULL)
-        return error != 0 ? error : -ENOMEM;
     stamp_observe(&r->clock.stamps, log->now.end.stamp);
     log->term = log->now.promised;
-    log->last = clock_stamp(&r->clock, now);
-    return replica_seal(r);
+    int error = add_voters(r, now, roster);
+    log->term = error == 0 ? log->term : 0;
+    return error;
+}
+
+/* An open tail has a span of the store for each entry, and this entry has none. */
+int replica_write_voters(struct replica *r, struct moment now, const struct roster *roster)
+{
+    int error = replica_seal(r);
+    if (error != 0)
+        return error;
+    return replica_take_store(r) ? add_voters(r, now, roster) : -ENOMEM;
 }
 
 int replica_seal(struct replica *r)
@@ -225,7 +292,8 @@ int replica_shift_log(struct replica *r, const struct stamp_shift *shift)
     struct oplog *log = &r->log;
     if (log->now.end.stamp <= shift->floor || log->now.promised == 0)
         return 0;
-    int error = set_state(r, log->now.promised, false);
+    draw_id(r);
+    int error = replica_note_state(r);
     if (error == 0)
         error = reserve(r, POSITION_NOTE_BYTES);
     if (error != 0)
@@ -269,20 +337,58 @@ static int restore_records(const struct oplog *log, struct oplog_position at,
     return error;
 }
 
+/* state: the note of 0.3.0 ends after its flags. */
+static void restore_state(struct oplog *log, struct bytes state)
+{
+    bool is_of_format_5 = state.size == STATE_5_BYTES;
+    if (!is_of_format_5) {
+        struct identity who;
+        if (state.size < STATE_BYTES || state.size - STATE_BYTES < get_u16(state.data + 33))
+            return;
+        struct bytes identity = bytes_of(state.data + STATE_BYTES, get_u16(state.data + 33));
+        struct bytes roster = bytes_after(state, STATE_BYTES + identity.size);
+        struct oplog_position at = {get_u64(state.data + 17), get_u64(state.data + 25)};
+        if (!identity_decode(&who, identity) || !roster_is_valid(roster))
+            return;
+        log->identity = who;
+        oplog_learn_voters(log, at, roster);
+    }
+    log->now.promised = get_u64(state.data);
+    log->boot = get_u64(state.data + 8);
+    log->is_intact = (state.data[16] & STATE_INTACT) != 0;
+    log->is_legacy = is_of_format_5 || (state.data[16] & STATE_LEGACY) != 0;
+    log->synced_all = is_of_format_5 || (state.data[16] & STATE_SYNCS_ALL) != 0;
+    log->is_unnoted = is_of_format_5;
+}
+
 int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged)
 {
     struct oplog *log = &r->log;
+    log->now.voters = log->voters.at;
     log->written = log->synced = log->now;
-    if (log->now.promised == 0 || (log->boot == r->config.boot && !is_damaged))
+    log->generation++;
+    if (!has_state(log))
         return 0;
-    return set_state(r, log->now.promised,
-                     log->is_intact && !is_damaged && (has_stopped || r->waits_for_sync));
+    bool is_same_boot = log->boot == r->config.boot && log->boot != 0;
+    bool has_all = has_stopped || is_same_boot || (log->synced_all && r->waits_for_sync);
+    bool is_renamed = strcmp(log->identity.names[0], r->config.name) != 0;
+    if (is_renamed)
+        identity_rename(&log->identity, r->config.name);
+    if (is_damaged || !has_all || is_renamed)
+        draw_id(r);
+    log->is_unnoted = log->is_unnoted || !is_same_boot || log->synced_all != r->waits_for_sync;
+    return replica_note_state(r);
 }
 
 bool replica_note_is_empty(const struct record *rec)
 {
-    return rec->origin == REPLICA_NOTE_ORIGIN && rec->key.size == 1 &&
-           (rec->key.data[0] != NOTE_ENTRY || rec->value.size == OPLOG_HEAD_BYTES);
+    struct oplog_entry e;
+    struct bytes rest = rec->value;
+    if (rec->origin != REPLICA_NOTE_ORIGIN || rec->key.size != 1)
+        return false;
+    while (oplog_read(rest, &e) && e.records.size == 0)
+        rest = bytes_after(rest, e.whole.size);
+    return rec->key.data[0] != NOTE_ENTRY || rest.size == 0;
 }
 
 int replica_restore_note(struct replica *r, const struct record *note, struct buffer *pending,
@@ -292,11 +398,8 @@ int replica_restore_note(struct replica *r, const struct record *note, struct bu
     uint8_t kind = note->key.size == 1 ? note->key.data[0] : 0;
     if (kind == NOTE_ENTRY)
         return restore_entries(log, pending, note->value);
-    if (kind == NOTE_STATE && note->value.size == STATE_BYTES) {
-        log->now.promised = get_u64(note->value.data);
-        log->boot = get_u64(note->value.data + 8);
-        log->is_intact = note->value.data[16] != 0;
-    }
+    if (kind == NOTE_STATE)
+        restore_state(log, note->value);
     if (note->value.size != POSITION_NOTE_BYTES)
         return 0;
     struct oplog_position at = {get_u64(note->value.data), get_u64(note->value.data + 8)};

@@ -2,6 +2,7 @@
 #include "kv/peer/wire.h"
 
 #include "../members/rdb_once.h"
+#include "../members/strangers.h"
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/versions.h"
@@ -19,6 +20,7 @@
 #define HELLO_SEARCHES   16u
 #define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
 #define HELLO_FORMAT_5   256u
+#define HELLO_FORMAT_6   1024u
 #define HELLO_HAS_TAIL                                                                             \
     512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
@@ -33,6 +35,7 @@ struct hello {
     uint16_t port;
     uint16_t leader_port, published_port; /* 0 = none */
     struct bytes published_host;
+    struct bytes known_names; /* strangers.h */
 };
 
 void link_send_hello(struct link *l, struct moment now)
@@ -46,11 +49,12 @@ void link_send_hello(struct link *l, struct moment now)
     bool has_tail = mesh_unsettled_stamp(l->mesh) != UINT64_MAX;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
-    frame_put_u16(&l->out, (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
-                                      (l->replica->refilling ? HELLO_REFILLING : 0) |
-                                      (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                                      (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
-                                      HELLO_FORMAT_5 | (has_tail ? HELLO_HAS_TAIL : 0)));
+    frame_put_u16(&l->out,
+                  (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
+                             (l->replica->refilling ? HELLO_REFILLING : 0) |
+                             (l->mesh->is_new ? HELLO_IS_NEW : 0) |
+                             (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
+                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -60,25 +64,13 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_u16(&l->out, l->replica->config.advertise_port);
     vector_encode(&l->replica->vector, &l->out);
     const struct member *self = &l->mesh->election.self;
-    if (self->leader_port != 0) {
-        frame_put_u16(&l->out, self->leader_port);
-        frame_put_text(&l->out, bytes_text(self->published_host));
-        frame_put_u16(&l->out, self->published_port);
-    }
+    frame_put_u16(&l->out, self->leader_port);
+    frame_put_text(&l->out, bytes_text(self->published_host));
+    frame_put_u16(&l->out, self->published_port);
+    strangers_put_names(l);
     frame_end(&l->out, begun, FRAME_HELLO);
     if (vector_copy(&l->told, &l->replica->vector) != 0)
         link_fail(l, LINK_VECTOR_FULL);
-}
-
-static bool name_is_valid(struct bytes name)
-{
-    if (name.size < 1 || name.size > MEMBER_NAME_BYTES)
-        return false;
-    for (size_t i = 0; i < name.size; i++) {
-        if (name.data[i] <= ' ' || name.data[i] > '~' || name.data[i] == '=')
-            return false;
-    }
-    return true;
 }
 
 /* Returns false if malformed. If the version is not this node's, reads nothing else. */
@@ -95,8 +87,8 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     h->name = frame_read_text(payload);
     h->host = frame_read_text(payload);
     h->port = frame_read_u16(payload);
-    if (payload->failed || h->origin == 0 || !name_is_valid(h->name) ||
-        !name_is_valid(h->cluster) || !address_host_is_valid(h->host))
+    if (payload->failed || h->origin == 0 || !roster_name_is_valid(h->name) ||
+        !roster_name_is_valid(h->cluster) || !address_host_is_valid(h->host))
         return false;
     if (!link_read_vector(l, payload, &l->vector))
         return false;
@@ -105,6 +97,7 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     h->leader_port = frame_read_u16(payload);
     h->published_host = frame_read_text(payload);
     h->published_port = frame_read_u16(payload);
+    h->known_names = payload->rest;
     return !payload->failed && address_host_is_valid(h->published_host);
 }
 
@@ -113,7 +106,9 @@ static unsigned handshake_format(const struct hello *h)
 {
     if ((h->flags & HELLO_FORMAT_4) != HELLO_FORMAT_4)
         return 3;
-    return (h->flags & HELLO_FORMAT_5) != 0 ? 5 : 4;
+    if ((h->flags & HELLO_FORMAT_5) == 0)
+        return 4;
+    return (h->flags & HELLO_FORMAT_6) != 0 ? 6 : 5;
 }
 
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */
@@ -153,6 +148,16 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
     }
     if (h->origin == l->replica->origin)
         return REFUSED_SELF;
+    if (strangers_has_misdialled(mesh, h->known_names)) {
+        snprintf(reason, size,
+                 "%.*s is of another cluster, whose member once had this node's address",
+                 (int)h->name.size, (const char *)h->name.data);
+        return REFUSED_STRANGER;
+    }
+    if (handshake_format(h) < PROFILE_FORMAT && strangers_has_answered(l, h->name)) {
+        strangers_describe(l->address, h->name, reason);
+        return REFUSED_STRANGER;
+    }
     const struct member *m = members_find(&mesh->members, h->name);
     bool alive = m != NULL && (is_heard(m->sender, now) || is_heard(m->receiver, now));
     if (bytes_equal(h->name, bytes_text(l->replica->config.name)) ||
@@ -258,7 +263,9 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->origin = h->origin;
     l->floor = h->floor;
     l->state = LINK_HOLD;
-    l->replica->acks_arrived = true;
+    l->replica->acks_arrived = l->replica->has_peers = true;
+    if (m->format < PROFILE_FORMAT)
+        profile_meet_legacy(mesh);
     if (l->role == LINK_RECEIVER && m->sender == NULL)
         members_dial_now(&mesh->members, m);
     return true;
@@ -310,6 +317,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     }
     l->address->member = l->member;
     l->address->own = false;
+    members_note_familiar(&l->mesh->members, l->address->host, l->address->port);
     if (l->member->sender != NULL) {
         /* The member is already linked through another address. */
         link_fail(l, "%s", "");
@@ -330,7 +338,7 @@ void link_on_refused(struct link *l, struct moment now, struct frame_reader *pay
     handshake_identify(l, name);
     if (code == REFUSED_SELF) {
         if (l->address != NULL)
-            l->address->own = true;
+            members_note_own(&mesh->members, l->address);
         link_fail(l, "%s", "");
         return;
     }
@@ -345,6 +353,8 @@ void link_on_refused(struct link *l, struct moment now, struct frame_reader *pay
              l->role == LINK_SENDER ? l->who : l->host,
              (int)(text.size < REASON_SHOWN_BYTES ? text.size : REASON_SHOWN_BYTES),
              (const char *)text.data);
+    if (code == REFUSED_STRANGER && l->role == LINK_SENDER)
+        strangers_describe(l->address, name, reason);
     link_fail(l, "%s", reason);
     if (l->role == LINK_RECEIVER || code == REFUSED_CLOCK)
         link_warn_once(mesh, now, code, name, reason);
@@ -392,7 +402,7 @@ void link_on_members(struct link *l, struct moment now, struct frame_reader *pay
         struct bytes host = frame_read_text(payload);
         uint16_t port = frame_read_u16(payload);
         uint64_t forgotten_ms = frame_read_u64(payload);
-        if (payload->failed || !name_is_valid(name) || !address_host_is_valid(host)) {
+        if (payload->failed || !roster_name_is_valid(name) || !address_host_is_valid(host)) {
             payload->failed = true;
             return;
         }

@@ -5,7 +5,6 @@
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
-#include "kv/peer/versions.h"
 
 #include <stdio.h>
 
@@ -45,44 +44,8 @@ void mesh_close(struct mesh *mesh)
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port)
 {
     mesh->replica->has_peers = true;
+    mesh->election.solitude = ELECTION_IN_CLUSTER;
     return members_add_address(&mesh->members, host, port, true);
-}
-
-/* --- the list of members on disk ------------------------------------------------------------- */
-
-void mesh_restore_members(struct mesh *mesh)
-{
-    struct replica *r = mesh->replica;
-    struct bytes lines = buffer_bytes(&r->members_text);
-    bool has_form = settings_parse(&mesh->settings, &lines);
-    if (!members_parse(&mesh->members, lines, r->config.name) || !has_form)
-        notice_add(&r->notices, NOTICE_WARN,
-                   "disk: the list of members has malformed lines; the node ignores them");
-    r->has_peers = r->has_peers || mesh->members.count > 0;
-    mesh->members_noted = mesh->members.generation;
-    versions_update(mesh);
-}
-
-void mesh_note_members(struct mesh *mesh)
-{
-    struct replica *r = mesh->replica;
-    struct buffer text;
-    bool has_set = mesh->settings_noted != mesh->settings.generation;
-    if (mesh->members_noted == mesh->members.generation && !has_set)
-        return;
-    versions_update(mesh);
-    buffer_init(&text, r->allocator);
-    members_print(&mesh->members, &text);
-    settings_print(&mesh->settings, &text);
-    if (!buffer_failed(&text)) {
-        bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
-        mesh->settings_noted = mesh->settings.generation;
-        mesh->members_noted = mesh->members.generation;
-        r->members_generation += differs;
-        r->members_urgent = r->members_urgent || (has_set && differs);
-        buffer_move(&r->members_text, &text);
-    }
-    buffer_close(&text);
 }
 
 /* --- the state of the peers ------------------------------------------------------------------ */
@@ -153,7 +116,7 @@ static uint64_t log_lag_ms(const struct mesh *mesh, const struct member *m, stru
     const struct oplog *log = &mesh->replica->log;
     struct oplog_position has = log_confirmed(mesh, m);
     struct oplog_entry next;
-    if (!oplog_is_before(has, log->now.end) || log->last == mesh->election.first)
+    if (!oplog_is_before(has, log->now.end) || log->last == mesh->election.idle_until)
         return 0;
     /* If the log no longer has the next entry, that came after the last confirmed one. */
     bool found = oplog_read(oplog_bytes_from(log, oplog_seek(log, has)), &next) &&
@@ -215,8 +178,9 @@ const struct address *mesh_refused_by(const struct mesh *mesh)
             return NULL;
     }
     for (uint32_t i = 0; i < mesh->members.address_count; i++) {
-        if (address_is_refused(mesh->members.addresses[i]))
-            return mesh->members.addresses[i];
+        const struct address *a = mesh->members.addresses[i];
+        if (address_is_refused(a) && a->refusal != REFUSED_STRANGER)
+            return a;
     }
     return NULL;
 }
@@ -240,7 +204,7 @@ static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m
            m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
 }
 
-static bool has_leader_ports(const struct mesh *mesh)
+bool mesh_has_leader_ports(const struct mesh *mesh)
 {
     bool found = mesh->election.self.leader_port != 0;
     for (uint32_t i = 0; i < mesh->members.count && !found; i++)
@@ -248,10 +212,33 @@ static bool has_leader_ports(const struct mesh *mesh)
     return found;
 }
 
+bool mesh_is_own_voter(const struct mesh *mesh)
+{
+    return mesh->election.solitude != ELECTION_IN_CLUSTER &&
+           !oplog_knows_voters(&mesh->replica->log);
+}
+
+static enum roster_exit exit_of(const struct mesh *mesh, const char *name)
+{
+    const struct roster_row *row = roster_find(&mesh->replica->log.committed.roster, name);
+    return row == NULL ? ROSTER_STAYS : row->exit;
+}
+
+bool mesh_awaits_seat(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    if (r->outbox.blocked || mesh_is_own_voter(mesh))
+        return false;
+    if (oplog_is_legacy(&r->log))
+        return !r->log.is_intact;
+    return !roster_has_voter(&r->log.committed.roster, &r->log.identity) &&
+           exit_of(mesh, r->config.name) != ROSTER_FORGOTTEN;
+}
+
 uint64_t mesh_unsettled_stamp(const struct mesh *mesh)
 {
     const struct oplog *log = &mesh->replica->log;
-    return oplog_has_tail(log) && has_leader_ports(mesh) ? oplog_tail_stamp(log) : UINT64_MAX;
+    return oplog_has_tail(log) && mesh_has_leader_ports(mesh) ? oplog_tail_stamp(log) : UINT64_MAX;
 }
 
 /* With leader ports, the passing of time must not change the majority. Otherwise nodes that were cut off for long could make
@@ -261,7 +248,7 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
     /* A new node waits for its peers however long they are away: see join.h. */
     uint64_t limit_ms = mesh->is_new ? 0 : mesh->replica->config.forget_after_ms;
     const struct election *e = &mesh->election;
-    bool in_minority = e->self.leader_port != 0 && !mesh_is_majority(mesh, e->reached);
+    bool in_minority = e->self.leader_port != 0 && e->reached <= e->voters / 2;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         struct member *m = mesh->members.list[i];
         if (mesh_hears(m))
@@ -271,12 +258,15 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
         if (m->absent_mono_ms == 0 || !member_counts(m))
             continue;
         /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
-        if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {
+        if (!mesh->replica->joining && exit_of(mesh, m->name) != ROSTER_STAYS) {
+            mesh_forget(mesh, m, now.wall_ms);
+            m->is_dismissed = true;
+        } else if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {
             mesh_forget(mesh, m, m->forgotten_by_peer_ms);
         } else if (m->forgotten_ms == 0 && limit_ms != 0 &&
                    now.mono_ms - m->absent_mono_ms >= limit_ms) {
             mesh_forget(mesh, m, now.wall_ms);
-            m->still_counts = has_leader_ports(mesh);
+            m->still_counts = mesh_has_leader_ports(mesh);
         }
     }
     if (limit_ms == 0)
@@ -288,6 +278,6 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
         if (a->member != NULL || a->own || a->forgotten || now.mono_ms - since_ms < limit_ms)
             continue;
         a->forgotten = true;
-        a->still_counts = has_leader_ports(mesh);
+        a->still_counts = mesh_has_leader_ports(mesh);
     }
 }

@@ -238,7 +238,7 @@ static bool is_absent(const struct mesh *mesh, const struct address *a)
 /* Returns how long to wait for an address, depending on how the last attempt ended. */
 static uint64_t patience_ms(const struct mesh *mesh, const struct address *a)
 {
-    if (a->refusal == REFUSED_CLUSTER)
+    if (a->refusal == REFUSED_CLUSTER || a->refusal == REFUSED_STRANGER)
         return 0;
     if (is_absent(mesh, a) && !had_data(mesh, a))
         return mesh->is_new && a->was_unreachable ? JOIN_BOOT_MS : JOIN_RETRY_MS;
@@ -283,9 +283,26 @@ static bool awaits_look_ups(const struct mesh *mesh, struct moment now)
     return mesh->looks_up && members_expected(&mesh->members) == 0 && passed_ms < JOIN_RETRY_MS;
 }
 
+static uint32_t count_linked(const struct mesh *mesh)
+{
+    uint32_t linked = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        linked += join_is_linked(mesh->members.list[i]);
+    return linked;
+}
+
+/* A cluster without leader ports has no voters. There, a peer that serves shows that the cluster has begun. */
+bool join_awaits_founders(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    return r->joining && mesh->began_new && !oplog_knows_voters(&r->log) &&
+           (mesh->is_new || (mesh_has_leader_ports(mesh) && !r->log.is_legacy)) &&
+           1 + count_linked(mesh) < r->config.bootstrap_expect;
+}
+
 static bool awaits_somebody(struct mesh *mesh, struct moment now)
 {
-    bool awaits = awaits_look_ups(mesh, now);
+    bool awaits = awaits_look_ups(mesh, now) || join_awaits_founders(mesh);
     hold_times(mesh, now);
     for (uint32_t i = 0; i < mesh->members.address_count; i++)
         awaits = awaits_address(mesh, mesh->members.addresses[i], now) || awaits;
@@ -296,29 +313,29 @@ static bool awaits_somebody(struct mesh *mesh, struct moment now)
     return awaits;
 }
 
-/* Operators restart the next node when this one is ready. If it were still blank, no leader could then be elected. */
+/* Operators restart the next node when this one is ready. If it did not vote yet, no leader could then be elected. */
 static bool awaits_leader(struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
-    if (mesh->election.leader_link == NULL || r->log.is_intact || r->outbox.blocked)
+    if (mesh->election.leader_link == NULL || !mesh_awaits_seat(mesh))
         return false;
-    if (mesh->join_blank_mono_ms == 0 || mesh->delta_source != NULL)
-        mesh->join_blank_mono_ms = now.mono_ms;
-    return now.mono_ms - mesh->join_blank_mono_ms < r->config.leader_timeout_ms;
+    mesh->election.due = mesh->election.due || mesh->join_seat_mono_ms == 0;
+    if (mesh->join_seat_mono_ms == 0 || mesh->delta_source != NULL)
+        mesh->join_seat_mono_ms = now.mono_ms;
+    return now.mono_ms - mesh->join_seat_mono_ms < r->config.leader_timeout_ms;
 }
 
 static void become_ready(struct mesh *mesh, struct moment now)
 {
-    uint32_t linked = 0, behind = 0;
+    uint32_t linked = count_linked(mesh), behind = 0;
     CHECK(!mesh->replica->loading && !mesh->replica->refilling);
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        linked += join_is_linked(mesh->members.list[i]);
+    for (uint32_t i = 0; i < mesh->members.count; i++)
         behind += join_is_linked(mesh->members.list[i]) && mesh->members.list[i]->given_up;
-    }
     /* The disk may be an old image, and the missing peer may have later increments. */
     if (linked - behind < members_expected(&mesh->members) + mesh->look_ups)
         replica_continue(mesh->replica, mesh->replica->origin);
     mesh->replica->joining = mesh->is_new = mesh->searches = false;
+    mesh->election.due = true;
     list_for_each (item, &mesh->links) {
         vector_close(&container_of(item, struct link, all)->target.vector);
     }
@@ -380,7 +397,7 @@ static void join_begin(struct mesh *mesh, struct moment now)
     const struct store *store = mesh->replica->store;
     mesh->join_log_mono_ms = now.mono_ms;
     bool has_dump = rdb_once_has_fresh(mesh->replica); /* the cluster may have newer data */
-    mesh->is_new = has_dump || !has_data(mesh->replica);
+    mesh->is_new = mesh->began_new = has_dump || !has_data(mesh->replica);
     mesh->has_part =
         mesh->is_new && !has_dump && (!store_is_empty(store) || store_tombstone_count(store) > 0);
     for (uint32_t i = 0; i < mesh->members.count && mesh->has_part; i++)
@@ -392,8 +409,10 @@ static void go_on_joining(struct mesh *mesh, struct moment now)
     if (mesh->join_log_mono_ms == 0)
         join_begin(mesh, now);
     note_data(mesh);
-    bool awaits = mesh->replica->config.join_timeout_ms != 0 &&
-                  (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
+    const struct node_config *config = &mesh->replica->config;
+    bool may_wait =
+        config->join_timeout_ms != 0 || (mesh->began_new && config->bootstrap_expect > 1);
+    bool awaits = may_wait && (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
     if (mesh->replica->refilling || awaits)
         log_progress(mesh, now);
     else
@@ -461,10 +480,27 @@ static void describe_address(const struct mesh *mesh, const struct address *a, c
         snprintf(text, JOIN_TEXT_BYTES, "looking for %.100s (%.130s)", name, a->reason);
 }
 
+static void describe_founders(const struct mesh *mesh, char *text)
+{
+    const struct address *a = missing_address(mesh);
+    char name[ADDRESS_TEXT_BYTES];
+    int size =
+        snprintf(text, JOIN_TEXT_BYTES,
+                 "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",
+                 mesh->replica->config.bootstrap_expect, 1 + count_linked(mesh));
+    if (a == NULL)
+        return;
+    address_text(a->host, a->port, name);
+    snprintf(text + size, JOIN_TEXT_BYTES - (size_t)size, "; looking for %.90s (%.120s)", name,
+             a->reason[0] != 0 ? a->reason : "no answer yet");
+}
+
 static void describe_missing(const struct mesh *mesh, char *text)
 {
     const struct address *a = missing_address(mesh);
-    if (a != NULL && (!a->absent || mesh->look_ups == 0))
+    if (join_awaits_founders(mesh) && mesh->look_ups_failing == 0)
+        describe_founders(mesh, text);
+    else if (a != NULL && (!a->absent || mesh->look_ups == 0))
         describe_address(mesh, a, text);
     else if (mesh->look_ups_failing > 0)
         snprintf(
@@ -493,7 +529,7 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
                  "its disk takes no writes, and it has missed more than fits in memory meanwhile");
     else if (behind != NULL)
         snprintf(text, JOIN_TEXT_BYTES, "waiting for what %s has written", behind->member->name);
-    else if (mesh->join_blank_mono_ms != 0 && mesh->election.leader != NULL)
+    else if (mesh->join_seat_mono_ms != 0 && mesh->election.leader != NULL)
         snprintf(text, JOIN_TEXT_BYTES, "waiting for the log of the leader %s",
                  mesh->election.leader->name);
     else if (searching != NULL)

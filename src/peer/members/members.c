@@ -2,6 +2,7 @@
 #include "kv/peer/members.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
 
 #include <stdio.h>
 
@@ -156,6 +157,7 @@ void members_set_address(struct members *m, struct member *member, struct bytes 
         return;
     if (!same_address(member->host, member->port, host, port)) {
         set_host(member->host, host);
+        members_note_familiar(m, member->host, port);
         member->port = port;
         m->generation++;
     }
@@ -193,6 +195,66 @@ const struct address *members_address_of(const struct members *members, const st
             found = a;
     }
     return found;
+}
+
+/* --- familiar addresses -------------------------------------------------------------------- */
+
+static uint64_t address_hash(const char *host, uint16_t port)
+{
+    char text[ADDRESS_TEXT_BYTES];
+    address_text(host, port, text);
+    return hash_key(bytes_text(text));
+}
+
+/* Returns m->familiar_count if the address is not familiar. */
+static uint32_t find_familiar(const struct members *m, uint64_t hash)
+{
+    uint32_t at = 0;
+    while (at < m->familiar_count && m->familiar[at] != hash)
+        at++;
+    return at;
+}
+
+static void remove_familiar(struct members *m, uint32_t at)
+{
+    m->familiar_count--;
+    memmove(m->familiar + at, m->familiar + at + 1, (m->familiar_count - at) * sizeof *m->familiar);
+    m->familiar_generation++;
+}
+
+bool members_is_familiar(const struct members *m, const struct address *a)
+{
+    return find_familiar(m, address_hash(a->host, a->port)) < m->familiar_count;
+}
+
+void members_restore_familiar(struct members *m, uint64_t hash)
+{
+    if (find_familiar(m, hash) < m->familiar_count)
+        return;
+    if (m->familiar_count == FAMILIAR_MAX)
+        remove_familiar(m, 0);
+    m->familiar[m->familiar_count++] = hash;
+    m->familiar_generation++;
+}
+
+void members_note_familiar(struct members *m, const char *host, uint16_t port)
+{
+    members_restore_familiar(m, address_hash(host, port));
+}
+
+bool members_release_address(struct members *m, struct bytes text)
+{
+    uint32_t at = find_familiar(m, hash_key(text));
+    if (at == m->familiar_count)
+        return false;
+    remove_familiar(m, at);
+    return true;
+}
+
+void members_note_own(struct members *m, struct address *a)
+{
+    a->own = true;
+    members_note_familiar(m, a->host, a->port);
 }
 
 /* --- lists --------------------------------------------------------------------------------- */
@@ -260,6 +322,7 @@ bool address_is_refused(const struct address *a)
     case REFUSED_NAME:
     case REFUSED_FULL:
     case REFUSED_PASSWORD:
+    case REFUSED_STRANGER:
         return !a->own && !a->forgotten;
     default:
         return false;
@@ -323,19 +386,40 @@ static bool is_listed(const struct address *a)
     return a->configured || a->look_up != 0;
 }
 
-uint32_t members_known_nodes(const struct members *m)
+static bool lists_member(const struct members *m, const struct member *member)
 {
-    uint32_t members = 0, unmet = 0, unlisted = 0;
+    for (uint32_t i = 0; i < m->address_count; i++) {
+        const struct address *a = m->addresses[i];
+        if (a->member == member && is_listed(a))
+            return true;
+    }
+    return false;
+}
+
+static uint32_t count_unmet(const struct members *m)
+{
+    uint32_t unmet = 0;
     for (uint32_t i = 0; i < m->address_count; i++) {
         const struct address *a = m->addresses[i];
         unmet += a->member == NULL && !a->own && (!a->forgotten || a->still_counts);
     }
+    return unmet;
+}
+
+uint32_t members_listed_nodes(const struct members *m)
+{
+    uint32_t listed = count_unmet(m);
+    for (uint32_t i = 0; i < m->count; i++)
+        listed += member_counts(m->list[i]) && lists_member(m, m->list[i]);
+    return listed;
+}
+
+uint32_t members_known_nodes(const struct members *m)
+{
+    uint32_t members = 0, unmet = count_unmet(m), unlisted = 0;
     for (uint32_t i = 0; i < m->count; i++) {
-        bool listed = false;
-        for (uint32_t k = 0; unmet > 0 && k < m->address_count && !listed; k++)
-            listed = m->addresses[k]->member == m->list[i] && is_listed(m->addresses[k]);
         members += member_counts(m->list[i]);
-        unlisted += !listed;
+        unlisted += unmet > 0 && !lists_member(m, m->list[i]);
     }
     return members + (unmet > unlisted ? unmet - unlisted : 0);
 }

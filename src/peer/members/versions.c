@@ -27,7 +27,8 @@ bool versions_know(const struct mesh *mesh, unsigned format)
 
 void versions_update(struct mesh *mesh)
 {
-    mesh->replica->marks_first = mesh->members.count > 0 && versions_know(mesh, RECORD_FORMAT);
+    mesh->replica->marks_first =
+        mesh->members.count > 0 && versions_know(mesh, RECORD_FORMAT_FIRST);
 }
 
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size)
@@ -54,6 +55,11 @@ bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, c
             "%.*s runs simple-kv 0.2.0, which cannot store all records that %s has: upgrade %.*s",
             (int)name.size, (const char *)name.data, mesh->replica->config.name, (int)name.size,
             (const char *)name.data);
+    else if (format < PROFILE_FORMAT && oplog_knows_voters(&mesh->replica->log))
+        snprintf(reason, size,
+                 "%.*s runs a version of simple-kv before 0.4.0, which does not know the voters "
+                 "of this cluster: upgrade it",
+                 (int)name.size, (const char *)name.data);
     else
         return true;
     return false;

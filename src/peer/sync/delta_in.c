@@ -4,6 +4,7 @@
 #include "../members/rdb_once.h"
 #include "fragments.h"
 #include "kv/base/check.h"
+#include "kv/data/replica_log.h"
 
 #include <inttypes.h>
 
@@ -226,6 +227,11 @@ static void complete_delta(struct link *l)
         uint64_t within = brought < l->scrub.budget ? brought : l->scrub.budget;
         l->scrub.budget -= within;
         l->scrub.excess = brought - within;
+        return;
+    }
+    int error = replica_note_state(l->replica);
+    if (error != 0) {
+        link_fail_merge(l, error);
         return;
     }
     /* Merge `dropped` first: if memory then runs out, the node only compares too much. */

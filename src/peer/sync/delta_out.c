@@ -79,6 +79,7 @@ static void begin_scan(struct link *l, const struct request *r, bool behind)
         link_fail(l, LINK_VECTOR_FULL);
         return;
     }
+    profile_send(l); /* the delta replaces entries, so the receiver needs their voters */
     size_t begun = frame_begin(&l->out);
     frame_put_u16(
         &l->out, (uint16_t)((checked ? LINK_BEGIN_CHECKED : 0) | (behind ? LINK_BEGIN_BEHIND : 0)));
@@ -237,7 +238,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         }
         silent = false;
         rec.first = rec.kind != RECORD_KEY && !rec.tombstone &&
-                    l->member->format >= RECORD_FORMAT &&
+                    l->member->format >= RECORD_FORMAT_FIRST &&
                     store_cursor_is_first(&scan->cursor, &rec);
         uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
         if (at == NULL)

@@ -1,0 +1,23 @@
+/* Tells operators which nodes vote, and how many more may fail. */
+#ifndef KV_LEADER_HEALTH_H
+#define KV_LEADER_HEALTH_H
+
+#include "kv/peer/mesh.h"
+
+/* As far as this node can see. */
+struct health {
+    const char *state; /* "settled", "changing", "upgrading" (the rules of 0.3.0 hold), or "none" */
+    uint32_t voters;
+    uint32_t may_fail; /* so many more voters, whichever they are, and a quorum remains */
+    bool is_safe_to_stop; /* there is a leader, and the others have one without this node */
+};
+
+struct health health_of(const struct mesh *mesh, struct moment now);
+
+/* True if the node votes, and is not only the heir of a voter. m: a member, or election.self. */
+bool health_is_voter(const struct mesh *mesh, const struct member *m);
+
+/* Prints the names of the voters, with commas between them. During a change, these are the new voters. */
+void health_print_voters(const struct mesh *mesh, struct buffer *out);
+
+#endif

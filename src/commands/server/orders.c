@@ -1,0 +1,258 @@
+/* FORGET and FAILOVER. */
+#include "kv/commands/orders.h"
+
+#include "kv/base/check.h"
+#include "kv/client/clients.h"
+#include "kv/client/job.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/leader/orders.h"
+#include "places.h"
+
+/* --- waiting for the leader ------------------------------------------------------------------- */
+
+struct order_job {
+    struct job job;
+    const char *failure; /* the error if the order fails; NULL = it is done */
+};
+
+static void order_step(struct job *j, struct session *s, struct moment now)
+{
+    j->done = !j->sleeps;
+    if (j->done)
+        job_answer(s, now);
+}
+
+static void order_answer(const struct job *j, struct reply *reply)
+{
+    const char *failure = container_of(j, struct order_job, job)->failure;
+    if (failure == NULL)
+        reply_ok(reply);
+    else
+        reply_error(reply, "%s", failure);
+}
+
+static void order_close(struct job *j, struct session *s)
+{
+    if (s->clients->order_session == s)
+        s->clients->order_session = NULL;
+    allocator_free(s->clients->replica->allocator, container_of(j, struct order_job, job));
+}
+
+static const struct job_kind ORDER = {
+    .step = order_step, .answer = order_answer, .close = order_close};
+
+void command_orders_turn(struct clients *clients)
+{
+    struct session *s = clients->order_session;
+    enum order_outcome outcome = clients->mesh->election.order_outcome;
+    if (s == NULL || outcome == ORDER_RUNS)
+        return;
+    if (outcome == ORDER_DONE)
+        container_of(s->job, struct order_job, job)->failure = NULL;
+    clients->order_session = NULL;
+    job_wake(s);
+}
+
+/* refusal: why the order has not begun, or NULL. */
+static void await_order(struct command_call *call, const char *refusal, const char *failure)
+{
+    if (refusal != NULL) {
+        reply_error(call->reply, "%s", refusal);
+        return;
+    }
+    struct order_job *o = allocator_zalloc(call->replica->allocator, sizeof *o);
+    if (o == NULL) {
+        orders_cancel(call->clients->mesh);
+        reply_error(call->reply, "out of memory");
+        return;
+    }
+    o->failure = failure;
+    o->job.sleeps = true;
+    job_begin(call->session, &o->job, &ORDER);
+    call->clients->order_session = call->session;
+}
+
+static bool may_wait(struct command_call *call)
+{
+    if (call->in_exec)
+        reply_error(call->reply,
+                    "%s waits for other nodes, so it cannot run in a transaction or script",
+                    call->command->name);
+    return !call->in_exec;
+}
+
+/* --- FORGET ---------------------------------------------------------------------------------- */
+
+static bool forget_address(struct members *members, struct bytes text)
+{
+    struct address *unmet = members_find_unmet(members, text);
+    if (unmet != NULL) {
+        unmet->forgotten = true;
+        unmet->still_counts = false;
+    }
+    return members_release_address(members, text) || unmet != NULL;
+}
+
+/* The node no longer keeps tombstones for the member, and does not wait for it while it joins. */
+static void dismiss(struct command_call *call, struct member *m)
+{
+    if (member_counts(m))
+        mesh_forget(call->clients->mesh, m, call->now.wall_ms);
+    m->is_dismissed = true;
+}
+
+/* m: NULL if the name is this node's, or if only the voters have it. */
+static void forget_voter(struct command_call *call, const char *name, struct member *m)
+{
+    if (!may_wait(call))
+        return;
+    if (call->session->of_leader_port && strcmp(name, call->replica->config.name) == 0) {
+        reply_error(
+            call->reply,
+            "%s leads, and the failover would close this connection; send FORGET to a local "
+            "port, or send FAILOVER first",
+            name);
+        return;
+    }
+    const char *refusal = orders_forget(call->clients->mesh, call->now, name);
+    if (refusal == NULL && m != NULL && !mesh_hears(m))
+        dismiss(call, m);
+    await_order(call, refusal,
+                "the voters have not changed in time. This node must reach the leader, and most of "
+                "the remaining voters must run; forget nodes that are down first");
+}
+
+static void cmd_forget(struct command_call *call)
+{
+    struct mesh *mesh = call->clients->mesh;
+    struct bytes word = call->words[1];
+    struct member *m = members_find(&mesh->members, word);
+    char name[MEMBER_NAME_BYTES + 1] = "";
+    if (roster_name_is_valid(word))
+        memcpy(name, word.data, word.size);
+    bool is_node = m != NULL || strcmp(name, call->replica->config.name) == 0 ||
+                   roster_find(&mesh->election.census.voters.roster, name) != NULL;
+    /* A default name has the form of an address. */
+    bool is_address = m == NULL && forget_address(&mesh->members, word);
+    if (is_node && orders_are_needed(mesh) && !call->replica->loading) {
+        forget_voter(call, name, m);
+    } else if (m != NULL && mesh_hears(m)) {
+        reply_error(call->reply, "member '%s' is linked; only one that is gone can be forgotten",
+                    name);
+    } else if (m != NULL || is_address) {
+        if (m != NULL)
+            dismiss(call, m);
+        reply_ok(call->reply);
+    } else {
+        reply_error(call->reply, "no member '%.*s'; PEERS lists them",
+                    (int)(word.size < MEMBER_NAME_BYTES ? word.size : MEMBER_NAME_BYTES),
+                    (const char *)word.data);
+    }
+}
+
+/* --- FAILOVER -------------------------------------------------------------------------------- */
+
+/* A failover closes the connections of the leader port. So there, as in Redis, OK means that it has begun. */
+void command_failover(struct command_call *call, const struct member *to, uint64_t timeout_ms)
+{
+    if (!may_wait(call))
+        return;
+    const char *refusal = orders_failover(call->clients->mesh, call->now, to, timeout_ms);
+    if (refusal == NULL && call->session->of_leader_port)
+        reply_ok(call->reply);
+    else
+        await_order(
+            call, refusal,
+            "the lead has not moved to that node; the node must vote, and must have caught up");
+}
+
+static bool is_text(struct bytes word, const char *text)
+{
+    return bytes_equal_ignoring_case(word, bytes_text(text));
+}
+
+static bool has_host(const struct command_call *call, const struct member *m, struct bytes host)
+{
+    const struct mesh *mesh = call->clients->mesh;
+    struct place place = place_of(call->session, m);
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        const struct address *a = mesh->members.addresses[i];
+        if ((a->own ? &mesh->election.self : a->member) == m && is_text(host, a->host))
+            return true;
+    }
+    return is_text(host, m->name) || is_text(host, m->host) || is_text(host, m->published_host) ||
+           is_text(host, place.host) ||
+           (is_text(host, "localhost") && strcmp(place.host, "127.0.0.1") == 0);
+}
+
+/* host: can also be the name of the node. port: any of its ports. */
+static const struct member *find_target(const struct command_call *call, struct bytes host,
+                                        uint64_t port)
+{
+    const struct mesh *mesh = call->clients->mesh;
+    const struct member *found = NULL;
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
+        uint16_t local_port = i == 0 ? call->replica->config.advertise_port : m->port;
+        bool has_port = port == m->leader_port || port == m->published_port || port == local_port;
+        /* A renamed node has the address of its earlier name. */
+        if (has_port && has_host(call, m, host) && (found == NULL || mesh_hears(m)))
+            found = m;
+    }
+    return found;
+}
+
+static void abort_failover(struct command_call *call)
+{
+    if (call->clients->mesh->election.order.kind != ORDER_FAILOVER) {
+        reply_error(call->reply, "No failover in progress.");
+        return;
+    }
+    orders_cancel(call->clients->mesh);
+    command_orders_turn(call->clients);
+    reply_ok(call->reply);
+}
+
+static bool read_positive(const struct command_call *call, size_t at, uint64_t *number)
+{
+    return at < call->word_count && bytes_parse_u64(call->words[at], number) && *number > 0 &&
+           *number <= UINT32_MAX;
+}
+
+static void cmd_failover(struct command_call *call)
+{
+    uint64_t timeout_ms = 0, port = 0;
+    const struct member *to = NULL;
+    if (call->word_count == 2 && command_word_is(call, 1, "ABORT")) {
+        abort_failover(call);
+        return;
+    }
+    for (size_t at = 1; at < call->word_count; at += 2) {
+        if (command_word_is(call, at, "TO") && read_positive(call, at + 2, &port)) {
+            to = find_target(call, call->words[++at], port);
+        } else if (command_word_is(call, at, "FORCE")) {
+            reply_error(call->reply,
+                        "FORCE is not supported, because it could lose writes; leave it out");
+            return;
+        } else if (!command_word_is(call, at, "TIMEOUT") ||
+                   !read_positive(call, at + 1, &timeout_ms)) {
+            reply_error_syntax(call->reply);
+            return;
+        }
+    }
+    if (port != 0 && to == NULL)
+        reply_error(call->reply,
+                    "FAILOVER target HOST and PORT is not a replica. PEERS lists the nodes");
+    else
+        command_failover(call, to, timeout_ms);
+}
+
+const struct command commands_orders[] = {
+    {"FAILOVER", cmd_failover, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
+     .usage = "[TO host port] [TIMEOUT milliseconds] [ABORT]",
+     .summary = "Moves the lead to another node."},
+    {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
+     .usage = "member", .summary = "Removes a node from the cluster."},
+    {0},
+};

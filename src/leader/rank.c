@@ -1,0 +1,94 @@
+/* Rule 9 of docs/internals/voters.md: the fittest node leads. A rank only decides who is elected, so no promise depends on it. */
+#include "kv/leader/voting.h"
+
+/* Each setback doubles a candidate's patience, up to so many times. Otherwise slow nodes would never finish an election. */
+#define PATIENCE_DOUBLINGS_MAX 4u
+
+uint32_t rank_of_member(const struct member *m, struct moment now)
+{
+    if (!election_hears(m->receiver, now))
+        return 0;
+    const struct vote_request *q = &m->receiver->candidacy.request;
+    bool could_lead = (q->flags & (CANDIDATE_ABLE | CANDIDATE_LEADS)) == CANDIDATE_ABLE;
+    return could_lead && (q->rank & RANK_DISK_WORKS) != 0 ? q->rank : 0;
+}
+
+const struct member *rank_best_member(const struct mesh *mesh, struct moment now)
+{
+    const struct member *best = NULL;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (rank_of_member(m, now) > (best == NULL ? 0 : rank_of_member(best, now)))
+            best = m;
+    }
+    return best;
+}
+
+bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    if ((e->own.answer.flags & VOTE_AILS) == 0 || e->stage >= ELECTION_RESIGNS)
+        return false;
+    struct headcount ahead = quorum_none(e);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct vote *v = quorum_vote_of(mesh->members.list[i], now);
+        if (v != NULL && v->answer.kept > e->own.answer.kept && (v->answer.flags & VOTE_AILS) == 0)
+            quorum_count(&ahead, v);
+    }
+    return quorum_is_reached(e, &ahead) && rank_best_member(mesh, now) != NULL;
+}
+
+/* --- this node's rank ------------------------------------------------------------------------ */
+
+static bool lacks_committed_entries(const struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (candidate_reaches(m, now) &&
+            oplog_is_before(mesh->replica->log.now.end, m->sender->vote.answer.merged))
+            return true;
+    }
+    return false;
+}
+
+static bool fetches_what_all_need(const struct mesh *mesh, struct moment now)
+{
+    const struct member *rival = rank_best_member(mesh, now);
+    return (mesh->election.own.answer.flags & VOTE_FETCHES) != 0 &&
+           (rival == NULL || (rank_of_member(rival, now) & RANK_CAUGHT_UP) == 0);
+}
+
+static void note_setback(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    uint32_t doublings =
+        e->setbacks < PATIENCE_DOUBLINGS_MAX ? e->setbacks : PATIENCE_DOUBLINGS_MAX;
+    if (e->leader != NULL)
+        e->setbacks = 0;
+    if (e->leader != NULL || e->own.answer.number == 0 || fetches_what_all_need(mesh, now))
+        e->progress_mono_ms = now.mono_ms;
+    if (now.mono_ms - e->progress_mono_ms < mesh->replica->config.leader_timeout_ms << doublings)
+        return;
+    e->setbacks += e->setbacks < RANK_SETBACKS_MAX;
+    e->progress_mono_ms = now.mono_ms;
+}
+
+/* Nodes of 0.3.0 choose by the name alone, and all nodes must choose the same candidate. */
+void rank_update(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    const struct node_config *config = &mesh->replica->config;
+    uint32_t was = e->rank;
+    note_setback(mesh, now);
+    if (e->began != 0 || now.mono_ms - e->appointed_mono_ms >= config->leader_timeout_ms)
+        e->appointed_mono_ms = 0;
+    e->rank = (e->appointed_mono_ms != 0 ? RANK_APPOINTED : 0) |
+              ((e->own.answer.flags & VOTE_AILS) == 0 ? RANK_DISK_WORKS : 0) |
+              (e->own.seats[ROSTER_NEW].is_taken ? RANK_SEATED : 0) |
+              (RANK_SETBACKS_MAX - e->setbacks) << RANK_SETBACKS_SHIFT |
+              (lacks_committed_entries(mesh, now) ? 0 : RANK_CAUGHT_UP) | config->leader_priority;
+    e->rank = e->census.rules == CENSUS_LEGACY ? 0 : e->rank;
+    /* Under load, a follower falls behind and catches up all the time. The next tick tells that. */
+    if (((was ^ e->rank) & (e->leader != NULL ? ~RANK_CAUGHT_UP : UINT32_MAX)) != 0)
+        requests_next_round(e, true);
+}

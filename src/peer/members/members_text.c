@@ -1,0 +1,95 @@
+/* What the mesh keeps for the next start, as text. After the members (members.h) and the settings (settings.h) come:
+ *
+ *     =self 1 HASH               of this node's name
+ *     =familiar 1 HASH           of each familiar address
+ *     =write-off VERSION HASH    see write_offs.h
+ *
+ * These lines have the form of settings, so settings_parse() skips them. */
+#include "kv/base/hash.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
+
+#include <inttypes.h>
+
+#define LINE_SELF      "=self"
+#define LINE_FAMILIAR  "=familiar"
+#define LINE_WRITE_OFF "=write-off"
+
+static uint64_t members_generations(const struct members *m)
+{
+    return m->generation + m->familiar_generation;
+}
+
+static void parse_hashes(struct mesh *mesh, struct bytes text)
+{
+    while (text.size > 0) {
+        struct bytes line = bytes_take_until(&text, '\n'), kind = bytes_take_until(&line, ' ');
+        uint64_t version, hash;
+        if (!bytes_parse_u64(bytes_take_until(&line, ' '), &version) ||
+            !bytes_parse_u64(line, &hash))
+            continue;
+        if (bytes_equal(kind, bytes_text(LINE_SELF)))
+            mesh->earlier_name_hash = hash;
+        else if (bytes_equal(kind, bytes_text(LINE_FAMILIAR)))
+            members_restore_familiar(&mesh->members, hash);
+        else if (bytes_equal(kind, bytes_text(LINE_WRITE_OFF)))
+            write_offs_merge(&mesh->write_offs, (struct write_off){hash, version});
+    }
+}
+
+void mesh_restore_members(struct mesh *mesh)
+{
+    struct replica *r = mesh->replica;
+    struct bytes lines = buffer_bytes(&r->members_text);
+    parse_hashes(mesh, lines);
+    bool has_form = settings_parse(&mesh->settings, &lines);
+    if (!members_parse(&mesh->members, lines, r->config.name) || !has_form)
+        notice_add(&r->notices, NOTICE_WARN,
+                   "disk: the list of members has malformed lines; the node ignores them");
+    r->has_peers = r->has_peers || mesh->members.count > 0;
+    mesh->members_noted = members_generations(&mesh->members);
+    versions_update(mesh);
+}
+
+static void print_hash(struct buffer *out, const char *kind, uint64_t version, uint64_t hash)
+{
+    buffer_printf(out, "%s %" PRIu64 " %" PRIu64 "\n", kind, version, hash);
+}
+
+static void print_hashes(const struct mesh *mesh, struct buffer *out)
+{
+    if (mesh->members.familiar_count > 0)
+        print_hash(out, LINE_SELF, 1, hash_key(bytes_text(mesh->replica->config.name)));
+    for (uint32_t i = 0; i < mesh->members.familiar_count; i++)
+        print_hash(out, LINE_FAMILIAR, 1, mesh->members.familiar[i]);
+    for (uint32_t i = 0; i < mesh->write_offs.count; i++) {
+        const struct write_off *w = &mesh->write_offs.list[i];
+        print_hash(out, LINE_WRITE_OFF, w->version, w->name_hash);
+    }
+}
+
+void mesh_note_members(struct mesh *mesh)
+{
+    struct replica *r = mesh->replica;
+    struct buffer text;
+    bool is_urgent = mesh->settings_noted != mesh->settings.generation ||
+                     mesh->write_offs_noted != mesh->write_offs.generation;
+    if (mesh->members_noted == members_generations(&mesh->members) && !is_urgent)
+        return;
+    versions_update(mesh);
+    buffer_init(&text, r->allocator);
+    members_print(&mesh->members, &text);
+    settings_print(&mesh->settings, &text);
+    print_hashes(mesh, &text);
+    if (!buffer_failed(&text)) {
+        bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
+        mesh->settings_noted = mesh->settings.generation;
+        mesh->write_offs_noted = mesh->write_offs.generation;
+        mesh->members_noted = members_generations(&mesh->members);
+        r->members_generation += differs;
+        r->members_urgent = r->members_urgent || (is_urgent && differs);
+        buffer_move(&r->members_text, &text);
+    }
+    buffer_close(&text);
+}

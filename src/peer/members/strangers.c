@@ -1,0 +1,59 @@
+/* Compares the names that two nodes know. One common name is enough, because all nodes can get new names at once. */
+#include "strangers.h"
+
+#include "kv/base/hash.h"
+#include "kv/peer/wire.h"
+
+#include <stdio.h>
+
+/* Names that a node knows besides those of its members: its own, and that of its last run. */
+#define OWN_NAMES 2u
+
+static uint64_t known_name(const struct mesh *mesh, uint32_t i)
+{
+    if (i == 0 && mesh->earlier_name_hash != 0)
+        return mesh->earlier_name_hash;
+    return hash_key(bytes_text(i < OWN_NAMES ? mesh->replica->config.name
+                                             : mesh->members.list[i - OWN_NAMES]->name));
+}
+
+static bool dials_familiar_address(const struct link *l)
+{
+    return l->role == LINK_SENDER && members_is_familiar(&l->mesh->members, l->address);
+}
+
+void strangers_put_names(struct link *l)
+{
+    if (!dials_familiar_address(l))
+        return;
+    for (uint32_t i = 0; i < OWN_NAMES + l->mesh->members.count; i++)
+        frame_put_u64(&l->out, known_name(l->mesh, i));
+}
+
+bool strangers_has_misdialled(const struct mesh *mesh, struct bytes names)
+{
+    for (uint32_t i = 0; i < OWN_NAMES + mesh->members.count; i++) {
+        uint64_t known = known_name(mesh, i);
+        for (size_t at = 0; at + sizeof known <= names.size; at += sizeof known) {
+            if (get_u64(names.data + at) == known)
+                return false;
+        }
+    }
+    return names.size > 0;
+}
+
+bool strangers_has_answered(const struct link *l, struct bytes name)
+{
+    return dials_familiar_address(l) && members_find(&l->mesh->members, name) == NULL;
+}
+
+void strangers_describe(const struct address *a, struct bytes name, char *reason)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    address_text(a->host, a->port, address);
+    snprintf(reason, LINK_REASON_BYTES,
+             "the unknown node %.*s has a member's address; to let it join, give it --peers, or "
+             "send FORGET %.96s",
+             (int)(name.size < MEMBER_NAME_BYTES ? name.size : MEMBER_NAME_BYTES),
+             name.size == 0 ? "" : (const char *)name.data, address);
+}

@@ -1,0 +1,22 @@
+/* A stranger must call first. Containers get each other's addresses, so a node can dial a member's address and reach
+ * another cluster. If an address is *familiar* (members.h), the HELLO lists the names that the dialling node knows. The
+ * other end refuses the link if it knows none of them, and neither node records the other. A real newcomer dials by itself. */
+#ifndef KV_PEER_MEMBERS_STRANGERS_H
+#define KV_PEER_MEMBERS_STRANGERS_H
+
+#include "kv/peer/link.h"
+
+/* Appends the names for a HELLO, as hashes of 8 bytes. Appends nothing if any node may answer. */
+void strangers_put_names(struct link *l);
+
+/* True if the HELLO of a node that has dialled lists names, and this node knows none of them. */
+bool strangers_has_misdialled(const struct mesh *mesh, struct bytes names);
+
+/* True if this node has dialled a familiar address, and does not know the name that answers. Versions before 0.4.0 do not
+ * refuse such a link by themselves. */
+bool strangers_has_answered(const struct link *l, struct bytes name);
+
+/* Says what has happened at the address, and what to do. reason: LINK_REASON_BYTES. */
+void strangers_describe(const struct address *a, struct bytes name, char *reason);
+
+#endif
