@@ -9,7 +9,6 @@
 #include "kv/data/piece.h"
 #include "kv/data/type.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -155,10 +154,9 @@ static bool change_own_expiry(struct command_call *call, struct bytes name,
     return db_rewrite_record(call, &rec);
 }
 
-/* Returns true if all members put the expiry of this value into a part. Nodes of 0.2.0 do not. */
-static bool expires_by_part(const struct mesh *mesh, const struct record *own)
+static bool expires_by_part(const struct record *own)
 {
-    return own->value.size > EXPIRY_REWRITE_BYTES_MAX && versions_know(mesh, RECORD_FORMAT_FIRST);
+    return own->value.size > EXPIRY_REWRITE_BYTES_MAX;
 }
 
 /* Returns true if a long value need not be written again with a new expiry part: it was with an earlier one. That is
@@ -192,7 +190,7 @@ static bool find_witness(const struct mesh *mesh, const struct record *key, stru
     struct store_cursor c;
     uint32_t work = 0;
     bool found = false;
-    if (mesh->members.count < 2 || !versions_know(mesh, RECORD_FORMAT_FIRST))
+    if (mesh->members.count < 2)
         return false;
     store_cursor_open_parts(&c, r->store, key->database, key->key, 0);
     while (!found && store_pass_next(&c, &work, UINT32_MAX, element))
@@ -211,7 +209,7 @@ static bool change_expiry(struct command_call *call, const struct db_key *old, u
     struct expiry x;
     store_find_expiry(r->store, &key, &x);
     CHECK(store_find_in(r->store, call->database, key.key, &own));
-    bool by_part = expires_by_part(call->clients->mesh, &own);
+    bool by_part = expires_by_part(&own);
     if (old->inside.holds != 0 || x.is_part || by_part) {
         struct record element;
         bool witnessed = find_witness(call->clients->mesh, &key, &element);

@@ -294,8 +294,7 @@ bool db_consumer_touch(const struct db_group *g, struct bytes name, bool is_acti
                             : now_ms - times.seen_ms < XCONSUMER_SEEN_STEP_MS))
         return true;
     times.seen_ms = now_ms;
-    /* A node of 0.2.0 can store only one time. */
-    if (is_active || (call->replica->has_peers && !call->replica->marks_first))
+    if (is_active)
         times.active_ms = (int64_t)now_ms;
     if (!elements_write(g->stream, RECORD_XCONSUMER, whole, xconsumer_write(&times, value)))
         return false;

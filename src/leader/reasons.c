@@ -9,9 +9,9 @@
 static void add_missing(char *text, const char **before, const char *name, const struct member *m)
 {
     size_t used = strlen(text);
-    const char *why = m == NULL || !mesh_hears(m)   ? ""
-                      : m->format < ELECTION_FORMAT ? " (not upgraded)"
-                                                    : " (linked, but not ready)";
+    const char *why = m == NULL || !mesh_hears(m) ? ""
+
+                                                  : " (linked, but not ready)";
     snprintf(text + used, ELECTION_TEXT_BYTES - used, "%s%s%s", *before, name, why);
     *before = ", ";
 }

@@ -51,7 +51,7 @@ static bool takes_part(const struct link *l)
     const struct election *e = &l->mesh->election;
     bool leads_without_log = e->term == 0 && (e->flags & CANDIDATE_LEADS) != 0;
     return e->self.leader_port != 0 && !leads_without_log &&
-           (l->state == LINK_HOLD || l->state == LINK_LIVE) && l->member->format >= ELECTION_FORMAT;
+           (l->state == LINK_HOLD || l->state == LINK_LIVE);
 }
 
 bool requests_are_due(const struct link *l)

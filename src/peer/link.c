@@ -31,7 +31,7 @@ struct rule {
     link_handler *handle;
 };
 
-static link_handler on_heartbeat, on_busy, on_nothing;
+static link_handler on_heartbeat, on_busy;
 
 #define BOTH        (IN(LINK_SENDER) | IN(LINK_RECEIVER))
 #define TO_SENDER   IN(LINK_SENDER)
@@ -66,7 +66,6 @@ static const struct rule rules[] = {
     {FRAME_SUBSCRIBERS, TO_RECEIVER, LINKED, 8, 8 + TOPIC_NAME_BYTES_MAX, link_on_subscribers},
     {FRAME_MESSAGE, TO_RECEIVER, LINKED, 4, 4 + TOPIC_NAME_BYTES_MAX + RECORD_VALUE_BYTES_MAX,
      link_on_message},
-    {FRAME_OLD_CANDIDATE, TO_RECEIVER, LINKED, 34, 34 + VECTOR_BYTES_MAX, on_nothing},
     {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
     {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
@@ -442,13 +441,6 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     l->replica->acks_arrived = true;
     if (l->role == LINK_SENDER)
         l->address->backoff_ms = 0;
-}
-
-static void on_nothing(struct link *l, struct moment now, struct frame_reader *payload)
-{
-    (void)l;
-    (void)now;
-    (void)payload;
 }
 
 /* The other node is in the middle of a long command. It cannot say so on a link on which it has sent half a frame, so this

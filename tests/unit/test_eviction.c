@@ -451,20 +451,6 @@ PAIR_TEST(3, eviction_leaves_the_next_life_that_an_idle_node_gets_first)
     client_assert_both(p, "HKEYS user", "1\nname");
 }
 
-PAIR_TEST(2, eviction_sends_nothing_new_to_a_member_of_an_older_version)
-{
-    struct pair *p = *state;
-    start_caches(p, EVICTION_ALLKEYS_LFU);
-    p->nodes[0].node->mesh.members.list[0]->format = 4;
-    assert_answer(p, "SET k v", "OK");
-    assert_answer(p, "GET k", "v");
-    pair_settle(p);
-    assert_int_equal(frequency_of(p, 1), 5);
-    evict_all(p, 0);
-    client_assert_both(p, "DBSIZE", "0");
-    assert_true(store_format(replica_at(p, 1)->store) < 5);
-}
-
 /* In each step, the records of the last step are on their way while both nodes write. */
 PAIR_TEST(2, eviction_of_a_key_that_all_nodes_write_to_comes_to_an_end)
 {

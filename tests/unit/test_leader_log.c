@@ -203,6 +203,10 @@ PAIR_TEST(3, log_goes_to_a_candidate_that_lacks_it_without_a_delta)
 {
     struct visitor v;
     struct pair *p = begin(state, &v);
+    p->nodes[2].config.leader_port = 0; /* or it would be the fitter candidate */
+    pair_stop(p, 2);
+    pair_start(p, 2);
+    pair_run(p, 3000);
     pair_reset(p, 0, 1);
     assert_string_equal(visitor_ask(&v, "SET k answered\n"), "OK\n");
     session_close(&v.session);
@@ -230,7 +234,7 @@ PAIR_TEST(3, log_elects_no_leader_while_an_absent_node_may_have_the_only_copy)
     heal(p, 0);
     pair_run(p, 6000);
     assert_reply(p, 1, "GET k\n", "answered");
-    assert_true(p->nodes[2].node->replica.log.is_intact);
+    assert_int_equal(pair_info(p, 2, "is_voter"), 1);
 }
 
 PAIR_TEST(3, log_lets_a_node_that_was_empty_vote_as_soon_as_it_is_ready)
@@ -246,7 +250,7 @@ PAIR_TEST(3, log_lets_a_node_that_was_empty_vote_as_soon_as_it_is_ready)
         if (!pair_turn(p))
             pair_tick(p);
     }
-    assert_true(p->nodes[2].node->replica.log.is_intact);
+    assert_int_equal(pair_info(p, 2, "is_voter"), 1);
 }
 
 PAIR_TEST(3, log_takes_in_a_follower_that_has_missed_more_than_the_leader_keeps)

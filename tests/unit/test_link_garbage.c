@@ -69,6 +69,7 @@ static void send_frame(struct peer *x, enum frame_type type)
     case FRAME_ACK_WANTED:
     case FRAME_DIGESTS_WANTED:
     case FRAME_BUSY:
+    default: /* a number that is no longer in use */
         peer_begin(x);
         peer_send(x, type);
         break;
@@ -111,13 +112,6 @@ static void send_frame(struct peer *x, enum frame_type type)
         break;
     case FRAME_ENTRIES:
         peer_log_entry(x, oplog_next_term(0, 0), &rec);
-        break;
-    case FRAME_OLD_CANDIDATE:
-    case FRAME_OLD_VOTE:
-        peer_begin(x);
-        for (int i = 0; i < 5; i++)
-            frame_put_u64(&x->frame, 1);
-        peer_send(x, type);
         break;
     case FRAME_TUNNEL_OPEN:
         peer_tunnel_open(x, 1, "10.0.0.9:5000");
@@ -171,7 +165,6 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_SUBSCRIBERS:
     case FRAME_MESSAGE:
     case FRAME_CANDIDATE:
-    case FRAME_OLD_CANDIDATE:
         return receiver && situation_state(s) != LINK_HELLO;
     case FRAME_DELTA_REQUEST:
     case FRAME_VOTE:
@@ -186,8 +179,6 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_DELTA_PARTS:
     case FRAME_DELTA_END:
         return false; /* only after a BEGIN */
-    case FRAME_OLD_VOTE:
-        return false; /* it would answer a request of 0.2.0 */
     }
     return false;
 }

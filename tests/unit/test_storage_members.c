@@ -117,7 +117,7 @@ FIXTURE_TEST(a_list_that_cannot_be_written_is_tried_again_and_told_once)
 /* 0 = the list is one of 0.1.0, or the member was never met. */
 FIXTURE_TEST(a_start_knows_which_format_an_absent_member_can_store)
 {
-    static const unsigned FORMATS[] = {4, 5, 0};
+    static const unsigned FORMATS[] = {5, 6, 0};
     struct stored *t = *state;
     meet(t, "b", "10.0.0.2");
     for (size_t i = 0; i < sizeof FORMATS / sizeof FORMATS[0]; i++) {
@@ -125,7 +125,7 @@ FIXTURE_TEST(a_start_knows_which_format_an_absent_member_can_store)
         t->node->mesh.members.generation++;
         write_members(t);
         start_again(t, MEMORY_POWER_CUT_LOSES);
-        assert_int_equal(versions_know(&t->node->mesh, 5), FORMATS[i] == 5);
+        assert_int_equal(versions_allow(&t->node->mesh, 6, NULL, 0), FORMATS[i] == 6);
     }
 }
 
@@ -134,5 +134,5 @@ FIXTURE_TEST(a_list_of_members_without_formats_is_read)
     struct stored *t = *state;
     assert_true(members_parse(&t->node->mesh.members, bytes_text("b 10.0.0.2 8080\n"), "node"));
     assert_true(knows(t, "b", "10.0.0.2"));
-    assert_false(versions_know(&t->node->mesh, 5));
+    assert_false(versions_allow(&t->node->mesh, 6, NULL, 0));
 }

@@ -66,9 +66,6 @@ enum record_flag {
 /* The newest format of files, and of the records in them. docs/internals/files.md says what each one has added. */
 #define RECORD_FORMAT 6u
 
-/* The format that has added the flag `first` and the witness of an expiry. */
-#define RECORD_FORMAT_FIRST 5u
-
 struct record {
     struct bytes key; /* borrowed */
     struct bytes value; /* borrowed; empty for a tombstone */
@@ -91,9 +88,6 @@ struct record {
     /* Of a living part: its sender has nothing older of the key. The store does not keep this. */
     bool first;
 };
-
-/* The oldest format that has the flag of an eviction. */
-#define RECORD_EVICTED_FORMAT 5u
 
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)

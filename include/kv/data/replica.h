@@ -120,7 +120,7 @@ struct replica {
     bool notes_expired; /* for keyspace events: see store_merge_noting() */
     bool
         counts_expired; /* for max_memory: the node needs the room of expired keys, but must keep them */
-    bool marks_first; /* there are members, and all know format 5, such as the flag `first` */
+    bool marks_first; /* there are members, which need the flag `first` */
     bool has_peers; /* if false, nothing reads the backlog */
 
     bool joining; /* clients are not served yet; always true while loading or refilling */

@@ -44,9 +44,7 @@ enum frame_type {
     FRAME_MESSAGE,
     FRAME_DELTA_PARTS,
     FRAME_RECORDS_UNFINISHED,
-    FRAME_OLD_CANDIDATE, /* of the election of 0.2.0; ignored */
-    FRAME_OLD_VOTE,
-    FRAME_TUNNEL_OPEN,
+    FRAME_TUNNEL_OPEN = 23, /* 0.2.0 has used 21 and 22 */
     FRAME_TUNNEL,
     FRAME_SETTING,
     FRAME_FREQUENCIES,

@@ -39,11 +39,10 @@
  * See join.h. */
 #define MEMBER_SEARCHES 8u
 
-/* Flags that heartbeats carry with those above, from this format on: the writes of its peers fill the member's
+/* Flags that heartbeats carry with those above: the writes of its peers fill the member's
  * headroom, or have filled it. See client/throttle.h. */
-#define MEMBER_IS_CROWDED      16u
-#define MEMBER_IS_OVERFULL     32u
-#define MEMBER_CROWDING_FORMAT 5u
+#define MEMBER_IS_CROWDED  16u
+#define MEMBER_IS_OVERFULL 32u
 
 struct link;
 struct address;

@@ -1,10 +1,8 @@
-/* Nodes of 0.2.0 and of this version in one cluster.
+/* Nodes of 0.3.0 and of this version in one cluster.
  *
- * 0.2.0 stores the records of format 4, and cannot store those of format 5. HELLO shows which format a node can store
- * (member.format), and two rules keep the data of all nodes equal:
+ * HELLO shows which format a node can store (member.format), and two rules keep the data of all nodes equal:
  *
- *   - While a member cannot store a record, commands do not write it. They write the same in format 4 if that is
- *     possible (versions_know()), and otherwise fail (versions_allow()). A member that is away counts as it was.
+ *   - While a member cannot store a record, commands do not write it: versions_allow(). A member that is away counts as it was.
  *     Otherwise it could not link when it returns, and its clients would read old values. An upgrade of the member ends
  *     this, and so does FORGET.
  *   - If this node has such records all the same, it refuses links with the member: versions_fit(). This
@@ -17,17 +15,12 @@
 #include "kv/data/record.h"
 
 /* The oldest format that a peer must be able to store. */
-#define VERSIONS_FORMAT_MIN 4u
+#define VERSIONS_FORMAT_MIN 5u
 
 struct mesh;
 
-/* Returns true if clients may write records of this format: record_format(). */
-bool versions_know(const struct mesh *mesh, unsigned format);
-
-/* Tells the replica what it may write. Call it when the members or their versions may have changed. */
-void versions_update(struct mesh *mesh);
-
-/* The same as versions_know(). If not, `reason` names a member that could not store them, and says what to do. */
+/* Returns true if clients may write records of this format: record_format(). If not, `reason` names a member that could
+ * not store them, and says what to do. */
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size);
 
 /* Returns true if this node may be linked to another one that can store this format. Otherwise, `reason` says why not.

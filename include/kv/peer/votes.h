@@ -7,9 +7,6 @@
 #include "kv/peer/members.h"
 #include "kv/peer/profile.h"
 
-/* The oldest format whose nodes take part. Nodes of 0.2.0 have an election of their own. */
-#define ELECTION_FORMAT 5u
-
 /* Flags of CANDIDATE. */
 #define CANDIDATE_ABLE     1u /* it could lead */
 #define CANDIDATE_LEADS    2u

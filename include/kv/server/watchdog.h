@@ -15,9 +15,6 @@
 /* After this time in one turn, the watchdog gives up, so that an endless loop causes a failover. */
 #define WATCHDOG_PATIENCE_MS 60000u
 
-/* The oldest member.format that knows FRAME_BUSY. */
-#define WATCHDOG_FORMAT 5u
-
 struct watchdog {
     _Atomic uint64_t turns; /* of the event loop */
     uv_mutex_t lock; /* for `sockets`, and for the output of each of them */

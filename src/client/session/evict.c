@@ -8,7 +8,6 @@
 #include "kv/peer/frequencies.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 /* Entries that a call may visit. In a store with few keys, this must allow some rounds over the empty partitions. */
 #define EVICT_ENTRIES (5u * STORE_PARTITIONS)
@@ -93,8 +92,7 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
         return more;
     struct eviction_run run = {.now = now,
                                .heard = heard_from_all(clients->mesh),
-                               .marks = r->has_peers &&
-                                        versions_know(clients->mesh, RECORD_EVICTED_FORMAT),
+                               .marks = r->has_peers,
                                .receives_delta = clients->mesh->delta_source != NULL,
                                .catches_up = catch_up_is_under_way(clients->mesh),
                                .budget = EVICT_ENTRIES + written_bytes};

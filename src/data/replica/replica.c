@@ -18,7 +18,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     r->log_share = hash_mix(OPLOG_TERM_MARK, hash_key(bytes_text(config->name))) | 1;
     r->allocator = allocator;
     r->started = now;
-    r->joining = config->join_timeout_ms != 0 || config->bootstrap_expect > 1;
+    r->joining = config->join_timeout_ms != 0;
     random_init(&r->random, config->random_seed);
     vector_init(&r->vector, allocator);
     vector_init(&r->durable, allocator);

@@ -3,16 +3,13 @@
 
 #include "kv/peer/wire.h"
 
-/* Nodes of an older format do not know the frame. */
-#define FREQUENCIES_FORMAT 5u
-
 /* A peer gets no frequencies while so many bytes of messages wait for it. */
 #define FREQUENCIES_WAITING_BYTES (1u << 20)
 
 /* As a message, the frame follows the writes that have created its keys. */
 static void send_to(struct link *l, struct bytes risen)
 {
-    if (l == NULL || l->state != LINK_LIVE || l->member->format < FREQUENCIES_FORMAT ||
+    if (l == NULL || l->state != LINK_LIVE ||
         buffer_size(&l->messages) >= FREQUENCIES_WAITING_BYTES)
         return;
     size_t begun = frame_begin(&l->messages);

@@ -104,8 +104,6 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
 /* Returns the newest format that the other end's version can store. */
 static unsigned handshake_format(const struct hello *h)
 {
-    if ((h->flags & HELLO_FORMAT_4) != HELLO_FORMAT_4)
-        return 3;
     if ((h->flags & HELLO_FORMAT_5) == 0)
         return 4;
     return (h->flags & HELLO_FORMAT_6) != 0 ? 6 : 5;
@@ -241,7 +239,6 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     if (m->run != h->origin || m->format != handshake_format(h)) {
         members_meet_run(&mesh->members, m, h->origin, vector_get(&l->vector, h->origin));
         m->format = handshake_format(h);
-        versions_update(mesh);
         mesh->members.generation++;
     }
     if ((h->flags & (HELLO_IS_NEW | HELLO_REFILLING)) != 0)
@@ -263,7 +260,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->origin = h->origin;
     l->floor = h->floor;
     l->state = LINK_HOLD;
-    l->replica->acks_arrived = l->replica->has_peers = true;
+    l->replica->acks_arrived = l->replica->has_peers = l->replica->marks_first = true;
     if (m->format < PROFILE_FORMAT)
         profile_meet_legacy(mesh);
     if (l->role == LINK_RECEIVER && m->sender == NULL)

@@ -71,9 +71,7 @@ void link_send_heartbeat(struct link *l, struct moment now)
     CHECK(l->member != NULL); /* the other end accepts it only after the handshake */
     size_t begun = frame_begin(&l->out);
     unsigned state = (l->mesh->is_new || l->replica->refilling ? MEMBER_IS_NEW : 0) |
-                     (link_searches(l) ? MEMBER_SEARCHES : 0);
-    if (l->member->format >= MEMBER_CROWDING_FORMAT)
-        state |= l->mesh->crowding;
+                     (link_searches(l) ? MEMBER_SEARCHES : 0) | l->mesh->crowding;
     l->searches_told = link_searches(l);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u16(&l->out, (uint16_t)(replica_refusals(l->replica, now) | state));

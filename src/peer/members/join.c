@@ -409,10 +409,8 @@ static void go_on_joining(struct mesh *mesh, struct moment now)
     if (mesh->join_log_mono_ms == 0)
         join_begin(mesh, now);
     note_data(mesh);
-    const struct node_config *config = &mesh->replica->config;
-    bool may_wait =
-        config->join_timeout_ms != 0 || (mesh->began_new && config->bootstrap_expect > 1);
-    bool awaits = may_wait && (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
+    bool awaits = mesh->replica->config.join_timeout_ms != 0 &&
+                  (awaits_somebody(mesh, now) || awaits_leader(mesh, now));
     if (mesh->replica->refilling || awaits)
         log_progress(mesh, now);
     else

@@ -8,7 +8,6 @@
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
-#include "kv/peer/versions.h"
 
 #include <inttypes.h>
 
@@ -49,7 +48,7 @@ void mesh_restore_members(struct mesh *mesh)
                    "disk: the list of members has malformed lines; the node ignores them");
     r->has_peers = r->has_peers || mesh->members.count > 0;
     mesh->members_noted = members_generations(&mesh->members);
-    versions_update(mesh);
+    r->marks_first = mesh->members.count > 0;
 }
 
 static void print_hash(struct buffer *out, const char *kind, uint64_t version, uint64_t hash)
@@ -77,7 +76,6 @@ void mesh_note_members(struct mesh *mesh)
                      mesh->write_offs_noted != mesh->write_offs.generation;
     if (mesh->members_noted == members_generations(&mesh->members) && !is_urgent)
         return;
-    versions_update(mesh);
     buffer_init(&text, r->allocator);
     members_print(&mesh->members, &text);
     settings_print(&mesh->settings, &text);

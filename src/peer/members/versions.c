@@ -20,23 +20,12 @@ static const struct member *versions_find_older(const struct mesh *mesh, unsigne
     return NULL;
 }
 
-bool versions_know(const struct mesh *mesh, unsigned format)
-{
-    return versions_find_older(mesh, format) == NULL;
-}
-
-void versions_update(struct mesh *mesh)
-{
-    mesh->replica->marks_first =
-        mesh->members.count > 0 && versions_know(mesh, RECORD_FORMAT_FIRST);
-}
-
 bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size_t size)
 {
     const struct member *m = versions_find_older(mesh, format);
     if (m != NULL)
         snprintf(reason, size,
-                 "%s %s simple-kv 0.2.0, which cannot store this write: upgrade it, or send "
+                 "%s %s simple-kv 0.3.0, which cannot store this write: upgrade it, or send "
                  "FORGET %s if it is gone for good",
                  m->name, m->format == 0 ? "may run" : "runs", m->name);
     return m == NULL;
@@ -47,12 +36,12 @@ bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, c
 {
     if (format < VERSIONS_FORMAT_MIN)
         snprintf(reason, size,
-                 "%.*s runs a version of simple-kv before 0.2.0: upgrade all nodes to 0.2.0 first",
+                 "%.*s runs a version of simple-kv before 0.3.0: upgrade all nodes to 0.3.0 first",
                  (int)name.size, (const char *)name.data);
     else if (format < store_format(mesh->replica->store))
         snprintf(
             reason, size,
-            "%.*s runs simple-kv 0.2.0, which cannot store all records that %s has: upgrade %.*s",
+            "%.*s runs simple-kv 0.3.0, which cannot store all records that %s has: upgrade %.*s",
             (int)name.size, (const char *)name.data, mesh->replica->config.name, (int)name.size,
             (const char *)name.data);
     else if (format < PROFILE_FORMAT && oplog_knows_voters(&mesh->replica->log))

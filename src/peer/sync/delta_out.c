@@ -238,7 +238,7 @@ static bool scan_entries(struct link *l, size_t begun, uint32_t *entries, struct
         }
         silent = false;
         rec.first = rec.kind != RECORD_KEY && !rec.tombstone &&
-                    l->member->format >= RECORD_FORMAT_FIRST &&
+
                     store_cursor_is_first(&scan->cursor, &rec);
         uint8_t *at = buffer_reserve(&l->out, record_bytes(&rec));
         if (at == NULL)

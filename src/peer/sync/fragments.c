@@ -2,7 +2,6 @@
 #include "fragments.h"
 
 #include "kv/data/rdb_origin.h"
-#include "kv/peer/versions.h"
 #include "kv/peer/wire.h"
 
 #include <errno.h>
@@ -47,7 +46,7 @@ static bool next_element(struct store_cursor *c, struct record *part)
 static int evict_rest(struct mesh *mesh, struct moment now, const struct record *key)
 {
     struct record gone;
-    struct eviction_run run = {.now = now, .marks = versions_know(mesh, RECORD_EVICTED_FORMAT)};
+    struct eviction_run run = {.now = now, .marks = true};
     return eviction_take_rest(mesh->replica, &run, key, &gone)
                ? replica_write(mesh->replica, now, &gone)
                : -ENOMEM;

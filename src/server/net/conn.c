@@ -519,7 +519,6 @@ static bool needs_watchdog(const struct conn *c)
 {
     const struct link *l = c->link;
     return c->kind == CONN_PEER && c->socket.lock == NULL && l->proven &&
-           l->member->format >= WATCHDOG_FORMAT &&
            (l->member->leader_port != 0 || l->mesh->election.self.leader_port != 0);
 }
 
