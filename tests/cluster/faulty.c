@@ -7,6 +7,7 @@
  *                       pwrite:journal ENOSPC    it fails, with this error
  *                       pwrite short             it writes half of what it was given, at least a byte
  *                       fdatasync delay          it takes half a second
+ *                       fdatasync hang           it waits until the rule is gone
  * KV_FAULT_KILL_AT  a call and a number, as in "renameat 2": at that one of these calls the process
  *                   kills itself (SIGKILL), …
  * KV_FAULT_KILL     … "before" it or "after" it; a pwrite has then written half of what it was given
@@ -96,23 +97,32 @@ static void apply_rule(struct call *c, const char *what)
     }
 }
 
-static void read_rules(struct call *c)
+/* Returns true if the call hangs. */
+static bool read_rules_once(struct call *c)
 {
     const char *path = getenv("KV_FAULT_FILE");
     char rules[RULES_BYTES], *rest = rules, *line;
     int fd = path == NULL ? -1 : (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return;
+        return false;
     long size = syscall(SYS_read, fd, rules, sizeof rules - 1);
     syscall(SYS_close, fd);
     rules[size < 0 ? 0 : size] = '\0';
     while ((line = strsep(&rest, "\n")) != NULL) {
         char rule[NAME_BYTES], what[WHAT_BYTES];
         if (sscanf(line, "%511s %31s", rule, what) == 2 && rule_fits(rule, c)) {
-            apply_rule(c, what);
-            return;
+            bool hangs = strcmp(what, "hang") == 0;
+            apply_rule(c, hangs ? "delay" : what);
+            return hangs;
         }
     }
+    return false;
+}
+
+static void read_rules(struct call *c)
+{
+    while (read_rules_once(c))
+        continue;
 }
 
 static void die(void)

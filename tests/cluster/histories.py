@@ -198,11 +198,11 @@ class Histories:
                        f"{one.name} gets replies")
 
     def check(self):
-        """All nodes must run. Reads all keys once more through each node, and then checks the histories."""
+        """Reads all keys once more through each node that runs, and then checks the histories."""
         for client in self.clients:
             client.join()
         self._raise_failures()
-        for recorder in self.recorders:
+        for recorder in (one for one in self.recorders if one.node.running):
             eventually(recorder.read_all, 30, f"{recorder.name} reads all keys")
         sessions = [session for recorder in self.recorders for session in recorder.sessions]
         set_deadlines(sessions)

@@ -10,19 +10,33 @@ from resp import Resp
 LONG = pytest.mark.skipif(not os.environ.get("KV_LONG"), reason="takes long: tests/run.sh --long")
 
 
-def start_cluster(kv, count=3, nets=None, directory=None, **options):
-    """Each node gets a leader port and a data directory. Returns when all know the leader."""
+def prepare_nodes(kv, count=3, nets=None, directory=None, **options):
+    """Nodes that list each other, and are not started yet. Each gets a leader port and a data directory."""
     ports = free_ports(count)
     hosts = [net.address for net in nets] if nets else ["127.0.0.1"] * count
     peers = ",".join(f"{host}:{port}" for host, port in zip(hosts, ports))
-    nodes = [kv.prepare(f"node{i + 1}", host=hosts[i], port=ports[i], net=nets[i] if nets else None,
-                        **{"peers": peers, "leader_port": free_ports(1)[0],
-                           "data_dir": (directory or kv.directory) / f"node{i + 1}.data", **options})
-             for i in range(count)]
-    cluster = Cluster([node.start() for node in nodes]).wait_linked()
-    wait_leader(cluster)
+    return [kv.prepare(f"node{i + 1}", host=hosts[i], port=ports[i], net=nets[i] if nets else None,
+                       **{"peers": peers, "leader_port": free_ports(1)[0],
+                          "data_dir": (directory or kv.directory) / f"node{i + 1}.data", **options})
+            for i in range(count)]
+
+
+def start_cluster(kv, *arguments, **options):
+    """Starts the nodes of prepare_nodes(). Returns when all vote, and know the leader."""
+    cluster = Cluster([node.start() for node in prepare_nodes(kv, *arguments, **options)]).wait_linked()
     eventually(lambda: all(node.info().get("leader_port_ready", "1") == "1" for node in cluster), 15, "all can vote")
+    wait_leader(cluster)
     return cluster
+
+
+def wait_voters(nodes, deadline_s=20):
+    """Waits until exactly these nodes vote, and each of them knows it. Returns the leader."""
+    def knows(node):
+        info = node.info()
+        return (set(info["voters"].split(",")) == {one.name for one in nodes} and info["is_voter"] == "1" and
+                info["voters_state"] == "settled" and int(info["voters_may_fail"]) == (len(nodes) - 1) // 2)
+    eventually(lambda: all(map(knows, nodes)), deadline_s, f"{[node.name for node in nodes]} vote")
+    return wait_leader(nodes)
 
 
 def wait_leader(nodes, deadline_s=15):
@@ -46,6 +60,17 @@ def connect(node, **options):
     """A Redis client of the node's leader port."""
     with node.inside():
         return Resp(node.host, leader_port(node), **options)
+
+
+def ask(node, *words):
+    """One request to the node's leader port."""
+    with connect(node) as conn:
+        return conn.ask(*words).plain()
+
+
+def wait_reason(node, text):
+    """Returns why the leader port refuses clients, as soon as this has the text."""
+    return eventually(lambda: text in (reason := node.info()["leader_port_reason"]) and reason, 20, text)
 
 
 def connect_line(node, **options):

@@ -6,13 +6,8 @@ from contextlib import ExitStack, suppress
 from delayed import delayed_cluster
 from disktest import fill
 from kvtest import always, eventually
-from leadertest import connect, followers, start_cluster, wait_leader
+from leadertest import ask, connect, followers, start_cluster, wait_leader
 from resp import Resp, encode
-
-
-def reply_to(node, *words):
-    with connect(node) as conn:
-        return conn.ask(*words).plain()
 
 
 def test_the_local_port_of_the_leader_does_not_wait_for_other_nodes(net, kv):
@@ -45,38 +40,38 @@ def is_full(node):
 def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, kv):
     cluster = start_cluster(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
     leader = wait_leader(cluster)
-    assert reply_to(leader, "SET", "k", "v") == b"OK"
+    assert ask(leader, "SET", "k", "v") == b"OK"
     fill(small_disk / "ballast")
     with suppress(OSError), connect(leader, timeout_s=0.5) as conn:  # the last write may get no reply
         while not conn.ask("SET", "ballast", "x" * 20_000).is_error:
             pass
     eventually(lambda: all([is_full(node) for node in cluster]), 20, "all disks are full")
 
-    always(lambda: [reply_to(node, "GET", "k") for node in cluster] == [b"v"] * 3, 1.5, "reads are answered")
-    assert b"No space" in reply_to(leader, "SET", "k", "refused")
+    always(lambda: [ask(node, "GET", "k") for node in cluster] == [b"v"] * 3, 1.5, "reads are answered")
+    assert b"No space" in ask(leader, "SET", "k", "refused")
 
     (small_disk / "ballast").unlink()
-    assert eventually(lambda: reply_to(leader, "SET", "k", "w", "GET") == b"v", 20, "writes are answered again")
+    assert eventually(lambda: ask(leader, "SET", "k", "w", "GET") == b"v", 20, "writes are answered again")
 
 
 def test_a_node_with_an_empty_disk_does_not_let_a_stale_node_win(kv):
     cluster = start_cluster(kv, leader_timeout="500ms", max_clock_drift="200ms", join_timeout="200ms")
     leader, (stale, emptied) = wait_leader(cluster), followers(cluster)
-    assert reply_to(stale, "SET", "k", "old") == b"OK"
+    assert ask(stale, "SET", "k", "old") == b"OK"
     cluster.wait_equal()
     stale.kill()
-    eventually(lambda: reply_to(leader, "SET", "k", "new") == b"OK", 15, "two nodes have the write")
+    eventually(lambda: ask(leader, "SET", "k", "new") == b"OK", 15, "two nodes have the write")
     leader.kill()
     shutil.rmtree(emptied.kill().options["data_dir"])
 
     for node in stale.start(), emptied.start():
         node.wait_ready()
     for _ in range(2):  # the second time, the emptied node starts with the data of the stale one
-        always(lambda: all(reply_to(node, "GET", "k").startswith(b"LOADING") for node in (stale, emptied)), 1.5,
+        always(lambda: all(ask(node, "GET", "k").startswith(b"LOADING") for node in (stale, emptied)), 1.5,
                "the leader ports refuse")
         emptied.stop().start().wait_ready()
 
     leader.start()
     for node in cluster:
-        eventually(lambda node=node: reply_to(node, "PING") == b"PONG", 15, "there is a leader")
-        assert reply_to(node, "GET", "k") == b"new"
+        eventually(lambda node=node: ask(node, "PING") == b"PONG", 15, "there is a leader")
+        assert ask(node, "GET", "k") == b"new"

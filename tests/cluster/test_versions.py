@@ -16,11 +16,13 @@ from applications import Application, content, wait_for_visits
 from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
 from documentpeer import checksum
+from histories import Histories
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
-from leadertest import connect
+from leadertest import LONG, connect, start_cluster, wait_voters
 from resp import RedisServer, Resp
+from seeds import one_seed
 
-RELEASED = "916bd44e"  # 0.2.0
+RELEASED = "3f2658f8"  # 0.3.0
 
 
 # --- files ----------------------------------------------------------------------------------------
@@ -106,7 +108,7 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
     (data / "members").write_bytes(line + b"checksum=%08x\n" % checksum(line))
     node = kv.node(data_dir=data, join_timeout="100ms")
     Cluster([node, other.start()]).wait_linked()
-    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 5\n"), 10, "the format is noted")
+    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 6\n"), 10, "the format is noted")
 
 
 OF_0_2_0 = olddata.DATA / "format4"
@@ -147,13 +149,9 @@ def released():
         source.mkdir(parents=True, exist_ok=True)
         archive = subprocess.run(["git", "archive", RELEASED], cwd=REPOSITORY, capture_output=True, check=True)
         subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-        subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja"], check=True)
-        subprocess.run(["ninja", "-C", directory, "simple-kv"], check=True)
+        subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None"], check=True)
+        subprocess.run(["ninja", "-j2", "-C", directory, "simple-kv"], check=True)
     return directory / "simple-kv"
-
-
-needs_released = pytest.mark.skipif(not (os.environ.get("KV_LONG") or os.environ.get("KV_OLD_BINARY")),
-                                    reason="builds the version before this one: tests/run.sh --long")
 
 
 class LeaderClient(threading.Thread):
@@ -202,7 +200,6 @@ class Upgrade:
     # All that a node may say about its links: another one has stopped.
     STOPPED = re.compile(r"(link (to|from) node\d at \S+ ended: (it closed the connection|connection reset by peer|"
                          r"broken pipe)|cannot reach peer \S+: connection refused; )")
-    REFUSES = "no leader: a leader needs 2 of the 3 nodes, and this one reaches only itself"  # alone with its version
 
     def __init__(self, kv, tmp_path, released, redis):
         ports = free_ports(3)
@@ -234,12 +231,10 @@ class Upgrade:
         wait_for_visits(self.applications, 30)
         eventually(lambda: all(node.number("tombstones_dropped") > before for node, before in zip(self.nodes, dropped)),
                    60, "all nodes drop tombstones")
-        versions = [node.binary for node in self.nodes]
         for client in self.leader_clients:
-            if versions.count(client.node.binary) > 1:  # the leader port of the version in the minority may refuse
-                goal = len(client.answered) + 30
-                eventually(lambda client=client, goal=goal: client.failure or len(client.answered) >= goal, 60,
-                           f"the leader port of {client.node.name} answers")
+            goal = len(client.answered) + 30
+            eventually(lambda client=client, goal=goal: client.failure or len(client.answered) >= goal, 60,
+                       f"the leader port of {client.node.name} answers")
 
     def avoid(self, node):
         for application in self.applications:
@@ -300,8 +295,7 @@ class Upgrade:
     def check_logs(self):
         for node in self.nodes:
             assert node.number("divergence_repaired") == 0
-            strange = [line for line in node.log_lines()
-                       if " WARN " in line and not self.STOPPED.search(line) and self.REFUSES not in line]
+            strange = [line for line in node.log_lines() if " WARN " in line and not self.STOPPED.search(line)]
             assert not strange, strange
 
 
@@ -312,7 +306,23 @@ def redis(tmp_path):
     server.close()
 
 
-@needs_released
+@pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
+def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, order):
+    cluster = start_cluster(kv, binary=released, **TINY)
+    with Histories(cluster, one_seed()) as histories:
+        for node in (cluster[number] for number in order):
+            histories.wait_progress(cluster)
+            assert {one.info().get("voters_state") for one in cluster} <= {None, "upgrading"}
+            node.stop().binary = BINARY
+            histories.wait_progress([other for other in cluster if other is not node])
+            node.start()
+            cluster.wait_linked()
+        killed = wait_voters(cluster).kill()
+        histories.wait_progress([other for other in cluster if other is not killed])
+    histories.check()
+
+
+@LONG
 def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, redis):
     cluster = Upgrade(kv, tmp_path, released, redis)
     for number in range(3):
@@ -325,7 +335,6 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, r
     cluster.check_logs()
 
 
-@needs_released
 def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path, released):
     nodes = kv.cluster(2)
     nodes[0].write_many((f"key{i}", i) for i in range(100))
