@@ -2,7 +2,7 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format5
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format6
 
 These directories have other contents:
 
@@ -12,6 +12,7 @@ These directories have other contents:
                    this name
     format4        0.2.0: one of three nodes after kill -9, with all types, written through both ports. expected.json
                    has what all_types_of() read from that version
+    format5        0.3.0: the same, written under two leaders
 """
 
 import json

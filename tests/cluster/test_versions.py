@@ -109,14 +109,16 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
     eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 5\n"), 10, "the format is noted")
 
 
-OF_0_2_0 = olddata.DATA / "format4"
+later_formats = pytest.mark.parametrize("files", [olddata.DATA / "format4", olddata.DATA / "format5"],
+                                        ids=["0.2.0", "0.3.0"])
 
 
-def test_the_data_directory_of_0_2_0_opens_whole(kv, tmp_path):
+@later_formats
+def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files):
     data = tmp_path / "data"
-    shutil.copytree(OF_0_2_0, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
     assert check(data).returncode == 0
-    expected = json.loads((OF_0_2_0 / "expected.json").read_text())
+    expected = json.loads((files / "expected.json").read_text())
     node = kv.node(data_dir=data)
     assert olddata.all_types_of(node) == expected
     assert node.cmd("SNAPSHOT") == "OK"
@@ -126,12 +128,13 @@ def test_the_data_directory_of_0_2_0_opens_whole(kv, tmp_path):
     assert "damaged" not in node.log() and "torn" not in node.log()
 
 
-@pytest.mark.parametrize("words", [("restore", "--yes", OF_0_2_0 / "backup"), ("import", OF_0_2_0 / "export.jsonl")],
+@later_formats
+@pytest.mark.parametrize("words, name", [(("restore", "--yes"), "backup"), (("import",), "export.jsonl")],
                          ids=["backup", "export"])
-def test_the_backup_and_the_export_of_0_2_0_open_whole(kv, words):
-    node = kv.node()
-    assert Cli([node], KV_BINARY=BINARY).out(*words) == b"OK 49 keys\n"
-    assert olddata.all_types_of(node) == json.loads((OF_0_2_0 / "expected.json").read_text())
+def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, words, name):
+    node, expected = kv.node(), json.loads((files / "expected.json").read_text())
+    assert Cli([node], KV_BINARY=BINARY).out(*words, files / name) == b"OK %d keys\n" % len(expected)
+    assert olddata.all_types_of(node) == expected
 
 
 # --- one cluster ------------------------------------------------------------------------------------
