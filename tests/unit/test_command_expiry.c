@@ -30,11 +30,11 @@ CLIENT_TEST(setex_refuses_odd_times)
     assert_true(client_is_refused(p, "SETEX k -5 v", "1 second or more"));
     assert_true(client_is_refused(p, "SETEX k 1.5 v", "whole number of seconds"));
     assert_true(client_is_refused(p, "SETEX k soon v", "not 'soon'"));
-    assert_true(client_is_refused(p, "SETEX k 3162240001 v", "at most 3162240000"));
+    assert_true(client_is_refused(p, "SETEX k 9223372036854775 v", "number of seconds"));
     assert_true(client_is_refused(p, "SETEX k 99999999999999999999 v", "whole number"));
     assert_true(client_is_refused(p, "PSETEX k 0 v", "1 millisecond or more"));
-    assert_answer(p, "SETEX k 3162240000 v", "OK");
-    assert_answer(p, "TTL k", "3162240000");
+    assert_answer(p, "SETEX k 9999999999 v", "OK");
+    assert_answer(p, "TTL k", "9999999999");
 }
 
 CLIENT_TEST(ttl_rounds_to_the_nearest_second)

@@ -31,7 +31,7 @@ static const struct transcript TRANSCRIPTS[] = {
     {TEXT("SET b \x00\x01\xff\r\xfe\nGET b\n\x00\xff\nEXPIRE b x\nEXPIRE b -1\nTTL b\n"),
      TEXT("OK\n\x00\x01\xff\r\xfe\nERROR unknown command '"
           "'; HELP lists the commands\n"
-          "ERROR a whole number of seconds, at most 3162240000, was expected, not 'x'\n1\n-2\n")},
+          "ERROR a whole number of seconds was expected, not 'x'\n1\n-2\n")},
     {TEXT("SET a 1\nQUIT\nSET a 2\n"), TEXT("OK\n+OK\n")},
     {TEXT("\nSET /a HTTP/1.1\r\nSET a 2\r\n"),
      TEXT("ERROR this is not an HTTP server; the connection ends here\n")},

@@ -5,21 +5,17 @@
 
 #include <stdio.h>
 
-/* 100 years. A greater number is probably in milliseconds. */
-#define EXPIRE_SECONDS_MAX INT64_C(3162240000)
-
 #define NOT_INTEGER_TEXT "ERR value is not an integer or out of range"
 
 /* Maximum bytes of a client's word in an error. */
 #define SHOWN_BYTES_MAX 40u
 
 static const char *const EXPECTED[] = {
-    [COMMAND_SECONDS] = "a whole number of seconds, at most 3162240000, was expected",
+    [COMMAND_SECONDS] = "a whole number of seconds was expected",
     [COMMAND_MILLISECONDS] = "a whole number of milliseconds was expected",
     [COMMAND_UNIX_SECONDS] = "a Unix time in seconds was expected",
     [COMMAND_UNIX_MILLISECONDS] = "a Unix time in milliseconds was expected",
 };
-_Static_assert(EXPIRE_SECONDS_MAX == 3162240000, "the text above names the number");
 
 static const char *const TOO_EARLY[] = {
     [COMMAND_SECONDS] = "a value can only expire after 1 second or more",
@@ -56,7 +52,7 @@ bool command_time(struct command_call *call, size_t index, enum command_time tim
     int64_t number;
     int64_t unit = time == COMMAND_SECONDS || time == COMMAND_UNIX_SECONDS ? 1000 : 1;
     int64_t base = is_absolute(time) ? 0 : (int64_t)call->now.wall_ms;
-    int64_t most = time == COMMAND_SECONDS ? EXPIRE_SECONDS_MAX : (INT64_MAX - base) / unit;
+    int64_t most = (INT64_MAX - base) / unit;
     if (!command_parse_integer(call->words[index], &number)) {
         refuse_time(call, index, time, NOT_INTEGER_TEXT);
         return false;
