@@ -58,6 +58,30 @@ bool bytes_parse_u64(struct bytes text, uint64_t *out)
     return true;
 }
 
+bool bytes_parse_size(struct bytes text, uint64_t *out)
+{
+    static const struct {
+        const char *name;
+        uint64_t bytes;
+    } UNITS[] = {{"", 1},           {"b", 1},        {"k", 1000},     {"kb", 1 << 10},
+                 {"kib", 1 << 10},  {"m", 1000000},  {"mb", 1 << 20}, {"mib", 1 << 20},
+                 {"g", 1000000000}, {"gb", 1 << 30}, {"gib", 1 << 30}};
+    uint64_t number;
+    size_t digits = 0;
+    while (digits < text.size && text.data[digits] >= '0' && text.data[digits] <= '9')
+        digits++;
+    if (!bytes_parse_u64(bytes_of(text.data, digits), &number))
+        return false;
+    for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++) {
+        if (bytes_equal_ignoring_case(bytes_after(text, digits), bytes_text(UNITS[i].name)) &&
+            number <= UINT64_MAX / UNITS[i].bytes) {
+            *out = number * UNITS[i].bytes;
+            return true;
+        }
+    }
+    return false;
+}
+
 size_t bytes_print_u64(uint64_t number, uint8_t *to)
 {
     size_t digits = 1;

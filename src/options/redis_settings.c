@@ -83,26 +83,9 @@ static int take_same(struct redis_translation *t, const struct redis_setting *s,
 
 static int take_size(struct redis_translation *t, const struct redis_setting *s, const char *value)
 {
-    static const struct {
-        const char *name;
-        uint64_t bytes;
-    } UNITS[] = {{"", 1},           {"b", 1},
-                 {"k", 1000},       {"kb", OPTIONS_KIB},
-                 {"m", 1000000},    {"mb", OPTIONS_MIB},
-                 {"g", 1000000000}, {"gb", 1024 * OPTIONS_MIB}};
-    const size_t digits = strspn(value, "0123456789");
-    char text[OPTIONS_TEXT_MAX];
     uint64_t number = 0;
-    snprintf(text, sizeof text, "%.*s", (int)digits, value);
     t->has_max_value =
         t->has_max_value || (s->option == OPTION_MAX_VALUE_ID && !t->given[s->option]);
-    for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++) {
-        if (strcasecmp(value + digits, UNITS[i].name) == 0 &&
-            value_parse_number(text, &number) == 0 && number <= UINT64_MAX / UNITS[i].bytes) {
-            value_format_size(text, number * UNITS[i].bytes);
-            return set_within(t, s, text);
-        }
-    }
     if (value_parse_size(value, &number) == 0)
         return set_within(t, s, value);
     return redis_fail(

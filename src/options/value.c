@@ -48,12 +48,7 @@ static int scaled(struct bytes digits, uint64_t factor, uint64_t *out)
 
 int value_parse_size(const char *text, uint64_t *bytes)
 {
-    size_t digits = strspn(text, "0123456789");
-    for (size_t i = 0; i < COUNT_OF(SIZES); i++) {
-        if (bytes_equal_ignoring_case(bytes_text(text + digits), bytes_text(SIZES[i].name)))
-            return scaled(bytes_of(text, digits), SIZES[i].factor, bytes);
-    }
-    return -EINVAL;
+    return bytes_parse_size(bytes_text(text), bytes) ? 0 : -EINVAL;
 }
 
 int value_parse_time(const char *text, uint64_t *ms)

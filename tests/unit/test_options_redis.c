@@ -42,6 +42,14 @@ FIXTURE_TEST(redis_settings_leave_our_options_their_meaning)
                    "is not an option", "max-memory");
 }
 
+FIXTURE_TEST(redis_units_work_in_our_options)
+{
+    struct fixture *f = *state;
+    assert_accepted(f, ARGUMENTS("--max-memory", "2gb"), ARGUMENTS("KV_MAX_VALUE=1M"));
+    assert_int_equal(f->o.max_memory_bytes, UINT64_C(2) << 30);
+    assert_int_equal(f->o.max_value_bytes, 1000000);
+}
+
 FIXTURE_TEST(redis_port_is_the_leader_port_of_the_image)
 {
     struct fixture *f = *state;

@@ -51,6 +51,10 @@ bool bytes_are_zero(struct bytes b);
 bool bytes_parse_u64(struct bytes text, uint64_t *out);
 bool bytes_parse_i64(struct bytes text, int64_t *out);
 
+/* The same for a size with an optional unit, in any case. As in Redis, k, m and g are powers of 1000, and kb, mb and gb
+ * are powers of 1024, like KiB, MiB and GiB. */
+bool bytes_parse_size(struct bytes text, uint64_t *out);
+
 /* Writes a number in decimal digits, without a NUL. Returns how many there are. */
 #define BYTES_DIGITS_MAX 20u
 size_t bytes_print_u64(uint64_t number, uint8_t *to);

@@ -14,7 +14,7 @@
 
 int value_parse_number(const char *text, uint64_t *out);
 
-/* Parses a number of bytes, or a number followed by KiB, MiB or GiB in any case. */
+/* Parses a number of bytes, or a number with a unit: see bytes_parse_size(). */
 int value_parse_size(const char *text, uint64_t *bytes);
 
 /* Parses a number of milliseconds, or a number followed by ms, s, m, h or d. */

@@ -244,21 +244,11 @@ static const struct setting *find_setting(struct bytes name)
 /* Parses a number of bytes with an optional unit, such as "100mb". */
 static bool parse_memory(struct bytes text, int64_t *value)
 {
-    static const struct {
-        const char *name;
-        int64_t bytes;
-    } units[] = {{"", 1},        {"b", 1},        {"k", 1000},       {"kb", 1 << 10},
-                 {"m", 1000000}, {"mb", 1 << 20}, {"g", 1000000000}, {"gb", 1 << 30}};
-    size_t digits = 0;
-    while (digits < text.size && text.data[digits] >= '0' && text.data[digits] <= '9')
-        digits++;
-    if (!bytes_parse_i64(bytes_of(text.data, digits), value))
+    uint64_t bytes;
+    if (!bytes_parse_size(text, &bytes) || bytes > INT64_MAX)
         return false;
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (bytes_equal_ignoring_case(bytes_after(text, digits), bytes_text(units[i].name)))
-            return !__builtin_mul_overflow(*value, units[i].bytes, value);
-    }
-    return false;
+    *value = (int64_t)bytes;
+    return true;
 }
 
 static bool parse_events(struct command_call *call, struct bytes word, struct change *change)
