@@ -73,3 +73,11 @@ def test_a_policy_that_is_set_on_one_node_holds_for_all(kv):
     other.wait_log("the policy for a full memory is noeviction, not allkeys-lru")
     with Resp(other.host, other.port) as conn:
         assert conn.value("CONFIG", "GET", "maxmemory-policy")[1] == b"noeviction"
+
+
+def test_the_help_that_an_error_recommends_exists(kv):
+    node = kv.node(cluster_enabled="yes")
+    with Resp(node.host, node.port) as conn:
+        names = [row[0] for row in conn.value("COMMAND") if row[9]]
+        assert b"function" in names
+        assert [name for name in (*names, "CLUSTER") if conn.ask(name, "HELP").is_error] == []

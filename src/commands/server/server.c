@@ -54,8 +54,16 @@ static void cmd_function_flush(struct command_call *call)
         reply_ok(call->reply);
 }
 
+static void cmd_function_help(struct command_call *call)
+{
+    static const char *const lines[] = {
+        "FLUSH [ASYNC|SYNC]", "    Do nothing: there are no functions. Use EVAL instead."};
+    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
+}
+
 static const struct command subcommands_function[] = {
     {"FLUSH", cmd_function_flush, .access = ACCESS_WRITE, .arity = -2, .info = "+write +@write"},
+    {"HELP", cmd_function_help, .access = ACCESS_WRITE, .arity = 2},
     {0},
 };
 
