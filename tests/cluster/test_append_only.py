@@ -81,6 +81,15 @@ def test_a_node_starts_from_the_files_once_and_leaves_them_unchanged(kv, tmp_pat
     assert all_files(path / "logs") == before
 
 
+@pytest.mark.parametrize("line", [b"#", b"*", b"*1\r\n$", b"*1\r\n$2147483648\r\n", b"SET "])
+def test_an_endless_line_is_refused_at_once(kv, tmp_path, line):
+    whole = commands("SET k v")
+    path = directory_with(tmp_path / "data", {"appendonly.aof": whole + line})
+    os.truncate(path / "appendonly.aof", 2 << 30)
+    done = kv.run("--port", 0, "--data-dir", path)
+    assert done.returncode == 1 and f"is damaged at offset {len(whole)};" in done.stderr
+
+
 @pytest.mark.parametrize("name, preamble", [("installed", "no"), ("redis", "yes"), ("valkey", "yes")])
 def test_the_files_of_other_servers_load(kv, tmp_path, name, preamble):
     newer = REPOSITORY / f"build-test/{name}/bin/{name}-server"

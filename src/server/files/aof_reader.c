@@ -7,6 +7,9 @@
 
 #define AOF_READ_BYTES (1u << 20)
 
+/* Redis writes only short ones, such as "#TS:1700000000". */
+#define ANNOTATION_BYTES_MAX (64u << 10)
+
 void aof_reader_init(struct aof_reader *r, FILE *file, uint64_t offset, struct allocator *allocator)
 {
     *r = (struct aof_reader){.file = file, .in_offset = offset, .offset = offset};
@@ -39,8 +42,9 @@ static int64_t parse_entry(struct aof_reader *r, struct bytes from)
     if (from.size == 0)
         return 0;
     if (from.data[0] == '#') {
-        const uint8_t *end = memchr(from.data, '\n', from.size);
-        return end == NULL ? 0 : end - from.data + 1;
+        bool is_long = from.size >= ANNOTATION_BYTES_MAX;
+        const uint8_t *end = memchr(from.data, '\n', is_long ? ANNOTATION_BYTES_MAX : from.size);
+        return end != NULL ? end - from.data + 1 : is_long ? -EBADMSG : 0;
     }
     int64_t size = from.data[0] == '*' ? resp_read(&r->command, from, &LIMITS) : -EBADMSG;
     return size > 0 && resp_word_count(&r->command) == 0 ? -EBADMSG : size;
