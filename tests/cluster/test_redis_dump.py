@@ -271,3 +271,10 @@ def test_a_dump_with_too_long_a_value_is_refused_with_the_limit_that_it_needs(kv
     path = directory_with(tmp_path / "data", {"dump.rdb": b"REDIS0009" + strings + b"\xff" + bytes(8)})
     assert 'key "b" has a value of 90000 bytes, but --max-value is 65536' in refusal(kv, path, "--max-value", "65536")
     assert kv.node(data_dir=path, max_value=90000).cmd("GETBIT", "b", 8 * 90000 - 1) == "1"
+
+
+@pytest.mark.parametrize("policy, result", [("noeviction", "refuses writes"), ("allkeys-lru", "evicts keys")])
+def test_a_dump_above_the_memory_limit_is_named_with_both_figures(kv, tmp_path, policy, result):
+    path = directory_with(tmp_path / "data", {"dump.rdb": dump_of({f"key{i}": "x" * 50 for i in range(30000)})})
+    node = kv.node(data_dir=path, maxmemory="1mb", maxmemory_policy=policy)
+    node.wait_log(rf"WARN +the data takes [\d.]+ MiB of memory, but --max-memory is 1.0 MiB, so the node {result}")

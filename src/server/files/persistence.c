@@ -87,6 +87,19 @@ static void tell_result(struct persistence *p, struct moment now)
                                          : "");
 }
 
+/* The same keys can take more memory here than in the Redis that had this limit. */
+static void warn_of_memory(const struct persistence *p)
+{
+    const struct replica *r = &p->loop->node->replica;
+    uint64_t bytes = eviction_counted_bytes(r), limit = r->config.max_memory_bytes;
+    if (limit != 0 && bytes > limit)
+        log_write(&p->loop->log, LOG_LEVEL_WARN,
+                  "the data takes %.1f MiB of memory, but --max-memory is %.1f MiB, so the node "
+                  "%s; raise the limit (maxmemory) on all nodes",
+                  (double)bytes / MIB, (double)limit / MIB,
+                  eviction_can_make_room(r, 0) ? "evicts keys" : "refuses writes");
+}
+
 static int read_on(struct persistence *p, struct moment now)
 {
     bool first = p->storage->recovery.stage == RECOVERY_LIST;
@@ -124,6 +137,7 @@ bool persistence_load(struct persistence *p)
         uv_update_time(&p->loop->uv);
         loop_log_notices(p->loop); /* must come before the summary */
         tell_result(p, loop_now(p->loop));
+        warn_of_memory(p);
     }
     return true;
 }
