@@ -89,6 +89,7 @@ struct bytes clients_refuse_one_more(struct clients *clients, struct moment now,
 struct spared {
     const struct session *large[2]; /* the largest first; NULL = none */
     uint64_t owed_bytes; /* memory of the other clients that wait for the reply to a write */
+    uint64_t no_evict_bytes; /* memory of the clients with CLIENT NO-EVICT */
 };
 
 static size_t memory_of(const struct session *s)
@@ -111,6 +112,7 @@ static struct spared find_spared(const struct clients *clients)
         const struct session *s = container_of(item, struct session, all);
         size_t bytes = memory_of(s);
         found.owed_bytes += is_owed(s) ? bytes : 0;
+        found.no_evict_bytes += s->no_evict ? bytes + session_overwritten_bytes(s) : 0;
         if (bytes <= REPLY_LARGE_BYTES || bytes <= memory_of(found.large[1]))
             continue;
         bool largest = bytes > memory_of(found.large[0]);
@@ -125,6 +127,9 @@ static struct spared find_spared(const struct clients *clients)
 static size_t greed(const struct session *s, const struct spared *spared)
 {
     if (s->failed || is_owed(s) || s == spared->large[0] || s == spared->large[1])
+        return 0;
+    if (s->no_evict &&
+        spared->no_evict_bytes <= s->clients->replica->config.max_output_total_bytes / 2)
         return 0;
     return session_unsent_bytes(s) + session_overwritten_bytes(s);
 }

@@ -200,6 +200,24 @@ FIXTURE_TEST(many_clients_are_disconnected_at_once)
     assert_int_equal(finished, CLIENTS - 1);
 }
 
+FIXTURE_TEST(a_client_with_no_evict_stays_while_it_leaves_room_for_others)
+{
+    struct fixture *f = *state;
+    uint64_t *limit = &f->node->replica.config.max_output_total_bytes;
+    feed(f, 0, "CLIENT NO-EVICT ON\n");
+    take(f, 0);
+    for (uint32_t i = 0; i < 3; i++)
+        feed(f, i, "MGET long\n");
+    *limit = f->node->clients.replies.bytes;
+    node_turn(f->node, f->pair.now);
+    assert_false(session_finished(&f->clients[0]));
+    assert_true(session_finished(&f->clients[1]));
+    *limit = LONG_BYTES;
+    f->pair.now.mono_ms += REPLIES_WAIT_MS;
+    node_turn(f->node, f->pair.now);
+    assert_true(session_finished(&f->clients[0]));
+}
+
 FIXTURE_TEST(a_long_reply_waits_for_clients_that_read)
 {
     struct fixture *f = *state;

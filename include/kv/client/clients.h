@@ -100,7 +100,9 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
  * if the limit is reached, the clients with the most unsent replies are disconnected.
  *
  * A client that has not taken the reply to a write is never disconnected here: the reply may hold
- * the only copy of what the write has removed. Replies over REPLY_LARGE_BYTES get extra room. */
+ * the only copy of what the write has removed. Replies over REPLY_LARGE_BYTES get extra room.
+ * Clients with CLIENT NO-EVICT stay while they take at most half of the limit together. Any user may set it, so they
+ * must leave room for the others. */
 void clients_limit_replies(struct clients *clients, struct moment now);
 
 #define REPLIES_WAIT_MS 5000u

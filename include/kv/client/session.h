@@ -59,6 +59,7 @@ struct session {
     const struct command *last_command; /* NULL = none */
     uint64_t opened_mono_ms, active_mono_ms; /* time of the connection, and of the last input */
     bool killed; /* CLIENT KILL: close the connection at once */
+    bool no_evict; /* CLIENT NO-EVICT: see clients_limit_replies() */
     bool no_touch; /* CLIENT NO-TOUCH: its reads do not count as uses of keys */
     uint8_t database; /* SELECT */
     bool is_sharded; /* it may use only the slots of this shard: shards.h */

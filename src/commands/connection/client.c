@@ -68,6 +68,8 @@ static void print_flags(const struct session *s, struct buffer *out)
                       s->tracker->mode.bcast ? "B" : "");
     if (s->closing)
         buffer_append_text(out, "c");
+    if (s->no_evict)
+        buffer_append_text(out, "e");
     if (s->no_touch)
         buffer_append_text(out, "T");
     if (buffer_size(out) == before)
@@ -387,24 +389,25 @@ static void cmd_client_setinfo(struct command_call *call)
         set_label(call, name ? SESSION_LIBRARY_NAME : SESSION_LIBRARY_VERSION, call->words[3]);
 }
 
-/* Has no effect: this node has no client eviction (Redis' maxmemory-clients). */
-static void cmd_client_no_evict(struct command_call *call)
-{
-    if (command_word_is(call, 2, "ON") || command_word_is(call, 2, "OFF"))
-        reply_ok(call->reply);
-    else
-        reply_error_syntax(call->reply);
-}
-
-static void cmd_client_no_touch(struct command_call *call)
+static void set_switch(struct command_call *call, bool *setting)
 {
     bool on = command_word_is(call, 2, "ON");
     if (!on && !command_word_is(call, 2, "OFF")) {
         reply_error_syntax(call->reply);
         return;
     }
-    call->session->no_touch = on;
+    *setting = on;
     reply_ok(call->reply);
+}
+
+static void cmd_client_no_evict(struct command_call *call)
+{
+    set_switch(call, &call->session->no_evict);
+}
+
+static void cmd_client_no_touch(struct command_call *call)
+{
+    set_switch(call, &call->session->no_touch);
 }
 
 /* OFF and SKIP have no reply. */
@@ -462,7 +465,7 @@ static void cmd_client_help(struct command_call *call)
         "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
         "      Return clients of specified type.",
         "NO-EVICT (ON|OFF)",
-        "    Accepted: no client connection is ever evicted.",
+        "    With ON, --max-output-total closes other connections instead of this one.",
         "NO-TOUCH (ON|OFF)",
         "    With ON, reads of the current connection do not count for eviction, except TOUCH.",
         "REPLY (ON|OFF|SKIP)",

@@ -207,7 +207,7 @@ static void cmd_reset(struct command_call *call)
     access_log_out(s);
     s->database = 0;
     s->database_refused = false;
-    s->no_touch = false;
+    s->no_touch = s->no_evict = false;
     s->stranger_mono_ms = call->now.mono_ms;
     if (s->form != REPLY_LINE)
         s->form = call->reply->form = REPLY_RESP2;
