@@ -103,13 +103,19 @@ static const struct redis_setting REDIS_TABLE[] = {
     MISSED("see --max-output and --max-output-total",
            "client-output-buffer-limit maxmemory-clients",
            "0|normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60"),
+    MISSED("use SHUTDOWN SAVE or SHUTDOWN NOSAVE", "shutdown-on-sigint shutdown-on-sigterm",
+           "default"),
+    MISSED("the node loads a file that is cut off, and logs a warning", "aof-load-truncated",
+           "yes"),
+    MISSED("the nodes elect the leader without it", "replica-priority slave-priority", "100"),
+    MISSED("SORT and scripts compare bytes", "locale-collate", "|c|posix"),
+    MISSED("set the score in the service or the container", "oom-score-adj", "no"),
     NO_EFFECT("the node has its own journal and snapshots",
               "stop-writes-on-bgsave-error rdbcompression rdbchecksum rdb-del-sync-files "
               "rdb-save-incremental-fsync rdb-version-check sanitize-dump-payload "
               "no-appendfsync-on-rewrite auto-aof-rewrite-percentage auto-aof-rewrite-min-size "
-              "aof-load-truncated aof-load-corrupt-tail-max-size aof-use-rdb-preamble "
-              "aof-timestamp-enabled aof-rewrite-incremental-fsync aof-disable-auto-gc "
-              "shutdown-on-sigint shutdown-on-sigterm"),
+              "aof-load-corrupt-tail-max-size aof-use-rdb-preamble "
+              "aof-timestamp-enabled aof-rewrite-incremental-fsync aof-disable-auto-gc"),
     NO_EFFECT("nodes replicate with --peers",
               "masterauth masteruser primaryauth primaryuser repl-backlog-size repl-backlog-ttl "
               "repl-disable-tcp-nodelay repl-diskless-load repl-diskless-sync "
@@ -117,8 +123,8 @@ static const struct redis_setting REDIS_TABLE[] = {
               "repl-ping-replica-period repl-ping-slave-period repl-timeout replica-announce-ip "
               "replica-announce-port replica-announced replica-full-sync-buffer-limit "
               "replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush "
-              "replica-priority replica-read-only replica-serve-stale-data slave-announce-ip "
-              "slave-announce-port slave-ignore-maxmemory slave-lazy-flush slave-priority "
+              "replica-read-only replica-serve-stale-data slave-announce-ip "
+              "slave-announce-port slave-ignore-maxmemory slave-lazy-flush "
               "slave-read-only slave-serve-stale-data min-replicas-max-lag min-slaves-max-lag "
               "dual-channel-replication-enabled propagation-error-behavior lua-replicate-commands "
               "bind-source-addr availability-zone import-mode"),
@@ -157,7 +163,7 @@ static const struct redis_setting REDIS_TABLE[] = {
               "activedefrag active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us "
               "active-defrag-ignore-bytes active-defrag-max-scan-fields "
               "active-defrag-threshold-lower active-defrag-threshold-upper jemalloc-bg-thread "
-              "disable-thp oom-score-adj oom-score-adj-values"),
+              "disable-thp oom-score-adj-values"),
     NO_EFFECT("it tunes the process of Redis",
               "hz dynamic-hz tcp-backlog tcp-keepalive mptcp socket-mark-id io-threads-do-reads "
               "lookahead prefetch-batch-max-size max-new-connections-per-cycle "
@@ -169,7 +175,7 @@ static const struct redis_setting REDIS_TABLE[] = {
     NO_EFFECT("it is for a feature that simple-kv lacks",
               "rdma-bind rdma-completion-vector rdma-rx-size "
               "acl-pubsub-default enable-debug-command enable-module-command "
-              "enable-protected-configs extended-redis-compatibility locale-collate "
+              "enable-protected-configs extended-redis-compatibility "
               "latency-tracking latency-tracking-info-percentiles "
               "key-memory-histograms slowlog-entry-max-argc slowlog-entry-max-string-len "
               "commandlog-execution-slower-than commandlog-large-reply-max-len "

@@ -34,6 +34,7 @@ def test_the_command_line_of_the_image_of_redis(kv, tmp_path):
     with logged_in(node.port, "x") as client:
         client.value("SET", "k", "v")
         assert b"268435456" in client.ask("CONFIG", "GET", "maxmemory").raw
+        assert client.ask("CONFIG", "SET", "requirepass", "").is_error
     assert node.log().count("Redis setting hz has no effect") == 1
     node.stop().start().wait_ready()
     with logged_in(node.port, "x") as client:

@@ -27,6 +27,7 @@ struct setting {
     int64_t least, most;
     bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
     bool of_policy; /* maxmemory-policy: a name, also for the whole cluster */
+    bool is_password; /* CONFIG GET does not show its value */
     bool memory; /* accepts units: kb, mb, gb */
 };
 
@@ -153,7 +154,7 @@ static const struct setting settings[] = {
     {.name = "port", .read = port},
     {.name = "proto-max-bulk-len", .read = max_value},
     {.name = "replicaof", .text = ""},
-    {.name = "requirepass", .text = ""},
+    {.name = "requirepass", .text = "", .is_password = true},
     {.name = "save", .text = ""},
     {.name = "slowlog-log-slower-than",
      .read = slower_than,
@@ -319,7 +320,8 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
     if (is_settable(s))
         return true;
     config_value_of(call->clients, s, text);
-    if (bytes_equal(call->words[index + 1], bytes_text(text)))
+    bool is_hidden = s->is_password && call->clients->users.closed;
+    if (!is_hidden && bytes_equal(call->words[index + 1], bytes_text(text)))
         return true;
     reply_error(call->reply, SET_FAILED "can't set immutable config", s->name);
     return false;
