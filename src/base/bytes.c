@@ -119,3 +119,14 @@ struct bytes bytes_take_until(struct bytes *text, char end)
     *text = bytes_after(*text, at == NULL ? text->size : taken.size + 1);
     return taken;
 }
+
+struct bytes bytes_take_word(struct bytes *text)
+{
+    while (text->size > 0 && text->data[0] == ' ')
+        *text = bytes_after(*text, 1);
+    struct bytes word = bytes_of(text->data, 0);
+    while (word.size < text->size && text->data[word.size] != ' ')
+        word.size++;
+    *text = bytes_after(*text, word.size);
+    return word;
+}

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/disk/other_files.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -177,52 +178,54 @@ static int take_name(struct storage *s, const char *name)
 
 /* Files in a directory without data. Names are borrowed; NULL = none. */
 struct given {
-    uint32_t others, backups;
+    uint32_t others, backups; /* others: those that may have keys in another form */
     const char *other, *backup; /* the last one */
     struct segment_header header; /* of this backup */
     const char *unreadable;
     int error; /* of the unreadable file */
 };
 
-static int files_read_header(struct storage *s, struct disk_file *f, struct segment_header *h)
+/* Reads up to OTHER_FILE_BEGINNING_BYTES. Returns their number, or an error. */
+static int64_t files_read_beginning(struct storage *s, const char *name, uint8_t *at)
 {
-    uint8_t at[SEGMENT_HEADER_BYTES];
+    struct disk_file *f;
+    uint64_t file_bytes;
     size_t size = 0;
-    while (size < sizeof at) {
-        int64_t got = s->disk->read(s->disk, f, size, at + size, sizeof at - size);
-        if (got < 0)
-            return (int)got;
-        if (got == 0)
-            break;
+    int64_t got = s->disk->open(s->disk, name, &f, &file_bytes);
+    if (got != 0)
+        return got;
+    while (size < OTHER_FILE_BEGINNING_BYTES &&
+           (got = s->disk->read(s->disk, f, size, at + size, OTHER_FILE_BEGINNING_BYTES - size)) >
+               0)
         size += (size_t)got;
-    }
-    int outcome = segment_header_decode(h, bytes_of(at, size));
-    return outcome == 0 ? -EBADMSG : outcome;
+    s->disk->close(s->disk, f);
+    return got < 0 ? got : (int64_t)size;
 }
 
 static int files_look_at(struct storage *s, const char *name, struct given *g)
 {
     struct segment_header h;
-    struct disk_file *f;
-    uint64_t size;
+    uint8_t at[OTHER_FILE_BEGINNING_BYTES];
     if (storage_is_own_name(name))
         return 0;
-    g->others++;
-    g->other = name;
-    int error = storage_may_be_backup(name) ? s->disk->open(s->disk, name, &f, &size) : -EBADMSG;
-    if (error == 0) {
-        error = files_read_header(s, f, &h);
-        s->disk->close(s->disk, f);
+    int64_t size = files_read_beginning(s, name, at);
+    if (size < 0 && !other_file_is_harmless(name)) {
+        g->unreadable = name;
+        g->error = (int)size;
     }
-    if (error == -EPROTONOSUPPORT)
+    if (size < 0)
+        return 0;
+    struct bytes beginning = bytes_of(at, (size_t)size);
+    int outcome = storage_may_be_backup(name) ? segment_header_decode(&h, beginning) : 0;
+    if (outcome == -EPROTONOSUPPORT)
         return recovery_refuse_version(s, name);
-    if (error > 0 && h.kind != SEGMENT_JOURNAL) {
+    if (outcome > 0 && h.kind != SEGMENT_JOURNAL) {
         g->backups++;
         g->backup = name;
         g->header = h;
-    } else if (error < 0 && error != -EBADMSG) {
-        g->unreadable = name;
-        g->error = error;
+    } else if (other_file_has_backup_name(name) || other_file_may_have_keys(name, beginning)) {
+        g->others++;
+        g->other = name;
     }
     return 0;
 }
@@ -258,7 +261,7 @@ int recovery_keep_backup(struct storage *s)
     return 0;
 }
 
-/* Refuses to start empty next to unknown files: the operator probably expects their data. */
+/* Refuses to start empty next to files that may have keys: the operator probably expects their data. */
 static int files_refuse(struct storage *s, const struct given *g)
 {
     if (g->backups > 1)
@@ -283,7 +286,7 @@ static int find_backup(struct storage *s, const struct buffer *names)
     int error = 0;
     for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
         error = files_look_at(s, (const char *)buffer_bytes(names).data + at, &g);
-    if (error != 0 || g.others == 0)
+    if (error != 0 || (g.backups == 0 && g.others == 0 && g.error == 0))
         return error;
     if (g.backups == 1)
         return adopt(s, &g);

@@ -183,11 +183,25 @@ def test_what_was_synced_is_no_torn_tail_though_nothing_was_written_since(kv, tm
     assert done.returncode == 1 and "--salvage" in done.stderr, done.stderr
 
 
-def test_a_directory_of_other_files_is_not_begun_in(kv, tmp_path):
-    (tmp_path / "some.txt").write_text("not ours")
+def test_logs_settings_and_notes_do_not_stop_the_start(kv, tmp_path):
+    directory = tmp_path / "data"
+    directory.mkdir()
+    for name, content in {"redis.conf": b"port 1\n", "out": b'{"level":"info"}\n', "redis.log.2.gz": b"\x1f\x8b\0",
+                          "notes": b"* one\n", "empty": b"", "module.so": b"\x7fELF\0", "dump.rdb.md5": b"0a",
+                          "temp-7.rdb": b"REDIS0009\0"}.items():
+        (directory / name).write_bytes(content)
+    (directory / "redis.log").symlink_to("gone")
+    assert check(directory).returncode == 2
+    assert ready(kv.node(data_dir=directory)).cmd("SET", "k", "v") == "OK"
+
+
+@pytest.mark.parametrize("name, content", [("dump.rdb", b""), ("all.backup", b"Not found"), ("keys", b'{"key":"k"}'),
+                                           ("appendonly.aof.bak", b"*2\r\n$6\r\n"), ("all.xz", b"\xfd7zXZ\0")])
+def test_a_node_does_not_start_empty_beside_what_may_be_its_data(kv, tmp_path, name, content):
+    (tmp_path / name).write_bytes(content)
     done = kv.run("--port", 0, "--data-dir", tmp_path, deadline_s=20)
-    assert done.returncode == 1 and "some.txt, which is no backup" in done.stderr, done.stderr
-    (tmp_path / "more.txt").write_text("nor this")
+    assert done.returncode == 1 and f"{name}, which is no backup" in done.stderr, done.stderr
+    (tmp_path / "more").write_bytes(b"\0")
     done = kv.run("--port", 0, "--data-dir", tmp_path, deadline_s=20)
     assert done.returncode == 1 and "more than one other file" in done.stderr, done.stderr
 

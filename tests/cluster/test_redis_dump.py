@@ -278,3 +278,9 @@ def test_a_dump_above_the_memory_limit_is_named_with_both_figures(kv, tmp_path, 
     path = directory_with(tmp_path / "data", {"dump.rdb": dump_of({f"key{i}": "x" * 50 for i in range(30000)})})
     node = kv.node(data_dir=path, maxmemory="1mb", maxmemory_policy=policy)
     node.wait_log(rf"WARN +the data takes [\d.]+ MiB of memory, but --max-memory is 1.0 MiB, so the node {result}")
+
+
+def test_of_several_dumps_a_node_loads_the_one_that_redis_would(kv, tmp_path):
+    path = directory_with(tmp_path / "data", {name: dump_of({"k": name}) for name in ("dump.rdb.bak", "old.rdb")})
+    assert "leave only the one to start from" in refusal(kv, path)
+    assert kv.node(data_dir=directory_with(path, {"dump.rdb": dump_of({"k": "new"})})).cmd("GET", "k") == "new"

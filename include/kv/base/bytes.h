@@ -113,4 +113,7 @@ static inline void bytes_copy(struct bytes from, uint8_t *to)
 /* Removes the text up to and including the next `end`, and returns it without `end`. */
 struct bytes bytes_take_until(struct bytes *text, char end);
 
+/* Removes the next word and the blanks before it, and returns the word; empty if there is none. */
+struct bytes bytes_take_word(struct bytes *text);
+
 #endif

@@ -5,6 +5,7 @@
 #include "initial_dump.h"
 
 #include "kv/data/replica_log.h"
+#include "kv/disk/other_files.h"
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
 #include "kv/server/segment_file.h"
@@ -24,9 +25,6 @@
 /* At most this many files are named in the log. */
 #define OTHERS_TOLD 10u
 
-/* A file without control characters in its first bytes is a text. */
-#define TEXT_BYTES 512u
-
 struct finding {
     struct file_disk *disk;
     const struct options *options;
@@ -37,6 +35,7 @@ struct finding {
     bool packed;
     bool of_redis; /* it is a dump.rdb */
     uint32_t dumps; /* how many of the backups are */
+    bool has_named_dump; /* one of them has the name under which Redis would load it */
     struct aof_list aof; /* the append-only files of Redis */
     char other_aof[NAME_BYTES]; /* name of a further one, or of their directory; "" = none */
     struct buffer others; /* names of files that may contain keys in another form */
@@ -134,19 +133,6 @@ static bool is_backup(struct segment_file *f)
     return error == 0 ? f->reader.header.kind != SEGMENT_JOURNAL : f->plain.damage != NULL;
 }
 
-/* True for JSON, and for what is no text: compressed or encrypted files. People also keep notes and
- * checksums beside the data. */
-static bool may_contain_keys(struct bytes content)
-{
-    size_t size = content.size < TEXT_BYTES ? content.size : TEXT_BYTES;
-    for (size_t i = 0; i < size; i++) {
-        uint8_t c = content.data[i];
-        if (c == 0 || (c < ' ' && strchr("\t\n\f\r\033", c) == NULL))
-            return true;
-    }
-    return size > 0 && content.data[0] == '{';
-}
-
 /* Opens a directory in the data directory, or "." for itself. NULL: errno says why. */
 static DIR *open_listing(const struct file_disk *d, const char *name)
 {
@@ -206,7 +192,7 @@ static void initial_backup_look_at(struct finding *f, const char *name)
     mode_t type = type_of(f->disk, name);
     FILE *file = initial_backup_open_file(f->disk, name, &error);
     if (file == NULL) {
-        if (error != 0 && (type == S_IFREG || type == S_IFLNK)) {
+        if (error != 0 && !other_file_is_harmless(name) && (type == S_IFREG || type == S_IFLNK)) {
             snprintf(f->unreadable, sizeof f->unreadable, "%s", name);
             f->error = error;
         } else if (holds(f->disk, name, storage_is_data_name)) {
@@ -222,10 +208,11 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         snprintf(f->backup, sizeof f->backup, "%s", name);
         f->of_redis = is_of_redis(&segment);
         f->dumps += f->of_redis;
+        f->has_named_dump |= f->of_redis && strcmp(name, "dump.rdb") == 0;
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
-    } else if (backup || may_contain_keys(buffer_bytes(&segment.in))) {
+    } else if (backup || other_file_may_have_keys(name, buffer_bytes(&segment.in))) {
         char padded[NAME_BYTES] = "";
         snprintf(padded, sizeof padded, "%s", name);
         buffer_append(&f->others, bytes_of(padded, sizeof padded));
@@ -262,6 +249,10 @@ static int look_through(struct finding *f)
     }
     int error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : -errno;
     closedir(directory);
+    if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */
+        f->backups = f->dumps = 1;
+        snprintf(f->backup, sizeof f->backup, "%s", "dump.rdb");
+    }
     return error;
 }
 
