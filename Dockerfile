@@ -72,7 +72,7 @@ ENV KV_DATA_DIR=/data
 HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s \
     CMD ["simple-kv", "--healthcheck"]
 
-# The server is process 1 and needs no init: it starts no processes, and on SIGTERM it sends what it
+# The server is process 1 and needs no init: it reaps its processes, and on SIGTERM it sends what it
 # owes and exits with 0.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["docker-entrypoint.sh"]

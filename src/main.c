@@ -49,6 +49,8 @@ int main(int argc, char **argv)
     open_closed_streams();
     if (argc == 2 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
         return sync_answer_run(stdin, stdout, argv[1]);
+    if (argc == 3 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
+        return sync_answer_save(stdin, stdout, argv[1], argv[2]);
     struct options options;
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(&options, argc, argv, environ, error, sizeof error) != 0) {
@@ -68,7 +70,7 @@ int main(int argc, char **argv)
     if (options.export_json)
         return exchange_export(stdin, stdout, stderr);
     if (options.export_rdb)
-        return exchange_export_rdb(stdin, stdout, stderr);
+        return exchange_export_rdb(stdin, stdout, stderr, NULL);
     if (options.import_json && import_rdb_is_meant(stdin))
         return import_rdb(stdin, stdout, stderr, &options);
     if (options.import_json)

@@ -215,6 +215,7 @@ void node_turn(struct node *n, struct moment now)
     if (buffer_size(&n->clients.expired) > 0) /* before a peer's event about the key's next life */
         events_send_expired(&n->clients, now, NULL);
     pubsub_turn(&n->clients, now);
+    save_round_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
         guests_read(&n->clients, now);
     if (awaited_has_ready(&n->clients.awaited))

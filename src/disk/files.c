@@ -155,9 +155,9 @@ bool storage_is_own_name(const char *name)
 
 bool storage_may_be_backup(const char *name)
 {
-    static const char *const unfinished[] = {".part", ".partial", ".filepart", ".tmp", "~"};
-    for (size_t i = 0; i < sizeof unfinished / sizeof unfinished[0]; i++) {
-        if (ends_with(name, unfinished[i]))
+    static const char *const endings[] = {".kept", ".part", ".partial", ".filepart", ".tmp", "~"};
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+        if (ends_with(name, endings[i]))
             return false;
     }
     return !storage_is_own_name(name);

@@ -138,6 +138,16 @@ static int take_save(struct redis_translation *t, const struct redis_line *line)
     if (!off && (text[strspn(text, "0123456789 ")] != '\0' || strchr(text, ' ') == NULL))
         return redis_fail(t, t->origin,
                           "\"%.100s\": expected seconds and changes, such as 60 1, or \"\"", text);
+    /* As in Redis, the rules of several lines add up, and the command line replaces those of the file. */
+    char *rules = t->o->save_rules;
+    if (off || t->save_is_of_file != (line->path != NULL))
+        rules[0] = '\0';
+    const size_t used = strlen(rules), room = sizeof t->o->save_rules - used;
+    if (!off && (size_t)snprintf(rules + used, room, "%s%s", used == 0 ? "" : " ", text) >= room) {
+        rules[used] = '\0';
+        redis_ignore(t, t->origin, "there are too many rules");
+    }
+    t->save_is_of_file = line->path != NULL;
     t->save = off ? REDIS_SAVE_OFF : REDIS_SAVE_ON;
     return 0;
 }
@@ -321,6 +331,7 @@ static int take_line(void *user, struct redis_line *line)
         return redis_fail(t, t->origin,
                           "expected a name, an ordinary blank and a value, or # before a comment");
     const struct redis_setting *setting = redis_table_find(word, bytes);
+    t->has_settings = true;
     if (setting != NULL)
         return take_setting(t, setting, name, line);
     if (option_find(name, bytes) != NULL)

@@ -11,8 +11,9 @@
 #include <strings.h>
 #include <unistd.h>
 
-#define NOTE_BYTES_MAX 256
-#define OWN_PORT       8080 /* the default of --port */
+#define NOTE_BYTES_MAX   256
+#define REDIS_SAVE_RULES "3600 1 300 100 60 10000" /* the default of Redis */
+#define OWN_PORT         8080 /* the default of --port */
 
 int redis_fail(struct redis_translation *t, const char *origin, const char *format, ...)
 {
@@ -197,19 +198,16 @@ static bool is_in_data_dir(const struct options *o, const char *name)
     return access(path, F_OK) == 0;
 }
 
-/* The node looks for the files of Redis under their usual names only, and would start empty. */
-static int check_file_name(struct redis_translation *t, enum redis_slot slot, const char *usual)
+/* In the image, a command line of Redis can lack "redis-server". Then --data-dir comes from the environment. */
+static void finish_dump(struct redis_translation *t)
 {
-    const struct redis_kept *name = &t->kept[slot];
-    if (name->value[0] == '\0' || strcmp(name->value, usual) == 0)
-        return 0;
-    if (is_in_data_dir(t->o, name->value))
-        return redis_fail(t, name->origin,
-                          "the node would not see the data in \"%s/%s\"; rename it to %s, "
-                          "or move it out of --data-dir",
-                          t->o->data_dir, name->value, usual);
-    redis_note(t, "%s has no effect: the node names its files itself", name->origin);
-    return 0;
+    struct options *o = t->o;
+    const char *name = t->kept[REDIS_SLOT_DUMP_NAME].value;
+    const bool is_redis = t->is_server || (t->has_settings && !t->given[OPTION_DATA_DIR_ID]);
+    snprintf(o->dump_name, sizeof o->dump_name, "%s", name[0] != '\0' ? name : "dump.rdb");
+    o->writes_dump = is_redis || t->save != REDIS_SAVE_UNSET || name[0] != '\0';
+    if (is_redis && t->save == REDIS_SAVE_UNSET)
+        strcpy(o->save_rules, REDIS_SAVE_RULES);
 }
 
 /* Redis loads its dump.rdb even if it saves none. A node without --data-dir cannot. */
@@ -254,12 +252,19 @@ static int finish_disk(struct redis_translation *t)
     }
     if (t->save == REDIS_SAVE_OFF && !appends && !t->given[OPTION_DATA_DIR_ID])
         return stay_in_memory(t);
-    if (t->save != REDIS_SAVE_UNSET || kept_is(t, REDIS_SLOT_APPENDONLY, "no"))
-        redis_note(t, "save, appendonly: the node journals every write in --data-dir, and chooses "
-                      "when to make a snapshot");
+    if (kept_is(t, REDIS_SLOT_APPENDONLY, "no"))
+        redis_note(t, "appendonly no: the node still journals every write in --data-dir");
+    if (appends)
+        redis_note(t, "appendonly yes: the node writes its own journal, and no append-only files; "
+                      "a backup job must copy the dump");
     keep_append_only(t);
-    if (check_file_name(t, REDIS_SLOT_DUMP_NAME, "dump.rdb") != 0)
-        return -EINVAL;
+    const struct redis_kept *dump = &t->kept[REDIS_SLOT_DUMP_NAME];
+    if ((dump->value[0] == '.' || strchr(dump->value, '/') != NULL) &&
+        is_in_data_dir(t->o, dump->value))
+        return redis_fail(t, dump->origin,
+                          "the node would not see the data in \"%s/%s\"; rename it to dump.rdb",
+                          t->o->data_dir, dump->value);
+    finish_dump(t);
     return sync->value[0] == '\0' ? 0 : redis_set(t, sync->origin, OPTION_FSYNC_ID, sync->value);
 }
 

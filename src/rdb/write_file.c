@@ -1,6 +1,7 @@
 /* The frame of a dump.rdb:
  *
  *     "REDIS0009"
+ *     250, name, value               a fact about the file
  *     254, a length                  the database of the next keys
  *     [252, 8 bytes] type key value  a key, perhaps with its expiry in Unix ms
  *     255, 8 bytes                   the end, and the checksum of all bytes before the checksum */
@@ -10,11 +11,18 @@
 
 #include "kv/rdb/crc64.h"
 
-enum { MARK_EXPIRY_MS = 252, MARK_DATABASE = 254, MARK_END = 255 };
+enum { MARK_FACT = 250, MARK_EXPIRY_MS = 252, MARK_DATABASE = 254, MARK_END = 255 };
 
 void rdb_write_beginning(struct buffer *out)
 {
     buffer_append_text(out, "REDIS0009");
+}
+
+void rdb_write_fact(struct buffer *out, const char *name, const char *value)
+{
+    rdb_put_byte(out, MARK_FACT);
+    rdb_put_string(out, bytes_text(name));
+    rdb_put_string(out, bytes_text(value));
 }
 
 void rdb_write_database(struct buffer *out, uint64_t database)

@@ -105,7 +105,7 @@ static bool is_busy(const struct server *s)
     return node_is_busy(s->loop.node) || !list_is_empty(&s->loop.node->clients.ready) ||
            (s->loop.node->replica.loading && !s->loop.stopping) ||
            (storage != NULL && storage_is_busy(storage)) || periodic_is_busy(&s->periodic) ||
-           tls_is_busy(&s->loop.tls) || is_trimming(s);
+           tls_is_busy(&s->loop.tls) || is_trimming(s) || rdb_saver_is_busy(&s->saver);
 }
 
 /* Runs one turn. For the order of the steps, see node_turn() in kv/node.h. */
@@ -134,6 +134,7 @@ static void server_on_turn(uv_prepare_t *turn)
     dial_due(s, now);
     node_end_turn(s->loop.node, now);
     periodic_step(&s->periodic);
+    rdb_saver_step(&s->saver);
     loop_check_disk(&s->loop);
     loop_log_notices(&s->loop);
     if (is_busy(s) || !io_may_wait(&s->loop.io))
@@ -209,6 +210,7 @@ static void on_tick(uv_timer_t *timer)
     }
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
+    rdb_saver_tick(&s->saver);
     discover_tick(&s->discover);
     probes_tick(&s->loop);
     list_for_each (dialing, &s->loop.dials) {
@@ -279,6 +281,9 @@ static void stop_step(struct server *s)
     }
     bool stopped = (overdue || !owed) && persistence_stop(&s->persistence);
     if ((!overdue && (owed || !stopped)) || (!stopped && persistence_must_finish(&s->persistence)))
+        return;
+    /* Once the journal is safe, it does no harm if the process is killed during the last save. */
+    if (!rdb_saver_stop(&s->saver, stopped))
         return;
     if (owed || !stopped)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
@@ -509,6 +514,7 @@ static int run_loop(struct server *s)
         exit(1); /* handles of the event loop still use the node, so it cannot be freed */
     credentials_begin(&s->credentials);
     host_begin(&s->host, &s->loop, port);
+    rdb_saver_open(&s->saver, &s->host, s->persistence.disk.directory);
     start_handles(s);
     log_start(s, port, leader_port);
     uv_run(&s->loop.uv, UV_RUN_DEFAULT);

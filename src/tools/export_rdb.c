@@ -95,10 +95,12 @@ static int rdb_export_end_key(struct exchange *x)
     return result != 0 ? result : rdb_export_send(e, buffer_bytes(&e->writer.body));
 }
 
-static int rdb_export_all(struct rdb_export *e)
+static int rdb_export_all(struct rdb_export *e, const char *repl_id)
 {
     static const struct export_format RDB = {.add = rdb_export_add, .end_key = rdb_export_end_key};
     rdb_write_beginning(&e->x.buffer);
+    if (repl_id != NULL)
+        rdb_write_fact(&e->x.buffer, "repl-id", repl_id);
     int result = export_keys(&e->x, &RDB);
     if (result == 0)
         result = rdb_export_flush(e);
@@ -108,12 +110,12 @@ static int rdb_export_all(struct rdb_export *e)
     return rdb_export_flush(e);
 }
 
-int exchange_export_rdb(FILE *in, FILE *out, FILE *messages)
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id)
 {
     struct rdb_export e = {.keys = 0};
     exchange_begin(&e.x, in, out, messages);
     rdb_writer_init(&e.writer, &e.x.allocator);
-    int result = rdb_export_all(&e);
+    int result = rdb_export_all(&e, repl_id);
     rdb_writer_close(&e.writer);
     if (exchange_end(&e.x, result) != 0)
         return 1;

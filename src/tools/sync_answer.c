@@ -3,14 +3,21 @@
 
 #include "flat_file.h"
 
+#include "kv/server/own_dump.h"
 #include "kv/tools/export_rdb.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 
 #define MESSAGES_BYTES    4096u
 #define ANSWER_COPY_BYTES (64u << 10)
+
+/* If several nodes start from their saved dumps, only one must count: see kv/data/rdb_origin.h. Redis ignores an id of
+ * this length. */
+#define SAVED_REPL_ID "simple-kv"
 
 /* If the memory of a container runs out, the kernel must end this process, not the node. */
 static void offer_to_oom_killer(void)
@@ -49,21 +56,50 @@ static const char *last_message(const char *messages)
     return messages;
 }
 
+static void prepare_process(const char *directory)
+{
+    offer_to_oom_killer();
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* it must not replace a dump of the node's next run */
+    if (directory[0] != '\0')
+        setenv("TMPDIR", directory, 0);
+}
+
+/* Returns NULL, or the reason of a failure, which may be in `text`. text: zeroed. */
+static const char *convert_backup(FILE *in, FILE *dump, const char *repl_id,
+                                  char text[MESSAGES_BYTES])
+{
+    FILE *messages = fmemopen(text, MESSAGES_BYTES - 1, "w");
+    if (messages == NULL)
+        return strerror(errno);
+    int status = exchange_export_rdb(in, dump, messages, repl_id);
+    fclose(messages);
+    return status == 0 ? NULL : last_message(text);
+}
+
 int sync_answer_run(FILE *in, FILE *out, const char *directory)
 {
     char text[MESSAGES_BYTES] = "";
-    offer_to_oom_killer();
-    if (directory[0] != '\0')
-        setenv("TMPDIR", directory, 0);
+    prepare_process(directory);
     FILE *dump = flat_file_temporary();
-    FILE *messages = dump == NULL ? NULL : fmemopen(text, sizeof text - 1, "w");
-    int status = messages == NULL ? answer_error(out, strerror(errno)) : 0;
-    if (messages != NULL) {
-        status = exchange_export_rdb(in, dump, messages);
-        fclose(messages);
-        status = status == 0 ? answer_dump(out, dump) : answer_error(out, last_message(text));
-    }
-    if (dump != NULL)
-        fclose(dump);
+    if (dump == NULL)
+        return answer_error(out, strerror(errno));
+    const char *reason = convert_backup(in, dump, NULL, text);
+    int status = reason == NULL ? answer_dump(out, dump) : answer_error(out, reason);
+    fclose(dump);
     return status;
+}
+
+int sync_answer_save(FILE *in, FILE *out, const char *directory, const char *name)
+{
+    char text[MESSAGES_BYTES] = "";
+    struct own_dump d;
+    prepare_process(directory);
+    int error = own_dump_create(&d, directory);
+    const char *reason =
+        error != 0 ? strerror(-error) : convert_backup(in, d.file, SAVED_REPL_ID, text);
+    error = reason == NULL ? own_dump_publish(&d, name) : 0;
+    reason = error != 0 ? strerror(-error) : reason;
+    own_dump_close(&d);
+    fprintf(out, "%c%s\n", reason == NULL ? '+' : '-', reason == NULL ? d.kept : reason);
+    return reason != NULL;
 }

@@ -50,6 +50,19 @@ FIXTURE_TEST(redis_units_work_in_our_options)
     assert_int_equal(f->o.max_value_bytes, 1000000);
 }
 
+FIXTURE_TEST(redis_save_rules_add_up_and_have_the_default_of_redis)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "save 1 2\nsave \"\"\nsave 900 1\nsave 60 5\n");
+    assert_string_equal(f->o.save_rules, "900 1 60 5");
+    assert_accepted(f, ARGUMENTS(f->path, "--save", "7", "8"), NULL);
+    assert_string_equal(f->o.save_rules, "7 8");
+    assert_accepted(f, ARGUMENTS("--requirepass", "x"), IMAGE);
+    assert_string_equal(f->o.save_rules, "3600 1 300 100 60 10000");
+    assert_accepted(f, ARGUMENTS("--maxmemory", "1gb", "--data-dir", "/a"), NULL);
+    assert_false(f->o.writes_dump);
+}
+
 FIXTURE_TEST(redis_port_is_the_leader_port_of_the_image)
 {
     struct fixture *f = *state;
@@ -176,7 +189,7 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         {"port 0", "1 to 65535"},
         {"bind 10.0.0.1 redis", "numeric address"},
         {"unixsocketperm 778\nunixsocket /s", "such as 770"},
-        {"dbfilename null\ndir /dev", "rename it to dump.rdb"},
+        {"dbfilename dev/null\ndir /", "rename it to dump.rdb"},
         {"maxmemory 1.5gb", "such as 256mb"},
         {"maxmemory 99999999999999999gb", "such as 256mb"},
         {"maxmemory-policy lru", "volatile-ttl"},

@@ -8,8 +8,10 @@
 #include "kv/client/command.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/host.h"
+#include "kv/client/rdb_saves.h"
 #include "kv/client/resp.h"
 #include "kv/client/route.h"
+#include "kv/client/save_round.h"
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
 #include "kv/client/throttle.h"
@@ -85,6 +87,8 @@ struct clients {
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
+    struct rdb_saves rdb_saves;
+    struct save_round save_round;
     char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */
     struct known_estimate estimates[CLIENTS_ESTIMATES]; /* by their digests */
 };

@@ -281,7 +281,7 @@ bool storage_is_data_name(const char *name);
 bool storage_is_own_name(const char *name);
 
 /* True if a file with this name could be a backup that an operator has put into the data directory.
- * False for all files of the storage, hidden files, and unfinished copies. */
+ * False for all files of the storage, hidden files, unfinished copies, and dumps that a save has kept. */
 bool storage_may_be_backup(const char *name);
 
 /* Returns the storage, or NULL if out of memory. The node is then loading until storage_recover()

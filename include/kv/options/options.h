@@ -77,6 +77,9 @@ struct options {
     /* Which files of Redis a node without keys loads. "" = the default name of Redis. */
     enum options_append_only append_only;
     char append_dir[OPTIONS_TEXT_MAX], append_name[OPTIONS_TEXT_MAX];
+    char dump_name[OPTIONS_TEXT_MAX]; /* Redis' dbfilename */
+    char save_rules[OPTIONS_TEXT_MAX]; /* Redis' save: pairs of seconds and changes */
+    bool writes_dump; /* the settings are those of a Redis, whose operator expects this file */
     char backup_dir[OPTIONS_TEXT_MAX]; /* "" = no periodic backups */
     uint64_t backup_interval_ms; /* at least 1000 */
     uint32_t backup_keep; /* at least 1 */

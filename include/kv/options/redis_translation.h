@@ -18,6 +18,8 @@ struct redis_translation {
     bool is_server; /* see struct redis_command */
     enum { REDIS_SAVE_UNSET, REDIS_SAVE_OFF, REDIS_SAVE_ON } save;
     bool has_max_value;
+    bool has_settings;
+    bool save_is_of_file; /* the last setting `save` */
     struct redis_kept kept[REDIS_SLOTS];
     struct redis_kept password; /* in the setting "user default" */
     struct redis_kept digest; /* of the password in the setting "user default" */

@@ -8,6 +8,9 @@
 /* Each function appends to `out`. The caller takes the bytes from there, and keeps the checksum of the whole file. */
 void rdb_write_beginning(struct buffer *out);
 
+/* A fact about the file. Facts come before the keys. */
+void rdb_write_fact(struct buffer *out, const char *name, const char *value);
+
 /* The keys that follow are in this database. A file can return to a database. */
 void rdb_write_database(struct buffer *out, uint64_t database);
 

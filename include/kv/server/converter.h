@@ -1,4 +1,4 @@
-/* Runs the converters of SYNC (kv/client/host.h). Each is a process of this program, behind a pair of sockets.
+/* Runs the converters of SYNC (kv/client/host.h) and of saves. Each is a process of this program, behind a pair of sockets.
  *
  * The process does the slow work with files, and gives all its memory back. It is started anew, not forked, so it shares
  * no pages with the node. */
@@ -7,7 +7,8 @@
 
 #include "kv/client/host.h"
 
-/* The argv[0] of such a process. Its one argument is a directory for temporary files, or empty. */
+/* The argv[0] of such a process. Its one argument is a directory for temporary files, or empty. For a save, it is
+ * the data directory, and the name of the dump follows. */
 #define CONVERTER_PROGRAM_NAME "simple-kv-sync"
 
 /* Further requests are refused while so many processes run. */
@@ -15,5 +16,13 @@
 
 /* Its owner is a struct host of process.h. */
 extern const struct node_converter converter_processes;
+
+struct host;
+
+/* Starts the process of a save (kv/tools/sync_answer.h), whatever CONVERTERS_MAX is. Use it with converter_processes.
+ *
+ * waits    borrowed until close(); the converter sets it with -EAGAIN, and clears it when it is time to try again
+ * Returns  NULL with a reason in *why. */
+void *converter_open_save(struct host *h, bool *waits, const char **why);
 
 #endif

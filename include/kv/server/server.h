@@ -12,6 +12,7 @@
 #include "kv/server/loop.h"
 #include "kv/server/persistence.h"
 #include "kv/server/process.h"
+#include "kv/server/rdb_saver.h"
 #include "kv/server/slabs.h"
 #include "kv/server/systemd.h"
 
@@ -28,6 +29,7 @@ struct server {
     struct systemd systemd;
     struct persistence persistence;
     struct periodic periodic;
+    struct rdb_saver saver;
     struct credentials credentials;
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */

@@ -6,7 +6,7 @@
 
 /* Converts a backup or snapshot, compressed or not, and writes the number of keys to `messages`. Keeps one key at a time
  * in memory. Returns the exit status: 0, or 1 with the reason written to `messages`. The file then lacks its end, so no
- * server loads it. */
-int exchange_export_rdb(FILE *in, FILE *out, FILE *messages);
+ * server loads it. repl_id: names the source of the data in the file; NULL = none. */
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id);
 
 #endif

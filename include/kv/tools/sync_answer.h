@@ -1,4 +1,4 @@
-/* The process of a converter (kv/server/converter.h): turns a backup into the answer to SYNC. */
+/* The process of a converter (kv/server/converter.h): turns a backup into the answer to SYNC, or into the node's dump. */
 #ifndef KV_TOOLS_SYNC_ANSWER_H
 #define KV_TOOLS_SYNC_ANSWER_H
 
@@ -9,5 +9,9 @@
  * directory  for these files, unless TMPDIR is set; "" = /tmp
  * Returns    the exit status. */
 int sync_answer_run(FILE *in, FILE *out, const char *directory);
+
+/* Replaces the dump `name` in the data directory. Writes one line: "+" and the new name of a dump that it has kept, if
+ * any (kv/server/own_dump.h); or "-" and a reason. Returns the exit status. */
+int sync_answer_save(FILE *in, FILE *out, const char *directory, const char *name);
 
 #endif

@@ -360,7 +360,10 @@ void pubsub_turn(struct clients *clients, struct moment now)
     clients->pushed_bytes = 0;
     while (!pubsub_waits(clients->pushed_bytes) &&
            (size = messages_read(buffer_bytes(arrived), &m)) > 0) {
-        deliver_to_all(&(struct delivery){.clients = clients, .now = now, .message = &m});
+        if (save_round_owns(&m))
+            save_round_receive(clients, now, m.text);
+        else
+            deliver_to_all(&(struct delivery){.clients = clients, .now = now, .message = &m});
         buffer_consume(arrived, size);
         if (buffer_size(arrived) == 0)
             buffer_close(arrived);

@@ -189,6 +189,10 @@ static void publish(struct command_call *call, enum topic_kind kind)
     struct message m = {.kind = kind, .channel = call->words[1], .text = call->words[2]};
     if (!may_use_all(call, kind, 1, 1, false))
         return;
+    if (save_round_owns(&m)) {
+        reply_error(call->reply, "the nodes use this shard channel; choose another name");
+        return;
+    }
     struct session *caller = call->session->caller; /* of a script */
     uint64_t clients =
         pubsub_publish(call->clients, call->now, caller != NULL ? caller : call->session, &m);

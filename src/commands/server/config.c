@@ -13,8 +13,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define VALUE_BYTES    64u
-#define SETTABLE_MAX   8u
+#define VALUE_BYTES    4096u /* enough for a path */
+#define SETTABLE_MAX   9u
 #define SET_FAILED     "CONFIG SET failed (possibly related to argument '%s') - "
 #define NO_MEMORY_TEXT "argument must be a memory value"
 
@@ -27,6 +27,7 @@ struct setting {
     int64_t least, most;
     bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
     bool of_policy; /* maxmemory-policy: a name, also for the whole cluster */
+    bool of_rules; /* save: pairs of numbers */
     bool is_password; /* CONFIG GET does not show its value */
     bool memory; /* accepts units: kb, mb, gb */
 };
@@ -119,6 +120,27 @@ static const char *append_only(const struct clients *clients)
     return clients->storage != NULL ? "yes" : "no";
 }
 
+static const char *data_directory(const struct clients *clients)
+{
+    return clients->rdb_saves.directory != NULL ? clients->rdb_saves.directory : "";
+}
+
+static const char *dump_name(const struct clients *clients)
+{
+    return clients->rdb_saves.name != NULL ? clients->rdb_saves.name : "";
+}
+
+static const char *save_rules(const struct clients *clients)
+{
+    return clients->rdb_saves.rules;
+}
+
+static void set_save_rules(struct clients *clients, struct bytes text)
+{
+    bytes_copy(text, (uint8_t *)clients->rdb_saves.rules);
+    clients->rdb_saves.rules[text.size] = 0;
+}
+
 static const char *cluster_enabled(const struct clients *clients)
 {
     return clients->shards != NULL ? "yes" : "no";
@@ -139,6 +161,8 @@ static const struct setting settings[] = {
     {.name = "cluster-enabled", .read_text = cluster_enabled},
     {.name = "daemonize", .text = "no"},
     {.name = "databases", .read = config_databases},
+    {.name = "dbfilename", .read_text = dump_name},
+    {.name = "dir", .read_text = data_directory},
     {.name = "latency-monitor-threshold",
      .read = latency_threshold,
      .write = set_latency_threshold,
@@ -155,7 +179,7 @@ static const struct setting settings[] = {
     {.name = "proto-max-bulk-len", .read = max_value},
     {.name = "replicaof", .text = ""},
     {.name = "requirepass", .text = "", .is_password = true},
-    {.name = "save", .text = ""},
+    {.name = "save", .read_text = save_rules, .of_rules = true},
     {.name = "slowlog-log-slower-than",
      .read = slower_than,
      .write = set_slower_than,
@@ -226,11 +250,12 @@ static void cmd_config_get(struct command_call *call)
 struct change {
     const struct setting *setting;
     int64_t value;
+    struct bytes text;
 };
 
 static bool is_settable(const struct setting *s)
 {
-    return s->write != NULL || s->of_events || s->of_policy;
+    return s->write != NULL || s->of_events || s->of_policy || s->of_rules;
 }
 
 static const struct setting *find_setting(struct bytes name)
@@ -276,6 +301,19 @@ static bool parse_policy(struct command_call *call, struct bytes word, struct ch
     return known;
 }
 
+static bool parse_rules(struct command_call *call, struct bytes word, struct change *change)
+{
+    change->text = word;
+    if (!rdb_saves_are_rules(word))
+        reply_error(call->reply, SET_FAILED "Invalid save parameters", change->setting->name);
+    else if (word.size > 0 && call->clients->rdb_saves.name == NULL)
+        reply_error(call->reply, SET_FAILED "this node writes no dump; start it with --save",
+                    change->setting->name);
+    else
+        return true;
+    return false;
+}
+
 /* Parses the new value of change->setting, or replies with an error. */
 static bool parse_value(struct command_call *call, struct bytes word, struct change *change)
 {
@@ -284,6 +322,8 @@ static bool parse_value(struct command_call *call, struct bytes word, struct cha
         return parse_events(call, word, change);
     if (s->of_policy)
         return parse_policy(call, word, change);
+    if (s->of_rules)
+        return parse_rules(call, word, change);
     if (s->memory && !parse_memory(word, &change->value)) {
         reply_error(call->reply, SET_FAILED NO_MEMORY_TEXT, s->name);
         return false;
@@ -351,6 +391,8 @@ static void cmd_config_set(struct command_call *call)
             events_set(call->clients, call->now, (unsigned)changes[i].value);
         else if (changes[i].setting->of_policy)
             evict_set_policy(call->clients, call->now, (enum eviction_policy)changes[i].value);
+        else if (changes[i].setting->of_rules)
+            set_save_rules(call->clients, changes[i].text);
         else
             changes[i].setting->write(call->clients, changes[i].value);
     }

@@ -16,6 +16,7 @@ struct facts {
     struct node_process process; /* zeros if host.process is NULL */
     struct buffer *out;
     bool is_sharded; /* the client that asks: shards.h */
+    bool of_leader_port; /* the same client */
     bool metrics; /* print metrics, not lines of INFO */
 };
 
@@ -57,8 +58,15 @@ const char *config_sync_name(const struct clients *clients);
 /* info.c: prints those facts of INFO that are metrics. */
 void info_print_metrics(const struct facts *f);
 
-/* saving.c: when the last snapshot began, in Unix seconds. Before the first one, when the node started, as in Redis. */
-uint64_t saving_last_s(const struct clients *clients);
+/* What LASTSAVE and the rdb_ fields of INFO say: about the dump.rdb if the node writes one, otherwise about snapshots. */
+struct saving_state {
+    uint64_t last_s; /* Unix time; before the first save, that of the start, as in Redis */
+    uint64_t changes, count;
+    bool is_running, has_failed;
+};
+
+/* saving.c */
+struct saving_state saving_state_of(const struct clients *clients, bool of_leader_port);
 
 /* slots.c: prints the facts about the shards. */
 void slots_tell(const struct facts *f);

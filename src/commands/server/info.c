@@ -130,7 +130,7 @@ static bool snapshot_is_running(const struct storage_snapshot *p)
     return p->wanted || p->dump.stage != DUMP_FILE_NONE;
 }
 
-/* Redis' AOF fields describe the journal, its RDB fields the snapshots. A snapshot also does the job of a rewrite. */
+/* Redis' AOF fields describe the journal. A snapshot does the job of a rewrite. */
 static void tell_persistence(const struct facts *f)
 {
     const struct clients *clients = f->clients;
@@ -140,14 +140,12 @@ static void tell_persistence(const struct facts *f)
     fact_info(f, "async_loading", 0);
     if (clients->replica->loading && storage != NULL)
         fact_text(f, "loading_loaded_perc", "%u.00", clients->replica->loading_percent);
-    fact_info(f, "rdb_changes_since_last_save",
-              clients->replica->changed_records -
-                  (storage == NULL ? 0 : storage->snapshot.saved_records));
-    fact_info(f, "rdb_bgsave_in_progress",
-              storage != NULL && snapshot_is_running(&storage->snapshot));
-    fact_info(f, "rdb_last_save_time", saving_last_s(clients));
-    fact_text(f, "rdb_last_bgsave_status", "%s", status);
-    fact_info(f, "rdb_saves", storage == NULL ? 0 : storage->snapshots);
+    struct saving_state saving = saving_state_of(clients, f->of_leader_port);
+    fact_info(f, "rdb_changes_since_last_save", saving.changes);
+    fact_info(f, "rdb_bgsave_in_progress", saving.is_running);
+    fact_info(f, "rdb_last_save_time", saving.last_s);
+    fact_text(f, "rdb_last_bgsave_status", "%s", saving.has_failed ? "err" : "ok");
+    fact_info(f, "rdb_saves", saving.count);
     fact_info(f, "aof_enabled", storage != NULL);
     fact_info(f, "aof_rewrite_in_progress", 0);
     fact_info(f, "aof_rewrite_scheduled", 0);
@@ -499,6 +497,7 @@ void cmd_info(struct command_call *call)
     buffer_init(&text, call->replica->allocator);
     struct facts f = facts_of(call->clients, call->now, &text, false);
     f.is_sharded = call->session->is_sharded;
+    f.of_leader_port = call->session->of_leader_port;
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (!is_asked_for(call, &SECTIONS[i]))
             continue;

@@ -23,7 +23,8 @@ static void cmd_time(struct command_call *call)
     reply_value_text(call->reply, rest);
 }
 
-/* The journal has all writes anyway. So NOSAVE only matters to a script that does not end. There is no reply. */
+/* The journal has all writes anyway. So NOSAVE only matters to the dump.rdb, and to a script that does not end.
+ * There is no reply. */
 static void cmd_shutdown(struct command_call *call)
 {
     bool discards = call->word_count == 2 && command_word_is(call, 1, "NOSAVE");
@@ -38,6 +39,8 @@ static void cmd_shutdown(struct command_call *call)
         command_refuse_busy(call);
     } else {
         scripts_abandon(call->clients);
+        if (call->word_count == 2)
+            call->clients->rdb_saves.at_stop = saves ? RDB_STOP_SAVE : RDB_STOP_NOSAVE;
         call->clients->shutdown_wanted = call->quit = true;
     }
 }

@@ -17,7 +17,8 @@
 
 struct converter {
     struct host *host;
-    struct session *session;
+    struct session *session; /* of SYNC; NULL for a save */
+    bool *waits; /* of a save */
     pid_t pid;
     int fd;
     uv_poll_t poll;
@@ -62,7 +63,8 @@ static void converter_close(void *converter)
 static int converter_spawn(struct converter *c, int fd)
 {
     posix_spawn_file_actions_t actions;
-    char name[] = CONVERTER_PROGRAM_NAME, directory[OPTIONS_TEXT_MAX];
+    char name[] = CONVERTER_PROGRAM_NAME, directory[OPTIONS_TEXT_MAX], dump[OPTIONS_TEXT_MAX];
+    snprintf(dump, sizeof dump, "%s", c->host->loop->options->dump_name);
     snprintf(directory, sizeof directory, "%s", c->host->loop->options->data_dir);
     int error = posix_spawn_file_actions_init(&actions);
     if (error != 0)
@@ -75,7 +77,8 @@ static int converter_spawn(struct converter *c, int fd)
     /* This path also works after an upgrade has replaced the program. */
     if (error == 0)
         error = posix_spawn(&c->pid, "/proc/self/exe", &actions, NULL,
-                            (char *[]){name, directory, NULL}, environ);
+                            (char *[]){name, directory, c->session == NULL ? dump : NULL, NULL},
+                            environ);
     posix_spawn_file_actions_destroy(&actions);
     return error;
 }
@@ -97,13 +100,8 @@ static int converter_start(struct converter *c)
     return 0;
 }
 
-static void *converter_open(void *owner, struct session *s, const char **why)
+static struct converter *converter_new(struct host *h, struct session *s, const char **why)
 {
-    struct host *h = owner;
-    if (h->converters >= CONVERTERS_MAX) {
-        *why = "too many are under way; try again later";
-        return NULL;
-    }
     struct converter *c = allocator_zalloc(&h->loop->allocator, sizeof *c);
     if (c != NULL)
         *c = (struct converter){.host = h, .session = s};
@@ -117,6 +115,23 @@ static void *converter_open(void *owner, struct session *s, const char **why)
     return c;
 }
 
+static void *converter_open(void *owner, struct session *s, const char **why)
+{
+    struct host *h = owner;
+    if (h->converters < CONVERTERS_MAX)
+        return converter_new(h, s, why);
+    *why = "too many are under way; try again later";
+    return NULL;
+}
+
+void *converter_open_save(struct host *h, bool *waits, const char **why)
+{
+    struct converter *c = converter_new(h, NULL, why);
+    if (c != NULL)
+        c->waits = waits;
+    return c;
+}
+
 /* --- bytes --------------------------------------------------------------------------------- */
 
 /* After an error, the next read or write reports it. */
@@ -126,7 +141,10 @@ static void converter_on_ready(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     uv_poll_stop(poll);
-    job_wake(c->session);
+    if (c->session != NULL)
+        job_wake(c->session);
+    else
+        *c->waits = false;
 }
 
 static int64_t converter_result(struct converter *c, ssize_t size, int event)
@@ -135,6 +153,8 @@ static int64_t converter_result(struct converter *c, ssize_t size, int event)
         return size;
     if (errno != EAGAIN && errno != EINTR)
         return -errno;
+    if (c->session == NULL)
+        *c->waits = true;
     return uv_poll_start(&c->poll, event, converter_on_ready) == 0 ? -EAGAIN : -EIO;
 }
 

@@ -8,6 +8,7 @@
 #include "kv/disk/other_files.h"
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
+#include "kv/server/own_dump.h"
 #include "kv/server/segment_file.h"
 
 #include <dirent.h>
@@ -208,7 +209,7 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         snprintf(f->backup, sizeof f->backup, "%s", name);
         f->of_redis = is_of_redis(&segment);
         f->dumps += f->of_redis;
-        f->has_named_dump |= f->of_redis && strcmp(name, "dump.rdb") == 0;
+        f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
@@ -227,6 +228,13 @@ static bool is_of_aof(const struct finding *f, const char *name)
            holds(f->disk, name, initial_dump_is_aof_name);
 }
 
+/* The node's own dump is never newer than its journal, even if that has no keys. */
+static bool is_outdated(const struct finding *f, const char *name)
+{
+    return strcmp(name, f->options->dump_name) == 0 && own_dump_is(f->disk->directory, name) &&
+           holds(f->disk, ".", storage_is_data_name);
+}
+
 static int look_through(struct finding *f)
 {
     DIR *directory = open_listing(f->disk, ".");
@@ -238,20 +246,21 @@ static int look_through(struct finding *f)
         snprintf(name, sizeof name, "%s", entry->d_name);
         if (storage_is_data_name(name))
             buffer_append(&f->data, bytes_of(name, sizeof name));
-        else if (strcmp(name, f->aof.name) == 0)
+        else if (strcmp(name, f->aof.name) == 0 || is_outdated(f, name))
             continue;
         else if (!storage_is_own_name(name) && is_of_aof(f, name))
             snprintf(f->other_aof, sizeof f->other_aof, "%s", name);
         else if (!storage_is_own_name(name))
             initial_backup_look_at(f, name);
-        else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0)
+        else if (name[0] == '.' && strcmp(name, INITIAL_BACKUP_NAME) != 0 &&
+                 strcmp(name, OWN_DUMP_UNFINISHED) != 0)
             note_if_backup(f, name);
     }
     int error = buffer_failed(&f->data) || buffer_failed(&f->others) ? -ENOMEM : -errno;
     closedir(directory);
     if (f->has_named_dump && f->backups == f->dumps) { /* Redis ignores the others, too */
         f->backups = f->dumps = 1;
-        snprintf(f->backup, sizeof f->backup, "%s", "dump.rdb");
+        snprintf(f->backup, sizeof f->backup, "%s", f->options->dump_name);
     }
     return error;
 }
@@ -525,6 +534,8 @@ bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct
         error = use_files(&f, log);
     if (error == 0)
         tell_others(&f, log);
+    if (error == 0 && buffer_size(&f.data) == 0) /* "rm *" leaves the note of an earlier node */
+        unlinkat(d->directory, OWN_DUMP_NOTE, 0);
     aof_list_close(&f.aof);
     buffer_close(&f.data);
     buffer_close(&f.others);

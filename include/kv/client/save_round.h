@@ -1,0 +1,55 @@
+/* A round: SAVE or BGSAVE on the leader port lets all linked nodes write their dump.rdb.
+ *
+ * The leader runs the command, but the backup job copies the file of any node. So the save counts only when all of
+ * them have finished. The nodes talk in messages (kv/peer/messages.h) on a shard channel that clients cannot use:
+ *
+ *     offset  bytes
+ *          0      1  type: 1 = save, 2 = saved, 3 = failed
+ *          1      8  the round: a random number
+ *          9      8  the origin of the sender
+ *         17     16  type 1: the position of the log that the dump must have: term (8), stamp (8)
+ *
+ * Messages can be lost, so the leader repeats its request, and a node that has finished repeats its answer. */
+#ifndef KV_CLIENT_SAVE_ROUND_H
+#define KV_CLIENT_SAVE_ROUND_H
+
+#include "kv/base/moment.h"
+#include "kv/data/oplog.h"
+#include "kv/peer/members.h"
+
+#define SAVE_ROUND_CHANNEL "__simple-kv__:save"
+
+struct clients;
+struct message;
+
+/* Begins zeroed. */
+struct save_round {
+    /* On the leader: */
+    uint64_t begun, ended, succeeded; /* the number of the last such round */
+    uint64_t id;
+    uint64_t own_save; /* from rdb_saves_ask() */
+    uint64_t last_s; /* LASTSAVE of the leader port, while succeeded < begun */
+    uint64_t asked_mono_ms;
+    struct oplog_position needed;
+    uint64_t answered[MEMBERS_MAX]; /* origins */
+    uint32_t answers;
+    bool has_failed;
+
+    /* On its peers: */
+    uint64_t heard_id, heard_save;
+    bool owes_answer;
+};
+
+/* Begins a round, and returns its number. The last one must have ended. last_s: LASTSAVE until the round succeeds. */
+uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s);
+
+/* True for a message on SAVE_ROUND_CHANNEL. */
+bool save_round_owns(const struct message *m);
+
+/* Takes the text of a peer's message. Ignores a malformed one. */
+void save_round_receive(struct clients *clients, struct moment now, struct bytes text);
+
+/* Asks, answers, and ends the round. Call it once a turn. */
+void save_round_turn(struct clients *clients, struct moment now);
+
+#endif

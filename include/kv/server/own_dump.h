@@ -1,0 +1,34 @@
+/* The dump.rdb that a node writes into its data directory. All functions block.
+ *
+ * The node replaces only the dump that it has written last. Any other file of this name may be the only copy of its
+ * keys, even a dump that the node has read: the node or its cluster may have left some out. Such a file is kept as
+ * NAME.NUMBER.kept. To know its own dump, the node notes the last bytes, which are a checksum, in OWN_DUMP_NOTE. */
+#ifndef KV_SERVER_OWN_DUMP_H
+#define KV_SERVER_OWN_DUMP_H
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#define OWN_DUMP_NOTE       ".dump-checksum"
+#define OWN_DUMP_UNFINISHED ".dump-unfinished"
+#define OWN_DUMP_NAME_BYTES 300u
+
+struct own_dump {
+    int directory;
+    FILE *file; /* the caller writes the dump into it */
+    char kept[OWN_DUMP_NAME_BYTES]; /* the new name of the file that was in the way; "" = none */
+};
+
+/* Returns 0 or an error. Call own_dump_close() even then. */
+int own_dump_create(struct own_dump *d, const char *directory);
+
+/* Syncs the file, and gives it the name atomically. Returns 0 or an error. */
+int own_dump_publish(struct own_dump *d, const char *name);
+
+/* Removes the file, unless it was published. */
+void own_dump_close(struct own_dump *d);
+
+/* True if the file is the dump that the node has written last. directory: a descriptor. */
+bool own_dump_is(int directory, const char *name);
+
+#endif

@@ -1,0 +1,125 @@
+/* Asks the peers for their dumps, and answers the leader. */
+#include "kv/client/save_round.h"
+
+#include "kv/client/clients.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+#include "kv/peer/messages.h"
+
+#define REPEAT_MS 1000u
+
+/* Nodes with an older format write no dump, and would never answer. */
+#define ROUND_FORMAT RECORD_FORMAT
+
+enum round_type { ROUND_SAVE = 1, ROUND_SAVED, ROUND_FAILED };
+enum { AT_ID = 1, AT_ORIGIN = 9, AT_TERM = 17, AT_STAMP = 25, ROUND_TEXT_BYTES = 33 };
+
+static void round_send(struct clients *clients, struct moment now, enum round_type type,
+                       uint64_t id)
+{
+    uint8_t text[ROUND_TEXT_BYTES] = {(uint8_t)type};
+    put_u64(text + AT_ID, id);
+    put_u64(text + AT_ORIGIN, clients->replica->origin);
+    put_u64(text + AT_TERM, clients->save_round.needed.term);
+    put_u64(text + AT_STAMP, clients->save_round.needed.stamp);
+    const struct message m = {.kind = TOPIC_SHARD,
+                              .channel = bytes_text(SAVE_ROUND_CHANNEL),
+                              .text = bytes_of(text, sizeof text)};
+    messages_send(clients->mesh, now, &m);
+}
+
+uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t last_s)
+{
+    struct save_round *r = &clients->save_round;
+    const struct oplog *log = &clients->replica->log;
+    r->id = hash_mix(clients->replica->origin, ++r->begun);
+    r->needed = (struct oplog_position){log->term, log->term == 0 ? 0 : log->last};
+    r->own_save = rdb_saves_ask(&clients->rdb_saves, now, r->needed);
+    r->last_s = last_s;
+    r->answers = 0;
+    r->has_failed = false;
+    r->asked_mono_ms = now.mono_ms;
+    round_send(clients, now, ROUND_SAVE, r->id);
+    return r->begun;
+}
+
+static bool has_answered(const struct save_round *r, uint64_t origin)
+{
+    for (uint32_t i = 0; i < r->answers; i++) {
+        if (r->answered[i] == origin)
+            return true;
+    }
+    return false;
+}
+
+bool save_round_owns(const struct message *m)
+{
+    return m->kind == TOPIC_SHARD && bytes_equal(m->channel, bytes_text(SAVE_ROUND_CHANNEL));
+}
+
+void save_round_receive(struct clients *clients, struct moment now, struct bytes text)
+{
+    struct save_round *r = &clients->save_round;
+    if (text.size < ROUND_TEXT_BYTES)
+        return;
+    uint64_t id = get_u64(text.data + AT_ID), origin = get_u64(text.data + AT_ORIGIN);
+    struct oplog_position needed = {get_u64(text.data + AT_TERM), get_u64(text.data + AT_STAMP)};
+    if (text.data[0] == ROUND_SAVE) {
+        if (id != r->heard_id)
+            r->heard_save = rdb_saves_ask(&clients->rdb_saves, now, needed);
+        r->heard_id = id;
+        r->owes_answer = true;
+    } else if (id == r->id && r->answers < MEMBERS_MAX && !has_answered(r, origin)) {
+        r->answered[r->answers++] = origin;
+        r->has_failed |= text.data[0] != ROUND_SAVED;
+    }
+}
+
+static bool awaits_peer(const struct save_round *r, const struct members *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        if (m->sender != NULL && m->receiver != NULL && m->format >= ROUND_FORMAT &&
+            !has_answered(r, m->origin))
+            return true;
+    }
+    return false;
+}
+
+static void round_end(struct clients *clients)
+{
+    struct save_round *r = &clients->save_round;
+    const struct members *members = &clients->mesh->members;
+    r->ended = r->begun;
+    if (r->has_failed)
+        notice_add(&clients->replica->notices, NOTICE_WARN,
+                   "the save has failed on another node; its log says why");
+    else if (clients->rdb_saves.succeeded >= r->own_save)
+        r->succeeded = r->begun;
+    for (uint32_t i = 0; i < members->count && clients->rdb_saves.name != NULL; i++) {
+        const struct member *m = members->list[i];
+        if (m->forgotten_ms == 0 && !has_answered(r, m->origin))
+            notice_add(&clients->replica->notices, NOTICE_WARN,
+                       "%s has missed the save, so its dump is old; copy that of another node",
+                       m->name);
+    }
+}
+
+void save_round_turn(struct clients *clients, struct moment now)
+{
+    struct save_round *r = &clients->save_round;
+    const struct rdb_saves *s = &clients->rdb_saves;
+    if (r->owes_answer && s->ended >= r->heard_save) {
+        r->owes_answer = false;
+        round_send(clients, now, s->succeeded >= r->heard_save ? ROUND_SAVED : ROUND_FAILED,
+                   r->heard_id);
+    }
+    if (r->ended == r->begun)
+        return;
+    if (s->ended >= r->own_save && !awaits_peer(r, &clients->mesh->members)) {
+        round_end(clients);
+    } else if (now.mono_ms - r->asked_mono_ms >= REPEAT_MS) {
+        r->asked_mono_ms = now.mono_ms;
+        round_send(clients, now, ROUND_SAVE, r->id);
+    }
+}

@@ -1,0 +1,193 @@
+/* Feeds the process that writes the node's dump.rdb, and notes its answer. */
+#define _GNU_SOURCE /* realpath */
+#include "kv/server/rdb_saver.h"
+
+#include "kv/disk/storage.h"
+#include "kv/server/converter.h"
+#include "kv/server/own_dump.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define SAVE_STEP_BYTES (32u << 10)
+
+/* A save fails if the node lacks data for so long. */
+#define CATCH_UP_MS 30000u
+
+void rdb_saver_open(struct rdb_saver *s, struct host *h, int directory)
+{
+    const struct options *o = h->loop->options;
+    struct stat status;
+    *s = (struct rdb_saver){.host = h, .saves = &h->loop->node->clients.rdb_saves};
+    if (o->data_dir[0] == '\0')
+        return;
+    s->saves->directory = realpath(o->data_dir, s->directory) != NULL ? s->directory : o->data_dir;
+    bool exists = fstatat(directory, o->dump_name, &status, 0) == 0;
+    if (!o->writes_dump && !exists && faccessat(directory, OWN_DUMP_NOTE, F_OK, 0) != 0)
+        return;
+    unlinkat(directory, OWN_DUMP_UNFINISHED, 0);
+    s->saves->name = o->dump_name;
+    s->saves->may_be_old = true;
+    s->saves->last_s = exists ? (uint64_t)status.st_mtime : 0;
+    snprintf(s->saves->rules, sizeof s->saves->rules, "%s", o->save_rules);
+}
+
+/* --- one save ------------------------------------------------------------------------------ */
+
+static void end_feeding(struct rdb_saver *s)
+{
+    if (s->is_fed)
+        return;
+    s->is_fed = true;
+    dump_end(&s->dump);
+    buffer_close(&s->backup);
+    converter_processes.end_input(s->converter);
+}
+
+static void end_save(struct rdb_saver *s)
+{
+    s->saves->ended = s->saves->begun;
+    s->saves->ended_mono_ms = loop_now(s->host->loop).mono_ms;
+    if (s->converter == NULL)
+        return;
+    end_feeding(s);
+    converter_processes.close(s->converter);
+    s->converter = NULL;
+}
+
+static void fail_save(struct rdb_saver *s, const char *reason)
+{
+    log_write(&s->host->loop->log, LOG_LEVEL_WARN,
+              "cannot save %s: %s; the file lacks the latest writes", s->saves->name, reason);
+    end_save(s);
+}
+
+static void finish_save(struct rdb_saver *s, const char *kept)
+{
+    struct loop *l = s->host->loop;
+    s->saves->succeeded = s->saves->begun;
+    s->saves->count++;
+    s->saves->last_s = loop_now(l).wall_ms / 1000;
+    s->saves->saved_records = s->records;
+    s->saves->may_be_old = false;
+    if (kept[0] != '\0')
+        log_write(&l->log, LOG_LEVEL_WARN,
+                  "the earlier %s was not written by this node, and is now %s; delete it if you no "
+                  "longer need it",
+                  s->saves->name, kept);
+    log_write(&l->log, LOG_LEVEL_INFO, "saved %s", s->saves->name);
+    end_save(s);
+}
+
+/* An incomplete dump must not replace a complete one. */
+static bool lacks_data(const struct node *n)
+{
+    return n->replica.joining || n->replica.refilling || n->mesh.delta_source != NULL;
+}
+
+static void begin_save(struct rdb_saver *s, struct moment now)
+{
+    struct node *n = s->host->loop->node;
+    const struct segment_header header = {
+        .kind = SEGMENT_BACKUP, .created_ms = now.wall_ms, .origin = n->replica.origin};
+    bool lags =
+        lacks_data(n) || oplog_is_before(oplog_position_of(&n->replica.vector), s->saves->needed);
+    if (lags && !s->is_stopping && now.mono_ms - s->saves->wanted_mono_ms < CATCH_UP_MS)
+        return;
+    const char *why = "the node has not caught up";
+    s->saves->begun++;
+    s->waits = s->is_fed = false;
+    if (storage_is_own_name(s->saves->name) || strchr(s->saves->name, '/') != NULL)
+        why = "dbfilename must be a name such as dump.rdb";
+    else if (!lags)
+        s->converter = converter_open_save(s->host, &s->waits, &why);
+    if (s->converter == NULL) {
+        fail_save(s, why);
+        return;
+    }
+    memset(s->answer, 0, sizeof s->answer);
+    buffer_init(&s->backup, n->replica.allocator);
+    dump_begin(&s->dump, &n->replica, &header);
+}
+
+/* If the backup or the converter fails, the input ends early. The converter then answers with an error. */
+static void feed_backup(struct rdb_saver *s)
+{
+    if (buffer_size(&s->backup) == 0) {
+        if (!replica_take_store(s->dump.replica))
+            return;
+        dump_read(&s->dump, SAVE_STEP_BYTES, &s->backup);
+        s->records = s->dump.replica->changed_records;
+    }
+    int64_t taken = buffer_failed(&s->backup)
+                        ? -ENOMEM
+                        : converter_processes.write(s->converter, buffer_bytes(&s->backup));
+    if (taken > 0)
+        buffer_consume(&s->backup, (size_t)taken);
+    if (taken < 0 ? taken != -EAGAIN : s->dump.ended && buffer_size(&s->backup) == 0)
+        end_feeding(s);
+}
+
+static void read_answer(struct rdb_saver *s)
+{
+    size_t used = strlen(s->answer);
+    int64_t size = converter_processes.read(s->converter, (uint8_t *)s->answer + used,
+                                            sizeof s->answer - 1 - used);
+    if (size > 0 || size == -EAGAIN)
+        return;
+    s->answer[strcspn(s->answer, "\n")] = '\0';
+    if (s->answer[0] == '+')
+        finish_save(s, s->answer + 1);
+    else
+        fail_save(s,
+                  used > 0 ? s->answer + 1 : "its process has ended early, perhaps out of memory");
+}
+
+/* --- driven by the server ------------------------------------------------------------------ */
+
+void rdb_saver_tick(struct rdb_saver *s)
+{
+    struct loop *l = s->host->loop;
+    if (!l->stopping && !lacks_data(l->node) &&
+        rdb_saves_is_due(s->saves, &l->node->replica, loop_now(l)))
+        rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
+}
+
+void rdb_saver_step(struct rdb_saver *s)
+{
+    if (s->converter == NULL && s->saves->begun < s->saves->wanted)
+        begin_save(s, loop_now(s->host->loop));
+    if (s->converter == NULL || s->waits)
+        return;
+    if (s->is_fed)
+        read_answer(s);
+    else
+        feed_backup(s);
+}
+
+bool rdb_saver_is_busy(const struct rdb_saver *s)
+{
+    return s->converter != NULL && !s->waits;
+}
+
+bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
+{
+    struct loop *l = s->host->loop;
+    const struct replica *r = &l->node->replica;
+    if (!s->is_stopping) {
+        bool by_rules = s->saves->at_stop == RDB_STOP_BY_RULES && s->saves->rules[0] != '\0';
+        s->is_stopping = true;
+        s->may_wait = may_wait && !replica_is_paused(r); /* a script has left half a request */
+        end_save(s);
+        s->saves->wanted = s->saves->begun;
+        if (by_rules || s->saves->at_stop == RDB_STOP_SAVE)
+            rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
+    }
+    bool is_done = s->saves->ended == s->saves->wanted;
+    if (!is_done && !s->may_wait)
+        fail_save(s, "the node stops without waiting");
+    return is_done || !s->may_wait;
+}

@@ -1,0 +1,172 @@
+"""A node in place of a Redis keeps its dump.rdb current, for the backup job of this Redis."""
+
+import os
+import pathlib
+import shutil
+import signal
+import tempfile
+import time
+from contextlib import closing
+
+import pytest
+
+from kvtest import MIB, Cluster, eventually, free_ports
+from leadertest import connect, followers, start_cluster
+from redisdumps import contents, fill
+from resp import RedisServer, Resp, encode
+from test_append_only import commands
+from test_redis_dump import directory_with, dump_of
+from test_redis_settings import like_redis
+from test_sync import children
+
+
+def loaded(dump, read=lambda conn: conn.value("GET", "k")):
+    """What a Redis has that starts from a copy of the dump."""
+    with tempfile.TemporaryDirectory() as name:
+        shutil.copy(dump, f"{name}/dump.rdb")
+        with closing(RedisServer(pathlib.Path(name))) as server, server.connect() as conn:
+            return read(conn)
+
+
+def persistence(conn):
+    return dict(line.split(":") for line in conn.value("INFO", "persistence").decode().split() if ":" in line)
+
+
+def last_save(conn):
+    """Returns once a new save would change LASTSAVE."""
+    last = conn.value("LASTSAVE")
+    eventually(lambda: time.time() >= last + 1, 10, "the next second has begun")
+    return last
+
+
+def wait_saved(conn):
+    eventually(lambda: persistence(conn)["rdb_bgsave_in_progress"] == "0", 60, "the save has ended")
+    return persistence(conn)["rdb_last_bgsave_status"]
+
+
+def test_the_backup_job_of_a_redis_gets_the_current_data(kv, tmp_path):
+    dump = directory_with(tmp_path / "data", {"my.rdb": dump_of({"k": "old"}), "dump.rdb": dump_of({})}) / "my.rdb"
+    os.utime(dump, (1000, 1000))
+    dump.chmod(0o644)
+    node = like_redis(kv, "redis-server", "--dir", dump.parent, "--dbfilename", dump.name,
+                      "--leader-port", port := free_ports(1)[0])
+    with Resp(node.host, port) as conn:
+        assert conn.value("GET", "k") == b"old" and conn.value("LASTSAVE") == 1000
+        fill(conn)
+        conn.value("BGSAVE")
+        eventually(lambda: conn.value("LASTSAVE") != 1000, 60, "LASTSAVE changes")
+        assert loaded(dump, contents) == contents(conn) and dump.stat().st_mode & 0o777 == 0o644
+        assert persistence(conn).items() >= {"rdb_changes_since_last_save": "0", "rdb_saves": "1"}.items()
+        assert b"/".join(conn.value("CONFIG", "GET", name)[1] for name in ("dir", "dbfilename")) == bytes(dump)
+
+
+def test_a_rule_saves_also_the_writes_before_a_crash(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", save="1000 1")
+    node.cmd("SET", "k", "first")
+    node.kill()
+    with Resp(node.start().wait_ready().host, node.port) as conn:
+        assert conn.ask("CONFIG", "SET", "save", "1").is_error and node.number("rdb_saves") == 0
+        conn.value("CONFIG", "SET", "save", "1000 1 1 1")
+    for saves, value in (1, b"first"), (2, b"second"):
+        eventually(lambda saves=saves: node.number("rdb_saves") == saves, 30, "the rule saves")
+        assert loaded(tmp_path / "data/dump.rdb") == value
+        node.cmd("SET", "k", "second")
+
+
+@pytest.mark.parametrize("rules, words, expected", [("1000 1", [], b"new"), ("1000 1", ["NOSAVE"], b"old"),
+                                                    ("", [], b"old"), ("", ["SAVE"], b"new")])
+def test_a_node_saves_at_its_stop_if_redis_would_and_restarts_from_its_journal(kv, tmp_path, rules, words, expected):
+    node = kv.node(data_dir=tmp_path / "data", save=rules)
+    with Resp(node.host, node.port) as conn:
+        for request in ("SET", "k", "old"), ("SAVE",), ("SET", "k", "new"):
+            conn.value(*request)
+        conn.send(encode(["SHUTDOWN", *words]))
+        assert node.wait() == 0
+    assert loaded(tmp_path / "data/dump.rdb") == expected
+    assert node.start().wait_ready().cmd("GET", "k") == "new" and "WARN" not in node.log()
+
+
+def test_a_stop_in_the_middle_of_a_script_saves_nothing_and_says_so(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", save="1000 1", script_timeout="10ms", shutdown_timeout="10ms")
+    with Resp(node.host, node.port) as conn, Resp(node.host, node.port) as other:
+        conn.send(encode(["EVAL", "redis.call('SET', 'k', 'half') while true do end", 0]))
+        eventually(lambda: other.ask("PING").is_error, 30, "the script runs")
+        assert "cannot save dump.rdb" in node.stop().log() and not (tmp_path / "data/dump.rdb").exists()
+
+
+def test_a_node_without_keys_does_not_start_from_its_own_dump(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", save="")
+    for requests in ["SAVE"], ["SET k v", "SAVE", "FLUSHALL"]:
+        assert {node.cmd(request) for request in requests} == {"OK"} and (tmp_path / "data/dump.rdb").exists()
+        assert node.stop().start().wait_ready().number("keys") == 0 and "starting from" not in node.log()
+
+
+def test_a_dump_that_the_node_has_not_written_is_kept(kv, tmp_path):
+    dumps = [dump_of({"k": "beside the append-only file"}), dump_of({"k": "copied here later"})]
+    path = directory_with(tmp_path / "data", {"dump.rdb": dumps[0], "appendonly.aof": commands("SET k v")})
+    node = kv.node(data_dir=path, appendonly="yes")
+    assert node.cmd("SAVE") == node.stop().start().wait_ready().cmd("SAVE") == "OK"
+    (path / "dump.rdb").write_bytes(dumps[1])
+    assert node.cmd("SAVE") == "OK" and loaded(path / "dump.rdb") == b"v"
+    assert [file.read_bytes() for file in sorted(path.glob("*.kept"))] == dumps
+
+
+@pytest.mark.parametrize("number, status", [(signal.SIGCONT, "ok"), (signal.SIGKILL, "err")])
+def test_clients_work_during_a_save_and_the_file_is_always_whole(kv, tmp_path, number, status):
+    node, dump, keys = kv.node(data_dir=tmp_path / "data", save=""), tmp_path / "data/dump.rdb", range(50)
+    with Resp(node.host, node.port) as conn:
+        def count():
+            conn.value("EVAL", "for _, key in ipairs(KEYS) do redis.call('INCR', key) end", len(keys), *keys)
+
+        def stopped_in_a_save():
+            conn.ask("BGSAVE")
+            for child in children(node):
+                os.kill(child, signal.SIGSTOP)
+                unfinished = dump.with_name(".dump-unfinished")
+                if unfinished.exists() and unfinished.stat().st_size < MIB:
+                    return child
+                os.kill(child, signal.SIGCONT)
+            return None
+
+        count()
+        conn.value("SAVE")
+        conn.value("EVAL", "for i = 1, 30000 do redis.call('SET', 'fill' .. i, string.rep('x', 500)) end", 0)
+        child = eventually(stopped_in_a_save, 60, "the process of a save is stopped")
+        before = dump.read_bytes()
+        count()
+        assert b"already in progress" in conn.ask("BGSAVE").raw
+        os.kill(child, number)
+        while persistence(conn)["rdb_bgsave_in_progress"] == "1":
+            count()
+        assert wait_saved(conn) == status
+    assert status == "ok" or dump.read_bytes() == before
+    assert len({int(value) for value in loaded(dump, lambda redis: redis.value("MGET", *keys))}) == 1
+
+
+def test_a_save_on_the_leader_port_counts_when_all_nodes_have_their_dump(kv):
+    nodes = start_cluster(kv, save="", leader_timeout="1m")
+    entrance, other = followers(nodes)
+    with connect(entrance) as conn:
+        last = last_save(conn)
+        conn.send(encode(["SET", "k", "v"]) + encode(["BGSAVE"]))
+        assert not conn.reply().is_error and not conn.reply().is_error
+        eventually(lambda: conn.value("LASTSAVE") != last, 60, "LASTSAVE changes")
+        assert [node.number("rdb_saves") for node in nodes] == [1] * 3
+        assert [loaded(node.options["data_dir"] / "dump.rdb") for node in nodes] == [b"v"] * 3
+        (other.options["data_dir"] / ".dump-unfinished").mkdir()
+        last = last_save(conn)
+        assert conn.ask("SAVE").is_error and wait_saved(conn) == "err" and conn.value("LASTSAVE") == last
+        other.stop().wait_log("cannot save dump.rdb: File exists")
+        assert conn.value("SAVE") == b"OK" and wait_saved(conn) == "ok"
+        assert conn.ask("SPUBLISH", "__simple-kv__:save", "x").is_error
+
+
+def test_of_the_saved_dumps_of_several_nodes_only_one_counts(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data", save="")
+    for name, request in ("older", "RPUSH jobs a b"), ("newer", "LPOP jobs"):
+        node.cmd(request)
+        node.cmd("SAVE")
+        directory_with(tmp_path / name, {"dump.rdb": (tmp_path / "data/dump.rdb").read_bytes()})
+    first = kv.node(data_dir=tmp_path / "newer")
+    Cluster([first, kv.node(data_dir=tmp_path / "older", peers=first.address)]).wait_equal()
+    assert first.cmd("LLEN jobs") == "1"
