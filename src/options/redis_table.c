@@ -107,7 +107,7 @@ static const struct redis_setting REDIS_TABLE[] = {
            "default"),
     MISSED("the node loads a file that is cut off, and logs a warning", "aof-load-truncated",
            "yes"),
-    MISSED("the nodes elect the leader without it", "replica-priority slave-priority", "100"),
+    MISSED("use --leader-priority", "replica-priority slave-priority", "100"),
     MISSED("SORT and scripts compare bytes", "locale-collate", "|c|posix"),
     MISSED("set the score in the service or the container", "oom-score-adj", "no"),
     NO_EFFECT("the node has its own journal and snapshots",

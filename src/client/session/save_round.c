@@ -9,7 +9,7 @@
 #define REPEAT_MS 1000u
 
 /* Nodes with an older format write no dump, and would never answer. */
-#define ROUND_FORMAT RECORD_FORMAT
+#define ROUND_FORMAT 6u
 
 enum round_type { ROUND_SAVE = 1, ROUND_SAVED, ROUND_FAILED };
 enum { AT_ID = 1, AT_ORIGIN = 9, AT_TERM = 17, AT_STAMP = 25, ROUND_TEXT_BYTES = 33 };
