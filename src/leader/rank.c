@@ -79,12 +79,14 @@ void rank_update(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     const struct node_config *config = &mesh->replica->config;
     uint32_t was = e->rank;
+    /* A founder can hear of its seat before it hears that the candidate leads, and must not outrank it then. */
+    bool is_seated = e->own.seats[ROSTER_NEW].is_taken || e->census.rules == CENSUS_FOUNDING;
     note_setback(mesh, now);
     if (e->began != 0 || now.mono_ms - e->appointed_mono_ms >= config->leader_timeout_ms)
         e->appointed_mono_ms = 0;
     e->rank = (e->appointed_mono_ms != 0 ? RANK_APPOINTED : 0) |
               ((e->own.answer.flags & VOTE_AILS) == 0 ? RANK_DISK_WORKS : 0) |
-              (e->own.seats[ROSTER_NEW].is_taken ? RANK_SEATED : 0) |
+              (is_seated ? RANK_SEATED : 0) |
               (RANK_SETBACKS_MAX - e->setbacks) << RANK_SETBACKS_SHIFT |
               (lacks_committed_entries(mesh, now) ? 0 : RANK_CAUGHT_UP) | config->leader_priority;
     e->rank = e->census.rules == CENSUS_LEGACY ? 0 : e->rank;
