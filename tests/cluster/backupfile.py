@@ -106,7 +106,7 @@ class File:
         require(len(data) >= HEADER_BYTES and data[:8] == b"SIMPLEKV", "magic")
         version, self.kind, self.number, self.position, self.created_ms, self.origin = \
             struct.unpack_from("<IIQQQQ", data, 8)
-        require(version in (1, 2, 3, 4, 5) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
+        require(version in (1, 2, 3, 4, 5, 6) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
         self.share_run = struct.unpack_from("<Q", data, 48)[0]
         require((self.share_run != 0) == (self.kind == SEGMENT and version >= 3), "share_run")
         self.flags = struct.unpack_from("<I", data, 56)[0]

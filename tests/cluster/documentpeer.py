@@ -24,7 +24,7 @@ PARTITIONS, GROUPS = 4096, 64
  REFUSED_CLOCK) = range(1, 7)
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
 EXPIRY, SHARE = 6, 128
-KEEPS_DISK, FORMAT_4, FORMAT_5 = 1, 8 + 32 + 64 + 128, 256
+KEEPS_DISK, FORMAT_4, FORMAT_5, FORMAT_6 = 1, 8 + 32 + 64 + 128, 256, 1024
 REQUEST_EMPTY, REQUEST_SCRUB = 1, 2
 BEGIN_CHECKED, BEGIN_BEHIND = 1, 2
 U64 = (1 << 64) - 1
@@ -271,7 +271,10 @@ def read_hello(payload):
         at += 2 + size
     said["port"] = struct.unpack_from("<H", payload, at)[0]
     said["vector"] = read_vector(payload[at + 2:])
-    assert at + 2 + 4 + 16 * len(said["vector"]) == len(payload)
+    at += 2 + 4 + 16 * len(said["vector"])
+    said["leader_port"], published_host_bytes = struct.unpack_from("<HH", payload, at)
+    at += 4 + published_host_bytes + 2
+    assert at <= len(payload) and (len(payload) - at) % 8 == 0  # known_names
     return said
 
 
