@@ -14,8 +14,9 @@ export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
-readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test forget reshard up down restart logs secret help)
+readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover forget reshard up down restart logs secret help)
 readonly JOIN_WAIT_S=30
+readonly ORDER_WAIT_S=60 # for FORGET and FAILOVER, which a node gives up after 5 times --leader-timeout
 readonly TOP_SECONDS=2 # between two looks
 readonly ENDED_EARLY="the connection ended before the answer was complete"
 readonly NO_CONNECTION='no connection'
@@ -95,11 +96,13 @@ Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
-                      clients, or not this password) or down
+                      clients, or not this password) or down. Then the voters, and how many may fail
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
-  forget NAME         tell every running node that the node with this name is gone for good
+  failover [NODE]     move the lead to this node, or to the fittest other one
+  forget NAME         remove the node with this name from the cluster; if there is a leader, the
+                      node may still run. NAME can also be an address that is no longer in use
   reshard copy MAP    copy each key whose slot has another shard in this new map; deletes nothing
   reshard finish MAP  once all nodes run the map: compare both copies, and delete the old one.
                       With --keep-new, also if a client has changed the key on the new shard
@@ -108,7 +111,7 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
   up [--docker] [NODE…]        install what is missing, build, start, wait until all are linked
   down [--docker] [-v] [NODE…] stop; the data stays, unless -v or --volumes removes it
   restart [--docker] [NODE…]   down, then up; without --docker, the first node has to serve before
-                               the others stop
+                               the others stop. A single NODE first waits until it is safe to stop
   logs [--docker] [-f] [NODE…] show the logs; -f goes on as they grow
   KV_ variables reach the nodes that `up` starts: KV_MIN_ACKS=1 ./kv-cli.sh up
   A node's leader port is 10 below its port. KV_LEADER_PORT=N gives N to the first node, N+1 to
@@ -716,7 +719,37 @@ find_leader_port() { # NODE, whose fields are in INFO: sets LEADER_PORT; false i
     [[ ${INFO[tcp_port]-} == "${PORT[$1]}" ]] || LEADER_PORT=${INFO[leader_port_published]:-$LEADER_PORT}
 }
 
-status_row() { # NODE: its row, fields parted by tabs
+# Scripts search the status for the name of a node. So if all nodes vote, the line names none.
+describe_voters() { # prints the voters as INFO has them
+    local node voters=${INFO[voters]//,/, } listed=0 spare="${INFO[voters_may_fail]} more may fail"
+    for node in "${NAMES[@]}"; do
+        [[ ,${INFO[voters]}, != *",$node,"* ]] || ((listed += 1))
+    done
+    if ((listed == ${#NAMES[@]} && listed == INFO[voters_count])); then
+        voters="all $listed nodes"
+        ((listed > 1)) || voters='this node'
+    fi
+    [[ ${INFO[voters_may_fail]} != 0 ]] || spare='no more may fail'
+    [[ ${INFO[voters_state]} != changing ]] || spare='a change is running'
+    echo "voters: $voters; $spare"
+}
+
+note_voters() { # NODE, whose fields are in INFO: the name of the file says how well the node knows the voters
+    local view=3
+    [[ ${INFO[voters]:--} != - ]] || return 0
+    [[ ${INFO[leader]} == - ]] || view=$((2 - INFO[is_leader]))
+    describe_voters >"$WORK/voters.$view.$1"
+}
+
+print_strangers() { # NODE, whose fields are in INFO
+    local line
+    [[ ${INFO[peers_linked]} != "${INFO[peers_expected]}" ]] && ask "$1" PEERS || return 0
+    for line in "${ANSWER[@]}"; do
+        [[ $line != *' state=refused '*'reason=the unknown node '* ]] || printf '%s\n' "$1: ${line#* reason=}"
+    done
+}
+
+status_row() { # NODE: its row, fields parted by tabs; then a line for each stranger
     local state=down leader=- reason
     if node_info "$1"; then
         reason=${INFO[state_reason]:--}
@@ -732,6 +765,8 @@ status_row() { # NODE: its row, fields parted by tabs
         [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $reason != - ]] ||
             reason="other nodes do not agree with its map of the shards: its status page names them"
         printf '%s\t%s\t%s\n' "$reason" "${INFO[ignored_settings]:--}" "$leader"
+        note_voters "$1"
+        print_strangers "$1"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client
         printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
@@ -759,11 +794,12 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
 print_status() { # a table of SELECTED; false if one of them is not up
     local node colour state loose=0 ignoring=0 fields width=10 leader=''
     local -A digests=() counts=([up]=0)
-    local -a reasons=()
+    local -a reasons=() views
     write_rows status_row
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
-        [[ $(<"$WORK/row.$node") == *$'\t-' ]] || leader='LEADER PORT'
+        IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
+        [[ ${fields[10]} == - ]] || leader='LEADER PORT'
     done
     print_row "$width" "$BOLD" NODE ADDRESS STATE KEYS PEERS 'PEER LAG' VERSION "$leader"
     for node in "${SELECTED[@]}"; do
@@ -772,6 +808,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
         ((counts[$state] += 1))
         [[ ${fields[8]} == - ]] || reasons+=("$node: ${fields[8]}")
         [[ ${fields[9]} == - ]] || { reasons+=("$node: ${fields[9]}") && colour=$YELLOW && ((ignoring += 1)); }
+        mapfile -t -s 1 -O "${#reasons[@]}" reasons <"$WORK/row.$node"
         if [[ $state != up ]]; then
             colour=$YELLOW
             [[ $state != down ]] || colour=$RED
@@ -782,6 +819,8 @@ print_status() { # a table of SELECTED; false if one of them is not up
         print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[10]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
+    views=("$WORK"/voters.*)
+    [[ ! -e ${views[0]} ]] || cat "${views[0]}"
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
     for state in joining readonly refused down; do
         [[ -z ${counts[$state]-} ]] || printf ', %s %s' "${counts[$state]}" "$state"
@@ -800,33 +839,85 @@ cmd_status() {
     print_status
 }
 
-# --- forget ---------------------------------------------------------------------------------------
+# --- failover and forget --------------------------------------------------------------------------
 
-# Nodes pass FORGET on, but a node that reaches no majority follows only its own clients.
+order() { # NODE LINE, which waits for other nodes; sets REASON unless the reply is OK
+    TIMEOUT=$((10#${TIMEOUT%.*} + ORDER_WAIT_S)) ask "$@" || return
+    REASON=${ANSWER[0]-}
+    [[ $REASON == OK ]] || return "$EXIT_SERVER"
+}
+
+has_leader() { # NODE [NAME of a leader that does not count]
+    node_info "$1" && [[ ${INFO[leader]:--} != - && ${INFO[leader]} != "${2-}" ]]
+}
+
+find_led_node() { # sets NODE to the first one of SELECTED that has a leader, or ends the script
+    local answered=''
+    for NODE in "${SELECTED[@]}"; do
+        ! has_leader "$NODE" || return 0
+        [[ -z ${INFO[name]-} ]] || answered=$NODE
+    done
+    [[ -z $answered ]] || die 1 "$answered has no leader (./kv-cli.sh status shows why)"
+    [[ $REASON != ERROR* ]] || die "$EXIT_SERVER" "$NODE (${ADDR[$NODE]}) answered: $REASON"
+    complain "$NODE" "$EXIT_CONNECT"
+}
+
+cmd_failover() {
+    local node target=${1-$NODE} line=FAILOVER
+    (($# < 2)) || misused "failover takes the node that is to lead, or no argument"
+    select_nodes "$@"
+    find_led_node
+    node=$NODE
+    [[ -n ${INFO[voters]-} ]] || die 1 "$node runs simple-kv ${INFO[version]}; failover needs 0.4.0 on all nodes"
+    if [[ -n $target ]]; then
+        [[ ${INFO[name]} == "$node" || -z ${ADDR[${INFO[name]}]-} ]] ||
+            misused "${INFO[name]} answers at ${ADDR[$node]}; KV_NODES must have the local port of $node"
+        [[ ${INFO[leader_port]} != 0 ]] || die 1 "$node cannot lead, because it has no --leader-port"
+        [[ ${INFO[is_leader]} != 1 ]] || { echo "${INFO[name]} leads already"; return; }
+        line+=" TO $(wire_word "${INFO[name]}") ${INFO[leader_port]}"
+    fi
+    order "$node" "$line" || complain "$node" $?
+    # A leader port replies before the lead moves.
+    eventually "$JOIN_WAIT_S" has_leader "$node" "${INFO[leader]}" ||
+        die 1 "no other node leads after $JOIN_WAIT_S s (./kv-cli.sh status shows the leader)"
+    echo "${INFO[leader]} leads"
+}
+
+tell_forget() { # NODE NAME
+    order "$1" "FORGET $(wire_word "$2")" || { say "$1 has not forgotten $2: $REASON"; return "$EXIT_SERVER"; }
+    echo "$1 has forgotten $2"
+}
+
+# A leader removes a voter for the whole cluster. A node that is cut off must then get no FORGET: it would
+# stop waiting for that voter. In all other cases, such as an address or 0.3.0, each node needs the command.
 cmd_forget() {
-    local node status=0
-    local -a running=()
+    local node status=0 runs_at='' votes=''
+    local -a running=() led=() warnings=()
     [[ $# == 1 && -z $NODE ]] || misused "forget takes the name of one node, and tells all others"
     for node in "${NAMES[@]}"; do
         if node_info "$node"; then
-            [[ ${INFO[name]-} != "$1" ]] || die 1 "$1 still runs at ${ADDR[$node]}; stop it first"
             running+=("$node")
+            [[ ${INFO[name]-} != "$1" ]] || runs_at=${ADDR[$node]}
+            [[ ${INFO[leader]:--} == - || ! ${INFO[voters_state]-} =~ settled|changing ]] || led+=("$node")
+            [[ ,${INFO[voters]-}, != *",$1,"* ]] || votes=yes
         elif [[ $REASON == ERROR* ]]; then
             die "$EXIT_SERVER" "$node (${ADDR[$node]}) answered: $REASON"
         elif [[ $node != "$1" ]]; then
-            say "cannot reach $node: $REASON; if it returns, run this command again"
+            warnings+=("cannot reach $node: $REASON; if it returns, run this command again")
             [[ $REASON == *refused* ]] || status=$EXIT_CONNECT # it may be running
         fi
     done
+    if [[ ${#led[@]} != 0 && -n $votes$runs_at ]]; then
+        for node in "${led[@]}"; do
+            [[ $node == "$1" && ${#led[@]} != 1 ]] || tell_forget "$node" "$1" || return
+        done
+        [[ -z $runs_at ]] || say "$1 no longer votes, but still runs at $runs_at; you can stop it now"
+        return 0
+    fi
+    [[ -z $runs_at ]] || die 1 "$1 still runs at $runs_at; stop it first"
+    ((${#warnings[@]} == 0)) || printf '%s\n' "${warnings[@]}" >&2
     ((${#running[@]} > 0)) || die "$EXIT_CONNECT" "no node answers (./kv-cli.sh status shows why)"
-    for node in "${running[@]}"; do
-        if ask "$node" "FORGET $(wire_word "$1")" && REASON=${ANSWER[0]-} && [[ $REASON == OK ]]; then
-            echo "$node has forgotten $1"
-        else
-            say "$node has not forgotten $1: $REASON"
-            status=$EXIT_SERVER
-        fi
-    done
+    for node in "${running[@]}"; do tell_forget "$node" "$1" || status=$?; done
     return "$status"
 }
 

@@ -313,7 +313,7 @@ elected() { # each selected node has a leader, or cannot expect one soon
     local node
     for node in "${SELECTED[@]}"; do
         node_info "$node" || return 0
-        [[ ${INFO[leader_port_ready]-} != 0 || ${INFO[state]} != up ||
+        [[ (${INFO[leader_port_ready]-} != 0 && ${INFO[voters_state]-} != changing) || ${INFO[state]} != up ||
             ${INFO[peers_linked]} != "${INFO[peers_expected]}" ]] || return
     done
 }
@@ -456,10 +456,26 @@ restart_first() { # ends the script unless the first node serves again; the othe
     require_started ', so no other node was restarted'
 }
 
+may_stop() { # NODE: it is safe to stop, or waiting would not help
+    node_info "$1" && [[ ${INFO[safe_to_stop]-} == 0 && ${INFO[state]} == up ]] || return 0
+    ((INFO[peers_linked] < 2 || INFO[peers_linked] <= ${INFO[voters_count]:-0} / 2))
+}
+
+# The wait has a limit, because the restart may be what the cluster needs.
+await_safety() { # NODE
+    if ! may_stop "$1"; then
+        step "Waiting until the other nodes can keep a leader without $1"
+        eventually "$LINK_SECONDS" may_stop "$1"
+    fi
+    [[ ${INFO[safe_to_stop]-} != 0 || ${INFO[leader]} == - ]] ||
+        step "The leader port pauses until $1 is back: the other nodes cannot keep a leader"
+}
+
 restart() {
     parse_place restart "$@"
     [[ -n $DOCKER ]] || require_protection
     prepare # while the nodes still run, and keep running if this fails
+    ((${#SELECTED[@]} > 1)) || await_safety "${SELECTED[0]}"
     if [[ -n $DOCKER ]]; then
         down "$@"
     else

@@ -685,7 +685,6 @@ def test_status_shows_a_lost_leader_and_forget_brings_one_back(kv):
     assert summary == "3 of 3 up"
     for node in cluster:
         assert table[node.name][7:] == [str(leader_port(node))] + ["(leads)"] * (node is leader)
-    fails(cli("forget", "node3"), 1, "node3 still runs")
     cluster[2].stop()
     eventually(lambda: [node.number("peers_linked") for node in cluster.nodes[:2]] == [1, 1], 10, "node3 is gone")
     assert cli.out("forget", "node3") == b"node1 has forgotten node3\nnode2 has forgotten node3\n"

@@ -140,6 +140,19 @@ def test_single_nodes_go_down_up_and_restart(tree):
     assert rows(tree.out("status"))[1] == "3 of 3 up"
 
 
+def test_a_restart_waits_until_it_is_safe_unless_too_few_nodes_run(tree):
+    up(tree, "node1")
+    assert tree.out("set", "served", "at once") == b"OK\n"
+    up(tree, "node2", "node3", env={"KV_LEADER_PORT": "0"})
+    before = tree.pids()["node1"]
+    with tree.start("restart", "node1") as restart:  # no other node could lead
+        assert any(b"Waiting until the other nodes" in line for line in restart.stderr)
+        assert alive(before)
+        assert tree("down", "node3").returncode == 0
+        assert b"The leader port pauses until node1 is back" in restart.stderr.read()
+    assert restart.returncode == 0 and not alive(before)
+
+
 def test_nodes_keep_running_if_a_restart_cannot_build(tree):
     up(tree)
     before = tree.pids()
