@@ -445,3 +445,37 @@ tests:
             exp_annotations:
               summary: node1 and other nodes have different maps of the shards
               runbook: docs/guide/sharding.md#check-the-map
+
+  - name: no voter may fail; but one cluster has only two, and another has a node that is down
+    interval: 1m
+    input_series:
+      - series: simplekv_voters_may_fail{job="simple-kv", instance="node1"}
+        values: 0x30
+      - series: simplekv_voters{job="simple-kv", instance="node1"}
+        values: 3x30
+      - series: simplekv_is_leader{job="simple-kv", instance="node1"}
+        values: 1x30
+      - series: simplekv_voters_may_fail{job="simple-kv-pair", instance="node1"}
+        values: 0x30
+      - series: simplekv_voters{job="simple-kv-pair", instance="node1"}
+        values: 2x30
+      - series: simplekv_is_leader{job="simple-kv-pair", instance="node1"}
+        values: 1x30
+      - series: simplekv_voters_may_fail{job="simple-kv-down", instance="node1"}
+        values: 0x30
+      - series: simplekv_voters{job="simple-kv-down", instance="node1"}
+        values: 3x30
+      - series: simplekv_is_leader{job="simple-kv-down", instance="node1"}
+        values: 1x30
+      - series: up{job="simple-kv-down", instance="node2"}
+        values: 0x30
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: SimpleKvNoSpareVoter
+      - eval_time: 16m
+        alertname: SimpleKvNoSpareVoter
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: node1}
+            exp_annotations:
+              summary: If one more voter fails, the leader port of simple-kv stops
+              runbook: docs/guide/runbook.md#no-more-voters-may-fail

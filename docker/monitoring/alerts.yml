@@ -119,6 +119,16 @@ groups:
           summary: "{{ $labels.instance }} is not linked to {{ $labels.peer }}"
           runbook: docs/guide/runbook.md#two-nodes-are-not-linked
 
+      # A node that is down has its own alert.
+      - alert: SimpleKvNoSpareVoter
+        expr: simplekv_voters_may_fail == 0 and simplekv_voters >= 3 and simplekv_is_leader == 1 unless on (job) up == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "If one more voter fails, the leader port of {{ $labels.job }} stops"
+          runbook: docs/guide/runbook.md#no-more-voters-may-fail
+
       # The node stays linked to the peers that it knows.
       - alert: SimpleKvLookUpFails
         expr: simplekv_look_ups_failing > 0

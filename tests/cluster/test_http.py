@@ -311,3 +311,13 @@ def test_clients_that_send_nothing_hold_nobody_up(kv):
 def test_http_works_with_ipv6(kv):
     node = start(kv, http_bind="::1")
     assert Web(node, host="::1").ask("/metrics")[0] == 200
+
+
+def test_a_node_is_safe_to_stop_while_the_others_can_keep_a_leader(kv):
+    assert Web(kv.node("plain", http_port=free_ports(1)[0])).ask("/safe-to-stop") == (200, "ok\n")
+    node = kv.node("one", http_port=free_ports(1)[0], leader_port=free_ports(1)[0])
+    assert Web(node).ask("/safe-to-stop")[0] == 503
+    others = [kv.node(name, peers=node.address, leader_port=free_ports(1)[0]) for name in ("two", "three")]
+    eventually(lambda: Web(node).ask("/safe-to-stop") == (200, "ok\n"), 15, "three nodes vote")
+    others[0].kill()
+    eventually(lambda: Web(node).ask("/safe-to-stop")[0] == 503, 15, "the node is needed")

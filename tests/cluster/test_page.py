@@ -81,9 +81,18 @@ def test_the_page_marks_the_leader_and_says_why_there_is_none(kv):
     for one in node, voter:
         shows(one, "All 2 nodes are connected and up to date")
         eventually(lambda one=one: re.findall(r"(\w+) +[\d.:]* +leader ,", page_of(one)) == ["one"], 15, "the mark")
+        shows(one, "one, two; no more may fail")
     voter.kill()
     shows(node, "There is no leader")
     shows(node, "reaches only itself; missing: two")
+
+
+def test_the_page_reports_a_stranger_at_the_address_of_a_member(kv):
+    node, member = start(kv, "one", "two")
+    member.kill()
+    kv.node("cache", port=member.port)
+    shows(node, f"An unknown node answers at {member.address}")
+    shows(node, "the unknown node cache")
 
 
 def test_the_page_shows_backticks_of_a_name(kv):

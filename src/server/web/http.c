@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/commands/leader_port.h"
 #include "kv/commands/metrics.h"
+#include "kv/leader/health.h"
 #include "kv/server/socket.h"
 #include "page.h"
 
@@ -67,6 +68,17 @@ static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struc
         return;
     leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
     buffer_printf(&a->text, "%s\n", l->stopping ? "this node is stopping" : reason);
+}
+
+/* A node that is joining may not know yet that other nodes have leader ports. */
+static void respond_safe_to_stop(struct loop *l, struct MHD_Connection *c, struct answer *a)
+{
+    const struct mesh *mesh = &l->node->mesh;
+    (void)c;
+    bool is_safe = mesh_has_leader_ports(mesh) ? health_of(mesh, loop_now(l)).is_safe_to_stop
+                                               : !mesh->replica->joining;
+    a->status = is_safe ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    buffer_append_text(&a->text, is_safe ? "ok\n" : "the other nodes may not keep a leader\n");
 }
 
 static void respond_metrics(struct loop *l, struct MHD_Connection *c, struct answer *a)
@@ -179,7 +191,7 @@ static void http_resume(struct http *h, uint64_t mono_ms)
 static const struct path PATHS[] = {
     {"/", respond_page, false},           {"/livez", respond_alive, true},
     {"/readyz", respond_ready, true},     {"/readyz/leader", respond_leader_ready, true},
-    {"/metrics", respond_metrics, false},
+    {"/metrics", respond_metrics, false}, {"/safe-to-stop", respond_safe_to_stop, true},
 };
 
 static const struct path *find_path(const char *name)
@@ -211,8 +223,9 @@ static void respond(struct loop *l, struct MHD_Connection *c, const char *name, 
             a, MHD_HTTP_FORBIDDEN,
             "unknown host name: use an IP address, localhost, or the name in --advertise\n");
     else if (path == NULL)
-        http_refuse(a, MHD_HTTP_NOT_FOUND,
-                    "not found; try /, /livez, /readyz, /readyz/leader or /metrics\n");
+        http_refuse(
+            a, MHD_HTTP_NOT_FOUND,
+            "not found; try /, /livez, /readyz, /readyz/leader, /safe-to-stop or /metrics\n");
     else if (http_admit(l, c, a))
         path->respond(l, c, a);
 }

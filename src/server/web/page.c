@@ -244,6 +244,7 @@ static const struct page_mark {
     {"problems", print_problems},
     {"picture", page_picture},
     {"nodes", page_nodes},
+    {"voters", page_voters},
     {"commands", page_print_commands},
     {"commands graph", page_commands_graph},
     {"median", print_median},

@@ -1,6 +1,9 @@
 /* The nodes of the cluster: as a picture, and as a list. */
 #include "page_internal.h"
 
+#include "kv/leader/health.h"
+
+#include <inttypes.h>
 #include <math.h>
 
 /* Above this number of nodes, the lines of the picture cannot be told apart. */
@@ -215,6 +218,10 @@ static void describe_lost(struct page *p, const struct view_node *n)
         buffer_append_text(p->out, "not connected, because the clocks differ");
         return;
     }
+    if (n->address != NULL && n->address->refusal == REFUSED_STRANGER) {
+        buffer_append_text(p->out, "not reachable; an unknown node has its address");
+        return;
+    }
     if (n->address != NULL && address_is_refused(n->address)) {
         buffer_append_text(p->out, "running, but does not accept this node");
         return;
@@ -257,4 +264,35 @@ void page_nodes(struct page *p)
             describe_lost(p, n);
         buffer_append_text(p->out, "</p></li>");
     }
+}
+
+static void print_voter_names(struct page *p)
+{
+    struct buffer names;
+    buffer_init(&names, p->loop->node->replica.allocator);
+    health_print_voters(&p->loop->node->mesh, &names);
+    buffer_append_text(&names, ",");
+    for (struct bytes rest = buffer_bytes(&names); rest.size > 0;) {
+        struct bytes name = bytes_take_until(&rest, ',');
+        html_printf(p->out, "%.*s%s", (int)name.size, (const char *)name.data,
+                    rest.size > 0 ? ", " : "");
+    }
+    buffer_close(&names);
+}
+
+void page_voters(struct page *p)
+{
+    const struct mesh *mesh = &p->loop->node->mesh;
+    struct health h = health_of(mesh, p->now);
+    if (!mesh_has_leader_ports(mesh) || h.voters == 0)
+        return;
+    buffer_printf(p->out, "<li class=\"%s\"><b>Voters</b><p>", h.may_fail > 0 ? "up" : "late");
+    print_voter_names(p);
+    if (strcmp(h.state, "changing") == 0)
+        buffer_append_text(p->out, "; a change is running");
+    else if (h.may_fail == 0)
+        buffer_append_text(p->out, "; no more may fail");
+    else
+        buffer_printf(p->out, "; %" PRIu32 " more may fail", h.may_fail);
+    buffer_append_text(p->out, "</p></li>");
 }

@@ -22,6 +22,9 @@ void page_picture(struct page *p);
 /* A list item for each node: its state, and how far it is behind. */
 void page_nodes(struct page *p);
 
+/* A list item with the voters, and how many more may fail. Prints nothing if there are none. */
+void page_voters(struct page *p);
+
 /* Fills p->problems: what is wrong, and what to do. */
 void page_find_problems(struct page *p);
 

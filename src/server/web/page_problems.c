@@ -128,6 +128,16 @@ static void report_refused(struct page *p, const struct view_node *n, const stru
         lost->reason);
 }
 
+static void report_stranger(struct page *p, const struct lost *lost)
+{
+    char what[WHAT_BYTES];
+    snprintf(what, sizeof what, "An unknown node answers at %s", lost->address);
+    report(p, true, what,
+           "This node exchanges no data with it: %s. If it belongs to another cluster, leave it "
+           "alone, and start the missing member at another address.",
+           lost->reason);
+}
+
 static void report_lost(struct page *p, const struct view_node *n)
 {
     const struct view_node *witness = view_witness(&p->view, n);
@@ -138,6 +148,10 @@ static void report_lost(struct page *p, const struct view_node *n)
         lost.reason = n->address->reason;
     if (n->address != NULL && n->address->refusal == REFUSED_CLOCK) {
         report_clocks(p, n, &lost);
+        return;
+    }
+    if (n->address != NULL && n->address->refusal == REFUSED_STRANGER) {
+        report_stranger(p, &lost);
         return;
     }
     if (n->address != NULL && address_is_refused(n->address)) {
