@@ -97,6 +97,8 @@ spec:
               value: simple-kv-nodes:8080
             - name: KV_PASSWORD_FILE
               value: /run/secrets/simple-kv/password
+            - name: KV_BOOTSTRAP_EXPECT
+              value: "3"
           ports:
             - name: kv
               containerPort: 8080

@@ -10,7 +10,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []         # names of secrets
 
-# The number of nodes; with shards, in each shard. Three survive the loss of one. Change it by one at a time.
+# The number of nodes; with shards, in each shard. Three survive the loss of one.
 nodes: 3
 
 # The disk of each node. Kubernetes refuses to change these values after the installation.

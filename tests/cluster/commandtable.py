@@ -15,7 +15,7 @@ GROUPS = ("string", "hash", "list", "set", "sorted-set", "geo", "stream", "bitma
           "pubsub", "connection", "server", "transactions")
 REDIS_7_2 = """acl append asking auth bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop
 brpoplpush bzmpop bzpopmax bzpopmin client cluster command config copy dbsize decr decrby del discard dump
-echo eval
+echo eval failover
 eval_ro evalsha evalsha_ro exec exists expire expireat expiretime flushall flushdb function geoadd geodist geohash
 geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore get getbit getdel getex
 getrange getset hdel hello hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset

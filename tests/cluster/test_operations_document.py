@@ -33,6 +33,7 @@ def test_every_step_does_what_it_says(tree):
 
     step("Restart all nodes without an interruption")
     tree.everywhere("key6", "old6")
+    assert "node2 leads" in step("Move the lead")
 
     assert "2000" in step("Make a backup")
     step("Make backups periodically")

@@ -133,7 +133,7 @@ def test_without_the_line_user_the_node_names_it_and_changes_nothing(image, mode
 
 def test_one_node_becomes_three_and_then_may_fail(project):
     def is_ready(service):
-        return {"leader_port_ready:1", "peers_linked:2"} <= set(project.ask(service, "-p", "8080", "INFO", "all"))
+        return {"leader_port_ready:1", "voters_may_fail:1"} <= set(project.ask(service, "-p", "8080", "INFO", "all"))
 
     def jobs_seen_from(service):
         return project.ask(service, "-h", "redis", "LRANGE", "jobs", "0", "-1")

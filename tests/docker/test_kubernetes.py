@@ -111,8 +111,10 @@ def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path)
     for node in NODES:  # the last write may have arrived without its answer
         kv.until(f"{node} to have everything", lambda node=node: count(node) in (acknowledged, acknowledged + 1))
 
-    kubernetes.kubectl("scale", "statefulset/simple-kv", "--replicas=2")
-    kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
     forget = re.search(r"^kubectl (exec .*?)\n```", DOCUMENT, re.MULTILINE | re.DOTALL).group(1)
     forget = forget.replace("\\\n", "").replace("simple-kv-4", "simple-kv-2")
-    assert kubernetes.kubectl(*shlex.split(forget)).count("OK\nOK\n") == 2  # of AUTH and FORGET, on each node
+    assert kubernetes.kubectl(*shlex.split(forget)) == "OK\nOK\n+OK\n"  # of AUTH, FORGET and QUIT
+    kubernetes.kubectl("scale", "statefulset/simple-kv", "--replicas=2")
+    kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
+    assert "voters_count:2" in kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
+                                              addresses(kubernetes)[NODES[0]], "-p", "8080", "INFO", "all")

@@ -79,6 +79,10 @@ spec:
               value: {{ $name }}-nodes:8080
             - name: KV_PASSWORD_FILE
               value: /run/secrets/simple-kv/password
+            {{- if not (hasKey $values.options "bootstrap-expect") }}
+            - name: KV_BOOTSTRAP_EXPECT
+              value: {{ quote $values.nodes }}
+            {{- end }}
             {{- range $option, $value := include "simple-kv.options" (dict "root" $ "name" $name "shard" $shard) | fromJson }}
             - name: KV_{{ upper $option | replace "-" "_" }}
               value: {{ include "simple-kv.text" $value | quote }}
