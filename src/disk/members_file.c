@@ -2,7 +2,7 @@
  *
  *     node2 10.0.0.2 8080 4        a line for each member: name, host, port, and the format that it can store
  *     node3 10.0.0.3 8080 3
- *     =name 1178530942 text        then the settings of the cluster, and more: peer/members/members_text.c
+ *     =name 1178530942 text        then the settings of the cluster, and more: peer/link/members_text.c
  *     checksum=1f0c99ab            hash_checksum() of the lines before, in hexadecimal
  *
  * The mesh writes and parses the lines. When they change, a new file replaces the old one. If the

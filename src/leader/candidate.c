@@ -8,13 +8,6 @@
 
 /* --- the voters ------------------------------------------------------------------------------ */
 
-/* This node must get what the voter has. That takes the link from it. */
-bool candidate_reaches(const struct member *m, struct moment now)
-{
-    return election_hears(m->sender, now) && (m->sender->vote.answer.flags & VOTE_KEEPS) != 0 &&
-           (m->receiver != NULL || m->sender->vote.confirmed != 0);
-}
-
 struct headcount candidate_count_others(const struct mesh *mesh, struct moment now)
 {
     struct headcount others = quorum_none(&mesh->election);

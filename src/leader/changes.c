@@ -161,12 +161,6 @@ static void drop_silent_voter(const struct mesh *mesh, struct moment now, struct
 
 /* --- rule 4: one change at a time ------------------------------------------------------------- */
 
-bool changes_are_running(const struct oplog *log)
-{
-    return !oplog_is_same(log->voters.at, log->committed.at) ||
-           roster_is_joint(&log->voters.roster);
-}
-
 /* Returns false if the voters stay as they are. */
 static bool choose_next(const struct mesh *mesh, struct moment now, struct roster *next)
 {

@@ -87,8 +87,12 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
 
 /* --- candidate.c --- */
 
-/* True if the member could vote for this node. */
-bool candidate_reaches(const struct member *m, struct moment now);
+/* True if the member could vote for this node. This node must get what the voter has, which takes the link from it. */
+static inline bool candidate_reaches(const struct member *m, struct moment now)
+{
+    return election_hears(m->sender, now) && (m->sender->vote.answer.flags & VOTE_KEEPS) != 0 &&
+           (m->receiver != NULL || m->sender->vote.confirmed != 0);
+}
 /* Counts the members that could vote for this node. */
 struct headcount candidate_count_others(const struct mesh *mesh, struct moment now);
 /* Finds out whether this node could lead. */
@@ -124,7 +128,11 @@ bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
 /* Returns the voters with which this candidate begins its term. */
 void changes_first_roster(const struct mesh *mesh, struct moment now, struct roster *roster);
 /* True unless the newest voters are committed, and are one set. */
-bool changes_are_running(const struct oplog *log);
+static inline bool changes_are_running(const struct oplog *log)
+{
+    return !oplog_is_same(log->voters.at, log->committed.at) ||
+           roster_is_joint(&log->voters.roster);
+}
 /* Lets the leader write the next voters entry, if one is due. */
 void changes_step(struct mesh *mesh, struct moment now);
 

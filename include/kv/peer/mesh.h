@@ -117,6 +117,9 @@ bool mesh_has_leader_ports(const struct mesh *mesh);
 /* True if this node has begun without peers, and has neither met nor written other voters. */
 bool mesh_is_own_voter(const struct mesh *mesh);
 
+/* Returns what the committed voters say about a name. */
+enum roster_exit mesh_exit_of(const struct mesh *mesh, const char *name);
+
 /* True if the leader still has to make this node a voter. Until then, one node less may fail. */
 bool mesh_awaits_seat(const struct mesh *mesh);
 

@@ -2,10 +2,10 @@
 #include "kv/peer/wire.h"
 
 #include "../members/rdb_once.h"
-#include "../members/strangers.h"
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/versions.h"
+#include "strangers.h"
 
 #include <inttypes.h>
 #include <stdio.h>

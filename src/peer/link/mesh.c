@@ -204,37 +204,6 @@ static bool is_forgotten_by_peer(const struct mesh *mesh, const struct member *m
            m->forgotten_by_peer_ms + mesh->replica->config.max_clock_drift_ms > m->clock_ms;
 }
 
-bool mesh_has_leader_ports(const struct mesh *mesh)
-{
-    bool found = mesh->election.self.leader_port != 0;
-    for (uint32_t i = 0; i < mesh->members.count && !found; i++)
-        found = mesh->members.list[i]->leader_port != 0;
-    return found;
-}
-
-bool mesh_is_own_voter(const struct mesh *mesh)
-{
-    return mesh->election.solitude != ELECTION_IN_CLUSTER &&
-           !oplog_knows_voters(&mesh->replica->log);
-}
-
-static enum roster_exit exit_of(const struct mesh *mesh, const char *name)
-{
-    const struct roster_row *row = roster_find(&mesh->replica->log.committed.roster, name);
-    return row == NULL ? ROSTER_STAYS : row->exit;
-}
-
-bool mesh_awaits_seat(const struct mesh *mesh)
-{
-    const struct replica *r = mesh->replica;
-    if (r->outbox.blocked || mesh_is_own_voter(mesh))
-        return false;
-    if (oplog_is_legacy(&r->log))
-        return !r->log.is_intact;
-    return !roster_has_voter(&r->log.committed.roster, &r->log.identity) &&
-           exit_of(mesh, r->config.name) != ROSTER_FORGOTTEN;
-}
-
 uint64_t mesh_unsettled_stamp(const struct mesh *mesh)
 {
     const struct oplog *log = &mesh->replica->log;
@@ -258,7 +227,7 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
         if (m->absent_mono_ms == 0 || !member_counts(m))
             continue;
         /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
-        if (!mesh->replica->joining && exit_of(mesh, m->name) != ROSTER_STAYS) {
+        if (!mesh->replica->joining && mesh_exit_of(mesh, m->name) != ROSTER_STAYS) {
             mesh_forget(mesh, m, now.wall_ms);
             m->is_dismissed = true;
         } else if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {

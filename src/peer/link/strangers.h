@@ -1,8 +1,8 @@
 /* A stranger must call first. Containers get each other's addresses, so a node can dial a member's address and reach
  * another cluster. If an address is *familiar* (members.h), the HELLO lists the names that the dialling node knows. The
  * other end refuses the link if it knows none of them, and neither node records the other. A real newcomer dials by itself. */
-#ifndef KV_PEER_MEMBERS_STRANGERS_H
-#define KV_PEER_MEMBERS_STRANGERS_H
+#ifndef KV_PEER_LINK_STRANGERS_H
+#define KV_PEER_LINK_STRANGERS_H
 
 #include "kv/peer/link.h"
 
