@@ -96,7 +96,8 @@ Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
-                      clients, or not this password) or down. Then the voters, and how many may fail
+                      clients, or not this password) or down. Then the problems of each node,
+                      the voters, and how many may fail
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
@@ -741,35 +742,39 @@ note_voters() { # NODE, whose fields are in INFO: the name of the file says how 
     describe_voters >"$WORK/voters.$view.$1"
 }
 
-print_strangers() { # NODE, whose fields are in INFO
-    local line
-    [[ ${INFO[peers_linked]} != "${INFO[peers_expected]}" ]] && ask "$1" PEERS || return 0
-    for line in "${ANSWER[@]}"; do
-        [[ $line != *' state=refused '*'reason=the unknown node '* ]] || printf '%s\n' "$1: ${line#* reason=}"
+print_problems() { # NODE, whose fields are in INFO
+    local i=0 line=${INFO[state_reason]:--}
+    while [[ -n ${INFO[problem$i]-} ]]; do
+        printf '%s\n' "$1: ${INFO[problem$i]}"
+        ((i += 1))
+    done
+    ((i == 0)) || return 0
+    # Nodes before 0.4.0 do not list their problems.
+    [[ ${INFO[leader_port_ready]-}$line != 0- ]] || line="no leader: ${INFO[leader_port_reason]-}"
+    [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $line != - ]] ||
+        line="other nodes do not agree with its map of the shards: its status page names them"
+    for line in "$line" "${INFO[ignored_settings]:--}"; do
+        [[ $line == - ]] || printf '%s\n' "$1: $line"
     done
 }
 
-status_row() { # NODE: its row, fields parted by tabs; then a line for each stranger
-    local state=down leader=- reason
+status_row() { # NODE: its row, fields parted by tabs; then a line for each problem
+    local state=down leader=-
     if node_info "$1"; then
-        reason=${INFO[state_reason]:--}
         if find_leader_port "$1"; then
             leader=$LEADER_PORT
             [[ ${INFO[is_leader]-} != 1 ]] || leader+=' (leads)'
             [[ ${INFO[leader_port_ready]-} != 0 ]] || leader+=' (no leader)'
-            [[ ${INFO[leader_port_ready]-}$reason != 0- ]] || reason="no leader: ${INFO[leader_port_reason]-}"
         fi
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
-            "${INFO[version]}" "${INFO[digest]:--}"
-        [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $reason != - ]] ||
-            reason="other nodes do not agree with its map of the shards: its status page names them"
-        printf '%s\t%s\t%s\n' "$reason" "${INFO[ignored_settings]:--}" "$leader"
+            "${INFO[version]}" "${INFO[digest]:--}" "${INFO[ignored_settings]:--}"
+        echo "$leader"
         note_voters "$1"
-        print_strangers "$1"
+        print_problems "$1"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client
-        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
+        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t-\t-\n%s\n' "$1" "${ADDR[$1]}" "$state" "$1: $REASON"
     fi
 }
 
@@ -799,15 +804,14 @@ print_status() { # a table of SELECTED; false if one of them is not up
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
-        [[ ${fields[10]} == - ]] || leader='LEADER PORT'
+        [[ ${fields[9]} == - ]] || leader='LEADER PORT'
     done
     print_row "$width" "$BOLD" NODE ADDRESS STATE KEYS PEERS 'PEER LAG' VERSION "$leader"
     for node in "${SELECTED[@]}"; do
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
         state=${fields[2]} colour=$GREEN
         ((counts[$state] += 1))
-        [[ ${fields[8]} == - ]] || reasons+=("$node: ${fields[8]}")
-        [[ ${fields[9]} == - ]] || { reasons+=("$node: ${fields[9]}") && colour=$YELLOW && ((ignoring += 1)); }
+        [[ ${fields[8]} == - ]] || { colour=$YELLOW && ((ignoring += 1)); }
         mapfile -t -s 1 -O "${#reasons[@]}" reasons <"$WORK/row.$node"
         if [[ $state != up ]]; then
             colour=$YELLOW
@@ -816,7 +820,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
             digests[${fields[7]}]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
         fi
-        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[10]}}"
+        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
     views=("$WORK"/voters.*)

@@ -6,6 +6,7 @@
 #include "net/conn.h"
 #include "os/ignored.h"
 #include "os/neighbour.h"
+#include "web/diagnosis.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -86,6 +87,12 @@ static void tell_process(void *owner, struct node_process *process)
         process->executable[0] = 0;
 }
 
+static void process_problems(void *owner, problem_fn *take, void *user)
+{
+    struct host *h = owner;
+    diagnosis_run(h->loop, SHOW_STATUS, take, user);
+}
+
 static void process_reset_statistics(void *owner)
 {
     struct host *h = owner;
@@ -127,6 +134,7 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
     CHECK(uv_loop_configure(&loop->uv, UV_METRICS_IDLE_TIME) == 0);
     loop->node->clients.host = (struct node_host){.owner = h,
                                                   .process = tell_process,
+                                                  .problems = process_problems,
                                                   .reset_statistics = process_reset_statistics,
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,

@@ -8,6 +8,7 @@ import subprocess
 import urllib.request
 from contextlib import ExitStack
 
+from clitest import Cli
 from disktest import fill
 from kvtest import REPOSITORY, SLOWNESS, Clock, Cluster, eventually, free_ports
 from resp import Resp, encode
@@ -139,6 +140,8 @@ def test_the_page_warns_before_something_goes_wrong(kv, tmp_path):
     shows(node, "The memory is almost full")
     shows(node, "Days left: 4")
     shows(node, "Everybody can read and change all data")
+    assert Cli(f"a=127.0.0.1:{node.port}").out("status").decode().splitlines()[2:-1] == [
+        "a: The memory is almost full", "a: The certificate expires soon", "a: Everybody can read and change all data"]
 
 
 def test_the_page_says_why_writes_fail(kv):

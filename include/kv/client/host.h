@@ -4,6 +4,7 @@
 
 #include "kv/base/bytes.h"
 #include "kv/base/histogram.h"
+#include "kv/client/problems.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -62,6 +63,7 @@ struct node_converter {
 struct node_host {
     void *owner;
     void (*process)(void *owner, struct node_process *process);
+    void (*problems)(void *owner, problem_fn *take, void *user); /* those with SHOW_STATUS */
     void (*reset_statistics)(void *owner);
     uint64_t (*monotonic_us)(void *owner);
     uint64_t (*wall_us)(void *owner); /* Unix time */

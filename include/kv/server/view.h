@@ -54,6 +54,9 @@ void view_note(struct view_past *past, const struct node *n, struct moment now);
 void view_take(struct view *v, const struct node *n, const struct view_past *past,
                struct moment now);
 
+/* Writes "host:port" of a node other than this one. text: ADDRESS_TEXT_BYTES. */
+void view_address(const struct view_node *n, char *text);
+
 /* True if both directions work, or if it is this node. */
 static inline bool view_is_linked(const struct view_node *n)
 {

@@ -270,15 +270,25 @@ static void tell_ignored(const struct facts *f)
 {
     char text[sizeof f->process.ignored_settings] = "";
     if (f->clients->replica->lacks_own_dump)
-        notice_join(text, sizeof text,
-                    "the dump of Redis is not loaded, because it could undo newer writes: use "
-                    "./kv-cli.sh import");
+        notice_join(text, sizeof text, PROBLEM_TABLE[PROBLEM_DUMP].line);
     if (f->process.credentials_invalid)
-        notice_join(text, sizeof text,
-                    "a changed file of passwords, users, certificates or shards cannot be used: "
-                    "see the log");
+        notice_join(text, sizeof text, PROBLEM_TABLE[PROBLEM_FILE].line);
     notice_join(text, sizeof text, f->process.ignored_settings);
     fact_text(f, "ignored_settings", "%s", text[0] == 0 ? "-" : text);
+}
+
+struct problem_lines {
+    const struct facts *facts;
+    unsigned count;
+};
+
+static void tell_problem(void *user, const struct problem *p, const struct problem_details *d)
+{
+    struct problem_lines *lines = user;
+    char field[32], text[PROBLEM_TEXT_BYTES];
+    snprintf(field, sizeof field, "problem%u", lines->count++);
+    problem_text(p->line[0] != 0 ? p->line : p->title, d, text, sizeof text);
+    fact_text(lines->facts, field, "%s", text);
 }
 
 static void tell_state(const struct facts *f)
@@ -288,11 +298,13 @@ static void tell_state(const struct facts *f)
     clients_state_reason(f->clients, reason);
     fact_text(f, "state", "%s", clients_state_name(clients_state(f->clients)));
     fact_text(f, "state_reason", "%s",
-              full && clients_are_welcome(f->clients)
-                  ? "the memory is full: writes that add data are refused (--max-memory)"
-                  : reason);
+              full && clients_are_welcome(f->clients) ? PROBLEM_TABLE[PROBLEM_MEMORY_FULL].line
+                                                      : reason);
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
     tell_ignored(f);
+    if (!f->metrics && f->clients->host.problems != NULL)
+        f->clients->host.problems(f->clients->host.owner, tell_problem,
+                                  &(struct problem_lines){f, 0});
 }
 
 static void tell_peers(const struct facts *f)

@@ -57,7 +57,8 @@ static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answe
     if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
         return;
     buffer_printf(&a->text, "%s\n",
-                  l->stopping ? "this node is stopping" : clients_state_reason(clients, reason));
+                  l->stopping ? PROBLEM_TABLE[PROBLEM_STOPPING].line
+                              : clients_state_reason(clients, reason));
 }
 
 /* The reason names no nodes, because this path needs no password. */
@@ -67,7 +68,7 @@ static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struc
     if (!answer_readiness(c, a, leader_port_serves(&l->node->mesh) && !l->stopping))
         return;
     leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
-    buffer_printf(&a->text, "%s\n", l->stopping ? "this node is stopping" : reason);
+    buffer_printf(&a->text, "%s\n", l->stopping ? PROBLEM_TABLE[PROBLEM_STOPPING].line : reason);
 }
 
 /* A node that is joining may not know yet that other nodes have leader ports. */

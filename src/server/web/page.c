@@ -1,6 +1,7 @@
 /* Fills the marks {{name}} in page.html. */
 #include "page_internal.h"
 
+#include "diagnosis.h"
 #include "kv/base/check.h"
 #include "kv/client/statistics.h"
 
@@ -9,7 +10,8 @@
 #include <openssl/sha.h>
 #include <stdio.h>
 
-#define SLOW_SHOWN_MAX 5u
+#define SLOW_SHOWN_MAX     5u
+#define PROBLEMS_SHOWN_MAX 20u /* all are counted */
 
 /* The file page.html, which CMake turns into an array. */
 extern const char page_html[];
@@ -68,6 +70,29 @@ static void print_verdict(struct page *p)
         buffer_append_text(p->out, "This node works. It has no peers");
     else
         buffer_printf(p->out, "All %" PRIu32 " nodes are connected and up to date", p->view.count);
+}
+
+static void add_problem(void *page, const struct problem *problem, const struct problem_details *d)
+{
+    struct page *p = page;
+    char text[PROBLEM_TEXT_BYTES];
+    bool serious =
+        problem->level != PROBLEM_LEVEL_JOINING && problem->level != PROBLEM_LEVEL_WARNING;
+    p->serious = p->serious || serious;
+    if (++p->problem_count > PROBLEMS_SHOWN_MAX)
+        return;
+    buffer_printf(&p->problems, "<li class=\"%s\"><h3>", serious ? "bad" : "warn");
+    html_text(&p->problems, problem_text(problem->title, d, text, sizeof text));
+    buffer_append_text(&p->problems, "</h3><p>");
+    const char *rest = problem->advice;
+    for (bool code = false; *rest != '\0'; code = !code) {
+        buffer_append_text(&p->problems, code ? "<code>" : "");
+        html_text(&p->problems, problem_text(rest, d, text, sizeof text));
+        buffer_append_text(&p->problems, code ? "</code>" : "");
+        rest += strcspn(rest, "`");
+        rest += *rest == '`';
+    }
+    buffer_append_text(&p->problems, "</p></li>");
 }
 
 static void print_problems(struct page *p)
@@ -280,7 +305,7 @@ void page_print(struct buffer *out, struct loop *l)
     const char *at = page_html, *mark;
     buffer_init(&p.problems, out->allocator);
     view_take(&p.view, l->node, &l->past, p.now);
-    page_find_problems(&p);
+    diagnosis_run(l, SHOW_PAGE, add_problem, &p);
     while ((mark = strstr(at, "{{")) != NULL) {
         const char *end = strstr(mark, "}}");
         CHECK(end != NULL);

@@ -19,17 +19,6 @@ struct place {
     double x, y;
 };
 
-void page_address(const struct view_node *n, char *text)
-{
-    const struct member *m = n->member;
-    if (m != NULL && m->host[0] != 0)
-        address_text(m->host, m->port, text);
-    else if (n->address != NULL)
-        address_text(n->address->host, n->address->port, text);
-    else
-        snprintf(text, ADDRESS_TEXT_BYTES, "an unknown address");
-}
-
 static bool is_leader(const struct page *p, const struct view_node *n)
 {
     const struct election *e = &p->loop->node->mesh.election;
@@ -100,7 +89,7 @@ static const char *kind_of(const struct page *p, const struct view_node *n)
 static void page_cluster_put_name(const struct view_node *n, char *name)
 {
     if (n->name == NULL)
-        page_address(n, name);
+        view_address(n, name);
     else
         snprintf(name, ADDRESS_TEXT_BYTES, "%s", n->name);
 }
@@ -250,7 +239,7 @@ void page_nodes(struct page *p)
         html_text(p->out, text);
         buffer_append_text(p->out, "</b> <span>");
         if (n->member != NULL) {
-            page_address(n, text);
+            view_address(n, text);
             html_text(p->out, text);
         }
         buffer_append_text(p->out, "</span><p>");

@@ -25,14 +25,8 @@ void page_nodes(struct page *p);
 /* A list item with the voters, and how many more may fail. Prints nothing if there are none. */
 void page_voters(struct page *p);
 
-/* Fills p->problems: what is wrong, and what to do. */
-void page_find_problems(struct page *p);
-
 /* Graphs of the last 15 minutes. */
 void page_commands_graph(struct page *p);
 void page_latency_graph(struct page *p);
-
-/* Writes "host:port" of a node other than this one. text: ADDRESS_TEXT_BYTES. */
-void page_address(const struct view_node *n, char *text);
 
 #endif

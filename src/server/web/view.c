@@ -68,6 +68,17 @@ void view_take(struct view *v, const struct node *n, const struct view_past *pas
     qsort(v->nodes, v->count, sizeof v->nodes[0], view_compare_names);
 }
 
+void view_address(const struct view_node *n, char *text)
+{
+    const struct member *m = n->member;
+    if (m != NULL && m->host[0] != 0)
+        address_text(m->host, m->port, text);
+    else if (n->address != NULL)
+        address_text(n->address->host, n->address->port, text);
+    else
+        snprintf(text, ADDRESS_TEXT_BYTES, "an unknown address");
+}
+
 /* --- who is behind -------------------------------------------------------------------------- */
 
 uint64_t view_behind_ms(const struct view_node *reader, const struct view_node *writer)

@@ -1,0 +1,164 @@
+/* All that can be wrong with a node. Its state, its status page, `kv-cli.sh status` and the table in the runbook come
+ * from these rows. To add a problem, add a row, report it in server/web/diagnosis.c, and run
+ * tests/unit/test_problem_table.py as a program.
+ *
+ * X(id, level, places, section of the runbook or "", title, line, advice): see struct problem. A text can have the
+ * fields of struct problem_details as {marks}. It must not name a key: users of the class `monitor` see it. */
+#ifndef KV_CLIENT_PROBLEMS_TABLE_H
+#define KV_CLIENT_PROBLEMS_TABLE_H
+
+#define PROBLEMS(X)                                                                                \
+    X(JOINING, JOINING, BOTH, "a-node-is-not-ready", "This node is joining the cluster",           \
+      "this node is joining: {detail}",                                                            \
+      "It answers clients as soon as it has what the other nodes have. Now: {detail}.")            \
+    X(DISK, READONLY, BOTH, "a-nodes-disk-is-full",                                                \
+      "This node refuses writes because of its disk", "the disk takes no writes ({detail})",       \
+      "The disk says: {detail}. If it is full, make room on the file system of {path}; if it is"   \
+      " broken, repair it. The node tries again every second, and clients can still read.")        \
+    X(CLOCK, READONLY, BOTH, "the-clock-of-a-node-was-wrong",                                      \
+      "This node refuses writes because of its clock",                                             \
+      "this node's clock differs from most peers' by more than --max-clock-drift",                 \
+      "The clock differs from most peers' by more than `--max-clock-drift` ({limit} ms). Set "     \
+      "the clock of this machine right, best with NTP.")                                           \
+    X(SCRIPT, NOT_READY, BOTH, "common-problems", "This node refuses clients because of a script", \
+      "a script runs for longer than --script-timeout",                                            \
+      "The script runs for longer than `--script-timeout`; the log names its client. `SCRIPT "     \
+      "KILL` ends it if it has written nothing. Otherwise wait, or restart the node.")             \
+    X(ALONE, NOT_READY, STATUS, "two-nodes-are-not-linked", "",                                    \
+      "this node serves alone, because no peer accepts it: {detail}",                              \
+      "Give all nodes the same `--cluster` and password, and each its own `--name`.")              \
+    X(STOPPING, ERRORS, BOTH, "stop-a-node", "This node is stopping", "this node is stopping",     \
+      "It ends as soon as its peers have all its writes.")                                         \
+    X(NO_LEADER, ERRORS, BOTH, "there-is-no-leader", "There is no leader", "no leader: {detail}",  \
+      "The leader port ({n}) refuses clients: {detail}. The local port is not affected. Start "    \
+      "the missing nodes, or repair the network. If a node is gone for good, send `FORGET NAME`"   \
+      " to each running node.")                                                                    \
+    X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
+      "If the status page shows no problem, wait for the election.")                               \
+    X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
+      "Clients get an error for each write", "",                                                   \
+      "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \
+      " others back, or restart this node with a lower number.")                                   \
+    X(LOOK_UPS, WARNING, BOTH, "a-node-cannot-look-up-its-peers",                                  \
+      "This node cannot look up its peers", "",                                                    \
+      "DNS or etcd does not answer, or not as expected; the log of this node says why. It stays"   \
+      " connected to the peers that it knows, but finds no others.")                               \
+    X(MEMORY_FULL, ERRORS, BOTH, "the-memory-is-almost-full",                                      \
+      "This node refuses writes because its memory is full",                                       \
+      "the memory is full: writes that add data are refused (--max-memory)",                       \
+      "Raise `--max-memory` on all nodes, or delete keys.")                                        \
+    X(MEMORY_LOW, WARNING, BOTH, "the-memory-is-almost-full", "The memory is almost full", "",     \
+      "At the limit, the node refuses writes. Raise `--max-memory` on all nodes, let keys "        \
+      "expire, or set `--max-memory-policy` if this is a cache.")                                  \
+    X(CLIENTS_FULL, ERRORS, BOTH, "there-are-too-many-clients",                                    \
+      "This node refuses clients, because there are too many", "",                                 \
+      "Raise `--max-clients`, or check whether the clients close their connections.")              \
+    X(CLIENTS_MANY, WARNING, BOTH, "there-are-too-many-clients",                                   \
+      "There are almost too many clients", "",                                                     \
+      "At the limit, the node refuses new ones. Raise `--max-clients`, or check whether the "      \
+      "clients close their connections.")                                                          \
+    X(REPAIRED, WARNING, BOTH, "data-differed-and-was-repaired",                                   \
+      "Data differed, and was repaired", "",                                                       \
+      "{n} records were not the same on all nodes, for no known reason. Check the memory and "     \
+      "the disks of all machines.")                                                                \
+    X(DUMP, WARNING, BOTH, "", "The data of Redis is not loaded",                                  \
+      "the dump of Redis is not loaded, because it could undo newer writes: use ./kv-cli.sh "      \
+      "import",                                                                                    \
+      "Clients had changed data before this node brought its dump, which could have undone "       \
+      "their writes. The file in {path} is unchanged. To write its keys over the data of the "     \
+      "cluster, use `./kv-cli.sh import`. A restart of this node clears this message.")            \
+    X(WRONG_PORT, WARNING, BOTH, "two-nodes-took-the-same-item",                                   \
+      "Two nodes took the same item from a queue, or a group missed an entry", "",                 \
+      "A job may have run twice, or not at all. Connect all clients of the queue to the leader "   \
+      "port (`--leader-port`). The log of this node names the key: search it for `a job may`. "    \
+      "Cases since this node started: {n}.")                                                       \
+    X(BACKUP_FAILED, WARNING, BOTH, "a-backup-is-missing", "The last backup failed", "",           \
+      "{detail}. Check {path}, and whether it has enough room. The node tries again by itself.")   \
+    X(BACKUP_OLD, WARNING, BOTH, "a-backup-is-missing", "The last backup is too old", "",          \
+      "The next one is overdue (`--backup-interval`). The log of this node says why.")             \
+    X(CERTIFICATE_EARLY, ERRORS, BOTH, "", "The certificate is not valid yet", "",                 \
+      "Clients refuse to connect with TLS. Check the clock of this machine, and the dates in "     \
+      "the file {path}.")                                                                          \
+    X(CERTIFICATE_EXPIRED, ERRORS, BOTH, "a-certificate-expires", "The certificate has expired",   \
+      "", "Clients refuse to connect with TLS. Replace the file {path}; the node then reads it.")  \
+    X(CERTIFICATE_OLD, WARNING, BOTH, "a-certificate-expires", "The certificate expires soon", "", \
+      "Days left: {n}. Then clients refuse to connect with TLS. Replace the file {path}; the "     \
+      "node then reads it.")                                                                       \
+    X(FILE, WARNING, BOTH, "a-changed-file-cannot-be-used", "A changed file cannot be used",       \
+      "a changed file of passwords, users, certificates or shards cannot be used: see the log",    \
+      "It is one of those with passwords, users, certificates or shards; the log of this node "    \
+      "says which, and what is wrong. The node keeps its old content. Correct the file before "    \
+      "you restart the node, or it will not start.")                                               \
+    X(OPEN, WARNING, BOTH, "", "Everybody can read and change all data", "",                       \
+      "Other machines can reach this node, and it needs no password. Create one with "             \
+      "`./kv-cli.sh secret FILE`, and give it to all nodes with `--password-file FILE`.")          \
+    X(SETTING, WARNING, BOTH, "common-problems", "A setting has no effect", "{detail}",            \
+      "{detail}. Correct or remove the setting, and restart the node.")                            \
+    X(PEER_DOWN, ERRORS, PAGE, "a-node-does-not-answer", "{node} is not reachable", "",            \
+      "Connecting to {address} fails: {detail}. If the node does not run, start it. If it runs "   \
+      "but does not answer, restart it. Otherwise check the network. It then fetches what it "     \
+      "has missed. If it is gone for good, send `FORGET {node}` to each running node, so that "    \
+      "no node waits for it.")                                                                     \
+    X(PEER_UNMET, ERRORS, PAGE, "a-new-node-waits-for-its-peers", "There is no node at {address}", \
+      "",                                                                                          \
+      "This node expects one there, but connecting fails: {detail}. Start it, or correct "         \
+      "`--peers`. If no node belongs there, send `FORGET {address}` to each node.")                \
+    X(PEER_APART, WARNING, PAGE, "two-nodes-are-not-linked",                                       \
+      "This node and {node} cannot reach each other", "",                                          \
+      "Connecting to {address} fails: {detail}. But {other} still gets its writes, so {node} is"   \
+      " running. Check the network and the firewalls between the two machines. Until then, they"   \
+      " exchange their data through other nodes.")                                                 \
+    X(PEER_REFUSES, ERRORS, PAGE, "two-nodes-are-not-linked", "{node} does not accept this node",  \
+      "",                                                                                          \
+      "Both run, but their settings do not fit together: {detail}. All nodes need the same "       \
+      "version, `--cluster` and `--password-file`, and each its own `--name`. Until then, the "    \
+      "two do not get each other's writes.")                                                       \
+    X(STRANGER, ERRORS, BOTH, "an-unknown-node-has-a-members-address",                             \
+      "An unknown node answers at {address}", "{detail}",                                          \
+      "This node exchanges no data with it: {detail}. If it belongs to another cluster, leave "    \
+      "it alone, and start the missing member at another address.")                                \
+    X(NO_LINK_FROM, WARNING, PAGE, "two-nodes-are-not-linked",                                     \
+      "{node} cannot connect to this node", "",                                                    \
+      "Only the other direction works. Check `--advertise` of this node, and the firewall of "     \
+      "this machine.")                                                                             \
+    X(NO_LINK_TO, WARNING, PAGE, "two-nodes-are-not-linked", "This node cannot connect to {node}", \
+      "",                                                                                          \
+      "Only the other direction works. This node uses the address {address}. Check "               \
+      "`--advertise` of {node}, and the firewall of its machine.")                                 \
+    X(PEER_CLOCK, ERRORS, PAGE, "the-clock-of-a-node-was-wrong",                                   \
+      "This node and {node} have different clocks", "",                                            \
+      "Connecting to {address} fails: {detail}. Set the wrong clock right, best with NTP on "      \
+      "both machines. The node whose clock differs from most others refuses writes until then.")   \
+    X(PEER_DRIFT, WARNING, PAGE, "the-clock-of-a-node-was-wrong",                                  \
+      "The clocks of this node and {node} differ by {n} ms", "",                                   \
+      "At `--max-clock-drift` ({limit} ms), the two refuse each other. Set the wrong clock "       \
+      "right, best with NTP on both machines.")                                                    \
+    X(BEHIND, WARNING, PAGE, "a-node-lags-behind", "{node} is {n} s behind", "",                   \
+      "It does not have the latest writes of {other} yet, so its clients can read old values. "    \
+      "If it has just started, it is catching up. Otherwise check the network between the two, "   \
+      "and the processor of both machines.")                                                       \
+    X(LATE, WARNING, PAGE, "two-nodes-are-not-linked",                                             \
+      "Writes take seconds between {node} and {other}", "",                                        \
+      "Perhaps the two cannot connect to each other, and get their data through other nodes. "     \
+      "Then the status pages of the two say why. Otherwise the network between them is slow, or"   \
+      " one of the machines is overloaded.")                                                       \
+    X(PEER_DISK, ERRORS, PAGE, "a-nodes-disk-is-full",                                             \
+      "{node} refuses writes because of its disk", "",                                             \
+      "Its clients can still read. Make room on the file system of its data directory, or "        \
+      "repair the disk. Its own status page shows what the disk says.")                            \
+    X(PEER_MEMORY, ERRORS, PAGE, "the-memory-is-almost-full",                                      \
+      "{node} refuses writes because its memory is full", "",                                      \
+      "Raise `--max-memory` on all nodes, or delete keys.")                                        \
+    X(SHARD_PORT, ERRORS, BOTH, "", "{address} is no leader port of shard {detail}",               \
+      "other nodes do not agree with its map of the shards: {address} is no leader port",          \
+      "The file of `--shards` says so, but that node does not. Correct the file, or `--shards` "   \
+      "and `--shard` of that node.")                                                               \
+    X(SHARD_MAP, ERRORS, BOTH, "", "{address} has another map of the shards",                      \
+      "other nodes do not agree with its map of the shards: {address} has another map",            \
+      "Clients may write a key to one shard, and look for it in another. Give all nodes the "      \
+      "same file for `--shards`. A node reads it within 10 seconds, or logs why it cannot.")       \
+    X(SHARD_DOWN, ERRORS, PAGE, "", "No node of shard {detail} serves clients", "",                \
+      "The keys of the other shards are not affected. Start its nodes, and check that this node"   \
+      " can reach their addresses in the file of `--shards`.")
+
+#endif

@@ -1,0 +1,222 @@
+/* The condition of each problem. Its texts are in problems_table.h. */
+#include "diagnosis.h"
+
+#include "../os/ignored.h"
+#include "kv/client/shard_map.h"
+#include "kv/commands/leader_port.h"
+#include "kv/leader/election.h"
+#include "kv/server/credentials.h"
+#include "kv/server/view.h"
+
+#include <stdlib.h>
+
+#define FULL_PERCENT     90u /* of --max-memory and --max-clients */
+#define CLOCK_DRIFT_MS   1000u /* that is reported */
+#define DAY_S            86400u
+#define CERTIFICATE_DAYS 14u
+
+struct diagnosis {
+    struct loop *loop;
+    struct view view;
+    enum problem_places place;
+    problem_fn *take;
+    void *user;
+};
+
+static void report(struct diagnosis *g, enum problem_id id, const struct problem_details *d)
+{
+    if (PROBLEM_TABLE[id].places & g->place)
+        g->take(g->user, &PROBLEM_TABLE[id], d);
+}
+
+/* --- other nodes ---------------------------------------------------------------------------- */
+
+static void check_lost(struct diagnosis *g, const struct view_node *n, struct problem_details *d)
+{
+    const struct view_node *witness = view_witness(&g->view, n);
+    const struct address *a = n->address;
+    enum problem_id id = witness != NULL ? PROBLEM_PEER_APART : PROBLEM_PEER_DOWN;
+    d->detail = a != NULL && a->reason[0] != 0 ? a->reason : "no answer yet";
+    d->other = witness != NULL ? witness->name : NULL;
+    if (a != NULL && a->refusal == REFUSED_CLOCK)
+        id = PROBLEM_PEER_CLOCK;
+    else if (a != NULL && a->refusal == REFUSED_STRANGER)
+        id = PROBLEM_STRANGER;
+    else if (a != NULL && address_is_refused(a))
+        id = PROBLEM_PEER_REFUSES;
+    else if (n->name == NULL)
+        id = PROBLEM_PEER_UNMET;
+    /* PROBLEM_CLOCK says so once, instead of for each node. */
+    if (id != PROBLEM_PEER_CLOCK || !g->loop->node->mesh.clock_disagrees)
+        report(g, id, d);
+}
+
+static void check_linked(struct diagnosis *g, const struct view_node *n, struct problem_details *d)
+{
+    const struct view *v = &g->view;
+    const struct view_node *whom = n;
+    d->n = view_behind(v, n, &whom) / 1000;
+    d->other = whom->name;
+    if (d->n >= VIEW_BEHIND_MS / 1000)
+        report(g, PROBLEM_BEHIND, d);
+    for (const struct view_node *other = n + 1; other < v->nodes + v->count; other++) {
+        d->other = other->name;
+        if (view_is_linked(other) && (view_is_late(v, n, other) || view_is_late(v, other, n)))
+            report(g, PROBLEM_LATE, d);
+    }
+    d->n = n->self ? 0 : (uint64_t)llabs(n->member->clock_difference_ms);
+    d->limit = v->node->replica.config.max_clock_drift_ms;
+    if (d->n >= CLOCK_DRIFT_MS)
+        report(g, PROBLEM_PEER_DRIFT, d);
+}
+
+static void check_node(struct diagnosis *g, const struct view_node *n)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    struct problem_details d = {.node = n->name != NULL ? n->name : address, .address = address};
+    bool has_link = n->links_to || n->links_from;
+    unsigned refusals = n->refusals | replica_refusals(&g->loop->node->replica, g->view.now);
+    view_address(n, address);
+    if (has_link && (n->refusals & REPLICA_DISK_FAILS))
+        report(g, PROBLEM_PEER_DISK, &d);
+    if (has_link && (n->refusals & REPLICA_MEMORY_FULL))
+        report(g, PROBLEM_PEER_MEMORY, &d);
+    if (view_is_linked(n))
+        check_linked(g, n, &d);
+    else if (!has_link)
+        check_lost(g, n, &d);
+    else if ((refusals & REPLICA_DISK_FAILS) == 0) /* such a node takes only so many records */
+        report(g, n->links_to ? PROBLEM_NO_LINK_FROM : PROBLEM_NO_LINK_TO, &d);
+}
+
+/* check_leader() reports this node's own shard. */
+static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
+{
+    char address[ADDRESS_TEXT_BYTES];
+    struct problem_details d = {.address = address};
+    for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
+        address_text(n->host, n->port, address);
+        d.detail = map->shards[n->shard].name;
+        if (shard_node_disagrees(map, n))
+            report(g, n->health == SHARD_NODE_WRONG ? PROBLEM_SHARD_PORT : PROBLEM_SHARD_MAP, &d);
+    }
+    for (uint32_t i = 0; i < map->shard_count; i++) {
+        d.detail = map->shards[i].name;
+        if (i != map->own && shard_is_down(map, i))
+            report(g, PROBLEM_SHARD_DOWN, &d);
+    }
+}
+
+/* --- this node ------------------------------------------------------------------------------ */
+
+static void check_state(struct diagnosis *g, const struct node *n)
+{
+    char room[JOIN_TEXT_BYTES];
+    struct problem_details d = {.path = g->loop->options->data_dir,
+                                .limit = n->replica.config.max_clock_drift_ms};
+    if (g->loop->stopping)
+        report(g, PROBLEM_STOPPING, &d);
+    for (enum problem_id id = 0; PROBLEM_TABLE[id].level <= PROBLEM_LEVEL_NOT_READY; id++) {
+        d.detail = problem_of_state(&n->clients, id, room);
+        if (d.detail != NULL)
+            report(g, id, &d);
+    }
+}
+
+static void check_leader(struct diagnosis *g, const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    char reason[ELECTION_TEXT_BYTES];
+    struct problem_details d = {.n = e->self.leader_port, .detail = reason};
+    if (d.n == 0 || leader_port_serves(mesh) || mesh->replica->joining || g->loop->stopping)
+        return;
+    election_describe(mesh, g->view.now, true, reason);
+    bool refuses =
+        e->leader == NULL && election_is_hopeless(mesh, g->view.now, e->leaderless_mono_ms);
+    report(g, refuses ? PROBLEM_NO_LEADER : PROBLEM_ELECTION, &d);
+}
+
+static void check_limits(struct diagnosis *g, const struct node *n)
+{
+    const struct replica *r = &n->replica;
+    struct problem_details d = {.n = mesh_linked_count(&n->mesh), .limit = r->config.min_acks};
+    uint64_t used = eviction_counted_bytes(r), limit = r->config.max_memory_bytes;
+    if (d.n < d.limit)
+        report(g, PROBLEM_FEW_ACKS, &d);
+    if (replica_refusals(r, g->view.now) & REPLICA_MEMORY_FULL)
+        report(g, PROBLEM_MEMORY_FULL, &d);
+    else if (limit != 0 && used >= limit / 100 * FULL_PERCENT && !eviction_can_make_room(r, 0))
+        report(g, PROBLEM_MEMORY_LOW, &d);
+    if (n->clients.session_count >= r->config.max_clients)
+        report(g, PROBLEM_CLIENTS_FULL, &d);
+    else if (n->clients.session_count >= (uint64_t)r->config.max_clients * FULL_PERCENT / 100)
+        report(g, PROBLEM_CLIENTS_MANY, &d);
+}
+
+static void check_data(struct diagnosis *g, const struct replica *r)
+{
+    if (r->counters.divergence_repaired > 0)
+        report(g, PROBLEM_REPAIRED,
+               &(struct problem_details){.n = r->counters.divergence_repaired});
+    if (r->lacks_own_dump)
+        report(g, PROBLEM_DUMP, &(struct problem_details){.path = g->loop->options->data_dir});
+    if (wrong_port_is_recent(r))
+        report(g, PROBLEM_WRONG_PORT, &(struct problem_details){.n = r->counters.wrong_port_uses});
+}
+
+static void check_backups(struct diagnosis *g, const struct node *n)
+{
+    const struct node_periodic *backups = &n->clients.periodic;
+    struct problem_details d = {.detail = backups->error, .path = g->loop->options->backup_dir};
+    uint64_t since_ms = backups->last_ms != 0 ? backups->last_ms : n->replica.started.wall_ms;
+    if (backups->error[0] != 0)
+        report(g, PROBLEM_BACKUP_FAILED, &d);
+    else if (g->view.now.wall_ms > since_ms + backups->interval_ms * 3 / 2 &&
+             store_live_count(n->replica.store) > 0) /* otherwise, it makes none */
+        report(g, PROBLEM_BACKUP_OLD, &d);
+}
+
+static void check_certificate(struct diagnosis *g, const struct loop *l)
+{
+    uint64_t now_s = g->view.now.wall_ms / 1000, expires_s = tls_expiry_s(l->tls.clients);
+    struct problem_details d = {.path = l->options->tls_cert,
+                                .n = expires_s > now_s ? (expires_s - now_s) / DAY_S : 0};
+    if (tls_is_early(l->tls.clients, now_s))
+        report(g, PROBLEM_CERTIFICATE_EARLY, &d);
+    if (expires_s != 0 && d.n < CERTIFICATE_DAYS)
+        report(g, expires_s <= now_s ? PROBLEM_CERTIFICATE_EXPIRED : PROBLEM_CERTIFICATE_OLD, &d);
+}
+
+static void check_settings(struct diagnosis *g, const struct loop *l)
+{
+    char text[PROBLEM_TEXT_BYTES / 2];
+    struct problem_details d = {.detail = text};
+    ignored_settings(l, text, sizeof text);
+    if (l->node->mesh.look_ups_failing > 0)
+        report(g, PROBLEM_LOOK_UPS, &d);
+    if (l->credentials_invalid)
+        report(g, PROBLEM_FILE, &d);
+    if (credentials_are_open(l))
+        report(g, PROBLEM_OPEN, &d);
+    if (text[0] != 0)
+        report(g, PROBLEM_SETTING, &d);
+}
+
+void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, void *user)
+{
+    const struct node *n = l->node;
+    struct diagnosis g = {.loop = l, .place = place, .take = take, .user = user};
+    view_take(&g.view, n, &l->past, loop_now(l));
+    check_state(&g, n);
+    check_leader(&g, &n->mesh);
+    for (uint32_t i = 0; i < g.view.count; i++)
+        check_node(&g, &g.view.nodes[i]);
+    if (n->clients.shards != NULL)
+        check_shard_map(&g, n->clients.shards);
+    check_limits(&g, n);
+    check_data(&g, &n->replica);
+    if (n->clients.periodic.wanted)
+        check_backups(&g, n);
+    check_certificate(&g, l);
+    check_settings(&g, l);
+}
