@@ -202,15 +202,27 @@ static const char *find_variable(char **env, const char *name)
     return NULL;
 }
 
-/* Turns the last error, which concerns the option's variable, into a warning. */
-static void ignore_variable(struct parser *p, const struct option *option)
+/* Decides about the last error, which concerns the option's variable. Returns 0 if the node ignores the variable. */
+static int excuse_variable(struct parser *p, const struct option *option)
 {
+    if (variables_are_strict(option))
+        return -EINVAL;
     char name[OPTIONS_VARIABLE], reason[OPTIONS_TEXT_MAX];
     size_t used = strlen(p->o->ignored);
     option_variable(option, name);
     escape_text(reason, sizeof reason, p->reason, strlen(p->reason), ESCAPE_TEXT);
     snprintf(p->o->ignored + used, sizeof p->o->ignored - used, "%s%s has no effect: %s",
              used == 0 ? "" : ". ", name, reason);
+    return 0;
+}
+
+/* The same for an option that does not fit the others. Turns the option off if it returns 0. */
+static int excuse_conflict(struct parser *p, enum option_id id)
+{
+    if (p->sources[id].kind != SOURCE_ENVIRONMENT || excuse_variable(p, &OPTION_TABLE[id]) != 0)
+        return -EINVAL;
+    memset((char *)p->o + OPTION_TABLE[id].offset, 0, OPTION_TABLE[id].size);
+    return 0;
 }
 
 static int read_environment(struct parser *p, char **env)
@@ -225,10 +237,8 @@ static int read_environment(struct parser *p, char **env)
             value = find_variable(env, VARIABLES_CLIENT_FILE);
         if (value != NULL)
             result = set_written(p, option, (struct source){SOURCE_ENVIRONMENT, 0}, value, false);
-        if (result != 0 && !variables_are_strict(option)) {
-            ignore_variable(p, option);
-            result = 0;
-        }
+        if (result != 0)
+            result = excuse_variable(p, option);
     }
     return result;
 }
@@ -407,23 +417,14 @@ static int check_etcd_files(struct parser *p)
     return check_pair(p, "discover", o->discover_cert, o->discover_key);
 }
 
-/* The variables of the certificate for etcd are not strict: see variables_are_strict(). */
-static void ignore_etcd_variables(struct parser *p)
-{
-    static const enum option_id ids[] = {OPTION_DISCOVER_CERT_ID, OPTION_DISCOVER_KEY_ID};
-    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
-        if (p->sources[ids[i]].kind != SOURCE_ENVIRONMENT || check_etcd_files(p) == 0)
-            continue;
-        ignore_variable(p, &OPTION_TABLE[ids[i]]);
-        option_store(p->o, &OPTION_TABLE[ids[i]], "");
-    }
-}
-
 /* Rejects --discover if the other nodes could not reach what this node would register in etcd. */
 static int check_discover(struct parser *p)
 {
     const struct options *o = p->o;
-    ignore_etcd_variables(p);
+    if (check_etcd_files(p) != 0)
+        excuse_conflict(p, OPTION_DISCOVER_CERT_ID);
+    if (check_etcd_files(p) != 0)
+        excuse_conflict(p, OPTION_DISCOVER_KEY_ID);
     if (check_etcd_files(p) != 0)
         return -EINVAL;
     bool everywhere = o->bind[strspn(o->bind, "0.:")] == '\0';
@@ -444,16 +445,11 @@ static int check_leader_port(struct parser *p)
         o->leader_port = 0;
     if (o->leader_port == 0 || o->leader_port != o->port)
         return 0;
-    int result = fail(p, "--leader-port \"%u\": expected another port than --port, or 0 for none",
-                      (unsigned)o->port);
-    if (p->sources[OPTION_LEADER_PORT_ID].kind != SOURCE_ENVIRONMENT)
-        return result;
-    ignore_variable(p, &OPTION_TABLE[OPTION_LEADER_PORT_ID]);
-    o->leader_port = 0;
-    return 0;
+    fail(p, "--leader-port \"%u\": expected another port than --port, or 0 for none",
+         (unsigned)o->port);
+    return excuse_conflict(p, OPTION_LEADER_PORT_ID);
 }
 
-/* One of the two variables alone may belong to another program: see variables_are_strict(). */
 static int check_shards(struct parser *p)
 {
     struct options *o = p->o;
@@ -464,13 +460,9 @@ static int check_shards(struct parser *p)
                    ? fail(p, "--shards without --leader-port: expected the port that the file "
                              "lists for this node")
                    : 0;
-    int result = fail(p, "--%s without --%s: expected both, or none of them",
-                      OPTION_TABLE[given].name, has_file ? "shard" : "shards");
-    if (p->sources[given].kind != SOURCE_ENVIRONMENT)
-        return result;
-    ignore_variable(p, &OPTION_TABLE[given]);
-    o->shards_file[0] = o->shard[0] = '\0';
-    return 0;
+    fail(p, "--%s without --%s: expected both, or none of them", OPTION_TABLE[given].name,
+         has_file ? "shard" : "shards");
+    return excuse_conflict(p, given);
 }
 
 /* Rejects options that contradict each other. */

@@ -1,4 +1,4 @@
-/* Tells typing mistakes from the variables of other programs. */
+/* Decides which variables stop the start, and describes those that the node ignores. */
 #include "kv/options/variables.h"
 
 #include "kv/options/options_table.h"
@@ -21,9 +21,8 @@ static const char *const OTHERS[] = {"KV_NODES",       "KV_USER",
  * counts only as a whole. */
 static const char *const SECRETS[] = {"pass", "pwd", "psw", "secret", "auth", "credential"};
 
-/* A mistake in the variable of one of these options stops the start. Never add an option: its
- * variable, or a similar one, may belong to another program beside a node that runs today. (Names
- * with "password" have always stopped the start.) */
+/* The options with a dagger in docs/reference/options.md. Never add one: its variable may belong to
+ * another program beside a node that runs today. */
 static const char STRICT[] =
     " port bind name peers discover discover-login discover-ca advertise cluster password-file"
     " users-file tls-cert tls-key tls-ca publish login-timeout http-port http-bind data-dir fsync"
@@ -120,15 +119,11 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
     strcpy(words, name + 3);
     for (char *at = words; *at != '\0'; at++)
         *at = *at == '_' ? '-' : (char)tolower((unsigned char)*at);
-    const struct option *meant = option_misspelt(words, strlen(words));
-    if (meant != NULL && !option_is_only_flag(meant)) {
-        option_variable(meant, right);
+    const struct option *near = option_find(words, strlen(words));
+    if (near != NULL && !option_is_only_flag(near)) {
+        option_variable(near, right);
         if (strcmp(name, right) == 0)
             return VARIABLES_FINE;
-        snprintf(text, VARIABLES_TEXT_BYTES, "environment variable %s: did you mean %s?", name,
-                 right);
-        if (variables_are_strict(meant))
-            return VARIABLES_REFUSED;
     }
     if (variables_is_secret(words)) {
         snprintf(text, VARIABLES_TEXT_BYTES,
@@ -137,6 +132,6 @@ enum variables_result variables_check(const char *entry, char text[VARIABLES_TEX
                  name);
         return VARIABLES_REFUSED;
     }
-    variables_describe(name, meant != NULL ? meant : option_nearest(words, strlen(words)), text);
+    variables_describe(name, option_nearest(words, strlen(words)), text);
     return VARIABLES_IGNORED;
 }

@@ -240,7 +240,7 @@ def test_up_names_settings_that_it_does_not_use(tree):
 def test_a_restart_with_a_wrong_setting_stops_nothing(tree):
     up(tree, "node1")
     before = tree.pids()
-    for name in "KV_MIN_ACK", "KV_MAX_VALUE":
+    for name in "KV_MIN_ACKS", "KV_MAX_VALUE":
         fails(tree("restart", "node1", env={name: "nonsense"}), USAGE, "nothing was restarted", name)
     assert tree.pids() == before
 

@@ -1,9 +1,11 @@
 """A setting that the node does not follow shows as a problem, in `kv-cli.sh status` and on the status page."""
 
+import re
+
 import pytest
 
 from clitest import Cli
-from kvtest import free_ports
+from kvtest import REPOSITORY, free_ports
 from test_page import page_of
 
 
@@ -30,3 +32,10 @@ def test_an_option_that_config_set_has_overridden_is_a_problem(kv):
     node.cmd("CONFIG SET maxmemory-policy allkeys-lru notify-keyspace-events Eg")
     assert_shown(node, "--max-memory-policy noeviction has no effect")
     assert_shown(node, "--notify-keyspace-events has no effect")
+
+
+def test_the_manual_marks_the_options_whose_wrong_variable_stops_the_start(kv):
+    rows = re.findall(r"^\| `--([a-z-]+) [^`]+`(.*)$", (REPOSITORY / "docs/reference/options.md").read_text(), re.M)
+    stopping = [name for name, _ in rows if kv.run(
+        "--healthcheck", "--port", free_ports(1)[0], env={"KV_" + name.upper().replace("-", "_"): '"'}).returncode == 2]
+    assert stopping == [name for name, text in rows if "†" in text] != []

@@ -151,15 +151,10 @@ FIXTURE_TEST(options_parse_refuses_an_address_with_a_protocol)
                    "expected a whole number");
 }
 
-FIXTURE_TEST(options_parse_refuses_a_variable_with_one_wrong_letter)
+FIXTURE_TEST(options_parse_accepts_variables_that_name_no_option)
 {
     struct fixture *f = *state;
-    assert_refused(f, NOTHING, ARGUMENTS("KV_MIN_ACK=1"),
-                   "variable KV_MIN_ACK:", "did you mean KV_MIN_ACKS?");
-    assert_refused(f, NOTHING, ARGUMENTS("KV_FSYNCH=always"),
-                   "variable KV_FSYNCH:", "did you mean KV_FSYNC?");
-    assert_refused(f, NOTHING, ARGUMENTS("kv_data-dir=d"),
-                   "variable kv_data-dir:", "did you mean KV_DATA_DIR?");
+    assert_accepted(f, NOTHING, ARGUMENTS("KV_MIN_ACK=1", "KV_FSYNCH=always", "kv_data-dir=d"));
     /* Those of kv-cli.sh. */
     assert_accepted(f, NOTHING,
                     ARGUMENTS("KV_NODES=x", "KV_USER=x", "KV_CA=x", "KV_CERT=x", "KV_TIMEOUT=5",
@@ -207,6 +202,8 @@ TEST(variables_check_names_variables_without_effect)
 {
     static const char *const CASES[][2] = {
         {"KV_MAX_MEMROY=1GiB", "KV_MAX_MEMROY has no effect: did you mean KV_MAX_MEMORY?"},
+        {"KV_MIN_ACK=1", "KV_MIN_ACK has no effect: did you mean KV_MIN_ACKS?"},
+        {"KV_data-dir=d", "KV_data-dir has no effect: did you mean KV_DATA_DIR?"},
         {"KV_SALVAGE=1", "KV_SALVAGE has no effect: --salvage works only on the command line"},
         {"KV_REST_API_TOKEN=1", "KV_REST_API_TOKEN has no effect: there is no such option"},
         {"KV_KEYWORD=1", "KV_KEYWORD has no effect: there is no such option"},

@@ -1,4 +1,5 @@
-/* Environment variables that begin with KV_, but are no options. */
+/* The rule for KV_ variables: the node ignores and reports one that it cannot use, unless its name is that of a
+ * password or of a strict option. */
 #ifndef KV_OPTIONS_VARIABLES_H
 #define KV_OPTIONS_VARIABLES_H
 
@@ -13,13 +14,12 @@
 enum variables_result {
     VARIABLES_FINE, /* an option, or a variable that other programs have set */
     VARIABLES_IGNORED, /* the node has to warn of it */
-    VARIABLES_REFUSED /* the node must not start: a password, or a misspelt strict option */
+    VARIABLES_REFUSED /* the node must not start: the name is that of a password */
 };
 
 struct option;
 
-/* True if a mistake in the name or value of the option's variable stops the start. For options from
- * 0.1.0 on, the node only warns: a new option must not stop a node that ran before. */
+/* True if a wrong value in the option's variable stops the start. */
 bool variables_are_strict(const struct option *option);
 
 /* Checks one variable. entry: "NAME=value". text: for the last two results, the reason. */
