@@ -114,6 +114,7 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
   restart [--docker] [NODE…]   down, then up; without --docker, the first node has to serve before
                                the others stop. A single NODE first waits until it is safe to stop
   logs [--docker] [-f] [NODE…] show the logs; -f goes on as they grow
+  `up` builds nothing if KV_BINARY is set, or if simple-kv is installed and this tree has no build
   KV_ variables reach the nodes that `up` starts: KV_MIN_ACKS=1 ./kv-cli.sh up
   A node's leader port is 10 below its port. KV_LEADER_PORT=N gives N to the first node, N+1 to
   the second, and so on; 0 = none
@@ -143,7 +144,8 @@ Environment:
   KV_CERT           certificate of this client, followed by its private key; with --tls-ca, the
                     nodes need one
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
-  KV_BINARY         the program simple-kv, which verifies and converts backups, and moves keys
+  KV_BINARY         the program simple-kv, for up, backup, restore, export, import and reshard
+                    (default: the build of the source tree, else the installed program)
   REDIS_PASSWORD    for import ADDRESS: the password, if the address has none
   REDIS_CA          for import rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for import rediss://…: like KV_CERT
@@ -1064,6 +1066,13 @@ eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs o
         # Each attempt starts several programs: a long wait must not keep a core busy.
         if ((SECONDS - begin < 2)); then sleep 0.05; else sleep 0.5; fi
     done
+}
+
+# A build comes before an installed package: whoever has built this tree wants to run it.
+find_binary() { # sets BINARY to the program simple-kv; false if this machine has none
+    BINARY=$(type -P "${KV_BINARY:-$ROOT/build/simple-kv}") && return
+    [[ -z ${KV_BINARY-} ]] || die 1 "KV_BINARY=$KV_BINARY should be the path of the program simple-kv"
+    BINARY=$(type -P simple-kv)
 }
 
 part() { # FILE: reads it from PARTS

@@ -47,12 +47,8 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
 find_program() { # sets PROGRAM to what runs simple-kv; false if nothing does
     local node
     PROGRAM=() CONTAINER=''
-    if [[ -n ${KV_BINARY-} ]]; then
-        PROGRAM=("$KV_BINARY")
-    elif [[ -x $ROOT/build/simple-kv ]]; then
-        PROGRAM=("$ROOT/build/simple-kv")
-    elif command -v simple-kv >/dev/null; then
-        PROGRAM=(simple-kv)
+    if find_binary; then
+        PROGRAM=("$BINARY")
     elif command -v docker >/dev/null; then
         for node in "${NAMES[@]}"; do
             docker exec "simple-kv-$node" true 2>/dev/null || continue

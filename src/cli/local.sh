@@ -62,16 +62,14 @@ find_compose() {
 # What the script has read from the file .env, docker-compose reads there by itself.
 compose() { (cd "$ROOT" && unset "${FROM_FILE[@]}" && "${COMPOSE[@]}" "$@"); }
 
-install_packages() {
+install_packages() { # PACKAGE…
     local package sudo=''
-    local -a wanted missing=()
-    # These bring the libraries, whose packages have other names in each version of Debian.
-    mapfile -t wanted < <(cat "$ROOT/docker/packages-build.txt" && echo netcat-openbsd)
+    local -a missing=()
     if ! command -v apt-get >/dev/null; then
-        say "This is not a Debian system; the build needs what provides: ${wanted[*]}"
+        say "This is not a Debian system; install what provides: $*"
         return
     fi
-    for package in "${wanted[@]}"; do
+    for package in "$@"; do
         [[ $(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null) == installed ]] ||
             missing+=("$package")
     done
@@ -88,6 +86,28 @@ install_packages() {
     fi
 }
 
+# The nodes run without these programs, so a failure does not end the script.
+install_clients() { # that the examples in the documents use
+    local -a wanted=()
+    command -v redis-cli >/dev/null || wanted+=(redis-tools)
+    command -v nc >/dev/null || wanted+=(netcat-openbsd)
+    ((${#wanted[@]} == 0)) || (install_packages "${wanted[@]}") ||
+        say "Going on without ${wanted[*]}, which only the examples need."
+}
+
+provide_binary() { # sets BINARY
+    local -a packages
+    if find_binary && [[ -n ${KV_BINARY-} || $BINARY != "$ROOT/build/simple-kv" ]]; then
+        step "Using $BINARY ($("$BINARY" --version))"
+        return
+    fi
+    BINARY=$ROOT/build/simple-kv
+    # These bring the libraries, whose packages have other names in each version of Debian.
+    mapfile -t packages <"$ROOT/docker/packages-build.txt"
+    install_packages "${packages[@]}"
+    build
+}
+
 build() {
     step "Building"
     [[ -f $ROOT/build/build.ninja ]] || cmake -S "$ROOT" -B "$ROOT/build" -G Ninja >&2 ||
@@ -100,7 +120,7 @@ running() { # NODE: sets PID; false unless `up` has started it and it runs
     local file
     while read -r file; do
         PID=${file//[!0-9]/}
-        [[ $(tr '\0' ' ' 2>/dev/null <"$file") != *simple-kv\ --name\ "$1"\ * ]] || return 0
+        [[ $(tr '\0' ' ' 2>/dev/null <"$file") != *" --name $1 --port "* ]] || return 0
     done < <(grep -lszxF -- "$(data_dir "$1")" /proc/[0-9]*/cmdline)
     return 1
 }
@@ -273,7 +293,7 @@ start_node() { # NODE
     fi
     require_run_dir
     LOG_SIZES[$node]=$(stat -c %s "$log" 2>/dev/null)
-    setsid "$ROOT/build/simple-kv" --name "$node" --port "${PORT[$node]}" \
+    setsid "$BINARY" --name "$node" --port "${PORT[$node]}" \
         --data-dir "$(data_dir "$node")" --peers "$(peer_list)" --http-port "$(http_port "$node")" \
         --leader-port="${LEADER_PORTS[$node]}" "${CLUSTER[@]}" >>"$log" 2>&1 </dev/null &
     STARTED[$node]=$!
@@ -346,8 +366,7 @@ prepare() { # builds what start_selected starts
         done
         require_ports
         choose_leader_ports
-        install_packages
-        build
+        provide_binary
     fi
 }
 
@@ -370,6 +389,7 @@ up() {
     parse_place up "$@"
     [[ -n $DOCKER ]] || require_settings
     prepare
+    [[ -n $DOCKER ]] || install_clients
     start_selected
 }
 
@@ -434,7 +454,7 @@ await_end() { # NODE, which has been asked to stop
 }
 
 require_options() { # ends the script if a KV_ variable is wrong, with which no node would start
-    REASON=$("$ROOT/build/simple-kv" --healthcheck 2>&1)
+    REASON=$("$BINARY" --healthcheck 2>&1)
     (($? != 2)) || die "$EXIT_USAGE" "nothing was restarted: ${REASON#simple-kv: }"
 }
 

@@ -446,18 +446,39 @@ def test_up_installs_exactly_what_is_missing(tree):
     assert "sudo" not in tree.calls()
 
 
+def path_without(tree, name):
+    bare = tree.root / "bin"
+    bare.mkdir()
+    for tool in Path("/usr/bin").iterdir():
+        if tool.name != name:
+            (bare / tool.name).symlink_to(tool)
+    return f"{tree.tools}:{bare}"
+
+
+def test_up_installs_redis_cli_but_starts_without_it(tree):
+    (tree.tools / "apt-get").write_text(f"#!/bin/sh\n{FAKE_TOOLS['apt-get']}; [ $1 = update ]\n")
+    done = up(tree, env={"LACKING": "redis-tools", "PATH": path_without(tree, "redis-cli")})
+    assert tree.calls()[-1].endswith(" redis-tools") and b"Going on without redis-tools" in done.stderr
+
+
+def test_up_builds_nothing_if_it_is_given_a_program(tree):
+    installed, named = tree.tools / "simple-kv", tree.root / "another name"
+    (tree.root / "build/simple-kv").rename(installed)
+    fails(tree("up", env={"KV_BINARY": str(named)}), 1, "KV_BINARY")
+    named.symlink_to(BINARY)
+    up(tree, "node1", "node2", env={"LACKING": "uthash-dev"})
+    up(tree, "node3", env={"KV_BINARY": str(named)})
+    for node, program in ("node1", installed), ("node3", named):
+        assert Path(f"/proc/{tree.pids()[node]}/cmdline").read_text().startswith(f"{program}\0")
+    assert tree.calls() == []
+
+
 def test_up_installs_through_sudo_or_says_what_root_has_to_do(tree):
     user = {"LACKING": "uthash-dev", "FAKE_UID": "1000"}
     up(tree, env=user)
     assert "sudo" in tree.calls()
-    bare = tree.root / "bin"
-    bare.mkdir()
-    for path in "/usr/bin", "/bin":
-        for tool in Path(path).iterdir():
-            if tool.name != "sudo" and not (bare / tool.name).exists():
-                (bare / tool.name).symlink_to(tool)
     (tree.tools / "sudo").unlink()
-    fails(tree("up", env={**user, "PATH": f"{tree.tools}:{bare}"}), 1, "needs root",
+    fails(tree("up", env={**user, "PATH": path_without(tree, "sudo")}), 1, "needs root",
           "apt-get install -y uthash-dev")
 
 
