@@ -8,9 +8,9 @@
 #include "kv/tools/export_rdb.h"
 #include "kv/tools/fetch.h"
 #include "kv/tools/healthcheck.h"
-#include "kv/tools/import_rdb.h"
 #include "kv/tools/reshard.h"
 #include "kv/tools/sync_answer.h"
+#include "kv/tools/unpack.h"
 #include "kv/tools/verify.h"
 #include "version.h"
 
@@ -71,10 +71,8 @@ int main(int argc, char **argv)
         return exchange_export(stdin, stdout, stderr);
     if (options.export_rdb)
         return exchange_export_rdb(stdin, stdout, stderr, NULL);
-    if (options.import_json && import_rdb_is_meant(stdin))
-        return import_rdb(stdin, stdout, stderr, &options);
-    if (options.import_json)
-        return exchange_import(stdin, stdout, stderr, options.databases);
+    if (options.import_json || options.unpack)
+        return unpack_run(stdin, stdout, stderr, &options);
     if (options.fetch[0] != '\0')
         return fetch_run(options.fetch, stdin, stdout, stderr);
     if (options.reshard[0] != '\0')

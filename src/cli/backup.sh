@@ -1,14 +1,12 @@
 # shellcheck shell=bash
 # `kv-cli.sh backup`, `restore`, `export` and `import`: all data into a file, and back.
 #
-# Sourced by kv-cli.sh, whose nodes and line protocol it uses. What a file holds is judged by the
-# program itself (simple-kv --export), here or in a node's container; without either, only a file's
-# beginning and end are looked at.
+# Sourced by kv-cli.sh, whose nodes and line protocol it uses. The program simple-kv reads all formats,
+# here or in a node's container.
 # shellcheck disable=SC2153,SC2034
 set -o pipefail
 export -n REDIS_PASSWORD # only simple-kv --fetch and --reshard get it
 
-readonly END_BYTES=65536 # of a file, kept to find its end mark in
 readonly MAJORITY_WAIT_S=300
 
 # Sends stdin to the chosen node, and its replies to stdout, until the node ends the connection, as
@@ -44,24 +42,32 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
 
 # --- programs -------------------------------------------------------------------------------------
 
-find_program() { # sets PROGRAM to what runs simple-kv; false if nothing does
+require_program() { # COMMAND: sets PROGRAM to what runs simple-kv, and CONTAINER if it runs in one
     local node
-    PROGRAM=() CONTAINER=''
-    if find_binary; then
-        PROGRAM=("$BINARY")
-    elif command -v docker >/dev/null; then
-        for node in "${NAMES[@]}"; do
-            docker exec "simple-kv-$node" true 2>/dev/null || continue
-            CONTAINER=simple-kv-$node PROGRAM=(docker exec -i "simple-kv-$node" simple-kv)
-            return
-        done
-    fi
-    ((${#PROGRAM[@]} > 0))
+    CONTAINER=''
+    find_binary && PROGRAM=("$BINARY") && return
+    for node in "${NAMES[@]}"; do
+        CONTAINER=simple-kv-$node PROGRAM=(docker exec -i "simple-kv-$node" simple-kv)
+        ! docker exec "$CONTAINER" true 2>/dev/null || return 0
+    done
+    die 1 "$1 needs the program simple-kv, and there is none: neither KV_BINARY, nor" \
+        "$ROOT/build/simple-kv (./kv-cli.sh up builds it), nor a running container of a node"
 }
 
-require_program() {
-    find_program || die 1 "$1 needs the program simple-kv, and there is none: neither" \
-        "$ROOT/build/simple-kv (./kv-cli.sh up builds it) nor a running container of a node"
+# Before 0.4.0, the program has no --unpack. It may be that of a container that is not upgraded yet.
+program() { # TASK [OPTION…]
+    if [[ $1 != --unpack ]] || "${PROGRAM[@]}" --unpack --version </dev/null &>/dev/null; then
+        "${PROGRAM[@]}" "$@"
+        return
+    fi
+    gzip -dcf >"$WORK/old" || return
+    if "${PROGRAM[@]}" --export <"$WORK/old" >/dev/null 2>"$WORK/old.err"; then
+        guard <"$WORK/old" || "${PROGRAM[@]}" --export <"$WORK/old" | "${PROGRAM[@]}" --import "${@:2}"
+    elif [[ -s $WORK/old && $(<"$WORK/old.err") == *'not a backup'* ]]; then
+        "${PROGRAM[@]}" --import "${@:2}" <"$WORK/old"
+    else
+        cat "$WORK/old.err" >&2 && false
+    fi
 }
 
 require_zstd() {
@@ -82,10 +88,6 @@ save() { # copies stdin to stdout or PART, packed if the name of FILE asks for i
         *.zst) zstd -q -T0 >"$PART" ;;
         *) cat >"$PART" ;;
     esac
-}
-
-is_packed() { # pzstd writes another kind of frame first
-    [[ $(head -c 4 "$1" | od -An -tx1) =~ ^' '(28 b5 2f fd|5. 2a 4d 18)$ ]]
 }
 
 # --- what passes through --------------------------------------------------------------------------
@@ -113,53 +115,13 @@ guard() { # lets a backup pass, and puts anything else aside
     fi
 }
 
-# QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
-pull() { # to stdout, a pipe: a backup of the chosen node; keeps its size and end in WORK
-    mkfifo "$WORK/to-end" "$WORK/to-size"
-    tail -c "$END_BYTES" <"$WORK/to-end" >"$WORK/end" &
-    wc -c <"$WORK/to-size" >"$WORK/size" &
-    printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter |
-        tee "$WORK/to-end" "$WORK/to-size"
-    local status=$?
-    wait
-    return "$status"
-}
-
-pull_failed() { # STATUS [REASON]
+pull_failed() { # STATUS REASON
     (($1 != 141)) || exit 141 # SIGPIPE: the reader of stdout has ended
     [[ $FILE == - ]] || can_grow "$PART" || die 1 "cannot write $FILE: ${REASON##*: }"
     [[ ! -s $WORK/refused ]] || { REASON=$(<"$WORK/refused"); complain "$NODE" "$EXIT_SERVER"; }
     find_fault "$WORK/pull.err"
-    REASON=${2:-${REASON:-the connection ended early}}
+    REASON=${REASON:-${2:-the connection ended early}}
     die "$EXIT_CONNECT" "the backup of $NODE was not complete: $REASON"
-}
-
-little_endian() { # NUMBER BYTES: sets HEX
-    local i
-    HEX=''
-    for ((i = 0; i < $2; i++)); do
-        printf -v HEX '%s%02x' "$HEX" $((($1 >> (8 * i)) & 255))
-    done
-}
-
-# Looks for the end mark of docs/internals/files.md: of 52 bytes, and 16 for each origin.
-has_end() { # SIZE FILE, which holds the last bytes: sets RECORDS; false unless it ends with a mark
-    local size=$1 hex from start at wanted i
-    hex=$(od -An -v -tx1 "$2" | tr -d ' \n')
-    from=$((size - ${#hex} / 2))
-    for ((start = size - 52; start >= from; start -= 16)); do
-        at=$(((start - from) * 2))
-        little_endian $((size - start - 12)) 4
-        wanted=${HEX}00008002
-        little_endian "$start" 8
-        [[ ${hex:at+8:32} == "$wanted$HEX" ]] || continue
-        RECORDS=0
-        for ((i = 7; i >= 0; i--)); do
-            RECORDS=$(((RECORDS << 8) | 16#${hex:at+72+2*i:2}))
-        done
-        return 0
-    done
-    return 1
 }
 
 # --- backup and export ----------------------------------------------------------------------------
@@ -188,109 +150,54 @@ finish_file() {
     say "$FILE: $(stat -c %s "$FILE") bytes"
 }
 
-verify() { # PART, as far as that can be done here
-    if [[ $FILE != - ]] && find_program; then
-        "${PROGRAM[@]}" --export <"$PART" 2>"$WORK/verify.err" >/dev/null ||
-            pull_failed 1 "$(tail -n 1 "$WORK/verify.err")"
-    else
-        has_end "$(<"$WORK/size")" "$WORK/end" || pull_failed 1
-    fi
+# QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
+pull() { # COMMAND TASK: a backup of the chosen node goes through this task of the program into FILE
+    require_program "$1"
+    [[ $FILE != *.zst ]] || require_zstd
+    request COUNT # also where writes are refused
+    begin_file
+    printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter | program "$2" 2>"$WORK/task.err" |
+        save || pull_failed $? "$(tail -n 1 "$WORK/task.err")"
+    [[ $2 != --export-rdb ]] || cat "$WORK/task.err" >&2
+    finish_file
 }
 
 backup() {
     parse_file backup "$@"
     [[ $FILE != - || ! -t 1 ]] || misused "a backup is no text for a terminal; redirect it"
-    [[ $FILE != *.zst ]] || require_zstd
-    request COUNT # also where writes are refused
-    begin_file
-    pull | save || pull_failed $?
-    verify
-    finish_file
+    pull backup --unpack
 }
 
 export_keys() {
-    local option=--export
     parse_file export "$@"
-    [[ ${FILE%.zst} != *.[Rr][Dd][Bb] ]] || option=--export-rdb
-    require_program export
-    [[ $FILE != *.zst ]] || require_zstd
-    request COUNT # also where writes are refused
-    begin_file
-    pull | "${PROGRAM[@]}" "$option" 2>"$WORK/export.err" | save ||
-        pull_failed $? "$(tail -n 1 "$WORK/export.err")"
-    [[ $option == --export ]] || cat "$WORK/export.err" >&2
-    finish_file
+    if [[ ${FILE%.zst} == *.[Rr][Dd][Bb] ]]; then pull export --export-rdb; else pull export --export; fi
 }
 
 # --- restore and import ---------------------------------------------------------------------------
 
-unpack() { # sets SOURCE to a plain file with what FILE holds
-    SOURCE=$FILE
-    if [[ $FILE == - ]]; then
-        SOURCE=$WORK/given
-        REASON=$(cat 2>&1 >"$SOURCE") || cannot_copy "stdin" "; nothing was written"
-    elif [[ -p $FILE && -r $FILE ]]; then # a pipe can be read only once
-        SOURCE=$WORK/given
-        REASON=$(cat "$FILE" 2>&1 >"$SOURCE") || cannot_copy "$FILE" "; nothing was written"
-    fi
-    [[ -r $SOURCE && ! -d $SOURCE ]] || die 1 "cannot read $FILE"
-    if is_packed "$SOURCE"; then
-        require_zstd
-        zstd -dcq "$SOURCE" >"$WORK/plain" || die 1 "cannot unpack $FILE; nothing was written"
-        SOURCE=$WORK/plain
-    elif [[ $(head -c 2 "$SOURCE" | od -An -tx1) == ' 1f 8b' ]]; then
-        gzip -dcq <"$SOURCE" >"$WORK/plain" || die 1 "cannot unpack $FILE; nothing was written"
-        SOURCE=$WORK/plain
-    fi
-}
-
-is_rdb() { [[ $(head -c 6 "$1" | tr -d '\0') =~ ^(REDIS|VALKEY) ]]; }
-
-# Ends the script if anything in SOURCE is damaged or not supported, before anything is written.
-convert() { # SOURCE, JSON lines or a dump.rdb: sets SOURCE to a backup, and KEYS
+# Ends the script if anything in the input is damaged or not supported, before anything is written.
+convert() { # TASK PATH: sets SOURCE to a plain backup
     local status
-    request 'CONFIG GET databases'
-    "${PROGRAM[@]}" --import --databases "${ANSWER[-1]}" ${SKIP:+"$SKIP"} <"$SOURCE" \
-        2>"$WORK/import.err" >"$WORK/backup"
+    [[ $2 == - || (-r $2 && ! -d $2) ]] || die 1 "cannot read $FILE"
+    SOURCE=$2
+    # A plain backup needs no room for a copy.
+    # shellcheck disable=SC2094
+    [[ $1 == --unpack && $2 != - && -f $2 ]] && program "$1" <"$2" 2>/dev/null | cmp -s - "$2" && return
+    SOURCE=$WORK/backup
+    ask "$NODE" 'CONFIG GET databases' && [[ ${ANSWER[0]} != ERROR* ]] || ANSWER=(16) # CONFIG may be turned off
+    cat -- "$2" | program "$1" --databases "${ANSWER[-1]}" ${SKIP:+"$SKIP"} 2>"$WORK/task.err" >"$SOURCE"
     status=$?
-    head -n -1 "$WORK/import.err" >&2 # names what simple-kv lacks
-    REASON=$(tail -n 1 "$WORK/import.err")
+    ((status == 0)) || can_grow "$SOURCE" || cannot_copy "$FILE" "; nothing was written"
+    head -n -1 "$WORK/task.err" >&2 # names what simple-kv lacks
+    REASON=$(tail -n 1 "$WORK/task.err")
     ((status == 0)) || die 1 "$FILE: ${REASON#simple-kv: }; nothing was written"
-    SOURCE=$WORK/backup KEYS=$REASON
-}
-
-# If a file was written with nc, it can begin with the reply to AUTH. RESTORE accepts only the backup.
-trim() { # SOURCE
-    local at
-    at=$(head -c 1100 "$SOURCE" | LC_ALL=C grep -a -b -o '^SIMPLEKV' | head -n 1)
-    [[ ${at%%:*} != '' && ${at%%:*} != 0 ]] || return 0
-    tail -c +$((${at%%:*} + 1)) "$SOURCE" >"$WORK/trimmed" ||
-        die 1 "cannot copy $FILE; nothing was written"
-    SOURCE=$WORK/trimmed
-}
-
-count_lines() { # of keys; a large list or hash has several, one after the other
-    LC_ALL=C sed -E 's/,"[a-z0-9_]+":.*//' | uniq | wc -l
-}
-
-count_keys() { # of SOURCE: sets KEYS; ends the script if it is damaged, before anything is written
-    if find_program; then
-        KEYS=$("${PROGRAM[@]}" --export <"$SOURCE" 2>"$WORK/count.err" | count_lines) ||
-            die 1 "$FILE: $(tail -n 1 "$WORK/count.err"); nothing was written"
-        KEYS+=' keys'
-        return
-    fi
-    tail -c "$END_BYTES" "$SOURCE" >"$WORK/end"
-    if [[ $(head -c 8 "$SOURCE" | tr -d '\0') != SIMPLEKV ]] ||
-        ! has_end "$(stat -c %s "$SOURCE")" "$WORK/end"; then
-        die 1 "$FILE is no backup, or is cut off; nothing was written"
-    fi
-    KEYS="up to $RECORDS keys, fields and items" # only the program can tell them apart
 }
 
 confirm() {
     local answer
     [[ -z $YES ]] || return 0
+    # A large list or hash has several lines, one after the other.
+    KEYS="$(program --export <"$SOURCE" | sed -E 's/,"[a-z0-9_]+":.*//' | uniq | wc -l) keys"
     [[ $FILE != - && -t 0 ]] ||
         misused "restore writes $KEYS over what the cluster holds now; --yes says that it may"
     read -r -p "Write $KEYS over what the cluster holds now, by way of $NODE? [y/N] " answer
@@ -361,14 +268,8 @@ push() { # SOURCE, to the chosen node
 restore() {
     parse_file restore "$@"
     require_restore
-    unpack
-    if is_rdb "$SOURCE"; then
-        require_program "a dump.rdb"
-        convert
-    else
-        trim
-        count_keys
-    fi
+    require_program restore
+    convert --unpack "$FILE"
     confirm
     push
 }
@@ -425,14 +326,12 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
     local address=$FILE status counted came keys=keys
     local -a fetch=("${PROGRAM[@]}")
     [[ -z $CONTAINER ]] || fetch=(run_in_container)
-    FILE=${FILE/:\/\/*@/://} FILE=${FILE%/} SOURCE=$WORK/dump.rdb
-    [[ ! $FILE =~ ^(.*://.*)/[0-9]+$ ]] || FILE=${BASH_REMATCH[1]}
-    [[ $FILE =~ :[0-9]+$ ]] || FILE+=:6379
+    FILE=${FILE/:\/\/*@/://} SOURCE=$WORK/dump.rdb
     REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
         show_progress "$FILE" >"$WORK/fetch.err"
     status=$? REASON=$(tail -n 1 "$WORK/fetch.err") REASON=${REASON#simple-kv: }
     case $status:$REASON in
-        0:*) counted=$REASON && head -n -1 "$WORK/fetch.err" >&2 ;;
+        0:*) counted=$REASON FILE=${REASON% has *} && head -n -1 "$WORK/fetch.err" >&2 ;;
         2:--fetch*) misused "the address is not valid, or the program simple-kv is older than this script" ;;
         2:*) misused "$REASON" ;;
         1:'cannot write'*) cannot_copy "$FILE" "; nothing was written" ;;
@@ -440,7 +339,7 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
         *) die "$EXIT_CONNECT" "the copy of $FILE was not complete: $(<"$WORK/fetch.err"); nothing was written" ;;
     esac
     [[ -z ${REDIS_PASSWORD-} && $address != *://?*:@* ]] || mind_protection
-    convert
+    convert --import "$SOURCE"
     push >/dev/null
     read -r _ came _ <<<"$REASON" # such as: OK 12 keys
     [[ $came != 1 ]] || keys=key
@@ -454,8 +353,7 @@ import_keys() {
     if is_address "$FILE"; then
         import_redis
     else
-        unpack
-        convert
+        convert --import "$FILE"
         push
     fi
 }

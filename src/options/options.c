@@ -248,7 +248,7 @@ static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
     if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->reshard[0] != '\0' ||
-        p->o->export_json || p->o->export_rdb || p->o->import_json)
+        p->o->export_json || p->o->export_rdb || p->o->import_json || p->o->unpack)
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED)
@@ -489,11 +489,9 @@ static int check_conflicts(struct parser *p)
                     o->backup_dir);
     if (check_leader_port(p) != 0)
         return -EINVAL;
-    if (o->export_json && o->import_json)
-        return fail(p, "--export with --import: expected one of them");
-    if (o->export_rdb && (o->export_json || o->import_json))
-        return fail(p, "--export-rdb with --%s: expected one of them",
-                    o->export_json ? "export" : "import");
+    if (o->export_json + o->export_rdb + o->import_json + o->unpack > 1)
+        return fail(
+            p, "several of --export, --export-rdb, --import and --unpack: expected one of them");
     if (o->healthcheck && o->port == 0)
         return fail(p,
                     "--healthcheck with --port \"0\": expected the port that the node listens on");

@@ -18,8 +18,7 @@ static int damaged(struct exchange *x, const char *what)
     return -EBADMSG;
 }
 
-/* Says why a backup cannot be read any further. */
-static int unreadable(struct exchange *x, int error)
+int export_unreadable(struct exchange *x, int error)
 {
     if (error == -ENOMEM)
         return exchange_out_of_memory(x);
@@ -75,26 +74,35 @@ static int export_record(struct exchange *x, const struct record *rec,
     return export_visible(x, rec, format);
 }
 
-static int export_records(struct exchange *x, const struct export_format *format)
+int export_open(struct exchange *x)
 {
-    struct record rec;
-    int more = segment_file_header(&x->backup.file);
-    if (more == 0 && x->backup.file.reader.header.kind == SEGMENT_JOURNAL) {
+    int error = flat_file_open(&x->backup, x->in, &x->allocator);
+    if (error == 0)
+        error = segment_file_header(&x->backup.file);
+    if (error == 0 && x->backup.file.reader.header.kind == SEGMENT_JOURNAL) {
         fprintf(x->messages, "simple-kv: this is a part of a journal; expected a backup\n");
         return -EINVAL;
     }
-    while (more >= 0 && (more = flat_file_next(&x->backup, &rec)) > 0) {
+    return error == 0 ? 0 : export_unreadable(x, error);
+}
+
+static int export_records(struct exchange *x, const struct export_format *format)
+{
+    struct record rec;
+    int more;
+    while ((more = flat_file_next(&x->backup, &rec)) > 0) {
         int error = export_record(x, &rec, format);
         if (error != 0)
             return error;
     }
-    return more == 0 ? format->end_key(x) : unreadable(x, more);
+    return more == 0 ? format->end_key(x) : export_unreadable(x, more);
 }
 
 int export_keys(struct exchange *x, const struct export_format *format)
 {
-    int result = flat_file_open(&x->backup, x->in, &x->allocator) == 0 ? export_records(x, format)
-                                                                       : exchange_out_of_memory(x);
+    int result = export_open(x);
+    if (result == 0)
+        result = export_records(x, format);
     flat_file_close(&x->backup);
     return result;
 }

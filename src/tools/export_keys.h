@@ -19,4 +19,10 @@ int export_keys(struct exchange *x, const struct export_format *format);
 /* Writes a message about errno, and returns -EIO. */
 int export_cannot_write(const struct exchange *x);
 
+/* Opens x->backup, and reads its header. Returns 0, or an error that it has reported. Call flat_file_close() in both cases. */
+int export_open(struct exchange *x);
+
+/* Says why x->backup cannot be read any further, and returns an error. */
+int export_unreadable(struct exchange *x, int error);
+
 #endif

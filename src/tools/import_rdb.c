@@ -16,8 +16,8 @@ static int peek(FILE *in)
 
 bool import_rdb_is_meant(FILE *in)
 {
-    int first = peek(in); /* of REDIS, VALKEY, a command, zstd, pzstd or gzip */
-    return first > 0 && strchr("RV*(P\x1f", first) != NULL;
+    int first = peek(in); /* of REDIS, VALKEY or a command */
+    return first > 0 && strchr("RV*", first) != NULL;
 }
 
 static void print_line(void *messages, const char *line)

@@ -1,5 +1,6 @@
 """kv-cli.sh backup, restore, export and import."""
 
+import gzip
 import json
 import os
 import pty
@@ -110,19 +111,24 @@ def test_import_reads_a_pipe_that_has_a_name(cli, node, name):
     assert node.cmd("GET", "new") == "x"
 
 
-def test_without_the_program_beginning_and_end_of_a_file_are_looked_at(node, tmp_path):
+def test_only_commands_on_files_need_the_program(node, tmp_path):
     """A copy of the script alone, where neither a build nor a container is at hand."""
     shutil.copy(CLI, tmp_path)
     shutil.copytree(REPOSITORY / "src" / "cli", tmp_path / "src" / "cli")
-    cli = Cli([node], script=tmp_path / "kv-cli.sh")
-    (tmp_path / "d").mkdir()
-    data = backup(cli, tmp_path / "d" / "x")
-    assert File(data).live() == live(node)
-    assert cli.out("restore", "--yes", tmp_path / "d" / "x") == b"OK 7 keys\n"
-    for size in (0, 50, len(data) // 2, len(data) - 1):
-        (tmp_path / "cut").write_bytes(data[:size])
-        fails(cli("restore", "--yes", tmp_path / "cut"), MISSING, "nothing was written")
-    fails(cli("export"), MISSING, "needs the program simple-kv")
+    cli = Cli([node], script=tmp_path / "kv-cli.sh", PATH=tool(tmp_path / "tools", "docker", "exit 1"))
+    for words in "set a b", "get a", "del a", "status":
+        cli.out(*words.split())
+    for command in "backup", "restore", "export", "import":
+        fails(cli(command, "-"), MISSING, "needs the program simple-kv")
+
+
+def test_input_that_is_cut_off_is_refused_and_any_input_may_be_compressed(cli):
+    data, restore = cli.out("backup", "-"), ["restore", "--yes", "-"]
+    fails(cli(*restore), MISSING, "nothing was written")
+    for words, given in (restore, data), (restore, gzip.compress(data)), (["import"], gzip.compress(cli.out("export"))):
+        assert cli.out(*words, stdin=given) == b"OK 7 keys\n"
+        for size in 50, len(given) // 2, len(given) - 1:
+            fails(cli(*words, stdin=given[:size]), MISSING, "nothing was written")
 
 
 def tool(directory, name, body):

@@ -127,7 +127,7 @@ struct options {
     enum log_level log_level;
     enum log_format log_format;
     bool healthcheck, show_version, show_help;
-    bool export_json, export_rdb, import_json;
+    bool export_json, export_rdb, import_json, unpack;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
     char disabled
         [OPTIONS_DISABLED_BYTES]; /* Redis' rename-command: names, each with a blank after it */

@@ -185,6 +185,8 @@ enum option_kind {
       "convert a backup on standard input to a dump.rdb on standard output")                       \
     X(IMPORT, "import", SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                            \
       "convert JSON lines or a dump.rdb on standard input to a backup")                            \
+    X(UNPACK, "unpack", SWITCH, 0, 0, OPTION_AT(unpack), NULL, "",                                 \
+      "verify a backup or dump.rdb on standard input; write a plain backup")                       \
     X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
       "skip and list the unsupported parts of a dump.rdb")                                         \
     X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
