@@ -90,17 +90,23 @@ class Network:
         self._made.append(name)
         _ip("-n", name, "link", "set", "lo", "up")
 
-    def _make(self):
-        self._drops = {name: Counter() for name in self.hosts}
+    def _make_hub(self):
         self._namespace(self.hub)
         _ip("-n", self.hub, "link", "add", "br0", "type", "bridge")
         _ip("-n", self.hub, "link", "set", "br0", "up")
+
+    def _make_device(self, name):
+        _ip("-n", self.hub, "link", "add", "dev", f"to-{name}", "type", "veth",
+            "peer", "name", "eth0", "netns", self[name].name)
+        self._cable(name, "master", "br0")
+        self._cable(name, "up")
+
+    def _make(self):
+        self._drops = {name: Counter() for name in self.hosts}
+        self._make_hub()
         for name, host in self.hosts.items():
             self._namespace(host.name)
-            _ip("-n", self.hub, "link", "add", "dev", f"to-{name}", "type", "veth",
-                "peer", "name", "eth0", "netns", host.name)
-            self._cable(name, "master", "br0")
-            self._cable(name, "up")
+            self._make_device(name)
             _ip("-n", host.name, "addr", "add", f"{host.address}/24", "dev", "eth0")
             _ip("-n", host.name, "link", "set", "eth0", "up")
 
