@@ -118,7 +118,9 @@ static void check_state(struct diagnosis *g, const struct node *n)
         report(g, PROBLEM_STOPPING, &d);
     for (enum problem_id id = 0; PROBLEM_TABLE[id].level <= PROBLEM_LEVEL_NOT_READY; id++) {
         d.detail = problem_of_state(&n->clients, id, room);
-        if (d.detail != NULL)
+        bool follows_from_clock =
+            n->mesh.clock_disagrees && (id == PROBLEM_JOINING || id == PROBLEM_ALONE);
+        if (d.detail != NULL && !follows_from_clock)
             report(g, id, &d);
     }
 }
