@@ -157,6 +157,20 @@ def released():
     return directory / "simple-kv"
 
 
+def test_kv_cli_works_with_the_node_and_the_program_of_the_released_version(kv, released, tmp_path):
+    node = kv.node(binary=released, env={"KV_DATABASE": "x"})
+    cli = Cli([node], KV_BINARY=str(released))
+    assert b"KV_DATABASE has no effect" in cli.out("status")
+    node.cmd("SET", "key", "value")
+    for command, name in ("backup", "plain"), ("backup", "packed.zst"), ("export", "dump.rdb"):
+        assert cli(command, tmp_path / name).returncode == 0
+        node.cmd("DEL", "key")
+        assert cli("restore", "--yes", "-", stdin=(tmp_path / name).read_bytes()[:-1]).returncode == 1
+        assert node.cmd("COUNT") == "0"
+        cli.out("restore", "--yes", tmp_path / name)
+        assert node.cmd("GET", "key") == "value"
+
+
 class LeaderClient(threading.Thread):
     """Draws numbers on the leader port of a node, and writes each number into a key, a hash and a list."""
 
