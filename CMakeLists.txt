@@ -72,7 +72,7 @@ target_link_libraries(kv_lua INTERFACE liblua5.1-cjson.a liblua5.1-bitop.a liblu
 
 kv_library(kv_core data disk rdb peer leader client db script commands)
 target_sources(kv_core PRIVATE src/node.c)
-target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL PkgConfig::LZF)
+target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL PkgConfig::LZF PkgConfig::ZSTD)
 
 # The status page becomes an array in the program.
 file(READ src/server/web/page.html page_html HEX)
@@ -86,7 +86,7 @@ target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
 target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
-                      PkgConfig::JANSSON PkgConfig::ZSTD PkgConfig::ZLIB PkgConfig::MICROHTTPD
+                      PkgConfig::JANSSON PkgConfig::ZLIB PkgConfig::MICROHTTPD
                       PkgConfig::SYSTEMD PkgConfig::CARES ${CMAKE_DL_LIBS} m)
 
 if(SANITIZE)

@@ -744,6 +744,20 @@ note_voters() { # NODE, whose fields are in INFO: the name of the file says how 
     describe_voters >"$WORK/voters.$view.$1"
 }
 
+# Only for a node with --region: scripts from before that option expect one line for each node.
+describe_links() { # NODE, whose fields are in INFO
+    local line fields='^name=([^ ]+) .* region=([^ ]+) round_trip_ms=([0-9]+) compressed=([01]) '
+    local -a ways=('' ' compressed')
+    fields+='sent_bytes=([0-9]+) received_bytes=([0-9]+) '
+    [[ ${INFO[region]:--} != - ]] && ask "$1" PEERS || return 0
+    echo "$1 is in region ${INFO[region]}"
+    for line in "${ANSWER[@]}"; do
+        [[ $line =~ $fields ]] || continue
+        printf '  to %s (%s): round trip %s ms, sent %s KiB%s, received %s KiB\n' "${BASH_REMATCH[@]:1:3}" \
+            "$((BASH_REMATCH[5] / 1024))" "${ways[BASH_REMATCH[4]]}" "$((BASH_REMATCH[6] / 1024))"
+    done
+}
+
 print_problems() { # NODE, whose fields are in INFO
     local i=0 line=${INFO[state_reason]:--}
     while [[ -n ${INFO[problem$i]-} ]]; do
@@ -773,6 +787,7 @@ status_row() { # NODE: its row, fields parted by tabs; then a line for each prob
             "${INFO[version]}" "${INFO[digest]:--}" "${INFO[ignored_settings]:--}"
         echo "$leader"
         note_voters "$1"
+        describe_links "$1"
         print_problems "$1"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client

@@ -12,7 +12,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define IN(state)         (1u << (state))
+#define IN(state)         (UINT64_C(1) << (state))
 #define VECTOR_BYTES_MAX  (4u + 16u * VECTOR_ORIGINS_MAX)
 #define RECORDS_BYTES_MAX (FRAME_RECORDS_PREFIX_BYTES + LINK_FRAME_BYTES + RECORD_BYTES_MAX)
 
@@ -41,7 +41,7 @@ static link_handler on_heartbeat, on_busy;
 static const struct rule rules[] = {
     {FRAME_HELLO, BOTH, IN(LINK_HELLO), 2, 4096 + VECTOR_BYTES_MAX, link_on_hello},
     {FRAME_REFUSED, BOTH, IN(LINK_HELLO) | IN(LINK_HOLD) | IN(LINK_LIVE), 6, 1024, link_on_refused},
-    {FRAME_HEARTBEAT, BOTH, LINKED, 18, 10 + 2 * VECTOR_BYTES_MAX, on_heartbeat},
+    {FRAME_HEARTBEAT, BOTH, LINKED, 18, 10 + 2 * VECTOR_BYTES_MAX + DISTANCE_BYTES, on_heartbeat},
     {FRAME_MEMBERS, BOTH, LINKED, 2, 64u << 10, link_on_members},
     {FRAME_STREAM, TO_SENDER, IN(LINK_HOLD), 8, 8, link_on_stream},
     {FRAME_GAP, TO_RECEIVER, IN(LINK_LIVE), 8, 8, link_on_gap},
@@ -76,8 +76,10 @@ static const struct rule rules[] = {
     {FRAME_VOTE, TO_SENDER, LINKED, 50, 58 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
     {FRAME_PROFILE, BOTH, LINKED, 54, PROFILE_BYTES_MAX, link_on_profile},
+    {FRAME_COMPRESSED, BOTH, LINKED, 4, COMPRESSION_PAYLOAD_BYTES, link_on_compressed},
 };
 
+_Static_assert(FRAME_TYPE_LAST < 64, "IN() has a bit for each type");
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
                    64u << 10,
                "a MEMBERS frame holds all members");
@@ -108,6 +110,7 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     snprintf(l->host, sizeof l->host, "%s", host);
     buffer_init(&l->in, allocator);
     buffer_init(&l->out, allocator);
+    buffer_init(&l->compression.expanded, allocator);
     vector_init(&l->vector, allocator);
     vector_init(&l->target.vector, allocator);
     vector_init(&l->told, allocator);
@@ -238,6 +241,7 @@ void link_close(struct link *l, struct moment now)
     delta_out_end(l);
     list_remove(&l->all);
     buffer_close(&l->in);
+    compression_close(&l->compression);
     buffer_close(&l->out);
     vector_close(&l->vector);
     vector_close(&l->told);
@@ -280,6 +284,7 @@ static void prove(struct link *l, enum frame_type type)
                    l->who);
         return;
     }
+    distance_note_answer(&l->distance, l->now.mono_ms);
     if (l->member->receiver != NULL && l->member->receiver != l)
         link_fail(l->member->receiver, "%s", "");
     l->member->receiver = l;
@@ -306,8 +311,16 @@ static bool may_handle(const struct link *l, enum frame_type type)
     return (IN(type) & NEED_STORE) == 0 || replica_take_store(l->replica);
 }
 
+/* Compressed frames do not nest, and no plain frame interrupts an inner one. */
+static bool fits_compression(const struct link *l, enum frame_type type, bool is_inner)
+{
+    if (type == FRAME_COMPRESSED)
+        return !is_inner;
+    return is_inner || buffer_size(&l->compression.expanded) == 0;
+}
+
 /* Handles the first frame. Returns its size, or 0 if it is incomplete, must wait, or the link has failed. */
-static size_t read_frame(struct link *l, struct moment now, struct bytes from)
+static size_t read_frame(struct link *l, struct moment now, struct bytes from, bool is_inner)
 {
     struct frame frame;
     int found = frame_header(from, &frame);
@@ -316,7 +329,7 @@ static size_t read_frame(struct link *l, struct moment now, struct bytes from)
     const struct rule *rule = found < 0 ? NULL : find_rule(l, frame.type);
     if (found < 0) {
         link_fail(l, "it sent bytes that are not a frame");
-    } else if (rule == NULL) {
+    } else if (rule == NULL || !fits_compression(l, frame.type, is_inner)) {
         link_fail(l, "it sent a frame of type %u out of place", (unsigned)frame.type);
     } else if (frame.payload_bytes < rule->payload_min || frame.payload_bytes > rule->payload_max) {
         link_fail(l, "it sent a frame of type %u with %zu bytes; %zu to %zu are allowed",
@@ -337,13 +350,35 @@ static size_t read_frame(struct link *l, struct moment now, struct bytes from)
     return 0;
 }
 
-/* Handles all complete frames, but stops if one of them leaves checks to do. */
+static bool may_read(const struct link *l)
+{
+    return l->state != LINK_CLOSED && !delta_in_has_work(l);
+}
+
+/* Handles the complete frames that were expanded. Returns true if the next outer frame may follow. */
+static bool read_inner_frames(struct link *l)
+{
+    struct buffer *expanded = &l->compression.expanded;
+    while (may_read(l) && buffer_size(expanded) > 0) {
+        size_t taken = read_frame(l, l->now, buffer_bytes(expanded), true);
+        if (taken == 0)
+            return may_read(l) && !l->waits;
+        buffer_keep_rest(expanded, buffer_bytes(expanded), taken);
+    }
+    return may_read(l);
+}
+
+/* Handles all complete frames, but stops if one of them leaves checks to do, or if much was expanded. */
 static void read_frames(struct link *l, struct bytes bytes)
 {
     struct bytes joined = buffer_join(&l->in, bytes);
     size_t parsed = 0;
-    while (l->state != LINK_CLOSED && !delta_in_has_work(l)) {
-        size_t taken = read_frame(l, l->now, bytes_after(joined, parsed));
+    l->compression.turn_bytes = 0;
+    while (read_inner_frames(l)) {
+        l->compression.yields = l->compression.turn_bytes >= COMPRESSION_PIECE_BYTES;
+        if (l->compression.yields)
+            break;
+        size_t taken = read_frame(l, l->now, bytes_after(joined, parsed), false);
         if (taken == 0)
             break;
         parsed += taken;
@@ -363,14 +398,28 @@ void link_read(struct link *l, struct moment now, struct bytes bytes)
     l->replica->counters.peer_bytes_received += bytes.size;
     /* Any byte counts: on a slow link, one frame can take longer than LINK_SILENCE_MS. */
     l->heard_mono_ms = now.mono_ms;
-    if (buffer_size(&l->in) > 0)
+    if (link_unhandled_bytes(l) > 0)
         l->delta_in.mono_ms = now.mono_ms;
     read_frames(l, bytes);
+    if (l->member != NULL)
+        l->member->received_bytes += bytes.size;
+}
+
+void link_continue(struct link *l, struct moment now)
+{
+    size_t before = buffer_size(&l->in);
+    if (!l->compression.yields || buffer_size(&l->mesh->arrived) >= MESSAGES_ARRIVED_BYTES)
+        return;
+    l->now = now;
+    l->heard_mono_ms = now.mono_ms;
+    read_frames(l, bytes_of(NULL, 0));
+    /* Even after the last frame: the node needs another turn to act on it. */
+    l->compression.yields = buffer_size(&l->in) < before;
 }
 
 bool link_wants_input(const struct link *l)
 {
-    return buffer_size(&l->mesh->arrived) < MESSAGES_ARRIVED_BYTES &&
+    return buffer_size(&l->mesh->arrived) < MESSAGES_ARRIVED_BYTES && !l->compression.yields &&
            (!(l->waits || delta_in_has_work(l)) || buffer_size(&l->in) < LINK_INPUT_BYTES);
 }
 
@@ -386,7 +435,7 @@ static void link_resume(struct link *l)
     l->waits = false;
     if (delta_in_has_work(l))
         delta_in_work(l);
-    if (!delta_in_has_work(l) && buffer_size(&l->in) > 0)
+    if (!delta_in_has_work(l) && link_unhandled_bytes(l) > 0)
         read_frames(l, bytes_of(NULL, 0));
 }
 
@@ -432,6 +481,7 @@ static void on_heartbeat(struct link *l, struct moment now, struct frame_reader 
     if (!take_changes(l, now, payload, &l->vector, confirmed) ||
         !take_changes(l, now, payload, NULL, durable))
         return;
+    distance_read(&l->distance, now.mono_ms, payload);
     if (!of_ended_run(l))
         members_meet_run(&l->mesh->members, l->member, l->origin,
                          vector_get(&l->vector, l->origin));
@@ -528,6 +578,8 @@ struct buffer *link_output(struct link *l, struct moment now)
 
 bool link_is_busy(const struct link *l)
 {
+    if (l->compression.yields)
+        return true;
     if (l->unsent > 0)
         return false;
     if (l->waits || tunnels_can_step(l))

@@ -399,6 +399,8 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
+        .region = o->region,
+        .link_compression = o->link_compression,
         .bootstrap_expect = o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],

@@ -95,10 +95,10 @@ class Regions:
             until(lambda: bool(self.ask(writer, "SET", writer, mark)), "the server takes writes")
             until(lambda: all(self.ask(name, "GET", writer) == mark for name in readers), "all have the writes")
 
-    def write(self, name: str, command: Command, keys: Sequence[int]) -> None:
+    def write(self, command: Command, keys: Sequence[int]) -> None:
         begin = time.monotonic()
         for first in range(0, len(keys), PIPELINE):
-            batch = self.clients[name if self.is_ours else HOME].pipeline(transaction=False)
+            batch = self.clients[HOME].pipeline(transaction=False)
             for key in keys[first:first + PIPELINE]:
                 batch.execute_command(*command(key))
             batch.execute()
@@ -125,9 +125,8 @@ class Regions:
     def catch_up(self) -> Iterator[Figure]:
         self.servers[FAR].terminate()
         self.servers[FAR].wait()
-        for first, name in enumerate([HOME, THIRD]):
-            self.write(name, set_session, range(first, MISSED_SESSIONS // self.scale, 2))
-        self.await_copies([HOME, THIRD], [HOME, THIRD])
+        self.write(set_session, range(MISSED_SESSIONS // self.scale))
+        self.await_copies([HOME], [HOME, THIRD])
         keys, before, begin = self.ask(HOME, "DBSIZE"), self.net.carried_bytes(FAR), time.monotonic()
         self.start(FAR)
         until(lambda: self.ask(FAR, "DBSIZE") == keys, "the server has caught up")
@@ -138,7 +137,7 @@ class Regions:
     def bytes_a_write(self) -> Iterator[Figure]:
         for title, command in (f"a session of {SESSION_BYTES} bytes", set_session), ("an `INCR`", count_hit):
             before, count = self.net.carried_bytes(FAR), WRITES // self.scale
-            self.write(HOME, command, random.choices(range(KEYS), k=count))
+            self.write(command, random.choices(range(KEYS), k=count))
             self.await_copies([HOME], NAMES)
             yield f"{title}, on the wire", (self.net.carried_bytes(FAR) - before) / count, "bytes"
 

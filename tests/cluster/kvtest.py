@@ -8,6 +8,7 @@
 
 KV_BINARY        the program under test (default: build/simple-kv)
 KV_TEST_IO_THREADS  run all nodes with this many I/O threads
+KV_TEST_COMPRESSION  run all nodes with this --link-compression
 KV_SANITIZED     1 where it is a sanitizer build: deadlines grow, memory bounds are not checked
 KV_PLAIN_BINARY  beside a sanitizer build: one without (default: gcc/simple-kv in the next directory),
                  for what is about size or speed, and for wrong clocks: a library that is loaded
@@ -36,6 +37,8 @@ PLAIN_BINARY = (os.environ.get("KV_PLAIN_BINARY") or
 IO_THREADS = int(os.environ.get("KV_TEST_IO_THREADS", 0))
 # AddressSanitizer poisons the whole backlog when a node starts and ends. A smaller backlog saves time.
 DEFAULTS = {"KV_IO_THREADS": str(IO_THREADS), **({"KV_REPLICATION_BACKLOG": "16MiB"} if SANITIZED else {})}
+# With "auto", a slow handshake on a busy machine would change the bytes that tests count, throttle and read.
+OWN_DEFAULTS = {"KV_LINK_COMPRESSION": os.environ.get("KV_TEST_COMPRESSION", "off")}  # older versions lack these
 FAKETIME = Path("/usr/lib") / f"{os.uname().machine}-linux-gnu" / "faketime" / "libfaketime.so.1"
 SLOWNESS = 4 if SANITIZED or "PYTEST_XDIST_WORKER" in os.environ else 1  # of this program, or beside other tests
 SANITIZER_REPORT = re.compile(
@@ -312,10 +315,11 @@ class Node:
         self._run_offset = self.log_path.stat().st_size
         clock = self.clock.environment() if self.clock else {}
         binary = PLAIN_BINARY if clock and self.binary == BINARY else self.binary
+        own = OWN_DEFAULTS if binary in (BINARY, PLAIN_BINARY) else {}
         with open(self.log_path, "ab") as log, self.inside():
             self.process = subprocess.Popen(
                 [*self.prefix, binary, *self.arguments()], stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **self.env, **clock}),
+                stdout=log, stderr=log, env=clean_environment({**DEFAULTS, **own, **self.env, **clock}),
                 start_new_session=True)
         eventually(self._listening, 15, f"{self.name} listens; log: {self.log()[-2000:]}")
         return self

@@ -9,7 +9,8 @@ import subprocess
 from kvtest import eventually
 
 FIELDS = (r"name=\S+ address=\S+ state=\S+ run_id=[0-9a-f]{16} lag_ms=\d+ lag_records=\d+\+? "
-          r"queued_bytes=\d+ clock_offset_ms=[+-]\d+ last_seen_ms=\d+ reason=.+")
+          r"queued_bytes=\d+ clock_offset_ms=[+-]\d+ last_seen_ms=\d+ region=- (round_trip_ms=\d+ compressed=[01] )?"
+          r"sent_bytes=\d+ received_bytes=\d+ reason=.+")
 UNMET_FIELDS = r"name=\? address=\S+ state=\S+ reason=.+"
 
 

@@ -365,3 +365,12 @@ def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_
     node.start()
     nodes.wait_linked()
     assert nodes.wait_equal() == 100
+
+
+def test_the_released_version_links_with_a_node_that_has_a_region_and_compresses(kv, released):
+    new = kv.node(region="eu", link_compression="on")
+    nodes = Cluster([new, kv.node(binary=released, peers=new.address)]).wait_linked()
+    for node in nodes:
+        node.write_many((f"{node.name}:{i}", i) for i in range(100))
+    assert nodes.wait_equal() == 200
+    assert new.peer(compressed="0") and "ended" not in new.log()

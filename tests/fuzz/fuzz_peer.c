@@ -10,12 +10,14 @@
 
 #define RAW          0x80u /* checksums stay as they are */
 #define TIME_PASSES  0x40u
+#define COMPRESSED   0x20u /* the frames come in COMPRESSED frames */
 #define MEMORY_BYTES (16u << 20)
 
 /* Checks that the node sends only frames, and ignores their content. */
 static void take_answers(struct peer *x)
 {
     struct frame_reader payload;
+    link_continue(&x->link, x->now);
     while (peer_take(x, &payload) != 0) {
     }
 }
@@ -61,12 +63,32 @@ static void write_keys(struct fixture *f)
     }
 }
 
+/* Pieces that are too short stay plain. */
+static void compress_input(struct fixture *f, struct fuzz_input *in, struct buffer *out)
+{
+    struct link sender = {
+        .replica = &f->node->replica, .proven = true, .compression.is_accepted = true};
+    sender.replica->config.link_compression = COMPRESSION_ON;
+    buffer_init(&sender.out, out->allocator);
+    while (in->rest.size > 0) {
+        size_t size = 1 + random_below(&in->random, 2 * in->rest.size);
+        size = size < in->rest.size ? size : in->rest.size;
+        buffer_append(&sender.out, bytes_of(in->rest.data, size));
+        in->rest = bytes_after(in->rest, size);
+        compression_apply(&sender);
+        buffer_append(out, buffer_bytes(&sender.out));
+        buffer_close(&sender.out);
+    }
+    compression_close(&sender.compression);
+    in->rest = buffer_bytes(out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz_input in;
     struct fixture f;
     struct allocator allocator = allocator_of_c_library();
-    struct buffer frames;
+    struct buffer frames, compressed;
     if (!fuzz_input_begin(&in, data, size))
         return 0;
     buffer_init(&frames, &allocator);
@@ -76,9 +98,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     situation_open(&f, (enum situation)((in.choices & 0x3f) % SITUATIONS));
     write_keys(&f);
+    buffer_init(&compressed, &allocator);
+    if ((in.choices & COMPRESSED) != 0)
+        compress_input(&f, &in, &compressed);
     fuzz_limit(&f.pair.allocator, MEMORY_BYTES);
     play(&f, &in);
     situation_close(&f);
     buffer_close(&frames);
+    buffer_close(&compressed);
     return 0;
 }

@@ -161,6 +161,8 @@ static void seed_situation(enum situation situation)
         send_requests(&f, &frames);
     seeds_write("peer", (uint8_t)situation, buffer_bytes(&frames));
     seeds_write("peer", (uint8_t)situation | 0x40, buffer_bytes(&frames));
+    peer_compressed(&f.x, buffer_bytes(&frames));
+    seeds_write("peer", (uint8_t)situation, buffer_bytes(&f.x.frame));
     situation_close(&f);
     buffer_close(&frames);
 }

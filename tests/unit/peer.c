@@ -277,6 +277,15 @@ void peer_members_forgotten(struct peer *x, const char *name, uint64_t wall_ms)
     send_member(x, name, "", 0, wall_ms);
 }
 
+void peer_compressed(struct peer *x, struct bytes frames)
+{
+    uint8_t head[10] = {0x28, 0xb5, 0x2f, 0xfd, 0, (COMPRESSION_WINDOW_LOG - 10) << 3};
+    put_u32(head + 6, (uint32_t)frames.size << 3);
+    buffer_append(peer_begin(x), bytes_of(head, 9));
+    buffer_append(&x->frame, frames);
+    peer_send(x, FRAME_COMPRESSED);
+}
+
 void peer_subscribers(struct peer *x, uint16_t kind, uint32_t clients, const char *name)
 {
     frame_put_u16(peer_begin(x), kind);

@@ -80,6 +80,9 @@ void peer_members(struct peer *x, const char *name, const char *host, uint16_t p
 /* Sends MEMBERS with one member, which was forgotten at wall_ms. */
 void peer_members_forgotten(struct peer *x, const char *name, uint64_t wall_ms);
 
+/* The first COMPRESSED frame of a link. Its zstd block is raw, so that a fuzzer can change the inner frames. */
+void peer_compressed(struct peer *x, struct bytes frames);
+
 void peer_subscribers(struct peer *x, uint16_t kind, uint32_t clients, const char *name);
 void peer_message(struct peer *x, uint16_t kind, const char *channel, const char *text);
 

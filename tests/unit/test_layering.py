@@ -17,7 +17,7 @@ BUILD = ROOT / "build-test/gcc"
 PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node")
 ROOMS = PURE + ("options", "server", "tools")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
-                "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h"}
+                "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h", "zstd.h"}
 PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "strchr", "strcmp", "strcspn",
                 "strlen", "strncmp", "vsnprintf", "bcmp", "__stack_chk_fail", "_GLOBAL_OFFSET_TABLE_"}
 SYMBOLS_OF = {  # … but for these files
@@ -33,6 +33,9 @@ SYMBOLS_OF = {  # … but for these files
     "db/hyperloglog_math": {"llround", "sqrt"},
     "script/fiber": {"getcontext", "makecontext", "setcontext", "_setjmp", "longjmp", "mmap", "mprotect", "munmap"},
     "rdb/read_input": {"lzf_decompress"}, "rdb/read_value": {"strtod"}, "rdb/read_xstream": {"qsort"},
+    "peer/link/compression": {f"ZSTD_{name}" for name in (
+        "createCCtx", "freeCCtx", "CCtx_setParameter", "compressStream2", "isError", "getErrorName",
+        "createDCtx", "freeDCtx", "DCtx_setParameter", "decompressStream")},
     "script/cache": {"SHA1"}}
 LUA_HEADERS = {"lua.h", "lauxlib.h", "lualib.h", "lua-cjson.h", "lua-bitop.h"}  # the room "script" may use Lua
 FIBER_HEADERS = {"setjmp.h", "sys/mman.h", "ucontext.h", "sanitizer/common_interface_defs.h",

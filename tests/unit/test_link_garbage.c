@@ -125,6 +125,9 @@ static void send_frame(struct peer *x, enum frame_type type)
         frame_put_text(&x->frame, bytes_text("gxE"));
         peer_send(x, FRAME_SETTING);
         break;
+    case FRAME_COMPRESSED:
+        peer_compressed(x, bytes_text(""));
+        break;
     case FRAME_PROFILE:
         send_profile(x);
         break;
@@ -152,6 +155,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_SETTING:
     case FRAME_ENTRIES:
     case FRAME_BUSY:
+    case FRAME_COMPRESSED:
         return situation_state(s) != LINK_HELLO;
     case FRAME_STREAM:
         return s == SENDER_HOLD;
@@ -219,7 +223,8 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
         uint32_t payload_bytes;
     } CASES[] = {{RECEIVER_HELLO, FRAME_HELLO, 2u << 20},
                  {SENDER_HELLO, FRAME_REFUSED, 1025},
-                 {RECEIVER_LIVE, FRAME_HEARTBEAT, 10 + 2 * (4 + 16 * VECTOR_ORIGINS_MAX) + 1},
+                 {RECEIVER_LIVE, FRAME_HEARTBEAT, 10 + 2 * (4 + 16 * VECTOR_ORIGINS_MAX) + 4 + 1},
+                 {SENDER_LIVE, FRAME_COMPRESSED, (65u << 10) + 1},
                  {SENDER_LIVE, FRAME_MEMBERS, (64u << 10) + 1},
                  {SENDER_HOLD, FRAME_STREAM, 9},
                  {RECEIVER_LIVE, FRAME_GAP, 9},

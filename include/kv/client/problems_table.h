@@ -94,6 +94,14 @@
       "`./kv-cli.sh secret FILE`, and give it to all nodes with `--password-file FILE`.")          \
     X(SETTING, WARNING, BOTH, "common-problems", "A setting has no effect", "{detail}",            \
       "{detail}. Correct or remove the setting, and restart the node.")                            \
+    X(TIMEOUT, WARNING, BOTH, "", "A timeout is too short for the distance to {node}",             \
+      "a round trip to a peer takes {n} ms: raise {detail} to more than {limit}ms",                \
+      "A round trip takes {n} ms, so one lost packet can look like a failure. Raise {detail} to "  \
+      "more than {limit}ms on all nodes.")                                                         \
+    X(REGION, WARNING, BOTH, "", "The loss of region {detail} would stop the leader port",         \
+      "the loss of region {detail} would stop the leader port: it has {n} of {limit} voters",      \
+      "The region has {n} of {limit} voters. Spread the nodes over three regions, so that each "   \
+      "has fewer than half of them. The local port does not depend on this.")                      \
     X(PEER_DOWN, ERRORS, PAGE, "a-node-does-not-answer", "{node} is not reachable", "",            \
       "Connecting to {address} fails: {detail}. If the node does not run, start it. If it runs "   \
       "but does not answer, restart it. Otherwise check the network. It then fetches what it "     \

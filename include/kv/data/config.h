@@ -8,6 +8,9 @@
 /* When writes are synced to the disk (--fsync). */
 enum storage_sync { STORAGE_SYNC_ALWAYS, STORAGE_SYNC_EVERYSEC, STORAGE_SYNC_NO };
 
+/* Which links are compressed (--link-compression). */
+enum link_compression { COMPRESSION_OFF, COMPRESSION_ON, COMPRESSION_AUTO };
+
 /* Which keys a full node evicts (--max-memory-policy). Those that need an expiry come last. */
 enum eviction_policy {
     EVICTION_NONE,
@@ -28,6 +31,8 @@ enum eviction_policy {
 struct node_config {
     const char *name; /* 1..MEMBER_NAME_BYTES bytes */
     const char *cluster; /* 1..MEMBER_NAME_BYTES bytes */
+    const char *region; /* like the name; NULL or "" = none */
+    enum link_compression link_compression;
     const char *version;
     const char *advertise_host; /* "" = as peers see it */
     uint16_t advertise_port; /* where peers reach this node */

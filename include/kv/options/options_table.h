@@ -67,6 +67,10 @@ enum option_kind {
       "address that peers connect to (default: --bind, or the source IP)")                         \
     X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
       "name of the cluster; nodes of other clusters are refused")                                  \
+    X(REGION, "region", NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                               \
+      "name of this node's region or zone, for displays and warnings")                             \
+    X(LINK_COMPRESSION, "link-compression", CHOICE, 0, 0, OPTION_AT(link_compression), "auto",     \
+      "off|on|auto", "compress data for peers; auto: from 10 ms of round trip")                    \
     X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
       "file with the slots and nodes of all shards, for cluster clients")                          \
     X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \

@@ -52,9 +52,10 @@ enum frame_type {
     FRAME_CANDIDATE,
     FRAME_VOTE,
     FRAME_ENTRIES,
-    FRAME_PROFILE
+    FRAME_PROFILE,
+    FRAME_COMPRESSED
 };
-#define FRAME_TYPE_LAST FRAME_PROFILE
+#define FRAME_TYPE_LAST FRAME_COMPRESSED
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

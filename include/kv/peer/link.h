@@ -34,6 +34,8 @@
 #include "kv/data/record.h"
 #include "kv/data/store.h"
 #include "kv/data/vector.h"
+#include "kv/peer/compression.h"
+#include "kv/peer/distance.h"
 #include "kv/peer/frame.h"
 #include "kv/peer/join.h"
 #include "kv/peer/topics.h"
@@ -218,6 +220,8 @@ struct link {
     struct vector told_durable; /* this node's durable vector, as last sent */
     struct tunnels tunnels;
     struct entry_flow entries;
+    struct distance distance;
+    struct compression compression;
 
     /* sender */
     struct backlog_reader reader;
@@ -259,6 +263,16 @@ void link_close(struct link *l, struct moment now);
 
 /* Handles bytes that have arrived. They are borrowed for the call. */
 void link_read(struct link *l, struct moment now, struct bytes bytes);
+
+/* Handles more of the input that has expanded to too much for one turn. Must be called in every turn, also while the
+ * connection takes no output: otherwise both ends could wait for each other. */
+void link_continue(struct link *l, struct moment now);
+
+/* Returns the size of the input that is incomplete, or waits. */
+static inline size_t link_unhandled_bytes(const struct link *l)
+{
+    return buffer_size(&l->in) + buffer_size(&l->compression.expanded);
+}
 
 /* Returns false while the link must not be read, because too much input waits for checks. */
 bool link_wants_input(const struct link *l);

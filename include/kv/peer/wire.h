@@ -58,6 +58,9 @@ void messages_begin(struct link *l);
 bool messages_step(struct link *l);
 bool messages_can_step(const struct link *l);
 
+/* compression.c */
+link_handler link_on_compressed;
+
 /* profile.c */
 link_handler link_on_profile;
 

@@ -8,6 +8,16 @@
 
 #include <inttypes.h>
 
+static void cluster_print_link(const struct member *m, struct buffer *out)
+{
+    buffer_printf(out, " region=%s", m->region[0] != 0 ? m->region : "-");
+    if (m->sender != NULL)
+        buffer_printf(out, " round_trip_ms=%" PRIu64 " compressed=%d", distance_round_trip_ms(m),
+                      compression_is_on(m->sender));
+    buffer_printf(out, " sent_bytes=%" PRIu64 " received_bytes=%" PRIu64, m->sent_bytes,
+                  m->received_bytes);
+}
+
 static void cluster_print_peer(struct command_call *call, const char *name, const char *address,
                                const struct member *m, const struct address *a, struct buffer *out)
 {
@@ -34,6 +44,7 @@ static void cluster_print_peer(struct command_call *call, const char *name, cons
                       sender == NULL ? 0 : link_queued_bytes(sender), m->clock_difference_ms);
         if (m->contact_mono_ms != 0)
             buffer_printf(out, " last_seen_ms=%" PRIu64, call->now.mono_ms - m->contact_mono_ms);
+        cluster_print_link(m, out);
     }
     buffer_printf(out, " reason=%s\n", reason);
 }

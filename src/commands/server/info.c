@@ -441,6 +441,8 @@ static void tell_own(const struct facts *f)
     fact_text(f, "version", "%s", r->config.version);
     fact_text(f, "name", "%s", r->config.name);
     fact_text(f, "cluster", "%s", r->config.cluster);
+    const char *region = clients->mesh->election.self.region;
+    fact_text(f, "region", "%s", region[0] != 0 ? region : "-");
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
     fact_info(f, "clients", clients->session_count);
     fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");

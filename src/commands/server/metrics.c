@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/statistics.h"
 #include "kv/data/replica.h"
+#include "kv/leader/regions.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
@@ -26,6 +27,20 @@ static void print_node(const struct facts *f)
     buffer_append_text(f->out, "simplekv_node_info");
     metric_labels(f->out, "name", config->name, "cluster", config->cluster);
     buffer_append_text(f->out, " 1\n");
+}
+
+static void print_region(const struct facts *f)
+{
+    const struct mesh *mesh = f->clients->mesh;
+    struct short_timeout timeouts[REGIONS_TIMEOUTS];
+    metric_begin(f->out, "region_info", "The region of the node", NULL);
+    buffer_append_text(f->out, "simplekv_region_info");
+    metric_labels(f->out, "region", mesh->election.self.region, NULL, NULL);
+    buffer_append_text(f->out, " 1\n");
+    fact_number(f, NULL, regions_vital(mesh).name != NULL, "depends_on_region",
+                "1 if the loss of one region would stop the leader port");
+    fact_number(f, NULL, regions_short_timeouts(mesh, timeouts), "short_timeouts",
+                "Timeouts that are too short for the round trip to a peer");
 }
 
 static void print_state(const struct facts *f)
@@ -113,6 +128,30 @@ static double clock_offset_s(const struct facts *f, const struct member *m)
     return (double)m->clock_difference_ms / 1000;
 }
 
+static double round_trip_s(const struct facts *f, const struct member *m)
+{
+    (void)f;
+    return (double)distance_round_trip_ms(m) / 1000;
+}
+
+static double is_compressed(const struct facts *f, const struct member *m)
+{
+    (void)f;
+    return m->sender != NULL && compression_is_on(m->sender);
+}
+
+static double sent_bytes(const struct facts *f, const struct member *m)
+{
+    (void)f;
+    return (double)m->sent_bytes;
+}
+
+static double received_bytes(const struct facts *f, const struct member *m)
+{
+    (void)f;
+    return (double)m->received_bytes;
+}
+
 static const struct peer_metric {
     const char *name, *help;
     double (*value)(const struct facts *f, const struct member *m);
@@ -125,6 +164,10 @@ static const struct peer_metric {
     {"peer_queued_bytes", "Bytes that wait to be sent to the peer", queued_bytes, false},
     {"peer_clock_offset_seconds", "Clock of the peer minus clock of this node", clock_offset_s,
      true},
+    {"link_round_trip_seconds", "Shortest recent round trip to the peer", round_trip_s, true},
+    {"link_compressed", "1 if this node compresses what it sends to the peer", is_compressed, true},
+    {"link_sent_bytes_total", "Bytes sent to the peer", sent_bytes, false},
+    {"link_received_bytes_total", "Bytes received from the peer", received_bytes, false},
 };
 
 static void metrics_print_peer(struct buffer *out, const char *metric, const char *peer,
@@ -198,6 +241,7 @@ void metrics_print(const struct clients *clients, struct moment now, struct buff
 {
     const struct facts f = facts_of(clients, now, out, true);
     print_node(&f);
+    print_region(&f);
     print_state(&f);
     info_print_metrics(&f);
     print_peers(&f);

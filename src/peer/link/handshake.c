@@ -21,6 +21,8 @@
 #define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
 #define HELLO_FORMAT_5   256u
 #define HELLO_FORMAT_6   1024u
+#define HELLO_EXPANDS    2048u /* accepts COMPRESSED */
+#define HELLO_HAS_REGION 4096u
 #define HELLO_HAS_TAIL                                                                             \
     512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
@@ -34,7 +36,7 @@ struct hello {
     struct bytes cluster, name, host; /* borrowed from the payload */
     uint16_t port;
     uint16_t leader_port, published_port; /* 0 = none */
-    struct bytes published_host;
+    struct bytes published_host, region;
     struct bytes known_names; /* strangers.h */
 };
 
@@ -47,6 +49,9 @@ void link_send_hello(struct link *l, struct moment now)
                              clock_stamp(&l->replica->clock, now)) == 0);
     size_t begun = frame_begin(&l->out);
     bool has_tail = mesh_unsettled_stamp(l->mesh) != UINT64_MAX;
+    bool expands = l->replica->config.link_compression != COMPRESSION_OFF;
+    const struct member *self = &l->mesh->election.self;
+    l->distance.hello_mono_ms = now.mono_ms;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
     frame_put_u16(&l->out,
@@ -54,7 +59,9 @@ void link_send_hello(struct link *l, struct moment now)
                              (l->replica->refilling ? HELLO_REFILLING : 0) |
                              (l->mesh->is_new ? HELLO_IS_NEW : 0) |
                              (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
-                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0)));
+                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0) |
+                             (expands ? HELLO_EXPANDS : 0) |
+                             (self->region[0] != 0 ? HELLO_HAS_REGION : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -63,10 +70,11 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_text(&l->out, bytes_text(l->replica->config.advertise_host));
     frame_put_u16(&l->out, l->replica->config.advertise_port);
     vector_encode(&l->replica->vector, &l->out);
-    const struct member *self = &l->mesh->election.self;
     frame_put_u16(&l->out, self->leader_port);
     frame_put_text(&l->out, bytes_text(self->published_host));
     frame_put_u16(&l->out, self->published_port);
+    if (self->region[0] != 0)
+        frame_put_text(&l->out, bytes_text(self->region));
     strangers_put_names(l);
     frame_end(&l->out, begun, FRAME_HELLO);
     if (vector_copy(&l->told, &l->replica->vector) != 0)
@@ -97,8 +105,11 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     h->leader_port = frame_read_u16(payload);
     h->published_host = frame_read_text(payload);
     h->published_port = frame_read_u16(payload);
+    if ((h->flags & HELLO_HAS_REGION) != 0)
+        h->region = frame_read_text(payload);
     h->known_names = payload->rest;
-    return !payload->failed && address_host_is_valid(h->published_host);
+    return !payload->failed && address_host_is_valid(h->published_host) &&
+           (h->region.size == 0 || roster_name_is_valid(h->region));
 }
 
 /* Returns the newest format that the other end's version can store. */
@@ -182,6 +193,8 @@ static void set_address(const struct link *l, struct member *m, const struct hel
     m->published_port = h->published_port;
     snprintf(m->published_host, sizeof m->published_host, "%.*s", (int)h->published_host.size,
              h->published_host.size == 0 ? "" : (const char *)h->published_host.data);
+    snprintf(m->region, sizeof m->region, "%.*s", (int)h->region.size,
+             h->region.size == 0 ? "" : (const char *)h->region.data);
     if (h->host.size > 0)
         members_set_address(members, m, h->host, h->port);
     else if (l->role == LINK_RECEIVER)
@@ -259,6 +272,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
     l->member = m;
     l->origin = h->origin;
     l->floor = h->floor;
+    l->compression.is_accepted = (h->flags & HELLO_EXPANDS) != 0;
     l->state = LINK_HOLD;
     l->replica->acks_arrived = l->replica->has_peers = l->replica->marks_first = true;
     if (m->format < PROFILE_FORMAT)
@@ -321,6 +335,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
         return;
     }
     l->member->sender = l;
+    distance_note_answer(&l->distance, now.mono_ms);
     link_send_members(l);
     messages_begin(l);
 }

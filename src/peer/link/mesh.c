@@ -13,6 +13,7 @@ static void init_election(struct election *e, const struct replica *r)
     const struct node_config *c = &r->config;
     snprintf(e->self.name, sizeof e->self.name, "%s", c->name);
     snprintf(e->self.host, sizeof e->self.host, "%s", c->advertise_host);
+    snprintf(e->self.region, sizeof e->self.region, "%s", c->region != NULL ? c->region : "");
     e->self.leader_port = c->leader_port;
     e->self.published_port = c->published_port;
     if (c->published_port != 0)

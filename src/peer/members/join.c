@@ -124,7 +124,7 @@ static uint64_t last_part_mono_ms(const struct link *l)
 {
     if (l->mesh->delta_source == l && l->delta_in.begun)
         return l->delta_in.mono_ms;
-    return l->role == LINK_RECEIVER && buffer_size(&l->in) > 0 ? l->heard_mono_ms : 0;
+    return l->role == LINK_RECEIVER && link_unhandled_bytes(l) > 0 ? l->heard_mono_ms : 0;
 }
 
 static void note_progress(struct link *l, struct moment now)

@@ -67,7 +67,7 @@ static bool still_ahead(const struct link *l)
         /* An incomplete frame counts, too: on a slow link, a large one takes long. */
         bool moves =
             stream != NULL && (now_here > vector_get(&l->ahead_ours, e->origin) ||
-                               buffer_size(&stream->in) + buffer_size(&stream->unfinished) > 0);
+                               link_unhandled_bytes(stream) + buffer_size(&stream->unfinished) > 0);
         if (now_here < e->stamp && !moves)
             return true;
     }

@@ -473,6 +473,8 @@ static void count_sent(struct conn *c, size_t size)
         counters->peer_bytes_sent += size;
     else
         counters->client_bytes_sent += size;
+    if (c->kind == CONN_PEER && c->link->member != NULL)
+        c->link->member->sent_bytes += size;
 }
 
 static void conn_on_sent(struct socket *s, size_t size)
@@ -528,9 +530,13 @@ void conn_send(struct conn *c)
     bool finished;
     if (c->socket.closing || c->kind == CONN_DIALING)
         return;
+    if (c->kind == CONN_PEER)
+        link_continue(c->link, now);
     if (!socket_is_sending(&c->socket)) {
         struct buffer *out = c->kind == CONN_PEER ? link_output(c->link, now)
                                                   : node_reply(c->loop->node, &c->session, now);
+        if (c->kind == CONN_PEER)
+            compression_apply(c->link);
         if (buffer_size(out) > 0 && !conn_send_output(c, out))
             return;
     }

@@ -5,6 +5,7 @@
 #include "kv/client/shard_map.h"
 #include "kv/commands/leader_port.h"
 #include "kv/leader/election.h"
+#include "kv/leader/regions.h"
 #include "kv/server/credentials.h"
 #include "kv/server/view.h"
 
@@ -138,6 +139,23 @@ static void check_leader(struct diagnosis *g, const struct mesh *mesh)
     report(g, refuses ? PROBLEM_NO_LEADER : PROBLEM_ELECTION, &d);
 }
 
+static void check_regions(struct diagnosis *g, const struct mesh *mesh)
+{
+    struct vital_region vital = regions_vital(mesh);
+    struct short_timeout timeouts[REGIONS_TIMEOUTS];
+    size_t count = regions_short_timeouts(mesh, timeouts);
+    for (const struct short_timeout *t = timeouts; t < timeouts + count; t++)
+        report(g, PROBLEM_TIMEOUT,
+               &(struct problem_details){.node = t->farthest->name,
+                                         .detail = t->option,
+                                         .n = t->round_trip_ms,
+                                         .limit = t->needed_ms});
+    if (vital.name != NULL)
+        report(g, PROBLEM_REGION,
+               &(struct problem_details){
+                   .detail = vital.name, .n = vital.voters, .limit = vital.all_voters});
+}
+
 static void check_limits(struct diagnosis *g, const struct node *n)
 {
     const struct replica *r = &n->replica;
@@ -215,6 +233,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_node(&g, &g.view.nodes[i]);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
+    check_regions(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)

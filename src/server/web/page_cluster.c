@@ -229,6 +229,22 @@ static void describe_lost(struct page *p, const struct view_node *n)
     buffer_append_text(p->out, " writes of this node");
 }
 
+static void describe_distance(struct page *p, const struct view_node *n)
+{
+    const struct member *m = n->self ? &p->loop->node->mesh.election.self : n->member;
+    if (m == NULL)
+        return;
+    if (m->region[0] != 0)
+        html_printf(p->out, " in %s", m->region);
+    if (!n->links_to || (m->region[0] == 0 && !distance_is_far(m)))
+        return;
+    buffer_printf(p->out, "; round trip %" PRIu64 " ms, sent ", distance_round_trip_ms(m));
+    html_size(p->out, m->sent_bytes);
+    buffer_append_text(p->out,
+                       compression_is_on(m->sender) ? " compressed, received " : ", received ");
+    html_size(p->out, m->received_bytes);
+}
+
 void page_nodes(struct page *p)
 {
     char text[ADDRESS_TEXT_BYTES];
@@ -242,6 +258,7 @@ void page_nodes(struct page *p)
             view_address(n, text);
             html_text(p->out, text);
         }
+        describe_distance(p, n);
         buffer_append_text(p->out, "</span><p>");
         if (is_leader(p, n))
             buffer_append_text(p->out, "<strong>leader</strong>, ");
