@@ -164,7 +164,7 @@ struct delta_in {
     struct store_cursor compare_cursor; /* in compare_next */
     uint32_t looked_at; /* entries checked in this turn */
     uint64_t records; /* received so far */
-    uint64_t entries; /* listed so far */
+    uint64_t entries; /* listed so far, or left to a stream */
     bool listed; /* at least one partition was listed, even if its list was empty */
     uint64_t deleted; /* records that had been deleted at the sender */
     uint64_t diverged; /* differences that have no known reason */

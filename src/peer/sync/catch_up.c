@@ -23,6 +23,22 @@ static bool stream_suffices(const struct link *l)
     return true;
 }
 
+static bool is_silent(const struct link *l, struct moment now)
+{
+    return now.mono_ms - l->heard_mono_ms >= l->replica->config.leader_timeout_ms;
+}
+
+/* Returns true if another peer's delta is bringing the writes with which the stream would begin. */
+static bool stream_would_repeat(const struct link *l, struct moment now)
+{
+    const struct link *source = l->mesh->delta_source;
+    if (source == NULL || source->delta_in.scrub || is_silent(source, now))
+        return false;
+    const struct vector *brings =
+        source->delta_in.begun ? &source->delta_in.vector : &source->vector;
+    return vector_get(brings, l->origin) > vector_get(&l->replica->vector, l->origin);
+}
+
 static void ask_for_stream(struct link *l)
 {
     CHECK(l->state == LINK_HOLD && l->mesh->delta_source != l);
@@ -47,7 +63,7 @@ static void consider(struct link *l, struct moment now)
 {
     struct mesh *mesh = l->mesh;
     if (l->state == LINK_HOLD && mesh->delta_source != l) {
-        l->delta_wanted = !stream_suffices(l);
+        l->delta_wanted = !stream_suffices(l) || stream_would_repeat(l, now);
         if (!l->delta_wanted)
             ask_for_stream(l);
     }
@@ -72,11 +88,6 @@ static bool still_ahead(const struct link *l)
             return true;
     }
     return false;
-}
-
-static bool is_silent(const struct link *l, struct moment now)
-{
-    return now.mono_ms - l->heard_mono_ms >= l->replica->config.leader_timeout_ms;
 }
 
 void catch_up_hurry(struct link *from, const struct vector *wanted, struct moment now)
@@ -115,10 +126,24 @@ bool catch_up_is_under_way(const struct mesh *mesh)
  * differences are records on their way. Others are visible in no vector, such as the last writes of
  * a node that died before all peers had them. */
 
+/* Returns true if a stream is far behind what the sender has. A scrub would bring all these records, too, only for
+ * merge.c to leave them to the stream. */
+static bool awaits_stream(const struct link *l)
+{
+    for (uint32_t i = 0; i < l->vector.count; i++) {
+        const struct vector_entry *e = &l->vector.entries[i];
+        uint64_t here_ms = stamp_wall_ms(vector_get(&l->replica->vector, e->origin));
+        if (here_ms + LINK_AHEAD_MS <= stamp_wall_ms(e->stamp) &&
+            link_stream_of(l->mesh, e->origin) != NULL)
+            return true;
+    }
+    return false;
+}
+
 static bool may_ask(const struct link *l)
 {
     return l->state == LINK_LIVE && !l->gap_open && !l->delta_wanted &&
-           l->mesh->delta_source == NULL;
+           l->mesh->delta_source == NULL && !awaits_stream(l);
 }
 
 static void ask_for_scrub(struct link *l, uint64_t mono_ms, uint32_t group)

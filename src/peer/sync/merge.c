@@ -79,6 +79,7 @@ static bool is_left_to_stream(struct link *l, const struct record *rec)
         link_stream_of(l->mesh, rec->origin) == NULL)
         return false;
     uint32_t end = rec->flush ? STORE_PARTITIONS : store_partition_in(rec->database, rec->key) + 1;
+    d->entries++;
     d->skipped_end = end > d->skipped_end ? end : d->skipped_end;
     return true;
 }
