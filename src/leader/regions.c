@@ -13,7 +13,7 @@ size_t regions_short_timeouts(const struct mesh *mesh, struct short_timeout foun
         uint64_t ms; /* 0 = not in use */
         unsigned round_trips;
     } timeouts[REGIONS_TIMEOUTS] = {
-        {"--leader-timeout", mesh_has_leader_ports(mesh) ? config->leader_timeout_ms : 0, 5},
+        {"--leader-timeout", mesh_has_leader_ports(mesh) ? config->leader_timeout_ms : 0, 10},
         {"--ack-timeout", config->min_acks > 0 ? config->ack_timeout_ms : 0, 3},
         {"--join-timeout", config->join_timeout_ms, 6},
         {"--max-clock-drift", config->max_clock_drift_ms, 2}};
