@@ -97,7 +97,7 @@ Cluster:
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
                       clients, or not this password) or down. Then the problems of each node,
-                      the voters, and how many may fail
+                      the voters, and how many may fail. With --region, also the links of each node
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards

@@ -51,7 +51,7 @@ static const char INFO_FIELDS[] =
     "latest_fork_usec total_forks tracking_total_keys tracking_total_items "
     "tracking_total_prefixes total_error_replies role connected_slaves "
     "master_replid master_repl_offset used_cpu_sys used_cpu_user cluster_enabled version name "
-    "cluster uptime_seconds clients keys tombstones tombstone_bytes expired_forced_out "
+    "cluster region uptime_seconds clients keys tombstones tombstone_bytes expired_forced_out "
     "tombstones_dropped tombstones_dropped_unconfirmed memory_bytes digest state "
     "state_reason ready ignored_settings backlog_bytes output_bytes commands loop_turn_max_us "
     "request_p50_us request_p99_us members "
