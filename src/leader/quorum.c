@@ -163,7 +163,19 @@ static void find_seats(const struct roster *roster, const struct identity *who, 
     }
 }
 
-/* Rule 7: a write-off lasts until its node is heard again, or is removed. */
+static bool has_written_off_voter(const struct mesh *mesh, const struct roster *roster)
+{
+    for (uint32_t i = 0; i < roster->count; i++) {
+        const struct roster_row *row = &roster->rows[i];
+        if ((row->votes[ROSTER_OLD] || row->votes[ROSTER_NEW]) &&
+            write_offs_have(&mesh->write_offs, row->name))
+            return true;
+    }
+    return false;
+}
+
+/* Rule 7: a write-off lasts until its node is heard again, or until all such nodes are removed. The removal of the last one
+ * can need a full house, whose N nodes include the others. */
 static void revoke_write_offs(struct mesh *mesh, struct moment now)
 {
     const struct roster *committed = &mesh->replica->log.committed.roster;
@@ -173,13 +185,12 @@ static void revoke_write_offs(struct mesh *mesh, struct moment now)
         if (election_hears_member(m, now))
             write_offs_revoke(&mesh->write_offs, m->name);
     }
+    if (has_written_off_voter(mesh, committed) ||
+        has_written_off_voter(mesh, &mesh->election.census.voters.roster))
+        return;
     for (uint32_t i = 0; i < committed->count; i++) {
-        const struct roster_row *row = &committed->rows[i];
-        const struct roster_row *newest =
-            roster_find(&mesh->election.census.voters.roster, row->name);
-        if (row->exit != ROSTER_STAYS && !row->votes[ROSTER_OLD] &&
-            (newest == NULL || !newest->votes[ROSTER_NEW]))
-            write_offs_revoke(&mesh->write_offs, row->name);
+        if (committed->rows[i].exit != ROSTER_STAYS)
+            write_offs_revoke(&mesh->write_offs, committed->rows[i].name);
     }
 }
 
