@@ -72,6 +72,13 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
                    was == &e->self ? "this node" : was->name);
 }
 
+/* Returns up to which stamp no reply has to wait for this node's own writes. With a full disk, reads go on. */
+static uint64_t synced_stamp(const struct replica *r)
+{
+    return r->waits_for_sync && !r->outbox.blocked ? vector_get(&r->durable, r->origin)
+                                                   : UINT64_MAX;
+}
+
 /* Besides frames and ticks, a node waits for its disk, for deltas, and for the end of a paused request. */
 static bool step_is_due(const struct mesh *mesh)
 {
@@ -80,7 +87,8 @@ static bool step_is_due(const struct mesh *mesh)
     if (e->due || e->members_noted != mesh->members.generation)
         return true;
     if (r->log.now.promised == 0)
-        return e->own.answer.number != 0 && (e->began == 0 || election_uses_log(mesh));
+        return e->own.answer.number != 0 &&
+               (e->began == 0 || election_uses_log(mesh) || e->synced != synced_stamp(r));
     struct oplog_state kept = replica_log_kept(r);
     return oplog_has_tail(&r->log) || r->log.term != e->term || kept.promised != e->kept.promised ||
            !oplog_is_same(kept.end, e->kept.end) ||
@@ -145,6 +153,7 @@ bool election_step(struct mesh *mesh, struct moment now)
     e->due = false;
     e->steps++;
     e->kept = replica_log_kept(r);
+    e->synced = synced_stamp(r);
     look_around(mesh, now);
     struct link *from = voter_choose(mesh, now);
     /* A delta can show a leader that a later term has begun. Then its log must end first. */
@@ -231,11 +240,19 @@ void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_bes
     e->due = e->due || e->decides_alone; /* no answer will come */
 }
 
+uint64_t election_unlogged(const struct mesh *mesh)
+{
+    const struct replica *r = mesh->replica;
+    return r->waits_for_sync && r->log.term == 0 && !r->request.paused ? r->last_write : 0;
+}
+
 bool election_confirms(const struct mesh *mesh, struct election_claim *claim)
 {
     const struct replica *r = mesh->replica;
     if (claim->written == PAUSED_REQUEST && !r->request.paused)
         claim->written = r->log.last;
+    if (claim->unlogged != 0 && claim->unlogged > synced_stamp(r))
+        return false;
     return mesh->election.confirmed >= claim->round &&
            (claim->written == 0 || vector_covers(&r->vector, r->log.term, claim->written));
 }

@@ -39,6 +39,7 @@ struct route {
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */
     bool input_stopped; /* no more input comes */
     uint64_t began; /* election.began of the leader that runs it */
+    uint64_t unlogged; /* election_unlogged() before its last command */
     bool is_beside; /* its last command has run while another request was paused */
     struct buffer held; /* the older replies; they count as session.unsent */
     struct route_batch older, newer; /* `held`, and session.out */

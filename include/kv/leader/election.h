@@ -29,7 +29,13 @@ struct mesh;
 struct election_claim {
     uint64_t round; /* a quorum must confirm it */
     uint64_t written; /* the log must be committed up to this stamp */
+    uint64_t
+        unlogged; /* the disk must have this node's writes up to this stamp: election_unlogged() */
 };
+
+/* A lone node has no log. With --fsync always, its replies must still show no write that a power cut could take. Returns
+ * the stamp of the last such write, or 0. */
+uint64_t election_unlogged(const struct mesh *mesh);
 
 /* Begins the election anew: at the start, and after this node has moved its stamps. */
 void election_begin(struct mesh *mesh, struct moment now);

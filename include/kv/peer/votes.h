@@ -171,6 +171,7 @@ struct election {
     uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */
     struct oplog_state kept; /* replica_log_kept() at the last step */
+    uint64_t synced; /* the same for the node's writes outside of the log */
     uint64_t awake_mono_ms; /* when the event loop last ran */
     uint64_t led_ms; /* the latest time by the clock of a leader that this node has heard of */
     enum election_solitude solitude;

@@ -193,6 +193,7 @@ static void route_claim(struct route *r)
         return;
     r->newer.bytes = buffer_size(&s->out);
     r->newer.confirmed = false;
+    r->newer.claim.unlogged = r->unlogged;
     election_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
     r->is_beside = false;
     route_wait(r);
@@ -213,6 +214,7 @@ bool route_may_run(struct session *s, struct moment now)
     if (is_beside && !r->is_beside)
         route_claim(r);
     r->is_beside = is_beside && !session_has_pending(s);
+    r->unlogged = stamp_greater(r->unlogged, election_unlogged(mesh));
     return true;
 }
 
