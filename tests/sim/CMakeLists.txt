@@ -8,7 +8,8 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
                        checker_shift.c disks.c faults.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
-                       leader_operator.c leader_requests.c leader_stories.c
+                       leader_operator.c leader_requests.c leader_stories.c leader_voters.c
+                       operator_chance.c operator_steps.c operator_stories.c
                        messages.c names.c network.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c workload.c world.c)
 target_link_libraries(sim PUBLIC kv_core memory_disk)

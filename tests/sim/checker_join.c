@@ -5,6 +5,7 @@
 #include "checker_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/join.h"
 
 #include <stdlib.h>
 
@@ -278,7 +279,7 @@ static void check_patience(struct sim *s, const struct sim_node *n)
     /* Peers refuse it while its stamps lead its clock; that may take longer, but not for ever. */
     bool refused = n->node->replica.clock.lead_ms != 0 &&
                    s->now_ms < v->started_ms + CLOCK_SETTLED_UNSURE_MS + JOINING_MS_MAX;
-    if (refused || is_fed(&n->node->mesh) || may_wait(s, n))
+    if (refused || is_fed(&n->node->mesh) || may_wait(s, n) || join_awaits_founders(&n->node->mesh))
         v->fed_ms = s->now_ms;
     uint64_t since_ms =
         later(later(v->started_ms, v->fed_ms), later(v->upset_ms, n->paused_until_ms));

@@ -113,6 +113,7 @@ static void heal(struct sim_node *n)
     struct memory_dials *dials = &n->disk.memory.dials;
     *dials = (struct memory_dials){.latency_ms = dials->latency_ms};
     n->disk.failing_until_ms = 0;
+    n->disk.hangs = false;
 }
 
 static void let_dials_end(const struct sim *s, struct sim_node *n)
@@ -181,6 +182,8 @@ uint64_t disk_next(const struct sim_node *n)
     if (n->disk.storage == NULL)
         return MOMENT_NEVER;
     uint64_t due = memory_disk_next(&n->disk.memory);
+    if (n->disk.hangs && due < n->disk.failing_until_ms)
+        return n->disk.failing_until_ms;
     return due == MEMORY_DISK_NEVER ? MOMENT_NEVER : due;
 }
 
@@ -255,6 +258,15 @@ void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms)
     n->disk.memory.dials.write_error_one_in = 1;
     n->disk.failing_until_ms = s->now_ms + ms;
     sim_tell(s, "%s: its disk takes no writes", n->name);
+}
+
+void disk_hang(struct sim *s, struct sim_node *n, uint32_t ms)
+{
+    if (!n->keeps_disk)
+        return;
+    n->disk.hangs = true;
+    n->disk.failing_until_ms = s->now_ms + 1 + ms;
+    sim_tell(s, "%s: its disk hangs for %u ms", n->name, ms);
 }
 
 static void make_unreliable(struct sim *s, struct sim_node *n)

@@ -20,6 +20,11 @@ bool excused(struct sim *s, enum check check, unsigned reasons)
     return reasons != 0;
 }
 
+const char *excuses_text(enum excuse reason)
+{
+    return EXCUSE_TEXTS[reason];
+}
+
 void excuses_add(struct excuse_counts *to, const struct excuse_counts *counts)
 {
     for (unsigned check = 0; check < CHECK_COUNT; check++) {

@@ -17,7 +17,9 @@
     X(WHOLE, "an evicted key goes whole (33)")                                                     \
     X(RENEWED, "a renewed key lives (35)")                                                         \
     X(EXPIRES, "an expiry stays (36)")                                                             \
-    X(REBORN, "a new life is visible (37)")
+    X(REBORN, "a new life is visible (37)")                                                        \
+    X(HISTORY, "runs whose history is checked to its end (28, 29)")                                \
+    X(SERVES, "a healthy majority serves (39)")
 
 #define EXCUSE_REASONS(X)                                                                          \
     /* A node has dropped a tombstone unconfirmed, before a write that loses against it came. */   \
@@ -37,7 +39,20 @@
     /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \
     X(WRITER_GONE, "writer gone")                                                                  \
     /* A client has created the key on a node that lacked a write of its earlier life. */          \
-    X(UNAWARE, "writer unaware")
+    X(UNAWARE, "writer unaware")                                                                   \
+    /* The voters have changed, or one has failed, while the check waited. */                      \
+    X(MAJORITY_GONE, "majority gone")                                                              \
+    /* Every voter that had a committed entry has lost it. */                                      \
+    X(NO_COPY, "no copy left")                                                                     \
+    /* The limits in docs/internals/voters.md. A node votes that has not noticed its loss. */      \
+    X(OLD_IMAGE, "old image")                                                                      \
+    /* A leader counts a node as written off that still exists. */                                 \
+    X(WRITTEN_OFF, "forced FORGET")                                                                \
+    /* Wiped or copied voters elect a leader, with N at most half of the nodes, or below all. */   \
+    X(SMALL_EXPECT, "N at most half")                                                              \
+    X(MOST_WIPED, "most voters wiped")                                                             \
+    /* Under the rules of 0.3.0, most nodes are blank. */                                          \
+    X(OLD_RULES, "blank in 0.3.0")
 
 enum check {
 #define CHECK_NAME(name, text) CHECK_##name,
@@ -66,6 +81,7 @@ struct sim_node;
 /* Counts a check that is due. reasons: bits of enum excuse that hold for its key. Returns true if there is one. */
 bool excused(struct sim *s, enum check check, unsigned reasons);
 
+const char *excuses_text(enum excuse reason);
 void excuses_add(struct excuse_counts *to, const struct excuse_counts *counts);
 
 /* Prints a line for each check that was due. */

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #define LEADER_EVENTS   20000u
+#define UPGRADE_SEEDS   32u /* every fourth block of so many seeds begins with nodes of 0.3.0 */
 #define FORGET_AFTER_MS 5500u /* more than --max-clock-drift */
 #define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
 
@@ -21,10 +22,25 @@
 
 /* --- the plan -------------------------------------------------------------------------------- */
 
+static void plan_operator(struct sim_plan *plan, uint64_t drawn)
+{
+    const struct operator_story *story = operator_story_of(plan);
+    plan->min_acks = 0;
+    plan->faults &= ~(DAMAGES | MEMBERSHIP | FAULT_BIT(STRANGER) | FAULT_BIT(CLOCK));
+    plan->faults |=
+        FAULT_BIT(PARTITION) | (drawn % 8 != 0 ? FAULT_BIT(DISK) | FAULT_BIT(POWER) : 0);
+    plan->nodes += drawn / 8 % 8 == 0;
+    if (story == NULL)
+        return;
+    plan->nodes = story->nodes;
+    plan->faults = FAULT_BIT(DISK) | FAULT_BIT(POWER);
+    plan->events = 1;
+}
+
 void leader_plan(struct sim_plan *plan)
 {
     uint64_t drawn = hash_mix(plan->seed, 12);
-    if (plan->parts != PARTS_LEADER)
+    if (plan->parts != PARTS_LEADER && plan->parts != PARTS_OPERATOR)
         return;
     plan->events = LEADER_EVENTS;
     plan->nodes = 3 + (uint32_t)(drawn % 3);
@@ -38,7 +54,9 @@ void leader_plan(struct sim_plan *plan)
         plan->faults &= ~DAMAGES;
     if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
         plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
-    const struct leader_story *story = leader_story_of(plan->seed);
+    if (plan->parts == PARTS_OPERATOR)
+        plan_operator(plan, drawn / 24);
+    const struct leader_story *story = leader_story_of(plan);
     if (story == NULL)
         return;
     plan->events = LEADER_EVENTS * 2 / 3;
@@ -56,7 +74,9 @@ static void set_up_disk(struct sim *s, struct sim_node *n, bool safe)
         return;
     n->keeps_disk = n->config.keeps_disk = true;
     n->disk.config.sync = (enum storage_sync)leader_draw(s, 3);
-    if (limits_may_lose_data(s, n) && leader_draw(s, 4) != 0)
+    uint32_t lazy_one_in = s->plan.parts == PARTS_OPERATOR ? 1 : 4;
+    if (operator_story_of(&s->plan) != NULL ||
+        (limits_may_lose_data(s, n) && leader_draw(s, lazy_one_in) != 0))
         n->disk.config.sync = STORAGE_SYNC_ALWAYS;
 }
 
@@ -64,7 +84,7 @@ void leader_set_up(struct sim *s)
 {
     if (s->leader == NULL)
         return;
-    bool repeats = leader_story_of(s->plan.seed) != NULL;
+    bool repeats = leader_story_of(&s->plan) != NULL || operator_story_of(&s->plan) != NULL;
     bool safe = plan_has(&s->plan, FAULT_DISK) && (repeats || leader_draw(s, 4) != 0);
     bool mixed = !repeats && leader_draw(s, 2) == 0;
     for (uint32_t i = 0; i < s->size; i++) {
@@ -75,11 +95,10 @@ void leader_set_up(struct sim *s)
         n->config.events = s->leader->has_readers ? EVENT_GENERIC | EVENT_KEYEVENT : 0;
         n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
         set_up_disk(s, n, safe);
-        if (s->leader->outside != NULL)
-            n->peers &= ~(1u << s->leader->outside->index);
+        n->is_old = s->leader->upgrades;
+        n->restart_ms = leader_is_member(s, n) ? 0 : MOMENT_NEVER;
     }
-    if (s->leader->outside != NULL)
-        s->leader->outside->restart_ms = MOMENT_NEVER;
+    operator_configure(s);
 }
 
 /* A node that moves its stamps back also moves times of expiry, which the model does not. */
@@ -91,6 +110,26 @@ static uint32_t draw_kinds(struct sim *s)
     return plan_has(&s->plan, FAULT_CLOCK) ? kinds & ~KIND_BIT(EXPIRY) : kinds;
 }
 
+static void draw_members(struct sim *s)
+{
+    struct leader_run *l = s->leader;
+    const struct operator_story *story = operator_story_of(&s->plan);
+    l->members = (1u << s->size) - 1;
+    l->sets_expect = leader_story_of(&s->plan) == NULL && leader_draw(s, 2) == 0;
+    if (story != NULL) {
+        l->members &= (1u << story->members) - 1;
+        l->upgrades = story->upgrades;
+        l->timeout_ms = 1000;
+    } else if (s->plan.parts == PARTS_OPERATOR) {
+        l->members >>= leader_draw(s, s->size);
+    } else if (plan_has(&s->plan, FAULT_JOIN)) {
+        l->members &= ~(2u << leader_draw(s, s->size - 1));
+    } else {
+        l->upgrades = !plan_has(&s->plan, FAULT_FORGET) && s->plan.seed / UPGRADE_SEEDS % 4 == 1;
+    }
+    l->sets_expect = l->sets_expect && !l->upgrades;
+}
+
 static void open_run(struct sim *s)
 {
     struct leader_run *l = s->leader = calloc(1, sizeof *l);
@@ -98,20 +137,19 @@ static void open_run(struct sim *s)
     random_init(&l->random, hash_mix(s->plan.seed, 13));
     l->timeout_ms = 500u << leader_draw(s, 4);
     l->kinds = l->kinds_drawn = draw_kinds(s);
-    l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(s->plan.seed) != NULL;
+    l->has_readers = leader_draw(s, 4) != 0 || leader_story_of(&s->plan) != NULL;
     /* A busy node takes its time between two turns. */
     l->scripts_pause = plan_has(&s->plan, FAULT_BUSY) && !plan_has(&s->plan, FAULT_ALLOCATION) &&
-                       (leader_draw(s, 2) == 0 || leader_story_of(s->plan.seed) != NULL);
+                       (leader_draw(s, 2) == 0 || leader_story_of(&s->plan) != NULL);
     l->think_ms = 150u << leader_draw(s, 3);
     l->pipeline = 1 + leader_draw(s, PIPELINE_MAX);
-    const struct leader_story *story = leader_story_of(s->plan.seed);
+    const struct leader_story *story = leader_story_of(&s->plan);
     if (story != NULL) {
         l->timeout_ms = story->timeout_ms != 0 ? story->timeout_ms : l->timeout_ms;
         l->think_ms = 150;
     }
     history_open(s);
-    if (plan_has(&s->plan, FAULT_JOIN))
-        l->outside = &s->nodes[1 + leader_draw(s, s->size - 1)];
+    draw_members(s);
 }
 
 void leader_free(struct sim *s)
@@ -138,10 +176,14 @@ static void strike(struct sim *s)
     struct sim_node *n = &s->nodes[leader_draw(s, s->size)];
     uint32_t way = leader_draw(s, 40);
     bool may_crash = limits_allow_crash(s);
-    if (way < 6 || leader_story_of(s->plan.seed) != NULL)
+    if (s->plan.parts == PARTS_OPERATOR && way < 16)
+        operator_act(s);
+    else if (way < 6 || leader_story_of(&s->plan) != NULL)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);
+    else if (way < 12 && n->is_old && may_crash)
+        operator_upgrade(s, n);
     else if (way == 8 && may_crash)
         operator_stop(s, n, false);
     else
@@ -185,11 +227,16 @@ static void ask_last(struct sim *s)
 
 static void end_run(struct sim *s)
 {
-    if (s->leader->outside != NULL)
-        operator_change_members(s);
-    if (s->leader->outside != NULL)
-        operator_add(s);
+    for (uint32_t i = 0; i < s->size; i++) {
+        struct sim_node *n = &s->nodes[i];
+        if (n->is_old)
+            operator_calm(s);
+        operator_upgrade(s, n);
+        if (!leader_is_member(s, n))
+            operator_add(s, n);
+    }
     faults_end(s);
+    operator_tidy(s);
     for (uint32_t i = 0; i < s->size * CALLERS_MAX; i++)
         s->leader->nodes[i / CALLERS_MAX].callers[i % CALLERS_MAX].answered_ms = 0;
     if (!callers_await(s, all_are_served, RECOVER_MS))
@@ -198,6 +245,7 @@ static void end_run(struct sim *s)
     if (!callers_await(s, none_waits, RECOVER_MS))
         sim_fail(s, 31, "the faults are over, and a request waits for ever");
     ask_last(s);
+    voters_expect_right(s, RECOVER_MS);
     sim_tell(s, "%u of %u requests were answered", s->leader->history.answers,
              s->leader->history.count);
 }
@@ -212,6 +260,8 @@ void leader_run(struct sim *s)
 {
     open_run(s);
     do_without(s, MEMBERSHIP, faults_begin);
+    if (operator_story_of(&s->plan) != NULL)
+        operator_tell_story(s, operator_story_of(&s->plan));
     while (s->events < s->plan.events && s->failed_invariant == 0) {
         callers_pass(s, 1 + leader_draw(s, 2 * s->plan.fault_one_in));
         if (!limits_want_calm(s))
@@ -219,6 +269,8 @@ void leader_run(struct sim *s)
     }
     if (s->failed_invariant == 0)
         end_run(s);
+    voters_tell(s);
+    excused(s, CHECK_HISTORY, s->leader->excused);
     for (uint32_t i = 0; i < s->size; i++)
         callers_close(s, &s->nodes[i]);
 }

@@ -100,10 +100,18 @@ static void try_other_port(struct sim *s, struct sim_node *n)
         sim_fail(s, 30, "without a leader, the local port of %s takes no write", n->name);
 }
 
+/* A write-off can have ended the minority. */
+static uint64_t minority_since(struct sim *s, const struct sim_node *n)
+{
+    if (s->leader->nodes[n->index].minority_ms != 0)
+        voters_note_minorities(s);
+    return s->leader->nodes[n->index].minority_ms;
+}
+
 static void take_reply(struct sim *s, struct sim_node *n, struct caller *c, const char *text)
 {
     uint32_t number = c->waiting[0];
-    uint64_t minority_ms = s->leader->nodes[n->index].minority_ms;
+
     bool refused = strstr(text, "LOADING no leader") == text;
     bool error = c->has_error = c->has_error || buffer_bytes(&c->arrived).data[0] == '-';
     if (--s->leader->history.requests[number].replies > 0 && !refused)
@@ -117,6 +125,7 @@ static void take_reply(struct sim *s, struct sim_node *n, struct caller *c, cons
             try_other_port(s, n);
         return;
     }
+    uint64_t minority_ms = minority_since(s, n);
     if (minority_ms != 0 && s->leader->history.requests[number].sent_ms > minority_ms)
         sim_fail(s, 30, "%s answers request %u in a minority", n->name, number);
     c->answered_ms = s->now_ms;
@@ -150,7 +159,7 @@ static void check_patience(struct sim *s, const struct sim_node *n, const struct
     uint64_t sent_ms = s->leader->history.requests[c->waiting[0]].sent_ms;
     since_ms = sent_ms > since_ms ? sent_ms : since_ms;
     since_ms = n->paused_until_ms > since_ms ? n->paused_until_ms : since_ms;
-    if (s->now_ms > since_ms + s->leader->timeout_ms * 3 / 2 + 1000)
+    if (s->now_ms > since_ms + s->leader->timeout_ms * 3 / 2 + 1000 && minority_since(s, n) != 0)
         sim_fail(s, 30, "%s is alone, and lets request %u wait", n->name, c->waiting[0]);
 }
 
@@ -208,7 +217,7 @@ static uint64_t callers_step(struct sim *s)
 bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
 {
     uint64_t end_ms = s->now_ms + ms;
-    limits_note_minorities(s);
+    voters_note_minorities(s);
     while (s->failed_invariant == 0 && s->now_ms < end_ms) {
         if (done != NULL && done(s))
             return true;

@@ -69,6 +69,8 @@ void history_count(struct sim *s, uint32_t number)
             h->reign_counts = r->place;
         }
         r->counts = true;
+        if (r->unlogged.stamp > s->leader->unlogged.stamp)
+            s->leader->unlogged = r->unlogged;
         note_skipped(s, number);
     }
 }
@@ -94,6 +96,7 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
     struct request *r = &h->requests[number];
     r->state = REQUEST_ANSWERED;
     h->answers++;
+    h->served = number > h->served ? number : h->served;
     h->written_ms = r->after != NULL ? s->now_ms : h->written_ms;
     history_count(s, number);
     if (s->leader->excused || r->place == 0)
@@ -205,6 +208,9 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
     CHECK(h->requests[number].after != NULL);
     *h->requests[number].after = *after;
     h->requests[number].hides_tail = false;
+    if (call->replica->log.term == 0)
+        h->requests[number].unlogged =
+            (struct oplog_position){call->replica->origin, call->replica->last_write};
     h->written = number;
     check_may_run(s, number);
 }
@@ -227,11 +233,9 @@ static void run_request(struct sim *s, struct command_call *call,
                         void (*run)(struct command_call *), uint64_t fail_one_in)
 {
     struct history *h = &s->leader->history;
-    const struct sim_node *n = s->nodes;
+    const struct sim_node *n = &s->nodes[leader_index_of(call->replica->config.name)];
     struct buffer *out = call->reply->out;
     uint32_t number = request_of(call->session);
-    while (n->node == NULL || &n->node->replica != call->replica)
-        n++;
     struct request *r = &h->requests[number];
     if (r->after != NULL || (r->place != 0 && call->served == NULL)) {
         sim_fail(s, 28, "request %u runs twice", number);
@@ -269,6 +273,7 @@ static void wrap(struct command_call *call)
     void (*run)(struct command_call *) =
         s->leader->history.functions[call->command - call->clients->commands.rows];
     uint64_t fail_one_in = s->allocator.fail_one_in;
+    limits_look_at_leader(s, &s->nodes[leader_index_of(call->replica->config.name)]);
     if (!call->session->of_leader_port || call->in_exec || s->leader->excused) {
         run(call);
         return;

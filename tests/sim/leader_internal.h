@@ -1,17 +1,20 @@
-/* The state of a run with a leader port. Private to leader*.c. */
+/* The state of a run with a leader port. Private to leader*.c and operator*.c. */
 #ifndef LEADER_INTERNAL_H
 #define LEADER_INTERNAL_H
 
 #include "leader.h"
 
 #include "leader_model.h"
+#include "parts.h"
 
-#define CALLERS_MAX   2u /* of a node */
-#define PIPELINE_MAX  3u
-#define REQUESTS_MAX  20000u
-#define PLACES_MAX    (4 * REQUESTS_MAX) /* a command that waits can run several times */
-#define FAULT_BIT(of) (1u << FAULT_##of)
-#define KIND_BIT(of)  (1u << REQUEST_##of)
+#define CALLERS_MAX    2u /* of a node */
+#define IDS_MAX        64u /* that are remembered of a node */
+#define OPERATOR_SEEDS 50u /* of so many seeds, the first ones tell the stories of the operator */
+#define PIPELINE_MAX   3u
+#define REQUESTS_MAX   20000u
+#define PLACES_MAX     (4 * REQUESTS_MAX) /* a command that waits can run several times */
+#define FAULT_BIT(of)  (1u << FAULT_##of)
+#define KIND_BIT(of)   (1u << REQUEST_##of)
 
 /* What a request stores or publishes is its *tag*: its number plus TAG_FIRST. */
 #define TAG_FIRST 1000000u
@@ -64,6 +67,7 @@ struct request {
     bool hides_tail; /* it ran while too many disks were full */
     struct model *after; /* owned; NULL = it has not written */
     uint32_t skipped_by; /* a later request that counts, and has not seen it; 0 = none */
+    struct oplog_position unlogged; /* origin and stamp of its write, if its leader had no log */
     bool counts;
 };
 
@@ -75,6 +79,7 @@ struct history {
     uint32_t floor; /* for the next request */
     uint32_t clocks_since; /* the last request before a node was started, or a clock was set */
     uint32_t answered, written, last_lock; /* the last such requests */
+    uint32_t served; /* the newest request that was answered */
     uint64_t written_ms; /* when a write was last answered */
     struct buffer texts; /* each ends with a 0 */
     void (*functions[COMMAND_COUNT_MAX])(struct command_call *call); /* that are wrapped */
@@ -101,10 +106,20 @@ struct import {
 struct leader_node {
     struct caller callers[CALLERS_MAX];
     bool stops;
-    bool is_intact; /* at the last look */
+    struct identity identity; /* at the last look, like the next three */
+    struct oplog_position end; /* of its log */
+    struct oplog_position unlogged; /* leader_run.unlogged, if it has that write */
+    bool is_intact; /* for the rules of 0.3.0 */
+    uint64_t ids[IDS_MAX]; /* that it has had */
+    uint32_t id_count;
+    bool has_voted; /* it has become a voter since it was last wiped or copied */
+    bool is_unwanted; /* FORGET has named it, … */
+    uint64_t forgotten_run; /* … and the voters have forgotten the run with this origin */
     bool disk_void; /* it is down, and its disk owes nothing */
+    bool
+        was_full_alone; /* it has ended without a log, and with writes that its disk did not take */
     bool has_lost; /* it is blank, and has had a log before */
-    bool has_forgotten; /* it takes itself for intact, but lacks a part of `kept` */
+    bool has_forgotten; /* it has an old id, but lacks a part of `kept` */
     struct oplog_state kept; /* what it may have told other nodes that it keeps */
     uint64_t started_ms;
     uint64_t minority_ms, alone_ms; /* since when it is cut off so; 0 = it is not */
@@ -126,10 +141,20 @@ struct leader_run {
     bool scripts_pause;
     uint64_t clock_us; /* that they read */
     bool has_readers; /* the local ports have clients that read the keys of the model */
-    struct sim_node *outside; /* is not added yet, or was forgotten; NULL = none */
+    uint32_t members; /* bits: the other nodes are not added yet, or are gone */
+    bool sets_expect; /* nodes start with the number of members as --bootstrap-expect */
+    bool upgrades; /* the nodes begin as those of 0.3.0 */
+    struct oplog_voters voters; /* the newest that any node has committed */
+    struct oplog_position committed; /* the same for all entries */
+    struct oplog_position unlogged; /* of the last request that counts and has one */
+    struct session console; /* the operator's connection to the local port of … */
+    const struct sim_node *asked; /* … this node; NULL = there is none */
+    const struct sim_node *watched; /* a story waits for it */
+    uint32_t awaited; /* a check waits for the reply to a request after this one */
     const char *form; /* of the next request; NULL = it is drawn */
     bool owes_all; /* a leader stops in order: what it runs, it must answer */
-    bool excused; /* see leader_limits.c: nothing is promised about the data any more */
+    unsigned limit; /* EXCUSE_BIT: why the log can fork just now; 0 = it cannot */
+    unsigned excused; /* EXCUSE_BIT: why nothing is promised about the data any more; 0 = it is */
 };
 
 struct leader_story {
@@ -138,6 +163,34 @@ struct leader_story {
     /* What a run needs that only repeats this story. 0 = as drawn. */
     uint32_t nodes, timeout_ms, faults;
 };
+
+struct operator_story {
+    const char *name;
+    void (*tell)(struct sim *s, struct sim_node *leader);
+    uint32_t nodes, members; /* in the end; at first */
+    bool upgrades;
+};
+
+static inline bool leader_is_member(const struct sim *s, const struct sim_node *n)
+{
+    return (s->leader->members & 1u << n->index) != 0;
+}
+
+static inline uint32_t leader_member_count(const struct sim *s)
+{
+    return (uint32_t)__builtin_popcount(s->leader->members);
+}
+
+/* All names of a node begin with its first one: node3, node3.2 */
+static inline uint32_t leader_index_of(const char *name)
+{
+    return (uint32_t)(name[strlen("node")] - '1');
+}
+
+static inline bool leader_is_awake(const struct sim *s, const struct sim_node *n)
+{
+    return n->node != NULL && n->paused_until_ms <= s->now_ms;
+}
 
 static inline uint32_t leader_draw(struct sim *s, uint32_t bound)
 {
@@ -178,6 +231,7 @@ uint32_t history_last(const struct sim_node *n);
 uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m);
 
 /* leader_local.c */
+void local_send(struct sim *s, struct sim_node *n, struct session *client, const char *commands);
 void local_turn(struct sim *s, struct sim_node *n);
 /* Call it when a leader runs a request. */
 void local_check_imports(struct sim *s, const struct sim_node *n);
@@ -210,21 +264,78 @@ bool limits_allow_crash(const struct sim *s);
 /* True while a node catches up that has not noticed its loss. */
 bool limits_want_calm(const struct sim *s);
 void limits_look(struct sim *s, const struct sim_node *n);
+void limits_look_at_leader(struct sim *s, const struct sim_node *n);
+/* Returns the voters that have all committed writes, as bits. What a crash has taken shows only at the next start. */
+uint32_t limits_copies(const struct sim *s);
+void limits_wiped(struct sim *s, const struct sim_node *n);
+
+/* leader_voters.c */
+/* For --verbose: tells by which voters each node counts, with the last byte of their old and new ids. */
+void voters_tell(struct sim *s);
+void voters_look(struct sim *s, const struct sim_node *n);
+/* True if the node votes with its present id. */
+bool voters_have(const struct sim *s, const struct sim_node *n);
+/* True if the node is a voter, or an heir that is no copy. */
+bool voters_wait_for(const struct sim *s, const struct sim_node *n);
+/* True if a member has the name, or is its heir and no copy. */
+bool voters_has_claimant(const struct sim *s, const char *name);
+/* True if the voters are all nodes of the run. */
+bool voters_are_all(const struct sim *s);
+/* True if all members know that they are the voters, except for forgotten ones. */
+bool voters_are_right(struct sim *s);
+/* True if most ids of each set that can count are on nodes that run, have a working disk, and are not cut off. */
+bool voters_are_healthy(const struct sim *s);
+/* Returns whether a new write is answered in time. */
+bool voters_serve_within(struct sim *s, uint64_t ms);
+/* These wait, and fail the run if the time does not suffice. */
+void voters_expect_service(struct sim *s, uint64_t ms);
+void voters_expect_right(struct sim *s, uint64_t ms);
 /* Call it after the network has changed, or a node has started or ended. */
-void limits_note_minorities(struct sim *s);
+void voters_note_minorities(struct sim *s);
 
 /* leader_operator.c */
-/* Ends all faults for now. Returns whether all members are linked, and follow one leader. */
+/* Ends all faults for now. */
+void operator_mend(struct sim *s);
+/* The same, and waits. Returns whether all members are linked, and follow one leader. */
 bool operator_calm(struct sim *s);
 /* Stops the node as a signal would. calm: nothing keeps it from handing over. */
 void operator_stop(struct sim *s, struct sim_node *n, bool calm);
-/* Adds the node that is outside, or forgets one. */
+/* In a calm cluster: adds the node that is missing, or removes one. */
 void operator_change_members(struct sim *s);
-void operator_add(struct sim *s);
+
+/* operator_steps.c. down_ms: until the node starts again. */
+/* Sends the two texts as one command to a local port. The next command ends this connection. */
+void operator_send(struct sim *s, struct sim_node *n, const char *command, const char *word);
+/* Waits for the reply. */
+bool operator_gets_ok(struct sim *s);
+void operator_hang_up(struct sim *s, const struct sim_node *n);
+/* Fits --peers and --bootstrap-expect to the members. Each node reads them at its next start. */
+void operator_configure(struct sim *s);
+void operator_restart(struct sim *s, struct sim_node *n, enum memory_crash how, uint32_t down_ms);
+void operator_wipe(struct sim *s, struct sim_node *n, uint32_t down_ms);
+void operator_rename(struct sim *s, struct sim_node *n, uint32_t down_ms);
+void operator_add(struct sim *s, struct sim_node *n);
+/* Adds n with a copy of another node's disk. */
+void operator_copy(struct sim *s, struct sim_node *n, const struct sim_node *of);
+/* The node and its disk are gone, and the others are not told. */
+void operator_destroy(struct sim *s, struct sim_node *n);
+void operator_upgrade(struct sim *s, struct sim_node *n);
+/* Forgets the names that are gone, and lowers a --bootstrap-expect that keeps the cluster waiting. */
+void operator_tidy(struct sim *s);
+
+/* operator_chance.c */
+void operator_act(struct sim *s);
+
+/* operator_stories.c */
+/* Returns NULL if the run has no such story. */
+const struct operator_story *operator_story_of(const struct sim_plan *plan);
+void operator_tell_story(struct sim *s, const struct operator_story *story);
 
 /* leader_stories.c */
 /* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
-const struct leader_story *leader_story_of(uint64_t seed);
+const struct leader_story *leader_story_of(const struct sim_plan *plan);
 void leader_tell_story(struct sim *s);
+/* but: may be NULL. */
+void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but);
 
 #endif

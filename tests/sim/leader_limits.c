@@ -1,10 +1,8 @@
-/* Which nodes have lost data, and which are in a minority. The promises hold unless
- * - a node has lost data, and most nodes are blank at once, or
- * - a node has lost a part of its log without noticing it, and helps to decide something before it has this part again.
- *   That takes a disk that is an older image, that has lost its newest data by damage, or whose sync has failed. */
+/* Recognizes the situations in which the leader port promises nothing more about its data: no voter has a copy of a
+ * committed write, or the run has come to one of the limits in docs/internals/voters.md. */
 #include "leader_internal.h"
 
-#include "kv/data/replica_log.h"
+#include "kv/leader/voting.h"
 
 #define CATCH_UP_MS 8000u
 
@@ -22,12 +20,15 @@ struct sim_node *limits_leader(struct sim *s)
     return leader;
 }
 
-static uint32_t members(const struct sim *s)
+static void excuse(struct sim *s, enum excuse why)
 {
-    return s->size - (s->leader->outside != NULL);
+    if (s->leader->excused != 0)
+        return;
+    sim_tell(s, "beyond the promises: %s", excuses_text(why));
+    s->leader->excused = 1u << why;
 }
 
-/* --- lost data ------------------------------------------------------------------------------- */
+/* --- how many faults a run can take ----------------------------------------------------------- */
 
 bool limits_may_lose_data(const struct sim *s, const struct sim_node *n)
 {
@@ -45,9 +46,9 @@ bool limits_allow_crash(const struct sim *s)
         const struct leader_node *ln = &s->leader->nodes[i];
         bool may_lose = limits_may_lose_data(s, n) && (n->disk.dying || n->node == NULL);
         fragile = fragile || limits_may_lose_data(s, n);
-        count += (!ln->is_intact || ln->disk_void || may_lose) && n != s->leader->outside;
+        count += (!voters_have(s, n) || ln->disk_void || may_lose) && leader_is_member(s, n);
     }
-    return !fragile || count * 2 <= members(s);
+    return !fragile || count * 2 <= leader_member_count(s);
 }
 
 bool limits_want_calm(const struct sim *s)
@@ -60,12 +61,61 @@ bool limits_want_calm(const struct sim *s)
     return false;
 }
 
-static void excuse(struct sim *s, const char *why)
+/* --- the last copy --------------------------------------------------------------------------- */
+
+/* After a start, the log learns only in its first step how far the snapshot reaches. */
+static struct oplog_position end_of(const struct replica *r)
 {
-    if (!s->leader->excused)
-        sim_tell(s, "beyond the promises: %s", why);
-    s->leader->excused = true;
+    struct oplog_position merged = oplog_position_of(&r->vector);
+    return oplog_is_before(r->log.now.end, merged) ? merged : r->log.now.end;
 }
+
+static void note_copy(struct sim *s, const struct sim_node *n)
+{
+    struct leader_run *l = s->leader;
+    const struct replica *r = &n->node->replica;
+    l->nodes[n->index].end = end_of(r);
+    if (oplog_is_covered(&r->vector, l->unlogged))
+        l->nodes[n->index].unlogged = l->unlogged;
+    if (oplog_is_before(l->committed, r->log.merged))
+        l->committed = r->log.merged;
+}
+
+uint32_t limits_copies(const struct sim *s)
+{
+    const struct leader_run *l = s->leader;
+    uint32_t copies = 0;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct leader_node *ln = &l->nodes[i];
+        if (!oplog_is_before(ln->end, l->committed) && oplog_is_same(ln->unlogged, l->unlogged) &&
+            voters_wait_for(s, &s->nodes[i]))
+            copies |= 1u << i;
+    }
+    return copies;
+}
+
+/* Call it only after a loss. A fault of the nodes can leave the voters without a copy, too. */
+static void look_for_copy(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].node != NULL)
+            note_copy(s, &s->nodes[i]);
+    }
+    local_forget_imports(s);
+    if (limits_copies(s) == 0)
+        excuse(s, EXCUSE_NO_COPY);
+}
+
+void limits_wiped(struct sim *s, const struct sim_node *n)
+{
+    struct leader_node *ln = &s->leader->nodes[n->index];
+    ln->end = ln->unlogged = (struct oplog_position){0, 0};
+    ln->identity = (struct identity){0};
+    ln->has_voted = false;
+    look_for_copy(s);
+}
+
+/* --- starts and ends ------------------------------------------------------------------------- */
 
 void leader_disk_void(struct sim *s, const struct sim_node *n)
 {
@@ -78,18 +128,29 @@ void leader_stopped(struct sim *s, struct sim_node *n)
     if (s->leader == NULL || n->stranger)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
+    note_copy(s, n);
     callers_close(s, n);
     local_close(ln);
+    operator_hang_up(s, n);
+    ln->was_full_alone = n->node->replica.outbox.blocked && s->leader->committed.term == 0;
     ln->stops = false;
     ln->minority_ms = ln->alone_ms = 0;
 }
 
-/* After a start, the log learns only in its first step how far the snapshot reaches. */
 static bool has_less(const struct replica *r, const struct oplog_state *kept)
 {
-    return r->log.now.promised < kept->promised ||
-           (oplog_is_before(r->log.now.end, kept->end) &&
-            oplog_is_before(oplog_position_of(&r->vector), kept->end));
+    return r->log.now.promised < kept->promised || oplog_is_before(end_of(r), kept->end);
+}
+
+/* Returns true if the node has had its id before. */
+static bool note_id(struct leader_node *ln, uint64_t id)
+{
+    for (uint32_t i = 0; i < IDS_MAX; i++) {
+        if (ln->ids[i] == id)
+            return true;
+    }
+    ln->ids[ln->id_count++ % IDS_MAX] = id;
+    return false;
 }
 
 /* Clients see it only in rare stories if a node does not keep its word. A later leader may have shortened the log. */
@@ -97,12 +158,14 @@ static void check_kept(struct sim *s, const struct sim_node *n)
 {
     const struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    if (!n->keeps_disk || ln->has_forgotten || s->leader->excused)
-        return;
     if (r->log.now.promised < ln->kept.promised)
         sim_fail(s, 28, "%s has lost a promise in a crash", n->name);
-    else if (r->log.is_intact && has_less(r, &ln->kept) && r->log.now.promised == ln->kept.end.term)
-        sim_fail(s, 28, "%s has lost entries in a crash, and takes itself for intact", n->name);
+    if (r->log.now.promised != ln->kept.end.term)
+        return;
+    if (r->log.identity.id == ln->identity.id && has_less(r, &ln->kept))
+        sim_fail(s, 28, "%s has lost entries in a crash, and keeps its id", n->name);
+    else if (oplog_is_before(r->log.voters.at, ln->kept.voters))
+        sim_fail(s, 28, "%s has lost voters in a crash that it had acknowledged", n->name);
 }
 
 void leader_started(struct sim *s, struct sim_node *n)
@@ -111,20 +174,28 @@ void leader_started(struct sim *s, struct sim_node *n)
         return;
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    bool may_forget =
-        ln->disk_void || (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
+    bool may_forget = ln->has_forgotten || ln->disk_void ||
+                      (plan_has(&s->plan, FAULT_FAILED_SYNC) && !r->waits_for_sync);
     history_started(s, n);
-    ln->has_forgotten = (ln->has_forgotten || may_forget) && has_less(r, &ln->kept);
-    check_kept(s, n);
-    if (ln->disk_void || limits_may_lose_data(s, n)) {
+    if (n->is_old)
+        profile_meet_legacy(&n->node->mesh);
+    ln->has_forgotten = note_id(ln, r->log.identity.id) && may_forget && has_less(r, &ln->kept);
+    if (n->keeps_disk && !ln->disk_void && !ln->has_forgotten && s->leader->excused == 0)
+        check_kept(s, n);
+    ln->identity = r->log.identity;
+    ln->has_voted = ln->has_voted && n->keeps_disk && !ln->disk_void;
+    ln->unlogged = (struct oplog_position){0, 0};
+    if (ln->disk_void || ln->was_full_alone || limits_may_lose_data(s, n)) {
         ln->has_lost = ln->has_lost || ln->kept.promised != 0;
-        local_forget_imports(s);
+        look_for_copy(s);
     }
     ln->disk_void = false;
     ln->started_ms = s->now_ms;
     limits_look(s, n);
-    limits_note_minorities(s);
+    voters_note_minorities(s);
 }
+
+/* --- the limits of the design ----------------------------------------------------------------- */
 
 /* True if the node takes part in an election, or follows a leader against the promise that it has lost. */
 static bool decides(const struct election *e, uint64_t promised)
@@ -136,63 +207,122 @@ static bool decides(const struct election *e, uint64_t promised)
            ((c->request.flags & CANDIDATE_LEADS) != 0 && c->request.term < promised);
 }
 
-static void check_blanks(struct sim *s)
+static void look_at_blanks(struct sim *s)
 {
     uint32_t blank = 0, lost = 0;
     for (uint32_t i = 0; i < s->size; i++) {
-        const struct leader_node *ln = &s->leader->nodes[i];
-        blank += !ln->is_intact && &s->nodes[i] != s->leader->outside;
-        lost += ln->has_lost && &s->nodes[i] != s->leader->outside;
+        blank += !s->leader->nodes[i].is_intact;
+        lost += s->leader->nodes[i].has_lost;
     }
-    if (lost > 0 && blank * 2 > members(s))
-        excuse(s, "most nodes are blank");
+    if (lost > 0 && blank * 2 > s->size)
+        excuse(s, EXCUSE_OLD_RULES);
+}
+
+/* Counts the leader and the nodes that have elected it or follow it. Returns them as bits. */
+static uint32_t count_house(const struct sim *s, const struct sim_node *leader, struct headcount *t)
+{
+    const struct mesh *mesh = &leader->node->mesh;
+    uint32_t house = 1u << leader->index;
+    *t = quorum_none(&mesh->election);
+    quorum_count(t, &mesh->election.own);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct vote *v = quorum_vote_of(mesh->members.list[i], sim_now(s, leader));
+        if (v == NULL || (!v->is_adopted && v->answer.kept == 0))
+            continue;
+        quorum_count(t, v);
+        house |= 1u << leader_index_of(mesh->members.list[i]->name);
+    }
+    return house;
+}
+
+/* In a full house, a voter that is absent has a copy in its seat, or was written off. */
+static bool most_are_wiped(const struct sim *s, const struct roster *roster, enum roster_set set,
+                           uint32_t house)
+{
+    uint32_t wiped = 0;
+    for (uint32_t i = 0; i < roster->count; i++) {
+        uint32_t index = leader_index_of(roster->rows[i].name);
+        wiped += roster->rows[i].votes[set] &&
+                 ((house & 1u << index) == 0 || !s->leader->nodes[index].has_voted);
+    }
+    return wiped * 2 > roster_size(roster, set);
+}
+
+static bool has_written_off_member(const struct sim *s, const struct mesh *mesh)
+{
+    const struct roster *roster = &mesh->election.census.voters.roster;
+    for (uint32_t i = 0; i < roster->count; i++) {
+        const char *name = roster->rows[i].name;
+        if (write_offs_have(&mesh->write_offs, name) && voters_has_claimant(s, name))
+            return true;
+    }
+    return false;
+}
+
+/* A limit is reached only if a node really leads without a majority of the ids, and without one of the nodes. */
+static void note_limit(struct sim *s, const struct sim_node *n)
+{
+    struct leader_run *l = s->leader;
+    const struct mesh *mesh = &n->node->mesh;
+    const struct census *c = &mesh->election.census;
+    const struct roster *roster = &c->voters.roster;
+    if (c->rules != CENSUS_ROSTER || (l->committed.term == 0 && l->unlogged.term == 0))
+        return;
+    if (mesh_is_own_voter(mesh) && l->committed.term != 0)
+        excuse(s, EXCUSE_SMALL_EXPECT);
+    struct headcount t;
+    uint32_t house = count_house(s, n, &t), nodes = leader_member_count(s);
+    if ((l->members & ~house) == 0 || t.nodes < c->expect)
+        return;
+    for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
+        if (t.sets[set].ids * 2 > c->sizes[set] || t.sets[set].seats < c->sizes[set])
+            continue;
+        if (has_written_off_member(s, mesh))
+            l->limit = EXCUSE_BIT(WRITTEN_OFF);
+        else if (c->expect < nodes + c->written_off.nodes && most_are_wiped(s, roster, set, house))
+            l->limit = c->expect * 2 <= nodes ? EXCUSE_BIT(SMALL_EXPECT) : EXCUSE_BIT(MOST_WIPED);
+    }
+}
+
+/* At a limit, the check goes on unless a leader lacks a committed entry. The danger is over once all nodes vote again. */
+void limits_look_at_leader(struct sim *s, const struct sim_node *n)
+{
+    struct leader_run *l = s->leader;
+    const struct replica *r = &n->node->replica;
+    if (n->node->mesh.election.began == 0 || l->excused != 0)
+        return;
+    note_limit(s, n);
+    if (l->limit == 0)
+        return;
+    if (!oplog_is_covered(&r->vector, l->unlogged) ||
+        (!oplog_is_covered(&r->vector, l->committed) && !oplog_has(&r->log, l->committed)))
+        excuse(s, (enum excuse)__builtin_ctz(l->limit));
+    else if (voters_are_right(s))
+        l->limit = 0;
 }
 
 void limits_look(struct sim *s, const struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
     const struct replica *r = &n->node->replica;
-    /* A node also becomes blank if it moves its stamps back. */
+    bool has_moved_stamps = ln->identity.id != r->log.identity.id;
+    ln->identity = r->log.identity;
     ln->has_lost = !r->log.is_intact && (ln->has_lost || ln->is_intact);
     ln->is_intact = r->log.is_intact;
-    ln->has_forgotten = ln->has_forgotten && ln->is_intact && has_less(r, &ln->kept);
-    if (!ln->has_forgotten)
+    limits_look_at_leader(s, n);
+    note_copy(s, n);
+    voters_look(s, n);
+    if (has_moved_stamps && !note_id(ln, r->log.identity.id))
+        look_for_copy(s);
+    ln->has_forgotten = ln->has_forgotten && !has_moved_stamps && has_less(r, &ln->kept);
+    if (!ln->has_forgotten) {
         ln->kept = replica_log_kept(r);
-    else if (decides(&n->node->mesh.election, ln->kept.promised))
-        excuse(s, "a node votes that has not noticed its loss");
-    if (!ln->is_intact)
-        check_blanks(s);
-}
-
-/* --- minorities ------------------------------------------------------------------------------ */
-
-/* Returns how many nodes could hear of this one, through any others. One that is down may come back any time. */
-static uint32_t count_in_reach(const struct sim *s, uint32_t from)
-{
-    uint32_t queue[SIM_NODES_MAX] = {from}, count = 1, reached = 1u << from;
-    for (uint32_t at = 0; at < count; at++) {
-        for (uint32_t k = 0; k < s->size; k++) {
-            if ((reached & 1u << k) != 0 || (s->blocked[queue[at]][k] && s->blocked[k][queue[at]]))
-                continue;
-            reached |= 1u << k;
-            queue[count++] = k;
-        }
+        if (ln->kept.end.term == r->log.voters.at.term && oplog_has(&r->log, r->log.voters.at) &&
+            ln->kept.end.stamp >= r->log.voters.at.stamp)
+            ln->kept.voters = r->log.voters.at;
+    } else if (decides(&n->node->mesh.election, ln->kept.promised)) {
+        excuse(s, EXCUSE_OLD_IMAGE);
     }
-    return count;
-}
-
-static void note_since(const struct sim *s, uint64_t *since_ms, bool holds)
-{
-    if (!holds || *since_ms == 0)
-        *since_ms = holds ? s->now_ms : 0;
-}
-
-void limits_note_minorities(struct sim *s)
-{
-    for (uint32_t i = 0; i < s->size; i++) {
-        struct leader_node *ln = &s->leader->nodes[i];
-        uint32_t count = count_in_reach(s, i);
-        note_since(s, &ln->minority_ms, count * 2 <= members(s));
-        note_since(s, &ln->alone_ms, count == 1);
-    }
+    if (!ln->is_intact && oplog_is_legacy(&r->log))
+        look_at_blanks(s);
 }

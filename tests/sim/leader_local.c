@@ -11,8 +11,7 @@
 #define HEAR  "SUBSCRIBE done __keyevent@1__:del"
 #define AWAIT "SELECT 1;XREAD BLOCK 0 STREAMS events $"
 
-static void send_commands(struct sim *s, struct sim_node *n, struct session *client,
-                          const char *commands)
+void local_send(struct sim *s, struct sim_node *n, struct session *client, const char *commands)
 {
     struct buffer out;
     buffer_init(&out, &s->plain);
@@ -31,6 +30,8 @@ static void take_tags(struct sim *s, const struct sim_node *n, struct session *c
         if (text.data[at] != '\n' || text.data[at + TAG_BYTES + 1] != '\r' ||
             !bytes_parse_u64(bytes_of(text.data + at + 1, TAG_BYTES), &tag))
             continue;
+        if (s->leader->history.requests[tag - TAG_FIRST].unlogged.stamp != 0)
+            continue; /* a lone node has no commit: its local port shows each write at once */
         if (!s->leader->history.requests[tag - TAG_FIRST].counts)
             sim_tell(s, "%s: its local port shows request %u", n->name,
                      (unsigned)(tag - TAG_FIRST));
@@ -47,7 +48,7 @@ void local_read(struct sim *s, struct sim_node *n)
                     r->request.paused || s->allocator.fail_one_in != 0;
     struct session client;
     session_init(&client, &n->node->clients);
-    send_commands(s, n, &client, READ);
+    local_send(s, n, &client, READ);
     if (buffer_size(&client.in) > 0 && !may_wait)
         sim_fail(s, 34, "the local port of %s lets a read wait", n->name);
     take_tags(s, n, &client);
@@ -58,7 +59,7 @@ bool local_write(struct sim *s, struct sim_node *n)
 {
     struct session client;
     session_init(&client, &n->node->clients);
-    send_commands(s, n, &client, "SET other 1");
+    local_send(s, n, &client, "SET other 1");
     bool has_written = client.last_write != 0;
     session_close(&client);
     return has_written;
@@ -111,7 +112,7 @@ void local_close(struct leader_node *ln)
 void local_turn(struct sim *s, struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
-    if (limits_leader(s) != NULL && s->leader->outside == NULL)
+    if (limits_leader(s) != NULL && voters_are_all(s))
         note_import(s, n);
     if (ln->listens) {
         take_tags(s, n, &ln->subscriber);
@@ -124,11 +125,11 @@ void local_turn(struct sim *s, struct sim_node *n)
     if (!ln->listens) {
         session_init(&ln->subscriber, &n->node->clients);
         session_init(&ln->follower, &n->node->clients);
-        send_commands(s, n, &ln->subscriber, HEAR);
+        local_send(s, n, &ln->subscriber, HEAR);
         ln->listens = true;
     }
     if (ln->follower.job == NULL && buffer_size(&ln->follower.in) == 0)
-        send_commands(s, n, &ln->follower, AWAIT);
+        local_send(s, n, &ln->follower, AWAIT);
     else
         local_read(s, n);
 }
@@ -150,7 +151,7 @@ void local_audit(struct sim *s, struct sim_node *n)
     while (node_free_some(n->node)) {
     }
     session_init(&client, &n->node->clients);
-    send_commands(s, n, &client, "SELECT 1;" AUDIT);
+    local_send(s, n, &client, "SELECT 1;" AUDIT);
     struct bytes replies = buffer_bytes(session_output(&client));
     do {
         buffer_truncate(&got, 0);

@@ -10,14 +10,15 @@
 
 static bool is_settled(struct sim *s)
 {
-    const struct sim_node *outside = s->leader->outside, *leader = limits_leader(s);
+    const struct sim_node *leader = limits_leader(s);
     for (uint32_t i = 0; i < s->size && leader != NULL; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n == outside)
+        if (!leader_is_member(s, n))
             continue;
         if (n->node == NULL || n->node->replica.joining || n->node->replica.outbox.blocked ||
             n->node->mesh.delta_source != NULL || n->paused_until_ms > s->now_ms ||
-            mesh_linked_count(&n->node->mesh) + 1 + (outside != NULL) != s->size)
+            mesh_linked_count(&n->node->mesh) + 1 != leader_member_count(s) ||
+            mesh_awaits_seat(&n->node->mesh))
             return false;
         const struct member *followed = n->node->mesh.election.leader;
         if (followed == NULL || strcmp(followed->name, leader->name) != 0)
@@ -26,7 +27,7 @@ static bool is_settled(struct sim *s)
     return leader != NULL;
 }
 
-bool operator_calm(struct sim *s)
+void operator_mend(struct sim *s)
 {
     sim_tell(s, "the operator mends everything");
     network_heal(s);
@@ -38,9 +39,14 @@ bool operator_calm(struct sim *s)
             disk_end_faults(n);
         if (plan_has(&s->plan, FAULT_CLOCK))
             n->clock = (struct sim_clock){0};
-        if (n->node == NULL && n != s->leader->outside)
+        if (n->node == NULL && leader_is_member(s, n))
             n->restart_ms = s->now_ms + 1;
     }
+}
+
+bool operator_calm(struct sim *s)
+{
+    operator_mend(s);
     return callers_await(s, is_settled, SETTLE_MS);
 }
 
@@ -128,58 +134,16 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
 
 /* --- members --------------------------------------------------------------------------------- */
 
-void operator_add(struct sim *s)
-{
-    struct sim_node *n = s->leader->outside;
-    sim_tell(s, "%s: is added", n->name);
-    s->leader->outside = NULL;
-    n->restart_ms = s->now_ms + 1;
-    for (uint32_t i = 0; i < s->size; i++)
-        s->nodes[i].peers = ((1u << s->size) - 1) & ~(1u << i);
-    operator_calm(s);
-}
-
-static bool is_unheard(struct sim *s)
-{
-    for (uint32_t i = 0; i < s->size; i++) {
-        const struct node *node = s->nodes[i].node;
-        const struct member *m =
-            node == NULL ? NULL
-                         : members_find(&node->mesh.members, bytes_text(s->leader->outside->name));
-        if (m != NULL && mesh_hears(m))
-            return false;
-    }
-    return true;
-}
-
-/* The node is gone for good. One that is added in its place has no data. */
-static void forget(struct sim *s, struct sim_node *n)
-{
-    struct memory_disk *disk = &n->disk.memory;
-    s->leader->outside = n;
-    sim_stop_node(s, n, MEMORY_KILL);
-    n->restart_ms = MOMENT_NEVER;
-    while (disk->file_count > 0)
-        memory_disk_lose(disk, disk->files[0]->name);
-    checker_disk_void(s, n);
-    leader_disk_void(s, n);
-    local_forget_imports(s);
-    callers_await(s, is_unheard, SETTLE_MS);
-    for (uint32_t i = 0; i < s->size; i++) {
-        s->nodes[i].peers &= ~(1u << n->index);
-        if (s->nodes[i].node != NULL)
-            faults_forget(s, &s->nodes[i], n);
-        callers_pass(s, leader_draw(s, 300));
-    }
-}
-
 void operator_change_members(struct sim *s)
 {
     struct sim_node *n = &s->nodes[1 + leader_draw(s, s->size - 1)]; /* the first can always lead */
     if (!operator_calm(s))
         return;
-    if (s->leader->outside != NULL)
-        operator_add(s);
-    else if (plan_has(&s->plan, FAULT_FORGET) && !n->disk.dying)
-        forget(s, n);
+    if (leader_member_count(s) < s->size) {
+        operator_add(s, &s->nodes[__builtin_ctz(~s->leader->members)]);
+        operator_calm(s);
+    } else if (plan_has(&s->plan, FAULT_FORGET) && !n->disk.dying) {
+        operator_destroy(s, n);
+        operator_tidy(s);
+    }
 }

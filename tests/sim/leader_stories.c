@@ -11,11 +11,10 @@ static void block(struct sim *s, const struct sim_node *a, const struct sim_node
 {
     s->blocked[a->index][b->index] = s->blocked[b->index][a->index] = blocked;
     checker_upset_all(s);
-    limits_note_minorities(s);
+    voters_note_minorities(s);
 }
 
-/* but: may be NULL. */
-static void cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but)
+void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but)
 {
     sim_tell(s, "network: %s is cut off from all but %s", n->name,
              but != NULL ? but->name : "none");
@@ -30,7 +29,7 @@ static void depose(struct sim *s, const struct sim_node *n)
 {
     bool was_cut[SIM_NODES_MAX];
     memcpy(was_cut, s->blocked[n->index], sizeof was_cut);
-    cut_off(s, n, NULL);
+    leader_cut_off(s, n, NULL);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *other = &s->nodes[i];
         if (other->node == NULL || other == n || was_cut[i] || other->paused_until_ms > s->now_ms)
@@ -86,7 +85,7 @@ static void crash(struct sim *s, struct sim_node *n, uint32_t down_ms)
 /* The next leader's writes must win even if the old leader's clock is ahead. */
 static void put_ahead(struct sim *s, const struct sim_node *n, int64_t ms)
 {
-    if (leader_story_of(s->plan.seed) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
+    if (leader_story_of(&s->plan) == NULL || s->plan.faults & FAULT_BIT(CLOCK) ||
         !plan_has(&s->plan, FAULT_SKEW))
         return;
     sim_tell(s, "%s: its clock is ahead of the others", n->name);
@@ -123,11 +122,6 @@ static struct sim_node *first_other(struct sim *s, const struct sim_node *leader
     return &s->nodes[leader->index == 0];
 }
 
-static bool is_awake(const struct sim *s, const struct sim_node *n)
-{
-    return n->node != NULL && n->paused_until_ms <= s->now_ms;
-}
-
 /* The clients of the leader ports send nothing more, until the story ends. */
 static void hush(struct sim *s)
 {
@@ -140,7 +134,7 @@ static void ask(struct sim *s, struct sim_node *n, const char *form)
 {
     struct caller *c = &s->leader->nodes[n->index].callers[0];
     s->leader->form = form;
-    if (is_awake(s, n) && n->config.leader_port != 0 && c->waiting_count < PIPELINE_MAX)
+    if (leader_is_awake(s, n) && n->config.leader_port != 0 && c->waiting_count < PIPELINE_MAX)
         caller_send(s, n, c, 0);
     s->leader->form = NULL;
 }
@@ -167,7 +161,7 @@ static void tell_deposed(struct sim *s, struct sim_node *leader)
 static void tell_unheard(struct sim *s, struct sim_node *leader)
 {
     bool hears = leader_draw(s, 2) == 0;
-    cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, NULL);
     for (uint32_t i = 0; i < s->size && hears; i++)
         s->blocked[i][leader->index] = false;
     callers_pass(s, 2 * s->leader->timeout_ms + leader_draw(s, 8000));
@@ -181,7 +175,7 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
     if (s->leader->timeout_ms > 1000)
         depose(s, leader);
     else
-        cut_off(s, leader, NULL);
+        leader_cut_off(s, leader, NULL);
     struct sim_node *next = await_successor(s, 400);
     if (next == NULL)
         return;
@@ -225,17 +219,17 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
         block(s, follower, n, n != leader && n != follower);
     }
     sim_tell(s, "network: %s and %s are cut off", leader->name, follower->name);
-    if (leader_draw(s, 4) != 0 && is_awake(s, leader)) {
+    if (leader_draw(s, 4) != 0 && leader_is_awake(s, leader)) {
         struct backlog *backlog = &leader->node->replica.backlog;
         local_write(s, leader);
         backlog_skip(backlog, backlog->last);
     }
     ask(s, leader, "TRANSFER a0 a1 #");
     ask(s, leader, "XADD events MAXLEN 4 * n #");
-    if (leader_draw(s, 4) == 0 && is_awake(s, leader))
+    if (leader_draw(s, 4) == 0 && leader_is_awake(s, leader))
         local_read(s, leader);
     callers_pass(s, 20);
-    if (is_awake(s, follower))
+    if (leader_is_awake(s, follower))
         local_read(s, follower);
     isolate(s, leader);
     s->leader->kinds = s->leader->kinds_drawn;
@@ -248,7 +242,7 @@ static void tell_watch(struct sim *s, struct sim_node *leader)
     hush(s);
     ask(s, leader, "SET value #");
     ask(s, leader, "WATCH value");
-    if (is_awake(s, leader))
+    if (leader_is_awake(s, leader))
         local_read(s, leader);
     callers_pass(s, 100);
     ask(s, leader, "MULTI;SET value #;EXEC");
@@ -258,7 +252,7 @@ static void tell_watch(struct sim *s, struct sim_node *leader)
 static void tell_snapshot(struct sim *s, struct sim_node *leader)
 {
     hush(s);
-    cut_off(s, leader, NULL);
+    leader_cut_off(s, leader, NULL);
     if (leader_draw(s, 2) == 0)
         ask(s, leader, "SET value #");
     if (leader->disk.storage != NULL)
@@ -281,7 +275,7 @@ static void tell_figure_8(struct sim *s, struct sim_node *a)
     if (s->size != 3 || a == b)
         return;
     hush(s);
-    cut_off(s, a, NULL);
+    leader_cut_off(s, a, NULL);
     ask(s, a, "SET value #");
     ask(s, a, "PAD");
     ask(s, a, "PAD");
@@ -292,7 +286,7 @@ static void tell_figure_8(struct sim *s, struct sim_node *a)
     s->bytes_per_s[a->index][b->index] = LINK_FRAME_BYTES;
     callers_await(s, has_successor, ELECTION_MS);
     callers_pass(s, 1500);
-    if (is_awake(s, a))
+    if (leader_is_awake(s, a))
         local_read(s, a);
     isolate(s, a);
     block(s, b, c, false);
@@ -451,14 +445,15 @@ static const struct leader_story STORIES[] = {
 
 #define STORIES_COUNT ((uint32_t)(sizeof STORIES / sizeof STORIES[0]))
 
-const struct leader_story *leader_story_of(uint64_t seed)
+const struct leader_story *leader_story_of(const struct sim_plan *plan)
 {
-    return seed / STORIES_COUNT % 2 == 0 ? &STORIES[seed % STORIES_COUNT] : NULL;
+    bool repeats = plan->parts == PARTS_LEADER && plan->seed / STORIES_COUNT % 2 == 0;
+    return repeats ? &STORIES[plan->seed % STORIES_COUNT] : NULL;
 }
 
 void leader_tell_story(struct sim *s)
 {
-    const struct leader_story *story = leader_story_of(s->plan.seed);
+    const struct leader_story *story = leader_story_of(&s->plan);
     bool calm = story != NULL || leader_draw(s, 4) != 0;
     story = story != NULL ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
     if ((calm || story->tell == tell_handover) && !operator_calm(s))

@@ -37,6 +37,7 @@ static int usage(void)
           "      applications    also a rate limiter, a session, a cached list and a cart\n"
           "      bank            transfers in transactions and scripts\n"
           "      leader          clients of the leader port\n"
+          "      operator        the same while nodes are added, removed, renamed and wiped\n"
           "      visits          streams, HyperLogLogs and bitmaps\n"
           "      cache           the same with eviction\n"
           "      lives           many keys that are renewed, expire and return\n"

@@ -15,7 +15,7 @@
 #define SEGMENTS_MAX      4u
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
-#define HELLO_FORMAT_5 256u /* docs/internals/wire.md */
+#define HELLO_FORMAT_6 1024u /* docs/internals/wire.md */
 
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {
@@ -58,6 +58,9 @@ static void free_wire(struct wire *w)
 
 static struct sim_node *node_at(struct sim *s, const char *host)
 {
+    struct sim_node *stranger = &s->nodes[SIM_NODES_MAX - 1];
+    if (stranger->node != NULL && strcmp(stranger->host, host) == 0)
+        return stranger;
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
         if (strcmp(s->nodes[i].host, host) == 0)
             return &s->nodes[i];
@@ -98,6 +101,21 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     CHECK(buffer_size(out) > begun + FRAME_HEADER_BYTES);
     put_u16(out->data + out->start + begun + FRAME_HEADER_BYTES, FRAME_PROTOCOL_VERSION + 1);
     frame_end(out, begun, FRAME_HELLO);
+}
+
+/* Makes the HELLO one of 0.3.0. */
+static void lower_format(const struct wire_end *e, struct buffer *out)
+{
+    size_t begun = e->link.role == LINK_SENDER ? FRAME_MAGIC_BYTES : 0;
+    struct buffer hello = *out; /* more frames can follow it */
+    struct frame frame;
+    if (frame_header(bytes_after(buffer_bytes(out), begun), &frame) != 1 ||
+        frame.type != FRAME_HELLO)
+        return;
+    uint8_t *flags = out->data + out->start + begun + FRAME_HEADER_BYTES + 2;
+    put_u16(flags, (uint16_t)(get_u16(flags) & ~HELLO_FORMAT_6));
+    hello.end = hello.start + begun + FRAME_HEADER_BYTES + frame.payload_bytes;
+    frame_end(&hello, begun, FRAME_HELLO);
 }
 
 /* Sends bytes mostly in one piece, but sometimes in several, so that others come between them. On a slow line,
@@ -152,6 +170,8 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
         return;
     if (!e->greeted && s->nodes[e->node].stranger == STRANGER_VERSION)
         raise_version(e, out);
+    if (!e->greeted && (s->nodes[w->dialer.node].is_old || s->nodes[w->acceptor.node].is_old))
+        lower_format(e, out);
     e->greeted = true;
     s->nodes[e->node].node->replica.counters.peer_bytes_sent += buffer_size(out);
     give(s, w, e, out);

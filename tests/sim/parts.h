@@ -11,6 +11,7 @@ enum parts_kinds {
     PARTS_APPLICATIONS, /* parts_applications.c */
     PARTS_BANK, /* bank.h, instead of all other requests */
     PARTS_LEADER, /* leader.h, beside the strings; only with --mode */
+    PARTS_OPERATOR, /* the same while an operator changes the cluster; only with --mode */
     PARTS_VISITS, /* visits.h, instead of all other requests; only with --mode */
     PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --mode */
     PARTS_LIVES, /* lives.h, instead of all other requests; only with --mode */

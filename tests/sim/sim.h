@@ -94,6 +94,7 @@ enum stranger {
     STRANGER_CLUSTER, /* of another cluster */
     STRANGER_VERSION, /* speaks another version of the protocol */
     STRANGER_CLOCK, /* an hour ahead */
+    STRANGER_ADDRESS, /* has no peers, and the address of a member that is down */
     STRANGER_NAME /* calls itself as a member does */
 };
 
@@ -109,6 +110,7 @@ struct sim_disk {
     struct storage_config config;
     struct storage *storage; /* NULL while the node is down, or has no disk */
     uint64_t failing_until_ms; /* with the dials as they are */
+    bool hangs; /* no request ends until then */
     uint64_t trouble_ms; /* when it last was so */
 };
 
@@ -185,6 +187,7 @@ struct sim_node {
     uint32_t peers; /* bits: whose addresses it is given */
     bool exists; /* has been started before, or will be when it joins */
     bool keeps_disk;
+    bool is_old; /* stands for a node of 0.3.0: its links have the format of that version */
     enum stranger stranger; /* holds nothing of ours */
     uint64_t paused_until_ms;
     uint64_t tick_ms; /* when it shall be ticked next */
@@ -298,6 +301,7 @@ bool disk_stop_cleanly(struct sim *s, struct sim_node *n);
 bool disk_doom(struct sim *s, struct sim_node *n);
 void disk_fault(struct sim *s, struct sim_node *n, enum fault f);
 void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms);
+void disk_hang(struct sim *s, struct sim_node *n, uint32_t ms);
 void disk_take_image(struct sim *s, struct sim_node *n);
 void disk_roll_back(struct sim *s, struct sim_node *n);
 void disk_end_faults(struct sim_node *n);

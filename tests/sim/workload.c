@@ -289,6 +289,9 @@ void workload_replies(struct sim *s, struct sim_node *n)
             c->next_ms = s->now_ms + THINK_MS;
         } else if (c->waiting && !session_is_waiting(&c->session)) {
             sim_fail(s, 14, "%s owes a client a reply that waits for nothing", n->name);
+        } else if (n->disk.hangs && n->disk.config.sync == STORAGE_SYNC_ALWAYS) {
+            c->due_ms = stamp_greater(c->due_ms, n->disk.failing_until_ms + longest_wait_ms(n) +
+                                                     REPLY_SLACK_MS);
         } else if (c->waiting && s->now_ms > c->due_ms) {
             sim_fail(s, 14, "%s lets a client wait for longer than it may", n->name);
         }

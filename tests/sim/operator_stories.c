@@ -1,0 +1,246 @@
+/* One story for each situation that a rule of docs/internals/voters.md exists for. A run tells one of them, once, in a calm
+ * cluster whose nodes all have disks. */
+#include "leader_internal.h"
+
+#define CHANGE_MS 8000u /* for nodes to start, link and catch up, and for the voters to change */
+#define LONG_MS   100000u /* longer than a story */
+
+/* Returns the member so many places after n. */
+static struct sim_node *after(struct sim *s, const struct sim_node *n, uint32_t places)
+{
+    return &s->nodes[(n->index + places) % leader_member_count(s)];
+}
+
+/* Cuts the two nodes off from the others. */
+static void set_apart(struct sim *s, const struct sim_node *a, const struct sim_node *b)
+{
+    leader_cut_off(s, a, b);
+    leader_cut_off(s, b, a);
+}
+
+static void order(struct sim *s, struct sim_node *n, const char *command, const char *word)
+{
+    operator_send(s, n, command, word);
+    if (!operator_gets_ok(s))
+        sim_fail(s, 40, "%s does not carry out %s%s", n->name, command, word);
+}
+
+static void expect_voters(struct sim *s, uint32_t count)
+{
+    const struct roster *roster = &s->leader->voters.roster;
+    if (roster_size(roster, ROSTER_OLD) != count || roster_is_joint(roster))
+        sim_fail(s, 40, "%u nodes vote, and not %u", roster_size(roster, ROSTER_OLD), count);
+}
+
+static void expect_failover(struct sim *s)
+{
+    voters_expect_service(s, 2 * s->leader->timeout_ms + 500);
+}
+
+/* Rule 1: a copy meets a voter that is cut off. They are no majority. */
+static void tell_copy(struct sim *s, struct sim_node *leader)
+{
+    set_apart(s, after(s, leader, 1), &s->nodes[3]);
+    operator_copy(s, &s->nodes[3], after(s, leader, 2));
+    callers_pass(s, CHANGE_MS);
+}
+
+/* Rule 1: all nodes get new names at once. */
+static void tell_new_names(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t i = 0; i < s->size; i++)
+        operator_rename(s, after(s, leader, i), leader_draw(s, 1000));
+    voters_expect_service(s, CHANGE_MS);
+    voters_expect_right(s, CHANGE_MS);
+}
+
+static bool change_is_half_done(struct sim *s)
+{
+    return roster_is_joint(&s->leader->voters.roster);
+}
+
+/* Rules 2 and 3: all machines lose power during a change. The only one that syncs every write returns last. */
+static void tell_power_cut(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    for (uint32_t i = 1; i < s->size; i++) {
+        s->nodes[i].disk.config.sync = STORAGE_SYNC_NO;
+        s->nodes[i].disk.memory.dials.latency_ms = 200;
+        operator_restart(s, &s->nodes[i], MEMORY_KILL, 0);
+    }
+    operator_calm(s);
+    operator_add(s, &s->nodes[3]);
+    callers_await(s, change_is_half_done, CHANGE_MS);
+    for (uint32_t i = 0; i < s->size; i++)
+        operator_restart(s, &s->nodes[i], MEMORY_POWER_CUT_LOSES, i == 0 ? 4000 : 0);
+    voters_expect_service(s, 4000 + CHANGE_MS);
+}
+
+static bool follower_has_change(struct sim *s)
+{
+    return roster_is_joint(&s->leader->watched->node->replica.log.voters.roster);
+}
+
+/* Rules 4 and 5: a copy replaces a voter that is only cut off. This voter then meets the third one, which has the first entry
+ * of the change, and does not know that it is committed. */
+static void tell_replaced(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *replaced = after(s, leader, 1), *third = after(s, leader, 2);
+    leader_cut_off(s, replaced, NULL);
+    operator_copy(s, &s->nodes[3], replaced);
+    s->leader->watched = third;
+    callers_await(s, follower_has_change, 2 * CHANGE_MS);
+    leader_cut_off(s, third, replaced);
+    s->blocked[third->index][leader->index] = false;
+    callers_pass(s, CHANGE_MS);
+}
+
+/* Rule 6: two of five voters are away for long, and stay voters. Of four voters, two fail one after the other. */
+static void tell_silent(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *first = after(s, leader, 1), *second = after(s, leader, 2);
+    set_apart(s, first, second);
+    callers_pass(s, 3 * (uint64_t)s->leader->timeout_ms);
+    expect_voters(s, 5);
+    operator_calm(s);
+    order(s, leader, "FORGET ", first->name);
+    operator_restart(s, second, MEMORY_KILL, LONG_MS);
+    callers_pass(s, 2 * (uint64_t)s->leader->timeout_ms);
+    operator_restart(s, leader, MEMORY_KILL, LONG_MS);
+    expect_failover(s);
+}
+
+/* Rules 6 to 8: from one node to five and back. Each node is forgotten while it leads. */
+static void tell_grow_and_shrink(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t i = 1; i + 1 < s->size; i += 2) {
+        operator_add(s, &s->nodes[i]);
+        operator_add(s, &s->nodes[i + 1]);
+        voters_expect_right(s, CHANGE_MS);
+    }
+    while (leader_member_count(s) > 1 && (leader = limits_leader(s)) != NULL) {
+        order(s, leader, "FORGET ", leader->name);
+        expect_voters(s, leader_member_count(s) - 1);
+        callers_pass(s, 500);
+        operator_destroy(s, leader);
+        operator_rename(s, leader, 0);
+        expect_failover(s);
+    }
+}
+
+/* Rule 7: most voters are gone for good. */
+static void tell_written_off(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *gone[] = {after(s, leader, 1), after(s, leader, 2)};
+    for (uint32_t i = 0; i < 2; i++)
+        operator_destroy(s, gone[i]);
+    for (uint32_t i = 0; i < 2; i++)
+        order(s, leader, "FORGET ", gone[i]->name);
+    voters_expect_service(s, CHANGE_MS);
+    voters_expect_right(s, CHANGE_MS);
+}
+
+/* Rule 8: empty nodes start before the one that has the data. */
+static void tell_empty_first(struct sim *s, struct sim_node *leader)
+{
+    s->leader->sets_expect = true;
+    operator_configure(s);
+    operator_restart(s, leader, MEMORY_KILL, CHANGE_MS);
+    operator_wipe(s, after(s, leader, 1), 0);
+    operator_wipe(s, after(s, leader, 2), 0);
+    voters_expect_service(s, 2 * CHANGE_MS);
+}
+
+/* Rule 9: the disk of the leader hangs, and then the next leader starts again. */
+static void tell_hung_disk(struct sim *s, struct sim_node *leader)
+{
+    disk_hang(s, leader, LONG_MS);
+    expect_failover(s);
+    if ((leader = limits_leader(s)) != NULL)
+        operator_restart(s, leader, MEMORY_KILL, 0);
+    voters_expect_service(s, CHANGE_MS);
+}
+
+static bool watched_leads(struct sim *s)
+{
+    return limits_leader(s) == s->leader->watched;
+}
+
+/* Rule 9: the lead goes to the preferred node, and returns after FAILOVER. No reply is lost. */
+static void tell_preferred(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *preferred = after(s, leader, 2);
+    preferred->config.leader_priority = 1;
+    operator_restart(s, preferred, MEMORY_KILL, 0);
+    s->leader->watched = preferred;
+    s->leader->owes_all = true;
+    for (uint32_t i = 0; i < 2; i++) {
+        if (!callers_await(s, watched_leads, CHANGE_MS))
+            sim_fail(s, 40, "%s has the highest priority, and does not lead", preferred->name);
+        callers_pass(s, 500);
+        order(s, after(s, leader, leader_draw(s, 3)), "FAILOVER", "");
+    }
+    s->leader->owes_all = false;
+}
+
+/* Rule 10: a node of its own gets the address of a member that is down. Another member starts again meanwhile. */
+static void tell_stranger(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *stranger = &s->nodes[SIM_NODES_MAX - 1], *down = after(s, leader, 1);
+    operator_restart(s, down, MEMORY_KILL, LONG_MS);
+    stranger->stranger = STRANGER_ADDRESS;
+    memcpy(stranger->host, down->host, sizeof stranger->host);
+    sim_start_node(s, stranger);
+    callers_pass(s, 2000);
+    operator_restart(s, leader, MEMORY_KILL, 0);
+    voters_expect_service(s, CHANGE_MS);
+    if (stranger->node->mesh.members.count > 0)
+        sim_fail(s, 16, "a stranger has joined through the address of %s", down->name);
+    sim_stop_node(s, stranger, MEMORY_KILL);
+}
+
+/* Rule 11: one node after the other is upgraded. */
+static void tell_upgrade(struct sim *s, struct sim_node *leader)
+{
+    uint32_t first = leader_draw(s, s->size);
+    for (uint32_t i = 0; i < s->size; i++) {
+        expect_voters(s, 0);
+        operator_upgrade(s, after(s, leader, first + i));
+        voters_expect_service(s, CHANGE_MS);
+        operator_calm(s);
+        callers_pass(s, 500);
+    }
+    voters_expect_right(s, CHANGE_MS);
+}
+
+static const struct operator_story STORIES[] = {
+    {"copy", tell_copy, 4, 3, false},
+    {"new names", tell_new_names, 3, 3, false},
+    {"power cut", tell_power_cut, 4, 3, false},
+    {"replaced", tell_replaced, 4, 3, false},
+    {"silent", tell_silent, 5, 5, false},
+    {"grow and shrink", tell_grow_and_shrink, 5, 1, false},
+    {"written off", tell_written_off, 3, 3, false},
+    {"empty first", tell_empty_first, 3, 3, false},
+    {"hung disk", tell_hung_disk, 3, 3, false},
+    {"preferred", tell_preferred, 3, 3, false},
+    {"stranger", tell_stranger, 3, 3, false},
+    {"upgrade", tell_upgrade, 3, 3, true}};
+
+const struct operator_story *operator_story_of(const struct sim_plan *plan)
+{
+    uint64_t place = plan->seed % OPERATOR_SEEDS;
+    bool has_story = plan->parts == PARTS_OPERATOR && place < sizeof STORIES / sizeof STORIES[0];
+    return has_story ? &STORIES[place] : NULL;
+}
+
+void operator_tell_story(struct sim *s, const struct operator_story *story)
+{
+    voters_expect_service(s, CHANGE_MS);
+    callers_pass(s, 1500 + leader_draw(s, 1000));
+    struct sim_node *leader = limits_leader(s);
+    if (leader == NULL || s->size != story->nodes)
+        return;
+    sim_tell(s, "story '%s', with %s as the leader", story->name, leader->name);
+    story->tell(s, leader);
+}
