@@ -8,8 +8,10 @@
 #include "kv/client/command.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/host.h"
+#include "kv/client/rdb_saves.h"
 #include "kv/client/resp.h"
 #include "kv/client/route.h"
+#include "kv/client/save_round.h"
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
 #include "kv/client/throttle.h"
@@ -86,6 +88,8 @@ struct clients {
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
+    struct rdb_saves rdb_saves;
+    struct save_round save_round;
     char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */
     struct known_estimate estimates[CLIENTS_ESTIMATES]; /* by their digests */
 };
@@ -101,7 +105,9 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
  * if the limit is reached, the clients with the most unsent replies are disconnected.
  *
  * A client that has not taken the reply to a write is never disconnected here: the reply may hold
- * the only copy of what the write has removed. Replies over REPLY_LARGE_BYTES get extra room. */
+ * the only copy of what the write has removed. Replies over REPLY_LARGE_BYTES get extra room.
+ * Clients with CLIENT NO-EVICT stay while they take at most half of the limit together. Any user may set it, so they
+ * must leave room for the others. */
 void clients_limit_replies(struct clients *clients, struct moment now);
 
 #define REPLIES_WAIT_MS 5000u
