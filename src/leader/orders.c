@@ -109,7 +109,8 @@ static bool is_forgotten(const struct mesh *mesh, struct moment now, const char 
     const struct replica *r = mesh->replica;
     const struct roster_row *row = roster_find(&r->log.committed.roster, name);
     const struct member *m = members_find(&mesh->members, bytes_text(name));
-    if (row == NULL || row->exit != ROSTER_FORGOTTEN || changes_are_running(&r->log))
+    if (row == NULL || row->exit != ROSTER_FORGOTTEN || changes_are_running(&r->log) ||
+        mesh->election.census.is_hearsay)
         return false;
     if (strcmp(name, r->config.name) == 0)
         return row->run == r->origin;

@@ -175,7 +175,7 @@ static bool has_written_off_voter(const struct mesh *mesh, const struct roster *
 }
 
 /* Rule 7: a write-off lasts until its node is heard again, or until all such nodes are removed. The removal of the last one
- * can need a full house, whose N nodes include the others. */
+ * can need a full house, whose N nodes include the others. Only the leader knows that no newer voters have them. */
 static void revoke_write_offs(struct mesh *mesh, struct moment now)
 {
     const struct roster *committed = &mesh->replica->log.committed.roster;
@@ -185,7 +185,7 @@ static void revoke_write_offs(struct mesh *mesh, struct moment now)
         if (election_hears_member(m, now))
             write_offs_revoke(&mesh->write_offs, m->name);
     }
-    if (has_written_off_voter(mesh, committed) ||
+    if (mesh->election.began == 0 || has_written_off_voter(mesh, committed) ||
         has_written_off_voter(mesh, &mesh->election.census.voters.roster))
         return;
     for (uint32_t i = 0; i < committed->count; i++) {
