@@ -61,8 +61,11 @@ void voters_look(struct sim *s, const struct sim_node *n)
     if (!has_won && !oplog_is_before(s->leader->voters.at, committed->at))
         return;
     s->leader->voters = *committed;
-    for (uint32_t i = 0; i < s->size; i++)
+    for (uint32_t i = 0; i < s->size; i++) {
         note_seat(s, &s->nodes[i]);
+        if (s->nodes[i].is_old)
+            sim_fail(s, 40, "there are voters, although %s is not upgraded", s->nodes[i].name);
+    }
     if (!voters_are_all(s))
         local_forget_imports(s);
     voters_note_minorities(s);

@@ -76,12 +76,23 @@ static void tell_power_cut(struct sim *s, struct sim_node *leader)
     voters_expect_service(s, 4000 + CHANGE_MS);
 }
 
+/* Rule 4: the leader has not noticed yet that it is cut off, and replaces a voter by its copy. */
+static void tell_lonely_change(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *replaced = after(s, leader, 1), *copy = &s->nodes[3];
+    copy->config.join_timeout_ms = SIM_TICK_MS;
+    operator_copy(s, copy, replaced);
+    set_apart(s, leader, copy);
+    network_reset(s, leader->index, replaced->index);
+    callers_pass(s, 3 * (uint64_t)s->leader->timeout_ms);
+}
+
 static bool follower_has_change(struct sim *s)
 {
     return roster_is_joint(&s->leader->watched->node->replica.log.voters.roster);
 }
 
-/* Rules 4 and 5: a copy replaces a voter that is only cut off. This voter then meets the third one, which has the first entry
+/* Rule 5: a copy replaces a voter that is only cut off. This voter then meets the third one, which has the first entry
  * of the change, and does not know that it is committed. */
 static void tell_replaced(struct sim *s, struct sim_node *leader)
 {
@@ -225,7 +236,8 @@ static const struct operator_story STORIES[] = {
     {"hung disk", tell_hung_disk, 3, 3, false},
     {"preferred", tell_preferred, 3, 3, false},
     {"stranger", tell_stranger, 3, 3, false},
-    {"upgrade", tell_upgrade, 3, 3, true}};
+    {"upgrade", tell_upgrade, 3, 3, true},
+    {"lonely change", tell_lonely_change, 4, 3, false}};
 
 const struct operator_story *operator_story_of(const struct sim_plan *plan)
 {
