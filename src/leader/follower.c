@@ -14,7 +14,7 @@
 static int merge_entry(struct mesh *mesh, struct moment now, const struct oplog_entry *e)
 {
     struct oplog *log = &mesh->replica->log;
-    log->noted_term = e->at.term;
+    log->noted_term = replica_delta_covers(mesh->replica, e) ? 0 : e->at.term;
     log->repeats = e->at.term == log->term && !mesh->election.hides_tail;
     int error = merge_committed(mesh, now, e->records);
     log->noted_term = 0;

@@ -53,6 +53,10 @@ bool replica_resign(struct replica *r);
 /* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it. */
 int replica_accept(struct replica *r, const struct oplog_entry *e);
 
+/* True if a running delta covers the entry. The store then refuses those of its records whose delete is gone, but a start
+ * would merge them all. So the records that win must go to the journal, like those of the delta. */
+bool replica_delta_covers(const struct replica *r, const struct oplog_entry *e);
+
 /* Ends the commit of the tail's first entry, whose records are in the store. */
 int replica_commit_entry(struct replica *r, const struct oplog_entry *e);
 

@@ -240,12 +240,17 @@ static void keep_open_entry(struct replica *r, struct bytes records)
     r->log.must_close = r->log.must_close && r->log.is_open;
 }
 
+bool replica_delta_covers(const struct replica *r, const struct oplog_entry *e)
+{
+    return r->claim.vector != NULL && !r->log.is_open && oplog_is_covered(r->claim.vector, e->at);
+}
+
 int replica_commit_entry(struct replica *r, const struct oplog_entry *e)
 {
     int error = reserve(r, POSITION_NOTE_BYTES);
     if (error != 0 || vector_advance(&r->vector, e->at.term, e->at.stamp) != 0)
         return error != 0 ? error : -ENOMEM;
-    note_position(r, NOTE_MERGED, e->at);
+    note_position(r, replica_delta_covers(r, e) ? NOTE_PASSED : NOTE_MERGED, e->at);
     /* After a crash, a follower learns of the commit again. The leader's reply promises that a start shows the write. */
     r->outbox.patient_records += r->outbox.open && r->log.term == 0;
     stamp_observe(&r->clock.stamps, e->at.stamp);
