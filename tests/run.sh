@@ -282,6 +282,9 @@ run_sim() {
     check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --mode leader --seed "$first" "${extra_amount[@]}"
     check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode leader \
         --seed $((first + 1000000)) --seeds 10
+    check "sim operator" "$out/gcc/tests/sim/simple-kv-sim" --mode operator --seed "$first" "${extra_amount[@]}"
+    check "sim operator sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode operator \
+        --seed $((first + 1000000)) --seeds 5
     check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --mode visits --seed "$first" "${extra_amount[@]}"
     check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode visits \
         --seed $((first + 1000000)) --seeds 10

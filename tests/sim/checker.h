@@ -44,11 +44,13 @@
  *  28 the requests that count form one sequence that respects real time. A request without a reply takes effect before
  *     the next leader's first reply, or never; a refused one never runs
  *  29 a model of Redis gives the same replies to this sequence, and ends with the same data as each node
- *  30 a minority gives no answer; a node that is alone refuses in time, and its local port takes writes
+ *  30 a minority of the voters gives no answer; a node that is alone refuses in time, and its local port takes writes
  *  31 once all faults are over, the clients of every leader port get answers
  *  32 a leader that stops in a calm cluster answers every command that it has run, and hands over
  *  34 clients of the local ports see only requests that count, and wait for no other node
- * 28, 29 and 34 end for a run if nodes lose more data than any rule could keep: see leader_limits.c. */
+ *  39 if most voters are healthy and connected, a write is answered within a bounded time
+ *  40 in the end, all nodes vote that were not forgotten since their start; no node of 0.3.0 is left when there are voters
+ * 28, 29, 30 and 34 end for a run if no voter has a committed write, or at a limit of the design: see leader_limits.c. */
 #ifndef CHECKER_H
 #define CHECKER_H
 
