@@ -120,6 +120,8 @@ void candidate_give_up(struct mesh *mesh)
     e->term = e->began = e->confirmed = e->own.needs = e->own.answer.kept = 0;
     e->commits_in_pairs = e->is_stalled = e->hides_tail = false;
     e->successor = NULL;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        mesh->members.list[i]->entrusted = 0;
     e->stage = e->stage == ELECTION_YIELDS ? ELECTION_RUNS : e->stage;
     e->flags &= CANDIDATE_ABLE;
 }

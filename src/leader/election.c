@@ -5,8 +5,11 @@
 
 #include "kv/base/check.h"
 
-/* If the leader was not heard for this long, new clients wait until it is, or until another node leads. */
-#define FRESH_MS (3 * NODE_TICK_MS)
+/* An idle leader asks its voters four times in each --leader-timeout, but at least this often. */
+#define BEAT_MS_MAX 500u
+
+/* If a beat of the leader is so late, new clients wait until it comes, or until another node leads. */
+#define BEAT_LATE_MS (2 * NODE_TICK_MS)
 
 /* If the event loop has not run for this long, it has stood still. */
 #define STILL_MS (3 * NODE_TICK_MS)
@@ -100,10 +103,18 @@ static bool is_overtaken(const struct replica *r)
     return oplog_position_of(&r->vector).term > r->log.term;
 }
 
+static void follow_leader(struct mesh *mesh, struct moment now)
+{
+    follower_step(mesh, now);
+    list_for_each (item, &mesh->links) {
+        tunnels_release_held(container_of(item, struct link, all));
+    }
+}
+
 void election_follow(struct mesh *mesh, struct moment now)
 {
     if (mesh->election.chosen != NULL && step_is_due(mesh))
-        follower_step(mesh, now);
+        follow_leader(mesh, now);
 }
 
 void election_seal(struct mesh *mesh)
@@ -161,7 +172,7 @@ bool election_step(struct mesh *mesh, struct moment now)
         (void)replica_follow_vector(r);
     if (e->self.leader_port != 0 && !r->loading)
         candidate_step(mesh, now);
-    follower_step(mesh, now);
+    follow_leader(mesh, now);
     note_leader(mesh, now, from);
     orders_step(mesh, now);
     if (e->flags != flags) {
@@ -181,12 +192,41 @@ bool election_is_busy(const struct mesh *mesh)
     return e->due && (e->self.leader_port != 0 || e->leader != NULL);
 }
 
+/* The node with the shortest --leader-timeout sets the pace. */
+static uint64_t beat_ms(const struct mesh *mesh)
+{
+    uint64_t timeout_ms = mesh->replica->config.leader_timeout_ms;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->sender;
+        if (l != NULL && l->profile.timeout_ms < timeout_ms)
+            timeout_ms = l->profile.timeout_ms;
+    }
+    return timeout_ms / 4 < BEAT_MS_MAX ? timeout_ms / 4 / NODE_TICK_MS * NODE_TICK_MS
+                                        : BEAT_MS_MAX;
+}
+
+/* Candidates and voters tell each change at once. So while a leader has nothing to do, rounds are only signs of life.
+ * Between followers, the heartbeats of the links are enough for this, unless the timeout is short. */
+static void beat(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    uint64_t pause_ms = beat_ms(mesh);
+    bool is_quiet = e->leader != NULL && e->wanted == e->beat_round;
+    bool needs_beats = e->began != 0 || pause_ms < BEAT_MS_MAX;
+    if (is_quiet && (!needs_beats || now.mono_ms - e->beat_mono_ms < pause_ms))
+        return;
+    e->beat_round = requests_next_round(e, true);
+    e->beat_mono_ms = now.mono_ms;
+}
+
+_Static_assert(2 * LINK_HEARTBEAT_MS <= 4 * BEAT_MS_MAX, "a timeout has room for two heartbeats");
+
 void election_tick(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES];
     e->due = e->census.is_stale = true;
-    requests_next_round(e, true);
+    beat(mesh, now);
     /* A slow client must not delay the next leader for long. A leader that keeps running has time for its tail. */
     bool has_yielded = e->stage == ELECTION_YIELDS && !oplog_has_tail(&mesh->replica->log);
     if ((e->stage == ELECTION_RESIGNS || has_yielded) &&
@@ -211,6 +251,21 @@ static bool is_behind_last_leader(const struct mesh *mesh, struct moment now)
     return now.wall_ms < led_ms && led_ms - now.wall_ms <= mesh->replica->config.max_clock_drift_ms;
 }
 
+/* A follower may have released a reply that shows the tail. A stalled leader must first hear that it has not. */
+static bool tail_may_be_answered(const struct mesh *mesh)
+{
+    struct oplog_position merged = mesh->replica->log.merged;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        const struct vote *v = m->sender != NULL ? &m->sender->vote : NULL;
+        if (m->entrusted > merged.stamp &&
+            (v == NULL || !v->is_pair || v->confirmed < mesh->election.stall_round ||
+             v->answer.kept > merged.stamp || oplog_is_before(merged, v->answer.merged)))
+            return true;
+    }
+    return false;
+}
+
 bool election_may_run(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
@@ -225,7 +280,7 @@ bool election_may_run(const struct mesh *mesh, struct moment now)
     if (log->must_close || is_behind_last_leader(mesh, now))
         return false;
     if (e->hides_tail)
-        return e->is_stalled;
+        return e->is_stalled && !tail_may_be_answered(mesh);
     return !oplog_has_tail(log) ||
            (log->is_open && buffer_size(&log->entries) - log->tail_at < OPLOG_TAIL_BYTES);
 }
@@ -257,13 +312,42 @@ bool election_confirms(const struct mesh *mesh, struct election_claim *claim)
            (claim->written == 0 || vector_covers(&r->vector, r->log.term, claim->written));
 }
 
+/* --- one round trip --------------------------------------------------------------------------- */
+
+/* A claim includes the first entry of the term, unless it is beside a paused request. */
+bool election_may_entrust(const struct link *l, const struct election_claim *claim)
+{
+    if (l == NULL)
+        return false;
+    const struct election *e = &l->mesh->election;
+    bool is_quorum = l->vote.is_pair && e->census.rules == CENSUS_ROSTER &&
+                     !changes_are_running(&l->replica->log);
+    return is_quorum && l->vote.fit_mono_ms != 0 && e->stage == ELECTION_RUNS && !e->is_stalled &&
+           !e->hides_tail && claim->written != 0 && claim->written <= e->own.answer.kept;
+}
+
+struct oplog_position election_entrust(struct link *l, const struct election_claim *claim)
+{
+    l->member->entrusted = stamp_greater(l->member->entrusted, claim->written);
+    return (struct oplog_position){l->mesh->election.term, claim->written};
+}
+
+bool election_has_entrusted_tail(const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        if (mesh->members.list[i]->entrusted > mesh->replica->log.merged.stamp)
+            return true;
+    }
+    return false;
+}
+
 /* --- clients that wait for a leader ----------------------------------------------------------- */
 
 struct link *election_way_to_leader(const struct mesh *mesh, struct moment now)
 {
     struct link *l = mesh->election.leader_link;
     bool open =
-        election_hears(l, now) && now.mono_ms - l->heard_mono_ms < FRESH_MS &&
+        election_hears(l, now) && now.mono_ms - l->heard_mono_ms < beat_ms(mesh) + BEAT_LATE_MS &&
         (l->candidacy.request.flags & (CANDIDATE_LEADS | CANDIDATE_RESIGNS)) == CANDIDATE_LEADS;
     return open ? l : NULL;
 }

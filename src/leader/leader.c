@@ -127,7 +127,10 @@ static void note_stall(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
+    bool was_stalled = e->is_stalled;
     e->is_stalled = r->outbox.blocked || quorum_value(mesh, now, can_keep) == 0;
+    if (e->is_stalled && !was_stalled)
+        e->stall_round = requests_next_round(e, true);
     if (e->is_stalled)
         e->hides_tail = e->hides_tail || replica_take_store(r);
     else if (!oplog_has_tail(&r->log))
@@ -155,6 +158,6 @@ bool leader_step(struct mesh *mesh, struct moment now)
     }
     e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS |
                (e->stage != ELECTION_RUNS ? CANDIDATE_RESIGNS : 0) |
-               (is_settled ? CANDIDATE_SETTLED : 0);
+               (is_settled ? CANDIDATE_SETTLED : 0) | (e->is_stalled ? CANDIDATE_STALLED : 0);
     return (has_begun || !e->is_stalled) && !rank_leader_is_stuck(mesh, now);
 }

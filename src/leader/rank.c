@@ -90,7 +90,7 @@ void rank_update(struct mesh *mesh, struct moment now)
               (RANK_SETBACKS_MAX - e->setbacks) << RANK_SETBACKS_SHIFT |
               (lacks_committed_entries(mesh, now) ? 0 : RANK_CAUGHT_UP) | config->leader_priority;
     e->rank = e->census.rules == CENSUS_LEGACY ? 0 : e->rank;
-    /* Under load, a follower falls behind and catches up all the time. The next tick tells that. */
+    /* Under load, a follower falls behind and catches up all the time. That matters only once the leader is gone. */
     if (((was ^ e->rank) & (e->leader != NULL ? ~RANK_CAUGHT_UP : UINT32_MAX)) != 0)
         requests_next_round(e, true);
 }

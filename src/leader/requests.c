@@ -27,14 +27,17 @@ static struct vote_request request_for(const struct link *l)
                                  .rank = e->rank};
 }
 
-/* A follower that can commit by itself needs the news only ahead of replies and messages. */
+/* A follower that can commit by itself needs the news only ahead of replies and messages, or if its disk is slower than
+ * another one while it holds replies. */
 static bool lacks_commit(const struct link *l)
 {
     const struct oplog *log = &l->replica->log;
     const struct vote_request *told = &l->vote.told;
+    bool holds_replies =
+        l->member->entrusted > stamp_greater(l->vote.answer.kept, told->merged.stamp);
     return log->term != 0 && l->vote.answer.number != 0 &&
            oplog_is_before(told->merged, log->merged) &&
-           (told->commits < log->merged.stamp || tunnels_can_step(l) ||
+           (told->commits < log->merged.stamp || holds_replies || tunnels_can_step(l) ||
             buffer_size(&l->messages) > 0);
 }
 

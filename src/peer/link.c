@@ -67,7 +67,7 @@ static const struct rule rules[] = {
     {FRAME_MESSAGE, TO_RECEIVER, LINKED, 4, 4 + TOPIC_NAME_BYTES_MAX + RECORD_VALUE_BYTES_MAX,
      link_on_message},
     {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
-    {FRAME_TUNNEL, BOTH, LINKED, 14, 14 + TUNNEL_PIECE_BYTES, link_on_tunnel},
+    {FRAME_TUNNEL, BOTH, LINKED, 14, 38 + TUNNEL_PIECE_BYTES, link_on_tunnel},
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
@@ -75,7 +75,7 @@ static const struct rule rules[] = {
     {FRAME_CANDIDATE, TO_RECEIVER, LINKED, 50, 54, link_on_candidate},
     {FRAME_VOTE, TO_SENDER, LINKED, 50, 58 + VECTOR_BYTES_MAX, link_on_vote},
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
-    {FRAME_PROFILE, BOTH, LINKED, 54, PROFILE_BYTES_MAX, link_on_profile},
+    {FRAME_PROFILE, BOTH, LINKED, 58, PROFILE_BYTES_MAX, link_on_profile},
 };
 
 _Static_assert(2 + MEMBERS_MAX * (2 + MEMBER_NAME_BYTES + 2 + ADDRESS_HOST_BYTES + 2 + 8 + 16) <=
@@ -123,6 +123,7 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     buffer_init(&l->unfinished, allocator);
     topics_init(&l->topics, allocator, mesh->topics.seed);
     list_init(&l->tunnels.sending);
+    list_init(&l->tunnels.holding);
     vector_init(&l->vote.vector, allocator);
     vector_init(&l->candidacy.after_gap, allocator);
     buffer_init(&l->entries.in, allocator);

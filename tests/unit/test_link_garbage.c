@@ -29,7 +29,7 @@ static void send_profile(struct peer *x)
     struct identity who = {.id = 7};
     uint8_t identity[IDENTITY_BYTES_MAX], no_order_and_voters[12 + 2 * 18] = {0};
     identity_rename(&who, x->name);
-    frame_put_u32(peer_begin(x), 0);
+    frame_put_u64(peer_begin(x), 0);
     frame_put_text(&x->frame, bytes_of(identity, identity_encode(&who, identity)));
     buffer_append(&x->frame, bytes_of(no_order_and_voters, sizeof no_order_and_voters));
     peer_send(x, FRAME_PROFILE);

@@ -13,6 +13,7 @@ struct held_messages {
     struct buffer messages;
     size_t claimed_bytes; /* the first ones, which wait for … */
     struct election_claim claim;
+    uint64_t round; /* that was next when the last message came */
 };
 
 /* Keeps a copy of the message. travels: it goes to the peers, too. If out of memory, the message is lost. */

@@ -10,7 +10,7 @@
  * session without a socket (guests.h).
  *
  * The leader holds back all that a session writes, whichever command, job or message has caused it, until the election
- * has confirmed it. So no command has to know about the leader. */
+ * has confirmed it, or a guest's node can do that by itself. So no command has to know about the leader. */
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 

@@ -10,7 +10,7 @@
 #define PROFILE_FORMAT 6u
 
 #define PROFILE_BYTES_MAX                                                                          \
-    (54 + ROSTER_NAME_BYTES + IDENTITY_BYTES_MAX + 2 * ROSTER_BYTES_MAX + 16 * WRITE_OFFS_MAX)
+    (58 + ROSTER_NAME_BYTES + IDENTITY_BYTES_MAX + 2 * ROSTER_BYTES_MAX + 16 * WRITE_OFFS_MAX)
 
 struct link;
 struct mesh;
@@ -28,6 +28,7 @@ struct operator_order {
 struct profile {
     struct identity identity; /* no names = the other end has not sent its profile */
     uint16_t expect; /* how many nodes a full house needs, by its options */
+    uint32_t timeout_ms; /* its --leader-timeout */
     struct operator_order order;
     struct oplog_position voters_at; /* of its newest voters, if these are not committed … */
     struct buffer voters; /* … and their roster, encoded; otherwise empty */

@@ -7,13 +7,17 @@
  *       | <-------------- TUNNEL  number, commands       |
  *       | TUNNEL  number, replies ---------------------> |
  *
- * An end may send TUNNEL_WINDOW_BYTES more than the other one has taken. So a slow client delays no other. */
+ * An end may send TUNNEL_WINDOW_BYTES more than the other one has taken. So a slow client delays no other.
+ *
+ * The leader can *entrust* replies to the other node before they are confirmed. That node holds them until their condition
+ * is met, and closes the tunnel if it cannot be: "One round trip" in docs/internals/leader.md. */
 #ifndef KV_PEER_TUNNEL_H
 #define KV_PEER_TUNNEL_H
 
 #include "kv/base/buffer.h"
 #include "kv/base/list.h"
 #include "kv/base/moment.h"
+#include "kv/data/oplog.h"
 
 #include <uthash.h>
 
@@ -34,6 +38,10 @@ struct tunnel {
     void *owner; /* set by the caller; NULL = the other end has just opened it */
     struct buffer in; /* has arrived; the owner removes it with tunnel_take() */
     struct buffer out; /* to be sent; the owner appends, and calls tunnel_send() */
+    struct oplog_position
+        condition; /* the owner sets it: `out` is entrusted, and depends on this entry */
+    struct buffer held; /* frames that wait for their condition, each after its size (4) */
+    struct list holding; /* in link.tunnels.holding */
     size_t room; /* how much more the other end accepts */
     size_t taken; /* by the owner; the other end does not know it yet */
     bool ends; /* the owner sets it before tunnel_send(): nothing follows `out` */
@@ -51,6 +59,7 @@ struct tunnel {
 struct tunnels {
     struct tunnel *all; /* uthash head */
     struct list sending; /* those that have something to send, in turn */
+    struct list holding; /* those with held frames */
     uint64_t last_number;
     bool silent; /* at the last tick, the other node was silent for too long */
 };

@@ -14,6 +14,7 @@
 #define CANDIDATE_ADMITS   8u /* rules of 0.3.0: the receiver has caught up, and is intact now */
 #define CANDIDATE_SETTLED  16u /* all nodes that it reaches have the first entry of its term */
 #define CANDIDATE_APPOINTS 32u /* it wants the receiver to lead next */
+#define CANDIDATE_STALLED  64u /* it can commit nothing, so entrusted replies must not leave */
 
 /* Flags of VOTE. */
 #define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
@@ -199,6 +200,7 @@ struct election {
     uint64_t term; /* that it asks for, or leads in; 0 = none */
     uint64_t round; /* the last one that was sent on any link */
     uint64_t wanted, wanted_of_all; /* this round is due: for the near voters; for all */
+    uint64_t beat_round, beat_mono_ms; /* the last round that a tick has begun, and when */
     uint64_t deposed_round; /* the first one after it has last lost the lead to a later term */
     uint64_t answers; /* how many have come */
 
@@ -213,6 +215,7 @@ struct election {
     const struct member *successor; /* to which it hands over; NULL = none */
     bool commits_in_pairs; /* a voter makes a quorum with this node */
     bool is_stalled; /* too many disks take no writes, so nothing can be committed */
+    uint64_t stall_round; /* the first one that has said so */
     bool hides_tail; /* since a stall, commands read the store without the tail */
     enum election_stage stage;
     uint64_t stage_mono_ms; /* when the stage began */

@@ -72,6 +72,8 @@ static inline bool tunnels_can_step(const struct link *l)
 }
 /* Sends one frame of the tunnel whose turn it is. */
 void tunnels_step(struct link *l);
+/* Delivers the held frames whose condition is met. */
+void tunnels_release_held(struct link *l);
 void tunnels_cut_all(struct link *l);
 
 /* settings.c */

@@ -255,6 +255,15 @@ static void route_abandon(struct route *r)
     route_end(r);
 }
 
+/* If the requests may have published messages, these must reach their subscribers before the client can go on. */
+static bool may_entrust(const struct route *r, const struct route_batch *b)
+{
+    const struct clients *clients = r->session->clients;
+    return r->session->is_guest && r->state == ROUTE_LED && !is_settled(b) &&
+           r->began == clients->mesh->election.began && b->claim.round > clients->held.round &&
+           election_may_entrust(r->tunnel->link, &b->claim);
+}
+
 /* Acts on a step of the election. */
 static void route_settle(struct route *r, bool may_run)
 {
@@ -263,7 +272,7 @@ static void route_settle(struct route *r, bool may_run)
     judge(&r->older, s->clients->mesh);
     judge(&r->newer, s->clients->mesh);
     const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
-    if (next->confirmed || resumes)
+    if (next->confirmed || resumes || may_entrust(r, next))
         session_wake(s);
     s->waits_for_leader = s->waits_for_leader && !resumes;
     if (is_settled(&r->older) && is_settled(&r->newer) && !s->waits_for_leader)
@@ -299,7 +308,9 @@ struct buffer *route_output(struct session *s)
         route_claim(r);
         route_hold(r);
     }
-    if (!r->older.confirmed)
+    if (may_entrust(r, &r->older))
+        r->tunnel->condition = election_entrust(r->tunnel->link, &r->older.claim);
+    else if (!r->older.confirmed)
         return none;
     s->unsent -= r->older.bytes;
     r->older = (struct route_batch){0};
@@ -324,10 +335,11 @@ static bool owes_replies(const struct clients *clients)
     list_for_each (item, &clients->routes) {
         const struct route *r = container_of(item, struct route, all);
         if (r->state == ROUTE_LED &&
-            (!is_settled(&r->older) || !is_settled(&r->newer) || is_in_command(r->session)))
+            (!is_settled(&r->older) || !is_settled(&r->newer) || is_in_command(r->session) ||
+             (r->tunnel != NULL && r->tunnel->condition.term != 0)))
             return true;
     }
-    return buffer_size(&clients->held.messages) > 0;
+    return buffer_size(&clients->held.messages) > 0 || election_has_entrusted_tail(clients->mesh);
 }
 
 static bool awaits_commit(const struct route_batch *b, const struct oplog *log)

@@ -2,6 +2,7 @@
 #include "kv/client/held_messages.h"
 
 #include "kv/client/clients.h"
+#include "kv/peer/mesh.h"
 #include "kv/peer/messages.h"
 
 /* The channel and the text follow it. */
@@ -22,6 +23,7 @@ void held_messages_add(struct clients *clients, const struct message *m, bool tr
     buffer_append(all, bytes_of(&h, sizeof h));
     buffer_append(all, m->channel);
     buffer_append(all, m->text);
+    clients->held.round = clients->mesh->election.round + 1;
 }
 
 void held_messages_claim(struct clients *clients)

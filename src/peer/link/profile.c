@@ -1,6 +1,7 @@
 /* Sends and reads profiles.
  *
- * PROFILE: 1 if the rules of 0.3.0 hold (2), expect (2), identity (text), the order: kind (2), term (8), name (text),
+ * PROFILE: 1 if the rules of 0.3.0 hold (2), expect (2), --leader-timeout in ms (4), identity (text),
+ *          the order: kind (2), term (8), name (text),
  *          the committed voters: position (16), roster (text), the newer voters in the same form,
  *          and for each write-off: name (8), version (8) */
 #include "kv/peer/wire.h"
@@ -43,6 +44,7 @@ static void put_profile(struct link *l)
     size_t begun = frame_begin(&l->out);
     frame_put_u16(&l->out, oplog_is_legacy(log));
     frame_put_u16(&l->out, e->expect);
+    frame_put_u32(&l->out, (uint32_t)l->replica->config.leader_timeout_ms);
     frame_put_text(&l->out, bytes_of(identity, identity_encode(&log->identity, identity)));
     frame_put_u16(&l->out, (uint16_t)e->order.kind);
     frame_put_u64(&l->out, e->order.term);
@@ -126,6 +128,7 @@ void link_on_profile(struct link *l, struct moment now, struct frame_reader *pay
     struct oplog_position committed_at;
     bool is_legacy = frame_read_u16(payload) != 0;
     struct profile p = {.expect = frame_read_u16(payload), .voters = l->profile.voters};
+    p.timeout_ms = frame_read_u32(payload);
     bool is_member = identity_decode(&p.identity, frame_read_text(payload)) &&
                      strcmp(p.identity.names[0], l->member->name) == 0;
     p.order = read_order(payload);
