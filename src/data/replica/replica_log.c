@@ -242,7 +242,8 @@ static void keep_open_entry(struct replica *r, struct bytes records)
 
 bool replica_delta_covers(const struct replica *r, const struct oplog_entry *e)
 {
-    return r->claim.vector != NULL && !r->log.is_open && oplog_is_covered(r->claim.vector, e->at);
+    return r->claim.vector != NULL && e->at.term != r->log.term &&
+           oplog_is_covered(r->claim.vector, e->at);
 }
 
 int replica_commit_entry(struct replica *r, const struct oplog_entry *e)
