@@ -78,17 +78,24 @@ static bool stays_forgotten(const struct roster *roster, const struct applicant 
             ((a->flags & VOTE_SEASONED) == 0 && roster_size(roster, ROSTER_NEW) >= VOTERS_ENOUGH));
 }
 
-/* If the node with an earlier name answers, the applicant is its copy. */
+/* If the node with an earlier name answers, the other one is its copy. A forgotten node stays so in any case. */
+static void remove_earlier_names(const struct mesh *mesh, struct moment now, struct roster *roster,
+                                 const struct identity *who)
+{
+    for (uint32_t k = 1; k < who->name_count; k++) {
+        const struct roster_row *row = roster_find(roster, who->names[k]);
+        if (!answers(mesh, now, who->names[k]) && (row == NULL || row->exit == ROSTER_STAYS))
+            roster_remove(roster, who->names[k], ROSTER_RENAMED, 0);
+    }
+}
+
 static void admit_applicants(const struct mesh *mesh, struct moment now, struct roster *roster)
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
         struct applicant a = applicant_at(mesh, i);
         if (a.who == NULL || roster_has_voter(roster, a.who) || stays_forgotten(roster, &a))
             continue;
-        for (uint32_t k = 1; k < a.who->name_count; k++) {
-            if (!answers(mesh, now, a.who->names[k]))
-                roster_remove(roster, a.who->names[k], ROSTER_RENAMED, 0);
-        }
+        remove_earlier_names(mesh, now, roster, a.who);
         roster_admit(roster, a.who->names[0], a.who->id);
     }
 }
@@ -105,11 +112,15 @@ static bool is_viable(const struct mesh *mesh, const struct roster *roster)
     return present > roster_size(roster, ROSTER_NEW) / 2;
 }
 
-static void forget(const struct mesh *mesh, struct roster *roster, const char *name)
+/* An heir takes its seat with it. */
+static void forget(const struct mesh *mesh, struct moment now, struct roster *roster,
+                   const char *name)
 {
     const struct member *m = members_find(&mesh->members, bytes_text(name));
     uint64_t run = m == NULL ? 0 : m->run;
     roster_remove(roster, name, ROSTER_FORGOTTEN, run);
+    if (m != NULL && m->sender != NULL)
+        remove_earlier_names(mesh, now, roster, &m->sender->profile.identity);
 }
 
 static void remove_written_off(const struct mesh *mesh, struct roster *roster)
@@ -129,7 +140,7 @@ static void remove_ordered(const struct mesh *mesh, struct moment now, struct ro
         if (order == NULL || is_own_name(mesh, order->name))
             continue;
         struct roster without = *roster;
-        forget(mesh, &without, order->name);
+        forget(mesh, now, &without, order->name);
         if (is_viable(mesh, &without))
             *roster = without;
     }
