@@ -101,9 +101,15 @@ static void look_for_copy(struct sim *s)
         if (s->nodes[i].node != NULL)
             note_copy(s, &s->nodes[i]);
     }
-    local_forget_imports(s);
     if (limits_copies(s) == 0)
         excuse(s, EXCUSE_NO_COPY);
+}
+
+static void note_loss(struct sim *s)
+{
+    s->leader->has_lost = true;
+    local_forget_imports(s);
+    look_for_copy(s);
 }
 
 void limits_wiped(struct sim *s, const struct sim_node *n)
@@ -112,7 +118,7 @@ void limits_wiped(struct sim *s, const struct sim_node *n)
     ln->end = ln->unlogged = (struct oplog_position){0, 0};
     ln->identity = (struct identity){0};
     ln->has_voted = false;
-    look_for_copy(s);
+    note_loss(s);
 }
 
 /* --- starts and ends ------------------------------------------------------------------------- */
@@ -187,7 +193,9 @@ void leader_started(struct sim *s, struct sim_node *n)
     ln->unlogged = (struct oplog_position){0, 0};
     if (ln->disk_void || ln->was_full_alone || limits_may_lose_data(s, n)) {
         ln->has_lost = ln->has_lost || ln->kept.promised != 0;
-        look_for_copy(s);
+        note_loss(s);
+    } else if (s->leader->has_lost) {
+        look_for_copy(s); /* its copy was not on its disk yet, and others have lost theirs */
     }
     ln->disk_void = false;
     ln->started_ms = s->now_ms;
@@ -313,7 +321,7 @@ void limits_look(struct sim *s, const struct sim_node *n)
     note_copy(s, n);
     voters_look(s, n);
     if (has_moved_stamps && !note_id(ln, r->log.identity.id))
-        look_for_copy(s);
+        note_loss(s);
     ln->has_forgotten = ln->has_forgotten && !has_moved_stamps && has_less(r, &ln->kept);
     if (!ln->has_forgotten) {
         ln->kept = replica_log_kept(r);

@@ -125,19 +125,27 @@ void operator_upgrade(struct sim *s, struct sim_node *n)
 
 /* --- tidying up ------------------------------------------------------------------------------ */
 
-/* Returns a name for which the node waits, and which no node has or inherits; NULL = there is none. */
+/* True if no node has the name or will replace it. */
+static bool is_orphan(const struct sim *s, const char *name)
+{
+    const struct sim_node *n = &s->nodes[leader_index_of(name)];
+    bool is_forgotten = s->leader->nodes[n->index].forgotten_run == n->config.origin;
+    return !voters_has_claimant(s, name) || (is_forgotten && strcmp(n->name, name) != 0);
+}
+
+/* Returns such a name for which the node waits; NULL = there is none. */
 static const char *orphan_of(const struct sim *s, const struct mesh *mesh)
 {
     const struct roster *roster = &mesh->election.census.voters.roster;
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
-        if ((row->votes[ROSTER_OLD] || row->votes[ROSTER_NEW]) &&
-            !voters_has_claimant(s, row->name) && !write_offs_have(&mesh->write_offs, row->name))
+        if ((row->votes[ROSTER_OLD] || row->votes[ROSTER_NEW]) && is_orphan(s, row->name) &&
+            !write_offs_have(&mesh->write_offs, row->name))
             return row->name;
     }
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        if (member_counts(m) && !voters_has_claimant(s, m->name))
+        if (member_counts(m) && is_orphan(s, m->name))
             return m->name;
     }
     return NULL;
