@@ -125,6 +125,8 @@ static int take_header(struct storage *s, const struct storage_file *f)
         suspect(s, "the segment before it is missing, or ends too early");
         return 1;
     }
+    if (journal)
+        s->replica->last_origin = r->header.origin;
     if (!journal && r->pass == RECOVERY_LOAD)
         r->expected = r->header.kind == SEGMENT_SNAPSHOT ? r->header.position : 0;
     recovery_consume(r, SEGMENT_HEADER_BYTES);

@@ -56,10 +56,10 @@ static void describe_no_quorum(const struct election *e, char *text)
     if (e->hindrance == ELECTION_MINORITY)
         describe_minority(e, text);
     else if (e->hindrance == ELECTION_BLANK)
-        snprintf(
-            text, ELECTION_TEXT_BYTES,
-            "a node has started without its data, or after a power cut, so an absent one may have "
-            "the only copy of a write. Start it, or FORGET it if it is gone for good");
+        snprintf(text, ELECTION_TEXT_BYTES,
+                 "a node has started without its data, after a power cut or under a new name, so "
+                 "an absent one may have "
+                 "the only copy of a write. Start it, or FORGET it if it is gone for good");
     else if (e->census.rules == CENSUS_FOUNDING)
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",

@@ -4,9 +4,22 @@
 
 #include "kv/peer/catch_up.h"
 
-static bool disk_hangs(const struct replica *r, struct moment now)
+/* If the log has waited for a sync for so many times --leader-timeout, the disk counts as failed. Clients then get errors
+ * instead of waiting for ever. */
+#define HUNG_TIMEOUTS 5u
+
+static bool disk_hangs(const struct replica *r, struct moment now, uint32_t timeouts)
 {
-    return r->sync_mono_ms != 0 && now.mono_ms >= r->sync_mono_ms + r->config.leader_timeout_ms;
+    return r->sync_mono_ms != 0 &&
+           now.mono_ms >= r->sync_mono_ms + timeouts * r->config.leader_timeout_ms;
+}
+
+static bool disk_keeps(const struct replica *r, struct moment now)
+{
+    if (r->outbox.blocked || !disk_hangs(r, now, HUNG_TIMEOUTS))
+        return !r->outbox.blocked;
+    struct oplog_state kept = replica_log_kept(r);
+    return kept.promised == r->log.written.promised && oplog_is_same(kept.end, r->log.written.end);
 }
 
 unsigned voter_state(const struct mesh *mesh, struct moment now)
@@ -16,9 +29,9 @@ unsigned voter_state(const struct mesh *mesh, struct moment now)
     bool has_joined = !r->joining || (mesh->join_seat_mono_ms != 0 && !r->refilling);
     bool counts = has_joined && (!mesh->clock_disagrees || is_alone);
     return (counts ? VOTE_COUNTS : 0) |
-           (counts && (!r->outbox.blocked || is_alone) ? VOTE_KEEPS : 0) |
+           (counts && (disk_keeps(r, now) || is_alone) ? VOTE_KEEPS : 0) |
            (r->log.is_intact ? 0 : VOTE_BLANK) |
-           (disk_hangs(r, now) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_AILS : 0) |
+           (disk_hangs(r, now, 1) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_AILS : 0) |
            (catch_up_is_under_way(mesh) ? VOTE_FETCHES : 0) |
            (now.mono_ms - r->started.mono_ms >= ELECTION_SEASONED_MS ? VOTE_SEASONED : 0);
 }

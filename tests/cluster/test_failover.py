@@ -85,3 +85,16 @@ def test_two_healthy_nodes_serve_beside_a_disk_that_hangs(kv, tmp_path, role):
     finally:
         faults.set()
     wait_voters(nodes)
+
+
+def test_clients_get_errors_if_the_quorum_needs_a_disk_that_hangs(kv, tmp_path):
+    faults = Faults(tmp_path / "faults")
+    healthy, sick = nodes = prepare_nodes(kv, 2, fsync="always", segment_size="1MiB", leader_timeout="800ms")
+    sick.env = {**sick.env, **faults.environment()}
+    wait_voters([node.start() for node in nodes])
+    faults.set("fdatasync hang")
+    try:
+        eventually(lambda: ask(healthy, "SET", "k", "v").startswith((b"MISCONF", b"LOADING")), 20, "an error comes")
+    finally:
+        faults.set()
+    eventually(lambda: ask(healthy, "SET", "k", "v") == b"OK", 20, "writes resume")

@@ -325,6 +325,21 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, orde
     histories.check()
 
 
+@pytest.mark.parametrize("at_once", [1, 3])
+def test_an_upgrade_can_give_the_nodes_new_names(kv, released, at_once):
+    cluster = start_cluster(kv, binary=released)
+    eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),
+               10, "the members are on disk")
+    for at in range(0, 3, at_once):
+        for node in [node.stop() for node in cluster[at:at + at_once]]:
+            node.name = node.options["name"] = f"new-{node.name}"
+            node.binary = BINARY
+            node.start()
+        cluster.wait_linked()
+        eventually(lambda: all(node.number("leader_nodes_needed") == 2 for node in cluster), 15, "three nodes count")
+    wait_voters(cluster)
+
+
 @LONG
 def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, redis):
     cluster = Upgrade(kv, tmp_path, released, redis)

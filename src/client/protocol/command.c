@@ -357,9 +357,11 @@ bool command_refuse_unwritable(struct command_call *call)
     char known[160], reason[NODE_REASON_BYTES];
     if (error == NULL && call->session->of_leader_port &&
         call->clients->mesh->election.is_stalled) {
-        reply_coded_error(call->reply, "MISCONF",
-                          "the disks of too many nodes take no writes; reads still work; writes "
-                          "resume when a majority of the disks is writable");
+        reply_coded_error(
+            call->reply, "MISCONF",
+            "the disks of too many nodes take no writes; reads still work; writes "
+            "resume when a majority of the disks is writable. A new or renamed node counts only "
+            "after that; if a disk cannot be repaired, stop its node, and FORGET it");
         return true;
     }
     if (error == NULL)

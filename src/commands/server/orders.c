@@ -118,9 +118,11 @@ static void forget_voter(struct command_call *call, const char *name, struct mem
     const char *refusal = orders_forget(call->clients->mesh, call->now, name);
     if (refusal == NULL && m != NULL && !mesh_hears(m))
         dismiss(call, m);
-    await_order(call, refusal,
-                "the voters have not changed in time. This node must reach the leader, and most of "
-                "the remaining voters must run; forget nodes that are down first");
+    await_order(
+        call, refusal,
+        "the voters have not changed in time. This node must reach the leader, most voters "
+        "must be healthy before and after the change, and one with a leader port must remain. "
+        "Stop and forget failed nodes first");
 }
 
 static void cmd_forget(struct command_call *call)

@@ -210,6 +210,17 @@ uint64_t mesh_unsettled_stamp(const struct mesh *mesh)
     return oplog_has_tail(log) && mesh_has_leader_ports(mesh) ? oplog_tail_stamp(log) : UINT64_MAX;
 }
 
+/* The files of 0.3.0 do not have the node's name. If an upgrade renames the node, as a new container can, the old name
+ * would count for the majority. Only peers list that name, and it has this node's last run or its address. */
+static bool is_name_before_upgrade(const struct mesh *mesh, const struct member *m)
+{
+    const struct replica *r = mesh->replica;
+    if (!oplog_is_legacy(&r->log) || !r->log.is_intact || r->last_origin == 0 || m->format != 0)
+        return false;
+    const struct address *a = members_address_of(&mesh->members, m);
+    return m->run == r->last_origin || (a != NULL && a->own);
+}
+
 /* With leader ports, the passing of time must not change the majority. Otherwise nodes that were cut off for long could make
  * one among themselves, while the others have another. */
 void mesh_forget_absent(struct mesh *mesh, struct moment now)
@@ -227,7 +238,8 @@ void mesh_forget_absent(struct mesh *mesh, struct moment now)
         if (m->absent_mono_ms == 0 || !member_counts(m))
             continue;
         /* A peer may have forgotten a member that only this node can reach, and has to wait for. */
-        if (!mesh->replica->joining && mesh_exit_of(mesh, m->name) != ROSTER_STAYS) {
+        if (is_name_before_upgrade(mesh, m) ||
+            (!mesh->replica->joining && mesh_exit_of(mesh, m->name) != ROSTER_STAYS)) {
             mesh_forget(mesh, m, now.wall_ms);
             m->is_dismissed = true;
         } else if (!mesh->replica->joining && !in_minority && is_forgotten_by_peer(mesh, m)) {
