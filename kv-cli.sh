@@ -1069,6 +1069,7 @@ eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs o
 }
 
 # A build comes before an installed package: whoever has built this tree wants to run it.
+# shellcheck disable=SC2034
 find_binary() { # sets BINARY to the program simple-kv; false if this machine has none
     BINARY=$(type -P "${KV_BINARY:-$ROOT/build/simple-kv}") && return
     [[ -z ${KV_BINARY-} ]] || die 1 "KV_BINARY=$KV_BINARY should be the path of the program simple-kv"

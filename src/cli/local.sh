@@ -120,7 +120,7 @@ running() { # NODE: sets PID; false unless `up` has started it and it runs
     local file
     while read -r file; do
         PID=${file//[!0-9]/}
-        [[ $(tr '\0' ' ' 2>/dev/null <"$file") != *" --name $1 --port "* ]] || return 0
+        [[ $(tr '\0' ' ' 2>/dev/null <"$file") != *" --name $1 "* ]] || return 0
     done < <(grep -lszxF -- "$(data_dir "$1")" /proc/[0-9]*/cmdline)
     return 1
 }

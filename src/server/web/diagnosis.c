@@ -132,6 +132,8 @@ static void check_leader(struct diagnosis *g, const struct mesh *mesh)
     struct problem_details d = {.n = e->self.leader_port, .detail = reason};
     if (d.n == 0 || leader_port_serves(mesh) || mesh->replica->joining || g->loop->stopping)
         return;
+    if (g->place == SHOW_STATUS && !clients_are_welcome(&g->loop->node->clients))
+        return; /* the line of the state names the cause */
     election_describe(mesh, g->view.now, true, reason);
     bool refuses =
         e->leader == NULL && election_is_hopeless(mesh, g->view.now, e->leaderless_mono_ms);
