@@ -156,7 +156,7 @@ def test_a_new_client_waits_for_the_election(kv):
     with connect(others[0]) as old:
         assert old.value("INCR", "n") == 1
         leader.pause()
-        eventually(lambda: int(others[0].peer(name=leader.name)["last_seen_ms"]) > 400, 10, "the leader is silent")
+        eventually(lambda: int(others[0].peer(name=leader.name)["last_seen_ms"]) > 750, 10, "a beat is overdue")
         with connect(others[0]) as new:
             assert new.value("INCR", "n") == 2
         assert old.rest() == b""

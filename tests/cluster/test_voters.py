@@ -74,6 +74,7 @@ def test_one_node_becomes_three_five_three_and_one_under_load(kv):
             for node in nodes[count - 2:count]:
                 node.start()
             serve(nodes[:count])
+        assert ["would lead by itself" in str(node.info()) for node in nodes[:2]] == [True, False]
         for gone in nodes[0].kill(), nodes[1].stop():
             assert nodes[4].cmd("FORGET", gone.name) == "OK"
         serve(nodes[2:])

@@ -35,6 +35,10 @@
       " to each running node.")                                                                    \
     X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
       "If the status page shows no problem, wait for the election.")                               \
+    X(UNLISTED, WARNING, BOTH, "add-a-node", "This node lists no peers",                           \
+      "without --bootstrap-expect, this node would lead by itself if it lost its disk",            \
+      "If it starts with an empty disk, it takes itself for the whole cluster. Give it "           \
+      "`--peers` and `--bootstrap-expect {n}`.")                                                   \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \

@@ -140,6 +140,15 @@ static void check_leader(struct diagnosis *g, const struct mesh *mesh)
     report(g, refuses ? PROBLEM_NO_LEADER : PROBLEM_ELECTION, &d);
 }
 
+/* The first node of a cluster that has grown often still has the options of a single node. */
+static void check_listing(struct diagnosis *g, const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    if (e->self.leader_port != 0 && e->census.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
+        !mesh->looks_up)
+        report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
+}
+
 static void check_limits(struct diagnosis *g, const struct node *n)
 {
     const struct replica *r = &n->replica;
@@ -217,6 +226,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_node(&g, &g.view.nodes[i]);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
+    check_listing(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)
