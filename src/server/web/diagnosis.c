@@ -133,6 +133,8 @@ static void check_leader(struct diagnosis *g, const struct mesh *mesh)
     struct problem_details d = {.n = e->self.leader_port, .detail = reason};
     if (d.n == 0 || leader_port_serves(mesh) || mesh->replica->joining || g->loop->stopping)
         return;
+    if (g->place == SHOW_STATUS && !clients_are_welcome(&g->loop->node->clients))
+        return; /* the line of the state names the cause */
     election_describe(mesh, g->view.now, true, reason);
     bool refuses =
         e->leader == NULL && election_is_hopeless(mesh, g->view.now, e->leaderless_mono_ms);
@@ -154,6 +156,15 @@ static void check_regions(struct diagnosis *g, const struct mesh *mesh)
         report(g, PROBLEM_REGION,
                &(struct problem_details){
                    .detail = vital.name, .n = vital.voters, .limit = vital.all_voters});
+}
+
+/* The first node of a cluster that has grown often still has the options of a single node. */
+static void check_listing(struct diagnosis *g, const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    if (e->self.leader_port != 0 && e->census.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
+        !mesh->looks_up)
+        report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
 }
 
 static void check_limits(struct diagnosis *g, const struct node *n)
@@ -234,6 +245,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
     check_regions(&g, &n->mesh);
+    check_listing(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)
