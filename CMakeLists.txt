@@ -52,12 +52,44 @@ pkg_check_modules(CURL REQUIRED libcurl) # only its headers: see src/server/disc
 pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
+# These folders do not serve the commands on keys, so they are optimized less.
+set(cold_folders "^src/(options|tools|commands/server|server/(discover|web))$")
+
+# Replaces a list of sources by one generated file for each folder, which includes them. The compiler then reads
+# the headers only once. So two files of a folder must not define the same name, even if it is static.
+function(join_folders list_name)
+    foreach(source IN LISTS ${list_name})
+        file(STRINGS ${source} configures_uthash REGEX "^#define uthash_")
+        if(configures_uthash)
+            list(APPEND units ${source})
+        else()
+            cmake_path(GET source PARENT_PATH folder)
+            list(APPEND folders ${folder})
+            string(APPEND includes_${folder} "#include \"${PROJECT_SOURCE_DIR}/${source}\"\n")
+        endif()
+    endforeach()
+    list(REMOVE_DUPLICATES folders)
+    foreach(folder IN LISTS folders)
+        set(unit ${CMAKE_BINARY_DIR}/units/${folder}.c)
+        file(CONFIGURE OUTPUT ${unit} CONTENT "#define _GNU_SOURCE\n${includes_${folder}}" @ONLY)
+        set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS -Wno-shadow) # of the names of other files
+        if(folder MATCHES ${cold_folders})
+            set_property(SOURCE ${unit} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
+        endif()
+        list(APPEND units ${unit})
+    endforeach()
+    set(${list_name} ${units} PARENT_SCOPE)
+endfunction()
+
 # Each folder has a README that says what it may use; tests/unit/test_layering.py holds it to that. Only the last
 # library touches the system. xxhash and uthash are used as headers.
 function(kv_library name)
     list(TRANSFORM ARGN PREPEND src/ OUTPUT_VARIABLE patterns)
     list(TRANSFORM patterns APPEND /*.c)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${patterns})
+    if(NOT BUILD_TESTS AND NOT FUZZ) # the linters, the planted faults and the fuzzers need single files
+        join_folders(sources)
+    endif()
     add_library(${name} STATIC ${sources})
     target_compile_options(${name} PRIVATE ${fuzz_coverage})
 endfunction()

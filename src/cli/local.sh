@@ -90,7 +90,8 @@ install_packages() {
 
 build() {
     step "Building"
-    [[ -f $ROOT/build/build.ninja ]] || cmake -S "$ROOT" -B "$ROOT/build" -G Ninja >&2 ||
+    [[ -f $ROOT/build/build.ninja ]] ||
+        cmake -S "$ROOT" -B "$ROOT/build" -G Ninja -DCMAKE_BUILD_TYPE=Release >&2 ||
         die 1 "cmake could not configure the build"
     cmake --build "$ROOT/build" --target simple-kv >&2 || die 1 "the build failed"
 }

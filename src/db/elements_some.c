@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-static struct db_walk walk_from(struct db_elements *e, uint64_t rank)
+static struct db_walk walk_from_rank(struct db_elements *e, uint64_t rank)
 {
     return db_elements_walk(e, (struct db_range){rank, UINT64_MAX}, DB_ANY_ORDER);
 }
@@ -17,7 +17,7 @@ static struct db_walk walk_from(struct db_elements *e, uint64_t rank)
 struct db_element db_elements_random(struct db_elements *e)
 {
     struct db_element element;
-    struct db_walk w = walk_from(e, random_below(db_random(e->call), db_elements_count(e)));
+    struct db_walk w = walk_from_rank(e, random_below(db_random(e->call), db_elements_count(e)));
     CHECK(db_elements_next(&w, &element));
     return element;
 }
@@ -52,7 +52,7 @@ static void draw_ranks(struct random *r, uint64_t *ranks, uint64_t count, uint64
 bool db_drawing_begin(struct db_drawing *d, struct db_elements *e, uint64_t count)
 {
     uint64_t all = db_elements_count(e);
-    *d = (struct db_drawing){count < all ? count : all, {e, walk_from(e, 0), NULL}};
+    *d = (struct db_drawing){count < all ? count : all, {e, walk_from_rank(e, 0), NULL}};
     if (d->left == 0 || d->left >= all / SPARSE)
         return true;
     d->inside.ranks = allocator_alloc(db_allocator(e->call), (size_t)d->left * sizeof(uint64_t));
@@ -71,7 +71,7 @@ bool db_drawing_next(struct db_drawing *d, struct db_element *element)
     while (d->inside.ranks == NULL && random_below(db_random(e->call), all - rank) >= d->left)
         rank++;
     if (rank != next)
-        d->inside.walk = walk_from(e, rank);
+        d->inside.walk = walk_from_rank(e, rank);
     d->left--;
     return db_elements_next(&d->inside.walk, element);
 }
@@ -103,7 +103,7 @@ void db_elements_scan_begin(struct db_elements_scan *s, struct db_elements *e)
     struct parts *parts = elements_counted(e);
     /* Like Redis, begins anew with a cursor that is none of ours. */
     bool known = s->cursor >> PARTS_POSITION_BITS == 0;
-    struct db_walk w = s->walk = walk_from(e, known ? parts_rank(parts, s->cursor) : 0);
+    struct db_walk w = s->walk = walk_from_rank(e, known ? parts_rank(parts, s->cursor) : 0);
     struct db_element element;
     struct bytes last = {0};
     uint64_t bytes = 0, count = s->count;

@@ -87,7 +87,7 @@ bool elements_write(struct db_elements *e, enum record_kind kind, struct bytes n
     return written(e, write_part(e, &rec));
 }
 
-static int delete_key(struct db_elements *e)
+static int delete_collection(struct db_elements *e)
 {
     struct record rec = record_of(e, RECORD_KEY, NOTHING);
     rec.tombstone = true;
@@ -100,7 +100,7 @@ static int forget_key(struct db_elements *e, enum db_type other)
 {
     struct record key = record_of(e, RECORD_KEY, NOTHING);
     if (other != DB_NONE)
-        return delete_key(e);
+        return delete_collection(e);
     if (e->call->replica->has_peers)
         return 0;
     return replica_clear_expiry(e->call->replica, e->call->now, &key);
@@ -155,8 +155,8 @@ static bool put(struct db_elements *e, struct bytes name, struct bytes value)
 
 /* Writes only what this node has added itself, so that no increment on another node is lost. delta: see replica_add().
  * after: gets the element, unless it is NULL. */
-static bool add_share(struct db_elements *e, struct bytes name, int64_t delta,
-                      struct db_element *after)
+static bool add_field_share(struct db_elements *e, struct bytes name, int64_t delta,
+                            struct db_element *after)
 {
     struct held h;
     bool done = hold(e, name, NOTHING, &h) && elements_admit(e, name, NOTHING);
@@ -247,7 +247,7 @@ bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_
     }
     if (!e->call->replica->has_peers)
         return db_elements_put(e, name, bytes_of(text, bytes_print_i64(*sum, text)));
-    return add_share(e, name, delta, NULL);
+    return add_field_share(e, name, delta, NULL);
 }
 
 /* --- sorted sets ------------------------------------------------------------------------------- */
@@ -283,7 +283,7 @@ bool db_zset_add(struct db_elements *e, struct bytes name, double delta, double 
         return put_score(e, name, *sum);
     memcpy(&bits, &delta, sizeof bits);
     member.score = *sum;
-    bool done = add_share(e, name, bits, &member);
+    bool done = add_field_share(e, name, bits, &member);
     *sum = member.score; /* the sum over all nodes may be rounded in another way */
     return done;
 }
@@ -366,7 +366,7 @@ bool db_elements_remove_range(struct db_elements *e, struct db_range range, enum
     /* A delete needs only one record, but would also end what other nodes have pushed meanwhile. */
     if (e->type == DB_LIST && !e->call->replica->has_peers && range.end > 0 &&
         range.end - range.first == db_elements_count(e))
-        return written(e, delete_key(e));
+        return written(e, delete_collection(e));
     for (uint64_t step; range.first < range.end; range.end -= step) {
         struct db_walk w = db_elements_walk(e, range, order);
         step = range.end - range.first < STEP_ELEMENTS ? range.end - range.first : STEP_ELEMENTS;
@@ -462,7 +462,7 @@ static int64_t store_copies(struct db_elements *e, struct bytes rest)
     if (rest.size == 0)
         return db_delete(e->call, e->key) < 0 ? -1 : 0;
     int64_t count = admit_copies(e, rest);
-    bool done = count > 0 && written(e, delete_key(e)); /* the elements begin a new life */
+    bool done = count > 0 && written(e, delete_collection(e)); /* the elements begin a new life */
     while (done && next_copy(&rest, &copy))
         done = e->type == DB_LIST
                    ? push(e, DB_RIGHT, copy.name)

@@ -5,7 +5,7 @@
 
 #include <errno.h>
 
-static bool is_text(uint8_t c)
+static bool is_text_byte(uint8_t c)
 {
     return c >= ' ' || c == '\n' || c == '\r' || c == '\t' || c == '\033';
 }
@@ -19,7 +19,7 @@ static int find_header(struct bytes from)
         if ((at == 0 || from.data[at - 1] == '\n') &&
             memcmp(from.data + at, SEGMENT_MAGIC, SEGMENT_MAGIC_BYTES) == 0)
             return (int)at;
-        if (!is_text(from.data[at]))
+        if (!is_text_byte(from.data[at]))
             break;
     }
     return -EBADMSG;

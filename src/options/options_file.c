@@ -98,7 +98,7 @@ static char *next_line(char *out, int bytes, void *user)
     return out;
 }
 
-static int take_setting(void *user, const char *section, const char *key, const char *value)
+static int take_file_setting(void *user, const char *section, const char *key, const char *value)
 {
     struct reader *r = user;
     if (r->result != 0)
@@ -121,7 +121,7 @@ int options_file_read(const char *path, options_file_set *set, void *user, char 
     if (r.file == NULL)
         return -errno;
     errno = 0;
-    int parsed = ini_parse_stream(next_line, &r, take_setting, &r);
+    int parsed = ini_parse_stream(next_line, &r, take_file_setting, &r);
     if (r.result == 0 && ferror(r.file))
         r.result = errno != 0 ? -errno : -EIO;
     if (r.result == 0 && parsed != 0) {

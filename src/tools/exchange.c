@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-static uint64_t wall_ms(void)
+static uint64_t exchange_wall_ms(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
@@ -18,7 +18,7 @@ void exchange_begin(struct exchange *x, FILE *in, FILE *out, FILE *messages)
 {
     *x = (struct exchange){.in = in, .out = out, .messages = messages};
     x->allocator = allocator_of_c_library();
-    x->now_ms = wall_ms();
+    x->now_ms = exchange_wall_ms();
     buffer_init(&x->buffer, &x->allocator);
     buffer_init(&x->text, &x->allocator);
     buffer_init(&x->key, &x->allocator);

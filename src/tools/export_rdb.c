@@ -13,7 +13,7 @@
 /* Redis does not start with a file that has keys in more databases than it has. */
 #define REDIS_DEFAULT_DATABASES 16u
 
-#define SHOWN_KEY_BYTES 100u
+#define WARNED_KEY_BYTES 100u
 
 struct rdb_export {
     struct exchange x; /* x.key is the key that was read last; x.buffer has unwritten output */
@@ -61,7 +61,7 @@ static void warn_of_disputed_size(const struct rdb_export *e, struct bytes key)
     if (e->writer.stream.disputed_bytes == 0)
         return;
     fputs("simple-kv: the stream \"", e->x.messages);
-    for (size_t i = 0; i < key.size && i < SHOWN_KEY_BYTES; i++)
+    for (size_t i = 0; i < key.size && i < WARNED_KEY_BYTES; i++)
         fputc(key.data[i] >= ' ' && key.data[i] <= '~' ? key.data[i] : '?', e->x.messages);
     fprintf(
         e->x.messages,

@@ -65,8 +65,8 @@ static void ask_for_key(struct reshard_node *n, const struct item *item)
 }
 
 /* value: borrowed until the next reply. */
-static struct fingerprint receive_key(struct reshard_node *n, const struct item *item,
-                                      struct bytes *value)
+static struct fingerprint receive_item(struct reshard_node *n, const struct item *item,
+                                       struct bytes *value)
 {
     read_about(n, item, '+');
     int64_t expires_ms = read_about(n, item, ':').number;
@@ -108,7 +108,7 @@ static uint64_t read_old(struct batch *b)
     reshard_node_read(from, '+');
     for (struct item *item = b->items; item < b->items + b->count; item++) {
         struct bytes value;
-        item->key.on_old = receive_key(from, item, &value);
+        item->key.on_old = receive_item(from, item, &value);
         item->value_at = buffer_size(&b->values);
         item->value_bytes = value.size;
         buffer_append(&b->values, value);
@@ -130,7 +130,7 @@ static uint64_t read_new(struct batch *b)
     reshard_node_read(to, '+');
     for (struct item *item = b->items; item < b->items + b->count; item++) {
         struct bytes value;
-        item->key.on_new = receive_key(to, item, &value);
+        item->key.on_new = receive_item(to, item, &value);
         receive_note(b->move, item);
     }
     return reshard_node_time_ms(to);

@@ -116,7 +116,7 @@ static json_t *read_field(struct reading *r, const char *name)
 }
 
 /* The text is valid until the next one is read. */
-static struct bytes read_text(struct reading *r, const json_t *json)
+static struct bytes read_stream_text(struct reading *r, const json_t *json)
 {
     struct bytes text = bytes_of(json_string_value(json), json_string_length(json));
     r->invalid = r->invalid || !json_is_string(json);
@@ -153,7 +153,7 @@ static void add_to_name(struct reading *r, struct bytes bytes)
     r->name_bytes += bytes.size;
 }
 
-static uint8_t read_entry(struct reading *r)
+static uint8_t read_stream_entry(struct reading *r)
 {
     uint8_t name[XID_BYTES];
     struct xid id = read_id(r, "id");
@@ -161,7 +161,7 @@ static uint8_t read_entry(struct reading *r)
     r->invalid = r->invalid || (id.ms == 0 && id.sequence == 0);
     add_to_name(r, xid_write(id, name));
     for (size_t i = 0; i < json_array_size(fields); i++)
-        xentry_append(r->out, read_text(r, json_array_get(fields, i)));
+        xentry_append(r->out, read_stream_text(r, json_array_get(fields, i)));
     return RECORD_XENTRY;
 }
 
@@ -180,7 +180,7 @@ static uint8_t read_group(struct reading *r)
     uint8_t value[XGROUP_BYTES];
     struct xgroup g = {.delivered = read_id(r, "last_id")};
     g.read = read_number(r, "entries_read", -1);
-    add_to_name(r, read_text(r, read_field(r, "group")));
+    add_to_name(r, read_stream_text(r, read_field(r, "group")));
     buffer_append(r->out, xgroup_write(&g, value));
     return RECORD_XGROUP;
 }
@@ -188,8 +188,8 @@ static uint8_t read_group(struct reading *r)
 static uint8_t read_of_consumer(struct reading *r)
 {
     uint8_t key[XGROUP_KEY_BYTES], id[XID_BYTES], seen[XCONSUMER_BYTES];
-    add_to_name(r, xgroup_key(read_text(r, read_field(r, "group")), key));
-    struct xpending p = {.consumer = read_text(r, read_field(r, "consumer"))};
+    add_to_name(r, xgroup_key(read_stream_text(r, read_field(r, "group")), key));
+    struct xpending p = {.consumer = read_stream_text(r, read_field(r, "consumer"))};
     if (json_object_get(r->object, "pending") == NULL) {
         put_u64(seen, (uint64_t)read_number(r, "seen_ms", 0));
         add_to_name(r, p.consumer);
@@ -217,7 +217,7 @@ int xstream_from_json(struct exchange *x, json_t *object, struct record *rec)
     else if (json_object_get(object, "group") != NULL)
         rec->kind = read_group(&r);
     else
-        rec->kind = json_object_get(object, "id") != NULL ? read_entry(&r) : read_state(&r);
+        rec->kind = json_object_get(object, "id") != NULL ? read_stream_entry(&r) : read_state(&r);
     if (buffer_failed(r.out) || buffer_failed(r.decoded))
         return -ENOMEM;
     rec->part = bytes_of(buffer_bytes(r.out).data, r.name_bytes);

@@ -138,7 +138,7 @@ def symbols_of(*paths):
 @pytest.fixture(scope="module")
 def commands():
     """{"data/store/store": how it was compiled}. Compiles only what tests/run.sh has not."""
-    subprocess.run(["cmake", "-S", ROOT, "-B", BUILD, "-G", "Ninja", "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON"], check=True)
+    subprocess.run(["cmake", "-S", ROOT, "-B", BUILD, "-G", "Ninja", "-DBUILD_TESTS=ON"], check=True)
     subprocess.run(["cmake", "--build", BUILD, "--target", "simple-kv"], check=True)
     sources = {str(path): str(path.relative_to(ROOT / "src").with_suffix(""))
                for path in (ROOT / "src").rglob("*.c") if path != ROOT / "src/main.c"}

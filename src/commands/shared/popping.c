@@ -24,7 +24,7 @@ bool popping_timeout(struct command_call *call, size_t index, uint64_t *timeout_
 }
 
 /* Reads the options after the end of LMPOP, or replies with an error. */
-static bool read_count(struct command_call *call, size_t index, uint64_t *count)
+static bool read_pop_count(struct command_call *call, size_t index, uint64_t *count)
 {
     int64_t number = 0;
     for (; index < call->word_count; index += 2) {
@@ -58,7 +58,7 @@ static size_t read_words(struct command_call *call, size_t index, struct popping
         reply_error_syntax(call->reply);
         return 0;
     }
-    return read_count(call, end + 1, &p->count) ? (size_t)keys : 0;
+    return read_pop_count(call, end + 1, &p->count) ? (size_t)keys : 0;
 }
 
 /* --- popping ------------------------------------------------------------------------------- */

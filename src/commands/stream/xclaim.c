@@ -82,7 +82,7 @@ static bool reply_ids(struct claiming *c, const struct buffer *ids, bool only_id
 
 /* --- XCLAIM ---------------------------------------------------------------------------------- */
 
-static bool read_options(struct claiming *c, size_t first, struct xid *last)
+static bool read_claim_options(struct claiming *c, size_t first, struct xid *last)
 {
     struct command_call *call = c->call;
     bool valid = true;
@@ -118,8 +118,8 @@ static void cmd_xclaim(struct command_call *call)
     while (end < call->word_count && xid_parse(call->words[end], &id))
         end++;
     bool done = group_open(&c.group, &c.stream, call) &&
-                read_number(call, 4, "min-idle-time", &c.idle_ms) && read_options(&c, end, &last) &&
-                db_consumer_is_valid(call, call->words[3]);
+                read_number(call, 4, "min-idle-time", &c.idle_ms) &&
+                read_claim_options(&c, end, &last) && db_consumer_is_valid(call, call->words[3]);
     if (done && xid_compare(last, c.group.position.delivered) > 0) {
         c.group.position.delivered = last;
         done = db_group_put(&c.group);

@@ -3,7 +3,7 @@
 #include "streams.h"
 
 /* Reads the options of CREATE or SETID, or replies with an error. makes: NULL = MKSTREAM is no option. */
-static bool read_options(struct command_call *call, int64_t *read, bool *makes)
+static bool read_group_options(struct command_call *call, int64_t *read, bool *makes)
 {
     *read = -1;
     for (size_t i = 5; i < call->word_count; i++) {
@@ -51,7 +51,7 @@ static void cmd_xgroup_create(struct command_call *call)
     struct xgroup position;
     struct bytes name = call->words[3];
     bool makes = false;
-    if (!read_options(call, &position.read, &makes) || !open_stream(&s, call, makes))
+    if (!read_group_options(call, &position.read, &makes) || !open_stream(&s, call, makes))
         return;
     if (call->word_count > 8) {
         subcommand_refuse(call);
@@ -77,7 +77,7 @@ static void cmd_xgroup_setid(struct command_call *call)
     struct db_elements s;
     struct db_group g;
     int64_t read;
-    if (!read_options(call, &read, NULL) || !open_group(&g, &s, call))
+    if (!read_group_options(call, &read, NULL) || !open_group(&g, &s, call))
         return;
     if (call->word_count > 7) {
         subcommand_refuse(call);

@@ -43,7 +43,7 @@ static void fields_of_position(struct reply *r, const struct db_group *g)
     field_if_known(r, "lag", known, lag);
 }
 
-static bool open_stream(struct db_elements *s, struct command_call *call)
+static bool open_existing_stream(struct db_elements *s, struct command_call *call)
 {
     if (!db_elements_read(call, call->words[2], DB_STREAM, s))
         return false;
@@ -61,7 +61,7 @@ static void cmd_xinfo_consumers(struct command_call *call)
     struct db_walk w;
     struct bytes name;
     struct xconsumer times;
-    if (!open_stream(&s, call))
+    if (!open_existing_stream(&s, call))
         return;
     if (!db_group_find(&g, &s, call->words[3])) {
         group_refuse_missing(&g);
@@ -84,7 +84,7 @@ static void cmd_xinfo_groups(struct command_call *call)
     struct db_elements s;
     struct db_names names;
     struct db_group g;
-    if (!open_stream(&s, call))
+    if (!open_existing_stream(&s, call))
         return;
     if (db_names_of_groups(&names, &s)) {
         reply_list(call->reply, names.count);
@@ -203,7 +203,7 @@ static void cmd_xinfo_stream(struct command_call *call)
     struct db_elements s;
     struct db_names names;
     int64_t count = FULL_COUNT_DEFAULT;
-    if (!open_stream(&s, call))
+    if (!open_existing_stream(&s, call))
         return;
     if (call->word_count == 3) {
         reply_stream(call->reply, &s);

@@ -34,7 +34,7 @@ struct item {
 
 /* --- words ----------------------------------------------------------------------------------- */
 
-static bool refuse(const struct reading *r, const char *text)
+static bool refuse_reading(const struct reading *r, const char *text)
 {
     reply_error(r->call->reply, "%s", text);
     return false;
@@ -45,10 +45,10 @@ static bool read_timeout(struct reading *r, size_t at)
     struct command_call *call = r->call;
     r->blocks = true;
     if (!command_parse_integer(call->words[at], &r->timeout_ms))
-        return refuse(r, "timeout is not an integer or out of range");
+        return refuse_reading(r, "timeout is not an integer or out of range");
     if (r->timeout_ms > INT64_MAX - (int64_t)call->now.wall_ms)
-        return refuse(r, "timeout is out of range");
-    return r->timeout_ms >= 0 || refuse(r, "timeout is negative");
+        return refuse_reading(r, "timeout is out of range");
+    return r->timeout_ms >= 0 || refuse_reading(r, "timeout is negative");
 }
 
 static bool read_keys(struct reading *r, size_t first)
@@ -56,11 +56,13 @@ static bool read_keys(struct reading *r, size_t first)
     r->keys = r->call->words + first;
     r->key_count = (r->call->word_count - first) / 2;
     if ((r->call->word_count - first) % 2 != 0)
-        return refuse(r, r->of_group ? "Unbalanced 'xreadgroup' list of streams: for each stream "
+        return refuse_reading(r, r->of_group
+                                     ? "Unbalanced 'xreadgroup' list of streams: for each stream "
                                        "key an ID or '>' must be specified."
                                      : "Unbalanced 'xread' list of streams: for each stream key an "
                                        "ID or '$' must be specified.");
-    return !r->of_group || r->group != NULL || refuse(r, "Missing GROUP option for XREADGROUP");
+    return !r->of_group || r->group != NULL ||
+           refuse_reading(r, "Missing GROUP option for XREADGROUP");
 }
 
 /* Must find the same STREAMS as keys_search(). */
@@ -79,12 +81,14 @@ static bool read_words(struct reading *r)
         } else if (more > 1 && command_word_is(call, i, "GROUP")) {
             r->group = call->words + i + 1;
             i += 2;
-            valid = r->of_group || refuse(r, "The GROUP option is only supported by XREADGROUP. "
-                                             "You called XREAD instead.");
+            valid = r->of_group ||
+                    refuse_reading(r, "The GROUP option is only supported by XREADGROUP. "
+                                      "You called XREAD instead.");
         } else if (command_word_is(call, i, "NOACK")) {
             r->no_ack = true;
-            valid = r->of_group || refuse(r, "The NOACK option is only supported by XREADGROUP. "
-                                             "You called XREAD instead.");
+            valid = r->of_group ||
+                    refuse_reading(r, "The NOACK option is only supported by XREADGROUP. "
+                                      "You called XREAD instead.");
         } else {
             break;
         }
@@ -122,14 +126,16 @@ static bool check_key(const struct reading *r, size_t key, struct db_elements *s
     }
     if (id_is(r, key, "$"))
         return !r->of_group ||
-               refuse(r, "The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                         "the history of this consumer by specifying a proper ID, or use the > ID "
-                         "to get new messages. The $ ID would just return an empty result set.");
+               refuse_reading(
+                   r, "The $ ID is meaningless in the context of XREADGROUP: you want to read "
+                      "the history of this consumer by specifying a proper ID, or use the > ID "
+                      "to get new messages. The $ ID would just return an empty result set.");
     if (id_is(r, key, "+") && !r->of_group)
         return true;
     if (id_is(r, key, ">"))
-        return r->of_group || refuse(r, "The > ID can be specified only when calling XREADGROUP "
-                                        "using the GROUP <group> <consumer> option.");
+        return r->of_group ||
+               refuse_reading(r, "The > ID can be specified only when calling XREADGROUP "
+                                 "using the GROUP <group> <consumer> option.");
     return xid_of_word(r->call, r->keys[r->key_count + key], &id);
 }
 
@@ -332,7 +338,7 @@ static void wait_from_now(const struct reading *r)
     struct bytes *words = allocator_alloc(db_allocator(call), call->word_count * sizeof *words +
                                                                   r->key_count * XID_TEXT_BYTES);
     if (words == NULL) {
-        refuse(r, "out of memory");
+        refuse_reading(r, "out of memory");
         return;
     }
     memcpy(words, given, call->word_count * sizeof *words);

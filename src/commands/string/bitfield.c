@@ -10,7 +10,7 @@
 
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
 
-enum operation { FIELD_GET, FIELD_SET, FIELD_INCRBY };
+enum field_operation { FIELD_GET, FIELD_SET, FIELD_INCRBY };
 
 struct field {
     bool is_signed;
@@ -19,7 +19,7 @@ struct field {
 };
 
 struct step {
-    enum operation operation;
+    enum field_operation operation;
     enum overflow overflow; /* set by the last OVERFLOW before the step */
     struct field field;
     int64_t number; /* to set or add */

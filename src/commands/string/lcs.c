@@ -141,7 +141,7 @@ struct lcs_options {
     int64_t least; /* MINMATCHLEN */
 };
 
-static bool read_options(struct command_call *call, struct lcs_options *o)
+static bool read_lcs_options(struct command_call *call, struct lcs_options *o)
 {
     *o = (struct lcs_options){.length = false};
     for (size_t i = 3; i < call->word_count; i++) {
@@ -257,7 +257,7 @@ static void cmd_lcs(struct command_call *call)
         reply_error(call->reply, "The specified keys must contain string values");
         return;
     }
-    if (!read_options(call, &o) || !db_string_open(call, &first, &a))
+    if (!read_lcs_options(call, &o) || !db_string_open(call, &first, &a))
         return;
     if (db_string_open(call, &second, &b))
         compare_strings(call, &o, &a, &b);

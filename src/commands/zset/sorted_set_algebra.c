@@ -70,7 +70,7 @@ static bool read_limit(struct command_call *call, size_t index, struct db_algebr
 }
 
 /* Reads the options from words[index] on, or replies with an error. */
-static bool read_options(struct command_call *call, size_t index, struct request *r)
+static bool read_algebra_options(struct command_call *call, size_t index, struct request *r)
 {
     struct db_algebra *a = &r->algebra;
     bool counts = r->outcome == COUNTED, weighs = a->operation != DB_DIFFERENCE && !counts,
@@ -142,7 +142,7 @@ static void run(struct command_call *call, enum db_operation operation, enum out
     if (!read_key_count(call, index, &keys))
         return;
     if (db_algebra_begin(call, &r.algebra, index + 1, keys) &&
-        read_options(call, index + 1 + keys, &r) && db_algebra_operate(call, &r.algebra))
+        read_algebra_options(call, index + 1 + keys, &r) && db_algebra_operate(call, &r.algebra))
         finish(call, &r);
     db_algebra_end(call, &r.algebra);
 }

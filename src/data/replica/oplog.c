@@ -155,7 +155,7 @@ bool oplog_learn_voters(struct oplog *log, struct oplog_position at, struct byte
 
 /* --- changes ------------------------------------------------------------------------------- */
 
-static uint8_t *reserve(struct oplog *log, size_t bytes)
+static uint8_t *reserve_in_log(struct oplog *log, size_t bytes)
 {
     uint8_t *at = buffer_reserve(&log->entries, bytes);
     log->entries.failed = false; /* the entries are intact */
@@ -165,7 +165,7 @@ static uint8_t *reserve(struct oplog *log, size_t bytes)
 uint8_t *oplog_reserve(struct oplog *log, size_t bytes)
 {
     size_t head = buffer_size(&log->entries) == log->sealed_bytes ? OPLOG_HEAD_BYTES : 0;
-    uint8_t *at = reserve(log, head + bytes);
+    uint8_t *at = reserve_in_log(log, head + bytes);
     if (at == NULL)
         return NULL;
     buffer_added(&log->entries, head);
@@ -219,7 +219,7 @@ static void cut(struct oplog *log, size_t at)
 int oplog_append(struct oplog *log, const struct oplog_entry *e)
 {
     CHECK(log->term == 0 && log->sealed_bytes == buffer_size(&log->entries));
-    if (reserve(log, e->whole.size) == NULL)
+    if (reserve_in_log(log, e->whole.size) == NULL)
         return -ENOMEM;
     if (!oplog_is_same(e->after, log->now.end)) {
         struct oplog_position last = log->merged;

@@ -222,7 +222,7 @@ static int refuse_lacks(struct converting *c)
                   c->lacks, c->lacks == 1 ? "thing" : "things", named);
 }
 
-static int convert(struct converting *c, struct allocator *allocator)
+static int convert_dump(struct converting *c, struct allocator *allocator)
 {
     struct rdb_outcome outcome;
     const struct rdb_source source = {.read = read_plain, .context = c};
@@ -263,7 +263,7 @@ int redis_dump_convert(struct redis_dump *d, FILE *in, FILE *out, struct allocat
     new_backup_init(&c.backup, out, allocator);
     c.backup.dump_stamp = d->stamp;
     int error = plain_open_with_gzip(&c.plain, in, allocator);
-    error = error == 0 ? convert(&c, allocator) : refuse(&c, error, "out of memory");
+    error = error == 0 ? convert_dump(&c, allocator) : refuse(&c, error, "out of memory");
     plain_close(&c.plain);
     new_backup_close(&c.backup);
     return error;

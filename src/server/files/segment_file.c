@@ -12,7 +12,7 @@ int segment_file_open(struct segment_file *f, FILE *file, struct allocator *allo
     return plain_open(&f->plain, file, allocator);
 }
 
-static int read_more(struct segment_file *f)
+static int read_next_bytes(struct segment_file *f)
 {
     uint8_t *at = buffer_reserve(&f->in, READ_BYTES);
     if (at == NULL)
@@ -28,7 +28,7 @@ int segment_file_header(struct segment_file *f)
 {
     int64_t size = 0;
     while (size == 0) {
-        int error = read_more(f);
+        int error = read_next_bytes(f);
         if (error != 0)
             return error;
         size = segment_reader_begin(&f->reader, buffer_bytes(&f->in), f->ended);
@@ -43,7 +43,7 @@ static int read_to_end(struct segment_file *f)
     int error = 0;
     while (error == 0 && f->plain.zstd != NULL && !f->ended) {
         buffer_truncate(&f->in, 0);
-        error = read_more(f);
+        error = read_next_bytes(f);
     }
     return error;
 }
@@ -54,7 +54,7 @@ int segment_file_next(struct segment_file *f, struct segment_entry *e)
     f->taken = 0;
     while (!f->reader.complete) {
         int64_t size = segment_reader_next(&f->reader, buffer_bytes(&f->in), f->ended, e);
-        int error = size == 0 && !f->reader.complete ? read_more(f) : 0;
+        int error = size == 0 && !f->reader.complete ? read_next_bytes(f) : 0;
         if (size < 0)
             f->damage = f->reader.damage;
         if (size < 0 || error != 0)

@@ -25,7 +25,7 @@ struct remote {
     bool finishing; /* close the sending side after all output */
 };
 
-static const struct socket_events EVENTS;
+static const struct socket_events THREAD_EVENTS;
 
 static struct remote *io_thread_of_socket(struct socket *s)
 {
@@ -147,18 +147,18 @@ static void io_thread_on_closed(struct socket *s)
     free(r);
 }
 
-static const struct socket_events EVENTS = {.room = io_thread_on_room,
-                                            .received = io_thread_on_received,
-                                            .ended = io_thread_on_ended,
-                                            .sent = io_thread_on_sent,
-                                            .established = on_established,
-                                            .closed = io_thread_on_closed};
+static const struct socket_events THREAD_EVENTS = {.room = io_thread_on_room,
+                                                   .received = io_thread_on_received,
+                                                   .ended = io_thread_on_ended,
+                                                   .sent = io_thread_on_sent,
+                                                   .established = on_established,
+                                                   .closed = io_thread_on_closed};
 
 /* --- messages of the core ------------------------------------------------------------------- */
 
 static void open_socket(struct io_thread *t, struct remote *r, int fd)
 {
-    socket_open(&r->socket, &t->loop, &t->allocator, &EVENTS);
+    socket_open(&r->socket, &t->loop, &t->allocator, &THREAD_EVENTS);
     buffer_init(&r->held, &t->allocator);
     buffer_init(&r->copied, &t->allocator);
     buffer_init(&r->kept, &t->keeper);
