@@ -59,8 +59,9 @@ set(cold_folders "^src/(options|tools|commands/server|server/(discover|web))$")
 # the headers only once. So two files of a folder must not define the same name, even if it is static.
 function(join_folders list_name)
     foreach(source IN LISTS ${list_name})
-        file(STRINGS ${source} configures_uthash REGEX "^#define uthash_")
-        if(configures_uthash)
+        # Settings of uthash would hold for the other files, too, and "flatten" would inline all of them.
+        file(STRINGS ${source} stays_alone REGEX "^#define uthash_|__attribute__..flatten")
+        if(stays_alone)
             list(APPEND units ${source})
         else()
             cmake_path(GET source PARENT_PATH folder)

@@ -103,7 +103,7 @@ static int put_frame(struct fetch *f)
 /* Redis and Valkey give different meanings to some types, so the header must name the right one. */
 static void put_header(struct fetch *f, unsigned version)
 {
-    char header[16];
+    char header[20];
     if (f->begun)
         return;
     f->begun = true;
