@@ -20,7 +20,7 @@ COPY CMakeLists.txt ./
 COPY include include
 COPY src src
 RUN cmake -S . -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DBUILD_TESTS=OFF \
-    && cmake --build /build --target simple-kv \
+    && cmake --build /build --target simple-kv --parallel "$(nproc)" \
     && strip /build/simple-kv
 
 # ---- run

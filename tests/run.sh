@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
 # The one test command: installs what is missing, builds, and tests everything.
 #
-#   tests/run.sh            everything, 15 to 30 minutes on a bare machine with two cores
+#   tests/run.sh            everything that CI runs
 #   tests/run.sh unit       only the unit tests; installs and builds only what they need
-#   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster bench docker
-#   tests/run.sh --long     everything, with an hour of the simulator, an hour of chaos, a minute of each
-#                           fuzz target, an upgrade from the last release, a Kubernetes, and the whole benchmark
-#                           instead of a smoke run of it
+#   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster bench docker races
+#   tests/run.sh --long     everything, with hours of the simulator, an hour of chaos, a minute of each fuzz target,
+#                           an upgrade under load, a Kubernetes, the whole benchmark, and the part races
 #
-# What mostly waits (docker and cluster) starts as soon as it can. It runs beside what needs the processor: the
-# builds, and then unit, sim, and lint with fuzz. These give way to it. The output of a part that ran beside another
-# one is shown when it has ended. The whole benchmark comes last, alone; the figures of a smoke run do not matter.
+# KV_LONG_SECONDS=60 makes each hour of --long a minute, and shortens its other amounts in proportion.
+#
+# Everything is installed first. The parts that mostly wait (docker and cluster) start as soon as their programs are
+# built. The parts that compute share a queue with one worker for each core, and give way to the others. The output
+# of a part that ran beside another one is shown at the end, and then the time of each check. The whole benchmark
+# comes last, alone; the figures of a smoke run do not matter.
 #
 # Needs Debian 12, and root (or sudo) where something has to be installed. Each part's output is shown
 # and kept in build-test/logs. The last line counts what passed and failed; the exit status is 1 if
@@ -23,11 +25,16 @@ unset PYTHONDONTWRITEBYTECODE # otherwise each of pytest's processes compiles al
 all_parts=(lint unit sim fuzz cluster bench docker)
 out="build-test"
 logs=$out/logs
-unit_timeout_s=1800 # ends a test that hangs. On a busy machine, valgrind can take 15 minutes
+cores=$(nproc)
+export CMAKE_BUILD_PARALLEL_LEVEL=$cores
+# A cluster test waits more than half of its time. kvtest.py has ports for ten processes.
+side_by_side=(-n $((cores < 5 ? 2 * cores : 10)) --dist loadfile)
+long_seconds=${KV_LONG_SECONDS:-3600}
+unit_silence_s=600 # ends a unit test that hangs
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
-many_starts=(tests/cluster/test_cli*.py tests/cluster/test_crash*.py)
+many_starts=(tests/cluster/test_cli.py tests/cluster/test_cli_*.py tests/cluster/test_crash*.py)
 # What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
-unit_packages=(clang libclang-rt-14-dev libcmocka-dev lld nettle-dev valgrind)
+unit_packages=(clang libclang-rt-14-dev libcmocka-dev lld nettle-dev python3 valgrind)
 build_targets=() # options of `cmake --build`; none = build everything
 passed=0
 failed=0
@@ -43,6 +50,20 @@ as_root() {
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; } # PART
 
 only_unit() { [ "${parts[*]}" = unit ]; }
+
+# An amount of --long, shortened by KV_LONG_SECONDS.
+long_amount() { # WHOLE LEAST
+    local scaled=$(($1 * long_seconds / 3600))
+    echo $((scaled > $2 ? scaled : $2))
+}
+
+# Notes the times of a command for show_times. The command's errors go to stdout.
+timed() { # NAME COMMAND...
+    local TIMEFORMAT="%0R %0U %0S $1"
+    { time "${@:2}" 2>&1; } 2>>"$logs/times"
+}
+
+machine_cpu_s() { awk '$1 == "cpu" { printf "%d", ($2 + $3 + $4 + $7 + $8) / 100 }' /proc/stat; }
 
 install_packages() { # those on stdin
     local packages package missing=()
@@ -62,21 +83,20 @@ install_packages() { # those on stdin
             "${missing[@]}"
 }
 
-# What the builds and the Docker tests need. Those of tests/packages-late.txt are installed while these run.
-first_packages() {
+needed_packages() {
     if only_unit; then
         cat docker/packages-build.txt && printf '%s\n' "${unit_packages[@]}"
         return
     fi
     cat docker/packages-*.txt tests/packages.txt
-    [ "$long" = 0 ] || { echo lintian && cat tests/packages-late.txt; } # Kubernetes needs etcd
+    [ "$long" = 0 ] || echo lintian
     ! wanted docker || tests/docker/engine.sh packages
 }
 
 # Programs that Debian does not have, or only in older versions. Tests without theirs are skipped.
 install_programs() {
     [ "$long" = 0 ] || install_kubernetes
-    ! wanted cluster || install_reference
+    if wanted cluster || wanted races; then install_reference; fi
     export KV_TEST_PROGRAMS=$PWD/$out/programs/bin
     ! ls "$KV_TEST_PROGRAMS"/{consul,docker-compose,helm} >/dev/null 2>&1 || return 0
     command -v micromamba >/dev/null || return 0
@@ -117,7 +137,7 @@ check() { # NAME COMMAND...
     local name=$1 status
     shift
     say "$name"
-    "$@" 2>&1 | tee "$logs/${name// /-}.log"
+    timed "$name" "$@" | tee "$logs/${name// /-}.log"
     status=${PIPESTATUS[0]}
     count_one "$name" "$status"
     return "$status"
@@ -133,7 +153,7 @@ pytest_counted() { # NAME ARGUMENTS...
     local name=$1 log=$logs/${1// /-}.log status bad
     shift
     say "$name"
-    "$python" -m pytest -p no:cacheprovider -q --color=no --durations=5 "$@" 2>&1 | tee "$log"
+    timed "$name" "$python" -m pytest -p no:cacheprovider -q --color=no --durations=5 "$@" | tee "$log"
     status=${PIPESTATUS[0]}
     passed=$((passed + $(number_of passed "$log")))
     skipped=$((skipped + $(number_of skipped "$log")))
@@ -157,7 +177,7 @@ unit_counted() { # NAME BUILD WRAPPER...
     local name=$1 program=$2/tests/unit/unit_tests log=$logs/${1// /-}.log status bad
     shift 2
     say "$name"
-    timeout "$unit_timeout_s" "$@" "$program" >"$log" 2>&1
+    timed "$name" "$python" tests/progress.py "$unit_silence_s" "$@" "$program" >"$log"
     status=$?
     passed=$((passed + $(grep -c '^\[       OK \]' "$log")))
     if [ "$status" != 0 ]; then
@@ -209,7 +229,7 @@ new_files() { # PATTERNS...
 tidy() {
     local sources headers
     sources=$(new_files '*.c') && headers=$(new_files '*.h' | paste -s -d '|') || return 1
-    xargs -r -n 4 -P 2 clang-tidy -p "$out/clang-asan" --quiet --header-filter="($headers)\$" <<<"$sources"
+    xargs -r -n 16 clang-tidy -p "$out/clang-asan" --quiet --header-filter="($headers)\$" <<<"$sources"
 }
 
 # tests/bench/run is an old name, but its text is new.
@@ -224,10 +244,11 @@ types_checked() {
         xargs mypy --config-file tests/lint.cfg tests/bench/run <<<"$files"
 }
 
+run_lint_tidy() { check "lint clang-tidy" tidy; }
+
 run_lint() {
     check "lint clang-format" formatted
     check "lint shellcheck" shells_checked
-    check "lint clang-tidy" tidy
     check "lint flake8" flakes_checked
     check "lint mypy" types_checked
     pytest_counted "lint rooms" tests/unit
@@ -275,7 +296,7 @@ sim_compilers() {
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
     local first=$KV_FIRST_SEED amount=(--seeds 400) extra_amount=(--seeds 80)
-    [ "$long" = 0 ] || amount=(--seconds 3600) extra_amount=(--seconds 1800)
+    [ "$long" = 0 ] || amount=(--seconds "$long_seconds") extra_amount=(--seconds "$(long_amount 1800 1)")
     check "sim regressions" sim_regressions
     check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
     check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
@@ -289,20 +310,28 @@ run_sim() {
     check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" "${extra_amount[@]}"
     check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode lives --seed $((first + 1000000)) --seeds 5
     check "sim compilers" sim_compilers
-    check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim-mutants"
+}
+
+run_sim_mutations() {
+    check "sim mutations" "$python" tests/sim/mutations.py "$out/gcc/tests/sim/simple-kv-sim"
 }
 
 # Each target for a while, from the inputs that are kept in tests/fuzz/corpus.
 run_fuzz() {
     local seconds=6
-    [ "$long" = 0 ] || seconds=60
+    [ "$long" = 0 ] || seconds=$(long_amount 60 "$seconds")
     export FUZZ_SECONDS=${FUZZ_SECONDS:-$seconds}
     check "fuzz" tests/fuzz/run "$out/clang-asan"
 }
 
 set_cluster_amounts() {
-    [ "$long" = 0 ] || export KV_CHAOS_SECONDS=3600 KV_JOIN_KEYS=5000000 KV_CRASH_ROUNDS=500 \
-        KV_DAMAGE_ROUNDS=300 KV_CONFORMANCE_ROUNDS=300 KV_FAILOVER_ROUNDS=20
+    [ "$long" = 1 ] || return 0
+    KV_CHAOS_SECONDS=$(long_amount 3600 40) KV_JOIN_KEYS=$(long_amount 5000000 1000000)
+    KV_CRASH_ROUNDS=$(long_amount 500 25) KV_DAMAGE_ROUNDS=$(long_amount 300 16)
+    KV_CONFORMANCE_ROUNDS=$(long_amount 300 8) KV_FAILOVER_ROUNDS=$(long_amount 20 2)
+    KV_HISTORY_FAULTS=$(long_amount 100 5)
+    export KV_HISTORY_FAULTS KV_CHAOS_SECONDS KV_JOIN_KEYS KV_CRASH_ROUNDS KV_DAMAGE_ROUNDS \
+        KV_CONFORMANCE_ROUNDS KV_FAILOVER_ROUNDS
 }
 
 # Most cluster tests wait most of the time, so several files run side by side.
@@ -310,7 +339,7 @@ run_cluster_plain() {
     local -x KV_BINARY=$PWD/$out/gcc/simple-kv
     local memory="memory or idle" # what a sanitizer's own memory would hide
     set_cluster_amounts
-    pytest_counted "cluster starts" -n 6 --dist loadfile "${many_starts[@]}" -k "not ($memory)"
+    pytest_counted "cluster starts" "${side_by_side[@]}" "${many_starts[@]}" -k "not ($memory)"
     pytest_counted "cluster memory" tests/cluster -k "$memory"
 }
 
@@ -319,21 +348,22 @@ run_cluster_sanitized() {
     # Freed memory is kept from use for a while, but little of it: new pages took a fifth of the time.
     local -x ASAN_OPTIONS=quarantine_size_mb=8
     set_cluster_amounts
-    # The test of a slow peer's memory always starts plain nodes, and "cluster memory" runs it.
-    pytest_counted "cluster sanitized" -n 6 --dist loadfile "${many_starts[@]/#/--ignore=}" tests/cluster \
-        -k "not (slow_peer and memory)"
+    # The tests that are left out by name always start plain nodes, and "cluster memory" runs them.
+    pytest_counted "cluster sanitized" "${side_by_side[@]}" "${many_starts[@]/#/--ignore=}" tests/cluster \
+        -k "not (test_memory_limit.py or (memory and (slow_peer or test_heap.py)))"
     # A few tests with I/O threads. test_io_threads.py is among those above.
     KV_TEST_IO_THREADS=2 pytest_counted "cluster threads" -n 2 \
         tests/cluster/test_one_turn.py tests/cluster/test_shutdown.py
-    [ "$long" = 0 ] || run_races
 }
 
 # Everything with I/O threads, in ThreadSanitizer.
 run_races() {
-    check "build clang races" build "$out/tsan" clang -DSANITIZE_THREADS=ON
+    local build_targets=(--target simple-kv faulty)
+    check "build clang races" build "$out/tsan" clang -DSANITIZE_THREADS=ON || return
+    set_cluster_amounts
     local -x TSAN_OPTIONS=suppressions=$PWD/tests/races.txt
     KV_TEST_IO_THREADS=2 KV_BINARY=$PWD/$out/tsan/simple-kv KV_SANITIZED=1 \
-        pytest_counted "cluster races" tests/cluster
+        pytest_counted "cluster races" -n $((cores < 10 ? cores : 10)) --dist loadfile tests/cluster
 }
 
 # The newest Redis and Valkey, which cannot be installed into the same directory.
@@ -349,6 +379,7 @@ install_stores() {
 run_bench() {
     local quick=(--quick)
     [ "$long" = 0 ] || quick=()
+    [ "$long_seconds" -ge 3600 ] || quick+=(--rounds 1)
     if [ -x "$out/redis/bin/redis-server" ] && [ -x "$out/valkey/bin/valkey-server" ]; then
         check "bench" "$python" tests/bench/run "${quick[@]}" "$out/gcc/simple-kv"
     else
@@ -362,18 +393,21 @@ run_docker() {
     local -x GOGC=800 # Docker's programs run very often, and each only for a moment
     # Two groups of tests, which mostly wait; see conftest.py. Compose v2 needs much less time than Debian's v1.
     PATH=$v2:$PATH pytest_counted "docker" -n 2 --dist loadgroup tests/docker
-    [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" \
+    # With v1, the quick start and the volumes show that it understands docker-compose.yml.
+    local some=(-k "test_up_builds or documented_names or test_status or test_down")
+    [ "$long" = 0 ] || some=()
+    [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" "${some[@]}" \
         tests/docker/test_compose_document.py tests/docker/test_compose_balancer.py
 }
 
 # Runs the steps whose parts are wanted, and leaves what they counted for add_counts. A step is a part, or a
-# piece of one, such as unit_valgrind.
+# piece of one, such as unit_valgrind. If several lanes have a step, the first one that reaches it runs it.
 lane() { # NAME STEPS...
     local name=$1 step
     shift
     passed=0 failed=0 skipped=0 failures=()
     for step in "$@"; do
-        ! wanted "${step%%_*}" || "run_$step"
+        if wanted "${step%%_*}" && mkdir "$logs/lane-took-$step" 2>/dev/null; then "run_$step"; fi
     done
     printf '%s\n' "$passed $failed $skipped" "${failures[@]}" >"$logs/$name.counts"
 }
@@ -411,35 +445,49 @@ start_lane() { # NICENESS NAME STEPS...
     lanes+=("$2")
 }
 
-# Builds the plain programs while the last packages are installed.
-prepare_plain() {
-    local installing status
-    { only_unit || install_packages <tests/packages-late.txt; } >"$logs/packages.log" 2>&1 &
+show_times() { # MACHINE_CPU_S at the start
+    awk 'function show(wall, cpu, name) { printf "%6d s wall %6d s CPU  %s\n", wall, cpu, name }
+        { name = $0; sub(/^[0-9 ]+/, "", name); show($1, $2 + $3, name); walls[$4] += $1; cpus[$4] += $2 + $3 }
+        END { for (part in walls) show(walls[part], cpus[part], part " (all)") }' "$logs/times" | LC_ALL=C sort -k 7
+    printf '%6d s wall %6d s CPU  the whole machine, with containers and other daemons\n' \
+        "$SECONDS" $(($(machine_cpu_s) - $1))
+}
+
+install_all() {
+    local installing
+    needed_packages | install_packages &
     installing=$!
-    build_plain
-    status=$?
-    wait "$installing" || { count_one packages 1 && status=1; }
-    cat "$logs/packages.log"
-    return "$status"
+    only_unit || install_programs # meanwhile: apt uses one core only
+    ! wanted bench || install_stores
+    wait "$installing" || return 1
+    if wanted cluster || wanted races || wanted docker || wanted bench; then
+        say "the clients for Node.js"
+        "$python" tests/cluster/nodepackages.py
+    fi
+}
+
+build_released() {
+    wanted cluster || wanted races || return 0
+    check "build released" nice -n 5 "$python" tests/cluster/released.py
 }
 
 run_lanes() {
-    local beside=(bench) last=() lanes=() built=0 name plain
-    [ "$long" = 0 ] || { beside=() && last=(bench); }
-    rm -f "$logs"/lane-*
+    # The longest steps come first, so that the workers end at about the same time.
+    local queue=(unit_valgrind sim_mutations sim lint_tidy unit fuzz lint) lanes=() built=0 name plain worker
+    [ "$long" = 1 ] || queue+=(bench)
     start_lane 0 lane-docker docker # it builds its image by itself
-    if prepare_plain; then
+    if build_plain; then
         start_lane 0 lane-plain cluster_plain
         plain=$!
         build_sanitized && built=1
     fi
     if [ "$built" = 1 ]; then
-        start_lane 10 lane-lint lint fuzz "${beside[@]}"
-        start_lane 10 lane-unit unit
-        start_lane 10 lane-valgrind unit_valgrind
-        start_lane 10 lane-sim sim
+        build_released
+        for ((worker = 1; worker <= cores; worker++)); do
+            CMAKE_BUILD_PARALLEL_LEVEL=1 FUZZ_JOBS=${FUZZ_JOBS:-1} start_lane 10 "lane-$worker" "${queue[@]}"
+        done
         wait "$plain" # all cluster tests use the same ports
-        (lane lane-sanitized cluster_sanitized)
+        (lane lane-sanitized cluster_sanitized races)
         add_counts lane-sanitized
     fi
     wait
@@ -448,40 +496,44 @@ run_lanes() {
         add_counts "$name"
     done
     [ "$built" = 1 ] || return
-    (lane lane-bench "${last[@]}")
+    (lane lane-bench bench)
     add_counts lane-bench
 }
 
 main() {
-    local argument installing
+    local argument cpu_before_s
     parts=()
     long=0
     for argument in "$@"; do
         case $argument in
         --long) long=1 && export KV_LONG=1 ;; # some tests run only then
-        lint | unit | sim | fuzz | cluster | bench | docker) parts+=("$argument") ;;
+        lint | unit | sim | fuzz | cluster | bench | docker | races) parts+=("$argument") ;;
         *)
-            echo "tests/run.sh: unknown argument '$argument'; known: --long ${all_parts[*]}" >&2
+            echo "tests/run.sh: unknown argument '$argument'; known: --long ${all_parts[*]} races" >&2
             exit 2
             ;;
         esac
     done
+    if [[ ! $long_seconds =~ ^[1-9][0-9]*$ ]]; then
+        echo "tests/run.sh: KV_LONG_SECONDS is '$long_seconds'; expected a number of seconds, such as 60" >&2
+        exit 2
+    fi
+    [ "$long" = 0 ] || all_parts+=(races)
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
     ! only_unit || build_targets=(--target unit_tests)
     mkdir -p "$logs"
+    rm -rf "$logs"/lane-* "$logs/times"
+    cpu_before_s=$(machine_cpu_s)
     # Fixed seeds, so that a change fails only for what it has changed. --long draws fresh ones.
     export KV_FIRST_SEED=${KV_FIRST_SEED:-$((long == 1 ? SRANDOM : 1))}
     say "seeds from KV_FIRST_SEED=$KV_FIRST_SEED"
-    first_packages | install_packages &
-    installing=$!
-    only_unit || install_programs # meanwhile: apt uses one core only
-    ! wanted bench || install_stores
-    wait "$installing" || {
+    timed install install_all || {
         echo "tests/run.sh: the packages could not be installed" >&2
         exit 1
     }
     run_lanes
     say "done"
+    show_times "$cpu_before_s"
     [ ${#failures[@]} = 0 ] || show_failures
     printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
     [ "$failed" = 0 ] && [ "$passed" -gt 0 ]

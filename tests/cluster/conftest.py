@@ -8,11 +8,16 @@ import pytest
 
 import netns
 import nodepackages
+from costs import Costs
 from kvtest import BINARY, Lab
 from seeds import one_seed
 from sourcetree import Tree
 
 LOG_LINES_SHOWN = 80
+
+
+def pytest_configure(config):
+    config.pluginmanager.register(Costs())
 
 
 def pytest_sessionstart(session):

@@ -1,4 +1,4 @@
-"""The Redis clients for Node.js."""
+"""The Redis clients for Node.js. tests/run.sh runs this file, to install them before the tests begin."""
 
 import fcntl
 import hashlib
@@ -22,7 +22,12 @@ def install():
             unfinished = cache / f"{directory.name}.{os.getpid()}"
             unfinished.mkdir()
             (unfinished / "package.json").write_bytes(wanted)
+            # No timeout: npm itself gives up if the registry is silent.
             subprocess.run(["npm", "install", "--package-lock=false", "--ignore-scripts", "--no-audit",
-                            "--no-fund", "--no-update-notifier"], cwd=unfinished, check=True, timeout=300)
+                            "--no-fund", "--no-update-notifier"], cwd=unfinished, check=True)
             unfinished.rename(directory)
     return directory / "node_modules"
+
+
+if __name__ == "__main__":
+    print(install())

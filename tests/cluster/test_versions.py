@@ -19,10 +19,9 @@ from documentpeer import checksum
 from histories import Histories
 from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
 from leadertest import LONG, connect, start_cluster, wait_voters
+from released import released_program
 from resp import RedisServer, Resp
 from seeds import one_seed
-
-RELEASED = "3f2658f8"  # 0.3.0
 
 
 # --- files ----------------------------------------------------------------------------------------
@@ -143,18 +142,7 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, words, nam
 
 @pytest.fixture(scope="module")
 def released():
-    """The program of the version before this one. KV_OLD_BINARY names one that is built already."""
-    if "KV_OLD_BINARY" in os.environ:
-        return os.environ["KV_OLD_BINARY"]
-    directory = REPOSITORY / "build-test" / f"released-{RELEASED}"
-    source = directory / "source"
-    if not (directory / "simple-kv").exists():
-        source.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.run(["git", "archive", RELEASED], cwd=REPOSITORY, capture_output=True, check=True)
-        subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-        subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None"], check=True)
-        subprocess.run(["ninja", "-j2", "-C", directory, "simple-kv"], check=True)
-    return directory / "simple-kv"
+    return released_program()
 
 
 class LeaderClient(threading.Thread):

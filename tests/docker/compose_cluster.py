@@ -23,7 +23,7 @@ PROGRAM_IMAGE = "simple-kv-tests/program"
 VOLUMES = tuple(f"simple-kv_{node}-data" for node in NODES)
 
 COMMAND_TIMEOUT_S = 60
-BUILD_TIMEOUT_S = 600
+BUILD_TIMEOUT_S = 600  # without any output
 READY_TIMEOUT_S = 30  # started, listening and linked to both peers
 HEALTHY_TIMEOUT_S = 30  # the engine probes every 10 s
 CONVERGE_TIMEOUT_S = 30
@@ -42,18 +42,28 @@ def service(node):
 # -------------------------------------------------------------------------- commands
 
 
+def output_of(process, stdin, timeout_s):
+    """Return stdout and stderr. A build may take any time while it prints something."""
+    printed = (None, None)
+    while True:
+        try:
+            return process.communicate(stdin, timeout_s)
+        except subprocess.TimeoutExpired as late:
+            if timeout_s != BUILD_TIMEOUT_S or (late.stdout, late.stderr) == printed:
+                process.kill()
+                raise
+            stdin, printed = None, (late.stdout, late.stderr)
+
+
 def run(*command, timeout_s=COMMAND_TIMEOUT_S, expect=0, stdin=""):
     """Run a command in the repository; return its stdout. `expect` None takes any exit code."""
-    done = subprocess.run(
-        command, cwd=REPOSITORY, input=stdin, text=True, timeout=timeout_s,
-        stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+    with subprocess.Popen(command, cwd=REPOSITORY, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process:
+        stdout, stderr = output_of(process, stdin, timeout_s)
+    assert expect in (None, process.returncode), (
+        f"{' '.join(map(str, command))}: exit code {process.returncode}, not {expect}\n{stdout}{stderr}"
     )
-    if expect is not None:
-        assert done.returncode == expect, (
-            f"{' '.join(command)}: exit code {done.returncode}, not {expect}\n"
-            f"{done.stdout}{done.stderr}"
-        )
-    return done.stdout
+    return stdout
 
 
 def compose_command():

@@ -24,16 +24,11 @@ sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster"))  # for nodep
 
 import compose_cluster as kv  # noqa: E402
 
-ENGINE_START_TIMEOUT_S = 900
-
 
 def engine_script(command):
-    """Run engine.sh with its progress on the terminal; return its stdout."""
+    """Run engine.sh with its progress on the terminal; return its stdout. The script and apt limit their own waits."""
     script = pathlib.Path(__file__).with_name("engine.sh")
-    return subprocess.run(
-        [script, command], stdout=subprocess.PIPE, text=True, check=True,
-        timeout=ENGINE_START_TIMEOUT_S,
-    ).stdout
+    return subprocess.run([script, command], stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def leftovers():

@@ -223,7 +223,8 @@ def main():
         mutant = build(simulator, commands, name, mutations[name])
         return line_for(simulator, mutant, name) if lines else catch(simulator, mutant, known.get(name, []))
 
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+    jobs = int(os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL", 0)) or os.cpu_count()
+    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         results = pool.map(try_one, names)
         if not lines:
             return print_table(names, every, results)
