@@ -33,6 +33,7 @@ HISTORY = [
     ("SETBIT", "bits", 20000, 1), ("APPEND", 12345, "more"), ("PFADD", "hll", "d"), ("PFCOUNT", "hll"),
     ("GEOADD", "places", 13.4, 52.5, "Berlin"), ("SORT", "set:31", "STORE", "sorted"), ("MOVE", "set:63", 1),
     ("XADD", "stream", "MAXLEN", "~", 10, "LIMIT", 500, "*", "LIMIT", 1),
+    ("XADD", "recent", "MINID", "~", 1, "LIMIT", 500, "5-1", "f", "v"),
     ("XREADGROUP", "GROUP", "mail", "c", "COUNT", 3, "STREAMS", "stream", ">"),
     ("XAUTOCLAIM", "stream", "mail", "d", 0, "101", "COUNT", 1), ("XACK", "stream", "mail", "103-97")]
 
@@ -153,6 +154,7 @@ def test_only_the_last_file_may_be_cut_off(kv, tmp_path, tail):
     ({"appendonly.aof": commands("BACKUP")}, "cannot replay BACKUP"),
     ({"appendonly.aof": b"", MANIFEST: b""}, "move one of the two elsewhere"),
     ({"other.aof": b"", "dump.rdb": dump_of({})}, "set --appendfilename"),
+    ({MANIFEST: b"file 1 seq 1 type b\n" * 2, "appendonlydir/1": b""}, "more than one base"),
     ({MANIFEST: b"file gone seq 1 type b\n"}, "cannot read appendonlydir/gone"),
     ({MANIFEST: b"file ../x seq 1 type b\n"}, "line 1 of the manifest is damaged")])
 def test_files_that_cannot_be_loaded_change_nothing(kv, tmp_path, files, reason):
@@ -180,6 +182,15 @@ def test_the_setting_or_else_the_time_chooses_between_dump_and_files(kv, tmp_pat
     node = kv.node(data_dir=path, appendonly=setting)
     assert values_of(node) == {"from": winner}
     assert f"{'dump.rdb' if winner == b'log' else 'appendonly.aof'} of Redis in the data directory is not" in node.log()
+
+
+def test_the_files_are_as_new_as_the_newest_of_them(kv, tmp_path):
+    now = int(time.time())
+    path = directory_with(tmp_path / "data", {
+        MANIFEST: b"file 1 seq 1 type b\nfile 2 seq 1 type i\n", "appendonlydir/1": b"",
+        "appendonlydir/2": commands("SET from log"), "dump.rdb": dump_of({"from": "dump"}, ctime=str(now - 1000))})
+    os.utime(path / "appendonlydir/1", (now - 2000, now - 2000))
+    assert values_of(kv.node(data_dir=path)) == {"from": b"log"}
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
 """Old and new versions: together in a cluster, and the files of old ones."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -17,7 +16,7 @@ from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
 from documentpeer import checksum
 from histories import Histories
-from kvtest import BINARY, REPOSITORY, Cluster, eventually, free_ports
+from kvtest import BINARY, Cluster, eventually, free_ports
 from leadertest import LONG, connect, start_cluster, wait_voters
 from released import released_program
 from resp import RedisServer, Resp

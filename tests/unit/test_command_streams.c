@@ -58,6 +58,15 @@ CLIENT_TEST(commands_on_one_consumer_do_not_read_the_pending_entries_of_others)
     }
 }
 
+CLIENT_TEST(xpending_includes_both_ends_of_its_range)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    pair_command(p, 0, "XADD x 1 f v\nXADD x 2 f v\nXADD x 3 f v");
+    pair_command(p, 0, "XGROUP CREATE x g 0\nXREADGROUP GROUP g c STREAMS x >");
+    assert_resp(p, "XPENDING x g 2-0 2-0 9", "*1\r\n*4\r\n$3\r\n2-0\r\n$1\r\nc\r\n:0\r\n:1");
+}
+
 static void assert_times(struct pair *p, uint32_t node, const char *wanted)
 {
     const char *times = strstr(pair_command(p, node, "XINFO CONSUMERS x g"), "idle\n");

@@ -59,6 +59,21 @@ TEST(shards_file_has_a_digest_of_its_meaning)
     }
 }
 
+TEST(shards_forget_the_health_of_a_node_that_moves_to_another_shard)
+{
+    char error[SHARDS_FILE_ERROR_BYTES];
+    struct shard_map *maps = calloc(2, sizeof *maps);
+    assert_non_null(maps);
+    assert_true(shards_file_read(&maps[0], bytes_text("a 0-16383 h:1 h:2\nb - h:3"), "a", error));
+    assert_true(shards_file_read(&maps[1], bytes_text("b - h:2 h:3\na 0-16383 h:1"), "a", error));
+    for (uint32_t i = 0; i < maps[0].node_count; i++)
+        maps[0].nodes[i].health = SHARD_NODE_SERVES;
+    shard_map_inherit(&maps[1], &maps[0]);
+    assert_int_equal(shard_map_find(&maps[1], "h", 2)->health, SHARD_NODE_UNKNOWN);
+    assert_int_equal(shard_map_find(&maps[1], "h", 3)->health, SHARD_NODE_SERVES);
+    free(maps);
+}
+
 FIXTURE_TEST(shards_need_a_name_and_a_leader_port)
 {
     struct fixture *f = *state;

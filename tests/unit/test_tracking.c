@@ -156,6 +156,20 @@ CLIENT_TEST(tracking_is_silent_when_a_tombstone_goes)
     session_close(&c.session);
 }
 
+CLIENT_TEST(tracking_broadcasts_a_write_that_follows_an_own_one_in_the_same_turn)
+{
+    struct pair *p = *state;
+    struct cacher c, other;
+    start_alone(p);
+    join(&c, p, 0, LOCAL, "BCAST NOLOOP");
+    join(&other, p, 0, LOCAL, NULL);
+    say(&c, "SET k 1");
+    say(&other, "SET k 2");
+    assert_news(&c, "+OK " INVALIDATE("k"));
+    session_close(&other.session);
+    session_close(&c.session);
+}
+
 /* --- the order ------------------------------------------------------------------------------- */
 
 CLIENT_TEST(tracking_sends_its_message_between_replies)
