@@ -73,7 +73,8 @@ function(join_folders list_name)
     foreach(folder IN LISTS folders)
         set(unit ${CMAKE_BINARY_DIR}/units/${folder}.c)
         file(CONFIGURE OUTPUT ${unit} CONTENT "#define _GNU_SOURCE\n${includes_${folder}}" @ONLY)
-        set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS -Wno-shadow) # of the names of other files
+        # Across files, these warnings are false alarms. The builds of the tests keep them.
+        set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS -Wno-shadow $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
         if(folder MATCHES ${cold_folders})
             set_property(SOURCE ${unit} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
         endif()
