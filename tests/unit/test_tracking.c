@@ -156,17 +156,15 @@ CLIENT_TEST(tracking_is_silent_when_a_tombstone_goes)
     session_close(&c.session);
 }
 
-CLIENT_TEST(tracking_broadcasts_a_write_that_follows_an_own_one_in_the_same_turn)
+/* As in Redis, NOLOOP does not cover scripts. */
+CLIENT_TEST(tracking_broadcasts_a_write_of_a_script_right_after_an_own_write)
 {
     struct pair *p = *state;
-    struct cacher c, other;
+    struct cacher c;
     start_alone(p);
     join(&c, p, 0, LOCAL, "BCAST NOLOOP");
-    join(&other, p, 0, LOCAL, NULL);
-    say(&c, "SET k 1");
-    say(&other, "SET k 2");
-    assert_news(&c, "+OK " INVALIDATE("k"));
-    session_close(&other.session);
+    assert_asks(&c, "MULTI\nSET k 1\nEVAL \"redis.call('SET','k',2)\" 0\nEXEC",
+                "+OK +QUEUED +QUEUED *2 +OK _ " INVALIDATE("k"));
     session_close(&c.session);
 }
 
