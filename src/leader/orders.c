@@ -72,7 +72,8 @@ const char *orders_failover(struct mesh *mesh, struct moment now, const struct m
     if (e->leader == NULL)
         return "there is no leader";
     if (e->census.rules == CENSUS_LEGACY)
-        return "the lead cannot move until all nodes run simple-kv 0.4.0";
+        return "the lead cannot move until all nodes run simple-kv 0.4.0: all members, all of "
+               "--peers, and as many as --bootstrap-expect";
     if (to == e->leader)
         return "that node leads already";
     if (to != NULL && rank_as_successor(e, to, now) == 0)
@@ -109,7 +110,8 @@ static bool is_forgotten(const struct mesh *mesh, struct moment now, const char 
     const struct replica *r = mesh->replica;
     const struct roster_row *row = roster_find(&r->log.committed.roster, name);
     const struct member *m = members_find(&mesh->members, bytes_text(name));
-    if (row == NULL || row->exit != ROSTER_FORGOTTEN || changes_are_running(&r->log))
+    if (row == NULL || row->exit != ROSTER_FORGOTTEN || changes_are_running(&r->log) ||
+        mesh->election.census.is_hearsay)
         return false;
     if (strcmp(name, r->config.name) == 0)
         return row->run == r->origin;
