@@ -157,6 +157,20 @@ def released():
     return directory / "simple-kv"
 
 
+def test_kv_cli_works_with_the_node_and_the_program_of_the_released_version(kv, released, tmp_path):
+    node = kv.node(binary=released, env={"KV_DATABASE": "x"})
+    cli = Cli([node], KV_BINARY=str(released))
+    assert b"KV_DATABASE has no effect" in cli.out("status")
+    node.cmd("SET", "key", "value")
+    for command, name in ("backup", "plain"), ("backup", "packed.zst"), ("export", "dump.rdb"):
+        assert cli(command, tmp_path / name).returncode == 0
+        node.cmd("DEL", "key")
+        assert cli("restore", "--yes", "-", stdin=(tmp_path / name).read_bytes()[:-1]).returncode == 1
+        assert node.cmd("COUNT") == "0"
+        cli.out("restore", "--yes", tmp_path / name)
+        assert node.cmd("GET", "key") == "value"
+
+
 class LeaderClient(threading.Thread):
     """Draws numbers on the leader port of a node, and writes each number into a key, a hash and a list."""
 
@@ -323,6 +337,21 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, orde
         killed = wait_voters(cluster).kill()
         histories.wait_progress([other for other in cluster if other is not killed])
     histories.check()
+
+
+@pytest.mark.parametrize("at_once", [1, 3])
+def test_an_upgrade_can_give_the_nodes_new_names(kv, released, at_once):
+    cluster = start_cluster(kv, binary=released)
+    eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),
+               10, "the members are on disk")
+    for at in range(0, 3, at_once):
+        for node in [node.stop() for node in cluster[at:at + at_once]]:
+            node.name = node.options["name"] = f"new-{node.name}"
+            node.binary = BINARY
+            node.start()
+        cluster.wait_linked()
+        eventually(lambda: all(node.number("leader_nodes_needed") == 2 for node in cluster), 15, "three nodes count")
+    wait_voters(cluster)
 
 
 @LONG
