@@ -487,10 +487,26 @@ static void log_start(const struct server *s, uint16_t port, uint16_t leader_por
         log_write(log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
 }
 
+static void on_conversion(struct progress *progress)
+{
+    struct server *s = progress->owner;
+    http_open_early(&s->http, s->loop.options, progress);
+}
+
+/* Takes minutes if the directory has large files of Redis. */
+static bool open_data_directory(struct server *s)
+{
+    struct progress progress = {.log = &s->loop.log, .on_begin = on_conversion, .owner = s};
+    bool opened = persistence_open(&s->persistence, &s->loop, &progress);
+    http_close_early(&s->http);
+    progress_close(&progress);
+    return opened;
+}
+
 /* Returns only if the node could not start. */
 static int run_loop(struct server *s)
 {
-    if (!persistence_open(&s->persistence, &s->loop))
+    if (!open_data_directory(s))
         return 1;
     uint16_t leader_port, port = listeners_open(&s->loop, &leader_port);
     if (port == 0) {

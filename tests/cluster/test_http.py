@@ -5,11 +5,12 @@ import http.client
 import re
 import select
 import socket
+import subprocess
 import time
 
 import pytest
 
-from kvtest import eventually, free_ports
+from kvtest import BINARY, eventually, free_ports
 from leadertest import wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
@@ -53,6 +54,26 @@ def test_a_node_that_serves_is_alive_and_ready(kv):
     web = Web(start(kv))
     assert web.ask("/livez") == web.ask("/readyz") == web.ask("/readyz?verbose") == (200, "ok\n")
     assert web.ask("/livez", method="HEAD") == (200, "")
+
+
+def test_a_node_that_converts_the_files_of_redis_is_alive_and_shows_its_progress(kv, tmp_path):
+    data = tmp_path / "data"
+    data.mkdir()
+    slow = encode("SORT", "list", "ALPHA", "LIMIT", 0, 1, "STORE", "first")
+    (data / "appendonly.aof").write_bytes(encode("RPUSH", "list", *range(50000)) + slow * 50000)
+    node = kv.prepare(http_port=free_ports(1)[0], data_dir=data)
+    web, progress = Web(node), r"replaying an append-only file of Redis: \d+ % of [\d.]+ MiB"
+    with open(node.log_path, "ab") as log, subprocess.Popen([BINARY, *node.arguments()], stderr=log) as process:
+        try:
+            eventually(lambda: web.ask("/livez") == (200, "ok\n"), 10, "the node is alive")
+            status, text = web.ask("/readyz?verbose")
+            assert status == 503 and re.fullmatch(f"not ready\n{progress}\n", text)
+            node.wait_log(progress)
+        finally:
+            process.kill()
+    (data / "appendonly.aof").write_bytes(encode("SET", "key", 1))
+    node.start()
+    eventually(lambda: web.ask("/readyz") == (200, "ok\n"), 10, "the event loop has taken the port over")
 
 
 def test_a_node_without_a_leader_port_has_no_metric_that_could_raise_its_alert(kv):

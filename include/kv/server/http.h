@@ -12,6 +12,7 @@
 #define KV_SERVER_HTTP_H
 
 #include "kv/server/loop.h"
+#include "kv/server/progress.h"
 
 /* A connection that is idle for longer is closed. */
 #define HTTP_IDLE_S 5u
@@ -40,6 +41,11 @@ struct http {
     struct http_delayed delayed[HTTP_CONNECTIONS_MAX]; /* the oldest first */
     size_t delayed_count;
 };
+
+/* Until the node exists, answers on another thread: /livez with 200, and all other paths with 503 and the progress.
+ * progress: borrowed until http_close_early(). If the port cannot be opened, http_open() reports it later. */
+void http_open_early(struct http *h, const struct options *o, struct progress *progress);
+void http_close_early(struct http *h);
 
 /* Starts to listen. The node must exist. Logs an error and returns false if that is impossible. */
 bool http_open(struct http *h, struct loop *l);

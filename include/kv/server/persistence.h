@@ -7,6 +7,7 @@
 #include "kv/server/file_disk.h"
 #include "kv/server/loop.h"
 #include "kv/server/prefault.h"
+#include "kv/server/progress.h"
 
 #define PERSISTENCE_PROGRESS_MS 1000u
 
@@ -35,7 +36,7 @@ struct persistence {
 };
 
 /* Opens and locks the directory, and unpacks a backup in it. Logs errors; then returns false. */
-bool persistence_open(struct persistence *p, struct loop *l);
+bool persistence_open(struct persistence *p, struct loop *l, struct progress *progress);
 
 /* Gives the new node its storage. Returns false if out of memory. */
 bool persistence_begin(struct persistence *p);

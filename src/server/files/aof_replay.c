@@ -21,6 +21,7 @@ struct replay {
     struct aof_list *list;
     const struct options *options;
     struct log *log;
+    struct progress *progress;
     struct aof_node node;
     const char *path; /* of the file that is being read */
     uint64_t skipped; /* commands */
@@ -148,23 +149,26 @@ static bool replay_file(struct replay *r, size_t index)
     FILE *file = aof_list_open(r->list, r->path);
     if (file == NULL)
         return false;
+    progress_step(r->progress, "replaying an append-only file of Redis", file);
     bool replayed = load_base(r, file, &offset) &&
                     replay_commands(r, file, offset, index + 1 == aof_list_count(r->list));
     fclose(file);
     return replayed;
 }
 
-bool aof_replay(struct aof_list *list, FILE *out, const struct options *o, struct log *log)
+bool aof_replay(struct aof_list *list, FILE *out, const struct options *o,
+                struct progress *progress)
 {
-    struct replay r = {.list = list, .options = o, .log = log};
+    struct replay r = {.list = list, .options = o, .log = progress->log, .progress = progress};
     bool replayed = true;
     if (!aof_node_open(&r.node, list->paths.allocator))
         return aof_list_refuse(list, "out of memory");
     for (size_t i = 0; replayed && i < aof_list_count(list); i++)
         replayed = replay_file(&r, i);
     if (replayed && r.skipped > SKIPPED_TOLD)
-        log_write(log, LOG_LEVEL_WARN, "left out: %" PRIu64 " further commands",
+        log_write(r.log, LOG_LEVEL_WARN, "left out: %" PRIu64 " further commands",
                   r.skipped - SKIPPED_TOLD);
+    progress_step(progress, "writing the replayed keys", out);
     int error = replayed ? aof_node_dump(&r.node, out) : 0;
     if (error != 0)
         replayed = aof_list_refuse(list, "cannot write the keys: %s", strerror(-error));

@@ -4,10 +4,11 @@
 
 #include "aof_list.h"
 
-#include "kv/server/log.h"
+#include "kv/server/progress.h"
 
 /* Replays the files, and writes the result to `out`. Logs what it leaves out. Needs memory for all keys, and frees it.
  * Returns false after setting list->reason. */
-bool aof_replay(struct aof_list *list, FILE *out, const struct options *o, struct log *log);
+bool aof_replay(struct aof_list *list, FILE *out, const struct options *o,
+                struct progress *progress);
 
 #endif

@@ -27,6 +27,7 @@
 #define OTHERS_TOLD 10u
 
 struct finding {
+    struct progress *progress;
     struct file_disk *disk;
     const struct options *options;
     struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
@@ -329,6 +330,7 @@ static int make_plain(const struct finding *f, const char **what)
                     FILE_MODE);
     error = to < 0 ? -errno : 0;
     if (error == 0) {
+        progress_step(f->progress, "unpacking the backup", file);
         error = segment_file_open(&from, file, d->allocator);
         error = error == 0 ? initial_backup_copy(&from, to) : error;
         *what = from.damage;
@@ -381,7 +383,7 @@ static int use_dump(struct finding *f, struct log *log)
         return initial_backup_tell(log, error != 0 ? error : -EIO, f->backup, "read", NULL);
     log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
               f->backup);
-    bool converted = initial_dump_convert(f->disk, file, f->backup, f->options, log);
+    bool converted = initial_dump_convert(f->disk, file, f->backup, f->options, f->progress);
     fclose(file);
     return converted ? adopt_converted(f, f->backup, log) : -EINVAL;
 }
@@ -470,7 +472,7 @@ static int use_aof(struct finding *f, struct log *log)
         log_write(log, LOG_LEVEL_INFO,
                   "starting from the append-only files of Redis in %s; they stay unchanged",
                   f->aof.name);
-    if (!initial_dump_convert_aof(f->disk, &f->aof, f->options, log))
+    if (!initial_dump_convert_aof(f->disk, &f->aof, f->options, f->progress))
         return -EINVAL;
     tell_unused_aof(f->backup, "the append-only files count", log);
     tell_unused_aof(f->other_aof, "it has another name than --appendfilename", log);
@@ -521,9 +523,10 @@ static void tell_others(const struct finding *f, struct log *log)
             names + i * NAME_BYTES);
 }
 
-bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log)
+bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log,
+                            struct progress *progress)
 {
-    struct finding f = {.disk = d, .options = o};
+    struct finding f = {.disk = d, .options = o, .progress = progress};
     buffer_init(&f.data, d->allocator);
     buffer_init(&f.others, d->allocator);
     aof_list_find(&f.aof, d->directory, o, d->allocator);

@@ -12,13 +12,14 @@
 #define KV_SERVER_FILES_INITIAL_BACKUP_H
 
 #include "kv/server/file_disk.h"
-#include "kv/server/log.h"
+#include "kv/server/progress.h"
 
 /* Temporary name of the readied backup. */
 #define INITIAL_BACKUP_NAME ".unpacking"
 
 /* Blocks until the backup is ready: must be called before the event loop runs. Returns false after
  * logging why the node cannot start. No data is lost then. */
-bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log);
+bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log,
+                            struct progress *progress);
 
 #endif

@@ -178,7 +178,13 @@ static int choose_stamp(struct redis_dump *r)
     return -ERANGE;
 }
 
-static int convert_into(struct redis_dump *r, FILE *dump, uint64_t redis, int fd,
+struct source {
+    FILE *dump;
+    uint64_t redis; /* see find_origin() */
+    const char *name; /* for the log */
+};
+
+static int convert_into(struct redis_dump *r, struct source from, int fd, struct progress *progress,
                         struct allocator *allocator)
 {
     FILE *out = fdopen(fd, "wb");
@@ -186,46 +192,42 @@ static int convert_into(struct redis_dump *r, FILE *dump, uint64_t redis, int fd
         close(fd);
         return -ENOMEM;
     }
-    int error = find_origin(dump, redis, &r->origin, allocator);
+    progress_step(progress, "checking the keys of Redis", from.dump);
+    int error = find_origin(from.dump, from.redis, &r->origin, allocator);
     if (error == 0 && r->origin != 0)
         error = choose_stamp(r);
+    progress_step(progress, "converting the keys of Redis", from.dump);
     if (error == 0)
-        error = redis_dump_convert(r, dump, out, allocator);
+        error = redis_dump_convert(r, from.dump, out, allocator);
     if (error == 0 && fdatasync(fd) != 0)
         error = -errno;
     fclose(out); /* already synced */
     return error;
 }
 
-struct source {
-    FILE *dump;
-    uint64_t redis; /* see find_origin() */
-    const char *name; /* for the log */
-};
-
 static bool convert(struct file_disk *d, struct source from, const struct options *o,
-                    struct log *log)
+                    struct progress *progress)
 {
     struct redis_dump r = {.databases = o->databases,
                            .skip_unsupported = o->skip_unsupported,
                            .max_value_bytes = o->max_value_bytes,
                            .warn = warn_in_log,
-                           .context = log};
+                           .context = progress->log};
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
-    int error = fd < 0 ? -errno : convert_into(&r, from.dump, from.redis, fd, d->allocator);
+    int error = fd < 0 ? -errno : convert_into(&r, from, fd, progress, d->allocator);
     if (error == 0)
         return true;
-    log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", from.name,
-              r.reason[0] != 0 ? r.reason : strerror(-error));
+    log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
+              from.name, r.reason[0] != 0 ? r.reason : strerror(-error));
     unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return false;
 }
 
 bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
-                          const struct options *o, struct log *log)
+                          const struct options *o, struct progress *progress)
 {
-    return convert(d, (struct source){dump, 0, name}, o, log);
+    return convert(d, (struct source){dump, 0, name}, o, progress);
 }
 
 /* Returns a file without a name; NULL after setting the reason. */
@@ -243,18 +245,18 @@ static FILE *open_nameless(const struct file_disk *d, struct aof_list *aof)
 }
 
 bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
-                              struct log *log)
+                              struct progress *progress)
 {
     FILE *dump = aof->reason[0] == 0 ? open_nameless(d, aof) : NULL;
     bool converted =
-        dump != NULL && aof_replay(aof, dump, o, log) &&
+        dump != NULL && aof_replay(aof, dump, o, progress) &&
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
     malloc_trim(0); /* the node keeps small keys in slabs, and would not use this memory again */
     if (converted)
-        converted = convert(d, (struct source){dump, REDIS_OF_AOF, aof->name}, o, log);
+        converted = convert(d, (struct source){dump, REDIS_OF_AOF, aof->name}, o, progress);
     else
-        log_write(log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s", aof->name,
-                  aof->reason);
+        log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
+                  aof->name, aof->reason);
     if (dump != NULL)
         fclose(dump);
     return converted;

@@ -19,10 +19,10 @@ int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator);
 /* Converts a dump.rdb to a synced backup with the name INITIAL_BACKUP_NAME. Returns false after logging why it cannot;
  * the directory is unchanged then. */
 bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
-                          const struct options *o, struct log *log);
+                          const struct options *o, struct progress *progress);
 
 /* The same for append-only files. */
 bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
-                              struct log *log);
+                              struct progress *progress);
 
 #endif

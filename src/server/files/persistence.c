@@ -14,7 +14,7 @@
 /* The records in so many bytes of a file take less than half of the memory that is prefaulted. */
 #define PREFAULT_READ_BYTES (PREFAULT_AHEAD_BYTES / 8)
 
-bool persistence_open(struct persistence *p, struct loop *l)
+bool persistence_open(struct persistence *p, struct loop *l, struct progress *progress)
 {
     p->loop = l;
     char reason[FILE_DISK_REASON_BYTES];
@@ -24,7 +24,8 @@ bool persistence_open(struct persistence *p, struct loop *l)
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
-    if (error == 0 && !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log)) {
+    if (error == 0 &&
+        !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log, progress)) {
         file_disk_close(&p->disk);
         error = -EINVAL;
     }

@@ -371,3 +371,51 @@ void http_close(struct http *h)
     MHD_stop_daemon(h->daemon);
     h->daemon = NULL;
 }
+
+/* --- before the event loop ------------------------------------------------------------------ */
+
+static enum MHD_Result on_early_request(void *progress, struct MHD_Connection *c, const char *name,
+                                        const char *method, const char *version, const char *upload,
+                                        size_t *upload_bytes, void **state)
+{
+    char step[PROGRESS_TEXT_BYTES], text[PROGRESS_TEXT_BYTES + 16] = "ok\n";
+    bool is_alive = strcmp(name, "/livez") == 0 && http_is_read(method);
+    (void)version;
+    (void)upload;
+    (void)state;
+    *upload_bytes = 0;
+    progress_describe(progress, step);
+    if (!is_alive)
+        snprintf(text, sizeof text, "not ready\n%s\n", step);
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_MUST_COPY);
+    if (response == NULL)
+        return MHD_NO;
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
+    enum MHD_Result queued =
+        MHD_queue_response(c, is_alive ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, response);
+    MHD_destroy_response(response);
+    return queued;
+}
+
+void http_open_early(struct http *h, const struct options *o, struct progress *progress)
+{
+    struct sockaddr_storage address;
+    if (o->http_port == 0)
+        return;
+    CHECK(socket_address(o->http_bind, o->http_port, &address) == 0);
+    int fd = listen_on(&address);
+    if (fd >= 0)
+        h->daemon = MHD_start_daemon(
+            MHD_USE_EPOLL_INTERNAL_THREAD | MHD_USE_ITC, o->http_port, NULL, NULL, on_early_request,
+            progress, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+            HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_CONNECTIONS_PER_IP,
+            MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
+}
+
+void http_close_early(struct http *h)
+{
+    if (h->daemon != NULL)
+        MHD_stop_daemon(h->daemon);
+    h->daemon = NULL;
+}
