@@ -141,11 +141,13 @@ Environment:
                     all connections use TLS
   KV_CERT           certificate of this client, followed by its private key; with --tls-ca, the
                     nodes need one
+  KV_CERT_KEY       the private key of KV_CERT, if it is in another file
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
   KV_BINARY         the program simple-kv, which verifies and converts backups, and moves keys
   REDIS_PASSWORD    for import ADDRESS: the password, if the address has none
   REDIS_CA          for import rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for import rediss://…: like KV_CERT
+  REDIS_CERT_KEY    for import rediss://…: like KV_CERT_KEY
   NO_COLOR          if set, no colours
 
 To list the commands that `call` can run: ./kv-cli.sh call HELP
@@ -270,7 +272,8 @@ talk() { # HOST PORT
     # Without -ign_eof, openssl takes a Q or R at the beginning of a line for a command of its own.
     say_all "$login" |
         openssl s_client -connect "$address" "$name" "$1" -verify_return_error -CAfile "$KV_CA" \
-            ${KV_CERT:+-cert "$KV_CERT"} -no-CApath -no-CAstore -brief -ign_eof | hear_all "$login"
+            ${KV_CERT:+-cert "$KV_CERT"} ${KV_CERT_KEY:+-key "$KV_CERT_KEY"} \
+            -no-CApath -no-CAstore -brief -ign_eof | hear_all "$login"
 }
 
 TALK="CONNECTED='$CONNECTED'; $(declare -f say_all hear_all talk); talk \"\$@\""
@@ -298,7 +301,7 @@ require_login_files() { # ends the script unless the files that these variables 
     local name file
     [[ -z ${NO_PASSWORD-} ]] || misused "$NO_PASSWORD in $ROOT/.env has no effect: write the password into a" \
         "file, as ./kv-cli.sh secret FILE does, and its path into KV_PASSWORD_FILE"
-    for name in KV_PASSWORD_FILE KV_CA KV_CERT; do
+    for name in KV_PASSWORD_FILE KV_CA KV_CERT KV_CERT_KEY; do
         file=${!name-}
         [[ -n $file && $name:$file != KV_PASSWORD_FILE:none ]] || continue
         [[ -e $file ]] || misused "$name: there is no file $file"

@@ -386,7 +386,7 @@ run_in_container() { # --fetch ADDRESS, or --reshard STEP
     local -a options=(--rm --init --read-only --network host --log-driver none -e REDIS_PASSWORD -e KV_TIMEOUT)
     [[ -z ${REDIS_CA-}${REDIS_CERT-} ]] || options+=(--user 0) # these files may be private
     if [[ $1 == --fetch ]]; then local REDIS_CA=$ca; else options+=(-i -e KV_USER); fi
-    for name in ${REDIS_CA:+REDIS_CA} ${REDIS_CERT:+REDIS_CERT}; do
+    for name in ${REDIS_CA:+REDIS_CA} ${REDIS_CERT:+REDIS_CERT} ${REDIS_CERT_KEY:+REDIS_CERT_KEY}; do
         [[ ${!name} == /* ]] || local "$name=$PWD/${!name}"
         options+=(-e "$name=${!name}")
         [[ ! -r ${!name} ]] || options+=(-v "${!name}:${!name}:ro")

@@ -6,7 +6,7 @@
 # shellcheck disable=SC2034
 
 # What the script takes from the file.
-readonly SETTINGS=(KV_NODES KV_PASSWORD_FILE KV_USER KV_CA KV_CERT KV_TIMEOUT KV_BINARY KV_RUN_DIR
+readonly SETTINGS=(KV_NODES KV_PASSWORD_FILE KV_USER KV_CA KV_CERT KV_CERT_KEY KV_TIMEOUT KV_BINARY KV_RUN_DIR
     KV_LEADER_PORT)
 FROM_FILE=()    # the variables that the file has set
 NO_PASSWORD=    # a variable in it that looks like a password, but is none

@@ -10,7 +10,7 @@ readonly LINK_SECONDS=20 # what `up` gives the nodes to find each other
 readonly ELECTION_SECONDS=10 # what it then waits for a leader: a split vote or a slow disk takes seconds
 readonly STOP_SECONDS=10 # what `down` gives a node to end by itself
 # The variables that are for this script and for docker-compose. All others are for the nodes.
-readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_BINARY KV_SUBNET
+readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_CERT_KEY KV_BINARY KV_SUBNET
     KV_METRICS_PASSWORD_FILE KV_LEADER_HOST)
 # Settings of one node, which this script chooses for each.
 readonly SINGLE_VARIABLES=(KV_NAME KV_PORT KV_HTTP_PORT KV_PEERS KV_DATA_DIR)

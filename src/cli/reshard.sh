@@ -16,6 +16,6 @@ reshard() {
     [[ -r $map && ! -d $map ]] || die "$EXIT_USAGE" "cannot read the map $map"
     require_program reshard
     [[ -z $CONTAINER ]] || PROGRAM=(run_in_container)
-    REDIS_PASSWORD=$(password) REDIS_CA=${KV_CA-} REDIS_CERT=${KV_CERT-} KV_USER=${KV_USER-} \
-        "${PROGRAM[@]}" --reshard "$step" <"$map"
+    REDIS_PASSWORD=$(password) REDIS_CA=${KV_CA-} REDIS_CERT=${KV_CERT-} REDIS_CERT_KEY=${KV_CERT_KEY-} \
+        KV_USER=${KV_USER-} "${PROGRAM[@]}" --reshard "$step" <"$map"
 }

@@ -11,11 +11,17 @@
 #define NAME_BYTES 128 /* of a variable, with its NUL; longer names are cut */
 
 /* What kv-cli.sh and docker-compose.yml read. `kv-cli.sh up` passes them on to the nodes. */
-static const char *const OTHERS[] = {"KV_NODES",       "KV_USER",
-                                     "KV_CA",          "KV_CERT",
-                                     "KV_BINARY",      "KV_TIMEOUT",
-                                     "KV_RUN_DIR",     "KV_METRICS_PASSWORD_FILE",
-                                     "KV_LEADER_HOST", VARIABLES_CLIENT_FILE};
+static const char *const OTHERS[] = {"KV_NODES",
+                                     "KV_USER",
+                                     "KV_CA",
+                                     "KV_CERT",
+                                     "KV_CERT_KEY",
+                                     "KV_BINARY",
+                                     "KV_TIMEOUT",
+                                     "KV_RUN_DIR",
+                                     "KV_METRICS_PASSWORD_FILE",
+                                     "KV_LEADER_HOST",
+                                     VARIABLES_CLIENT_FILE};
 
 /* Parts of names for a password. Other programs set names such as KV_REST_API_TOKEN, so KV_TOKEN
  * counts only as a whole. */

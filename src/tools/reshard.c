@@ -6,9 +6,11 @@
 
 #include "reshard_keys.h"
 
+#include "kv/client/access.h"
 #include "kv/options/escape.h"
 #include "kv/server/shards_file.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -52,7 +54,7 @@ static const char *advice_for(const char *reason)
     static const char *const ADVICE[][2] = {
         {"NOAUTH", " (KV_PASSWORD_FILE names the file with the password)"},
         {"NOPERM", " (KV_USER must name a user with all rights)"},
-        {"certificate required", " (KV_CERT names a file with a certificate and its key)"},
+        {"certificate required", " (KV_CERT names the certificate, and KV_CERT_KEY its key)"},
         {"certificate is not valid", " (KV_CA names the authority that has signed it)"},
         {"cluster support disabled",
          " (the map must list leader ports, and each node needs --shards and --shard)"}};
@@ -365,6 +367,38 @@ static int tell_result(const struct reshard *r)
     return 0;
 }
 
+/* Takes the first password of the file, as kv-cli.sh does. */
+static int adopt_password(const struct reshard *r, const char *path)
+{
+    char line[ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n"];
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return complain(r, STATUS_USAGE, "KV_PASSWORD_FILE: cannot read %s: %s", path,
+                        strerror(errno));
+    while (fgets(line, sizeof line, file) != NULL) {
+        line[strcspn(line, "\r\n")] = '\0';
+        if (line[strspn(line, " \t")] != '\0' && strcmp(line, "none") != 0)
+            setenv("REDIS_PASSWORD", line, 0);
+    }
+    fclose(file);
+    return 0;
+}
+
+/* Lets the variables of kv-cli.sh stand in for those of upstream.h that are not set. So one advice is right for both. */
+static int adopt_variables(const struct reshard *r)
+{
+    static const char *const NAMES[][2] = {
+        {"KV_CA", "REDIS_CA"}, {"KV_CERT", "REDIS_CERT"}, {"KV_CERT_KEY", "REDIS_CERT_KEY"}};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++) {
+        const char *value = getenv(NAMES[i][0]);
+        if (value != NULL)
+            setenv(NAMES[i][1], value, 0);
+    }
+    const char *path = getenv("KV_PASSWORD_FILE");
+    bool has_file = path != NULL && path[0] != '\0' && strcmp(path, "none") != 0;
+    return has_file && getenv("REDIS_PASSWORD") == NULL ? adopt_password(r, path) : 0;
+}
+
 int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
 {
     static const char *const STEPS[] = {
@@ -385,6 +419,7 @@ int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
     int status = strcmp(step, STEPS[r->step]) == 0
                      ? read_new_map(r, in)
                      : complain(r, STATUS_USAGE, "--reshard takes copy, finish or keep-new");
+    status = status != 0 ? status : adopt_variables(r);
     status = status != 0 ? status : prepare(r);
     status = status != 0 ? status : move_all(r);
     status = status != 0 ? status : tell_result(r);

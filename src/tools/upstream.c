@@ -92,10 +92,13 @@ int upstream_parse_address(struct upstream *c, const char *text, struct upstream
         return 0;
     a->ca = variable("REDIS_CA", SYSTEM_CA);
     a->certificate = variable("REDIS_CERT", "");
+    a->key = variable("REDIS_CERT_KEY", a->certificate);
     if (access(a->ca, R_OK) != 0)
         return upstream_fail(c, "REDIS_CA: cannot read %s", a->ca);
     if (a->certificate[0] != '\0' && access(a->certificate, R_OK) != 0)
         return upstream_fail(c, "REDIS_CERT: cannot read %s", a->certificate);
+    if (a->key[0] != '\0' && access(a->key, R_OK) != 0)
+        return upstream_fail(c, "REDIS_CERT_KEY: cannot read %s", a->key);
     return 0;
 }
 
@@ -176,17 +179,16 @@ static int add_tls(struct upstream *c, const struct upstream_address *a)
 {
     SSL *ssl = NULL;
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    bool is_loaded =
-        context != NULL && SSL_CTX_load_verify_file(context, a->ca) == 1 &&
-        (a->certificate[0] == '\0' ||
-         (SSL_CTX_use_certificate_chain_file(context, a->certificate) == 1 &&
-          SSL_CTX_use_PrivateKey_file(context, a->certificate, SSL_FILETYPE_PEM) == 1));
+    bool is_loaded = context != NULL && SSL_CTX_load_verify_file(context, a->ca) == 1 &&
+                     (a->certificate[0] == '\0' ||
+                      (SSL_CTX_use_certificate_chain_file(context, a->certificate) == 1 &&
+                       SSL_CTX_use_PrivateKey_file(context, a->key, SSL_FILETYPE_PEM) == 1));
     BIO *tls = is_loaded ? BIO_new_ssl(context, 1) : NULL;
     SSL_CTX_free(context);
     if (tls == NULL)
         return upstream_fail(c,
                              "REDIS_CA must name certificates, and REDIS_CERT a certificate with "
-                             "its key, both in PEM");
+                             "its key, unless REDIS_CERT_KEY names the key; all in PEM");
     c->in = c->out = BIO_push(tls, c->in);
     BIO_get_ssl(tls, &ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);

@@ -25,7 +25,8 @@ struct upstream_address {
     char user[UPSTREAM_TEXT_BYTES]; /* "" = the default user */
     const char *password; /* "" = none. This and the files are borrowed from the environment */
     const char *ca; /* NULL = no TLS */
-    const char *certificate; /* of the client, with its key; "" = none */
+    const char *certificate; /* of the client; "" = none */
+    const char *key; /* of the certificate; can be the same file */
 };
 
 /* Begins zeroed, but for the two buffers, which the caller initializes and closes. */
@@ -48,7 +49,8 @@ struct upstream_reply {
 /* Returns KV_TIMEOUT, or its default. */
 double upstream_timeout_s(void);
 
-/* Reads redis://[USER:@]HOST[:PORT] or rediss://…, and the variables REDIS_PASSWORD, REDIS_CA and REDIS_CERT.
+/* Reads redis://[USER:@]HOST[:PORT] or rediss://…, and the variables REDIS_PASSWORD, REDIS_CA, REDIS_CERT and
+ * REDIS_CERT_KEY.
  * Sets only the `reason` of c. It does not repeat a wrong address, because a part of it may be a password. */
 int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a);
 

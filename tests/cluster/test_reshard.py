@@ -231,14 +231,15 @@ def test_a_move_works_with_a_password_and_tls(tmp_path):
     authority = Authority(tmp_path, "authority")
     certificate, key = authority.sign("node")
     with SafeLab(tmp_path) as lab:
-        shards = Move(lab, tls_cert=certificate, tls_key=key)
-        shards.connect = lambda name: Client("127.0.0.1", leader_port(shards[name][0]), tls=authority.trust(),
+        shards = Move(lab, tls_cert=certificate, tls_key=key, tls_ca=authority.certificate)
+        own = authority.sign("client")
+        shards.connect = lambda name: Client("127.0.0.1", leader_port(shards[name][0]), tls=authority.trust(own),
                                              login=[PASSWORD])
         shards.run("a", f"SET {FROM_A} 1")
         shards.install(NEW)
         other = Authority(tmp_path, "other")
         fails(shards.reshard("finish", env={"KV_CA": str(other.certificate)}), CONNECT, "certificate is not valid")
-        env = {"KV_CA": str(authority.certificate)}
+        env = {"KV_CA": str(authority.certificate), "KV_CERT": str(own[0]), "KV_CERT_KEY": str(own[1])}
         fails(shards.reshard("finish", env=env), SERVER, "NOAUTH", "KV_PASSWORD_FILE")
         shards.must("finish", env={**env, "KV_PASSWORD_FILE": str(shards["a"][0].password_path)})
         assert shards.run("c", f"GET {FROM_A}") == b"1"

@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-/* Reads the map from `in`, and connects to the leader ports in it. Reads KV_USER, REDIS_PASSWORD, REDIS_CA (if set, with
- * TLS), REDIS_CERT and KV_TIMEOUT. Keeps its state on the shards, so it can run again after any failure.
+/* Reads the map from `in`, and connects to the leader ports in it. Reads the variables that
+ * docs/reference/options.md lists. Keeps its state on the shards, so it can run again after any failure.
  *
  * step      "copy", "finish", or "keep-new", which finishes and lets the new copy count where both differ
  * out       gets a line for each key that needs attention, and a summary
