@@ -55,6 +55,15 @@ static const struct redis_setting REDIS_TABLE[] = {
     KEPT("unixsocketperm", SOCKET_MODE, NULL),
     KEPT("protected-mode", PROTECTED, "yes|no"),
     KEPT("cluster-enabled", CLUSTER, "yes|no"),
+    KEPT("cluster-announce-ip", ANNOUNCE_IP, NULL),
+    KEPT("cluster-announce-hostname", ANNOUNCE_HOSTNAME, NULL),
+    KEPT("cluster-announce-port", ANNOUNCE_PORT, NULL),
+    KEPT("cluster-announce-tls-port", ANNOUNCE_TLS_PORT, NULL),
+    KEPT("cluster-announce-client-ipv4", CLIENT_IPV4, NULL),
+    KEPT("cluster-announce-client-ipv6", CLIENT_IPV6, NULL),
+    KEPT("cluster-announce-client-port", CLIENT_PORT, NULL),
+    KEPT("cluster-announce-client-tls-port", CLIENT_TLS_PORT, NULL),
+    KEPT("cluster-preferred-endpoint-type", ENDPOINT_TYPE, "ip|hostname|unknown-endpoint"),
     KEPT("dir", DIR, NULL),
     KEPT("appendonly", APPENDONLY, "yes|no"),
     KEPT("appendfsync", FSYNC, "always|everysec|no"),
@@ -134,14 +143,11 @@ static const struct redis_setting REDIS_TABLE[] = {
     NO_EFFECT("the file of --shards describes the shards",
               "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down "
               "cluster-allow-replica-migration cluster-announce-bus-port "
-              "cluster-announce-client-ipv4 cluster-announce-client-ipv6 "
-              "cluster-announce-client-port cluster-announce-client-tls-port "
-              "cluster-announce-hostname cluster-announce-human-nodename cluster-announce-ip "
-              "cluster-announce-port cluster-announce-tls-port cluster-blacklist-ttl "
+              "cluster-announce-human-nodename cluster-blacklist-ttl "
               "cluster-compatibility-sample-ratio cluster-config-file cluster-config-save-behavior "
               "cluster-databases cluster-link-sendbuf-limit cluster-manual-failover-timeout "
               "cluster-migration-barrier cluster-node-timeout cluster-port "
-              "cluster-preferred-endpoint-type cluster-replica-no-failover "
+              "cluster-replica-no-failover "
               "cluster-replica-validity-factor cluster-require-full-coverage "
               "cluster-slave-no-failover cluster-slave-validity-factor "
               "cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len "

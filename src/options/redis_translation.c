@@ -189,6 +189,83 @@ static int finish_tls(struct redis_translation *t)
                         "tls-ca-cert-file, too, or tls-auth-clients no");
 }
 
+/* --- the address for cluster clients -------------------------------------------------------- */
+
+/* Returns the first of four settings that has a value, or NULL. */
+static const struct redis_kept *first_given(const struct redis_translation *t,
+                                            const enum redis_slot slots[4])
+{
+    for (size_t i = 0; i < 4; i++) {
+        if (!kept_is(t, slots[i], "") && !kept_is(t, slots[i], "0"))
+            return &t->kept[slots[i]];
+    }
+    return NULL;
+}
+
+static const struct redis_kept *announced_host(struct redis_translation *t)
+{
+    static const enum redis_slot slots[] = {REDIS_SLOT_CLIENT_IPV4, REDIS_SLOT_CLIENT_IPV6,
+                                            REDIS_SLOT_ANNOUNCE_IP, REDIS_SLOT_ANNOUNCE_HOSTNAME};
+    const struct redis_kept *name = &t->kept[REDIS_SLOT_ANNOUNCE_HOSTNAME],
+                            *first = first_given(t, slots);
+    if (kept_is(t, REDIS_SLOT_ENDPOINT_TYPE, "unknown-endpoint"))
+        redis_ignore(t, "cluster-preferred-endpoint-type unknown-endpoint",
+                     "clients get an address; choose it with cluster-announce-hostname");
+    if (name->value[0] == '\0' || first == name)
+        return first;
+    if (kept_is(t, REDIS_SLOT_ENDPOINT_TYPE, "hostname"))
+        return name;
+    redis_ignore(
+        t, "cluster-announce-hostname",
+        "clients get the announced IP address, unless cluster-preferred-endpoint-type is hostname");
+    return first;
+}
+
+static int announce(struct redis_translation *t, const struct redis_kept *host,
+                    const struct redis_kept *port)
+{
+    struct options_address *to = &t->o->leader_publish;
+    char address[OPTIONS_TEXT_MAX + sizeof ":1"];
+    uint64_t number = 0;
+    if (port != NULL && (value_parse_number(port->value, &number) != 0 || number > UINT16_MAX))
+        return redis_fail(t, port->origin, "\"%.100s\": expected a TCP port from 0 to 65535",
+                          port->value);
+    if (host != NULL && value_parse_bind(host->value, to->host, sizeof to->host) != 0) {
+        snprintf(address, sizeof address, "%s:1", host->value);
+        if (value_parse_address(address, strlen(address), to->host, sizeof to->host, &to->port) !=
+            0)
+            return redis_fail(t, host->origin, "\"%.100s\": expected an IP address or a host name",
+                              host->value);
+    }
+    to->port = (uint16_t)number;
+    t->o->publishes_to_all = true;
+    return 0;
+}
+
+static int finish_announcement(struct redis_translation *t)
+{
+    static const enum redis_slot ports[2][4] = {
+        {REDIS_SLOT_CLIENT_PORT, REDIS_SLOT_ANNOUNCE_PORT, REDIS_SLOT_CLIENT_TLS_PORT,
+         REDIS_SLOT_ANNOUNCE_TLS_PORT},
+        {REDIS_SLOT_CLIENT_TLS_PORT, REDIS_SLOT_ANNOUNCE_TLS_PORT, REDIS_SLOT_CLIENT_PORT,
+         REDIS_SLOT_ANNOUNCE_PORT}};
+    const struct options *o = t->o;
+    const struct redis_kept *host = announced_host(t),
+                            *port = first_given(t, ports[o->tls_cert[0] != '\0']);
+    if (host == NULL && port == NULL)
+        return 0;
+    const char *origin = host != NULL ? host->origin : port->origin;
+    if (o->shards_file[0] != '\0')
+        redis_ignore(t, origin, "clients get the addresses in the file of --shards");
+    else if (!o->cluster_enabled)
+        redis_note(t, "%s has no effect without cluster-enabled yes, as in Redis", origin);
+    else if (t->given[OPTION_LEADER_PUBLISH_ID])
+        redis_note(t, "%s has no effect: --leader-publish overrides it", origin);
+    else
+        return announce(t, host, port);
+    return 0;
+}
+
 /* --- the disk ------------------------------------------------------------------------------- */
 
 static bool is_in_data_dir(const struct options *o, const char *name)
@@ -308,7 +385,8 @@ int redis_translation_finish(struct redis_translation *t)
     o->cluster_enabled = kept_is(t, REDIS_SLOT_CLUSTER, "yes");
     if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
         o->max_value_bytes = o->max_memory_bytes;
-    if (finish_socket(t) != 0 || finish_ports(t) != 0 || finish_tls(t) != 0 || finish_disk(t) != 0)
+    if (finish_socket(t) != 0 || finish_ports(t) != 0 || finish_tls(t) != 0 ||
+        finish_announcement(t) != 0 || finish_disk(t) != 0)
         return -EINVAL;
     return finish_password(t);
 }

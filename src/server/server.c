@@ -381,6 +381,12 @@ static void disable_commands(const struct loop *l, struct command_index *command
     }
 }
 
+static uint16_t published_port(const struct options *o, uint16_t client_port)
+{
+    return o->publishes_to_all && o->leader_publish.port == 0 ? client_port
+                                                              : o->leader_publish.port;
+}
+
 static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
@@ -396,7 +402,8 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
         .leader_port = leader_port,
         .published_host = o->leader_publish.host,
-        .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
+        .published_port = published_port(o, leader_port != 0 ? leader_port : port),
+        .publishes_to_all = o->publishes_to_all,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
         .bootstrap_expect = o->bootstrap_expect,

@@ -61,6 +61,34 @@ def test_a_cluster_without_a_file_lists_its_leader_ports(kv):
     assert "disabled" in nodes[0].cmd("CLUSTER", "SLOTS")
 
 
+@pytest.mark.parametrize("settings, host, port", [
+    ({"cluster_announce_ip": "127.0.0.5", "cluster_announce_port": 7000}, b"127.0.0.5", 7000),
+    ({"cluster_announce_port": 7000}, b"127.0.0.1", 7000),
+    ({"cluster_announce_hostname": "kv.example", "cluster_announce_port": 0}, b"kv.example", None),
+    ({"cluster_announce_hostname": "kv.example", "cluster_announce_ip": "::1",
+      "cluster_preferred_endpoint_type": "hostname"}, b"kv.example", None),
+])
+def test_clients_get_the_announced_address(kv, settings, host, port):
+    node = kv.node(cluster_enabled="yes", **settings)
+    with Resp(node.host, node.port) as client:
+        assert client.value("CLUSTER", "SLOTS")[0][2][:2] == [host, port or node.port]
+
+
+def test_each_node_has_the_role_with_which_it_is_listed(kv):
+    nodes = start_cluster(kv, 2, cluster_enabled="yes", cluster_announce_ip="127.0.0.5", leader_timeout="60s")
+    leader, follower = sorted(nodes, key=lambda node: -node.number("is_leader"))
+    with connect(follower) as client:
+        assert b"myself,slave" in client.value("CLUSTER", "NODES") and b"replica" in client.value("HELLO")
+        info = set(client.value("INFO", "replication").decode().split())
+        assert {"role:slave", f"master_port:{leader_port(leader)}", "master_link_status:up"} <= info
+        assert "master_repl_offset:0" not in info
+        assert client.value("ROLE")[:4] == [b"slave", b"127.0.0.5", leader_port(leader), b"connected"]
+    with connect(leader) as client:
+        assert b"role:master\r\nconnected_slaves:1\r\nslave0:ip=127.0.0.5," in client.value("INFO", "replication")
+        assert client.value("ROLE")[2][0][:2] == [b"127.0.0.5", b"%d" % leader_port(follower)]
+    assert follower.info()["role"] == "master"
+
+
 def test_the_leader_port_keeps_to_its_slots(kv):
     shards = Shards(kv, {"a": "0-8191,16000", "b": "8192-15999,16001-16383", "c": "-"})
     a, b, c = shards.nodes

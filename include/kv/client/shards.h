@@ -15,6 +15,9 @@ void shards_replace(struct clients *clients, struct shard_map *map, struct momen
 /* True if the key belongs to this node's shard. */
 bool shards_have(const struct clients *clients, struct bytes key);
 
+/* True if the client is sharded, and has connected to another node than the leader. For any session. */
+bool shards_is_at_replica(const struct session *s);
+
 /* Replies with MOVED for a slot of another shard. */
 void shards_redirect(const struct clients *clients, struct reply *reply, uint16_t slot);
 

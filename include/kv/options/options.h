@@ -59,7 +59,8 @@ struct options {
     uint64_t leader_timeout_ms;
     uint16_t leader_priority;
     uint16_t bootstrap_expect; /* 0 = it is not set */
-    struct options_address leader_publish; /* host "" = not set */
+    struct options_address leader_publish; /* host "" and port 0 = not set */
+    bool publishes_to_all; /* it comes from cluster-announce-…, and may lack the host or the port */
     char shards_file[OPTIONS_TEXT_MAX], shard[OPTIONS_TEXT_MAX]; /* both or none */
     bool cluster_enabled; /* Redis' setting: without a file, one shard has all slots */
     char name[OPTIONS_TEXT_MAX]; /* "" = host name and port */

@@ -96,3 +96,8 @@ bool shards_forbid(struct command_call *call, const char *what)
         reply_error(call->reply, "%s is not allowed in cluster mode", what);
     return call->session->is_sharded;
 }
+
+bool shards_is_at_replica(const struct session *s)
+{
+    return s->is_sharded && s->is_guest;
+}

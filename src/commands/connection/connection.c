@@ -130,7 +130,7 @@ static void greet(struct command_call *call)
     reply_value_text(r, "mode");
     reply_value_text(r, call->session->is_sharded ? "cluster" : "standalone");
     reply_value_text(r, "role");
-    reply_value_text(r, "master");
+    reply_value_text(r, shards_is_at_replica(call->session) ? "replica" : "master");
     reply_value_text(r, "modules");
     reply_list(r, 0);
 }

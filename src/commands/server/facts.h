@@ -9,12 +9,14 @@
 #include "kv/client/host.h"
 
 struct clients;
+struct command_call;
 
 struct facts {
     const struct clients *clients;
     struct moment now;
     struct node_process process; /* zeros if host.process is NULL */
     struct buffer *out;
+    const struct command_call *call; /* of INFO; otherwise NULL */
     bool is_sharded; /* the client that asks: shards.h */
     bool of_leader_port; /* the same client */
     bool metrics; /* print metrics, not lines of INFO */
@@ -49,7 +51,6 @@ void metric_labels(struct buffer *out, const char *name, const char *text, const
 void metric_histogram(struct buffer *out, const char *metric, const char *label, const char *text,
                       const struct histogram *h, size_t step);
 
-struct command_call;
 void cmd_info(struct command_call *call);
 
 /* config.c: how the journal is synced, as --fsync names it. "no" without a data directory. */
@@ -70,6 +71,11 @@ struct saving_state saving_state_of(const struct clients *clients, bool of_leade
 
 /* slots.c: prints the facts about the shards. */
 void slots_tell(const struct facts *f);
+
+/* slots.c, for a sharded client: the role that CLUSTER NODES gives to the client's node, in INFO and as the reply of ROLE.
+ * The first function returns the replication offset. */
+uint64_t slots_tell_role(const struct facts *f);
+void slots_reply_role(struct command_call *call);
 
 /* leader_port.c: prints the facts about the leader. */
 void leader_port_tell(const struct facts *f);

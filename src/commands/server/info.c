@@ -190,14 +190,19 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
 }
 
-/* Every node accepts writes, so each is a master. The id names this run of the node, and the offset
+/* Every node accepts writes, so each is a master, except in a Redis Cluster. The id names this run of the node, and the offset
  * counts the bytes of the records that it has written. */
 static void tell_replication(const struct facts *f)
 {
-    fact_text(f, "role", "master");
-    fact_info(f, "connected_slaves", 0);
+    uint64_t offset = f->clients->replica->written_bytes;
+    if (f->is_sharded) {
+        offset = slots_tell_role(f);
+    } else {
+        fact_text(f, "role", "master");
+        fact_info(f, "connected_slaves", 0);
+    }
     fact_text(f, "master_replid", "%016" PRIx64 "%024d", f->clients->replica->origin, 0);
-    fact_info(f, "master_repl_offset", f->clients->replica->written_bytes);
+    fact_info(f, "master_repl_offset", offset);
 }
 
 static void tell_cpu(const struct facts *f)
@@ -496,6 +501,7 @@ void cmd_info(struct command_call *call)
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     struct facts f = facts_of(call->clients, call->now, &text, false);
+    f.call = call;
     f.is_sharded = call->session->is_sharded;
     f.of_leader_port = call->session->of_leader_port;
     for (size_t i = 0; i < SECTION_COUNT; i++) {

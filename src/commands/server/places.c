@@ -2,6 +2,7 @@
 #include "places.h"
 
 #include "kv/client/clients.h"
+#include "kv/data/replica.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
@@ -38,14 +39,17 @@ static const char *host_nearby(const struct session *s, const struct member *m, 
 
 struct place place_of(const struct session *s, const struct member *m)
 {
+    const struct node_config *config = &s->clients->replica->config;
     const struct node_host *host = &s->clients->host;
     char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
     struct place p;
     session_addresses(s, theirs, ours, sizeof ours);
-    bool published = m->published_port != 0 && host->is_neighbour != NULL &&
-                     !host->is_neighbour(host_of(theirs));
+    bool published = m->published_port != 0 &&
+                     (config->publishes_to_all ||
+                      (host->is_neighbour != NULL && !host->is_neighbour(host_of(theirs))));
     snprintf(p.host, sizeof p.host, "%s",
-             published ? m->published_host : host_nearby(s, m, host_of(ours)));
+             published && m->published_host[0] != 0 ? m->published_host
+                                                    : host_nearby(s, m, host_of(ours)));
     p.port = published ? m->published_port : m->leader_port;
     return p;
 }

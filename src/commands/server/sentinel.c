@@ -1,6 +1,7 @@
 /* SENTINEL and ROLE, and the messages of a sentinel. */
 #include "kv/commands/sentinel.h"
 
+#include "facts.h"
 #include "kv/base/check.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/route.h"
@@ -185,6 +186,10 @@ static void cmd_sentinel_help(struct command_call *call)
 
 static void cmd_role(struct command_call *call)
 {
+    if (call->session->is_sharded) {
+        slots_reply_role(call);
+        return;
+    }
     reply_list(call->reply, 3);
     reply_value_text(call->reply, "master");
     reply_number(call->reply, 0);
