@@ -397,6 +397,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     struct node_config config = {
         .name = s->name,
         .cluster = o->cluster,
+        .realm = o->realm[0] == '\0' ? NULL : o->realm,
         .version = VERSION_TEXT,
         .advertise_host = options_advertised_host(o),
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
@@ -406,7 +407,8 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .publishes_to_all = o->publishes_to_all,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
-        .bootstrap_expect = o->bootstrap_expect,
+        .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect
+                                                                 : o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],
         .boot = boot_number(),

@@ -99,6 +99,7 @@ def test_the_leader_port_is_ready_while_there_is_a_leader(kv):
     eventually(lambda: web.ask("/readyz/leader?verbose") == (503, f"not ready\n{reason}\n"), 10, "no leader")
     assert node.info()["leader_port_reason"] == reason + "; missing: two"
     assert web.metrics()["simplekv_leader_port_ready"] == 0 and web.ask("/readyz")[0] == 200
+    assert web.ask("/readyz?leader&verbose") == (503, f"not ready\n{reason}\n")
 
 
 def test_a_node_that_is_busy_with_a_script_is_not_ready(kv, tmp_path):

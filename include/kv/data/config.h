@@ -28,6 +28,7 @@ enum eviction_policy {
 struct node_config {
     const char *name; /* 1..MEMBER_NAME_BYTES bytes */
     const char *cluster; /* 1..MEMBER_NAME_BYTES bytes */
+    const char *realm; /* the same; NULL = links to nodes of any realm */
     const char *version;
     const char *advertise_host; /* "" = as peers see it */
     uint16_t advertise_port; /* where peers reach this node */

@@ -59,12 +59,14 @@ struct options {
     uint64_t leader_timeout_ms;
     uint16_t leader_priority;
     uint16_t bootstrap_expect; /* 0 = it is not set */
+    char bootstrap_file[OPTIONS_TEXT_MAX]; /* overrides it; "" = none */
     struct options_address leader_publish; /* host "" and port 0 = not set */
     bool publishes_to_all; /* it comes from cluster-announce-…, and may lack the host or the port */
     char shards_file[OPTIONS_TEXT_MAX], shard[OPTIONS_TEXT_MAX]; /* both or none */
     bool cluster_enabled; /* Redis' setting: without a file, one shard has all slots */
     char name[OPTIONS_TEXT_MAX]; /* "" = host name and port */
     char cluster[OPTIONS_TEXT_MAX]; /* see value_is_name() */
+    char realm[OPTIONS_TEXT_MAX]; /* the same; "" = none */
     struct options_address peers[OPTIONS_PEERS_MAX]; /* without duplicates */
     size_t peer_count;
     char discover[OPTIONS_TEXT_MAX]; /* see value_is_etcd(); "" = not used */

@@ -51,6 +51,8 @@ enum option_kind {
       "name of this node, unique in the cluster (default: host name:port)")                        \
     X(BOOTSTRAP_EXPECT, "bootstrap-expect", NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", "N", \
       "nodes that a new cluster waits for; 0 = most of those listed")                              \
+    X(BOOTSTRAP_FILE, "bootstrap-file", PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",       \
+      "file with the N of --bootstrap-expect; it may change at run time")                          \
     X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
       "nodes to join; one is enough, and the list may contain this node")                          \
     X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \
@@ -67,6 +69,8 @@ enum option_kind {
       "address that peers connect to (default: --bind, or the source IP)")                         \
     X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
       "name of the cluster; nodes of other clusters are refused")                                  \
+    X(REALM, "realm", NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                                  \
+      "keeps clusters of one name apart; nodes of other realms are refused")                       \
     X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
       "file with the slots and nodes of all shards, for cluster clients")                          \
     X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \

@@ -17,6 +17,7 @@ enum credentials_file {
     CREDENTIALS_KEY,
     CREDENTIALS_CA,
     CREDENTIALS_SHARDS,
+    CREDENTIALS_BOOTSTRAP,
     CREDENTIALS_FILES
 };
 
@@ -36,6 +37,7 @@ struct credentials {
     struct users users;
     SSL_CTX *clients; /* NULL = no new certificate */
     struct shard_map *shards; /* owned; NULL = no new map */
+    uint16_t bootstrap_expect; /* 0 = no new number */
     /* A thread derives the keys of the passwords. */
     uv_work_t work;
     bool deriving;

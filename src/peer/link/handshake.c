@@ -21,6 +21,7 @@
 #define HELLO_FORMAT_4   (8u | 32u | 64u | 128u) /* can store these records: versions.h */
 #define HELLO_FORMAT_5   256u
 #define HELLO_FORMAT_6   1024u
+#define HELLO_HAS_REALM  2048u
 #define HELLO_HAS_TAIL                                                                             \
     512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
@@ -35,6 +36,7 @@ struct hello {
     uint16_t port;
     uint16_t leader_port, published_port; /* 0 = none */
     struct bytes published_host;
+    struct bytes realm; /* empty = none */
     struct bytes known_names; /* strangers.h */
 };
 
@@ -46,6 +48,7 @@ void link_send_hello(struct link *l, struct moment now)
         CHECK(vector_advance(&l->replica->vector, l->replica->origin,
                              clock_stamp(&l->replica->clock, now)) == 0);
     size_t begun = frame_begin(&l->out);
+    const char *realm = l->replica->config.realm;
     bool has_tail = mesh_unsettled_stamp(l->mesh) != UINT64_MAX;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
@@ -54,7 +57,8 @@ void link_send_hello(struct link *l, struct moment now)
                              (l->replica->refilling ? HELLO_REFILLING : 0) |
                              (l->mesh->is_new ? HELLO_IS_NEW : 0) |
                              (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
-                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0)));
+                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0) |
+                             (realm != NULL ? HELLO_HAS_REALM : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -67,6 +71,8 @@ void link_send_hello(struct link *l, struct moment now)
     frame_put_u16(&l->out, self->leader_port);
     frame_put_text(&l->out, bytes_text(self->published_host));
     frame_put_u16(&l->out, self->published_port);
+    if (realm != NULL)
+        frame_put_text(&l->out, bytes_text(realm));
     strangers_put_names(l);
     frame_end(&l->out, begun, FRAME_HELLO);
     if (vector_copy(&l->told, &l->replica->vector) != 0)
@@ -97,6 +103,11 @@ static bool handshake_read_hello(struct link *l, struct frame_reader *payload, s
     h->leader_port = frame_read_u16(payload);
     h->published_host = frame_read_text(payload);
     h->published_port = frame_read_u16(payload);
+    if ((h->flags & HELLO_HAS_REALM) != 0) {
+        h->realm = frame_read_text(payload);
+        if (!roster_name_is_valid(h->realm))
+            return false;
+    }
     h->known_names = payload->rest;
     return !payload->failed && address_host_is_valid(h->published_host);
 }
@@ -142,6 +153,12 @@ static enum refusal handshake_judge(const struct link *l, const struct hello *h,
     if (!bytes_equal(h->cluster, bytes_text(l->replica->config.cluster))) {
         snprintf(reason, size, "cluster name '%.*s', this node is of cluster '%s'",
                  (int)h->cluster.size, (const char *)h->cluster.data, l->replica->config.cluster);
+        return REFUSED_CLUSTER;
+    }
+    const char *realm = l->replica->config.realm;
+    if (realm != NULL && h->realm.size > 0 && !bytes_equal(h->realm, bytes_text(realm))) {
+        snprintf(reason, size, "realm '%.*s', this node is of realm '%s'", (int)h->realm.size,
+                 (const char *)h->realm.data, realm);
         return REFUSED_CLUSTER;
     }
     if (h->origin == l->replica->origin)

@@ -29,6 +29,7 @@ static const char *const OPTION_NAMES[] = {
     [CREDENTIALS_KEY] = "--tls-key",
     [CREDENTIALS_CA] = "--tls-ca",
     [CREDENTIALS_SHARDS] = "--shards",
+    [CREDENTIALS_BOOTSTRAP] = "--bootstrap-file",
 };
 
 #define NOTE_BYTES 4096
@@ -51,7 +52,8 @@ static const char *path_of(const struct options *o, enum credentials_file file)
                                  [CREDENTIALS_CERTIFICATE] = o->tls_cert,
                                  [CREDENTIALS_KEY] = o->tls_key,
                                  [CREDENTIALS_CA] = o->tls_ca,
-                                 [CREDENTIALS_SHARDS] = o->shards_file};
+                                 [CREDENTIALS_SHARDS] = o->shards_file,
+                                 [CREDENTIALS_BOOTSTRAP] = o->bootstrap_file};
     bool open = file == CREDENTIALS_PASSWORD && options_are_open(o);
     return open || is_null_device(paths[file]) ? "" : paths[file];
 }
@@ -316,6 +318,21 @@ static void load_shards(struct credentials *c, struct bytes text)
     c->shards = map;
 }
 
+static void load_bootstrap(struct credentials *c, struct bytes text)
+{
+    const enum credentials_file file = CREDENTIALS_BOOTSTRAP;
+    uint64_t nodes = 0;
+    if (!c->changed[file] || path_of(c->loop->options, file)[0] == '\0')
+        return;
+    while (text.size > 0 && text.data[text.size - 1] <= ' ')
+        text.size--;
+    if (bytes_parse_u64(text, &nodes) && nodes >= 1 && nodes <= MEMBERS_MAX)
+        c->bootstrap_expect = (uint16_t)nodes;
+    else
+        c->changed[file] =
+            refuse(c, file, "expected the number of nodes, from 1 to %u", MEMBERS_MAX);
+}
+
 /* Reads the files that have changed. Returns false if one is invalid. While the node runs, it keeps the old
  * content of this one, and takes the others. */
 static bool load(struct credentials *c)
@@ -329,6 +346,7 @@ static bool load(struct credentials *c)
     if (c->access_read || runs) {
         load_certificate(c);
         load_shards(c, buffer_bytes(&texts[CREDENTIALS_SHARDS]));
+        load_bootstrap(c, buffer_bytes(&texts[CREDENTIALS_BOOTSTRAP]));
     }
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
         bool of_tls = i >= CREDENTIALS_CERTIFICATE && i <= CREDENTIALS_CA;
@@ -425,6 +443,16 @@ static void apply_shards(struct credentials *c)
         return;
     shards_replace(clients, c->shards, loop_now(c->loop));
     c->shards = NULL;
+}
+
+static void apply_bootstrap(struct credentials *c)
+{
+    struct node *n = c->loop->node;
+    if (c->bootstrap_expect == 0)
+        return;
+    n->replica.config.bootstrap_expect = c->bootstrap_expect;
+    n->mesh.election.census.is_stale = n->mesh.election.due = true;
+    c->bootstrap_expect = 0;
 }
 
 /* Runs in a thread. Meanwhile, the event loop only reads the old keys. */
@@ -623,6 +651,7 @@ void credentials_begin(struct credentials *c)
 {
     apply_access(c);
     apply_shards(c);
+    apply_bootstrap(c);
     if (c->clients != NULL)
         apply_certificate(c);
     if (c->loop->tls.waits)
@@ -662,6 +691,7 @@ void credentials_tick(struct credentials *c, bool now)
     if (c->clients != NULL)
         apply_certificate(c);
     apply_shards(c);
+    apply_bootstrap(c);
     log_changes(c);
 }
 

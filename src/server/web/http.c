@@ -38,26 +38,19 @@ static void respond_alive(struct loop *l, struct MHD_Connection *c, struct answe
     buffer_append_text(&a->text, "ok\n");
 }
 
+static bool has_argument(struct MHD_Connection *c, const char *name)
+{
+    const char *value;
+    return MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, name, strlen(name), &value,
+                                         NULL) == MHD_YES;
+}
+
 /* Returns true if the node is not ready, and the request asks for the reason. */
 static bool answer_readiness(struct MHD_Connection *c, struct answer *a, bool ready)
 {
-    const char *value;
     a->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     buffer_append_text(&a->text, ready ? "ok\n" : "not ready\n");
-    return !ready && MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, "verbose",
-                                                   strlen("verbose"), &value, NULL) == MHD_YES;
-}
-
-/* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
- * a load balancer would then have no node for reads and deletes. */
-static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
-{
-    const struct clients *clients = &l->node->clients;
-    char reason[NODE_REASON_BYTES];
-    if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
-        return;
-    buffer_printf(&a->text, "%s\n",
-                  l->stopping ? "this node is stopping" : clients_state_reason(clients, reason));
+    return !ready && has_argument(c, "verbose");
 }
 
 /* The reason names no nodes, because this path needs no password. */
@@ -68,6 +61,22 @@ static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struc
         return;
     leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
     buffer_printf(&a->text, "%s\n", l->stopping ? "this node is stopping" : reason);
+}
+
+/* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
+ * a load balancer would then have no node for reads and deletes. */
+static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
+{
+    const struct clients *clients = &l->node->clients;
+    char reason[NODE_REASON_BYTES];
+    if (clients_are_welcome(clients) && has_argument(c, "leader")) {
+        respond_leader_ready(l, c, a);
+        return;
+    }
+    if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
+        return;
+    buffer_printf(&a->text, "%s\n",
+                  l->stopping ? "this node is stopping" : clients_state_reason(clients, reason));
 }
 
 /* A node that is joining may not know yet that other nodes have leader ports. */
