@@ -59,8 +59,8 @@ def test_a_node_that_serves_is_alive_and_ready(kv):
 def test_a_node_that_converts_the_files_of_redis_is_alive_and_shows_its_progress(kv, tmp_path):
     data = tmp_path / "data"
     data.mkdir()
-    slow = encode("SORT", "list", "ALPHA", "LIMIT", 0, 1, "STORE", "first")
-    (data / "appendonly.aof").write_bytes(encode("RPUSH", "list", *range(50000)) + slow * 50000)
+    slow = encode(["SORT", "list", "ALPHA", "LIMIT", 0, 1, "STORE", "first"])
+    (data / "appendonly.aof").write_bytes(encode(["RPUSH", "list", *range(50000)]) + slow * 50000)
     node = kv.prepare(http_port=free_ports(1)[0], data_dir=data)
     web, progress = Web(node), r"replaying an append-only file of Redis: \d+ % of [\d.]+ MiB"
     with open(node.log_path, "ab") as log, subprocess.Popen([BINARY, *node.arguments()], stderr=log) as process:
@@ -71,7 +71,7 @@ def test_a_node_that_converts_the_files_of_redis_is_alive_and_shows_its_progress
             node.wait_log(progress)
         finally:
             process.kill()
-    (data / "appendonly.aof").write_bytes(encode("SET", "key", 1))
+    (data / "appendonly.aof").write_bytes(encode(["SET", "key", 1]))
     node.start()
     eventually(lambda: web.ask("/readyz") == (200, "ok\n"), 10, "the event loop has taken the port over")
 

@@ -434,6 +434,8 @@ static void tell_own(const struct facts *f)
     fact_text(f, "version", "%s", r->config.version);
     fact_text(f, "name", "%s", r->config.name);
     fact_text(f, "cluster", "%s", r->config.cluster);
+    if (r->config.realm != NULL)
+        fact_text(f, "realm", "%s", r->config.realm);
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
     fact_info(f, "clients", clients->session_count);
     fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");

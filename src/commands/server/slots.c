@@ -168,7 +168,7 @@ uint64_t slots_tell_role(const struct facts *f)
     return offset;
 }
 
-static void reply_digits(struct reply *r, uint64_t number)
+static void reply_as_text(struct reply *r, uint64_t number)
 {
     char text[24];
     snprintf(text, sizeof text, "%" PRIu64, number);
@@ -196,8 +196,8 @@ void slots_reply_role(struct command_call *call)
     for (uint32_t i = 1; i < l.count; i++) {
         reply_list(r, 3);
         reply_value_text(r, l.nodes[i].place.host);
-        reply_digits(r, l.nodes[i].place.port);
-        reply_digits(r, shown_offset(call));
+        reply_as_text(r, l.nodes[i].place.port);
+        reply_as_text(r, shown_offset(call));
     }
 }
 

@@ -599,7 +599,7 @@ static void warn_if_exposed(const struct credentials *c, enum credentials_file f
 
 static void log_changes(const struct credentials *c)
 {
-    char names[100] = "";
+    char names[CREDENTIALS_FILES * sizeof ", --client-password-file"] = "";
     size_t used = 0;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
         if (c->changed[i])
