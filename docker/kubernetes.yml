@@ -7,7 +7,7 @@
 # Applications connect to simple-kv:6379, where the leader answers, or to simple-kv:8080, where any node that
 # is ready does. docs/guide/kubernetes.md explains the rest.
 #
-# After a change of the chart, replace all lines below with the output of `helm template simple-kv docker/chart`.
+# After a change of the chart, replace all lines below with the output of `helm template simple-kv docker/chart --no-hooks`.
 ---
 # Source: simple-kv/templates/nodes.yaml
 apiVersion: policy/v1
@@ -15,10 +15,19 @@ kind: PodDisruptionBudget
 metadata:
   name: simple-kv
 spec:
-  maxUnavailable: 1
+  maxUnavailable: 1   # 0 with two nodes, because a leader needs both
   selector:
     matchLabels:
       app: simple-kv
+---
+# Source: simple-kv/templates/nodes.yaml
+# The number of nodes; it must equal "replicas". It is in a file, so that a change restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: simple-kv-nodes
+data:
+  count: "3"
 ---
 # Source: simple-kv/templates/services.yaml
 apiVersion: v1
@@ -33,6 +42,20 @@ spec:
       port: 8080
     - name: leader
       port: 6379
+---
+# Source: simple-kv/templates/services.yaml
+# Without a leader, no pod is ready. This service still leads to their local ports.
+apiVersion: v1
+kind: Service
+metadata:
+  name: simple-kv-local
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    app: simple-kv
+  ports:
+    - name: kv
+      port: 8080
 ---
 # Source: simple-kv/templates/services.yaml
 # The nodes find each other by this name. It also leads to nodes that are not ready: otherwise nodes that
@@ -57,6 +80,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: simple-kv
+  labels:
+    app: simple-kv
 spec:
   serviceName: simple-kv-nodes
   replicas: 3
@@ -70,11 +95,13 @@ spec:
         app: simple-kv
     spec:
       enableServiceLinks: false   # for a service called "kv", Kubernetes would set KV_PORT
+      # preStop, --shutdown-timeout, and a reserve
+      terminationGracePeriodSeconds: 300
       securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
         runAsNonRoot: true
         runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001            # may read the password and write to the disk
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -86,7 +113,7 @@ spec:
               app: simple-kv
       containers:
         - name: simple-kv
-          image: simple-kv        # the name of the image in your registry
+          image: simple-kv:0.4.0        # the name of the image in your registry
           imagePullPolicy: IfNotPresent
           env:
             - name: KV_NAME
@@ -97,8 +124,12 @@ spec:
               value: simple-kv-nodes:8080
             - name: KV_PASSWORD_FILE
               value: /run/secrets/simple-kv/password
-            - name: KV_BOOTSTRAP_EXPECT
-              value: "3"
+            - name: KV_REALM
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: KV_BOOTSTRAP_FILE
+              value: /etc/simple-kv-nodes/count
           ports:
             - name: kv
               containerPort: 8080
@@ -107,29 +138,49 @@ spec:
             - name: http
               containerPort: 8090
           lifecycle:
-            preStop:              # gives the service time to stop sending new clients to this node
+            preStop:
               exec:
-                command: [sleep, "5"]
+                command:
+                  - sh
+                  - -c
+                  - |
+                    #!/bin/sh
+                    # Kubernetes may stop a pod while another one is down. So wait while the others would lose their leader.
+                    is_needed() {
+                        [ "$(cat "$KV_BOOTSTRAP_FILE")" -ge 3 ] && answers /readyz/leader 200 && answers /safe-to-stop 503
+                    }
+                    answers() {
+                        printf 'GET %s HTTP/1.0\r\n\r\n' "$1" | nc -w 2 127.0.0.1 8090 | grep -q "^HTTP/1.. $2"
+                    }
+                    end=$(($(date +%s) + 240))
+                    while [ "$(date +%s)" -lt "$end" ] && is_needed; do sleep 1; done
+                    sleep 5 # the service stops sending new clients to this node
           livenessProbe:
             httpGet:
               path: /livez
               port: http
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?leader
               port: http
             periodSeconds: 2
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             - name: data
               mountPath: /data
             - name: password
               mountPath: /run/secrets/simple-kv
+            - name: nodes
+              mountPath: /etc/simple-kv-nodes
       volumes:
+        - name: nodes
+          configMap:
+            name: simple-kv-nodes
         - name: password
           secret:
             secretName: simple-kv

@@ -6,12 +6,20 @@ fullnameOverride: ""
 
 image:
   repository: simple-kv   # the name of the image in your registry
-  tag: ""
+  tag: ""                 # the version of the chart
   pullPolicy: IfNotPresent
   pullSecrets: []         # names of secrets
 
 # The number of nodes; with shards, in each shard. Three survive the loss of one.
 nodes: 3
+
+# leader: a pod is ready if both of its ports serve. local: the port 8080 is enough; for applications that use only this port.
+readiness: leader
+
+# As in the spec of a service. With IPv6 or two families, the nodes also listen on IPv6.
+service:
+  ipFamilies: []          # [IPv6] if your pods have only such addresses
+  ipFamilyPolicy: ""
 
 # The disk of each node. Kubernetes refuses to change these values after the installation.
 storage:
@@ -36,6 +44,26 @@ tls:
 
 # Further options of the nodes, such as "fsync: always". docs/reference/options.md explains them.
 options: {}
+
+# Further volumes of each pod, such as one for the option backup-dir.
+extraVolumes: []
+extraVolumeMounts: []
+
+# On OpenShift, set the three numbers to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001          # may read the password and write to the disk
+  seccompProfile:
+    type: RuntimeDefault
+
+# Of the container.
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 
 # Scheduling, as in the spec of a pod.
 nodeSelector: {}

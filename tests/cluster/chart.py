@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
@@ -58,8 +59,8 @@ def pod_of(stateful_set):
     return stateful_set["spec"]["template"]["spec"]
 
 
-def variables_of(stateful_set, pod_name=None):
-    fields = {"metadata.name": pod_name}
+def variables_of(stateful_set, pod_name=None, namespace=NAMESPACE):
+    fields = {"metadata.name": pod_name, "metadata.namespace": namespace}
     return {item["name"]: item["value"] if "value" in item else fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
             for item in pod_of(stateful_set)["containers"][0]["env"]}
 
@@ -78,11 +79,11 @@ def files_of(source):
 class Pod(Node):
     """A node with only the arguments of its container, and the variables of the container and the image."""
 
-    def __init__(self, directory, name, stateful_set, **options):
+    def __init__(self, directory, name, stateful_set, namespace=NAMESPACE, **options):
         self.stateful_set, self.root = stateful_set, directory / name
         self.container, = pod_of(stateful_set)["containers"]
-        assert "command" not in self.container
-        variables = {**IMAGE_VARIABLES, **variables_of(stateful_set, name)}
+        assert "command" not in self.container or stateful_set["kind"] == "Job"
+        variables = {**IMAGE_VARIABLES, **variables_of(stateful_set, name, namespace)}
         # Every path leads into a directory that has only the volumes of this pod.
         variables = {key: f"{self.root}{value}" if value.startswith("/") else value for key, value in variables.items()}
         variables["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:detect_leaks=0"  # saves time
@@ -107,12 +108,16 @@ class Pod(Node):
             for key, text in files.items():
                 replace_text(path / key, text)
 
-    def execute(self, command, stdin):
-        """As `kubectl exec` runs a command of the shell."""
-        variables = {**self.env, "PATH": f"{os.path.dirname(self.binary)}:{os.environ['PATH']}"}
+    def execute(self, command, stdin=""):
+        """As `kubectl exec` runs a list of words."""
+        variables = {**self.env, "PATH": f"{self.root.parent}/bin:{os.path.dirname(self.binary)}:{os.environ['PATH']}"}
         with self.inside():
-            return subprocess.run([*self.prefix, "sh", "-c", command], input=stdin, capture_output=True, text=True,
+            return subprocess.run([*self.prefix, *command], input=stdin, capture_output=True, text=True,
                                   env=variables, timeout=COMMAND_TIMEOUT_S)
+
+    def terminate(self):
+        assert self.execute(self.container["lifecycle"]["preStop"]["exec"]["command"]).returncode == 0
+        self.stop()
 
     def port_named(self, name):
         return next(port["containerPort"] for port in self.container["ports"] if port["name"] == name)
@@ -127,35 +132,68 @@ class Pods:
         self.client_host = network["client"]
         self.free_hosts = [host for host in network.hosts.values() if host is not self.client_host]
         (lab.directory / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+        (lab.directory / "bin").mkdir()  # no service needs time here, so scripts sleep only briefly
+        (lab.directory / "bin/sleep").write_text(f"#!/bin/sh\necho $1 >>{lab.directory}/sleeps; exec /bin/sleep 0.1\n")
+        (lab.directory / "bin/sleep").chmod(0o755)
         mounts = " && ".join(f"mount --bind {lab.directory}/{name} /etc/{name}" for name in ("resolv.conf", "hosts"))
         self.prefix = ["unshare", "-m", "sh", "-c", f'{mounts} && exec "$@"', "sh"]
 
     def __getitem__(self, name):
         return self.pods[name]
 
-    def apply(self, objects):
-        """Starts the pods that are new, and updates the files of the others. Returns when all are ready."""
-        for stateful_set in (item for item in objects.values() if item["kind"] == "StatefulSet"):
-            for number in range(stateful_set["spec"]["replicas"]):
-                self._create(f"{stateful_set['metadata']['name']}-{number}", stateful_set)
+    def apply(self, objects, rolls=False, binary=None):
+        """As `helm upgrade --wait`. rolls: pods may be replaced."""
+        if self.pods:
+            self.run_hook(objects)
+        wanted = {f"{item['metadata']['name']}-{number}": item for item in objects.values()
+                  if item["kind"] == "StatefulSet" for number in range(item["spec"]["replicas"])}
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self.delete, self.pods.keys() - wanted.keys()))
+        self.start(objects, {name: item for name, item in wanted.items() if name not in self.pods}, binary)
+        for name in reversed(wanted):
+            if self[name].stateful_set["spec"]["template"] != wanted[name]["spec"]["template"]:
+                assert rolls, f"Kubernetes would restart {name}"
+                self.delete(name)
+                self.start(objects, {name: wanted[name]}, binary)
+            self.wait_ready(name)
+
+    def run_hook(self, objects):
+        job, = (item for item in objects.values() if item["kind"] == "Job")
+        assert "pre-upgrade" in job["metadata"]["annotations"]["helm.sh/hook"]
+        pod = Pod(self.lab.directory, job["metadata"]["name"], job, net=self.client_host, prefix=self.prefix)
+        pod.mount(objects)
+        done = pod.execute(pod.container["command"])
+        if done.returncode != 0:
+            raise Refused(done.stdout + done.stderr)
+
+    def start(self, objects, new, binary=None):
+        """Starts pods, and updates the files of the others. new: {name: StatefulSet}."""
+        for name, stateful_set in new.items():
+            host = self.free_hosts.pop(0)
+            self.pods[name] = Pod(self.lab.directory, name, stateful_set, host=host.address, net=host,
+                                  prefix=self.prefix, binary=binary)
+            self.lab.nodes.append(self[name])
         self._write_hosts(objects)
         for pod in self.pods.values():
             pod.mount(objects)
             if not pod.process:
                 pod.start()
-        for pod in self.pods.values():
-            for probe in ("livenessProbe", "readinessProbe"):
-                eventually(lambda: self.get(pod, **pod.container[probe]["httpGet"]).startswith("HTTP/1.1 200"), 60,
-                           f"the {probe} of {pod.name} passes")
 
-    def _create(self, name, stateful_set):
-        if name in self.pods:
-            assert self.pods[name].stateful_set["spec"]["template"] == stateful_set["spec"]["template"], \
-                f"Kubernetes would restart {name}"
-            return
-        host = self.free_hosts.pop(0)
-        self.pods[name] = Pod(self.lab.directory, name, stateful_set, host=host.address, net=host, prefix=self.prefix)
-        self.lab.nodes.append(self.pods[name])
+    def delete(self, name):
+        if self[name].running:
+            self[name].terminate()
+        self.free_hosts.append(self.pods.pop(name).net)
+
+    def passes(self, name, probe):
+        return self.get(self[name], **self[name].container[probe]["httpGet"]).startswith("HTTP/1.1 200")
+
+    def wait_ready(self, name):
+        for probe in ("livenessProbe", "readinessProbe"):
+            eventually(lambda: self.passes(name, probe), 60, f"the {probe} of {name} passes")
+
+    def info(self, name, **options):
+        text = self.ask(name, "INFO", "all", port="kv", **options).decode()
+        return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
 
     def _write_hosts(self, objects):
         lines = []
@@ -164,7 +202,8 @@ class Pods:
             spec = objects["Service/" + service]["spec"]
             assert spec["clusterIP"] == "None"
             assert spec["selector"].items() <= pod.stateful_set["spec"]["template"]["metadata"]["labels"].items()
-            lines += [f"{pod.host} {service}\n", f"{pod.host} {pod.name}.{service}.{NAMESPACE}.svc.cluster.local\n"]
+            names = service, f"{pod.name}.{service}", f"{pod.name}.{service}.{NAMESPACE}.svc.cluster.local"
+            lines += [f"{pod.host} {name}\n" for name in names]
         (self.lab.directory / "hosts").write_text("".join(lines))
 
     def get(self, pod, port, path, login=None):

@@ -1,6 +1,7 @@
 """What the Helm chart renders and refuses, and nodes that start from it. test_chart_install.py has an API server."""
 
 import re
+import shlex
 import shutil
 import signal
 
@@ -32,7 +33,9 @@ MANY_VALUES = {
     "existingSecret": "login",
     "users": [user_line("bob", "read").strip()],
     "tls": {"existingSecret": "certificate", "clientCertificates": True},
-    "options": {"max-memory-policy": "allkeys-lru", "tracking-table-max-keys": 2000000},
+    "options": {"max-memory-policy": "allkeys-lru", "tracking-table-max-keys": 2000000, "backup-dir": "/backups/kv"},
+    "extraVolumes": [{"name": "backups", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
     "spread": {"topologyKeys": ["kubernetes.io/hostname", "topology.kubernetes.io/zone"],
                "whenUnsatisfiable": "DoNotSchedule"},
     "podLabels": {"team": "shop"},
@@ -55,19 +58,21 @@ def network():
     reason = netns.why_not()
     if reason:
         pytest.skip(reason)
-    made = netns.Network(["client", "a", "b", "c", "d"])
+    made = netns.Network(["client", "a", "b", "c", "d", "e"])
     yield made
     made.close()
 
 
 def test_the_manifest_is_the_output_of_the_chart_with_default_values():
-    assert objects_in(MANIFEST.read_text()) == render(), "the first lines of the manifest say how to update it"
+    objects = render()
+    del objects["Job/simple-kv-shrink"]
+    assert objects_in(MANIFEST.read_text()) == objects, "the first lines of the manifest say how to update it"
 
 
 def test_the_manifest_keeps_the_names_and_fields_that_kubernetes_cannot_change():
     objects = objects_in(MANIFEST.read_text())
-    assert sorted(objects) == ["PodDisruptionBudget/simple-kv", "Service/simple-kv", "Service/simple-kv-nodes",
-                               "StatefulSet/simple-kv"]
+    assert sorted(objects) == ["ConfigMap/simple-kv-nodes", "PodDisruptionBudget/simple-kv", "Service/simple-kv",
+                               "Service/simple-kv-local", "Service/simple-kv-nodes", "StatefulSet/simple-kv"]
     spec = objects["StatefulSet/simple-kv"]["spec"]
     assert {key: value for key, value in spec.items() if key not in ("template", "replicas")} == {
         "serviceName": "simple-kv-nodes", "podManagementPolicy": "Parallel",
@@ -166,14 +171,48 @@ def test_values_that_cannot_work_are_refused(values, message):
         render(values)
 
 
+def test_the_chart_knows_the_limits_of_each_option(kv):
+    limits = yaml.safe_load((CHART / "files/limits.yaml").read_text())
+    schema = yaml.safe_load((CHART / "values.schema.json").read_text())["properties"]["options"]
+    assert sorted([*limits, *schema["properties"]]) == sorted(schema["propertyNames"]["enum"])
+    for option, (_, least, most, *words) in limits.items():
+        expected = kv.run(f"--{option}", "wrong").stderr
+        assert re.search(rf" {least} to {most}\b", expected), option
+        assert all(re.search(rf"--{option} [^[]*\[{word}]", kv.run("--help").stdout) for word in words)
+    for column in 1, 2, -1:
+        render({"options": {option: row[column] for option, row in limits.items() if option != "min-acks"}})
+
+
+def test_all_values_with_which_no_node_would_start_are_named():
+    options = {"max-query": "1Gi", "max-reply": "1.5GiB", "leader-timeout": 499, "ack-timeout": "5S", "databases": 257,
+               "max-clients": "10k", "io-threads": -1, "max-output": "auto", "max-value": "64MiB",
+               "backup-dir": "/backups", "client-password-file": "/run/secrets/simple-kv/clients"}
+    with pytest.raises(Refused) as refusal:
+        render({"options": options, "resources": {"limits": {"memory": "64Mi"}}, "password": PASSWORD + " ",
+                "users": [user_line(name, "read").strip() for name in ("default", "metrics", "bob", "bob")],
+                "serviceMonitor": MANY_VALUES["serviceMonitor"], "image": {"repository": "kv:1", "tag": "2"},
+                "podSecurityContext": {"fsGroup": None}, "extraVolumeMounts": [{"name": "x", "mountPath": "/x"}]})
+    for name in (*(f"options.{option} " for option in options), "password must", "name default", "name metrics",
+                 "name bob", "image.tag", "fsGroup", "volume x"):
+        assert name in str(refusal.value)
+    assert PASSWORD not in str(refusal.value)
+
+
+def test_openshift_may_choose_the_user_and_two_nodes_are_not_drained():
+    objects = render({"nodes": 2, "podSecurityContext": dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))})
+    assert "10001" not in str(objects)
+    assert objects["PodDisruptionBudget/simple-kv"]["spec"]["maxUnavailable"] == 0
+
+
 def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
     authority = Authority(kv.directory, "authority")
     certificate, key = authority.sign("nodes")
     tls = authority.trust(authority.sign("client"))
     tls.check_hostname = False
     pods = Pods(kv, network)
-    pods.apply({**many, "Secret/login": secret({"password": PASSWORD}), "Secret/certificate": secret(
-        {"tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.certificate.read_text()})})
+    secrets = {"Secret/login": secret({"password": PASSWORD}), "Secret/certificate": secret(
+        {"tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.certificate.read_text()})}
+    pods.apply({**many, **secrets})
     first, second, third = (f"cache-simple-kv-{number}" for number in range(3))
 
     eventually(lambda: pods.ask(first, "SET", "fruit", "apple", tls=tls) == b"OK", 60, "the leader port serves")
@@ -193,6 +232,14 @@ def test_nodes_start_from_the_output_of_the_chart(network, kv, many):
                      for source in (endpoint["basicAuth"]["username"], endpoint["basicAuth"]["password"]))
     assert "simplekv_credentials_valid 1" in pods.get(pods[first], endpoint["port"], "/metrics", login)
 
+    names = re.search(r"`env (KV_CA=.*?)`", DOCUMENT.read_text()).group(1).replace("$TLS", "run/secrets/simple-kv-tls")
+    done = pods[first].execute(["env", "-C", pods[first].root, *names.split(), "simple-kv", "--reshard", "copy"],
+                               "a 0-16383 127.0.0.1:6379\n")
+    assert "cluster support disabled" in done.stderr, "--reshard has logged in"
+
+    pods.apply({**render({**MANY_VALUES, "nodes": 1}, release="cache"), **secrets})
+    assert pods.ask(first, "GET", "fruit", tls=tls) == b"apple"
+
 
 def test_shards_start_from_the_output_of_the_chart_and_keys_move_as_the_document_says(network, kv):
     values = {"nodes": 2, "password": PASSWORD, "storage": {"enabled": False}}
@@ -203,11 +250,12 @@ def test_shards_start_from_the_output_of_the_chart_and_keys_move_as_the_document
     assert pods["simple-kv-0"].env.get("KV_CLUSTER") != pods["simple-kv-b-0"].env["KV_CLUSTER"]
 
     split = render({**values, "shards": {"a": "0-8191", "b": "8192-16383"}})
-    name, command = re.search(r"kubectl exec -i (\S+) -- sh -c '(.*)' <new.conf", DOCUMENT.read_text()).groups()
+    name, command = re.search(r"kubectl exec -i (\S+) -- (simple-kv .*) <new.conf", DOCUMENT.read_text()).groups()
 
     def reshard(step):
         """An election can interrupt it, and the document then says to run it again."""
-        done = pods[name].execute(command.replace("copy", step), split["ConfigMap/simple-kv-shards"]["data"]["shards"])
+        done = pods[name].execute(shlex.split(command.replace("copy", step)),
+                                  split["ConfigMap/simple-kv-shards"]["data"]["shards"])
         print(done.stdout, done.stderr)
         return done.returncode == 0
 

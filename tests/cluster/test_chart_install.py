@@ -128,7 +128,14 @@ def test_a_release_is_installed_upgraded_and_removed(plane):
     with pytest.raises(Refused, match="Forbidden"):
         space.helm("upgrade", "simple-kv", CHART, values={**values, "storage": {"size": "20Gi"}})
 
-    space.helm("rollback", "simple-kv", "1")
+    with pytest.raises(Refused, match="pre-upgrade"):  # no kubelet runs the job
+        space.helm("upgrade", "simple-kv", CHART, "--timeout=2s", values={**values, "nodes": 3})
+    assert space.names("jobs") == ["simple-kv-shrink"] and space.get("statefulset/simple-kv")["spec"]["replicas"] == 4
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "job"},
+           "spec": space.get("job/simple-kv-shrink")["spec"]["template"]["spec"]}
+    space.kubectl("create", "--dry-run=server", "--filename", "-", stdin=json.dumps(pod))
+
+    space.helm("rollback", "simple-kv", "1", "--no-hooks")
     space.wait_pods(simple_kv=3)
     space.helm("uninstall", "simple-kv")
     assert space.names("statefulsets,services,secrets") == []
@@ -150,6 +157,10 @@ def test_a_release_keeps_its_disks_when_it_gets_shards(plane):
     addresses = [f"{pod['hostname']}.{pod['subdomain']}.shards.svc.cluster.local:6379" for pod in pods]
     assert space.get("configmap/simple-kv-shards")["data"]["shards"].split() == [
         "a", "0-16383", *addresses[:3], "b", "-", *addresses[3:]]
+
+    selector = re.search(r"`-l '(app in .*?)'`", DOCUMENT.read_text()).group(1)
+    assert len(space.kubectl("get", "pods,pvc", "-l", selector, "--output", "name").split()) == 12
+    assert space.kubectl("rollout", "restart", "statefulset", "-l", selector).count("restarted") == 2
 
 
 def test_two_releases_share_a_namespace(plane):

@@ -44,7 +44,9 @@ pytestmark = pytest.mark.skipif(not PROGRAMS, reason="takes long: tests/run.sh -
 @pytest.fixture
 def kubernetes(image, tmp_path):
     with Kubernetes(PROGRAMS, tmp_path) as cluster:
-        cluster.load("simple-kv")
+        tagged = re.search(r"image: (\S+)", MANIFEST.read_text()).group(1)
+        kv.docker("tag", "simple-kv", tagged)
+        cluster.load(tagged)
         volumes = ""
         for number in range(len(NODES)):
             path = tmp_path / f"disk{number}"

@@ -20,6 +20,34 @@ without shards. */}}
 {{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
 {{- end -}}
 
+{{/* The bytes, milliseconds or number that a node reads from a text; negative if it cannot. Takes a list: kind, text. */}}
+{{- define "simple-kv.amount" -}}
+{{- $sizes := dict "b" 1 "k" 1e3 "m" 1e6 "g" 1e9 "kb" 1024 "kib" 1024 "mb" 1048576 "mib" 1048576 "gb" 1073741824 "gib" 1073741824 -}}
+{{- $units := dict "size" $sizes "time" (dict "ms" 1 "s" 1e3 "m" 6e4 "h" 36e5 "d" 864e5) -}}
+{{- $text := eq (first .) "size" | ternary (lower (last .)) (last .) -}}
+{{- $digits := regexFind "^[0-9]{1,20}" $text -}}
+{{- $factor := eq $digits $text | ternary 1 (dig (first .) (trimPrefix $digits $text) 0 $units) -}}
+{{- if and $digits $factor }}{{ mulf (float64 $digits) $factor }}{{ else }}-1{{ end -}}
+{{- end -}}
+
+{{/* A dict as YAML. Helm leaves some nulls in the values of a chart on which another one depends. */}}
+{{- define "simple-kv.withoutNulls" -}}
+{{- $kept := dict -}}
+{{- range $key, $value := . }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $kept $key $value }}{{ end }}{{ end -}}
+{{- toYaml $kept -}}
+{{- end -}}
+
+{{- define "simple-kv.image" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- .Values.image.repository -}}
+{{- if not (regexMatch "[:@][^/]*$" .Values.image.repository) }}{{ hasPrefix "@" $tag | ternary "" ":" }}{{ $tag }}{{ end -}}
+{{- end -}}
+
+{{/* The lines of a service's spec that choose between IPv4 and IPv6. */}}
+{{- define "simple-kv.families" -}}
+{{- range $key, $value := .Values.service }}{{ with $value }}{{ dict $key . | toYaml | nindent 2 }}{{ end }}{{ end -}}
+{{- end -}}
+
 {{/* The --max-memory for a container's limit. "Plan the memory" in docs/guide/deploy.md explains the numbers. */}}
 {{- define "simple-kv.maxMemory" -}}
 {{- $limit := include "simple-kv.text" . -}}
@@ -47,6 +75,9 @@ without shards. */}}
 {{- /* Pods get each other's old addresses. Nodes refuse the nodes of a cluster with another name. */ -}}
 {{- if ne .name "simple-kv" -}}
 {{- $_ := set $options "cluster" .name -}}
+{{- end -}}
+{{- if or (regexMatch "IPv6|DualStack" (include "simple-kv.families" .root)) (pick $options "bind" "http-bind") -}}
+{{- $_ := merge $options (dict "bind" "::" "http-bind" "::") -}}
 {{- end -}}
 {{- $limit := $values.resources | default dict | dig "limits" "memory" "" -}}
 {{- if and $limit (not (hasKey $options "max-memory")) -}}

@@ -28,3 +28,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) }}
+{{- fail . }}
+{{- end }}

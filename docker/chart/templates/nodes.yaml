@@ -1,6 +1,15 @@
 {{- $release := include "simple-kv.name" . }}
 {{- $values := .Values }}
 {{- $users := include "simple-kv.users" . }}
+{{- $shutdown := get ($values.options | default dict) "shutdown-timeout" | default "5s" | include "simple-kv.text" }}
+---
+# The number of nodes; it must equal "replicas". It is in a file, so that a change restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $release }}-nodes
+data:
+  count: {{ quote $values.nodes }}
 {{- range $name, $shard := include "simple-kv.clusters" . | fromJson }}
 ---
 apiVersion: policy/v1
@@ -8,7 +17,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ eq (int $values.nodes) 2 | ternary 0 1 }}   # 0 with two nodes, because a leader needs both
   selector:
     matchLabels:
       app: {{ $name }}
@@ -18,6 +27,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  labels:
+    app: {{ $name }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $values.nodes }}
@@ -37,13 +48,9 @@ spec:
       {{- end }}
     spec:
       enableServiceLinks: false   # for a service called "kv", Kubernetes would set KV_PORT
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001            # may read the password and write to the disk
-        seccompProfile:
-          type: RuntimeDefault
+      # preStop, --shutdown-timeout, and a reserve
+      terminationGracePeriodSeconds: {{ divf (include "simple-kv.amount" (list "time" $shutdown)) 1000 | ceil | add 295 }}
+      securityContext: {{- include "simple-kv.withoutNulls" $values.podSecurityContext | nindent 8 }}
       {{- range $key := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
       {{- with get $values $key }}
       {{- dict $key . | toYaml | nindent 6 }}
@@ -68,7 +75,7 @@ spec:
       {{- end }}
       containers:
         - name: simple-kv
-          image: {{ $values.image.repository }}{{ with $values.image.tag }}:{{ . }}{{ end }}        # the name of the image in your registry
+          image: {{ include "simple-kv.image" $ }}        # the name of the image in your registry
           imagePullPolicy: {{ $values.image.pullPolicy }}
           env:
             - name: KV_NAME
@@ -79,10 +86,12 @@ spec:
               value: {{ $name }}-nodes:8080
             - name: KV_PASSWORD_FILE
               value: /run/secrets/simple-kv/password
-            {{- if not (hasKey $values.options "bootstrap-expect") }}
-            - name: KV_BOOTSTRAP_EXPECT
-              value: {{ quote $values.nodes }}
-            {{- end }}
+            - name: KV_REALM
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: KV_BOOTSTRAP_FILE
+              value: /etc/simple-kv-nodes/count
             {{- range $option, $value := include "simple-kv.options" (dict "root" $ "name" $name "shard" $shard) | fromJson }}
             - name: KV_{{ upper $option | replace "-" "_" }}
               value: {{ include "simple-kv.text" $value | quote }}
@@ -98,23 +107,19 @@ spec:
             - name: http
               containerPort: 8090
           lifecycle:
-            preStop:              # gives the service time to stop sending new clients to this node
+            preStop:
               exec:
-                command: [sleep, "5"]
+                command: {{- list "sh" "-c" ($.Files.Get "files/before-stop.sh") | toYaml | nindent 18 }}
           livenessProbe:
             httpGet:
               path: /livez
               port: http
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz{{ if eq $values.readiness "leader" }}?leader{{ end }}
               port: http
             periodSeconds: 2
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          securityContext: {{- include "simple-kv.withoutNulls" $values.securityContext | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /data
@@ -132,7 +137,18 @@ spec:
             - name: shards
               mountPath: /etc/simple-kv
             {{- end }}
+            - name: nodes
+              mountPath: /etc/simple-kv-nodes
+            {{- with $values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
+        {{- with $values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        - name: nodes
+          configMap:
+            name: {{ $release }}-nodes
         - name: password
           secret:
             secretName: {{ $values.existingSecret | default $release | toYaml }}

@@ -5,6 +5,7 @@ kind: Service
 metadata:
   name: {{ $name }}
 spec:
+  {{- include "simple-kv.families" $ }}
   selector:
     app: {{ $name }}
   ports:
@@ -12,6 +13,20 @@ spec:
       port: 8080
     - name: leader
       port: 6379
+---
+# Without a leader, no pod is ready. This service still leads to their local ports.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-local
+spec:
+  {{- include "simple-kv.families" $ }}
+  publishNotReadyAddresses: true
+  selector:
+    app: {{ $name }}
+  ports:
+    - name: kv
+      port: 8080
 ---
 # The nodes find each other by this name. It also leads to nodes that are not ready: otherwise nodes that
 # start together would not see each other.
@@ -24,6 +39,7 @@ metadata:
     app: {{ $name }}
   {{- end }}
 spec:
+  {{- include "simple-kv.families" $ }}
   clusterIP: None
   publishNotReadyAddresses: true
   selector:

@@ -1,0 +1,91 @@
+{{/* Each of these templates prints a line for each value with which a node would not start. */}}
+
+{{- define "simple-kv.checkNumbers" -}}
+{{- $options := include "simple-kv.options" (dict "root" . "name" "" "shard" "") | fromJson -}}
+{{- $units := dict "number" "" "size" ", in whole KiB, MiB or GiB" "time" ", in whole ms, s, m, h or d" -}}
+{{- $amounts := dict -}}
+{{- range $option, $limits := .Files.Get "files/limits.yaml" | fromYaml -}}
+{{- $text := include "simple-kv.text" (get $options $option) -}}
+{{- if and $text (not (has $text (slice $limits 3))) -}}
+{{- $kind := first $limits -}}
+{{- $amount := include "simple-kv.amount" (list $kind $text) | float64 -}}
+{{- $least := include "simple-kv.amount" (list $kind (index $limits 1)) | float64 -}}
+{{- $most := include "simple-kv.amount" (list $kind (index $limits 2)) | float64 -}}
+{{- $_ := set $amounts $option $amount -}}
+{{- if or (lt $amount $least) (gt $amount $most) }}
+options.{{ $option }} is {{ $text }}; expected a {{ $kind }} from {{ index $limits 1 }} to {{ index $limits 2 }}{{ get $units $kind }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- $memory := dig "max-memory" 0.0 $amounts -}}
+{{- if and (gt $memory 0.0) (gt (dig "max-value" 0.0 $amounts) $memory) }}
+options.max-value must not exceed max-memory, which is {{ include "simple-kv.text" (get $options "max-memory") }}
+{{- end -}}
+{{- end -}}
+
+{{/* Outside its volumes, a container can write nothing. */}}
+{{- define "simple-kv.checkPaths" -}}
+{{- $backups := get (.options | default dict) "backup-dir" -}}
+{{- $clients := get (.options | default dict) "client-password-file" -}}
+{{- $canWrite := eq (dir (clean $backups)) "/data" -}}
+{{- $canRead := and (eq (dir $clients) "/run/secrets/simple-kv") (or (not .password) (eq (base $clients) "password")) -}}
+{{- $volumes := dict -}}
+{{- range .extraVolumes }}{{ $_ := set $volumes .name . }}{{ end -}}
+{{- range .extraVolumeMounts -}}
+{{- $volume := get $volumes .name | default dict -}}
+{{- if not $volume }}
+extraVolumeMounts names the volume {{ .name }}; add it to extraVolumes
+{{- end -}}
+{{- $path := clean .mountPath -}}
+{{- if has $path (list (clean $backups) (dir (clean $backups))) -}}
+{{- $canWrite = not (or .readOnly (pick $volume "secret" "configMap" "projected" "downwardAPI")) -}}
+{{- end -}}
+{{- $canRead = or $canRead (hasPrefix (print $path "/") (print $clients "/")) -}}
+{{- end -}}
+{{- if and $backups (not $canWrite) }}
+options.backup-dir needs a volume: expected a writable path of extraVolumeMounts, or a directory in it or in /data
+{{- end -}}
+{{- if and $clients (not $canRead) }}
+options.client-password-file must be in extraVolumeMounts, or be /run/secrets/simple-kv/KEY with a key of your own secret
+{{- end -}}
+{{- end -}}
+
+{{/* Prints no password. */}}
+{{- define "simple-kv.checkLogins" -}}
+{{- $names := list "default" -}}
+{{- range include "simple-kv.users" . | splitList "\n" | compact -}}
+{{- $name := splitList " " . | first -}}
+{{- if or (has $name $names) (gt (len $name) 64) }}
+users: the name {{ $name }} is taken, or has more than 64 bytes; "default" is reserved, and so is "metrics" with serviceMonitor.password
+{{- end -}}
+{{- $names = append $names $name -}}
+{{- end -}}
+{{- with .Values.password -}}
+{{- $lines := regexSplit "\r?\n" . -1 | compact -}}
+{{- $isValid := has (len $lines) (list 1 2) -}}
+{{- $mayBeOpen := not (get ($.Values.options | default dict) "client-password-file") -}}
+{{- range $lines -}}
+{{- $fits := and (ge (len .) 16) (le (len .) 512) (not (regexMatch "^[ \\x{feff}]|[[:cntrl:]]| $" .)) -}}
+{{- $isValid = and $isValid (or $fits (and (eq . "none") $mayBeOpen)) -}}
+{{- end -}}
+{{- if not $isValid }}
+password must have one or two lines of 16 to 512 bytes, without control characters, and without blanks at their ends
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "simple-kv.checkContainer" -}}
+{{- $context := dict -}}
+{{- range list .podSecurityContext .securityContext -}}
+{{- range $key, $value := include "simple-kv.withoutNulls" . | fromYaml }}{{ $_ := set $context $key $value }}{{ end -}}
+{{- end -}}
+{{- if and $context.runAsNonRoot (eq (toString $context.runAsUser) "0") }}
+runAsUser 0 needs runAsNonRoot: false
+{{- end -}}
+{{- if and $context.runAsUser (not (hasKey $context "fsGroup")) }}
+podSecurityContext.fsGroup lets the user read the password and write to the disk; set it, or remove runAsUser, too
+{{- end -}}
+{{- if and (regexMatch "[:@][^/]*$" .image.repository) .image.tag }}
+image.repository has a tag already; remove it there, or remove image.tag
+{{- end -}}
+{{- end -}}
