@@ -17,6 +17,12 @@ options.{{ $option }} is {{ $text }}; expected a {{ $kind }} from {{ index $limi
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- with .Values.resources | default dict | dig "limits" "memory" "" -}}
+{{- $room := include "simple-kv.maxMemory" . -}}
+{{- if gt (dig "replication-backlog" 0.0 $amounts) (include "simple-kv.amount" (list "size" $room) | float64) }}
+options.replication-backlog must fit into resources.limits.memory, which leaves {{ $room }}
+{{- end -}}
+{{- end -}}
 {{- $memory := dig "max-memory" 0.0 $amounts -}}
 {{- if and (gt $memory 0.0) (gt (dig "max-value" 0.0 $amounts) $memory) }}
 options.max-value must not exceed max-memory, which is {{ include "simple-kv.text" (get $options "max-memory") }}
