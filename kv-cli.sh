@@ -96,7 +96,8 @@ Cluster:
   status [NODE…]      one line a node: its state, keys, peers linked of expected, how far the
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
-                      clients, or not this password) or down. Then the voters, and how many may fail
+                      clients, or not this password) or down. Then the problems of each node,
+                      the voters, and how many may fail
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
@@ -113,6 +114,7 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
   restart [--docker] [NODE…]   down, then up; without --docker, the first node has to serve before
                                the others stop. A single NODE first waits until it is safe to stop
   logs [--docker] [-f] [NODE…] show the logs; -f goes on as they grow
+  `up` builds nothing if KV_BINARY is set, or if simple-kv is installed and this tree has no build
   KV_ variables reach the nodes that `up` starts: KV_MIN_ACKS=1 ./kv-cli.sh up
   A node's leader port is 10 below its port. KV_LEADER_PORT=N gives N to the first node, N+1 to
   the second, and so on; 0 = none
@@ -143,7 +145,8 @@ Environment:
                     nodes need one
   KV_CERT_KEY       the private key of KV_CERT, if it is in another file
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
-  KV_BINARY         the program simple-kv, which verifies and converts backups, and moves keys
+  KV_BINARY         the program simple-kv, for up, backup, restore, export, import and reshard
+                    (default: the build of the source tree, else the installed program)
   REDIS_PASSWORD    for import ADDRESS: the password, if the address has none
   REDIS_CA          for import rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for import rediss://…: like KV_CERT
@@ -744,35 +747,39 @@ note_voters() { # NODE, whose fields are in INFO: the name of the file says how 
     describe_voters >"$WORK/voters.$view.$1"
 }
 
-print_strangers() { # NODE, whose fields are in INFO
-    local line
-    [[ ${INFO[peers_linked]} != "${INFO[peers_expected]}" ]] && ask "$1" PEERS || return 0
-    for line in "${ANSWER[@]}"; do
-        [[ $line != *' state=refused '*'reason=the unknown node '* ]] || printf '%s\n' "$1: ${line#* reason=}"
+print_problems() { # NODE, whose fields are in INFO
+    local i=0 line=${INFO[state_reason]:--}
+    while [[ -n ${INFO[problem$i]-} ]]; do
+        printf '%s\n' "$1: ${INFO[problem$i]}"
+        ((i += 1))
+    done
+    ((i == 0)) || return 0
+    # Nodes before 0.4.0 do not list their problems.
+    [[ ${INFO[leader_port_ready]-}$line != 0- ]] || line="no leader: ${INFO[leader_port_reason]-}"
+    [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $line != - ]] ||
+        line="other nodes do not agree with its map of the shards: its status page names them"
+    for line in "$line" "${INFO[ignored_settings]:--}"; do
+        [[ $line == - ]] || printf '%s\n' "$1: $line"
     done
 }
 
-status_row() { # NODE: its row, fields parted by tabs; then a line for each stranger
-    local state=down leader=- reason
+status_row() { # NODE: its row, fields parted by tabs; then a line for each problem
+    local state=down leader=-
     if node_info "$1"; then
-        reason=${INFO[state_reason]:--}
         if find_leader_port "$1"; then
             leader=$LEADER_PORT
             [[ ${INFO[is_leader]-} != 1 ]] || leader+=' (leads)'
             [[ ${INFO[leader_port_ready]-} != 0 ]] || leader+=' (no leader)'
-            [[ ${INFO[leader_port_ready]-}$reason != 0- ]] || reason="no leader: ${INFO[leader_port_reason]-}"
         fi
         printf '%s\t' "$1" "${ADDR[$1]}" "${INFO[state]}" "${INFO[keys]}" \
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
-            "${INFO[version]}" "${INFO[digest]:--}"
-        [[ ${INFO[shards_nodes_disagreeing]:-0} == 0 || $reason != - ]] ||
-            reason="other nodes do not agree with its map of the shards: its status page names them"
-        printf '%s\t%s\t%s\n' "$reason" "${INFO[ignored_settings]:--}" "$leader"
+            "${INFO[version]}" "${INFO[digest]:--}" "${INFO[ignored_settings]:--}"
+        echo "$leader"
         note_voters "$1"
-        print_strangers "$1"
+        print_problems "$1"
     else
         [[ $REASON != ERROR* ]] || state=refused # it runs, but not for this client
-        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t%s\t-\t-\n' "$1" "${ADDR[$1]}" "$state" "$REASON"
+        printf '%s\t%s\t%s\t-\t-\t-\t-\t-\t-\t-\n%s\n' "$1" "${ADDR[$1]}" "$state" "$1: $REASON"
     fi
 }
 
@@ -802,15 +809,14 @@ print_status() { # a table of SELECTED; false if one of them is not up
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
-        [[ ${fields[10]} == - ]] || leader='LEADER PORT'
+        [[ ${fields[9]} == - ]] || leader='LEADER PORT'
     done
     print_row "$width" "$BOLD" NODE ADDRESS STATE KEYS PEERS 'PEER LAG' VERSION "$leader"
     for node in "${SELECTED[@]}"; do
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
         state=${fields[2]} colour=$GREEN
         ((counts[$state] += 1))
-        [[ ${fields[8]} == - ]] || reasons+=("$node: ${fields[8]}")
-        [[ ${fields[9]} == - ]] || { reasons+=("$node: ${fields[9]}") && colour=$YELLOW && ((ignoring += 1)); }
+        [[ ${fields[8]} == - ]] || { colour=$YELLOW && ((ignoring += 1)); }
         mapfile -t -s 1 -O "${#reasons[@]}" reasons <"$WORK/row.$node"
         if [[ $state != up ]]; then
             colour=$YELLOW
@@ -819,7 +825,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
             digests[${fields[7]}]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
         fi
-        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[10]}}"
+        print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
     views=("$WORK"/voters.*)
@@ -1063,6 +1069,14 @@ eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs o
         # Each attempt starts several programs: a long wait must not keep a core busy.
         if ((SECONDS - begin < 2)); then sleep 0.05; else sleep 0.5; fi
     done
+}
+
+# A build comes before an installed package: whoever has built this tree wants to run it.
+# shellcheck disable=SC2034
+find_binary() { # sets BINARY to the program simple-kv; false if this machine has none
+    BINARY=$(type -P "${KV_BINARY:-$ROOT/build/simple-kv}") && return
+    [[ -z ${KV_BINARY-} ]] || die 1 "KV_BINARY=$KV_BINARY should be the path of the program simple-kv"
+    BINARY=$(type -P simple-kv)
 }
 
 part() { # FILE: reads it from PARTS

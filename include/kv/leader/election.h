@@ -29,7 +29,13 @@ struct mesh;
 struct election_claim {
     uint64_t round; /* a quorum must confirm it */
     uint64_t written; /* the log must be committed up to this stamp */
+    uint64_t
+        unlogged; /* the disk must have this node's writes up to this stamp: election_unlogged() */
 };
+
+/* A lone node has no log. With --fsync always, its replies must still show no write that a power cut could take. Returns
+ * the stamp of the last such write, or 0. */
+uint64_t election_unlogged(const struct mesh *mesh);
 
 /* Begins the election anew: at the start, and after this node has moved its stamps. */
 void election_begin(struct mesh *mesh, struct moment now);
@@ -63,6 +69,14 @@ void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_bes
 
 /* True if the replies of a claim may leave. This node must have led since it made the claim. */
 bool election_confirms(const struct mesh *mesh, struct election_claim *claim);
+
+/* True if the node at the other end of the link can confirm the claim by itself, which saves its client a round trip.
+ * The caller then gives it the replies with the condition that election_entrust() returns. l: may be NULL. */
+bool election_may_entrust(const struct link *l, const struct election_claim *claim);
+struct oplog_position election_entrust(struct link *l, const struct election_claim *claim);
+
+/* True if an entrusted reply depends on an entry of the tail. */
+bool election_has_entrusted_tail(const struct mesh *mesh);
 
 /* Returns the link on which to pass a new client on to the leader, or NULL. */
 struct link *election_way_to_leader(const struct mesh *mesh, struct moment now);
