@@ -381,6 +381,12 @@ static void disable_commands(const struct loop *l, struct command_index *command
     }
 }
 
+static uint16_t published_port(const struct options *o, uint16_t client_port)
+{
+    return o->publishes_to_all && o->leader_publish.port == 0 ? client_port
+                                                              : o->leader_publish.port;
+}
+
 static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
@@ -391,15 +397,18 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     struct node_config config = {
         .name = s->name,
         .cluster = o->cluster,
+        .realm = o->realm[0] == '\0' ? NULL : o->realm,
         .version = VERSION_TEXT,
         .advertise_host = options_advertised_host(o),
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
         .leader_port = leader_port,
         .published_host = o->leader_publish.host,
-        .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
+        .published_port = published_port(o, leader_port != 0 ? leader_port : port),
+        .publishes_to_all = o->publishes_to_all,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
-        .bootstrap_expect = o->bootstrap_expect,
+        .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect
+                                                                 : o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],
         .boot = boot_number(),
@@ -487,10 +496,26 @@ static void log_start(const struct server *s, uint16_t port, uint16_t leader_por
         log_write(log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
 }
 
+static void on_conversion(struct progress *progress)
+{
+    struct server *s = progress->owner;
+    http_open_early(&s->http, s->loop.options, progress);
+}
+
+/* Takes minutes if the directory has large files of Redis. */
+static bool open_data_directory(struct server *s)
+{
+    struct progress progress = {.log = &s->loop.log, .on_begin = on_conversion, .owner = s};
+    bool opened = persistence_open(&s->persistence, &s->loop, &progress);
+    http_close_early(&s->http);
+    progress_close(&progress);
+    return opened;
+}
+
 /* Returns only if the node could not start. */
 static int run_loop(struct server *s)
 {
-    if (!persistence_open(&s->persistence, &s->loop))
+    if (!open_data_directory(s))
         return 1;
     uint16_t leader_port, port = listeners_open(&s->loop, &leader_port);
     if (port == 0) {

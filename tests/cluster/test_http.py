@@ -5,11 +5,12 @@ import http.client
 import re
 import select
 import socket
+import subprocess
 import time
 
 import pytest
 
-from kvtest import eventually, free_ports
+from kvtest import BINARY, eventually, free_ports
 from leadertest import wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
@@ -55,6 +56,26 @@ def test_a_node_that_serves_is_alive_and_ready(kv):
     assert web.ask("/livez", method="HEAD") == (200, "")
 
 
+def test_a_node_that_converts_the_files_of_redis_is_alive_and_shows_its_progress(kv, tmp_path):
+    data = tmp_path / "data"
+    data.mkdir()
+    slow = encode(["SORT", "list", "ALPHA", "LIMIT", 0, 1, "STORE", "first"])
+    (data / "appendonly.aof").write_bytes(encode(["RPUSH", "list", *range(50000)]) + slow * 50000)
+    node = kv.prepare(http_port=free_ports(1)[0], data_dir=data)
+    web, progress = Web(node), r"replaying an append-only file of Redis: \d+ % of [\d.]+ MiB"
+    with open(node.log_path, "ab") as log, subprocess.Popen([BINARY, *node.arguments()], stderr=log) as process:
+        try:
+            eventually(lambda: web.ask("/livez") == (200, "ok\n"), 10, "the node is alive")
+            status, text = web.ask("/readyz?verbose")
+            assert status == 503 and re.fullmatch(f"not ready\n{progress}\n", text)
+            node.wait_log(progress)
+        finally:
+            process.kill()
+    (data / "appendonly.aof").write_bytes(encode(["SET", "key", 1]))
+    node.start()
+    eventually(lambda: web.ask("/readyz") == (200, "ok\n"), 10, "the event loop has taken the port over")
+
+
 def test_a_node_without_a_leader_port_has_no_metric_that_could_raise_its_alert(kv):
     web = Web(start(kv))
     assert web.ask("/readyz/leader?verbose") == (503, "not ready\nthis node has no --leader-port\n")
@@ -78,6 +99,7 @@ def test_the_leader_port_is_ready_while_there_is_a_leader(kv):
     eventually(lambda: web.ask("/readyz/leader?verbose") == (503, f"not ready\n{reason}\n"), 10, "no leader")
     assert node.info()["leader_port_reason"] == reason + "; missing: two"
     assert web.metrics()["simplekv_leader_port_ready"] == 0 and web.ask("/readyz")[0] == 200
+    assert web.ask("/readyz?leader&verbose") == (503, f"not ready\n{reason}\n")
 
 
 def test_a_node_that_is_busy_with_a_script_is_not_ready(kv, tmp_path):
