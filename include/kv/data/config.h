@@ -28,12 +28,14 @@ enum eviction_policy {
 struct node_config {
     const char *name; /* 1..MEMBER_NAME_BYTES bytes */
     const char *cluster; /* 1..MEMBER_NAME_BYTES bytes */
+    const char *realm; /* the same; NULL = links to nodes of any realm */
     const char *version;
     const char *advertise_host; /* "" = as peers see it */
     uint16_t advertise_port; /* where peers reach this node */
     uint16_t leader_port; /* 0 = none: this node only votes */
     const char *published_host; /* --leader-publish */
     uint16_t published_port; /* 0 = it is not set */
+    bool publishes_to_all; /* clients in the container network get the published addresses, too */
     uint64_t leader_timeout_ms;
     uint16_t leader_priority; /* the greater one is preferred */
     uint16_t bootstrap_expect; /* nodes that begin a cluster; 0 = a majority of the listed ones */
