@@ -110,7 +110,8 @@ provide_binary() { # sets BINARY
 
 build() {
     step "Building"
-    [[ -f $ROOT/build/build.ninja ]] ||
+    # Ordering the instructions takes a tenth of the build, and most processors reorder them anyway.
+    [[ -f $ROOT/build/build.ninja ]] || CFLAGS="-fno-schedule-insns2 ${CFLAGS-}" \
         cmake -S "$ROOT" -B "$ROOT/build" -G Ninja -DCMAKE_BUILD_TYPE=Release >&2 ||
         die 1 "cmake could not configure the build"
     cmake --build "$ROOT/build" --target simple-kv >&2 || die 1 "the build failed"
