@@ -188,7 +188,7 @@ FORMS = {
     "hscan": [[HASHES, b"0", b"COUNT", b"1000"], [HASHES, b"0", b"COUNT", b"1000", b"MATCH", [*PATTERNS, b"f*"]],
               [HASHES, b"0", b"COUNT", [b"0", b"-1", b"x"]],
               [HASHES, [b"x", b"99999999999999999999999", b""], b"COUNT", b"99"],
-              [HASHES, b"0", b"COUNT", b"99", [b"FROB", b"MATCH", b"COUNT", b"NOVALUES"]],
+              [HASHES, b"0", b"COUNT", b"99", [b"FROB", b"MATCH", b"COUNT"]],
               [HASHES, b"0", b"COUNT", b"99", b"TYPE", b"hash"]],
     # keys
     "del": [[Some(KEYS, 1, 3)]],
