@@ -51,6 +51,7 @@ void storage_segment_created(struct storage *s, int status, struct moment now)
     CHECK(s->next == NULL); /* only one segment is created ahead */
     if (status == 0) {
         s->next = s->creation.file;
+        s->creation_mono_ms = 0;
         return;
     }
     if (s->current.file == NULL)

@@ -29,14 +29,19 @@ void storage_snapshot_close(struct storage *s)
     dump_file_close(&s->snapshot.dump);
 }
 
+bool storage_snapshot_has_failed(const struct storage *s)
+{
+    return s->snapshot.retry_mono_ms != 0 || (s->snapshot.wanted && s->creation_mono_ms != 0);
+}
+
 int storage_snapshot(struct storage *s)
 {
     struct storage_snapshot *p = &s->snapshot;
-    bool failed_before = p->retry_mono_ms != 0; /* if so, begin without waiting for the next try */
+    bool failed_before = storage_snapshot_has_failed(s); /* if so, do not wait for the next try */
     if (p->dump.stage != DUMP_FILE_NONE || (p->wanted && !failed_before))
         return -EALREADY;
     p->wanted = true;
-    p->retry_mono_ms = 0;
+    p->retry_mono_ms = s->creation_mono_ms = 0;
     return 0;
 }
 

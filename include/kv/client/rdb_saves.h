@@ -34,6 +34,9 @@ struct rdb_saves {
 /* Asks for a save, and returns its number. Without a dump returns 0, which has ended and succeeded. */
 uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_position needed);
 
+/* Counts a save that could not begin as failed. If another one is under way, its result counts instead. */
+void rdb_saves_note_failure(struct rdb_saves *s, struct moment now);
+
 /* True if a rule asks for a save now. */
 bool rdb_saves_is_due(const struct rdb_saves *s, const struct replica *r, struct moment now);
 

@@ -333,6 +333,9 @@ void storage_done(struct storage *s, struct disk_request *r, int status, struct 
  * requested. */
 int storage_snapshot(struct storage *s);
 
+/* True if the last try has failed: to write a snapshot, or to create the segment with which it begins. */
+bool storage_snapshot_has_failed(const struct storage *s);
+
 /* Begins a clean stop: syncs the journal, and writes a snapshot if that is quick. Keep
  * calling storage_tick() and storage_step() until storage_is_stopped() returns true. */
 void storage_stop(struct storage *s, struct moment now);

@@ -14,6 +14,14 @@ uint64_t rdb_saves_ask(struct rdb_saves *s, struct moment now, struct oplog_posi
     return s->wanted;
 }
 
+void rdb_saves_note_failure(struct rdb_saves *s, struct moment now)
+{
+    if (s->name == NULL || s->ended < s->wanted)
+        return;
+    s->ended = s->begun = ++s->wanted;
+    s->ended_mono_ms = now.mono_ms;
+}
+
 uint64_t rdb_saves_changes(const struct rdb_saves *s, const struct replica *r)
 {
     return r->changed_records - s->saved_records + s->may_be_old;

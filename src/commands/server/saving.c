@@ -26,7 +26,7 @@ static struct saving_state state_of_node(const struct clients *clients)
         .changes = clients->replica->changed_records - s->snapshot.saved_records,
         .count = s->snapshots,
         .is_running = s->snapshot.wanted || s->snapshot.dump.stage != DUMP_FILE_NONE,
-        .has_failed = s->snapshot.retry_mono_ms != 0};
+        .has_failed = storage_snapshot_has_failed(s)};
 }
 
 struct saving_state saving_state_of(const struct clients *clients, bool of_leader_port)
@@ -117,7 +117,7 @@ static bool await_snapshot(struct save_job *save, struct storage *s)
         save->awaited = s->snapshots + 1;
     }
     save->has_snapshot = save->awaited != 0 && s->snapshots >= save->awaited;
-    bool postponed = save->awaited != 0 && s->snapshot.retry_mono_ms != 0;
+    bool postponed = save->awaited != 0 && storage_snapshot_has_failed(s);
     return save->has_snapshot || !(postponed || s->error != 0 || s->replica->refilling);
 }
 
@@ -140,6 +140,8 @@ static void save_step(struct job *j, struct session *session, struct moment now)
     struct save_job *save = container_of(j, struct save_job, job);
     j->done = !await_snapshot(save, session->clients->storage) ||
               (save->has_snapshot && await_dumps(save, session, now));
+    if (j->done && !save->has_snapshot)
+        rdb_saves_note_failure(&session->clients->rdb_saves, now);
     if (j->done)
         job_answer(session, now);
 }
