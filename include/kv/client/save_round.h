@@ -9,7 +9,8 @@
  *          9      8  the origin of the sender
  *         17     16  type 1: the position of the log that the dump must have: term (8), stamp (8)
  *
- * Messages can be lost, so the leader repeats its request, and a node that has finished repeats its answer. */
+ * Messages can be lost, so the leader repeats its request, and a node that has finished repeats its answer.
+ * After the round, the leader still asks for nodes that return. All nodes note the answers, so a new leader does that, too. */
 #ifndef KV_CLIENT_SAVE_ROUND_H
 #define KV_CLIENT_SAVE_ROUND_H
 
@@ -26,16 +27,18 @@ struct message;
 struct save_round {
     /* On the leader: */
     uint64_t begun, ended, succeeded; /* the number of the last such round */
-    uint64_t id;
     uint64_t own_save; /* from rdb_saves_ask() */
     uint64_t last_s; /* LASTSAVE of the leader port, while succeeded < begun */
-    uint64_t asked_mono_ms;
+    uint64_t begun_mono_ms, asked_mono_ms;
+    uint64_t own_ms; /* how long its own save has taken */
+    uint64_t working_mono_ms; /* when the disk of an awaited peer last worked */
+
+    /* On all nodes, of the last round: */
+    uint64_t id; /* 0 = none */
     struct oplog_position needed;
     uint64_t answered[MEMBERS_MAX]; /* origins */
     uint32_t answers;
     bool has_failed;
-
-    /* On its peers: */
     uint64_t heard_id, heard_save;
     bool owes_answer;
 };

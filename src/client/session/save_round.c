@@ -3,10 +3,18 @@
 
 #include "kv/client/clients.h"
 #include "kv/data/replica.h"
+#include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/messages.h"
 
 #define REPEAT_MS 1000u
+
+/* A round fails if the journal of a peer hangs for so long. The dump itself can cause a shorter stall. */
+#define ROUND_HANG_MS 5000u
+
+/* Without writes, a peer does not notice that its disk hangs. So it gets this time, plus a multiple of the leader's. */
+#define ROUND_PATIENCE_MS     60000u
+#define ROUND_PATIENCE_FACTOR 10u
 
 /* Nodes with an older format write no dump, and would never answer. */
 #define ROUND_FORMAT 6u
@@ -38,7 +46,10 @@ uint64_t save_round_begin(struct clients *clients, struct moment now, uint64_t l
     r->last_s = last_s;
     r->answers = 0;
     r->has_failed = false;
-    r->asked_mono_ms = now.mono_ms;
+    r->heard_id = r->id;
+    r->heard_save = r->own_save;
+    r->own_ms = 0;
+    r->begun_mono_ms = r->working_mono_ms = r->asked_mono_ms = now.mono_ms;
     round_send(clients, now, ROUND_SAVE, r->id);
     return r->begun;
 }
@@ -69,18 +80,33 @@ void save_round_receive(struct clients *clients, struct moment now, struct bytes
             r->heard_save = rdb_saves_ask(&clients->rdb_saves, now, needed);
         r->heard_id = id;
         r->owes_answer = true;
-    } else if (id == r->id && r->answers < MEMBERS_MAX && !has_answered(r, origin)) {
+        if (id != r->id && r->ended == r->begun) {
+            r->id = id;
+            r->needed = needed;
+            r->answers = 0;
+        }
+    } else if (id == r->id && !has_answered(r, origin)) {
+        if (r->answers == MEMBERS_MAX) /* some are of earlier runs; the others answer again */
+            r->answers = 0;
         r->answered[r->answers++] = origin;
         r->has_failed |= text.data[0] != ROUND_SAVED;
     }
 }
 
-static bool awaits_peer(const struct save_round *r, const struct members *members)
+static bool round_awaits(const struct save_round *r, const struct member *m)
 {
+    return m->sender != NULL && m->receiver != NULL && m->format >= ROUND_FORMAT &&
+           !has_answered(r, m->origin);
+}
+
+/* Counts only peers whose vote has all flags of `with`, and none of `without`. */
+static bool awaits_peer(const struct clients *clients, unsigned with, unsigned without)
+{
+    const struct members *members = &clients->mesh->members;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->sender != NULL && m->receiver != NULL && m->format >= ROUND_FORMAT &&
-            !has_answered(r, m->origin))
+        if (round_awaits(&clients->save_round, m) &&
+            (m->sender->vote.answer.flags & (with | without)) == with)
             return true;
     }
     return false;
@@ -94,15 +120,40 @@ static void round_end(struct clients *clients)
     if (r->has_failed)
         notice_add(&clients->replica->notices, NOTICE_WARN,
                    "the save has failed on another node; its log says why");
-    else if (clients->rdb_saves.succeeded >= r->own_save)
+    else if (clients->rdb_saves.succeeded >= r->own_save && !awaits_peer(clients, 0, 0))
         r->succeeded = r->begun;
-    for (uint32_t i = 0; i < members->count && clients->rdb_saves.name != NULL; i++) {
+    for (uint32_t i = 0; i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->forgotten_ms == 0 && !has_answered(r, m->origin))
+        if (round_awaits(r, m))
+            notice_add(&clients->replica->notices, NOTICE_WARN,
+                       "the save has failed, because %s does not finish its dump; check its disk",
+                       m->name);
+        else if (clients->rdb_saves.name != NULL && m->forgotten_ms == 0 &&
+                 !has_answered(r, m->origin))
             notice_add(&clients->replica->notices, NOTICE_WARN,
                        "%s has missed the save, so its dump is old; copy that of another node",
                        m->name);
     }
+}
+
+static void round_watch(struct clients *clients, struct moment now)
+{
+    struct save_round *r = &clients->save_round;
+    uint64_t passed_ms = now.mono_ms - r->begun_mono_ms;
+    if (awaits_peer(clients, 0, VOTE_AILS))
+        r->working_mono_ms = now.mono_ms;
+    if (clients->rdb_saves.ended < r->own_save)
+        r->own_ms = passed_ms;
+    else if (!awaits_peer(clients, 0, 0) || now.mono_ms - r->working_mono_ms >= ROUND_HANG_MS ||
+             passed_ms >= ROUND_PATIENCE_MS + ROUND_PATIENCE_FACTOR * r->own_ms)
+        round_end(clients);
+}
+
+/* True on the leader if a peer has missed the last round, and can save now. */
+static bool has_latecomer(const struct clients *clients)
+{
+    const struct election *e = &clients->mesh->election;
+    return e->leader == &e->self && awaits_peer(clients, VOTE_COUNTS, VOTE_AILS | VOTE_FETCHES);
 }
 
 void save_round_turn(struct clients *clients, struct moment now)
@@ -114,12 +165,11 @@ void save_round_turn(struct clients *clients, struct moment now)
         round_send(clients, now, s->succeeded >= r->heard_save ? ROUND_SAVED : ROUND_FAILED,
                    r->heard_id);
     }
-    if (r->ended == r->begun)
+    if (r->ended < r->begun)
+        round_watch(clients, now);
+    if (r->id == 0 || now.mono_ms - r->asked_mono_ms < REPEAT_MS)
         return;
-    if (s->ended >= r->own_save && !awaits_peer(r, &clients->mesh->members)) {
-        round_end(clients);
-    } else if (now.mono_ms - r->asked_mono_ms >= REPEAT_MS) {
-        r->asked_mono_ms = now.mono_ms;
+    r->asked_mono_ms = now.mono_ms;
+    if (r->ended < r->begun || has_latecomer(clients))
         round_send(clients, now, ROUND_SAVE, r->id);
-    }
 }
