@@ -153,14 +153,25 @@ bool storage_is_own_name(const char *name)
            ends_with(name, ".damaged");
 }
 
+/* True for NAME.NUMBER.kept: a dump that a save has replaced. */
+static bool is_kept_dump(const char *name)
+{
+    if (!ends_with(name, ".kept"))
+        return false;
+    const char *end = strrchr(name, '.'), *number = end;
+    while (number > name && number[-1] >= '0' && number[-1] <= '9')
+        number--;
+    return number > name && number < end && number[-1] == '.';
+}
+
 bool storage_may_be_backup(const char *name)
 {
-    static const char *const endings[] = {".kept", ".part", ".partial", ".filepart", ".tmp", "~"};
+    static const char *const endings[] = {".part", ".partial", ".filepart", ".tmp", "~"};
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
         if (ends_with(name, endings[i]))
             return false;
     }
-    return !storage_is_own_name(name);
+    return !storage_is_own_name(name) && !is_kept_dump(name);
 }
 
 static int take_name(struct storage *s, const char *name)
@@ -208,6 +219,13 @@ static int files_look_at(struct storage *s, const char *name, struct given *g)
     uint8_t at[OTHER_FILE_BEGINNING_BYTES];
     if (storage_is_own_name(name))
         return 0;
+    if (is_kept_dump(name)) {
+        notice_add(&s->replica->notices, NOTICE_WARN,
+                   "disk: %s is not loaded, because a later save has replaced it; if you need its "
+                   "keys, use ./kv-cli.sh import",
+                   name);
+        return 0;
+    }
     int64_t size = files_read_beginning(s, name, at);
     if (size < 0 && !other_file_is_harmless(name)) {
         g->unreadable = name;

@@ -7,6 +7,7 @@
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
+#define FIRST_COUNTS  "; the dump that was read first counts, even if this one is newer"
 #define HOW_TO_IMPORT "To write its keys over the data of the cluster, use ./kv-cli.sh import"
 
 /* Returns the dump before the index *at, which begins as v->count; NULL if there is none. The origins of dumps are the
@@ -85,7 +86,7 @@ static const char *reason_to_leave_out(struct replica *r, const struct vector_en
         if (!was_read_before(own, dump))
             is_latest = false;
         else if (rdb_is_same_redis(own->origin, dump->origin) && has_taken(own->stamp))
-            return "the cluster has the data of the same Redis (repl-id) already";
+            return "the cluster has the data of the same Redis (repl-id) already" FIRST_COUNTS;
     }
     if (is_latest && rdb_state_of(dump->stamp) == RDB_FRESH && clients_have_changed_data(r))
         return "it could undo what clients have deleted or changed";
@@ -148,7 +149,7 @@ static void warn_of_own_dump(struct link *l, bool is_replaced)
     r->lacks_own_dump = r->lacks_own_dump || !is_replaced;
     notice_add(&r->notices, NOTICE_WARN,
                "the dump.rdb that this node has read is not loaded: %s has %s. %s", l->member->name,
-               is_replaced ? "the data of the same Redis (repl-id) already"
+               is_replaced ? "the data of the same Redis (repl-id) already" FIRST_COUNTS
                            : "newer writes that the dump could undo",
                HOW_TO_IMPORT);
 }
@@ -162,10 +163,11 @@ int rdb_once_delta_begins(struct link *l, const struct vector *theirs)
         if (!has_taken(own->stamp) || stamp <= rdb_records_stamp(own->stamp) + RDB_IN_USE)
             continue;
         if (has_taken(stamp))
-            notice_add(&r->notices, NOTICE_INFO,
-                       "the dump.rdb that this node has read is not loaded: %s has the same keys "
-                       "already, from a dump that was read earlier",
-                       l->member->name);
+            notice_add(
+                &r->notices, NOTICE_INFO,
+                "the dump.rdb that this node has read is not loaded: %s has the same keys "
+                "already, from a dump that was read earlier, even if this one has newer values",
+                l->member->name);
         else
             warn_of_own_dump(l, has_same_redis(theirs, own));
     }
