@@ -10,8 +10,9 @@ from contextlib import closing
 
 import pytest
 
+from disktest import Faults
 from kvtest import MIB, Cluster, eventually, free_ports
-from leadertest import connect, followers, start_cluster
+from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_voters
 from redisdumps import contents, fill
 from resp import RedisServer, Resp, encode
 from test_append_only import commands
@@ -170,3 +171,54 @@ def test_of_the_saved_dumps_of_several_nodes_only_one_counts(kv, tmp_path):
     first = kv.node(data_dir=tmp_path / "newer")
     Cluster([first, kv.node(data_dir=tmp_path / "older", peers=first.address)]).wait_equal()
     assert first.cmd("LLEN jobs") == "1"
+    first.wait_log("WARN .* the dump that was read first counts, even if this one is newer")
+
+
+@pytest.mark.parametrize("options", [{}, {"save": ""}], ids=["snapshot", "dump"])
+def test_a_save_fails_at_once_on_a_full_disk_and_works_at_once_afterwards(kv, tmp_path, options):
+    faults = Faults(tmp_path / "faults")
+    node = kv.node(data_dir=tmp_path / "data", env=faults.environment(), **options)
+    with Resp(node.host, node.port) as conn:
+        faults.set("fallocate ENOSPC")
+        for _ in range(2):
+            assert conn.ask("SAVE").is_error and persistence(conn)["rdb_last_bgsave_status"] == "err"
+        faults.set()
+        assert conn.value("SAVE") == b"OK" and wait_saved(conn) == "ok"
+
+
+def test_a_save_fails_and_names_the_follower_whose_disk_hangs(kv, tmp_path):
+    nodes = prepare_nodes(kv, save="")
+    faults = {node.name: Faults(tmp_path / f"faults-{node.name}") for node in nodes}
+    for node in nodes:
+        node.env = {**node.env, **faults[node.name].environment()}
+    leader = wait_voters([node.start() for node in nodes])
+    sick = followers(nodes)[0]
+    with connect(leader) as conn:
+        faults[sick.name].set("fdatasync hang")
+        try:
+            conn.value("SET", "k", "v")
+            conn.value("BGSAVE")
+            leader.wait_log(f"because {sick.name} does not finish its dump", 30)
+            assert wait_saved(conn) == "err" and loaded(leader.options["data_dir"] / "dump.rdb") == b"v"
+        finally:
+            faults[sick.name].set()
+        assert conn.value("SAVE") == b"OK"
+
+
+def test_a_node_that_has_missed_a_save_saves_when_it_returns_even_to_another_leader(kv):
+    nodes = start_cluster(kv, save="")
+    leader, (absent, heir) = wait_voters(nodes), followers(nodes)
+    absent.stop()
+    assert ask(leader, "SET", "k", "v") == ask(leader, "SAVE") == b"OK"
+    assert leader.cmd("FAILOVER", "TO", heir.name, heir.port) == "OK"
+    absent.start().wait_log("saved dump.rdb")
+    assert loaded(absent.options["data_dir"] / "dump.rdb") == b"v"
+    assert [node.number("rdb_saves") for node in nodes] == [1] * 3
+
+
+@pytest.mark.parametrize("name, keys, warning", [("dump.rdb.bak", 1, ", although Redis would load only dump.rdb"),
+                                                 ("dump.rdb.1.kept", 0, " is not loaded, because a later save")])
+def test_a_node_starts_beside_a_renamed_dump_and_warns(kv, tmp_path, name, keys, warning):
+    node = kv.node(data_dir=directory_with(tmp_path / "data", {name: dump_of({"k": "v"})}))
+    node.wait_log(f"WARN .*{name}{warning}")
+    assert node.number("keys") == keys
