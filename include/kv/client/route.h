@@ -10,7 +10,7 @@
  * session without a socket (guests.h).
  *
  * The leader holds back all that a session writes, whichever command, job or message has caused it, until the election
- * has confirmed it. So no command has to know about the leader. */
+ * has confirmed it, or a guest's node can do that by itself. So no command has to know about the leader. */
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 
@@ -39,6 +39,7 @@ struct route {
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */
     bool input_stopped; /* no more input comes */
     uint64_t began; /* election.began of the leader that runs it */
+    uint64_t unlogged; /* election_unlogged() before its last command */
     bool is_beside; /* its last command has run while another request was paused */
     struct buffer held; /* the older replies; they count as session.unsent */
     struct route_batch older, newer; /* `held`, and session.out */
