@@ -32,6 +32,9 @@
 /* The same for each turn while a collection is trimmed. It cannot wait for ticks, because some commands wait for it. */
 #define TRIM_NS 250000u
 
+/* Time for a step of a compaction, unless writers make it hurry. */
+#define COMPACT_NS 500000u
+
 /* Of the backlog, a tick returns at most so much to the kernel. A busy node soon needs these pages again. */
 #define DISCARD_BYTES (2u << 20)
 
@@ -80,17 +83,22 @@ static void dial_due(struct server *s, struct moment now)
         dial_start(&s->loop, due);
 }
 
-/* Returns true if there is more to free. The clock limits this, because the cost varies: if most memory is free, malloc
- * needs up to 100 µs to sort a gap. */
-static bool free_removed(struct server *s, uint64_t most_ns)
+static void free_removed(struct server *s, uint64_t most_ns)
 {
     uint64_t end_ns = uv_hrtime() + most_ns;
-    while (node_free_some(s->loop.node)) {
-        heap_sort_freed(&s->heap);
-        if (uv_hrtime() >= end_ns)
-            return true;
-    }
-    return false;
+    while (node_free_some(s->loop.node) && uv_hrtime() < end_ns)
+        ;
+}
+
+/* This cannot wait for a tick, because writers can fill many zones until then. While deleted keys are being freed,
+ * their zones become empty anyway, so the compaction only keeps pace with the writers. */
+static void server_compact(struct server *s, struct moment now)
+{
+    struct replica *r = &s->loop.node->replica;
+    if (!heap_must_compact(&s->heap) || now.mono_ms < s->compact_mono_ms || !replica_take_store(r))
+        return;
+    s->compact_mono_ms = now.mono_ms + NODE_SWEEP_MS;
+    heap_compact(&s->heap, r->store, store_has_removed(r->store) ? 0 : COMPACT_NS);
 }
 
 static bool is_trimming(const struct server *s)
@@ -133,6 +141,7 @@ static void server_on_turn(uv_prepare_t *turn)
     io_send(&s->loop.io);
     dial_due(s, now);
     node_end_turn(s->loop.node, now);
+    server_compact(s, now);
     periodic_step(&s->periodic);
     rdb_saver_step(&s->saver);
     loop_check_disk(&s->loop);
@@ -162,16 +171,12 @@ static void note_history(struct server *s, struct moment now)
 static uint64_t tick_heap(struct server *s, struct moment now, uint64_t due)
 {
     struct node *n = s->loop.node;
-    s->slabs.grows = n->replica.config.max_memory_bytes == 0;
     if (now.mono_ms == n->tick_mono_ms)
         heap_discard(backlog_take_unused(&n->replica.backlog, DISCARD_BYTES));
-    /* Pages go back to the kernel only when all is freed: before that, the gaps are too small. */
-    if (n->replica.loading || free_removed(s, FREE_NS))
-        return due;
-    uint64_t used_bytes = store_memory_bytes(n->replica.store) + n->clients.replies.bytes +
-                          n->clients.tracking.keys.memory.bytes;
-    bool soon = slabs_return_some(&s->slabs);
-    soon |= heap_tick(&s->heap, now.mono_ms, used_bytes);
+    if (!n->replica.loading)
+        free_removed(s, FREE_NS);
+    uint64_t other_bytes = n->clients.replies.bytes + n->clients.tracking.keys.memory.bytes;
+    bool soon = heap_return_some(&s->heap, now.mono_ms, other_bytes) || heap_must_compact(&s->heap);
     return soon && due > now.mono_ms + NODE_SWEEP_MS ? now.mono_ms + NODE_SWEEP_MS : due;
 }
 
@@ -433,9 +438,8 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     struct node *n = node_new(&config, &s->loop.allocator, loop_now(&s->loop));
     if (n == NULL)
         return NULL;
-    s->slabs.grows = config.max_memory_bytes == 0;
     disable_commands(&s->loop, &n->clients.commands);
-    store_allocate_keys_from(n->replica.store, &s->slabs.allocator);
+    store_allocate_keys_from(n->replica.store, &s->heap.allocator);
     for (size_t i = 0; i < o->peer_count; i++) {
         if (o->peers[i].port != 0) /* otherwise discover.c looks up where the peers are */
             mesh_add_peer(&n->mesh, bytes_text(o->peers[i].host), o->peers[i].port);
@@ -551,7 +555,6 @@ int server_run(const struct options *options)
     s->loop.log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
     s->loop.allocator = allocator_of_c_library();
-    heap_init(&s->heap, &s->loop.allocator);
     watchdog_init(&s->loop.watchdog, &s->loop.log, &s->loop.allocator, options->leader_timeout_ms);
     list_init(&s->loop.conns);
     list_init(&s->loop.dials);
@@ -568,9 +571,9 @@ int server_run(const struct options *options)
         free(s);
         return 1;
     }
-    slabs_init(&s->slabs, slabs_region_bytes());
+    heap_init(&s->heap, heap_region_bytes());
     int status = credentials_open(&s->credentials, &s->loop) ? run_loop(s) : 1;
-    slabs_close(&s->slabs);
+    heap_close(&s->heap);
     credentials_close(&s->credentials);
     uv_loop_close(&s->loop.uv);
     free(s);

@@ -1,5 +1,7 @@
 """A node returns the memory of deleted data to the kernel."""
 
+import pytest
+
 from kvtest import MIB, PLAIN_BINARY, eventually
 
 
@@ -38,8 +40,9 @@ def test_pages_go_back_to_the_kernel_when_the_last_keys_between_them_expire(kv):
     eventually(lambda: node.rss_bytes() < 50 * MIB, 20, "the process gets smaller")
 
 
-def test_small_keys_take_little_memory_and_give_it_back(kv):
-    node, count = kv.node(binary=PLAIN_BINARY), 200_000
+@pytest.mark.parametrize("limit", [None, "1GiB"])
+def test_small_keys_take_little_memory_and_give_it_back(kv, limit):
+    node, count = kv.node(binary=PLAIN_BINARY, max_memory=limit), 200_000
     empty = node.rss_bytes()
     with node.connect(timeout_s=60) as conn:
         for at in range(0, count, 1000):

@@ -144,6 +144,23 @@ def test_the_memory_of_one_node_stays_within_the_aim(confine, kv):
             wait_for_turnover(cluster[0], limit_mib, 3)
 
 
+@pytest.mark.parametrize("write, read, old_bytes, new_bytes", [
+    (b"SET old%d", b"GET old%d", 1000, 20_000),
+    (b"HSET old%d f", b"HGET old%d f", 1000, 200_000),
+    (b"SET old%d", b"GET old%d", 100_000, 1000)], ids=["strings grow", "hashes grow", "strings shrink"])
+def test_the_memory_stays_within_the_aim_when_sizes_change(kv, write, read, old_bytes, new_bytes):
+    """Every tenth old key stays, so the others leave only small holes."""
+    limit_mib = 64
+    node = kv.node(binary=PLAIN_BINARY, max_memory=f"{limit_mib}MiB", max_memory_policy="volatile-lru")
+    old, new = (range(limit_mib * MIB // (size + 200)) for size in (old_bytes, new_bytes))
+    with node.connect(timeout_s=60) as conn:
+        conn.pipeline(write % i + b" %0*d" % (old_bytes, i) for i in old)
+        conn.pipeline(b"EXPIRE old%d 1000" % i for i in old if i % 10)
+        assert set(conn.pipeline(b"SETEX new%d 1000 %0*d" % (i, new_bytes, i) for i in new)) == {b"OK"}
+        assert node.rss_bytes(peak=True) < aim_bytes(limit_mib)
+        assert conn.pipeline(read % i for i in old[::10]) == [b"%0*d" % (old_bytes, i) for i in old[::10]]
+
+
 def test_the_memory_of_the_backlog_goes_back_once_the_peers_have_its_records(kv):
     writer, _ = kv.cluster(2, binary=PLAIN_BINARY, replication_backlog="48MiB")
     writer.write_many((("k", "v" * 100_000) for _ in range(480)), window=10)

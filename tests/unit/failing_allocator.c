@@ -15,10 +15,16 @@ static size_t size_of(const void *pointer)
     return size;
 }
 
+static uint8_t *was_moved(void *pointer)
+{
+    return (uint8_t *)pointer - 1;
+}
+
 static void failing_release(struct allocator *allocator, void *pointer)
 {
     struct failing_allocator *h = (struct failing_allocator *)(void *)allocator;
     h->live--;
+    h->moved -= *was_moved(pointer);
     h->live_bytes -= size_of(pointer);
     free((uint8_t *)pointer - PREFIX_BYTES);
 }
@@ -36,6 +42,7 @@ static void *failing_resize(struct allocator *allocator, void *pointer, size_t s
     if (memory == NULL)
         return NULL;
     memcpy(memory, &size, sizeof size);
+    *was_moved(memory + PREFIX_BYTES) = false;
     h->live++;
     h->live_bytes += size;
     if (pointer != NULL) {
@@ -46,10 +53,25 @@ static void *failing_resize(struct allocator *allocator, void *pointer, size_t s
     return memory + PREFIX_BYTES;
 }
 
+static void *failing_move(struct allocator *allocator, void *pointer)
+{
+    struct failing_allocator *h = (struct failing_allocator *)(void *)allocator;
+    void *moved = failing_resize(allocator, NULL, size_of(pointer));
+    if (moved == NULL)
+        return pointer;
+    memcpy(moved, pointer, size_of(pointer));
+    for (size_t i = 0; i < size_of(pointer); i++)
+        ((volatile uint8_t *)pointer)[i] = 0xee;
+    failing_release(allocator, pointer);
+    *was_moved(moved) = true;
+    h->moved++;
+    return moved;
+}
+
 void failing_allocator_init(struct failing_allocator *h)
 {
     *h = (struct failing_allocator){
-        .allocator = {.resize = failing_resize, .release = failing_release}};
+        .allocator = {.resize = failing_resize, .release = failing_release, .move = failing_move}};
 }
 
 void failing_allocator_arm(struct failing_allocator *h, uint64_t n)

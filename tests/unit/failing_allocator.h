@@ -15,6 +15,7 @@ struct failing_allocator {
     uint64_t fail_at; /* the call that fails; 0 = none */
     bool failed; /* whether it has come to that */
     uint64_t live; /* allocations not given back */
+    uint64_t moved; /* those of them that allocator.move has made */
     uint64_t live_bytes;
     uint64_t limit_bytes; /* more of them at a time abort; 0 = no limit */
 };

@@ -9,6 +9,8 @@ struct allocator {
     /* Like realloc: a NULL `pointer` allocates. On failure, returns NULL and frees nothing. */
     void *(*resize)(struct allocator *allocator, void *pointer, size_t size);
     void (*release)(struct allocator *allocator, void *pointer);
+    /* Returns the block, or a copy in a better place; then it has freed the block. Only store_move_some() needs it. */
+    void *(*move)(struct allocator *allocator, void *pointer);
 };
 
 struct allocator allocator_of_c_library(void);

@@ -1,6 +1,6 @@
 /* The headroom: memory that a node needs beside its data. The backlog and the tombstones each get a share of
  * --max-memory, so that the process stays below 1.25 times this limit plus 25 MiB. The rest of the quarter is for the
- * headers of malloc, and for tombstones that cannot go yet: see client/throttle.h.
+ * holes of the heap, and for tombstones that cannot go yet: see client/throttle.h.
  *
  * CONFIG SET can change the limit at any time, so callers must not keep the results. */
 #ifndef KV_DATA_HEADROOM_H

@@ -6,7 +6,6 @@
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"
 #include "kv/server/loop.h"
-#include "kv/server/prefault.h"
 
 #define PERSISTENCE_PROGRESS_MS 1000u
 
@@ -16,16 +15,12 @@
 /* Time per turn for loading data. Clients get replies between turns. */
 #define PERSISTENCE_TURN_MS 1u
 
-/* Minimum size of the data files for which a thread prefaults memory. */
-#define PERSISTENCE_PREFAULT_BYTES (16u << 20)
-
 struct session;
 
 struct persistence {
     struct loop *loop; /* borrowed */
     struct file_disk disk;
     struct storage *storage; /* NULL = memory only; owned */
-    struct prefault prefault; /* used while much data is loaded */
     bool stopping; /* storage_stop was called */
     bool rewriting; /* the stop writes lost files again */
     bool incomplete; /* it could not: the process must not exit with status 0 */

@@ -13,7 +13,6 @@
 #include "kv/server/persistence.h"
 #include "kv/server/process.h"
 #include "kv/server/rdb_saver.h"
-#include "kv/server/slabs.h"
 #include "kv/server/systemd.h"
 
 struct server {
@@ -23,7 +22,7 @@ struct server {
     uv_idle_t busy; /* active while there is work: the loop does not wait */
     uv_signal_t signals[2];
     struct heap heap;
-    struct slabs slabs;
+    uint64_t compact_mono_ms; /* when the next step of a compaction is due */
     struct host host;
     struct http http;
     struct systemd systemd;

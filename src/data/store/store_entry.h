@@ -1,4 +1,4 @@
-/* An entry of the store: a record in memory, in one allocation that never moves.
+/* An entry of the store: a record in memory, in one allocation. Only store_move_some() moves it.
  *
  *     +-------+----------+----------+--------+-------------------+
  *     | stamp | last use | key size | origin | value size, flags | …

@@ -26,7 +26,7 @@ struct memory {
     uint64_t bytes;
 };
 
-/* The allocator may pack blocks of up to this size, in steps of 8 bytes. */
+/* Entries and pages of up to this size grow in steps of 8 bytes, and larger ones in steps of 16. */
 #define MEMORY_PACKED_BYTES 128u
 
 /* Returns what an entry or page of this size counts for, however it is allocated. malloc rounds up to a multiple of 16
@@ -36,7 +36,7 @@ static inline size_t memory_counted(size_t size)
     return (size + 7) / 16 * 16 + 8;
 }
 
-/* Returns how much to allocate for an entry or page. It gets all that the allocator would waste, so that more changes
+/* Returns how much to allocate for an entry or page. A larger one gets all that it counts for, so that more changes
  * fit in place. */
 static inline size_t memory_usable(size_t size)
 {
@@ -61,6 +61,11 @@ static inline void memory_free(struct memory *m, void *pointer, size_t size)
 {
     m->bytes -= size;
     allocator_free(m->allocator, pointer);
+}
+
+static inline void *memory_move(struct memory *m, void *pointer)
+{
+    return m->allocator->move(m->allocator, pointer);
 }
 
 /* What pages and the nodes above them begin with. */

@@ -306,3 +306,17 @@ void tree_remove(struct tree *t, struct tree_place *at)
     }
     tree_drop_useless_roots(t);
 }
+
+bool tree_move_page(struct tree *t, uint64_t *rank)
+{
+    struct tree_place at;
+    tree_at(t, *rank, &at);
+    *rank += at.page->node.count - at.slot;
+    for (unsigned depth = 0; depth < at.height; depth++) {
+        at.above[depth].node = memory_move(&t->forest->memory, at.above[depth].node);
+        link_node(t, &at, depth, &at.above[depth].node->node);
+    }
+    at.page = memory_move(&t->forest->memory, at.page);
+    link_node(t, &at, at.height, &at.page->node);
+    return !tree_is_last_page(&at);
+}

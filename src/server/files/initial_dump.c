@@ -249,7 +249,7 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
     bool converted =
         dump != NULL && aof_replay(aof, dump, o, log) &&
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
-    malloc_trim(0); /* the node keeps small keys in slabs, and would not use this memory again */
+    malloc_trim(0); /* the store has its own heap, and would not use this memory again */
     if (converted)
         converted = convert(d, (struct source){dump, REDIS_OF_AOF, aof->name}, o, log);
     else

@@ -11,9 +11,6 @@
 
 #define MIB (1024.0 * 1024.0)
 
-/* The records in so many bytes of a file take less than half of the memory that is prefaulted. */
-#define PREFAULT_READ_BYTES (PREFAULT_AHEAD_BYTES / 8)
-
 bool persistence_open(struct persistence *p, struct loop *l)
 {
     p->loop = l;
@@ -100,32 +97,14 @@ static void warn_of_memory(const struct persistence *p)
                   eviction_can_make_room(r, 0) ? "evicts keys" : "refuses writes");
 }
 
-static int read_on(struct persistence *p, struct moment now)
-{
-    bool first = p->storage->recovery.stage == RECOVERY_LIST;
-    uint64_t before = p->storage->recovery.bytes_read;
-    int outcome = node_recover(p->loop->node, now);
-    if (first && p->storage->recovery.bytes_total >= PERSISTENCE_PREFAULT_BYTES) {
-        prefault_begin(&p->prefault);
-        log_write(&p->loop->log, LOG_LEVEL_DEBUG, "reading the data directory with %s",
-                  p->prefault.running ? "two threads: one reads, one preallocates memory"
-                                      : "one thread");
-    }
-    if (p->storage->recovery.bytes_read / PREFAULT_READ_BYTES != before / PREFAULT_READ_BYTES)
-        prefault_ahead(&p->prefault, &p->loop->allocator);
-    return outcome;
-}
-
 bool persistence_load(struct persistence *p)
 {
     struct moment now = loop_now(p->loop);
     uint64_t end_ns = uv_hrtime() + PERSISTENCE_TURN_MS * UINT64_C(1000000);
     int outcome = 1;
     do
-        outcome = read_on(p, now);
+        outcome = node_recover(p->loop->node, now);
     while (outcome > 0 && p->storage->recovery.stage != RECOVERY_SEGMENT && uv_hrtime() < end_ns);
-    if (outcome <= 0)
-        prefault_end(&p->prefault);
     if (outcome < 0) {
         loop_log_notices(p->loop);
         log_write(&p->loop->log, LOG_LEVEL_ERROR, "%s", p->storage->reason);
@@ -174,7 +153,6 @@ bool persistence_close(struct persistence *p)
 {
     if (p->loop->options->data_dir[0] == '\0')
         return true;
-    prefault_end(&p->prefault); /* still runs if loading was interrupted */
     if (file_disk_is_busy(&p->disk))
         return false;
     if (p->storage != NULL)
