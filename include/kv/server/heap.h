@@ -47,8 +47,9 @@ struct heap {
     struct {
         uint64_t used_bytes, other_bytes; /* large blocks, and see heap_return_some() */
         uint64_t kept_bytes; /* spare memory that the last trim could not return */
-        uint64_t freed_bytes; /* since `discards` was set */
-        bool discards; /* the pages of a freed block go back to the kernel at once */
+        uint64_t
+            freed_bytes; /* of blocks that have kept their pages, and were probably not reused */
+        uint64_t last_bytes; /* of the block that was freed last */
         uint64_t discarded; /* blocks, since the last trim */
         uint64_t look_mono_ms, looks;
     } libc;

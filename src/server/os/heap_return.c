@@ -17,6 +17,9 @@
 #define HEAP_SPARE_BYTES     (4u << 20)
 #define HEAP_SPARE_BYTES_MAX (64u << 20)
 
+/* malloc can make blocks of one size differ by this much. */
+#define HEAP_ROUNDING_BYTES 16u
+
 #define HEAP_LOOK_MS       5000u
 #define HEAP_TRIM_DISCARDS 256u
 
@@ -64,26 +67,28 @@ static void heap_trim(struct heap *h)
 {
     malloc_trim(0);
     h->libc.kept_bytes = heap_spare_bytes(h);
-    h->libc.discarded = 0;
+    h->libc.discarded = h->libc.freed_bytes = 0;
 }
 
 void *heap_alloc_large(struct heap *h, size_t size)
 {
     heap_return_zones(h, 1 + size / HEAP_ZONE_BYTES); /* malloc cannot use them */
     void *block = malloc(size);
-    h->libc.used_bytes += malloc_usable_size(block);
+    size = malloc_usable_size(block);
+    h->libc.used_bytes += size;
+    if (size <= h->libc.last_bytes + HEAP_ROUNDING_BYTES)
+        h->libc.freed_bytes -= size < h->libc.freed_bytes ? size : h->libc.freed_bytes;
     return block;
 }
 
+/* The block keeps its pages while new blocks fit into the freed ones, or while the process is small enough. */
 void heap_free_large(struct heap *h, void *block)
 {
     size_t size = malloc_usable_size(block);
-    h->libc.freed_bytes += size;
-    if (h->libc.freed_bytes >= HEAP_ZONE_BYTES) {
-        h->libc.freed_bytes = 0;
-        h->libc.discards = heap_has_excess(h);
-    }
-    bool discards = h->libc.discards && size > HEAP_BLOCK_BYTES;
+    bool discards =
+        size > HEAP_BLOCK_BYTES && h->libc.freed_bytes > HEAP_SPARE_BYTES / 2 && heap_has_excess(h);
+    h->libc.freed_bytes += discards ? 0 : size;
+    h->libc.last_bytes = size;
     if (discards)
         heap_discard(bytes_of(block, size));
     h->libc.used_bytes -= size;
