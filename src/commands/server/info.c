@@ -190,14 +190,19 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
 }
 
-/* Every node accepts writes, so each is a master. The id names this run of the node, and the offset
+/* Every node accepts writes, so each is a master, except in a Redis Cluster. The id names this run of the node, and the offset
  * counts the bytes of the records that it has written. */
 static void tell_replication(const struct facts *f)
 {
-    fact_text(f, "role", "master");
-    fact_info(f, "connected_slaves", 0);
+    uint64_t offset = f->clients->replica->written_bytes;
+    if (f->is_sharded) {
+        offset = slots_tell_role(f);
+    } else {
+        fact_text(f, "role", "master");
+        fact_info(f, "connected_slaves", 0);
+    }
     fact_text(f, "master_replid", "%016" PRIx64 "%024d", f->clients->replica->origin, 0);
-    fact_info(f, "master_repl_offset", f->clients->replica->written_bytes);
+    fact_info(f, "master_repl_offset", offset);
 }
 
 static void tell_cpu(const struct facts *f)
@@ -270,15 +275,25 @@ static void tell_ignored(const struct facts *f)
 {
     char text[sizeof f->process.ignored_settings] = "";
     if (f->clients->replica->lacks_own_dump)
-        notice_join(text, sizeof text,
-                    "the dump of Redis is not loaded, because it could undo newer writes: use "
-                    "./kv-cli.sh import");
+        notice_join(text, sizeof text, PROBLEM_TABLE[PROBLEM_DUMP].line);
     if (f->process.credentials_invalid)
-        notice_join(text, sizeof text,
-                    "a changed file of passwords, users, certificates or shards cannot be used: "
-                    "see the log");
+        notice_join(text, sizeof text, PROBLEM_TABLE[PROBLEM_FILE].line);
     notice_join(text, sizeof text, f->process.ignored_settings);
     fact_text(f, "ignored_settings", "%s", text[0] == 0 ? "-" : text);
+}
+
+struct problem_lines {
+    const struct facts *facts;
+    unsigned count;
+};
+
+static void tell_problem(void *user, const struct problem *p, const struct problem_details *d)
+{
+    struct problem_lines *lines = user;
+    char field[32], text[PROBLEM_TEXT_BYTES];
+    snprintf(field, sizeof field, "problem%u", lines->count++);
+    problem_text(p->line[0] != 0 ? p->line : p->title, d, text, sizeof text);
+    fact_text(lines->facts, field, "%s", text);
 }
 
 static void tell_state(const struct facts *f)
@@ -288,11 +303,13 @@ static void tell_state(const struct facts *f)
     clients_state_reason(f->clients, reason);
     fact_text(f, "state", "%s", clients_state_name(clients_state(f->clients)));
     fact_text(f, "state_reason", "%s",
-              full && clients_are_welcome(f->clients)
-                  ? "the memory is full: writes that add data are refused (--max-memory)"
-                  : reason);
+              full && clients_are_welcome(f->clients) ? PROBLEM_TABLE[PROBLEM_MEMORY_FULL].line
+                                                      : reason);
     fact_text(f, "ready", "%s", yes_or_no(clients_are_welcome(f->clients)));
     tell_ignored(f);
+    if (!f->metrics && f->clients->host.problems != NULL)
+        f->clients->host.problems(f->clients->host.owner, tell_problem,
+                                  &(struct problem_lines){f, 0});
 }
 
 static void tell_peers(const struct facts *f)
@@ -429,6 +446,8 @@ static void tell_own(const struct facts *f)
     fact_text(f, "version", "%s", r->config.version);
     fact_text(f, "name", "%s", r->config.name);
     fact_text(f, "cluster", "%s", r->config.cluster);
+    if (r->config.realm != NULL)
+        fact_text(f, "realm", "%s", r->config.realm);
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
     fact_info(f, "clients", clients->session_count);
     fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");
@@ -496,6 +515,7 @@ void cmd_info(struct command_call *call)
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     struct facts f = facts_of(call->clients, call->now, &text, false);
+    f.call = call;
     f.is_sharded = call->session->is_sharded;
     f.of_leader_port = call->session->of_leader_port;
     for (size_t i = 0; i < SECTION_COUNT; i++) {

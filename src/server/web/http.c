@@ -38,26 +38,19 @@ static void respond_alive(struct loop *l, struct MHD_Connection *c, struct answe
     buffer_append_text(&a->text, "ok\n");
 }
 
+static bool has_argument(struct MHD_Connection *c, const char *name)
+{
+    const char *value;
+    return MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, name, strlen(name), &value,
+                                         NULL) == MHD_YES;
+}
+
 /* Returns true if the node is not ready, and the request asks for the reason. */
 static bool answer_readiness(struct MHD_Connection *c, struct answer *a, bool ready)
 {
-    const char *value;
     a->status = ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     buffer_append_text(&a->text, ready ? "ok\n" : "not ready\n");
-    return !ready && MHD_lookup_connection_value_n(c, MHD_GET_ARGUMENT_KIND, "verbose",
-                                                   strlen("verbose"), &value, NULL) == MHD_YES;
-}
-
-/* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
- * a load balancer would then have no node for reads and deletes. */
-static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
-{
-    const struct clients *clients = &l->node->clients;
-    char reason[NODE_REASON_BYTES];
-    if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
-        return;
-    buffer_printf(&a->text, "%s\n",
-                  l->stopping ? "this node is stopping" : clients_state_reason(clients, reason));
+    return !ready && has_argument(c, "verbose");
 }
 
 /* The reason names no nodes, because this path needs no password. */
@@ -67,7 +60,24 @@ static void respond_leader_ready(struct loop *l, struct MHD_Connection *c, struc
     if (!answer_readiness(c, a, leader_port_serves(&l->node->mesh) && !l->stopping))
         return;
     leader_port_describe(&l->node->mesh, loop_now(l), false, reason);
-    buffer_printf(&a->text, "%s\n", l->stopping ? "this node is stopping" : reason);
+    buffer_printf(&a->text, "%s\n", l->stopping ? PROBLEM_TABLE[PROBLEM_STOPPING].line : reason);
+}
+
+/* A full memory (--max-memory) is no reason to be not ready: it fills on all nodes at the same time, and
+ * a load balancer would then have no node for reads and deletes. */
+static void respond_ready(struct loop *l, struct MHD_Connection *c, struct answer *a)
+{
+    const struct clients *clients = &l->node->clients;
+    char reason[NODE_REASON_BYTES];
+    if (clients_are_welcome(clients) && has_argument(c, "leader")) {
+        respond_leader_ready(l, c, a);
+        return;
+    }
+    if (!answer_readiness(c, a, clients_are_welcome(clients) && !l->stopping))
+        return;
+    buffer_printf(&a->text, "%s\n",
+                  l->stopping ? PROBLEM_TABLE[PROBLEM_STOPPING].line
+                              : clients_state_reason(clients, reason));
 }
 
 /* A node that is joining may not know yet that other nodes have leader ports. */
@@ -369,5 +379,53 @@ void http_close(struct http *h)
     uv_close((uv_handle_t *)&h->timer, NULL);
     http_resume(h, UINT64_MAX);
     MHD_stop_daemon(h->daemon);
+    h->daemon = NULL;
+}
+
+/* --- before the event loop ------------------------------------------------------------------ */
+
+static enum MHD_Result on_early_request(void *progress, struct MHD_Connection *c, const char *name,
+                                        const char *method, const char *version, const char *upload,
+                                        size_t *upload_bytes, void **state)
+{
+    char step[PROGRESS_TEXT_BYTES], text[PROGRESS_TEXT_BYTES + 16] = "ok\n";
+    bool is_alive = strcmp(name, "/livez") == 0 && http_is_read(method);
+    (void)version;
+    (void)upload;
+    (void)state;
+    *upload_bytes = 0;
+    progress_describe(progress, step);
+    if (!is_alive)
+        snprintf(text, sizeof text, "not ready\n%s\n", step);
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_MUST_COPY);
+    if (response == NULL)
+        return MHD_NO;
+    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
+    enum MHD_Result queued =
+        MHD_queue_response(c, is_alive ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, response);
+    MHD_destroy_response(response);
+    return queued;
+}
+
+void http_open_early(struct http *h, const struct options *o, struct progress *progress)
+{
+    struct sockaddr_storage address;
+    if (o->http_port == 0)
+        return;
+    CHECK(socket_address(o->http_bind, o->http_port, &address) == 0);
+    int fd = listen_on(&address);
+    if (fd >= 0)
+        h->daemon = MHD_start_daemon(
+            MHD_USE_EPOLL_INTERNAL_THREAD | MHD_USE_ITC, o->http_port, NULL, NULL, on_early_request,
+            progress, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+            HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_CONNECTIONS_PER_IP,
+            MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
+}
+
+void http_close_early(struct http *h)
+{
+    if (h->daemon != NULL)
+        MHD_stop_daemon(h->daemon);
     h->daemon = NULL;
 }
