@@ -412,6 +412,8 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .publishes_to_all = o->publishes_to_all,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
+        .region = o->region,
+        .link_compression = o->link_compression,
         .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect
                                                                  : o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,

@@ -71,6 +71,10 @@ enum option_kind {
       "name of the cluster; nodes of other clusters are refused")                                  \
     X(REALM, "realm", NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                                  \
       "keeps clusters of one name apart; nodes of other realms are refused")                       \
+    X(REGION, "region", NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                               \
+      "name of this node's region or zone, for displays and warnings")                             \
+    X(LINK_COMPRESSION, "link-compression", CHOICE, 0, 0, OPTION_AT(link_compression), "auto",     \
+      "off|on|auto", "compress data for peers; auto: from 10 ms of round trip")                    \
     X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
       "file with the slots and nodes of all shards, for cluster clients")                          \
     X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \

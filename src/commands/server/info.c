@@ -448,6 +448,8 @@ static void tell_own(const struct facts *f)
     fact_text(f, "cluster", "%s", r->config.cluster);
     if (r->config.realm != NULL)
         fact_text(f, "realm", "%s", r->config.realm);
+    const char *region = clients->mesh->election.self.region;
+    fact_text(f, "region", "%s", region[0] != 0 ? region : "-");
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
     fact_info(f, "clients", clients->session_count);
     fact_number(f, "keys", store_live_count(r->store), "keys", "Keys");
