@@ -10,7 +10,7 @@ LITERAL = r'"(?:[^"\\\n]|\\.)*"'
 RUN = re.compile(rf"{LITERAL}(?:\s*(?:PRI\w+|[A-Z_]+)?\s*{LITERAL})*")
 SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c",
            "src/server/files/persistence.c", "src/server/files/backups.c", "src/server/files/rdb_saver.c",
-           "src/server/files/initial_backup.c", "src/server/files/file_disk.c", "src/server/files/directory.c"]
+           "src/transfer/load/initial_backup.c", "src/server/files/file_disk.c", "src/server/files/directory.c"]
 
 
 def steps():

@@ -1,8 +1,8 @@
 /* Any bytes as the commands of an append-only file of Redis. They are read and rewritten; the targets of sessions run them. */
 #include "input.h"
 
-#include "../../src/server/files/aof_forms.h"
-#include "../../src/server/files/aof_reader.h"
+#include "../../src/transfer/formats/aof_forms.h"
+#include "../../src/transfer/formats/aof_reader.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -7,8 +7,8 @@
 #include "kv/client/job.h"
 #include "kv/disk/segment.h"
 
-#include "kv/tools/exchange.h"
-#include "kv/tools/verify.h"
+#include "kv/transfer/exchange.h"
+#include "kv/transfer/verify.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "kv/commands/backup.h"
 #include "kv/data/parts.h"
 #include "kv/data/score.h"
-#include "kv/tools/exchange.h"
+#include "kv/transfer/exchange.h"
 
 #include <math.h>
 

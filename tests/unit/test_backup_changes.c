@@ -6,7 +6,7 @@
 #include "kv/client/job.h"
 #include "kv/client/session.h"
 #include "kv/commands/backup.h"
-#include "kv/tools/exchange.h"
+#include "kv/transfer/exchange.h"
 
 #include <errno.h>
 

@@ -1,7 +1,7 @@
 /* The health check, against a node played by a child process that answers one connection. */
 #include "unit.h"
 
-#include "kv/tools/healthcheck.h"
+#include "kv/server/healthcheck.h"
 
 #include <netinet/in.h>
 #include <signal.h>

@@ -1,5 +1,5 @@
 """The rooms: each folder of src and each subfolder uses only those that the README names, no two files need each
-other, and only options, server and tools touch the system. Every rule is also shown to find a fault that is planted."""
+other, and only options, server and transfer touch the system. Every rule is also shown to find a fault that is planted."""
 
 import json
 import pathlib
@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
 # These call nothing outside …
 PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node")
-ROOMS = PURE + ("options", "server", "tools")
+ROOMS = PURE + ("options", "server", "transfer")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h", "zstd.h"}
 PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "strchr", "strcmp", "strcspn",

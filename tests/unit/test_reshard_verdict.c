@@ -1,7 +1,7 @@
 /* What --reshard does with one key. */
 #include "unit.h"
 
-#include "kv/tools/reshard_verdict.h"
+#include "kv/transfer/reshard_verdict.h"
 
 #define NOW_MS 1000
 

@@ -1,8 +1,8 @@
 /* Opens, loads and closes the data directory. */
 #include "kv/server/persistence.h"
 
-#include "initial_backup.h"
 #include "kv/base/check.h"
+#include "kv/transfer/initial_backup.h"
 
 #include <errno.h>
 #include <inttypes.h>

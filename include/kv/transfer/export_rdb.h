@@ -1,0 +1,12 @@
+/* --export-rdb: converts a backup to a dump.rdb, which Redis from 6.2 on and Valkey load. */
+#ifndef KV_TRANSFER_EXPORT_RDB_H
+#define KV_TRANSFER_EXPORT_RDB_H
+
+#include <stdio.h>
+
+/* Converts a backup or snapshot, compressed or not, and writes the number of keys to `messages`. Keeps one key at a time
+ * in memory. Returns the exit status: 0, or 1 with the reason written to `messages`. The file then lacks its end, so no
+ * server loads it. repl_id: names the source of the data in the file; NULL = none. */
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id);
+
+#endif

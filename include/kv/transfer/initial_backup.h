@@ -1,0 +1,25 @@
+/* Readies a backup that an operator has put into the data directory, so that the storage can start
+ * from it.
+ *
+ * The storage starts from a plain backup that is alone with files of other kinds. So this unpacks a
+ * backup that was packed with zstd, copies one to which there is only a link, and removes the empty
+ * journal of a node that has never had any data. If the node has data, the backup is not used, and
+ * the log says so.
+ *
+ * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. So
+ * do append-only files. */
+#ifndef KV_TRANSFER_INITIAL_BACKUP_H
+#define KV_TRANSFER_INITIAL_BACKUP_H
+
+#include "kv/server/file_disk.h"
+#include "kv/server/progress.h"
+
+/* Temporary name of the readied backup. */
+#define INITIAL_BACKUP_NAME ".unpacking"
+
+/* Blocks until the backup is ready: must be called before the event loop runs. Returns false after
+ * logging why the node cannot start. No data is lost then. */
+bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log,
+                            struct progress *progress);
+
+#endif

@@ -1,0 +1,128 @@
+/* --export-rdb: converts a backup to a dump.rdb, one key at a time. */
+#include "kv/transfer/export_rdb.h"
+
+#include "export_keys.h"
+
+#include "kv/base/check.h"
+#include "kv/rdb/crc64.h"
+#include "kv/rdb/write.h"
+#include "kv/rdb/write_file.h"
+
+#include <inttypes.h>
+
+/* Redis does not start with a file that has keys in more databases than it has. */
+#define REDIS_DEFAULT_DATABASES 16u
+
+#define WARNED_KEY_BYTES 100u
+
+struct rdb_export {
+    struct exchange x; /* x.key is the key that was read last; x.buffer has unwritten output */
+    struct rdb_writer writer;
+    bool has_key; /* that is not written yet */
+    bool is_string; /* … and whose value is in x.string */
+    uint8_t database, greatest_database; /* of the keys that were written */
+    uint64_t keys, crc;
+};
+
+static int rdb_export_send(struct rdb_export *e, struct bytes bytes)
+{
+    if (bytes.size == 0)
+        return 0;
+    e->crc = crc64_add(e->crc, bytes.data, bytes.size);
+    return fwrite(bytes.data, bytes.size, 1, e->x.out) == 1 ? 0 : export_cannot_write(&e->x);
+}
+
+static int rdb_export_flush(struct rdb_export *e)
+{
+    struct buffer *b = &e->x.buffer;
+    int result =
+        buffer_failed(b) ? exchange_out_of_memory(&e->x) : rdb_export_send(e, buffer_bytes(b));
+    buffer_truncate(b, 0);
+    return result;
+}
+
+static int rdb_export_add(struct exchange *x, const struct record *rec, struct bytes value)
+{
+    struct rdb_export *e = container_of(x, struct rdb_export, x);
+    if (!e->has_key) {
+        buffer_truncate(&x->key, 0);
+        buffer_append(&x->key, rec->key);
+        rdb_writer_reset(&e->writer);
+    }
+    e->has_key = true;
+    e->is_string = !record_kinds[rec->kind].is_element;
+    if (!e->is_string)
+        rdb_writer_add(&e->writer, rec->kind, rec->part, value);
+    return 0;
+}
+
+static void warn_of_disputed_size(const struct rdb_export *e, struct bytes key)
+{
+    if (e->writer.stream.disputed_bytes == 0)
+        return;
+    fputs("simple-kv: the stream \"", e->x.messages);
+    for (size_t i = 0; i < key.size && i < WARNED_KEY_BYTES; i++)
+        fputc(key.data[i] >= ' ' && key.data[i] <= '~' ? key.data[i] : '?', e->x.messages);
+    fprintf(
+        e->x.messages,
+        "\" in database %u has a field or value of exactly %zu bytes. Redis 6.2 and 7.0 read it, "
+        "but Redis 8.8 and Valkey 9.1 misread this size in all older files; for them, delete the "
+        "entry and export again\n",
+        e->x.database, e->writer.stream.disputed_bytes);
+}
+
+static int rdb_export_end_key(struct exchange *x)
+{
+    struct rdb_export *e = container_of(x, struct rdb_export, x);
+    struct record key = {.key = buffer_bytes(&x->key), .expires_ms = x->expires_ms};
+    if (!e->has_key)
+        return 0;
+    e->has_key = false;
+    if (e->is_string)
+        rdb_writer_add(&e->writer, RECORD_KEY, bytes_of(NULL, 0), buffer_bytes(&x->string));
+    int type = rdb_writer_finish(&e->writer, RDB_WRITE_VERSION_6_2);
+    if (type < 0 || buffer_failed(&x->key))
+        return exchange_out_of_memory(x);
+    warn_of_disputed_size(e, key.key);
+    if (e->keys++ == 0 || x->database != e->database)
+        rdb_write_database(&x->buffer, x->database);
+    e->database = x->database;
+    if (e->database > e->greatest_database)
+        e->greatest_database = e->database;
+    rdb_write_key(&x->buffer, &key, (uint8_t)type);
+    buffer_append(&x->buffer, buffer_bytes(&e->writer.head));
+    int result = rdb_export_flush(e);
+    return result != 0 ? result : rdb_export_send(e, buffer_bytes(&e->writer.body));
+}
+
+static int rdb_export_all(struct rdb_export *e, const char *repl_id)
+{
+    static const struct export_format RDB = {.add = rdb_export_add, .end_key = rdb_export_end_key};
+    rdb_write_beginning(&e->x.buffer);
+    if (repl_id != NULL)
+        rdb_write_fact(&e->x.buffer, "repl-id", repl_id);
+    int result = export_keys(&e->x, &RDB);
+    if (result == 0)
+        result = rdb_export_flush(e);
+    if (result != 0)
+        return result;
+    rdb_write_end(&e->x.buffer, e->crc);
+    return rdb_export_flush(e);
+}
+
+int exchange_export_rdb(FILE *in, FILE *out, FILE *messages, const char *repl_id)
+{
+    struct rdb_export e = {.keys = 0};
+    exchange_begin(&e.x, in, out, messages);
+    rdb_writer_init(&e.writer, &e.x.allocator);
+    int result = rdb_export_all(&e, repl_id);
+    rdb_writer_close(&e.writer);
+    if (exchange_end(&e.x, result) != 0)
+        return 1;
+    if (e.greatest_database >= REDIS_DEFAULT_DATABASES)
+        fprintf(messages,
+                "simple-kv: the file has keys in database %u; start Redis with --databases %u\n",
+                e.greatest_database, e.greatest_database + 1u);
+    fprintf(messages, "%" PRIu64 " keys\n", e.keys);
+    return 0;
+}

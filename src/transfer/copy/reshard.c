@@ -1,0 +1,432 @@
+/* Checks that the shards are ready, finds the keys that are on another shard than the map says, and reports the result.
+ *
+ * It needs no old map: a key moves because of where it is. All requests go to leader ports, so a copy is as safe as any
+ * answered write before the old one is deleted. */
+#include "kv/transfer/reshard.h"
+
+#include "reshard_keys.h"
+
+#include "kv/client/access.h"
+#include "kv/options/escape.h"
+#include "kv/server/shards_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <time.h>
+
+#define MAP_BYTES_MAX           (1u << 20)
+#define CLOCK_DIFFERENCE_MS_MAX 5000u
+#define PROGRESS_S              10
+#define MESSAGE_BYTES           4096u
+
+struct reshard {
+    struct shard_map map;
+    struct reshard_node leaders[SHARDS_MAX];
+    struct reshard_counts counts;
+    enum reshard_step step;
+    struct allocator allocator;
+    FILE *out, *messages;
+    time_t progress_at;
+    /* The last reply to SCAN or HSCAN: for each key a size of 8 bytes, its name, and the index of its other shard. */
+    struct buffer page;
+    struct buffer names; /* struct bytes: the keys of `page` with one other shard */
+};
+
+/* Prints a line, which can hold texts of a node or of the map. Returns `status`. */
+__attribute__((format(printf, 3, 4))) static int complain(const struct reshard *r, int status,
+                                                          const char *format, ...)
+{
+    char text[MESSAGE_BYTES], shown[MESSAGE_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    escape_text(shown, sizeof shown, text, strlen(text), ESCAPE_TEXT);
+    fprintf(r->messages, "simple-kv: %s\n", shown);
+    return status;
+}
+
+static const char *advice_for(const char *reason)
+{
+    static const char *const ADVICE[][2] = {
+        {"NOAUTH", " (KV_PASSWORD_FILE names the file with the password)"},
+        {"NOPERM", " (KV_USER must name a user with all rights)"},
+        {"certificate required", " (KV_CERT names the certificate, and KV_CERT_KEY its key)"},
+        {"certificate is not valid", " (KV_CA names the authority that has signed it)"},
+        {"cluster support disabled",
+         " (the map must list leader ports, and each node needs --shards and --shard)"}};
+    for (size_t i = 0; i < sizeof ADVICE / sizeof *ADVICE; i++) {
+        if (strstr(reason, ADVICE[i][0]) != NULL)
+            return ADVICE[i][1];
+    }
+    return "";
+}
+
+/* Prints the failure of a connection, if there is one. Returns its status. */
+static int tell_failure(const struct reshard *r, const struct reshard_node *n)
+{
+    if (n->status == 0)
+        return 0;
+    return complain(r, n->status, "shard %s at %s: %s%s", n->shard, n->address.url, n->io.reason,
+                    advice_for(n->io.reason));
+}
+
+/* Returns the index of the shard, or map->shard_count. */
+static uint32_t shard_named(const struct shard_map *map, struct bytes name)
+{
+    uint32_t i = 0;
+    while (i < map->shard_count && !bytes_equal(name, bytes_text(map->shards[i].name)))
+        i++;
+    return i;
+}
+
+/* --- before the first write ------------------------------------------------------------------- */
+
+static int read_new_map(struct reshard *r, FILE *in)
+{
+    char error[SHARDS_FILE_ERROR_BYTES];
+    uint8_t *text = buffer_reserve(&r->page, MAP_BYTES_MAX);
+    if (text == NULL)
+        return complain(r, STATUS_FAILED, "out of memory");
+    size_t size = fread(text, 1, MAP_BYTES_MAX, in);
+    if (ferror(in) || size == MAP_BYTES_MAX)
+        return complain(r, STATUS_USAGE, "cannot read the map, or it has more than 1 MiB");
+    if (!shards_file_read(&r->map, bytes_of(text, size), NULL, error))
+        return complain(r, STATUS_USAGE, "the map is not valid: %s", error);
+    return 0;
+}
+
+/* If two names stood for one cluster, each key would be its own equal copy, and be deleted. */
+static int check_leader(const struct reshard *r, const struct reshard_node *n)
+{
+    struct bytes own = reshard_node_info(n, "shard"), others = reshard_node_info(n, "with_slots");
+    if (!bytes_equal(own, bytes_text(n->shard)))
+        return complain(r, STATUS_USAGE, "the map lists %s for shard %s, but its --shard is %.*s",
+                        n->address.url, n->shard, (int)own.size, own.data);
+    while (others.size > 0) {
+        struct bytes name = bytes_take_until(&others, ' ');
+        if (shard_named(&r->map, name) == r->map.shard_count)
+            return complain(r, STATUS_USAGE,
+                            "the map lacks shard %.*s, which has slots now; to empty that shard, "
+                            "list it with - as its slots",
+                            (int)name.size, name.data);
+    }
+    return 0;
+}
+
+static int connect_to_shard(struct reshard *r, uint32_t shard)
+{
+    const struct shard *s = &r->map.shards[shard];
+    struct reshard_node *n = &r->leaders[shard];
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        reshard_node_close(n);
+        reshard_node_open(n, &r->map, &r->map.nodes[s->first_node + i], &r->allocator);
+        if (tell_failure(r, n) == 0)
+            return check_leader(r, n);
+    }
+    return n->status;
+}
+
+/* On a shard whose clock is far ahead, copies would expire early. A slow answer cannot look like that. */
+static int check_clock(struct reshard *r, struct reshard_node *n)
+{
+    struct reshard_node *first = &r->leaders[0];
+    uint64_t before_ms = reshard_node_time_ms(first), own_ms = reshard_node_time_ms(n);
+    uint64_t after_ms = reshard_node_time_ms(first);
+    if (first->status != 0 || n->status != 0)
+        return tell_failure(r, n->status != 0 ? n : first);
+    if (own_ms + CLOCK_DIFFERENCE_MS_MAX >= before_ms &&
+        own_ms <= after_ms + CLOCK_DIFFERENCE_MS_MAX)
+        return 0;
+    return complain(r, STATUS_FAILED,
+                    "the clocks of the shards %s and %s differ by more than %u s, so keys could "
+                    "expire early; set the clocks",
+                    first->shard, n->shard, CLOCK_DIFFERENCE_MS_MAX / 1000);
+}
+
+/* Any node can become the leader. With an old map, it would let clients write to slots whose keys are gone. */
+static bool shard_runs_map(struct reshard *r, uint32_t shard)
+{
+    const struct shard *s = &r->map.shards[shard];
+    struct shard_node *nodes = &r->map.nodes[s->first_node];
+    uint64_t needed = UINT64_MAX, listed = 0;
+    bool all_run_it = true;
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        char address[ADDRESS_TEXT_BYTES];
+        uint32_t first = 0;
+        reshard_node_probe(&r->map, &nodes[i], &r->allocator);
+        while (nodes[first].run != nodes[i].run)
+            first++;
+        listed += first == i;
+        if (shard_node_answers(&nodes[i]) && !shard_node_disagrees(&r->map, &nodes[i]))
+            continue;
+        address_text(nodes[i].host, nodes[i].port, address);
+        complain(r, 0, "%s of shard %s %s", address, s->name,
+                 !shard_node_answers(&nodes[i])        ? "does not answer"
+                 : nodes[i].health == SHARD_NODE_WRONG ? "is no leader port of this shard"
+                                                       : "runs another map");
+        all_run_it = false;
+    }
+    bytes_parse_u64(reshard_node_info(&r->leaders[shard], "may_lead"), &needed);
+    if (all_run_it && listed < needed)
+        complain(r, 0,
+                 "shard %s has %" PRIu64 " nodes, but the map lists only %" PRIu64
+                 "; list all, or forget those that are gone",
+                 s->name, needed, listed);
+    return all_run_it && listed >= needed;
+}
+
+static int prepare(struct reshard *r)
+{
+    int status = 0;
+    bool is_ready = true;
+    for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++) {
+        status = connect_to_shard(r, i);
+        if (status == 0 && i > 0)
+            status = check_clock(r, &r->leaders[i]);
+    }
+    for (uint32_t i = 0; status == 0 && r->step != RESHARD_COPY && i < r->map.shard_count; i++)
+        is_ready = shard_runs_map(r, i) && is_ready;
+    return is_ready ? status
+                    : complain(r, STATUS_FAILED,
+                               "nothing was deleted; run this command again when every node runs "
+                               "the new map");
+}
+
+/* --- passes over a shard ---------------------------------------------------------------------- */
+
+/* In this order. Leftovers go first, because they would look like keys that must move. */
+enum pass {
+    PASS_LEFTOVERS, /* notes of keys that this shard does not get */
+    PASS_DELETED, /* the other notes: they show which keys have left the old shard since their copy */
+    PASS_KEYS
+};
+
+static uint8_t owner_of(const struct reshard *r, struct bytes key)
+{
+    return r->map.owners[shard_slot_of(key)];
+}
+
+/* Reads a key, or a key and its note, into r->page. Its other shard is `shard` itself for a leftover. */
+static void read_entry(struct reshard *r, uint32_t shard, enum pass pass)
+{
+    struct reshard_node *n = &r->leaders[shard];
+    struct bytes key = reshard_node_read(n, '$').text;
+    size_t before = buffer_size(&r->page);
+    uint8_t size[8], other = owner_of(r, key);
+    bool is_wanted =
+        (other == shard) == (pass == PASS_DELETED) && !bytes_equal(key, bytes_text(RESHARD_NOTES));
+    put_u64(size, key.size);
+    buffer_append(&r->page, bytes_of(size, sizeof size));
+    buffer_append(&r->page, key);
+    if (pass != PASS_KEYS) {
+        struct bytes note = reshard_node_read(n, '$').text;
+        size_t head = note.size < RESHARD_NOTE_HEAD_BYTES ? note.size : RESHARD_NOTE_HEAD_BYTES;
+        other = (uint8_t)shard_named(&r->map, bytes_after(note, head));
+        if (other == r->map.shard_count)
+            reshard_node_fail(n, STATUS_FAILED,
+                              "a move from a shard that the map lacks is not finished");
+        if (pass == PASS_LEFTOVERS)
+            other = (uint8_t)shard;
+    }
+    buffer_append(&r->page, bytes_of(&other, 1));
+    if (!is_wanted && !buffer_failed(&r->page))
+        buffer_truncate(&r->page, before);
+}
+
+/* Sets r->page, and advances the cursor. */
+static void read_page(struct reshard *r, uint32_t shard, enum pass pass, uint64_t *cursor)
+{
+    struct reshard_node *n = &r->leaders[shard];
+    uint8_t digits[BYTES_DIGITS_MAX];
+    reshard_node_ask(n, pass == PASS_KEYS ? "SCAN" : "HSCAN " RESHARD_NOTES, 3,
+                     (struct bytes[]){bytes_of(digits, bytes_print_u64(*cursor, digits)),
+                                      bytes_text("COUNT"), bytes_text("1000")});
+    reshard_node_read(n, '*');
+    if (!bytes_parse_u64(reshard_node_read(n, '$').text, cursor))
+        reshard_node_fail(n, STATUS_SERVER, "its answer to SCAN is not that of simple-kv");
+    buffer_truncate(&r->page, 0);
+    int64_t left = reshard_node_read(n, '*').number;
+    for (; left > 0 && n->status == 0; left -= pass == PASS_KEYS ? 1 : 2)
+        read_entry(r, shard, pass);
+    if (buffer_failed(&r->page))
+        reshard_node_fail(n, STATUS_FAILED, "this program is out of memory");
+}
+
+/* A shard that evicts could drop a copy after the old one is deleted, or the note that protects a key. */
+static int check_keeps_keys(const struct reshard *r, const struct reshard_node *n)
+{
+    struct bytes policy = reshard_node_info(n, "policy");
+    if (bytes_equal(policy, bytes_text("noeviction")))
+        return 0;
+    return complain(r, STATUS_FAILED,
+                    "shard %s could evict the keys that it gets (%.*s); send it CONFIG SET "
+                    "maxmemory-policy noeviction, and set its policy again after the move",
+                    n->shard, (int)policy.size, policy.data);
+}
+
+/* Handles the keys of r->page that have this other shard. Returns a status. */
+static int move_page(struct reshard *r, uint32_t shard, uint32_t other, enum pass pass)
+{
+    struct reshard_node *own = &r->leaders[shard], *theirs = &r->leaders[other];
+    struct reshard_move move = {.from = pass == PASS_KEYS ? own : theirs,
+                                .to = pass == PASS_KEYS ? theirs : own,
+                                .step = r->step,
+                                .only_missing = pass == PASS_DELETED,
+                                .counts = &r->counts,
+                                .report = r->out,
+                                .allocator = &r->allocator};
+    if (pass == PASS_LEFTOVERS)
+        move.from = NULL;
+    buffer_truncate(&r->names, 0);
+    for (struct bytes rest = buffer_bytes(&r->page); rest.size > 0;) {
+        struct bytes name = bytes_of(rest.data + 8, get_u64(rest.data));
+        if (name.data[name.size] == other)
+            buffer_append(&r->names, bytes_of(&name, sizeof name));
+        rest = bytes_after(rest, 8 + name.size + 1);
+    }
+    if (buffer_failed(&r->names))
+        return complain(r, STATUS_FAILED, "out of memory");
+    int status = move.from != NULL && buffer_size(&r->names) > 0 ? check_keeps_keys(r, move.to) : 0;
+    if (status != 0)
+        return status;
+    /* The buffer contains only struct bytes, so it is aligned. */
+    reshard_keys(&move, (const void *)buffer_bytes(&r->names).data,
+                 buffer_size(&r->names) / sizeof(struct bytes));
+    return tell_failure(r, own->status != 0 ? own : theirs);
+}
+
+static int pass_over(struct reshard *r, uint32_t shard, enum pass pass)
+{
+    uint64_t cursor = 0;
+    int status;
+    do {
+        read_page(r, shard, pass, &cursor);
+        status = tell_failure(r, &r->leaders[shard]);
+        for (uint32_t other = 0; status == 0 && other < r->map.shard_count; other++)
+            status = move_page(r, shard, other, pass);
+        if (time(NULL) >= r->progress_at) {
+            fprintf(r->messages, "At shard %s; keys copied: %" PRIu64 ", deleted: %" PRIu64 "\n",
+                    r->map.shards[shard].name, r->counts.copied, r->counts.deleted);
+            r->progress_at = time(NULL) + PROGRESS_S;
+        }
+    } while (status == 0 && cursor != 0);
+    return status;
+}
+
+static int move_all(struct reshard *r)
+{
+    r->progress_at = time(NULL) + PROGRESS_S;
+    for (enum pass pass = PASS_LEFTOVERS; pass <= PASS_KEYS; pass++) {
+        for (uint32_t shard = 0; shard < r->map.shard_count; shard++) {
+            int status = pass_over(r, shard, pass);
+            if (status != 0)
+                return complain(r, status,
+                                "stopped; no key is lost, and the command can run again");
+        }
+        if (r->counts.unfinished > 0)
+            return complain(r, STATUS_FAILED,
+                            "a move to another map has gone too far to be called off; finish that "
+                            "move first, with its map");
+    }
+    return 0;
+}
+
+/* --- the result ------------------------------------------------------------------------------- */
+
+static void print_count(const struct reshard *r, const char *what, uint64_t count)
+{
+    if (count > 0)
+        fprintf(r->out, "%s: %" PRIu64 "\n", what, count);
+}
+
+static int tell_result(const struct reshard *r)
+{
+    const struct reshard_counts *c = &r->counts;
+    print_count(r, "copies for another map, now deleted", c->called_off);
+    print_count(r, "keys copied", c->copied);
+    print_count(r, "keys that clients have written since their copy, now up to date", c->rewritten);
+    print_count(r, "keys deleted on their old shard", c->deleted);
+    fflush(r->out);
+    if (c->unequal > 0)
+        complain(r, 0,
+                 "clients have written on the new shard. Both copies of the "
+                 "listed keys are kept. Correct the new copies if needed, and run: reshard finish "
+                 "--keep-new");
+    if (c->busy > 0)
+        complain(r, 0, "clients are writing; stop the applications, and run this command again");
+    if (c->unequal + c->busy > 0)
+        return STATUS_FAILED;
+    fputs(r->step == RESHARD_COPY
+              ? "The copies are equal. Give every node the new map, and run: reshard finish\n"
+              : "Every key is on its shard. Start the applications.\n",
+          r->out);
+    return 0;
+}
+
+/* Takes the first password of the file, as kv-cli.sh does. */
+static int adopt_password(const struct reshard *r, const char *path)
+{
+    char line[ACCESS_PASSWORD_BYTES_MAX + sizeof "\r\n"];
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return complain(r, STATUS_USAGE, "KV_PASSWORD_FILE: cannot read %s: %s", path,
+                        strerror(errno));
+    while (fgets(line, sizeof line, file) != NULL) {
+        line[strcspn(line, "\r\n")] = '\0';
+        if (line[strspn(line, " \t")] != '\0' && strcmp(line, "none") != 0)
+            setenv("REDIS_PASSWORD", line, 0);
+    }
+    fclose(file);
+    return 0;
+}
+
+/* Lets the variables of kv-cli.sh stand in for those of upstream.h that are not set. So one advice is right for both. */
+static int adopt_variables(const struct reshard *r)
+{
+    static const char *const NAMES[][2] = {
+        {"KV_CA", "REDIS_CA"}, {"KV_CERT", "REDIS_CERT"}, {"KV_CERT_KEY", "REDIS_CERT_KEY"}};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++) {
+        const char *value = getenv(NAMES[i][0]);
+        if (value != NULL)
+            setenv(NAMES[i][1], value, 0);
+    }
+    const char *path = getenv("KV_PASSWORD_FILE");
+    bool has_file = path != NULL && path[0] != '\0' && strcmp(path, "none") != 0;
+    return has_file && getenv("REDIS_PASSWORD") == NULL ? adopt_password(r, path) : 0;
+}
+
+int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
+{
+    static const char *const STEPS[] = {
+        [RESHARD_COPY] = "copy", [RESHARD_FINISH] = "finish", [RESHARD_KEEP_NEW] = "keep-new"};
+    struct reshard *r = calloc(1, sizeof *r);
+    if (r == NULL) {
+        fputs("simple-kv: out of memory\n", messages);
+        return STATUS_FAILED;
+    }
+    r->out = out;
+    r->messages = messages;
+    r->allocator = allocator_of_c_library();
+    buffer_init(&r->page, &r->allocator);
+    buffer_init(&r->names, &r->allocator);
+    signal(SIGPIPE, SIG_IGN);
+    while (r->step < RESHARD_KEEP_NEW && strcmp(step, STEPS[r->step]) != 0)
+        r->step++;
+    int status = strcmp(step, STEPS[r->step]) == 0
+                     ? read_new_map(r, in)
+                     : complain(r, STATUS_USAGE, "--reshard takes copy, finish or keep-new");
+    status = status != 0 ? status : adopt_variables(r);
+    status = status != 0 ? status : prepare(r);
+    status = status != 0 ? status : move_all(r);
+    status = status != 0 ? status : tell_result(r);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++)
+        reshard_node_close(&r->leaders[i]);
+    buffer_close(&r->page);
+    buffer_close(&r->names);
+    free(r);
+    return status;
+}

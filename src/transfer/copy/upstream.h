@@ -1,0 +1,84 @@
+/* A connection of --fetch to a Redis, or of --reshard to a node, with or without TLS. It blocks, so only tools use it.
+ *
+ * A function that fails returns -1, and leaves a message in `reason`. */
+#ifndef KV_TRANSFER_COPY_UPSTREAM_H
+#define KV_TRANSFER_COPY_UPSTREAM_H
+
+#include "kv/base/buffer.h"
+
+#include <openssl/ssl.h>
+#include <stdio.h>
+
+#define UPSTREAM_TEXT_BYTES   1024u
+#define UPSTREAM_SILENCE_S    60
+#define UPSTREAM_NOT_PROTOCOL "the answer is not in the protocol of Redis"
+
+/* The exit statuses of kv-cli.sh. */
+enum { STATUS_FAILED = 1, STATUS_USAGE, STATUS_CONNECT, STATUS_SERVER };
+
+/* Where a Redis is, and how to log in. */
+struct upstream_address {
+    bool has_database; /* false = all databases are meant */
+    uint64_t database;
+    char url[UPSTREAM_TEXT_BYTES]; /* with the port, and without the login: for messages */
+    char host[UPSTREAM_TEXT_BYTES], port[8];
+    char user[UPSTREAM_TEXT_BYTES]; /* "" = the default user */
+    const char *password; /* "" = none. This and the files are borrowed from the environment */
+    const char *ca; /* NULL = no TLS */
+    const char *certificate; /* of the client; "" = none */
+    const char *key; /* of the certificate; can be the same file */
+};
+
+/* Begins zeroed, but for the two buffers, which the caller initializes and closes. */
+struct upstream {
+    BIO *in, *out; /* owned, and the same for a socket. out: NULL = requests are discarded */
+    struct buffer requests, replies;
+    size_t parsed; /* bytes of `replies` that belong to the last reply */
+    double timeout_s; /* for an answer while `is_known` is false */
+    bool
+        is_known; /* set by the caller: the server is a Redis, and may be silent for UPSTREAM_SILENCE_S */
+    char reason[2 * UPSTREAM_TEXT_BYTES];
+};
+
+struct upstream_reply {
+    uint8_t kind; /* the first byte */
+    int64_t number; /* of ':', or the size of '$' and '*' */
+    struct bytes text; /* borrowed until the next reply is read */
+};
+
+/* Returns KV_TIMEOUT, or its default. */
+double upstream_timeout_s(void);
+
+/* Reads redis://[USER:@]HOST[:PORT] or rediss://…, and the variables REDIS_PASSWORD, REDIS_CA, REDIS_CERT and
+ * REDIS_CERT_KEY.
+ * Sets only the `reason` of c. It does not repeat a wrong address, because a part of it may be a password. */
+int upstream_parse_address(struct upstream *c, const char *text, struct upstream_address *a);
+
+/* Connects, and verifies the server's certificate. Does not log in. */
+int upstream_connect(struct upstream *c, const struct upstream_address *a);
+
+/* Uses a connection that another program has made. requests: NULL = discard them. */
+int upstream_attach(struct upstream *c, FILE *replies, FILE *requests);
+
+void upstream_close(struct upstream *c);
+
+/* Queues a request. The words are copied. */
+void upstream_ask(struct upstream *c, size_t count, const struct bytes *words);
+
+/* Queues AUTH. False if the address has no login. */
+bool upstream_ask_login(struct upstream *c, const struct upstream_address *a);
+
+/* Sends the queued requests if it must wait, and reads one reply; of an array, only its size. */
+int upstream_read(struct upstream *c, struct upstream_reply *reply);
+
+/* For another protocol than that of Redis: sends `requests`, and reads a line with its end. */
+int upstream_read_first_line(struct upstream *c, struct bytes *line);
+
+/* Returns the value of a line of INFO; empty if there is none. */
+struct bytes upstream_info_text(struct bytes info, const char *field);
+
+/* Sets `reason`, and returns -1. */
+__attribute__((format(printf, 2, 3))) int upstream_fail(struct upstream *c, const char *format,
+                                                        ...);
+
+#endif

@@ -1,0 +1,28 @@
+/* What initial_backup.c does with the files of Redis in a data directory. */
+#ifndef KV_TRANSFER_LOAD_INITIAL_DUMP_H
+#define KV_TRANSFER_LOAD_INITIAL_DUMP_H
+
+#include "../formats/aof_list.h"
+#include "kv/transfer/initial_backup.h"
+
+#include <stdio.h>
+
+/* True for the name of an append-only file, or of the manifest in an appendonlydir. */
+bool initial_dump_is_aof_name(const char *name);
+
+/* True for the name of a dump or an append-only file that Redis has not finished. */
+bool initial_dump_is_unfinished(const char *name);
+
+/* Returns when Redis began to write the dump, in Unix seconds; 0 if the dump does not say. */
+int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator);
+
+/* Converts a dump.rdb to a synced backup with the name INITIAL_BACKUP_NAME. Returns false after logging why it cannot;
+ * the directory is unchanged then. */
+bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
+                          const struct options *o, struct progress *progress);
+
+/* The same for append-only files. */
+bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
+                              struct progress *progress);
+
+#endif
