@@ -3,11 +3,11 @@
 
 #include "kv/client/invalidations.h"
 #include "kv/client/job.h"
-#include "kv/client/line.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/resp.h"
 #include "kv/client/shard_map.h"
 #include "kv/client/transaction.h"
+#include "protocol/line.h"
 
 /* Longer input is a pipeline, or has a value so large that a cache miss matters little. */
 #define FIRST_KEY_BYTES_MAX 512u

@@ -2,9 +2,9 @@
 #include "session/session_internal.h"
 
 #include "kv/client/keys.h"
-#include "kv/client/line.h"
 #include "kv/client/resp.h"
 #include "kv/data/store.h"
+#include "protocol/line.h"
 
 #include <errno.h>
 

@@ -2,12 +2,12 @@
 #include "kv/options/options.h"
 
 #include "kv/options/escape.h"
-#include "kv/options/options_file.h"
-#include "kv/options/options_table.h"
-#include "kv/options/redis_settings.h"
 #include "kv/options/value.h"
 #include "kv/options/variables.h"
-#include "kv/options/written.h"
+#include "options_file.h"
+#include "options_table.h"
+#include "redis_settings.h"
+#include "written.h"
 
 #include <errno.h>
 #include <inttypes.h>

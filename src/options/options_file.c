@@ -1,5 +1,5 @@
 /* Passes a file to inih line by line. Counts the lines, because inih does not report them. */
-#include "kv/options/options_file.h"
+#include "options_file.h"
 
 #include "kv/options/value.h"
 #include "kv/options/variables.h"

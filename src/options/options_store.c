@@ -1,5 +1,5 @@
 /* Parses option values and stores them in struct options. */
-#include "kv/options/options_table.h"
+#include "options_table.h"
 
 #include "kv/options/value.h"
 

@@ -1,5 +1,5 @@
 /* The table of options, with look-up, suggestions and --help. */
-#include "kv/options/options_table.h"
+#include "options_table.h"
 
 #include <ctype.h>
 #include <string.h>

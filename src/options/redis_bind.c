@@ -1,5 +1,5 @@
 /* Chooses --bind among the addresses of Redis, and keeps the others. */
-#include "kv/options/redis_bind.h"
+#include "redis_bind.h"
 
 #include "kv/options/value.h"
 

@@ -1,7 +1,7 @@
 /* Tells the settings of Redis on a command line from our options. */
-#include "kv/options/redis_command.h"
+#include "redis_command.h"
 
-#include "kv/options/redis_table.h"
+#include "redis_table.h"
 
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 /* Splits a redis.conf into lines and words, with the quotes and escapes of Redis. */
-#include "kv/options/redis_conf.h"
+#include "redis_conf.h"
 
 #include "kv/options/value.h"
 

@@ -1,9 +1,9 @@
 /* Takes one setting of Redis after the other, and does what its row in the table says. */
-#include "kv/options/redis_settings.h"
+#include "redis_settings.h"
 
-#include "kv/options/redis_bind.h"
-#include "kv/options/redis_translation.h"
 #include "kv/options/value.h"
+#include "redis_bind.h"
+#include "redis_translation.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* The table of translations. It has the names of Redis 6.2 to 8.8 and Valkey 9.1. */
-#include "kv/options/redis_table.h"
+#include "redis_table.h"
 
 #include <strings.h>
 

@@ -1,5 +1,5 @@
 /* Decides on the settings of Redis that depend on each other: ports, TLS, the disk, the password. */
-#include "kv/options/redis_translation.h"
+#include "redis_translation.h"
 
 #include "kv/base/notice.h"
 #include "kv/options/value.h"

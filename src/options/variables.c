@@ -1,7 +1,7 @@
 /* Decides which variables stop the start, and describes those that the node ignores. */
 #include "kv/options/variables.h"
 
-#include "kv/options/options_table.h"
+#include "options_table.h"
 
 #include <ctype.h>
 #include <stdio.h>

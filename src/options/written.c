@@ -1,5 +1,5 @@
 /* Finds the value between blanks, quotes and a comment. */
-#include "kv/options/written.h"
+#include "written.h"
 
 #include <stdlib.h>
 #include <string.h>

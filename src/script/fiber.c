@@ -4,7 +4,7 @@
 #undef _FORTIFY_SOURCE
 #define _GNU_SOURCE /* MAP_ANONYMOUS, MAP_STACK */
 
-#include "kv/script/fiber.h"
+#include "fiber.h"
 
 #include "kv/base/allocator.h"
 

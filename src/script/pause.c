@@ -1,9 +1,9 @@
 /* Pauses a script that runs long, and lets its client wait. */
 #include "script_internal.h"
 
+#include "fiber.h"
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
-#include "kv/script/fiber.h"
 
 /* Instructions between two looks at the clock: less than a millisecond. */
 #define INSTRUCTIONS_PER_CHECK 100000

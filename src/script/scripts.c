@@ -1,9 +1,9 @@
 /* Runs scripts, pauses long ones, and answers the clients that sent them. */
 #include "script_internal.h"
 
+#include "fiber.h"
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
-#include "kv/script/fiber.h"
 
 /* After a script that has left so much garbage, it is collected at once. */
 #define GARBAGE_BYTES (16u << 20)

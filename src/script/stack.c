@@ -5,7 +5,7 @@
  * less than a pattern. This file adds the two limits that Lua 5.1 lacks. */
 #include "script_internal.h"
 
-#include "kv/script/fiber.h"
+#include "fiber.h"
 
 /* Lua's matcher calls itself for each wildcard, with about 100 bytes: 5 MiB for so many. */
 #define WILDCARDS_MAX 50000u

@@ -1,14 +1,24 @@
 /* Runs the event loop: start, turns, ticks, signals and shutdown. */
 #include "kv/server/server.h"
 
+#include "discover/discover.h"
+#include "files/backups.h"
+#include "files/persistence.h"
+#include "files/rdb_saver.h"
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/headroom.h"
+#include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "net/conn.h"
+#include "net/credentials.h"
 #include "net/dial.h"
 #include "net/listeners.h"
+#include "os/heap.h"
+#include "os/systemd.h"
+#include "process.h"
 #include "version.h"
+#include "web/http.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -42,6 +52,29 @@ _Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" 
 
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
+
+struct server {
+    struct loop loop;
+    uv_prepare_t turn; /* runs on_turn() before the loop waits */
+    uv_timer_t tick;
+    uv_idle_t busy; /* active while there is work: the loop does not wait */
+    uv_signal_t signals[2];
+    struct heap heap;
+    uint64_t compact_mono_ms; /* when the next step of a compaction is due */
+    struct host host;
+    struct http http;
+    struct systemd systemd;
+    struct persistence persistence;
+    struct periodic periodic;
+    struct rdb_saver saver;
+    struct credentials credentials;
+    struct discover discover;
+    uv_signal_t hangup; /* SIGHUP: read the credentials again */
+    bool has_warned_of_merging;
+    int status; /* exit status */
+    uint64_t stop_mono_ms; /* deadline of the shutdown */
+    char name[OPTIONS_TEXT_MAX];
+};
 
 /* --- a turn -------------------------------------------------------------------------------- */
 

@@ -5,8 +5,8 @@
  * environment. The file can also be a redis.conf; then the arguments are left out. */
 #include "input.h"
 
+#include "../../src/options/redis_conf.h"
 #include "kv/options/options.h"
-#include "kv/options/redis_conf.h"
 #include "kv/options/value.h"
 
 #include <errno.h>

@@ -3,10 +3,10 @@
 #include "pair.h"
 #include "unit.h"
 
+#include "../../src/commands/server/backup.h"
 #include "kv/base/check.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
-#include "kv/commands/backup.h"
 #include "kv/data/parts.h"
 #include "kv/data/score.h"
 #include "kv/transfer/exchange.h"

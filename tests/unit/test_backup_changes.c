@@ -3,9 +3,9 @@
 #include "stored.h"
 #include "unit.h"
 
+#include "../../src/commands/server/backup.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
-#include "kv/commands/backup.h"
 #include "kv/transfer/exchange.h"
 
 #include <errno.h>

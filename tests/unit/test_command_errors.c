@@ -1,7 +1,7 @@
 /* Replies that must hold whatever the input shows and whatever memory is there. */
 #include "client.h"
 
-#include "kv/client/line.h"
+#include "../../src/client/protocol/line.h"
 
 TEST(an_error_is_one_line_whatever_it_shows)
 {

@@ -1,8 +1,8 @@
 /* The stack of a fiber. */
 #include "unit.h"
 
+#include "../../src/script/fiber.h"
 #include "kv/base/allocator.h"
-#include "kv/script/fiber.h"
 
 static void note_frame(void *address)
 {

@@ -1,8 +1,8 @@
 /* The heap: blocks do not overlap and need no header, holes join, and drained zones become empty. */
 #include "unit.h"
 
+#include "../../src/server/os/heap.h"
 #include "kv/base/random.h"
-#include "kv/server/heap.h"
 
 #define ZONES  8u
 #define BLOCKS 4000u

@@ -1,7 +1,7 @@
 /* HTML: nothing in a text can become a tag or leave an attribute, and numbers have fitting units. */
 #include "unit.h"
 
-#include "kv/server/html.h"
+#include "../../src/server/web/html.h"
 
 /* Each call returns what the last one has printed; borrowed until the next one. */
 struct fixture {

@@ -2,8 +2,8 @@
 #include "failing_allocator.h"
 #include "unit.h"
 
+#include "../../src/client/protocol/line.h"
 #include "kv/base/random.h"
-#include "kv/client/line.h"
 
 #include <errno.h>
 

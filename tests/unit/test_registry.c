@@ -2,7 +2,7 @@
 #include "failing_allocator.h"
 #include "unit.h"
 
-#include "kv/server/registry.h"
+#include "../../src/server/discover/registry.h"
 
 #define OWN_LEASE 77
 

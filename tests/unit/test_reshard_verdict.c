@@ -1,7 +1,7 @@
 /* What --reshard does with one key. */
 #include "unit.h"
 
-#include "kv/transfer/reshard_verdict.h"
+#include "../../src/transfer/copy/reshard_verdict.h"
 
 #define NOW_MS 1000
 

@@ -2,7 +2,7 @@
 #include "pair.h"
 #include "unit.h"
 
-#include "kv/client/line.h"
+#include "../../src/client/protocol/line.h"
 #include "kv/client/session.h"
 
 static struct session *session_of(struct pair *p)

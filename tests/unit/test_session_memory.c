@@ -3,7 +3,7 @@
 #include "pair.h"
 #include "unit.h"
 
-#include "kv/client/line.h"
+#include "../../src/client/protocol/line.h"
 #include "kv/client/session.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* When a node that stands in for a Redis writes its dump.rdb, and how that went. kv/server/rdb_saver.h does the work.
+/* When a node that stands in for a Redis writes its dump.rdb, and how that went. server/files/rdb_saver.h does the work.
  *
  * One save runs at a time. Saves are numbered from 1, so that a caller can wait for one that begins after its request. */
 #ifndef KV_CLIENT_RDB_SAVES_H

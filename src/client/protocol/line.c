@@ -1,5 +1,5 @@
 /* Splits the line protocol into lines, words and quoted strings. */
-#include "kv/client/line.h"
+#include "line.h"
 
 #include <errno.h>
 

@@ -4,7 +4,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/decimal.h"
-#include "kv/client/line.h"
+#include "line.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* Parses RESP arrays and inline commands. */
 #include "kv/client/resp.h"
 
-#include "kv/client/line.h"
+#include "line.h"
 
 #include <errno.h>
 #include <stdio.h>

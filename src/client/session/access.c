@@ -1,11 +1,11 @@
 /* Reads the files of passwords and users, and checks logins and commands. */
 #include "kv/client/access.h"
 
+#include "../protocol/line.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/keys.h"
-#include "kv/client/line.h"
 #include "kv/data/replica.h"
 
 #include <openssl/crypto.h>

@@ -1,5 +1,5 @@
 /* BACKUP and RESTORE over a client's connection. */
-#include "kv/commands/backup.h"
+#include "backup.h"
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"

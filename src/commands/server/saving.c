@@ -1,9 +1,9 @@
 /* Commands for snapshots, dumps and backups. */
+#include "backup.h"
 #include "facts.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
-#include "kv/commands/backup.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"

@@ -2,9 +2,9 @@
  *
  * A dump.rdb has each key once, so no key is final before the backup has ended. The job gives a backup to a converter of
  * the host, and then passes the converter's answer on to the client. */
+#include "backup.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
-#include "kv/commands/backup.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 

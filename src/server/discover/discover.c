@@ -1,5 +1,5 @@
 /* Decides when to look up what, and reports failures. */
-#include "kv/server/discover.h"
+#include "discover.h"
 
 #include "../net/dial.h"
 #include "kv/base/check.h"

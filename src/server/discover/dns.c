@@ -1,5 +1,5 @@
 /* One c-ares channel for each look-up, so that a changed /etc/resolv.conf takes effect. */
-#include "kv/server/dns.h"
+#include "dns.h"
 
 #include "kv/base/check.h"
 

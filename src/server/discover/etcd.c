@@ -1,9 +1,9 @@
 /* libcurl's multi interface on the event loop. */
-#include "kv/server/etcd.h"
+#include "etcd.h"
 
+#include "../net/credentials.h"
 #include "kv/base/check.h"
 #include "kv/options/value.h"
-#include "kv/server/credentials.h"
 
 #include <errno.h>
 #include <stdio.h>

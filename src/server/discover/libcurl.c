@@ -1,5 +1,5 @@
 /* Finds the functions of libcurl with dlopen(). */
-#include "kv/server/libcurl.h"
+#include "libcurl.h"
 
 #include <dlfcn.h>
 #include <stdbool.h>

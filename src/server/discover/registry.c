@@ -1,6 +1,6 @@
 /* Requests and answers of etcd's JSON gateway. It writes keys and values in Base64, and numbers as
  * strings. */
-#include "kv/server/registry.h"
+#include "registry.h"
 
 #include "kv/base/base64.h"
 #include "kv/options/value.h"

@@ -1,5 +1,5 @@
 /* One uv_poll_t for each socket. */
-#include "kv/server/watch.h"
+#include "watch.h"
 
 #include "kv/base/check.h"
 

@@ -1,6 +1,6 @@
 /* Writes periodic backups, a part in each turn of the event loop. */
 #define _GNU_SOURCE /* timegm */
-#include "kv/server/backups.h"
+#include "backups.h"
 
 #include "kv/base/check.h"
 

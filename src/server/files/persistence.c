@@ -1,5 +1,5 @@
 /* Opens, loads and closes the data directory. */
-#include "kv/server/persistence.h"
+#include "persistence.h"
 
 #include "kv/base/check.h"
 #include "kv/transfer/initial_backup.h"

@@ -1,6 +1,6 @@
 /* Feeds the process that writes the node's dump.rdb, and notes its answer. */
 #define _GNU_SOURCE /* realpath */
-#include "kv/server/rdb_saver.h"
+#include "rdb_saver.h"
 
 #include "kv/disk/storage.h"
 #include "kv/server/converter.h"

@@ -1,5 +1,5 @@
 /* Reads the files, and lets them take effect. */
-#include "kv/server/credentials.h"
+#include "credentials.h"
 
 #include "../os/container.h"
 #include "conn.h"

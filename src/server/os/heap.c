@@ -7,7 +7,7 @@
  *
  * Both have at least two grains. The last two grains of a zone are marked as a block. */
 #define _GNU_SOURCE /* madvise, MAP_ANONYMOUS */
-#include "kv/server/heap.h"
+#include "heap.h"
 
 #include "kv/base/check.h"
 

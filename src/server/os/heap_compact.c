@@ -1,5 +1,5 @@
 /* Compaction: when it begins, which zones it drains, and how fast it goes. */
-#include "kv/server/heap.h"
+#include "heap.h"
 
 #include "kv/base/check.h"
 #include "kv/data/store.h"

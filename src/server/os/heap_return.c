@@ -1,6 +1,6 @@
 /* Returns free memory to the kernel: empty zones, and what malloc keeps of large blocks and of buffers. */
 #define _GNU_SOURCE /* madvise */
-#include "kv/server/heap.h"
+#include "heap.h"
 
 #include "kv/base/check.h"
 

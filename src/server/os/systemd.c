@@ -1,5 +1,5 @@
 /* Sends the node's state to systemd. */
-#include "kv/server/systemd.h"
+#include "systemd.h"
 
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"

@@ -1,12 +1,12 @@
 /* The condition of each problem. Its texts are in problems_table.h. */
 #include "diagnosis.h"
 
+#include "../net/credentials.h"
 #include "../os/ignored.h"
 #include "kv/client/shard_map.h"
 #include "kv/commands/leader_port.h"
 #include "kv/leader/election.h"
 #include "kv/leader/regions.h"
-#include "kv/server/credentials.h"
 #include "kv/server/view.h"
 
 #include <stdlib.h>

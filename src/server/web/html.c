@@ -1,5 +1,5 @@
 /* Escapes texts, and chooses units. */
-#include "kv/server/html.h"
+#include "html.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Serves HTTP with libmicrohttpd, in the node's event loop. */
-#include "kv/server/http.h"
+#include "http.h"
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"

@@ -2,7 +2,7 @@
 #ifndef KV_SERVER_PAGE_INTERNAL_H
 #define KV_SERVER_PAGE_INTERNAL_H
 
-#include "kv/server/html.h"
+#include "html.h"
 #include "kv/server/view.h"
 #include "page.h"
 

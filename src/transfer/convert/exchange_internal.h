@@ -4,11 +4,11 @@
 
 #include "../formats/flat_file.h"
 
+#include "../formats/new_backup.h"
 #include "kv/data/position.h"
 #include "kv/data/shown.h"
 #include "kv/data/type.h"
 #include "kv/transfer/exchange.h"
-#include "kv/transfer/new_backup.h"
 
 #include <jansson.h>
 

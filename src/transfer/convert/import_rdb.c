@@ -1,7 +1,7 @@
 /* Runs the conversion of a dump.rdb for the command line. */
-#include "kv/transfer/import_rdb.h"
+#include "import_rdb.h"
 
-#include "kv/transfer/redis_dump.h"
+#include "../formats/redis_dump.h"
 #include "kv/transfer/verify.h"
 
 #include <errno.h>

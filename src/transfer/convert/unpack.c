@@ -3,7 +3,7 @@
 #include "kv/transfer/unpack.h"
 
 #include "export_keys.h"
-#include "kv/transfer/import_rdb.h"
+#include "import_rdb.h"
 
 #include <errno.h>
 

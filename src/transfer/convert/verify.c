@@ -1,10 +1,10 @@
 /* Verifies a data directory by running the recovery on a replica without clients and peers. */
 #include "kv/transfer/verify.h"
 
+#include "import_rdb.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"
-#include "kv/transfer/import_rdb.h"
 
 #include <errno.h>
 #include <inttypes.h>

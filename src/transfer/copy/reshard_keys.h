@@ -2,8 +2,8 @@
 #ifndef KV_TRANSFER_COPY_RESHARD_KEYS_H
 #define KV_TRANSFER_COPY_RESHARD_KEYS_H
 
-#include "kv/transfer/reshard_verdict.h"
 #include "reshard_node.h"
+#include "reshard_verdict.h"
 
 /* The hash in which the new shard keeps its notes. Each field is the name of a key. Each value is:
  *

@@ -1,4 +1,4 @@
-#include "kv/transfer/reshard_verdict.h"
+#include "reshard_verdict.h"
 
 static bool exists(struct fingerprint f)
 {

@@ -6,7 +6,7 @@
 #define KV_TRANSFER_FORMATS_FLAT_FILE_H
 
 #include "kv/disk/flatten.h"
-#include "kv/transfer/segment_file.h"
+#include "segment_file.h"
 
 enum flat_pass { FLAT_FIRST, FLAT_SECOND, FLAT_CHANGED_KEYS };
 

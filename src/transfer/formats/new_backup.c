@@ -1,5 +1,5 @@
 /* Stamps records, and puts the header and the marks of a backup around them. */
-#include "kv/transfer/new_backup.h"
+#include "new_backup.h"
 
 #include "kv/data/position.h"
 #include "kv/disk/segment.h"

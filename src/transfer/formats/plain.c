@@ -1,5 +1,5 @@
 /* Reads backup files, compressed or not. */
-#include "kv/transfer/plain.h"
+#include "plain.h"
 
 #include "kv/base/bytes.h"
 #include "kv/base/check.h"

@@ -1,10 +1,10 @@
 /* Leads the records of a dump.rdb into a new backup. */
-#include "kv/transfer/redis_dump.h"
+#include "redis_dump.h"
 
 #include "kv/options/escape.h"
 #include "kv/rdb/read_file.h"
-#include "kv/transfer/new_backup.h"
-#include "kv/transfer/plain.h"
+#include "new_backup.h"
+#include "plain.h"
 
 #include <errno.h>
 #include <inttypes.h>

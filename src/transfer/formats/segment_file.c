@@ -1,5 +1,5 @@
 /* Feeds a file to a segment_reader. */
-#include "kv/transfer/segment_file.h"
+#include "segment_file.h"
 
 #include <errno.h>
 

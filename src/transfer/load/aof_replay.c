@@ -5,9 +5,9 @@
 #include "../formats/aof_reader.h"
 #include "aof_node.h"
 
+#include "../formats/redis_dump.h"
 #include "kv/options/escape.h"
 #include "kv/rdb/read_file.h"
-#include "kv/transfer/redis_dump.h"
 
 #include <errno.h>
 #include <inttypes.h>

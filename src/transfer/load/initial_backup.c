@@ -4,12 +4,12 @@
 
 #include "initial_dump.h"
 
+#include "../formats/segment_file.h"
 #include "kv/data/replica_log.h"
 #include "kv/disk/other_files.h"
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
 #include "kv/server/own_dump.h"
-#include "kv/transfer/segment_file.h"
 
 #include <dirent.h>
 #include <errno.h>

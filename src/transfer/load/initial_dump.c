@@ -6,11 +6,11 @@
 
 #include "aof_replay.h"
 
+#include "../formats/plain.h"
+#include "../formats/redis_dump.h"
 #include "kv/base/hash.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/rdb/read_file.h"
-#include "kv/transfer/plain.h"
-#include "kv/transfer/redis_dump.h"
 
 #include <errno.h>
 #include <fcntl.h>

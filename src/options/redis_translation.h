@@ -3,7 +3,7 @@
 #ifndef KV_OPTIONS_REDIS_TRANSLATION_H
 #define KV_OPTIONS_REDIS_TRANSLATION_H
 
-#include "kv/options/redis_table.h"
+#include "redis_table.h"
 
 #define REDIS_ORIGIN_BYTES 200
 

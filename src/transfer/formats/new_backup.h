@@ -1,6 +1,6 @@
 /* Writes a backup of keys that come from elsewhere, and so have no stamps yet. */
-#ifndef KV_TRANSFER_NEW_BACKUP_H
-#define KV_TRANSFER_NEW_BACKUP_H
+#ifndef KV_TRANSFER_FORMATS_NEW_BACKUP_H
+#define KV_TRANSFER_FORMATS_NEW_BACKUP_H
 
 #include "kv/base/buffer.h"
 #include "kv/data/record.h"

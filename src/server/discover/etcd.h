@@ -1,12 +1,12 @@
 /* Registers this node in etcd, and finds the others there. Sends the requests of registry.h over HTTP,
  * with libcurl. */
-#ifndef KV_SERVER_ETCD_H
-#define KV_SERVER_ETCD_H
+#ifndef KV_SERVER_DISCOVER_ETCD_H
+#define KV_SERVER_DISCOVER_ETCD_H
 
-#include "kv/server/libcurl.h"
-#include "kv/server/look_up.h"
-#include "kv/server/registry.h"
-#include "kv/server/watch.h"
+#include "libcurl.h"
+#include "look_up.h"
+#include "registry.h"
+#include "watch.h"
 
 /* Maximum time for one request. */
 #define ETCD_TIMEOUT_MS 5000L

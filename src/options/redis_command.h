@@ -7,7 +7,7 @@
 #ifndef KV_OPTIONS_REDIS_COMMAND_H
 #define KV_OPTIONS_REDIS_COMMAND_H
 
-#include "kv/options/redis_conf.h"
+#include "redis_conf.h"
 
 #include <stdbool.h>
 

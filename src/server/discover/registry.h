@@ -14,8 +14,8 @@
  *
  * If the authentication of etcd is off, it refuses the login. The round then goes on without a
  * token. */
-#ifndef KV_SERVER_REGISTRY_H
-#define KV_SERVER_REGISTRY_H
+#ifndef KV_SERVER_DISCOVER_REGISTRY_H
+#define KV_SERVER_DISCOVER_REGISTRY_H
 
 #include "kv/peer/members.h"
 

@@ -1,6 +1,6 @@
 /* The line protocol: splits bytes into lines and words. docs/reference/line-protocol.md specifies it. */
-#ifndef KV_CLIENT_LINE_H
-#define KV_CLIENT_LINE_H
+#ifndef KV_CLIENT_PROTOCOL_LINE_H
+#define KV_CLIENT_PROTOCOL_LINE_H
 
 #include "kv/base/buffer.h"
 

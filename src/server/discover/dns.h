@@ -1,10 +1,10 @@
 /* Finds peers in SRV records of DNS, with c-ares. These contain host names and ports, and the C library
  * cannot look them up. It looks up the host names: dial.h. */
-#ifndef KV_SERVER_DNS_H
-#define KV_SERVER_DNS_H
+#ifndef KV_SERVER_DISCOVER_DNS_H
+#define KV_SERVER_DISCOVER_DNS_H
 
-#include "kv/server/look_up.h"
-#include "kv/server/watch.h"
+#include "look_up.h"
+#include "watch.h"
 
 #include <sys/select.h> /* ares.h needs it */
 

@@ -6,8 +6,8 @@
  *
  * If the backup may have changes (dump.h), no key is final before the end mark. Then RESTORE keeps all entries in memory
  * until the end mark, and writes the keys in a second pass (flatten.h). */
-#ifndef KV_COMMANDS_BACKUP_H
-#define KV_COMMANDS_BACKUP_H
+#ifndef KV_COMMANDS_SERVER_BACKUP_H
+#define KV_COMMANDS_SERVER_BACKUP_H
 
 #include "kv/base/byte_queue.h"
 #include "kv/client/job.h"

@@ -1,7 +1,7 @@
 /* Tells systemd when the node is ready, and what it waits for. Does nothing unless systemd runs the
  * process as a service with Type=notify. */
-#ifndef KV_SERVER_SYSTEMD_H
-#define KV_SERVER_SYSTEMD_H
+#ifndef KV_SERVER_OS_SYSTEMD_H
+#define KV_SERVER_OS_SYSTEMD_H
 
 #include "kv/client/clients.h"
 

@@ -1,7 +1,7 @@
 /* libcurl, loaded when it is needed. Only --discover uses it, and it brings 17 more libraries. Loading them would
  * double the time that the program needs to start, also for every --healthcheck. */
-#ifndef KV_SERVER_LIBCURL_H
-#define KV_SERVER_LIBCURL_H
+#ifndef KV_SERVER_DISCOVER_LIBCURL_H
+#define KV_SERVER_DISCOVER_LIBCURL_H
 
 #include <curl/curl.h>
 

@@ -2,7 +2,7 @@
 #ifndef KV_OPTIONS_REDIS_TABLE_H
 #define KV_OPTIONS_REDIS_TABLE_H
 
-#include "kv/options/options_table.h"
+#include "options_table.h"
 
 enum redis_kind {
     REDIS_NO_EFFECT, /* text: why */

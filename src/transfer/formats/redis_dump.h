@@ -1,6 +1,6 @@
 /* Converts a dump.rdb, packed by zstd or gzip or not, to a backup, and explains what stands in the way. */
-#ifndef KV_TRANSFER_REDIS_DUMP_H
-#define KV_TRANSFER_REDIS_DUMP_H
+#ifndef KV_TRANSFER_FORMATS_REDIS_DUMP_H
+#define KV_TRANSFER_FORMATS_REDIS_DUMP_H
 
 #include "kv/base/allocator.h"
 

@@ -4,7 +4,7 @@
 #ifndef KV_OPTIONS_WRITTEN_H
 #define KV_OPTIONS_WRITTEN_H
 
-#include "kv/options/options_table.h"
+#include "options_table.h"
 
 /* Finds the value without the blanks and quotes around it, and without a comment after it. A
  * comment begins with a '#' after a blank.

@@ -4,8 +4,8 @@
 #ifndef KV_OPTIONS_REDIS_SETTINGS_H
 #define KV_OPTIONS_REDIS_SETTINGS_H
 
-#include "kv/options/options_table.h"
-#include "kv/options/redis_command.h"
+#include "options_table.h"
+#include "redis_command.h"
 
 #define REDIS_PORT 6379
 

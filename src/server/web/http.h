@@ -8,8 +8,8 @@
  * /livez and /readyz are open to everyone. The others need a user if the node has a password. Users from
  * other machines cannot log in as "default": HTTP is not encrypted, and that password is also the
  * secret of the peers. The answer to a wrong password is delayed, as for other clients. */
-#ifndef KV_SERVER_HTTP_H
-#define KV_SERVER_HTTP_H
+#ifndef KV_SERVER_WEB_HTTP_H
+#define KV_SERVER_WEB_HTTP_H
 
 #include "kv/server/loop.h"
 #include "kv/server/progress.h"

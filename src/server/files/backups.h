@@ -3,8 +3,8 @@
  *
  * Files are named simple-kv-NAME-YYYYMMDDTHHMMSSZ.backup, so that nodes can share a directory.
  * Until a file is complete and synced, its name has ".part" at the end. */
-#ifndef KV_SERVER_BACKUPS_H
-#define KV_SERVER_BACKUPS_H
+#ifndef KV_SERVER_FILES_BACKUPS_H
+#define KV_SERVER_FILES_BACKUPS_H
 
 #include "kv/base/moment.h"
 #include "kv/disk/dump_file.h"

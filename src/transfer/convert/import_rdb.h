@@ -1,6 +1,6 @@
 /* --import and --check for a dump.rdb of Redis or Valkey. */
-#ifndef KV_TRANSFER_IMPORT_RDB_H
-#define KV_TRANSFER_IMPORT_RDB_H
+#ifndef KV_TRANSFER_CONVERT_IMPORT_RDB_H
+#define KV_TRANSFER_CONVERT_IMPORT_RDB_H
 
 #include "kv/options/options.h"
 

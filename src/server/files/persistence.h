@@ -1,7 +1,7 @@
 /* Opens --data-dir, loads it into the node, and closes it. Without --data-dir, these functions do
  * nothing. */
-#ifndef KV_SERVER_PERSISTENCE_H
-#define KV_SERVER_PERSISTENCE_H
+#ifndef KV_SERVER_FILES_PERSISTENCE_H
+#define KV_SERVER_FILES_PERSISTENCE_H
 
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"

@@ -3,8 +3,8 @@
 #ifndef KV_OPTIONS_REDIS_BIND_H
 #define KV_OPTIONS_REDIS_BIND_H
 
-#include "kv/options/redis_conf.h"
-#include "kv/options/redis_translation.h"
+#include "redis_conf.h"
+#include "redis_translation.h"
 
 /* list: its words are the addresses. Returns 0 or -EINVAL. */
 int redis_bind_take(struct redis_translation *t, const struct redis_line *list);

@@ -2,8 +2,8 @@
  *
  * Two copies that differ do not show which one a client has changed. So the new shard keeps a *note* for each key that it
  * has got: what was copied. The notes are all the state of a move, so any run can continue an interrupted one. */
-#ifndef KV_TRANSFER_RESHARD_VERDICT_H
-#define KV_TRANSFER_RESHARD_VERDICT_H
+#ifndef KV_TRANSFER_COPY_RESHARD_VERDICT_H
+#define KV_TRANSFER_COPY_RESHARD_VERDICT_H
 
 #include <stdbool.h>
 #include <stdint.h>

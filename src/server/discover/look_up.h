@@ -1,6 +1,6 @@
 /* A look-up: one place where this node finds peers. It is a host name, SRV records, or etcd. */
-#ifndef KV_SERVER_LOOK_UP_H
-#define KV_SERVER_LOOK_UP_H
+#ifndef KV_SERVER_DISCOVER_LOOK_UP_H
+#define KV_SERVER_DISCOVER_LOOK_UP_H
 
 #include "kv/server/loop.h"
 

@@ -3,11 +3,11 @@
  *
  * The addresses that are found are dialled like those in --peers: see members_begin_list(). A member
  * stays one if DNS or etcd does not list it any more, or does not answer. */
-#ifndef KV_SERVER_DISCOVER_H
-#define KV_SERVER_DISCOVER_H
+#ifndef KV_SERVER_DISCOVER_DISCOVER_H
+#define KV_SERVER_DISCOVER_DISCOVER_H
 
-#include "kv/server/dns.h"
-#include "kv/server/etcd.h"
+#include "dns.h"
+#include "etcd.h"
 
 /* Pause between two look-ups: if all known peers are linked, and if some are not or none is known. */
 #define DISCOVER_MS         60000u

@@ -1,11 +1,11 @@
 /* Runs the saves of kv/client/rdb_saves.h: gives a backup to a converter, a part in each turn of the event loop. The
  * converter's process writes the dump.rdb, so clients never wait for this file. */
-#ifndef KV_SERVER_RDB_SAVER_H
-#define KV_SERVER_RDB_SAVER_H
+#ifndef KV_SERVER_FILES_RDB_SAVER_H
+#define KV_SERVER_FILES_RDB_SAVER_H
 
+#include "../process.h"
 #include "kv/disk/dump.h"
 #include "kv/server/file_disk.h"
-#include "kv/server/process.h"
 
 #define RDB_SAVER_ANSWER_BYTES 512u
 

@@ -1,7 +1,7 @@
 /* Watches the sockets of a library that does its own I/O, and wants to be called when there is some:
  * c-ares and libcurl. */
-#ifndef KV_SERVER_WATCH_H
-#define KV_SERVER_WATCH_H
+#ifndef KV_SERVER_DISCOVER_WATCH_H
+#define KV_SERVER_DISCOVER_WATCH_H
 
 #include "kv/server/loop.h"
 

@@ -1,6 +1,6 @@
 /* Reads a backup file, and decompresses it if it was compressed by zstd. */
-#ifndef KV_TRANSFER_PLAIN_H
-#define KV_TRANSFER_PLAIN_H
+#ifndef KV_TRANSFER_FORMATS_PLAIN_H
+#define KV_TRANSFER_FORMATS_PLAIN_H
 
 #include "kv/base/allocator.h"
 

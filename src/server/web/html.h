@@ -1,6 +1,6 @@
 /* Appends values to an HTML page: texts are escaped, and numbers have units. */
-#ifndef KV_SERVER_HTML_H
-#define KV_SERVER_HTML_H
+#ifndef KV_SERVER_WEB_HTML_H
+#define KV_SERVER_WEB_HTML_H
 
 #include "kv/base/buffer.h"
 

@@ -1,7 +1,7 @@
 /* The files that say what clients may do: password, users, certificates and shards. Reads them at the start, and
  * again when they change. */
-#ifndef KV_SERVER_CREDENTIALS_H
-#define KV_SERVER_CREDENTIALS_H
+#ifndef KV_SERVER_NET_CREDENTIALS_H
+#define KV_SERVER_NET_CREDENTIALS_H
 
 #include "kv/client/access.h"
 #include "kv/server/loop.h"

@@ -6,8 +6,8 @@
  *
  * Large blocks come from malloc, and never move: their holes consist of whole pages, which the kernel can take back.
  * Only one thread may use the heap. */
-#ifndef KV_SERVER_HEAP_H
-#define KV_SERVER_HEAP_H
+#ifndef KV_SERVER_OS_HEAP_H
+#define KV_SERVER_OS_HEAP_H
 
 #include "kv/base/allocator.h"
 #include "kv/base/bytes.h"

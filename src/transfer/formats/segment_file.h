@@ -1,11 +1,11 @@
 /* Reads a segment, snapshot or backup from a stream, packed by zstd or not, and checks that it is
  * whole. */
-#ifndef KV_TRANSFER_SEGMENT_FILE_H
-#define KV_TRANSFER_SEGMENT_FILE_H
+#ifndef KV_TRANSFER_FORMATS_SEGMENT_FILE_H
+#define KV_TRANSFER_FORMATS_SEGMENT_FILE_H
 
 #include "kv/base/buffer.h"
 #include "kv/disk/segment_reader.h"
-#include "kv/transfer/plain.h"
+#include "plain.h"
 
 struct segment_file {
     struct plain plain;
