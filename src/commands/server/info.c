@@ -190,14 +190,19 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
 }
 
-/* Every node accepts writes, so each is a master. The id names this run of the node, and the offset
+/* Every node accepts writes, so each is a master, except in a Redis Cluster. The id names this run of the node, and the offset
  * counts the bytes of the records that it has written. */
 static void tell_replication(const struct facts *f)
 {
-    fact_text(f, "role", "master");
-    fact_info(f, "connected_slaves", 0);
+    uint64_t offset = f->clients->replica->written_bytes;
+    if (f->is_sharded) {
+        offset = slots_tell_role(f);
+    } else {
+        fact_text(f, "role", "master");
+        fact_info(f, "connected_slaves", 0);
+    }
     fact_text(f, "master_replid", "%016" PRIx64 "%024d", f->clients->replica->origin, 0);
-    fact_info(f, "master_repl_offset", f->clients->replica->written_bytes);
+    fact_info(f, "master_repl_offset", offset);
 }
 
 static void tell_cpu(const struct facts *f)
@@ -441,6 +446,8 @@ static void tell_own(const struct facts *f)
     fact_text(f, "version", "%s", r->config.version);
     fact_text(f, "name", "%s", r->config.name);
     fact_text(f, "cluster", "%s", r->config.cluster);
+    if (r->config.realm != NULL)
+        fact_text(f, "realm", "%s", r->config.realm);
     const char *region = clients->mesh->election.self.region;
     fact_text(f, "region", "%s", region[0] != 0 ? region : "-");
     fact_info(f, "uptime_seconds", (f->now.mono_ms - r->started.mono_ms) / 1000);
@@ -510,6 +517,7 @@ void cmd_info(struct command_call *call)
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     struct facts f = facts_of(call->clients, call->now, &text, false);
+    f.call = call;
     f.is_sharded = call->session->is_sharded;
     f.of_leader_port = call->session->of_leader_port;
     for (size_t i = 0; i < SECTION_COUNT; i++) {
