@@ -749,13 +749,13 @@ note_voters() { # NODE, whose fields are in INFO: the name of the file says how 
 
 # Only for a node with --region: scripts from before that option expect one line for each node.
 describe_links() { # NODE, whose fields are in INFO
-    local line fields='^name=([^ ]+) .* region=([^ ]+) round_trip_ms=([0-9]+) compressed=([01]) '
+    local line pattern='^name=([^ ]+) .* region=([^ ]+) round_trip_ms=([0-9]+) compressed=([01]) '
     local -a ways=('' ' compressed')
-    fields+='sent_bytes=([0-9]+) received_bytes=([0-9]+) '
+    pattern+='sent_bytes=([0-9]+) received_bytes=([0-9]+) '
     [[ ${INFO[region]:--} != - ]] && ask "$1" PEERS || return 0
     echo "$1 is in region ${INFO[region]}"
     for line in "${ANSWER[@]}"; do
-        [[ $line =~ $fields ]] || continue
+        [[ $line =~ $pattern ]] || continue
         printf '  to %s (%s): round trip %s ms, sent %s KiB%s, received %s KiB\n' "${BASH_REMATCH[@]:1:3}" \
             "$((BASH_REMATCH[5] / 1024))" "${ways[BASH_REMATCH[4]]}" "$((BASH_REMATCH[6] / 1024))"
     done

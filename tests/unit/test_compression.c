@@ -103,6 +103,7 @@ FIXTURE_TEST(compression_keeps_the_order_while_frames_wait_for_the_store)
     e->f.node->replica.request.paused = true;
     put_write(e, 1, 100);
     compress_and_deliver(e);
+    peer_heartbeat(&e->f.x, NULL);
     put_write(e, 2, 100);
     deliver(e, buffer_size(&e->sender.out));
     assert_int_equal(merged(e), 0);
