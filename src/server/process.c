@@ -1,5 +1,5 @@
 /* Reads process data from the kernel and libuv, and measures turns. */
-#include "process.h"
+#include "kv/server/process.h"
 
 #include "kv/base/check.h"
 #include "kv/server/converter.h"

@@ -2,9 +2,9 @@
 #define _GNU_SOURCE /* posix_spawn_file_actions_addclosefrom_np, environ */
 #include "kv/server/converter.h"
 
-#include "../process.h"
 #include "kv/base/check.h"
 #include "kv/client/job.h"
+#include "kv/server/process.h"
 
 #include <errno.h>
 #include <signal.h>

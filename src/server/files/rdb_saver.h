@@ -3,9 +3,9 @@
 #ifndef KV_SERVER_FILES_RDB_SAVER_H
 #define KV_SERVER_FILES_RDB_SAVER_H
 
-#include "../process.h"
 #include "kv/disk/dump.h"
 #include "kv/server/file_disk.h"
+#include "kv/server/process.h"
 
 #define RDB_SAVER_ANSWER_BYTES 512u
 
