@@ -245,7 +245,7 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN, 1024},
-                 {SENDER_LIVE, FRAME_TUNNEL, 15 + TUNNEL_PIECE_BYTES},
+                 {SENDER_LIVE, FRAME_TUNNEL, 39 + TUNNEL_PIECE_BYTES},
                  {SENDER_LIVE, FRAME_SETTING, 13 + 2 * SETTING_TEXT_BYTES},
                  {RECEIVER_LIVE, FRAME_FREQUENCIES, 1u << 20}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
