@@ -41,7 +41,7 @@ void redis_note(struct redis_translation *t, const char *format, ...)
 void redis_ignore(struct redis_translation *t, const char *name, const char *why)
 {
     char sentence[NOTE_BYTES_MAX], *ignored = t->o->ignored;
-    snprintf(sentence, sizeof sentence, "Redis setting %s has no effect: %s", name, why);
+    snprintf(sentence, sizeof sentence, "Redis setting %.150s has no effect: %s", name, why);
     if (strstr(ignored, sentence) == NULL)
         notice_join(ignored, sizeof t->o->ignored, sentence);
 }
