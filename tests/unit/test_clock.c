@@ -313,6 +313,24 @@ TEST(stamps_of_others_do_not_move_though_they_came_after_the_leap)
     pair_close(&p);
 }
 
+TEST(node_that_started_ahead_moves_nothing_from_before_its_start)
+{
+    struct pair p;
+    pair_open(&p, 1);
+    pair_start_all(&p);
+    struct replica *r = &p.nodes[0].node->replica;
+    struct moment ahead = p.now;
+    ahead.wall_ms += HOUR_MS;
+    r->clock = (struct clock){0};
+    clock_begin(&r->clock, &r->notices, DRIFT_MS, ahead);
+    uint64_t wrong = clock_stamp(&r->clock, ahead), right = stamp_of_wall(p.now.wall_ms - 60000);
+    clock_stamp(&r->clock, p.now);
+    struct stamp_shift shift = shift_plan(r, p.now);
+    assert_true(stamp_shifted(&shift, right) == right);
+    assert_true(stamp_shifted(&shift, wrong) == wrong - stamp_of_wall(HOUR_MS));
+    pair_close(&p);
+}
+
 /* What another node wrote may have a stamp above those that moved back. */
 TEST(writes_after_a_shift_beat_all_that_is_there)
 {

@@ -33,6 +33,7 @@ struct clock {
     struct notices *notices; /* borrowed */
     uint64_t drift_max_ms; /* --max-clock-drift */
     struct moment started;
+    uint64_t suspect_ms; /* this clock has made no wrong stamp before this time; 0 = unknown */
     int64_t offset_ms; /* wall clock minus monotonic clock, when last checked */
     uint64_t steady_mono_ms; /* when the wall clock was last changed, or the node started */
     uint64_t doubt_mono_ms; /* until then, expired records are only hidden */

@@ -17,6 +17,7 @@ void clock_begin(struct clock *c, struct notices *notices, uint64_t drift_max_ms
     c->notices = notices;
     c->drift_max_ms = drift_max_ms;
     c->started = now;
+    c->suspect_ms = now.wall_ms;
     c->offset_ms = offset_of(now);
     c->steady_mono_ms = now.mono_ms;
 }
@@ -100,6 +101,8 @@ void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift
     c->doubt_mono_ms = c->started.mono_ms + CLOCK_DOUBT_MS;
     if (due->by == 0)
         c->due.after = greatest;
+    else
+        c->suspect_ms = 0;
     if (greatest_ms <= wall_ms + (uint64_t)clock_tolerance_ms(c))
         return;
     /* The lead shrinks while a node is down. The journal may know how large it was. */

@@ -12,12 +12,16 @@ static uint64_t shift_latest_stamp(const struct replica *r, struct moment now)
 
 /* Returns the greatest stamp that was not made ahead of time. When a clock jumps ahead, so do its
  * stamps: from due.after to at least due.after + lead. Those between the two came from other nodes
- * and are right, unless they are still in the future. */
+ * and are right, unless they are still in the future. So are those from before the start of a node
+ * that started with a wrong clock: its due.after is old, or 0. */
 static uint64_t last_right_stamp(const struct clock *c, uint64_t latest)
 {
-    CHECK(c->lead_ms > (uint64_t)clock_tolerance_ms(c)); /* a smaller lead counts as none */
-    uint64_t jump = stamp_of_wall(c->lead_ms - (uint64_t)clock_tolerance_ms(c));
-    return c->due.after + jump < latest ? c->due.after + jump : latest;
+    uint64_t tolerance_ms = (uint64_t)clock_tolerance_ms(c);
+    CHECK(c->lead_ms > tolerance_ms); /* a smaller lead counts as none */
+    uint64_t jump = stamp_of_wall(c->lead_ms - tolerance_ms);
+    uint64_t start_ms = c->suspect_ms > tolerance_ms ? c->suspect_ms - tolerance_ms : 0;
+    uint64_t last = stamp_greater(c->due.after + jump, stamp_of_wall(start_ms));
+    return last < latest ? last : latest;
 }
 
 /* `floor` keeps moved stamps above all that this node had merged before it made them. Otherwise
@@ -82,7 +86,7 @@ uint64_t shift_apply(struct replica *r, struct moment now, const struct stamp_sh
     /* Stamps that were right stay where they are, which can be above the moved ones. */
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++)
         stamp_observe(&r->clock.stamps, store_partition_stamp_max(r->store, p));
-    r->clock.lead_ms = 0;
+    r->clock.lead_ms = r->clock.suspect_ms = 0;
     uint64_t start = clock_stamp(&r->clock, now);
     r->clock.due = (struct stamp_shift){.after = start};
     r->clock.done = *shift;
