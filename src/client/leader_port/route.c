@@ -347,6 +347,12 @@ static bool awaits_commit(const struct route_batch *b, const struct oplog *log)
     return !is_settled(b) && b->claim.written > log->merged.stamp;
 }
 
+/* The follower ends the connections whose replies it holds in a stall. It does not know of those that have not left yet. */
+static bool has_unsent_tail(const struct route *r, const struct oplog *log)
+{
+    return r->tunnel != NULL && r->tunnel->condition.stamp > log->merged.stamp;
+}
+
 /* Ends the sessions of a time in which this node has led. If nothing can be committed any more, also ends those that may
  * have seen the tail, also by a WATCH. */
 static void abandon_all(struct clients *clients, bool stalls)
@@ -355,7 +361,8 @@ static void abandon_all(struct clients *clients, bool stalls)
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
-                             is_in_command(r->session) || r->session->transaction != NULL;
+                             has_unsent_tail(r, log) || is_in_command(r->session) ||
+                             r->session->transaction != NULL;
         if (r->state == ROUTE_LED &&
             (r->began != clients->mesh->election.began || (stalls && has_seen_tail)))
             route_abandon(r);
