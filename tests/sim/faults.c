@@ -89,6 +89,10 @@ static void set_up_node(struct sim *s, struct sim_node *n)
     if (has(s, FAULT_JOIN) && pick(s, 4) == 0)
         n->peers = 1u << ((n->index + 1) % s->size); /* the mesh has to find the rest */
     n->keeps_disk = has(s, FAULT_DISK) && pick(s, 2) == 0;
+    if (s->plan.story == STORY_PART) {
+        n->keeps_disk = n->index == 0;
+        n->restart_ms = n->index == 0 ? 0 : 10000; /* or when the story says */
+    }
     n->config.keeps_disk = n->keeps_disk;
     if (has(s, FAULT_SKEW)) {
         n->clock.offset_ms = (int64_t)pick(s, 4000) - 2000;

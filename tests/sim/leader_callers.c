@@ -130,6 +130,8 @@ static void take_reply(struct sim *s, struct sim_node *n, struct caller *c, cons
         sim_fail(s, 30, "%s answers request %u in a minority", n->name, number);
     c->answered_ms = s->now_ms;
     history_answer(s, number, text);
+    for (uint32_t i = 0; i < c->waiting_count; i++)
+        history_follows(&s->leader->history, c->waiting[i], number);
 }
 
 static void read_replies(struct sim *s, struct sim_node *n, struct caller *c)

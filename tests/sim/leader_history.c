@@ -90,6 +90,18 @@ void history_no_answer(struct sim *s, uint32_t number, enum request_state state)
     check_may_run(s, number);
 }
 
+static void raise_floor(const struct history *h, uint32_t *floor, const struct request *answered)
+{
+    uint32_t shown =
+        answered->after != NULL ? answered->place : h->requests[answered->parent].place;
+    *floor = shown > *floor ? shown : *floor;
+}
+
+void history_follows(struct history *h, uint32_t number, uint32_t answered)
+{
+    raise_floor(h, &h->requests[number].floor, &h->requests[answered]);
+}
+
 void history_answer(struct sim *s, uint32_t number, const char *text)
 {
     struct history *h = &s->leader->history;
@@ -101,8 +113,7 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
     history_count(s, number);
     if (s->leader->excused || r->place == 0)
         return;
-    uint32_t shown = r->after != NULL ? r->place : h->requests[r->parent].place;
-    h->floor = shown > h->floor ? shown : h->floor;
+    raise_floor(h, &h->floor, r);
     const struct request *before = &h->requests[h->answered];
     if (r->reign > before->reign && r->clock_ms < before->clock_ms &&
         h->answered > h->clocks_since && !plan_has(&s->plan, FAULT_CLOCK))

@@ -1,4 +1,4 @@
-/* The state of a run with a leader port. Private to leader*.c and operator*.c. */
+/* The state of a run with a leader port. Private to leader*.c, operator*.c and round_trip_stories.c. */
 #ifndef LEADER_INTERNAL_H
 #define LEADER_INTERNAL_H
 
@@ -7,14 +7,15 @@
 #include "leader_model.h"
 #include "parts.h"
 
-#define CALLERS_MAX    2u /* of a node */
-#define IDS_MAX        64u /* that are remembered of a node */
-#define OPERATOR_SEEDS 50u /* of so many seeds, the first ones tell the stories of the operator */
-#define PIPELINE_MAX   3u
-#define REQUESTS_MAX   20000u
-#define PLACES_MAX     (4 * REQUESTS_MAX) /* a command that waits can run several times */
-#define FAULT_BIT(of)  (1u << FAULT_##of)
-#define KIND_BIT(of)   (1u << REQUEST_##of)
+#define CALLERS_MAX     2u /* of a node */
+#define IDS_MAX         64u /* that are remembered of a node */
+#define OPERATOR_SEEDS  50u /* of so many seeds, the first ones tell the stories of the operator */
+#define ROUND_TRIP_SEED 16u /* those of one round trip begin here */
+#define PIPELINE_MAX    3u
+#define REQUESTS_MAX    20000u
+#define PLACES_MAX      (4 * REQUESTS_MAX) /* a command that waits can run several times */
+#define FAULT_BIT(of)   (1u << FAULT_##of)
+#define KIND_BIT(of)    (1u << REQUEST_##of)
 
 /* What a request stores or publishes is its *tag*: its number plus TAG_FIRST. */
 #define TAG_FIRST 1000000u
@@ -63,7 +64,8 @@ struct request {
     uint32_t reign; /* the first place since its node has begun to lead */
     uint32_t parent;
     uint64_t clock_ms; /* by its leader, when it ran */
-    uint32_t floor; /* the place of the last write that replies had shown when it was sent */
+    uint32_t
+        floor; /* the place of the last write that replies had shown when it was sent, or that its own connection got before it */
     bool hides_tail; /* it ran while too many disks were full */
     struct model *after; /* owned; NULL = it has not written */
     uint32_t skipped_by; /* a later request that counts, and has not seen it; 0 = none */
@@ -182,6 +184,12 @@ static inline uint32_t leader_member_count(const struct sim *s)
     return (uint32_t)__builtin_popcount(s->leader->members);
 }
 
+/* Returns the member so many places after n. */
+static inline struct sim_node *after(struct sim *s, const struct sim_node *n, uint32_t places)
+{
+    return &s->nodes[(n->index + places) % leader_member_count(s)];
+}
+
 /* All names of a node begin with its first one: node3, node3.2 */
 static inline uint32_t leader_index_of(const char *name)
 {
@@ -223,6 +231,8 @@ void history_open(struct sim *s);
 void history_close(struct history *h);
 void history_started(struct sim *s, struct sim_node *n);
 void history_answer(struct sim *s, uint32_t number, const char *text);
+/* The request is behind an answered one on its connection, and must see what that one has shown. */
+void history_follows(struct history *h, uint32_t number, uint32_t answered);
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state);
 /* A client has seen a write or a message of the request. */
 void history_count(struct sim *s, uint32_t number);
@@ -332,11 +342,18 @@ void operator_act(struct sim *s);
 const struct operator_story *operator_story_of(const struct sim_plan *plan);
 void operator_tell_story(struct sim *s, const struct operator_story *story);
 
+/* round_trip_stories.c */
+/* Returns NULL behind the last one. */
+const struct operator_story *round_trip_story_at(uint64_t place);
+
 /* leader_stories.c */
 /* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
 const struct leader_story *leader_story_of(const struct sim_plan *plan);
 void leader_tell_story(struct sim *s);
 /* but: may be NULL. */
 void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but);
+void leader_isolate(struct sim *s, struct sim_node *n);
+void leader_hush(struct sim *s);
+void leader_ask(struct sim *s, struct sim_node *n, const char *form);
 
 #endif

@@ -107,7 +107,7 @@ static void sever(struct sim *s, struct sim_node *a, struct sim_node *b)
     network_reset(s, a->index, b->index);
 }
 
-static void isolate(struct sim *s, struct sim_node *n)
+void leader_isolate(struct sim *s, struct sim_node *n)
 {
     sim_tell(s, "network: %s loses all connections", n->name);
     for (uint32_t i = 0; i < s->size; i++) {
@@ -123,14 +123,14 @@ static struct sim_node *first_other(struct sim *s, const struct sim_node *leader
 }
 
 /* The clients of the leader ports send nothing more, until the story ends. */
-static void hush(struct sim *s)
+void leader_hush(struct sim *s)
 {
     s->leader->kinds = 0;
     callers_pass(s, 400);
 }
 
 /* A client of the node sends this request, in a turn of its own. */
-static void ask(struct sim *s, struct sim_node *n, const char *form)
+void leader_ask(struct sim *s, struct sim_node *n, const char *form)
 {
     struct caller *c = &s->leader->nodes[n->index].callers[0];
     s->leader->form = form;
@@ -194,17 +194,17 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
     callers_pass(s, 1 + leader_draw(s, 300));
     if (leader_draw(s, 3) ==
         0) { /* the followers answer the round long before they have the entry */
-        hush(s);
+        leader_hush(s);
         for (uint32_t i = 0; i < s->size; i++)
             s->bytes_per_s[leader->index][i] = LINK_FRAME_BYTES * 5 / 4;
-        ask(s, leader, "PAD");
+        leader_ask(s, leader, "PAD");
     }
     callers_await(s, write_is_answered, 1000);
-    isolate(s, leader);
+    leader_isolate(s, leader);
     s->leader->kinds = s->leader->kinds_drawn;
     struct sim_node *next = await_successor(s, leader_draw(s, 2) == 0 ? 10 : 400);
     if (next != NULL && leader_draw(s, 2) == 0)
-        isolate(s, next);
+        leader_isolate(s, next);
     await_successor(s, 1000);
 }
 
@@ -212,7 +212,7 @@ static void tell_heir(struct sim *s, struct sim_node *leader)
 static void tell_minority(struct sim *s, struct sim_node *leader)
 {
     struct sim_node *follower = another(s, leader);
-    hush(s);
+    leader_hush(s);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
         block(s, leader, n, n != leader && n != follower);
@@ -224,14 +224,14 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
         local_write(s, leader);
         backlog_skip(backlog, backlog->last);
     }
-    ask(s, leader, "TRANSFER a0 a1 #");
-    ask(s, leader, "XADD events MAXLEN 4 * n #");
+    leader_ask(s, leader, "TRANSFER a0 a1 #");
+    leader_ask(s, leader, "XADD events MAXLEN 4 * n #");
     if (leader_draw(s, 4) == 0 && leader_is_awake(s, leader))
         local_read(s, leader);
     callers_pass(s, 20);
     if (leader_is_awake(s, follower))
         local_read(s, follower);
-    isolate(s, leader);
+    leader_isolate(s, leader);
     s->leader->kinds = s->leader->kinds_drawn;
     await_successor(s, 300);
 }
@@ -239,28 +239,28 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
 /* Rule 5: the local port takes back a write that a WATCH has seen. The commit then merges it again. */
 static void tell_watch(struct sim *s, struct sim_node *leader)
 {
-    hush(s);
-    ask(s, leader, "SET value #");
-    ask(s, leader, "WATCH value");
+    leader_hush(s);
+    leader_ask(s, leader, "SET value #");
+    leader_ask(s, leader, "WATCH value");
     if (leader_is_awake(s, leader))
         local_read(s, leader);
     callers_pass(s, 100);
-    ask(s, leader, "MULTI;SET value #;EXEC");
+    leader_ask(s, leader, "MULTI;SET value #;EXEC");
 }
 
 /* Rule 5: the leader writes a snapshot while it has a tail that never counts, and crashes. */
 static void tell_snapshot(struct sim *s, struct sim_node *leader)
 {
-    hush(s);
+    leader_hush(s);
     leader_cut_off(s, leader, NULL);
     if (leader_draw(s, 2) == 0)
-        ask(s, leader, "SET value #");
+        leader_ask(s, leader, "SET value #");
     if (leader->disk.storage != NULL)
         leader->disk.storage->snapshot.wanted = true;
     callers_await(s, snapshot_is_written, 500);
-    ask(s, leader, "SET value #");
+    leader_ask(s, leader, "SET value #");
     callers_pass(s, 600);
-    isolate(s, leader);
+    leader_isolate(s, leader);
     crash(s, leader, 0);
     s->leader->kinds = s->leader->kinds_drawn;
     await_successor(s, 500);
@@ -274,21 +274,21 @@ static void tell_figure_8(struct sim *s, struct sim_node *a)
     struct sim_node *b = &s->nodes[2], *c = first_other(s, a);
     if (s->size != 3 || a == b)
         return;
-    hush(s);
+    leader_hush(s);
     leader_cut_off(s, a, NULL);
-    ask(s, a, "SET value #");
-    ask(s, a, "PAD");
-    ask(s, a, "PAD");
-    isolate(s, a);
+    leader_ask(s, a, "SET value #");
+    leader_ask(s, a, "PAD");
+    leader_ask(s, a, "PAD");
+    leader_isolate(s, a);
     callers_await(s, has_successor, ELECTION_MS);
-    isolate(s, c); /* the first entry of the second term is only there */
+    leader_isolate(s, c); /* the first entry of the second term is only there */
     block(s, a, b, false);
     s->bytes_per_s[a->index][b->index] = LINK_FRAME_BYTES;
     callers_await(s, has_successor, ELECTION_MS);
     callers_pass(s, 1500);
     if (leader_is_awake(s, a))
         local_read(s, a);
-    isolate(s, a);
+    leader_isolate(s, a);
     block(s, b, c, false);
     s->leader->kinds = s->leader->kinds_drawn;
     await_successor(s, 1000);
@@ -304,7 +304,7 @@ static void tell_blackout(struct sim *s, struct sim_node *leader)
     callers_pass(s, 1 + leader_draw(s, 100));
     callers_await(s, write_is_answered, 1000);
     if (leader_draw(s, 3) == 0) {
-        isolate(s, leader);
+        leader_isolate(s, leader);
         callers_await(s, has_successor, ELECTION_MS);
     }
     crash(s, leader, ELECTION_MS);
@@ -321,7 +321,7 @@ static void tell_blank(struct sim *s, struct sim_node *leader)
     block(s, leader, lagging, true);
     callers_pass(s, 1 + leader_draw(s, 50));
     callers_await(s, write_is_answered, 1000);
-    isolate(s, leader);
+    leader_isolate(s, leader);
     for (uint32_t i = 0; i < s->size; i++) {
         if (&s->nodes[i] != leader && &s->nodes[i] != lagging)
             crash(s, &s->nodes[i], leader_draw(s, 50));
@@ -350,17 +350,17 @@ static void tell_full_disks(struct sim *s, struct sim_node *leader)
 {
     if (!plan_has(&s->plan, FAULT_DISK) || plan_has(&s->plan, FAULT_CLOCK))
         return;
-    hush(s);
-    ask(s, leader, "DEL a0");
+    leader_hush(s);
+    leader_ask(s, leader, "DEL a0");
     put_ahead(s, first_other(s, leader), 3800);
-    ask(s, leader, "MULTI;HSET cart 0 #;PEXPIRE cart 1500;EXEC");
+    leader_ask(s, leader, "MULTI;HSET cart 0 #;PEXPIRE cart 1500;EXEC");
     callers_pass(s, 1300);
     for (uint32_t i = 0; i < s->size; i++) {
         if (i != leader->index)
             disk_refuse_writes(s, &s->nodes[i], 2 * ELECTION_MS);
     }
-    ask(s, leader, "PEXPIRE cart 60000");
-    ask(s, leader, "TRANSFER a0 a1 #");
+    leader_ask(s, leader, "PEXPIRE cart 60000");
+    leader_ask(s, leader, "TRANSFER a0 a1 #");
     callers_pass(s, ELECTION_MS + 3000);
     s->leader->kinds = KIND_BIT(READ);
     callers_pass(s, 500);

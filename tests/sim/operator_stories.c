@@ -5,12 +5,6 @@
 #define CHANGE_MS 8000u /* for nodes to start, link and catch up, and for the voters to change */
 #define LONG_MS   100000u /* longer than a story */
 
-/* Returns the member so many places after n. */
-static struct sim_node *after(struct sim *s, const struct sim_node *n, uint32_t places)
-{
-    return &s->nodes[(n->index + places) % leader_member_count(s)];
-}
-
 /* Cuts the two nodes off from the others. */
 static void set_apart(struct sim *s, const struct sim_node *a, const struct sim_node *b)
 {
@@ -242,8 +236,11 @@ static const struct operator_story STORIES[] = {
 const struct operator_story *operator_story_of(const struct sim_plan *plan)
 {
     uint64_t place = plan->seed % OPERATOR_SEEDS;
-    bool has_story = plan->parts == PARTS_OPERATOR && place < sizeof STORIES / sizeof STORIES[0];
-    return has_story ? &STORIES[place] : NULL;
+    if (plan->parts != PARTS_OPERATOR)
+        return NULL;
+    if (place >= ROUND_TRIP_SEED)
+        return round_trip_story_at(place - ROUND_TRIP_SEED);
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
 }
 
 void operator_tell_story(struct sim *s, const struct operator_story *story)
@@ -255,4 +252,5 @@ void operator_tell_story(struct sim *s, const struct operator_story *story)
         return;
     sim_tell(s, "story '%s', with %s as the leader", story->name, leader->name);
     story->tell(s, leader);
+    s->leader->kinds = s->leader->kinds_drawn;
 }

@@ -8,6 +8,7 @@
 #include "checker.h"
 #include "names.h"
 #include "parts.h"
+#include "visits.h"
 
 #include "kv/base/hash.h"
 
@@ -765,6 +766,126 @@ static bool applications_begin(struct sim *s, struct story *t)
     return is_calm(s);
 }
 
+/* --- new nodes ----------------------------------------------------------------------------- */
+
+static void stop_for(struct sim *s, struct sim_node *n, uint32_t ms)
+{
+    if (n->node != NULL)
+        sim_stop_node(s, n, MEMORY_KILL);
+    n->restart_ms = s->now_ms + ms;
+}
+
+static void restart_with_peer(struct sim *s, struct sim_node *n, const struct sim_node *peer)
+{
+    uint32_t peers = n->peers;
+    stop_for(s, n, RESTART_MS);
+    n->peers = 1u << peer->index;
+    sim_start_node(s, n);
+    n->peers = peers;
+}
+
+static bool search_start(struct sim *s, struct story *t)
+{
+    block(s, role(s, 0)->index, true);
+    restart_with_peer(s, role(s, 1), role(s, 0));
+    restart_with_peer(s, role(s, 2), role(s, 1));
+    t->due_ms = s->now_ms + DELTA_MS;
+    return true;
+}
+
+static bool search_end(struct sim *s, struct story *t)
+{
+    if (s->now_ms < t->due_ms)
+        return false;
+    block(s, role(s, 0)->index, false);
+    return true;
+}
+
+/* Only the first node has run so far, and only it has a disk. So the second one gets the data as a stream, and its vector
+ * grows while it is still new. */
+static bool part_begin(struct sim *s, struct story *t)
+{
+    if (s->nodes[0].node == NULL || s->nodes[0].node->replica.joining || s->nodes[1].exists)
+        return false;
+    for (unsigned i = 0; i < 6; i++) {
+        uint64_t stamp =
+            visits_ask(s, s->nodes, "EVAL redis.call('SET',KEYS[1],('x'):rep(%u)) 1 large%u\n",
+                       LINK_FRAME_BYTES, i);
+        t->written_stamp = i == 2 ? stamp : t->written_stamp;
+    }
+    t->written_origin = s->nodes[0].config.origin;
+    stop_for(s, &s->nodes[1], RESTART_MS);
+    return true;
+}
+
+static bool part_interrupt(struct sim *s, struct story *t)
+{
+    const struct node *n = s->nodes[1].node;
+    if (n == NULL || !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+        return false;
+    network_reset(s, 0, 1);
+    stop_for(s, &s->nodes[0], MOVED_WITHIN_MS);
+    stop_for(s, &s->nodes[2], RESTART_MS);
+    return true;
+}
+
+static bool part_pass_on(struct sim *s, struct story *t)
+{
+    const struct node *n = s->nodes[2].node;
+    if (n == NULL || n->replica.counters.records_received == 0)
+        return false;
+    network_reset(s, 1, 2);
+    stop_for(s, &s->nodes[0], DELTA_MS);
+    stop_for(s, &s->nodes[1], DELTA_MS);
+    t->due_ms = s->now_ms + DELTA_MS;
+    return true;
+}
+
+static bool part_end(struct sim *s, struct story *t)
+{
+    const struct node *n = s->nodes[2].node;
+    if (n != NULL && !n->replica.joining && n->replica.counters.records_received > 0 &&
+        !vector_covers(&n->replica.vector, t->written_origin, t->written_stamp))
+        sim_fail(s, 19, "%s serves clients with a part of the data", s->nodes[2].name);
+    return s->now_ms >= t->due_ms;
+}
+
+/* --- a delta brings the new life of a key -------------------------------------------------- */
+
+/* Role 1 does not hear role 2, so it cannot drop the key when it has expired. */
+static bool first_begin(struct sim *s, struct story *t)
+{
+    if (!is_calm(s))
+        return false;
+    checker_upset_all(s);
+    s->blocked[t->roles[2]][t->roles[1]] = true;
+    visits_ask(s, role(s, 0), "MULTI\nHSET first old v\nPEXPIRE first 300\nEXEC\n");
+    return true;
+}
+
+static bool first_create_again(struct sim *s, struct story *t)
+{
+    struct sim_node *n = role(s, 0);
+    struct record rec;
+    if (n->node == NULL || n->node->replica.joining ||
+        store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text("first"), &rec))
+        return false;
+    t->written_stamp = visits_ask(s, n, "HSET first new v\n");
+    t->written_origin = n->config.origin;
+    interrupt(s, n, role(s, 1));
+    return buffer_bytes(&s->scratch).data[0] == '1';
+}
+
+static bool first_read(struct sim *s, struct story *t)
+{
+    if (!all_cover_written(s, t))
+        return false;
+    visits_ask(s, role(s, 1), "HLEN first\n");
+    if (buffer_bytes(&s->scratch).data[0] == '0')
+        sim_fail(s, 37, "%s hides a key that was created again", role(s, 1)->name);
+    return true;
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -788,6 +909,9 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
                      wait_until_due},
     [STORY_REBORN] = {hidden_begin, hidden_expire, reborn_count, reborn_restart, reborn_read},
     [STORY_APPLICATIONS] = {applications_begin, applications_tell},
+    [STORY_SEARCH] = {third_begin, search_start, search_end},
+    [STORY_PART] = {part_begin, part_interrupt, part_pass_on, part_end},
+    [STORY_FIRST] = {first_begin, first_create_again, first_read},
 };
 
 enum story_kind story_drawn(const struct sim_plan *plan)
@@ -825,6 +949,7 @@ void story_plan(struct sim_plan *plan, enum story_kind kind)
         plan->faults |= 1u << FAULT_DISK | 1u << FAULT_POWER;
     if (kind >= STORY_SHARE) {
         plan->parts = kind == STORY_APPLICATIONS ? PARTS_APPLICATIONS : PARTS_HASHES;
+        plan->parts = kind >= STORY_SEARCH ? PARTS_LIVES : plan->parts;
         parts_plan(plan);
     }
     if (kind == STORY_SHARE)
@@ -866,7 +991,8 @@ static void end(struct sim *s, struct story *t, const char *how)
     }
     if (s->plan.story == STORY_THIRD || s->plan.story == STORY_WALKED)
         block(s, role(s, 2)->index, false);
-    if (s->plan.story == STORY_BEHIND || s->plan.story == STORY_TOGETHER)
+    if (s->plan.story == STORY_BEHIND || s->plan.story == STORY_TOGETHER ||
+        s->plan.story == STORY_FIRST)
         block(s, role(s, 1)->index, false);
     for (uint32_t i = 0;
          i < s->size && (s->plan.story == STORY_SHARE || s->plan.story == STORY_IMAGE); i++)
