@@ -52,12 +52,46 @@ pkg_check_modules(CURL REQUIRED libcurl) # only its headers: see src/server/disc
 pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
+# These folders do not serve the commands on keys, so they are optimized less.
+set(cold_folders "^src/(options|transfer/(convert|copy)|commands/server|server/(discover|web))$")
+
+# Replaces a list of sources by one generated file for each folder, which includes them. The compiler then reads
+# the headers only once. So two files of a folder must not define the same name, even if it is static.
+function(join_folders list_name)
+    foreach(source IN LISTS ${list_name})
+        # Settings of uthash would hold for the other files, too, and "flatten" would inline all of them.
+        file(STRINGS ${source} stays_alone REGEX "^#define uthash_|__attribute__..flatten")
+        if(stays_alone)
+            list(APPEND units ${source})
+        else()
+            cmake_path(GET source PARENT_PATH folder)
+            list(APPEND folders ${folder})
+            string(APPEND includes_${folder} "#include \"${PROJECT_SOURCE_DIR}/${source}\"\n")
+        endif()
+    endforeach()
+    list(REMOVE_DUPLICATES folders)
+    foreach(folder IN LISTS folders)
+        set(unit ${CMAKE_BINARY_DIR}/units/${folder}.c)
+        file(CONFIGURE OUTPUT ${unit} CONTENT "#define _GNU_SOURCE\n${includes_${folder}}" @ONLY)
+        # Across files, these warnings are false alarms. The builds of the tests keep them.
+        set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS -Wno-shadow $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+        if(folder MATCHES ${cold_folders})
+            set_property(SOURCE ${unit} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
+        endif()
+        list(APPEND units ${unit})
+    endforeach()
+    set(${list_name} ${units} PARENT_SCOPE)
+endfunction()
+
 # Each folder has a README that says what it may use; tests/unit/test_layering.py holds it to that. Only the last
 # library touches the system. xxhash and uthash are used as headers.
 function(kv_library name)
     list(TRANSFORM ARGN PREPEND src/ OUTPUT_VARIABLE patterns)
     list(TRANSFORM patterns APPEND /*.c)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${patterns})
+    if(NOT BUILD_TESTS AND NOT FUZZ) # the linters, the planted faults and the fuzzers need single files
+        join_folders(sources)
+    endif()
     add_library(${name} STATIC ${sources})
     target_compile_options(${name} PRIVATE ${fuzz_coverage})
 endfunction()
@@ -81,7 +115,7 @@ file(CONFIGURE OUTPUT generated/page_html.c
      CONTENT "extern const char page_html[];\nconst char page_html[] = {@page_html@ 0};\n" @ONLY)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS src/server/web/page.html)
 
-kv_library(kv_server options server tools)
+kv_library(kv_server options server transfer)
 target_sources(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated/page_html.c)
 target_include_directories(kv_server PRIVATE ${CMAKE_BINARY_DIR}/generated)
 target_include_directories(kv_server SYSTEM PUBLIC ${CURL_INCLUDE_DIRS})
@@ -91,7 +125,7 @@ target_link_libraries(kv_server PUBLIC kv_core PkgConfig::LIBUV PkgConfig::INIH
 
 if(SANITIZE)
     # With sanitizers, optimizing these takes longer than it saves in the tests.
-    file(GLOB_RECURSE unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/tools/*.c)
+    file(GLOB_RECURSE unoptimized src/commands/*.c src/options/*.c src/script/*.c src/server/*.c src/transfer/*.c)
     set_source_files_properties(${unoptimized} PROPERTIES COMPILE_OPTIONS -O0)
 endif()
 

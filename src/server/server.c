@@ -1,14 +1,24 @@
 /* Runs the event loop: start, turns, ticks, signals and shutdown. */
 #include "kv/server/server.h"
 
+#include "discover/discover.h"
+#include "files/backups.h"
+#include "files/persistence.h"
+#include "files/rdb_saver.h"
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/headroom.h"
+#include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "net/conn.h"
+#include "net/credentials.h"
 #include "net/dial.h"
 #include "net/listeners.h"
+#include "os/heap.h"
+#include "os/systemd.h"
+#include "process.h"
 #include "version.h"
+#include "web/http.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -42,6 +52,29 @@ _Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" 
 
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
+
+struct server {
+    struct loop loop;
+    uv_prepare_t turn; /* runs on_turn() before the loop waits */
+    uv_timer_t tick;
+    uv_idle_t busy; /* active while there is work: the loop does not wait */
+    uv_signal_t signals[2];
+    struct heap heap;
+    uint64_t compact_mono_ms; /* when the next step of a compaction is due */
+    struct host host;
+    struct http http;
+    struct systemd systemd;
+    struct persistence persistence;
+    struct periodic periodic;
+    struct rdb_saver saver;
+    struct credentials credentials;
+    struct discover discover;
+    uv_signal_t hangup; /* SIGHUP: read the credentials again */
+    bool has_warned_of_merging;
+    int status; /* exit status */
+    uint64_t stop_mono_ms; /* deadline of the shutdown */
+    char name[OPTIONS_TEXT_MAX];
+};
 
 /* --- a turn -------------------------------------------------------------------------------- */
 
@@ -386,6 +419,12 @@ static void disable_commands(const struct loop *l, struct command_index *command
     }
 }
 
+static uint16_t published_port(const struct options *o, uint16_t client_port)
+{
+    return o->publishes_to_all && o->leader_publish.port == 0 ? client_port
+                                                              : o->leader_publish.port;
+}
+
 static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_port)
 {
     const struct options *o = s->loop.options;
@@ -396,17 +435,20 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     struct node_config config = {
         .name = s->name,
         .cluster = o->cluster,
+        .realm = o->realm[0] == '\0' ? NULL : o->realm,
         .version = VERSION_TEXT,
         .advertise_host = options_advertised_host(o),
         .advertise_port = o->advertise.host[0] == 0 ? port : o->advertise.port,
         .leader_port = leader_port,
         .published_host = o->leader_publish.host,
-        .published_port = o->leader_publish.host[0] == 0 ? 0 : o->leader_publish.port,
+        .published_port = published_port(o, leader_port != 0 ? leader_port : port),
+        .publishes_to_all = o->publishes_to_all,
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
         .region = o->region,
         .link_compression = o->link_compression,
-        .bootstrap_expect = o->bootstrap_expect,
+        .bootstrap_expect = s->credentials.bootstrap_expect != 0 ? s->credentials.bootstrap_expect
+                                                                 : o->bootstrap_expect,
         .login_timeout_ms = o->login_timeout_ms,
         .origin = random[0] == 0 || oplog_is_term(random[0]) ? random[0] / 2 + 1 : random[0],
         .boot = boot_number(),
@@ -493,10 +535,26 @@ static void log_start(const struct server *s, uint16_t port, uint16_t leader_por
         log_write(log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
 }
 
+static void on_conversion(struct progress *progress)
+{
+    struct server *s = progress->owner;
+    http_open_early(&s->http, s->loop.options, progress);
+}
+
+/* Takes minutes if the directory has large files of Redis. */
+static bool open_data_directory(struct server *s)
+{
+    struct progress progress = {.log = &s->loop.log, .on_begin = on_conversion, .owner = s};
+    bool opened = persistence_open(&s->persistence, &s->loop, &progress);
+    http_close_early(&s->http);
+    progress_close(&progress);
+    return opened;
+}
+
 /* Returns only if the node could not start. */
 static int run_loop(struct server *s)
 {
-    if (!persistence_open(&s->persistence, &s->loop))
+    if (!open_data_directory(s))
         return 1;
     uint16_t leader_port, port = listeners_open(&s->loop, &leader_port);
     if (port == 0) {

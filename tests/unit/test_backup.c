@@ -3,13 +3,13 @@
 #include "pair.h"
 #include "unit.h"
 
+#include "../../src/commands/server/backup.h"
 #include "kv/base/check.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
-#include "kv/commands/backup.h"
 #include "kv/data/parts.h"
 #include "kv/data/score.h"
-#include "kv/tools/exchange.h"
+#include "kv/transfer/exchange.h"
 
 #include <math.h>
 

@@ -156,6 +156,18 @@ CLIENT_TEST(tracking_is_silent_when_a_tombstone_goes)
     session_close(&c.session);
 }
 
+/* As in Redis, NOLOOP does not cover scripts. */
+CLIENT_TEST(tracking_broadcasts_a_write_of_a_script_right_after_an_own_write)
+{
+    struct pair *p = *state;
+    struct cacher c;
+    start_alone(p);
+    join(&c, p, 0, LOCAL, "BCAST NOLOOP");
+    assert_asks(&c, "MULTI\nSET k 1\nEVAL \"redis.call('SET','k',2)\" 0\nEXEC",
+                "+OK +QUEUED +QUEUED *2 +OK _ " INVALIDATE("k"));
+    session_close(&c.session);
+}
+
 /* --- the order ------------------------------------------------------------------------------- */
 
 CLIENT_TEST(tracking_sends_its_message_between_replies)

@@ -1,8 +1,8 @@
 /* Opens, loads and closes the data directory. */
-#include "kv/server/persistence.h"
+#include "persistence.h"
 
-#include "initial_backup.h"
 #include "kv/base/check.h"
+#include "kv/transfer/initial_backup.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 
 #define MIB (1024.0 * 1024.0)
 
-bool persistence_open(struct persistence *p, struct loop *l)
+bool persistence_open(struct persistence *p, struct loop *l, struct progress *progress)
 {
     p->loop = l;
     char reason[FILE_DISK_REASON_BYTES];
@@ -21,7 +21,8 @@ bool persistence_open(struct persistence *p, struct loop *l)
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
-    if (error == 0 && !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log)) {
+    if (error == 0 &&
+        !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log, progress)) {
         file_disk_close(&p->disk);
         error = -EINVAL;
     }

@@ -1,0 +1,264 @@
+/* The table of options. To add an option, add a row here and a field in struct options. */
+#ifndef KV_OPTIONS_OPTIONS_TABLE_H
+#define KV_OPTIONS_OPTIONS_TABLE_H
+
+#include "kv/options/options.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define OPTIONS_KIB      UINT64_C(1024)
+#define OPTIONS_MIB      (1024 * OPTIONS_KIB)
+#define OPTIONS_TIB      (1024 * 1024 * OPTIONS_MIB)
+#define OPTIONS_DAY_MS   UINT64_C(86400000)
+#define OPTIONS_VARIABLE 64 /* bytes of a variable's name, with its NUL */
+
+enum option_kind {
+    OPTION_SWITCH, /* no value; command line only */
+    OPTION_NUMBER, /* min..max */
+    OPTION_SIZE, /* min..max bytes */
+    OPTION_TIME, /* min..max milliseconds */
+    OPTION_CHOICE, /* a word of the placeholder, stored as its index */
+    OPTION_WORD, /* a word of the placeholder, stored as text */
+    OPTION_NAME, /* see value_is_name() */
+    OPTION_BIND, /* a numeric IP address */
+    OPTION_ADDRESS, /* host:port, or empty */
+    OPTION_PEERS, /* host:port,… or srv:name,… */
+    OPTION_ETCD, /* see value_is_etcd(), or empty */
+    OPTION_EVENTS, /* see event_classes_parse() */
+    OPTION_PATH, /* min: least bytes; 0 = may be empty */
+    OPTION_CONFIG /* path of the configuration file; not allowed in that file */
+};
+
+#define OPTION_AT(field) offsetof(struct options, field), sizeof(((struct options *)0)->field)
+#define OPTION_NOWHERE   0, 0
+
+/* X(id, name, kind, min, max, field, default, placeholder, help) */
+#define OPTIONS(X)                                                                                 \
+    X(PORT, "port", NUMBER, 0, UINT16_MAX, OPTION_AT(port), "8080", "N",                           \
+      "local port, for clients and peers; 0 picks a free port")                                    \
+    X(LEADER_PORT, "leader-port", NUMBER, 0, UINT16_MAX, OPTION_AT(leader_port), "0", "N",         \
+      "linearizable port; 0 = none, auto = 6379 if possible")                                      \
+    X(LEADER_TIMEOUT, "leader-timeout", TIME, 500, 600000, OPTION_AT(leader_timeout_ms), "2s",     \
+      "TIME", "time that the leader may be unreachable before a failover")                         \
+    X(LEADER_PRIORITY, "leader-priority", NUMBER, 0, 1000, OPTION_AT(leader_priority), "0", "N",   \
+      "the healthy node with the highest number leads")                                            \
+    X(LEADER_PUBLISH, "leader-publish", ADDRESS, 0, 0, OPTION_AT(leader_publish), NULL,            \
+      "HOST:PORT", "address that SENTINEL gives to clients outside the container network")         \
+    X(BIND, "bind", BIND, 0, 0, OPTION_AT(bind), "127.0.0.1", "ADDRESS",                           \
+      "numeric address to listen on; 0.0.0.0 or :: listens on all")                                \
+    X(NAME, "name", NAME, 0, 0, OPTION_AT(name), NULL, "NAME",                                     \
+      "name of this node, unique in the cluster (default: host name:port)")                        \
+    X(BOOTSTRAP_EXPECT, "bootstrap-expect", NUMBER, 0, 128, OPTION_AT(bootstrap_expect), "0", "N", \
+      "nodes that a new cluster waits for; 0 = most of those listed")                              \
+    X(BOOTSTRAP_FILE, "bootstrap-file", PATH, 0, 0, OPTION_AT(bootstrap_file), NULL, "FILE",       \
+      "file with the N of --bootstrap-expect; it may change at run time")                          \
+    X(PEERS, "peers", PEERS, 0, 0, OPTION_AT(peers), NULL, "HOST:PORT,…",                          \
+      "nodes to join; one is enough, and the list may contain this node")                          \
+    X(DISCOVER, "discover", ETCD, 0, 0, OPTION_AT(discover), NULL, "etcd://HOST:PORT/PREFIX",      \
+      "etcd prefix for service discovery; etcds:// uses TLS")                                      \
+    X(DISCOVER_LOGIN, "discover-login", PATH, 0, 0, OPTION_AT(discover_login), NULL, "FILE",       \
+      "file with the line user:password for etcd")                                                 \
+    X(DISCOVER_CA, "discover-ca", PATH, 0, 0, OPTION_AT(discover_ca), NULL, "FILE",                \
+      "CA certificate that verifies etcd (default: the system's CAs)")                             \
+    X(DISCOVER_CERT, "discover-cert", PATH, 0, 0, OPTION_AT(discover_cert), NULL, "FILE",          \
+      "client certificate for etcd, if etcd requires one")                                         \
+    X(DISCOVER_KEY, "discover-key", PATH, 0, 0, OPTION_AT(discover_key), NULL, "FILE",             \
+      "private key of --discover-cert")                                                            \
+    X(ADVERTISE, "advertise", ADDRESS, 0, 0, OPTION_AT(advertise), NULL, "HOST:PORT",              \
+      "address that peers connect to (default: --bind, or the source IP)")                         \
+    X(CLUSTER, "cluster", NAME, 0, 0, OPTION_AT(cluster), "simple-kv", "NAME",                     \
+      "name of the cluster; nodes of other clusters are refused")                                  \
+    X(REALM, "realm", NAME, 0, 0, OPTION_AT(realm), NULL, "NAME",                                  \
+      "keeps clusters of one name apart; nodes of other realms are refused")                       \
+    X(REGION, "region", NAME, 0, 0, OPTION_AT(region), NULL, "NAME",                               \
+      "name of this node's region or zone, for displays and warnings")                             \
+    X(LINK_COMPRESSION, "link-compression", CHOICE, 0, 0, OPTION_AT(link_compression), "auto",     \
+      "off|on|auto", "compress data for peers; auto: from 10 ms of round trip")                    \
+    X(SHARDS, "shards", PATH, 0, 0, OPTION_AT(shards_file), NULL, "FILE",                          \
+      "file with the slots and nodes of all shards, for cluster clients")                          \
+    X(SHARD, "shard", NAME, 0, 0, OPTION_AT(shard), NULL, "NAME",                                  \
+      "name of this node's shard in the file of --shards")                                         \
+    X(PASSWORD_FILE, "password-file", PATH, 1, 0, OPTION_AT(password_file), NULL, "FILE|none",     \
+      "file with the password of clients and peers; none = no password")                           \
+    X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
+      NULL, "FILE", "file with an extra password for clients only, which may be short")            \
+    X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
+      "file with additional users and their permissions")                                          \
+    X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \
+      "certificate of this node; remote clients must then use TLS")                                \
+    X(TLS_KEY, "tls-key", PATH, 1, 0, OPTION_AT(tls_key), NULL, "FILE",                            \
+      "private key of --tls-cert")                                                                 \
+    X(TLS_CA, "tls-ca", PATH, 1, 0, OPTION_AT(tls_ca), NULL, "FILE",                               \
+      "CA that must have signed client certificates (default: none needed)")                       \
+    X(PUBLISH, "publish", BIND, 0, 0, OPTION_AT(publish), NULL, "ADDRESS",                         \
+      "host address on which the container's port is published")                                   \
+    X(LOGIN_TIMEOUT, "login-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(login_timeout_ms),      \
+      "60s", "TIME", "time that a client has to log in before it is disconnected")                 \
+    X(HTTP_PORT, "http-port", NUMBER, 0, UINT16_MAX, OPTION_AT(http_port), "0", "N",               \
+      "TCP port for the status page, metrics and health checks; 0 = none")                         \
+    X(HTTP_BIND, "http-bind", BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",            \
+      "numeric address on which --http-port listens")                                              \
+    X(DATA_DIR, "data-dir", PATH, 0, 0, OPTION_AT(data_dir), NULL, "PATH",                         \
+      "directory for this node's data (default: none, data is in memory only)")                    \
+    X(FSYNC, "fsync", CHOICE, 0, 0, OPTION_AT(fsync), "everysec", "always|everysec|no",            \
+      "when writes are synced to disk; always: before the reply")                                  \
+    X(SEGMENT_SIZE, "segment-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(segment_bytes), \
+      "64MiB", "SIZE", "maximum size of a journal file in --data-dir")                             \
+    X(SNAPSHOT_SIZE, "snapshot-size", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB,                         \
+      OPTION_AT(snapshot_bytes), "64MiB", "SIZE",                                                  \
+      "minimum journal size for an automatic snapshot")                                            \
+    X(SNAPSHOT_PERCENT, "snapshot-percent", NUMBER, 0, 100000, OPTION_AT(snapshot_percent), "150", \
+      "N", "snapshot only if the files exceed N percent of the data")                              \
+    X(BACKUP_DIR, "backup-dir", PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",                   \
+      "directory for periodic backups (default: none are made)")                                   \
+    X(BACKUP_INTERVAL, "backup-interval", TIME, 1000, 3650 * OPTIONS_DAY_MS,                       \
+      OPTION_AT(backup_interval_ms), "1d", "TIME", "time between two periodic backups")            \
+    X(BACKUP_KEEP, "backup-keep", NUMBER, 1, 1000000, OPTION_AT(backup_keep), "7", "N",            \
+      "number of this node's periodic backups to keep")                                            \
+    X(MIN_ACKS, "min-acks", NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",           \
+      "number of peers that must confirm a write before its reply")                                \
+    X(ACK_TIMEOUT, "ack-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms), "1000ms",    \
+      "TIME", "maximum time that a reply waits for --min-acks")                                    \
+    X(JOIN_TIMEOUT, "join-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(join_timeout_ms), "5s",   \
+      "TIME", "time that a starting node waits for a stalled peer's data")                         \
+    X(MAX_CLOCK_DRIFT, "max-clock-drift", TIME, 10, OPTIONS_DAY_MS, OPTION_AT(max_clock_drift_ms), \
+      "5000ms", "TIME", "maximum clock difference; peers further ahead are refused")               \
+    X(TOMBSTONE_MEMORY, "tombstone-memory", SIZE, OPTIONS_KIB, OPTIONS_TIB,                        \
+      OPTION_AT(tombstone_memory_bytes), "auto", "SIZE",                                           \
+      "maximum memory for tombstones (unconfirmed deletes)")                                       \
+    X(FORGET_AFTER, "forget-after", TIME, 1000, 3650 * OPTIONS_DAY_MS, OPTION_AT(forget_after_ms), \
+      "7d", "TIME", "time for which tombstones are kept for an absent node")                       \
+    X(MAX_MEMORY, "max-memory", SIZE, 0, OPTIONS_TIB, OPTION_AT(max_memory_bytes), "0", "SIZE",    \
+      "maximum memory for data; 0 = no limit")                                                     \
+    X(MAX_MEMORY_POLICY, "max-memory-policy", WORD, 0, 0, OPTION_AT(max_memory_policy),            \
+      "noeviction",                                                                                \
+      "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \
+      "volatile-random|volatile-ttl",                                                              \
+      "eviction policy at --max-memory, as in Redis")                                              \
+    X(MAX_VALUE, "max-value", SIZE, 1, 512 * OPTIONS_MIB, OPTION_AT(max_value_bytes), "16MiB",     \
+      "SIZE", "maximum size of a value, up to 512MiB")                                             \
+    X(MAX_QUERY, "max-query", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_query_bytes),     \
+      "1GiB", "SIZE", "maximum size of one command from a Redis client")                           \
+    X(MAX_REPLY, "max-reply", SIZE, 64 * OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_reply_bytes),     \
+      "auto", "SIZE", "maximum size of an array reply; auto = 64MiB + twice the data")             \
+    X(MAX_ARGUMENTS, "max-arguments", NUMBER, 8, UINT32_MAX, OPTION_AT(max_arguments),             \
+      "2147483647", "N", "maximum number of arguments of a command, with its name")                \
+    X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
+      "run or refuse read-modify-write commands on the local port")                                \
+    X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
+      "keyspace events to publish, as in Redis (default: none)")                                   \
+    X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \
+      "5s", "TIME", "time after which other clients get BUSY while a Lua script runs")             \
+    X(MAX_CLIENTS, "max-clients", NUMBER, 1, 1000000, OPTION_AT(max_clients), "10000", "N",        \
+      "maximum number of client connections")                                                      \
+    X(IO_THREADS, "io-threads", NUMBER, 0, OPTIONS_IO_THREADS_MAX, OPTION_AT(io_threads), "0",     \
+      "N", "number of extra threads for client I/O and TLS")                                       \
+    X(REPLICATION_BACKLOG, "replication-backlog", SIZE, OPTIONS_MIB, OPTIONS_TIB,                  \
+      OPTION_AT(replication_backlog_bytes), "auto", "SIZE",                                        \
+      "memory for recent writes that peers may still need")                                        \
+    X(DATABASES, "databases", NUMBER, 1, 256, OPTION_AT(databases), "16", "N",                     \
+      "number of databases that SELECT chooses from")                                              \
+    X(KEYS_LIMIT, "keys-limit", NUMBER, 0, UINT32_MAX, OPTION_AT(keys_limit), "none", "N",         \
+      "number of keys in a database above which KEYS is refused")                                  \
+    X(TRACKED_KEYS, "tracking-table-max-keys", NUMBER, 0, UINT32_MAX, OPTION_AT(tracked_keys_max), \
+      "1000000", "N", "maximum keys for client-side caching; 0 = no limit")                        \
+    X(MAX_OUTPUT, "max-output", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(max_output_bytes),       \
+      "1MiB", "SIZE", "size of a client's unsent replies that pauses its commands")                \
+    X(MAX_OUTPUT_TOTAL, "max-output-total", SIZE, OPTIONS_MIB, OPTIONS_TIB,                        \
+      OPTION_AT(max_output_total_bytes), "256MiB", "SIZE",                                         \
+      "maximum memory for the unsent replies of all clients")                                      \
+    X(OUTPUT_TIMEOUT, "output-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(output_timeout_ms),     \
+      "60s", "TIME", "time after which a client that reads no replies is disconnected")            \
+    X(SHUTDOWN_TIMEOUT, "shutdown-timeout", TIME, 0, OPTIONS_DAY_MS,                               \
+      OPTION_AT(shutdown_timeout_ms), "5s", "TIME",                                                \
+      "maximum time to send replies and sync writes before exiting")                               \
+    X(LOG_LEVEL, "log-level", CHOICE, 0, 0, OPTION_AT(log_level), "info", "debug|info|warn|error", \
+      "lowest severity that is logged")                                                            \
+    X(LOG_FORMAT, "log-format", CHOICE, 0, 0, OPTION_AT(log_format), "text", "text|json",          \
+      "format of the log on standard error")                                                       \
+    X(CONFIG, "config", CONFIG, 0, 0, OPTION_NOWHERE, NULL, "FILE",                                \
+      "INI file with options, such as: port = 8080")                                               \
+    X(SALVAGE, "salvage", SWITCH, 0, 0, OPTION_AT(salvage), NULL, "",                              \
+      "start with the intact part of a damaged --data-dir")                                        \
+    X(CHECK, "check", PATH, 1, 0, OPTION_AT(check), NULL, "PATH",                                  \
+      "verify a data directory or backup; exit 0 intact, 1 damaged, 2 error")                      \
+    X(REPAIR_TAIL, "repair-tail", SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",                  \
+      "with --check: truncate a journal write that a crash left incomplete")                       \
+    X(HEALTHCHECK, "healthcheck", SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",                  \
+      "exit 0 if the node at --bind and --port is ready, otherwise 1")                             \
+    X(EXPORT, "export", SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                            \
+      "convert a backup on standard input to JSON lines on standard output")                       \
+    X(EXPORT_RDB, "export-rdb", SWITCH, 0, 0, OPTION_AT(export_rdb), NULL, "",                     \
+      "convert a backup on standard input to a dump.rdb on standard output")                       \
+    X(IMPORT, "import", SWITCH, 0, 0, OPTION_AT(import_json), NULL, "",                            \
+      "convert JSON lines or a dump.rdb on standard input to a backup")                            \
+    X(UNPACK, "unpack", SWITCH, 0, 0, OPTION_AT(unpack), NULL, "",                                 \
+      "verify a backup or dump.rdb on standard input; write a plain backup")                       \
+    X(SKIP_UNSUPPORTED, "skip-unsupported", SWITCH, 0, 0, OPTION_AT(skip_unsupported), NULL, "",   \
+      "skip and list the unsupported parts of a dump.rdb")                                         \
+    X(FETCH, "fetch", PATH, 1, 0, OPTION_AT(fetch), NULL, "ADDRESS",                               \
+      "copy the Redis at redis://HOST into a dump.rdb on standard output")                         \
+    X(RESHARD, "reshard", PATH, 1, 0, OPTION_AT(reshard), NULL, "STEP",                            \
+      "move keys for the shard map on standard input: copy, finish or keep-new")                   \
+    X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
+    X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
+
+enum option_id {
+#define OPTION_ID(id, ...) OPTION_##id##_ID,
+    OPTIONS(OPTION_ID)
+#undef OPTION_ID
+        OPTION_COUNT
+};
+
+struct option {
+    const char *name; /* without dashes */
+    enum option_kind kind;
+    uint64_t min, max; /* see enum option_kind */
+    size_t offset, size; /* of the field in struct options */
+    const char
+        *default_text; /* NULL = the field stays zero; a word for a number: OPTIONS_NO_NUMBER */
+    const char *placeholder; /* the value in --help; "" for a switch */
+    const char *help; /* one line */
+};
+
+#define OPTIONS_EXPECTED_BYTES 160
+
+/* Describes the valid values of an option, for error messages. */
+void option_describe_expected(const struct option *option, char out[OPTIONS_EXPECTED_BYTES]);
+
+/* Parses text and stores the value in the option's field. Returns 0, or -EINVAL with nothing stored
+ * if text is invalid. For --peers, use option_add_peers(). */
+int option_store(struct options *o, const struct option *option, const char *text);
+
+/* Adds a list host:port,… or srv:name,… to the peers. The list may end with a comma, because the next
+ * line of a file may continue it. Returns where text is invalid, or NULL if it is valid. */
+const char *option_add_peers(struct options *o, const char *text);
+
+/* Indexed by enum option_id. */
+extern const struct option OPTION_TABLE[OPTION_COUNT];
+
+/* True if neither a variable nor the configuration file can set the option. */
+static inline bool option_is_only_flag(const struct option *option)
+{
+    return option->kind == OPTION_SWITCH || option == &OPTION_TABLE[OPTION_FETCH_ID];
+}
+
+/* Finds an option by its name without dashes. NULL if there is none. */
+const struct option *option_find(const char *name, size_t name_bytes);
+
+/* Returns how many letters of `a` must be added, removed or replaced to get b, which has at most 32
+ * bytes. Ignores case. */
+size_t option_distance(const char *a, size_t a_bytes, const char *b);
+
+/* Finds the option that a misspelt name probably means. NULL if no name is similar. */
+const struct option *option_nearest(const char *name, size_t name_bytes);
+
+/* Finds the option with this name, or with one that differs by one letter. Ignores case. NULL if
+ * there is none. */
+const struct option *option_misspelt(const char *name, size_t name_bytes);
+
+/* Writes the name of the option's environment variable, such as KV_ACK_TIMEOUT. */
+void option_variable(const struct option *option, char out[OPTIONS_VARIABLE]);
+
+#endif
