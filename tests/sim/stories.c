@@ -138,6 +138,13 @@ static void restart(struct sim *s, struct sim_node *n)
         n->restart_ms = s->now_ms + RESTART_MS;
 }
 
+static void stop_for(struct sim *s, struct sim_node *n, uint32_t ms)
+{
+    if (n->node != NULL)
+        sim_stop_node(s, n, MEMORY_KILL);
+    n->restart_ms = s->now_ms + ms;
+}
+
 /* Removes the node's writes from its backlog, so that the peer needs a delta. */
 static void interrupt(struct sim *s, struct sim_node *from, const struct sim_node *to)
 {
@@ -766,14 +773,23 @@ static bool applications_begin(struct sim *s, struct story *t)
     return is_calm(s);
 }
 
-/* --- new nodes ----------------------------------------------------------------------------- */
+/* --- only a third node has the PERSIST of a run that has crashed --------------------------- */
 
-static void stop_for(struct sim *s, struct sim_node *n, uint32_t ms)
+static bool orphan_crash(struct sim *s, struct story *t)
 {
-    if (n->node != NULL)
-        sim_stop_node(s, n, MEMORY_KILL);
-    n->restart_ms = s->now_ms + ms;
+    const struct node *writer = role(s, 1)->node, *third = role(s, 0)->node;
+    if (writer == NULL || third == NULL ||
+        !vector_covers(&third->replica.vector, writer->replica.origin, writer->replica.last_write))
+        return false;
+    network_reset(s, t->roles[1], t->roles[2]);
+    stop_for(s, role(s, 1), 1);
+    checker_upset_all(s);
+    s->blocked[t->roles[0]][t->roles[1]] = true; /* so the next run lacks the PERSIST, too */
+
+    return true;
 }
+
+/* --- new nodes ----------------------------------------------------------------------------- */
 
 static void restart_with_peer(struct sim *s, struct sim_node *n, const struct sim_node *peer)
 {
@@ -886,6 +902,60 @@ static bool first_read(struct sim *s, struct story *t)
     return true;
 }
 
+/* --- a late delete changes a score in a key that is also a stream -------------------------- */
+
+/* Each telling has a key of its own. */
+static bool types_ask(struct sim *s, uint32_t by, const char *command, const char *rest)
+{
+    if (role(s, by)->node == NULL)
+        return false;
+    visits_ask(s, role(s, by), "%s types%llu %s\n", command,
+               (unsigned long long)s->story_told.next_ms, rest);
+    s->story_told.due_ms = s->now_ms + RESTART_MS;
+    return true;
+}
+
+static bool types_begin(struct sim *s, struct story *t)
+{
+    if (!is_calm(s))
+        return false;
+    network_stand(s, t->roles[1], t->roles[0], false, true);
+    network_stand(s, t->roles[2], t->roles[0], false, true);
+    char entry[VISITS_LINE_BYTES];
+    snprintf(entry, sizeof entry, "* f %0200u", 0u);
+    for (unsigned i = 0; i < 64; i++) /* so that the member's page ends with an entry */
+        types_ask(s, 2, "XADD", entry);
+    return types_ask(s, 0, "ZADD", "5 m");
+}
+
+static bool types_delete(struct sim *s, struct story *t)
+{
+    return wait_until_due(s, t) && types_ask(s, 1, "DEL", "");
+}
+
+static bool types_count(struct sim *s, struct story *t)
+{
+    if (!wait_until_due(s, t))
+        return false;
+    network_stand(s, t->roles[2], t->roles[0], false, false);
+    return types_ask(s, 0, "ZINCRBY", "1 m");
+}
+
+static bool types_arrive(struct sim *s, struct story *t)
+{
+    if (!wait_until_due(s, t))
+        return false;
+    network_stand(s, t->roles[1], t->roles[0], false, false);
+    t->due_ms = s->now_ms + RESTART_MS;
+    return true;
+}
+
+/* The store checks that the member has the rank of its score. */
+static bool types_read(struct sim *s, struct story *t)
+{
+    return wait_until_due(s, t) && types_ask(s, 0, "ZREM", "m");
+}
+
 /* --- telling them -------------------------------------------------------------------------- */
 
 #define STEPS_MAX 7u
@@ -909,9 +979,12 @@ static step *const stories[STORY_COUNT][STEPS_MAX] = {
                      wait_until_due},
     [STORY_REBORN] = {hidden_begin, hidden_expire, reborn_count, reborn_restart, reborn_read},
     [STORY_APPLICATIONS] = {applications_begin, applications_tell},
+    [STORY_ORPHAN] = {hidden_begin, hidden_expire, hidden_persist, orphan_crash, hidden_arrive,
+                      hidden_read},
     [STORY_SEARCH] = {third_begin, search_start, search_end},
     [STORY_PART] = {part_begin, part_interrupt, part_pass_on, part_end},
     [STORY_FIRST] = {first_begin, first_create_again, first_read},
+    [STORY_TYPES] = {types_begin, types_delete, types_count, types_arrive, types_read},
 };
 
 enum story_kind story_drawn(const struct sim_plan *plan)
@@ -992,7 +1065,7 @@ static void end(struct sim *s, struct story *t, const char *how)
     if (s->plan.story == STORY_THIRD || s->plan.story == STORY_WALKED)
         block(s, role(s, 2)->index, false);
     if (s->plan.story == STORY_BEHIND || s->plan.story == STORY_TOGETHER ||
-        s->plan.story == STORY_FIRST)
+        s->plan.story == STORY_FIRST || s->plan.story == STORY_ORPHAN)
         block(s, role(s, 1)->index, false);
     for (uint32_t i = 0;
          i < s->size && (s->plan.story == STORY_SHARE || s->plan.story == STORY_IMAGE); i++)

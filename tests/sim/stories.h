@@ -20,9 +20,11 @@ enum story_kind {
     STORY_IMAGE, /* a node gets a disk back from a clean stop before its last increments, and counts alone */
     STORY_REBORN, /* a key expires, is written again after its tombstone was dropped, and a node restarts */
     STORY_APPLICATIONS, /* the situations for which the rules of expiry exist: parts_applications.c */
+    STORY_ORPHAN, /* like STORY_HIDDEN, but the writer crashes, and only a third node has the PERSIST */
     STORY_SEARCH, /* a new node knows only a new peer, which cannot reach the node with the data */
     STORY_PART, /* a new node gets a part of the data from a new peer, which then ends */
     STORY_FIRST, /* a delta brings the new life of a key to a node that still has the expired one */
+    STORY_TYPES, /* a late delete changes a score in a key that is also a stream */
     STORY_COUNT
 };
 
