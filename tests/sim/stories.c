@@ -784,7 +784,8 @@ static bool orphan_crash(struct sim *s, struct story *t)
     network_reset(s, t->roles[1], t->roles[2]);
     stop_for(s, role(s, 1), 1);
     checker_upset_all(s);
-    s->blocked[t->roles[0]][t->roles[1]] = true; /* so the next run lacks the PERSIST, too */
+    /* With even seeds, the third node does not meet the next run. */
+    s->blocked[t->roles[0]][t->roles[1]] = s->plan.seed % 2 == 0;
 
     return true;
 }

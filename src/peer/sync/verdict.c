@@ -167,6 +167,9 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
         renewal = RENEWAL_BY_MAJORITY;
     if (renewal != RENEWAL_NONE)
         return judge_renewable(mesh, rec, renewal, c);
+    if (is_expired && !c->runs_are_known && confirmed_by_all(mesh, rec) &&
+        !is_due_unconfirmed(mesh, rec, c))
+        return STAYS;
     if (record_ended(rec) < c->confirmed && confirmed_by_all(mesh, rec))
         return GOES;
     if (c->early && may_go_early(mesh, rec))
@@ -197,6 +200,21 @@ static bool somebody_is_unknown(const struct mesh *mesh)
     return members_expected(&mesh->members) > known;
 }
 
+/* A new run cannot speak for the one before it, whose last renewals can have reached a member after that member's
+ * confirmation. A confirmation that has the new run is late enough. */
+static bool runs_are_known(const struct members *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        for (uint32_t k = 0; k < members->count && m->forgotten_ms == 0; k++) {
+            const struct member *of = members->list[k];
+            if (of != m && of->forgotten_ms == 0 && vector_get(&m->agreed, of->origin) == 0)
+                return false;
+        }
+    }
+    return true;
+}
+
 struct collection verdict_plan(struct mesh *mesh, struct moment now)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++)
@@ -205,6 +223,7 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
     uint64_t old_enough = stamp_before(mesh, now, mesh->replica->config.max_clock_drift_ms);
     uint64_t unsettled = mesh_unsettled_stamp(mesh);
     c.old = old_enough;
+    c.runs_are_known = runs_are_known(&mesh->members);
     bool delta = mesh->deltas_out > 0 || mesh->delta_source != NULL;
     if (!delta && !somebody_is_unknown(mesh))
         c.confirmed = old_enough < unsettled ? old_enough : unsettled;

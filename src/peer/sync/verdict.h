@@ -15,6 +15,7 @@ struct collection {
     struct moment now;
     uint64_t gone; /* tombstones and expiries, in this search */
     uint64_t shared; /* see shared_stamp(); UINT64_MAX = not computed yet */
+    bool runs_are_known; /* each member has confirmed the present runs of the others */
 };
 
 /* STAYS_AS_DATA: the node needs the room of this expired key, and must refuse writes instead. */
