@@ -45,6 +45,8 @@ bool operator_gets_ok(struct sim *s)
     if (!callers_await(s, has_reply, ms) || s->leader->asked == NULL)
         return false;
     struct bytes reply = buffer_bytes(session_output(&s->leader->console));
+    if (reply.data == NULL)
+        return false;
     sim_tell(s, "the operator gets %.*s", (int)reply.size - 2, (const char *)reply.data);
     return reply.data[0] == '+';
 }
