@@ -157,7 +157,7 @@ spec:
                     sleep 5 # the service stops sending new clients to this node
           livenessProbe:
             httpGet:
-              path: /livez
+              path: /livez?forgotten=300
               port: http
           readinessProbe:
             httpGet:

@@ -227,6 +227,16 @@ static void note_own_expect(struct mesh *mesh)
     e->expect = (uint16_t)expect;
 }
 
+static void note_forgotten(struct mesh *mesh, struct moment now)
+{
+    const struct replica *r = mesh->replica;
+    const struct roster_row *row = roster_find(&r->log.committed.roster, r->config.name);
+    if (row == NULL || row->exit != ROSTER_FORGOTTEN || row->run != r->origin)
+        mesh->election.forgotten_mono_ms = 0;
+    else if (mesh->election.forgotten_mono_ms == 0)
+        mesh->election.forgotten_mono_ms = now.mono_ms;
+}
+
 static void recount(struct mesh *mesh, struct moment now, const struct profile *hearsay)
 {
     struct election *e = &mesh->election;
@@ -242,6 +252,7 @@ static void recount(struct mesh *mesh, struct moment now, const struct profile *
     }
     count_write_offs(mesh, now);
     note_own_expect(mesh);
+    note_forgotten(mesh, now);
     e->reviews_voters = true;
 }
 

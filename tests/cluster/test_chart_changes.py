@@ -78,6 +78,23 @@ def test_a_release_grows_and_shrinks_under_load_without_a_restart(network, kv):
     eventually(lambda: pods.ask(NAMES[1], "GET", "n") == last, 60, "the leader port serves again")
 
 
+def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(network, kv):
+    pods = Pods(kv, network)
+    pods.apply(release())
+    wait_voters(pods)
+    pods.run_hook(release(nodes=1))
+    assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
+    for name in NAMES[:3]:
+        probe = pods[name].container["livenessProbe"]["httpGet"]
+        probe["path"] = probe["path"].replace("=300", "=0")
+    for name in NAMES[1:3]:
+        eventually(lambda name=name: not pods.passes(name, "livenessProbe"), 10, "the probe asks for a restart")
+        assert "is forgotten" in str(pods.info(name))
+        pods[name].stop().start()
+    wait_voters(pods)
+    assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
+
+
 def test_a_release_of_the_last_version_is_upgraded_pod_by_pod(network, kv, released, tmp_path):
     archive = subprocess.check_output(["git", "archive", test_versions.RELEASED, "docker/chart"], cwd=REPOSITORY)
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)

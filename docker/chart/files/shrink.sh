@@ -39,7 +39,7 @@ forget_surplus() {
         info=$(ask "$address" INFO all)
         [ "$(field leader_port_ready)" = 1 ] || refuse "it has lost its leader; try again"
         reply=$(ask "$address" FORGET "$name")
-        [ "$reply" = OK ] || refuse "FORGET $name: $reply. If a node runs 0.3.0, upgrade first, and then change nodes"
+        [ "$reply" = OK ] || refuse "FORGET $name: $reply. Bring back the pods that are to stay. If a node runs 0.3.0, upgrade first, and then change nodes"
         echo "$name no longer votes"
     done
 }

@@ -112,7 +112,7 @@ spec:
                 command: {{- list "sh" "-c" ($.Files.Get "files/before-stop.sh") | toYaml | nindent 18 }}
           livenessProbe:
             httpGet:
-              path: /livez
+              path: /livez?forgotten=300
               port: http
           readinessProbe:
             httpGet:

@@ -35,6 +35,10 @@
       " to each running node.")                                                                    \
     X(ELECTION, WARNING, STATUS, "there-is-no-leader", "", "no leader: {detail}",                  \
       "If the status page shows no problem, wait for the election.")                               \
+    X(FORGOTTEN, WARNING, BOTH, "remove-a-node-for-good", "This node no longer votes",             \
+      "this node is forgotten: stop it, or restart it so that it votes again",                     \
+      "It still serves, but the leader does not wait for its copy of a write. Stop it, or "        \
+      "restart it so that it votes again.")                                                        \
     X(UNLISTED, WARNING, BOTH, "add-a-node", "This node lists no peers",                           \
       "without --bootstrap-expect, this node would lead by itself if it lost its disk",            \
       "If it starts with an empty disk, it takes itself for the whole cluster. Give it "           \

@@ -177,6 +177,7 @@ struct election {
     struct operator_order order; /* of a client of this node, while it runs */
     uint64_t order_until_mono_ms;
     enum order_outcome order_outcome;
+    uint64_t forgotten_mono_ms; /* when the voters have forgotten this run; 0 = they have not */
     uint64_t generation; /* rises if the profile changes */
 
     /* as a voter */

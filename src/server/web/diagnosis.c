@@ -159,11 +159,13 @@ static void check_regions(struct diagnosis *g, const struct mesh *mesh)
 }
 
 /* The first node of a cluster that has grown often still has the options of a single node. */
-static void check_listing(struct diagnosis *g, const struct mesh *mesh)
+static void check_seat(struct diagnosis *g, const struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
-    if (e->self.leader_port != 0 && e->census.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
-        !mesh->looks_up)
+    if (e->forgotten_mono_ms != 0)
+        report(g, PROBLEM_FORGOTTEN, &(struct problem_details){0});
+    else if (e->self.leader_port != 0 && e->census.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
+             !mesh->looks_up)
         report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
 }
 
@@ -245,7 +247,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
     check_regions(&g, &n->mesh);
-    check_listing(&g, &n->mesh);
+    check_seat(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)

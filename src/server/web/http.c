@@ -31,11 +31,16 @@ struct path {
 
 /* --- health --------------------------------------------------------------------------------- */
 
+/* After an upgrade that was given up, Kubernetes keeps pods that no longer vote. A restart makes them vote again. */
 static void respond_alive(struct loop *l, struct MHD_Connection *c, struct answer *a)
 {
-    (void)l;
-    (void)c;
-    buffer_append_text(&a->text, "ok\n");
+    const char *limit = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, "forgotten");
+    uint64_t since_ms = l->node->mesh.election.forgotten_mono_ms, limit_s;
+    bool is_left_over = since_ms != 0 && limit != NULL &&
+                        bytes_parse_u64(bytes_text(limit), &limit_s) &&
+                        (loop_now(l).mono_ms - since_ms) / 1000 >= limit_s;
+    a->status = is_left_over ? MHD_HTTP_SERVICE_UNAVAILABLE : MHD_HTTP_OK;
+    buffer_printf(&a->text, "%s\n", is_left_over ? PROBLEM_TABLE[PROBLEM_FORGOTTEN].line : "ok");
 }
 
 static bool has_argument(struct MHD_Connection *c, const char *name)
