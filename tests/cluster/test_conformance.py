@@ -411,6 +411,7 @@ def test_the_forms_cover_every_command_that_redis_has_too(kv, redis):
         have = {name.decode() for name in ours.value("COMMAND", "LIST")}
     own = commandtable.own_commands(DOCUMENT)
     have -= {"shutdown", "monitor", "save", "sync", "replconf"}  # they would end a story, or take long
+    have -= {"failover"}  # it needs other nodes: test_failover.py
     assert have - own == set(FORMS) and set(FORMS) <= known and not own & known
 
 

@@ -77,7 +77,7 @@ def test_the_page_says_that_a_script_blocks_the_node(kv):
 
 
 def test_the_page_marks_the_leader_and_says_why_there_is_none(kv):
-    node = kv.node("one", http_port=free_ports(1)[0], leader_port=free_ports(1)[0])
+    node = kv.prepare("one", http_port=free_ports(1)[0], leader_port=free_ports(1)[0], bootstrap_expect=2).start()
     voter = kv.node("two", http_port=free_ports(1)[0], peers=node.address)
     for one in node, voter:
         shows(one, "All 2 nodes are connected and up to date")

@@ -19,7 +19,7 @@ from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password
 # The least class that may run each command, as the sample calls have it. Subcommands
 # are written as in the errors of Redis.
 SAMPLES = re.findall(r'ACCESS_(\w+),\s+"([A-Z_]+) ?([A-Z-]*)', (REPOSITORY / "tests/unit/samples.c").read_text())
-WITH_SUBCOMMANDS = {"FUNCTION", *(name for _, name, second in SAMPLES if second == "HELP")}
+WITH_SUBCOMMANDS = {name for _, name, second in SAMPLES if second == "HELP"}
 EXPECTED = {(f"{name}|{second}" if name in WITH_SUBCOMMANDS and second else name).lower(): who.lower()
             for who, name, second in SAMPLES}
 NEW_PASSWORD = "another-horse-battery"
@@ -87,10 +87,10 @@ def test_a_node_that_has_lost_its_password_does_not_start_unless_that_is_on_purp
 
 
 def subcommands_of(node, name):
-    """Those that NAME HELP lists. FUNCTION has no HELP."""
+    """Those that NAME HELP lists."""
     text = replies(node, "admin", [name, "HELP"])
     listed = set(re.findall(r"^\+([A-Z-]+)", text.decode(), re.M)) if b"Subcommands are:" in text else set()
-    return ["FLUSH"] if name == "function" else sorted(listed - {name.upper()})
+    return sorted(listed - {name.upper()})
 
 
 @pytest.fixture(scope="module")

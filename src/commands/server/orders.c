@@ -253,7 +253,7 @@ static void cmd_failover(struct command_call *call)
 const struct command commands_orders[] = {
     {"FAILOVER", cmd_failover, "server", ACCESS_ADMIN, .arity = -1, .flags = ADMIN | NO_SCRIPT,
      .usage = "[TO host port] [TIMEOUT milliseconds] [ABORT]",
-     .summary = "Moves the lead to another node."},
+     .summary = "Moves the lead to another node.", .info = "+stale"},
     {"FORGET", cmd_forget, "server", ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS | LOADING,
      .usage = "member", .summary = "Removes a node from the cluster."},
     {0},
