@@ -17,8 +17,12 @@ def balanced(image):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("COMPOSE_PROFILES", "balanced")
         kv.compose("build", "kv-balancer", timeout_s=kv.BUILD_TIMEOUT_S)
-        kv.compose("up", "-d")
+        # The nodes come first. A check that HAProxy sends before a container has its network fails 500 ms
+        # later, and ends the connections that have reached the node by then.
+        kv.compose("up", "-d", *map(kv.service, kv.NODES))
         kv.wait_linked()
+        kv.wait_leader()
+        kv.compose("up", "-d")
         kv.until("an answer of the balancer", lambda: kv.ask(PORT, "PING") == "+PONG")
         yield
         kv.compose("down", "-v")

@@ -250,9 +250,9 @@ def test_lsof_shows_who_uses_the_ports():
 def test_build_without_cache():
     # what it leaves is removed, so that the engine does not grow with every run
     before = set(kv.docker("images", "-q", "--no-trunc", "-f", "dangling=true").split())
-    kept = kv.docker("images", "-q", "--no-trunc", "simple-kv").strip()
+    kept = kv.docker("images", "-q", "--no-trunc", "simple-kv:latest").strip()
     kv.compose("build", "--no-cache", timeout_s=kv.BUILD_TIMEOUT_S)
-    fresh = kv.docker("images", "-q", "--no-trunc", "simple-kv").strip()
+    fresh = kv.docker("images", "-q", "--no-trunc", "simple-kv:latest").strip()
     assert fresh != kept
     kv.docker("run", "--rm", "simple-kv", "--version")
     kv.docker("tag", kept, "simple-kv")
