@@ -241,26 +241,40 @@ static void assert_same(struct store *a, struct store *b)
     assert_true(store_live_bytes(a) == store_live_bytes(b));
 }
 
-TEST(store_parts_are_the_same_in_any_order)
+static void merge_in_any_order(struct fixture *f, uint64_t rounds)
 {
-    struct fixture f;
-    open_fixture(&f, __func__);
-    for (uint64_t round = unit_rounds(ROUNDS); round > 0; round--) {
-        struct store *first = new_store(&f), *second = new_store(&f), *copy = new_store(&f);
-        make_records(&f);
-        records_merge_all(first, f.records, RECORDS);
-        records_shuffle(&f.random, f.records, RECORDS);
-        records_merge_all(second, f.records, RECORDS);
+    for (uint64_t round = rounds; round > 0; round--) {
+        struct store *first = new_store(f), *second = new_store(f), *copy = new_store(f);
+        make_records(f);
+        records_merge_all(first, f->records, RECORDS);
+        records_shuffle(&f->random, f->records, RECORDS);
+        records_merge_all(second, f->records, RECORDS);
         assert_same(first, second);
         records_copy_store(copy, first);
         assert_same(first, copy);
-        records_merge_all(second, f.records, RECORDS); /* once more */
+        records_merge_all(second, f->records, RECORDS); /* once more */
         assert_same(first, second);
         store_free(first);
         store_free(second);
         store_free(copy);
     }
-    assert_int_equal(f.allocator.live, 0);
+    assert_int_equal(f->allocator.live, 0);
+}
+
+TEST(store_parts_are_the_same_in_any_order)
+{
+    struct fixture f;
+    open_fixture(&f, __func__);
+    merge_in_any_order(&f, unit_rounds(ROUNDS));
+}
+
+/* With this seed, a late delete ends all ranks of a key that is also a stream, but not all increments of a member. */
+TEST(store_parts_show_a_sorted_set_whose_ranks_have_ended)
+{
+    struct fixture f;
+    failing_allocator_init(&f.allocator);
+    random_init(&f.random, 1798428960221565455u);
+    merge_in_any_order(&f, ROUNDS);
 }
 
 TEST(store_parts_are_the_same_whenever_keys_expire)
