@@ -6,7 +6,7 @@ from contextlib import ExitStack, suppress
 from delayed import delayed_cluster
 from disktest import fill
 from kvtest import always, eventually
-from leadertest import ask, connect, followers, start_cluster, wait_leader
+from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_leader, wait_voters
 from resp import Resp, encode
 
 
@@ -37,9 +37,15 @@ def is_full(node):
     return "No space" in node.info()["disk_error"]
 
 
-def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, kv):
-    cluster = start_cluster(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
-    leader = wait_leader(cluster)
+def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, other_small_disk, kv):
+    cluster = prepare_nodes(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
+    first, *others = cluster
+    first.options["data_dir"] = other_small_disk / "data"
+    wait_voters([node.start() for node in cluster])
+    # One disk fills before the others. A leader whose disk is the first steps down, and full nodes elect no new one.
+    fill(other_small_disk / "ballast")
+    eventually(lambda: is_full(first), 20, "the first disk is full")
+    leader = wait_leader(others)
     assert ask(leader, "SET", "k", "v") == b"OK"
     fill(small_disk / "ballast")
     with suppress(OSError), connect(leader, timeout_s=0.5) as conn:  # the last write may get no reply
