@@ -1086,7 +1086,7 @@ eventually() { # SECONDS COMMAND…: until it succeeds; false if the time runs o
     done
 }
 
-# A build comes before an installed package: whoever has built this tree wants to run it.
+# The script prefers a build in this tree to an installed package, so that developers run their own changes.
 # shellcheck disable=SC2034
 find_binary() { # sets BINARY to the program simple-kv; false if this machine has none
     BINARY=$(type -P "${KV_BINARY:-$ROOT/build/simple-kv}") && return

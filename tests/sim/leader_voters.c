@@ -1,5 +1,5 @@
-/* Follows the committed voters. A minority of them serves nobody (invariant 30), a healthy majority serves soon (39), and the
- * right nodes vote (40). */
+/* Tracks the committed voters. Checks that a minority answers no request (invariant 30), that a healthy majority
+ * answers in time (39), and that the expected nodes vote (40). */
 #include "leader_internal.h"
 
 #include "kv/leader/election.h"
