@@ -71,7 +71,7 @@ COPY docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
 COPY --from=build /build/simple-kv /usr/local/bin/simple-kv
 
 # Late, so that another version or revision installs nothing again. VERSION is that of CMakeLists.txt.
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="simple-kv" \
       org.opencontainers.image.description="Replicated key-value store; every node takes reads and writes" \

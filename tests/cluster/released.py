@@ -1,24 +1,27 @@
-"""The program of the version before this one. tests/run.sh runs this file, to build it before its tests begin."""
+"""The programs of released versions. tests/run.sh runs this file, to build them before its tests begin."""
 
-import os
 import subprocess
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-COMMIT = "3f2658f8"  # 0.3.0
+# The versions with which this one replicates.
+COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020"}
+LAST = "0.4.0"
 
 
-def released_program():
-    """Builds it once, without optimization. KV_OLD_BINARY names one that is built already."""
-    if "KV_OLD_BINARY" in os.environ:
-        return os.environ["KV_OLD_BINARY"]
-    directory = REPOSITORY / "build-test" / f"released-{COMMIT}"
+def unpack_release(version, directory, *paths):
+    """Writes these files and folders of the repository into the directory, as that version had them."""
+    directory.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "archive", COMMITS[version], *paths], cwd=REPOSITORY)
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+
+
+def released_program(version=LAST):
+    """Builds it once, without optimization."""
+    directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"
     source = directory / "source"
     if not (directory / "simple-kv").exists():
-        source.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.check_output(["git", "archive", COMMIT, "CMakeLists.txt", "include", "src"],
-                                          cwd=REPOSITORY)
-        subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+        unpack_release(version, source, "CMakeLists.txt", "include", "src")
         subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None",
                         "-DCMAKE_C_FLAGS=-w"], check=True)
         subprocess.run(["cmake", "--build", directory, "--target", "simple-kv"], check=True)
@@ -26,4 +29,5 @@ def released_program():
 
 
 if __name__ == "__main__":
-    print(released_program())
+    for released in COMMITS:
+        print(released_program(released))

@@ -12,8 +12,8 @@ import pytest
 import test_chart
 import test_versions
 from chart import Pod, Pods, Refused, needs_helm, render
-from kvtest import REPOSITORY, KvError, eventually
-from released import COMMIT
+from kvtest import KvError, eventually
+from released import unpack_release
 from securitytest import PASSWORD
 
 pytestmark = needs_helm
@@ -97,8 +97,7 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
 
 
 def test_a_release_of_the_last_version_is_upgraded_pod_by_pod(network, kv, released, tmp_path):
-    archive = subprocess.check_output(["git", "archive", COMMIT, "docker/chart"], cwd=REPOSITORY)
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
+    unpack_release("0.3.0", tmp_path, "docker/chart")
     pods, values = Pods(kv, network), {"password": PASSWORD}
     pods.apply(render(values, "cache", tmp_path / "docker/chart"), binary=released)
     with load(pods):

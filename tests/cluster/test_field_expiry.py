@@ -129,7 +129,7 @@ def test_with_rmw_reject_only_the_leader_port_is_7_4(kv):
 def test_a_cluster_is_7_4_after_its_last_upgrade(kv):
     payload = tell(kv.node(), f"HSETEX h PXAT {LATER} FIELDS 1 f v", "DUMP h")
     new = kv.node()
-    old = kv.node(binary=released_program(), peers=new.address)
+    old = kv.node(binary=released_program("0.3.0"), peers=new.address)
     nodes = Cluster([new, old]).wait_linked()
     assert not offers_expiry(new.port)
     with connect(new) as conn:

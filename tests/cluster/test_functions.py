@@ -265,7 +265,7 @@ def test_a_cancelled_move_leaves_no_library(kv):
 
 
 def test_libraries_wait_for_the_upgrade_of_all_members(kv):
-    old = kv.node(binary=released_program())
+    old = kv.node(binary=released_program("0.3.0"))
     node = kv.node(peers=old.address)
     Cluster([old, node]).wait_linked()
     assert b"upgrade it" in say(node, "FUNCTION", "LOAD", library("a"))

@@ -422,7 +422,7 @@ def test_a_wiped_new_shard_sends_no_clients_back_to_the_old_one(shards):
 
 
 def test_with_a_node_of_0_3_0_only_copy_and_finish_work(kv, meddler):
-    shards = Live(kv, meddler, {"a": 2}, binary=released_program(), leader_timeout="60s")
+    shards = Live(kv, meddler, {"a": 2}, binary=released_program("0.3.0"), leader_timeout="60s")
     for node in shards.nodes[1:]:
         node.stop().binary = BINARY
         node.start().wait_ready()

@@ -177,7 +177,7 @@ def test_only_shards_with_the_password_exchange_messages(tmp_path, listen):
 
 
 def test_a_shard_of_the_released_version_is_not_harmed(kv, listen):
-    shards = Shards(kv, HALVES, binary=released_program())
+    shards = Shards(kv, HALVES, binary=released_program("0.3.0"))
     a, b = shards.nodes
 
     def upgrade(node):

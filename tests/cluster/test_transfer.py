@@ -137,7 +137,7 @@ def test_a_cache_evicts_only_after_the_switch_which_survives_a_crash(kv, tmp_pat
 
 
 def test_no_move_begins_while_a_node_runs_the_last_release(kv):
-    old = kv.node("old", binary=released_program())
+    old = kv.node("old", binary=released_program("0.3.0"))
     node = kv.node(peers=old.address)
     with local(node) as tool:
         assert status(tool)["old_nodes"] == "old"

@@ -141,7 +141,7 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, words, nam
 
 @pytest.fixture(scope="module")
 def released():
-    return released_program()
+    return released_program("0.3.0")
 
 
 def test_kv_cli_works_with_the_node_and_the_program_of_the_released_version(kv, released, tmp_path):
