@@ -1,25 +1,16 @@
-/* Adds up the amounts of the bank: on a node, on its disk after a crash, and in its backups.
- *
- * There is one exception. A delta brings single records. So a node is *mixed* from the beginning of a delta until one is
- * complete, and its vector covers all that it has. Its disk is mixed until that state is synced. */
+/* Adds up the amounts of the bank: on a node, on its disk after a crash, and in its backups. mixed.h has the exception. */
 #include "bank.h"
 
+#include "mixed.h"
 #include "parts.h"
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
-#include "kv/peer/link.h"
 
 #include <stdlib.h>
 
 #define DISK_ONE_IN   40u /* turns */
 #define BACKUP_ONE_IN 20u
-
-struct books {
-    int64_t sum;
-    bool uncovered; /* a record that the node's vector does not cover */
-    bool stray; /* … and no stream brings the writes of its origin */
-};
 
 static int64_t amount_of(const struct record *rec)
 {
@@ -33,9 +24,9 @@ static int64_t amount_of(const struct record *rec)
     return strtoll(text, NULL, 10);
 }
 
-static struct books add_up(struct node *node)
+static int64_t add_up(struct node *node)
 {
-    struct books b = {.sum = 0};
+    int64_t sum = 0;
     struct store_cursor c;
     struct record rec;
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
@@ -43,14 +34,10 @@ static struct books add_up(struct node *node)
             continue;
         uint32_t work = 0;
         store_pass_begin(&c, node->replica.store, STORE_RECORDS, p, p + 1);
-        while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
-            bool uncovered = rec.stamp > vector_get(&node->replica.vector, rec.origin);
-            b.sum += amount_of(&rec);
-            b.uncovered = b.uncovered || uncovered;
-            b.stray = b.stray || (uncovered && !network_flows_from(node, rec.origin));
-        }
+        while (store_pass_next(&c, &work, UINT32_MAX, &rec))
+            sum += amount_of(&rec);
     }
-    return b;
+    return sum;
 }
 
 /* Starts another process from the disk, and checks its sum. */
@@ -64,7 +51,7 @@ static void audit_files(struct sim *s, const struct sim_node *n, struct memory_d
     CHECK(other != NULL && node_open_storage(other, &disk->disk, &config));
     while ((left = storage_recover(other->storage, sim_now(s, n))) > 0) {
     }
-    int64_t sum = add_up(other).sum;
+    int64_t sum = add_up(other);
     if (left != 0)
         sim_fail(s, 27, "%s of %s cannot be loaded: %s", what, n->name, other->storage->reason);
     else if (sum != 0)
@@ -102,63 +89,32 @@ static void go_on_with_backup(struct sim *s, struct sim_node *n)
     }
     if (!b->backs_up || dump_read(&b->dump, s->healing ? SIZE_MAX : 1, &b->backup))
         return;
-    if (!b->mixed)
+    if (!n->mixed.store)
         audit_backup(s, n);
     bank_close(n);
 }
 
-static bool catches_up(const struct node *node)
-{
-    list_for_each (item, &node->mesh.links) {
-        const struct link *l = container_of(item, struct link, all);
-        if (l->gap_open || (node->mesh.delta_source == l && !l->delta_in.scrub))
-            return true;
-    }
-    return false;
-}
-
-static void follow_disk(struct sim_node *n)
-{
-    struct sim_bank *b = &n->bank;
-    const struct storage *storage = n->disk.storage;
-    if (b->mixed) {
-        b->disk_mixed = true;
-        b->whole_position = 0;
-    } else if (b->whole_position == 0 && n->node->replica.outbox.records == 0) {
-        b->whole_position = storage->current.start + storage->current.bytes;
-    } else if (b->whole_position != 0 && storage->synced >= b->whole_position) {
-        b->disk_mixed = false;
-    }
-}
-
 static void audit_node(struct sim *s, struct sim_node *n)
 {
-    struct sim_bank *b = &n->bank;
-    const struct replica *r = &n->node->replica;
-    b->in_delta = catches_up(n->node) || (b->in_delta && b->deltas == r->counters.deltas_received);
-    b->deltas = r->counters.deltas_received;
-    b->mixed = b->mixed || b->in_delta;
-    if (b->in_delta || (!b->mixed && b->digest == store_digest(r->store)))
+    uint64_t digest = store_digest(n->node->replica.store);
+    if (n->mixed.store || n->bank.digest == digest)
         return;
-    b->digest = store_digest(r->store);
-    struct books books = add_up(n->node);
-    b->mixed = books.stray || (b->mixed && books.uncovered);
-    if (!b->mixed && books.sum != 0)
-        sim_fail(s, 27, "%s has half of a request: the sum is %lld", n->name, (long long)books.sum);
+    n->bank.digest = digest;
+    int64_t sum = add_up(n->node);
+    if (sum != 0)
+        sim_fail(s, 27, "%s has half of a request: the sum is %lld", n->name, (long long)sum);
 }
 
 void bank_audit(struct sim *s, struct sim_node *n)
 {
     if (s->plan.parts != PARTS_BANK || n->stranger)
         return;
+    mixed_look(s, n);
     if (!replica_is_paused(&n->node->replica)) { /* else it answers BUSY */
         audit_node(s, n);
         go_on_with_backup(s, n);
     }
-    if (n->disk.storage == NULL)
-        return;
-    follow_disk(n);
-    if (!n->bank.disk_mixed && !s->healing &&
+    if (n->disk.storage != NULL && !n->mixed.disk && !s->healing &&
         (replica_is_paused(&n->node->replica) || random_below(&s->disks, DISK_ONE_IN) == 0))
         audit_disk(s, n);
 }
@@ -171,10 +127,10 @@ static uint64_t read_clock(void *owner)
 
 void bank_open(struct sim *s, struct sim_node *n)
 {
-    bool mixed = n->keeps_disk && n->bank.disk_mixed;
     if (s->plan.parts != PARTS_BANK)
         return;
-    n->bank = (struct sim_bank){.mixed = mixed, .disk_mixed = mixed, .in_delta = mixed};
+    mixed_open(n);
+    n->bank = (struct sim_bank){0};
     n->node->replica.config.script_timeout_ms = 1;
     n->node->clients.host = (struct node_host){.owner = &n->bank, .monotonic_us = read_clock};
 }

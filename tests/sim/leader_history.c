@@ -11,6 +11,7 @@
 #include "leader_internal.h"
 
 #include "checker.h"
+#include "mixed.h"
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
@@ -310,6 +311,7 @@ static uint64_t read_clock(void *owner)
 void history_started(struct sim *s, struct sim_node *n)
 {
     struct command_index *index = &n->node->clients.commands;
+    mixed_open(n);
     s->leader->nodes[n->index].began = 0;
     s->leader->history.clocks_since = s->leader->history.count;
     for (size_t i = 0; i < index->row_count; i++) {

@@ -1,6 +1,8 @@
 /* Invariant 34: clients of the local ports, also of the leader's, see only requests of the leader port that count, and
- * wait for no other node. They write none of its keys. */
+ * wait for no other node. They write none of its keys. Invariant 27: they see these requests whole. */
 #include "leader_internal.h"
+
+#include "mixed.h"
 
 #include <stdlib.h>
 
@@ -109,9 +111,43 @@ void local_close(struct leader_node *ln)
     ln->listens = false;
 }
 
+/* Returns the tag in the first key of the model, or 0 if that key is missing or expires. */
+static uint64_t tag_in_model(const struct model *m)
+{
+    for (uint32_t i = 0; i < m->count && m->expires_ms[0] == 0; i++) {
+        if (m->cells[i].key == 0)
+            return (uint64_t)m->cells[i].value;
+    }
+    return 0;
+}
+
+static uint64_t tag_in_store(struct store *store)
+{
+    struct record rec;
+    uint64_t tag = 0;
+    if (store_get_in(store, 1, bytes_text(model_keys[0]), 0, &rec) && rec.expires_ms == 0)
+        (void)bytes_parse_u64(rec.value, &tag);
+    return tag;
+}
+
+/* Each request that writes has also written LAST_KEY, which is in another partition than the keys of the model. */
+static void check_whole(struct sim *s, struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    mixed_look(s, n);
+    if (n->mixed.store || replica_is_paused(r) || s->leader->excused)
+        return;
+    uint32_t last = history_last(n);
+    uint64_t wanted = tag_in_model(history_model(&s->leader->history, last));
+    if (tag_in_store(r->store) != wanted)
+        sim_fail(s, 27, "%s has half of a request: it has request %u, but not that request's '%s'",
+                 n->name, last, model_keys[0]);
+}
+
 void local_turn(struct sim *s, struct sim_node *n)
 {
     struct leader_node *ln = &s->leader->nodes[n->index];
+    check_whole(s, n);
     if (limits_leader(s) != NULL && voters_are_all(s))
         note_import(s, n);
     if (ln->listens) {

@@ -165,13 +165,18 @@ struct sim_clock {
     uint64_t frozen_ms; /* wall time at which it stands; 0 = it runs */
 };
 
+/* Whether a node may have half of a request: mixed.h. */
+struct sim_mixed {
+    bool store, disk;
+    bool in_delta; /* one has begun, and none has been completed since */
+    uint64_t deltas; /* completed so far */
+    uint64_t whole_position; /* of the journal, since which the store is not mixed; 0 = none */
+    uint32_t partition; /* in which the last search has found an uncovered record */
+};
+
 /* What the checker knows of a node's bank: bank_audit.c. */
 struct sim_bank {
-    bool in_delta; /* one has begun, and none has been completed since */
-    bool mixed, disk_mixed;
-    uint64_t deltas; /* completed so far */
     uint64_t digest; /* of the store at the last check */
-    uint64_t whole_position; /* of the journal, since which the node has not been mixed; 0 = none */
     uint64_t clock_us; /* that scripts read */
     bool backs_up;
     struct dump dump;
@@ -195,6 +200,7 @@ struct sim_node {
     uint64_t failing_until_ms; /* allocations fail now and then */
     struct sim_clock clock;
     struct sim_disk disk;
+    struct sim_mixed mixed;
     struct sim_bank bank;
     struct sim_client clients[SIM_CLIENTS_MAX];
     struct sim_client lazy; /* sends, and does not read what is answered */

@@ -17,7 +17,7 @@ static bool stream_suffices(const struct link *l)
     for (uint32_t i = 0; i < l->vector.count; i++) {
         const struct vector_entry *e = &l->vector.entries[i];
         if (e->origin != l->origin && !vector_covers(&l->replica->vector, e->origin, e->stamp) &&
-            link_stream_of(mesh, e->origin) == NULL)
+            !link_origin_flows(mesh, e->origin))
             return false;
     }
     return true;
@@ -81,9 +81,10 @@ static bool still_ahead(const struct link *l)
         uint64_t now_here = vector_get(&l->replica->vector, e->origin);
         const struct link *stream = link_stream_of(mesh, e->origin);
         /* An incomplete frame counts, too: on a slow link, a large one takes long. */
-        bool moves =
-            stream != NULL && (now_here > vector_get(&l->ahead_ours, e->origin) ||
-                               link_unhandled_bytes(stream) + buffer_size(&stream->unfinished) > 0);
+        bool arrives =
+            stream != NULL && link_unhandled_bytes(stream) + buffer_size(&stream->unfinished) > 0;
+        bool moves = arrives || (link_origin_flows(mesh, e->origin) &&
+                                 now_here > vector_get(&l->ahead_ours, e->origin));
         if (now_here < e->stamp && !moves)
             return true;
     }
@@ -134,7 +135,7 @@ static bool awaits_stream(const struct link *l)
         const struct vector_entry *e = &l->vector.entries[i];
         uint64_t here_ms = stamp_wall_ms(vector_get(&l->replica->vector, e->origin));
         if (here_ms + LINK_AHEAD_MS <= stamp_wall_ms(e->stamp) &&
-            link_stream_of(l->mesh, e->origin) != NULL)
+            link_origin_flows(l->mesh, e->origin))
             return true;
     }
     return false;

@@ -330,6 +330,9 @@ void delta_out_step(struct link *l, uint32_t *entries)
 {
     struct delta_out *scan = &l->delta_out;
     CHECK(scan->active && scan->partition <= scan->end && !l->replica->log.is_open);
+    /* The receiver of a scrub merges only records that this node's vector does not cover: see merge.c. */
+    if (scan->scrub && !vector_covers_vector(&l->told, &l->replica->vector))
+        link_send_heartbeat(l, l->now);
     if (scan->flushes != store_flushes(l->replica->store))
         send_flushes(l);
     if (!scan->cursor.open) {

@@ -70,13 +70,19 @@ const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin)
     return NULL;
 }
 
-/* A scrub brings single records. If a stream is about to bring one with the rest of its request, the scrub leaves it
- * out, and does not compare its partition. */
-static bool is_left_to_stream(struct link *l, const struct record *rec)
+bool link_origin_flows(const struct mesh *mesh, uint64_t origin)
+{
+    return origin == mesh->replica->log.term || link_stream_of(mesh, origin) != NULL;
+}
+
+/* A scrub brings single records. So it leaves out a record that will come with the rest of its request, and does not
+ * compare that record's partition. If the sender's vector covers the record, a delta brings it at the latest. */
+static bool is_left_out(struct link *l, const struct record *rec)
 {
     struct delta_in *d = &l->delta_in;
     if (!d->scrub || vector_covers(&l->replica->vector, rec->origin, rec->stamp) ||
-        link_stream_of(l->mesh, rec->origin) == NULL)
+        (!vector_covers(&l->vector, rec->origin, rec->stamp) &&
+         !link_origin_flows(l->mesh, rec->origin)))
         return false;
     uint32_t end = rec->flush || rec->kind == RECORD_CLUSTER
                        ? STORE_PARTITIONS
@@ -100,7 +106,7 @@ static int merge_of_delta(struct link *l, struct moment now, struct record *rec)
 {
     if (eviction_is_on(&l->replica->config))
         l->replica->eviction.arriving = record_hash(rec->database, rec->key);
-    if (is_left_to_stream(l, rec))
+    if (is_left_out(l, rec))
         return 0;
     if (rec->kind == RECORD_CLUSTER) /* it is in no partition, so it is not compared */
         return replica_receive(l->replica, rec);

@@ -48,6 +48,8 @@ bool link_merge_records(struct link *l, struct moment now, struct bytes from,
                         const struct link_run *run);
 /* Returns the link that brings this origin's own stream, or the entries of this term, without a gap before it, or NULL. */
 const struct link *link_stream_of(const struct mesh *mesh, uint64_t origin);
+/* True if this node gets the records of this origin without a delta: over such a link, or from the tail of its own term. */
+bool link_origin_flows(const struct mesh *mesh, uint64_t origin);
 
 /* delta_in.c */
 link_handler link_on_delta_begin, link_on_delta_records, link_on_delta_list, link_on_delta_mark,

@@ -1,0 +1,15 @@
+/* The one exception to invariant 27. A delta brings single records. So a node is *mixed* from the beginning of a delta until
+ * one is complete, and its vector covers all that it has. Its disk is mixed until that state is synced. A scrub can pass
+ * the single records of a mixed node on. */
+#ifndef MIXED_H
+#define MIXED_H
+
+#include "sim.h"
+
+/* A run of the node begins. */
+void mixed_open(struct sim_node *n);
+
+/* Updates n->mixed. Call it after each turn. */
+void mixed_look(struct sim *s, struct sim_node *n);
+
+#endif
