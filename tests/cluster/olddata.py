@@ -2,7 +2,7 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format6
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format7
 
 These directories have other contents:
 
@@ -13,6 +13,7 @@ These directories have other contents:
     format4        0.2.0: one of three nodes after kill -9, with all types, written through both ports. expected.json
                    has what all_types_of() read from that version
     format5        0.3.0: the same, written under two leaders
+    format6        0.4.0: the same, with fields that expire and with libraries. expected.json is from everything_of()
 """
 
 import json
@@ -75,16 +76,29 @@ READERS = {b"string": string_of, b"stream": stream_of,
            b"zset": lambda client, key: client.zrange(key, 0, -1, withscores=True)}
 
 
-def all_types_of(node):
+def all_types_of(node, readers=READERS):
     """Returns the keys of a node in the form of data/format4/expected.json."""
     found = {}
     for database in range(16):
         with redis.Redis(node.host, node.port, database) as client:
             for key in client.keys():
                 found[f"{database} {key.decode('latin1')}"] = {
-                    "value": READERS[client.type(key)](client, key),
+                    "value": readers[client.type(key)](client, key),
                     "expires_ms": client.execute_command("PEXPIRETIME", key)}
     return json.loads(json.dumps(found, default=lambda data: data.decode("latin1")))
+
+
+def fields_of(client, key):
+    return [[field, value, *client.execute_command("HPEXPIRETIME", key, "FIELDS", 1, field)]
+            for field, value in sorted(client.hgetall(key).items())]
+
+
+def everything_of(node):
+    """Also returns the expiries of fields, and the libraries."""
+    with redis.Redis(node.host, node.port) as client:
+        libraries = client.execute_command("FUNCTION", "LIST", "WITHCODE")
+    return {"functions": sorted(library[-1].decode("latin1") for library in libraries),
+            **all_types_of(node, {**READERS, b"hash": fields_of})}
 
 
 def wait_linked(nodes):

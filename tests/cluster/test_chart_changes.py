@@ -10,14 +10,13 @@ from contextlib import contextmanager, suppress
 import pytest
 
 import test_chart
-import test_versions
 from chart import Pod, Pods, Refused, needs_helm, render
 from kvtest import KvError, eventually
-from released import unpack_release
+from released import released_program, unpack_release
 from securitytest import PASSWORD
 
 pytestmark = needs_helm
-network, released = test_chart.network, test_versions.released
+network = test_chart.network
 
 NAMES = [f"simple-kv-{number}" for number in range(5)]
 
@@ -96,10 +95,10 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
 
 
-def test_a_release_of_the_last_version_is_upgraded_pod_by_pod(network, kv, released, tmp_path):
+def test_a_release_of_the_last_version_is_upgraded_pod_by_pod(network, kv, tmp_path):
     unpack_release("0.3.0", tmp_path, "docker/chart")
     pods, values = Pods(kv, network), {"password": PASSWORD}
-    pods.apply(render(values, "cache", tmp_path / "docker/chart"), binary=released)
+    pods.apply(render(values, "cache", tmp_path / "docker/chart"), binary=released_program("0.3.0"))
     with load(pods):
         with pytest.raises(Refused, match="upgrade first"):
             pods.apply(render({**values, "nodes": 1}, "cache"))

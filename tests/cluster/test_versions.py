@@ -18,7 +18,7 @@ from documentpeer import checksum
 from histories import Histories
 from kvtest import BINARY, Cluster, eventually, free_ports
 from leadertest import LONG, connect, start_cluster, wait_voters
-from released import released_program
+from released import COMMITS, LAST, released_program
 from resp import RedisServer, Resp
 from seeds import one_seed
 
@@ -109,39 +109,47 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
     eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 6\n"), 10, "the format is noted")
 
 
-later_formats = pytest.mark.parametrize("files", [olddata.DATA / "format4", olddata.DATA / "format5"],
-                                        ids=["0.2.0", "0.3.0"])
+later_formats = pytest.mark.parametrize("files, read", [
+    pytest.param(olddata.DATA / "format4", olddata.all_types_of, id="0.2.0"),
+    pytest.param(olddata.DATA / "format5", olddata.all_types_of, id="0.3.0"),
+    pytest.param(olddata.DATA / "format6", olddata.everything_of, id="0.4.0")])
 
 
 @later_formats
-def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files):
+def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, read):
     data = tmp_path / "data"
     shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
     assert check(data).returncode == 0
     expected = json.loads((files / "expected.json").read_text())
     node = kv.node(data_dir=data)
-    assert olddata.all_types_of(node) == expected
+    assert read(node) == expected
     assert node.cmd("SNAPSHOT") == "OK"
     eventually(lambda: node.number("snapshots") == 1, 10, "the snapshot is made")
-    assert olddata.all_types_of(node.stop().start().wait_ready()) == expected
-    assert olddata.all_types_of(kv.node(peers=node.address)) == expected
+    assert read(node.stop().start().wait_ready()) == expected
+    assert read(kv.node(peers=node.address)) == expected
     assert "damaged" not in node.log() and "torn" not in node.log()
 
 
 @later_formats
 @pytest.mark.parametrize("words, name", [(("restore", "--yes"), "backup"), (("import",), "export.jsonl")],
                          ids=["backup", "export"])
-def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, words, name):
+def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, words, name):
     node, expected = kv.node(), json.loads((files / "expected.json").read_text())
-    assert Cli([node], KV_BINARY=BINARY).out(*words, files / name) == b"OK %d keys\n" % len(expected)
-    assert olddata.all_types_of(node) == expected
+    keys = len(expected.keys() - {"functions"})
+    assert Cli([node], KV_BINARY=BINARY).out(*words, files / name).startswith(b"OK %d keys" % keys)
+    assert read(node) == expected
 
 
 # --- one cluster ------------------------------------------------------------------------------------
 
+@pytest.fixture(scope="module", params=COMMITS)
+def version(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def released():
-    return released_program("0.3.0")
+def released(version):
+    return released_program(version)
 
 
 def test_kv_cli_works_with_the_node_and_the_program_of_the_released_version(kv, released, tmp_path):
@@ -311,12 +319,13 @@ def redis(tmp_path):
 
 
 @pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
-def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, order):
+def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, version, released, order):
     cluster = start_cluster(kv, binary=released, **TINY)
     with Histories(cluster, one_seed()) as histories:
         for node in (cluster[number] for number in order):
             histories.wait_progress(cluster)
-            assert {one.info().get("voters_state") for one in cluster} <= {None, "upgrading"}
+            if version == "0.3.0":
+                assert {one.info().get("voters_state") for one in cluster} <= {None, "upgrading"}
             node.stop().binary = BINARY
             histories.wait_progress([other for other in cluster if other is not node])
             node.start()
@@ -327,8 +336,8 @@ def test_the_leader_port_stays_linearizable_during_an_upgrade(kv, released, orde
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
-def test_an_upgrade_can_give_the_nodes_new_names(kv, released, at_once):
-    cluster = start_cluster(kv, binary=released)
+def test_an_upgrade_from_0_3_0_can_give_the_nodes_new_names(kv, at_once):
+    cluster = start_cluster(kv, binary=released_program("0.3.0"))
     eventually(lambda: all((node.options["data_dir"] / "members").read_text().count(" 5\n") == 2 for node in cluster),
                10, "the members are on disk")
     for at in range(0, 3, at_once):
@@ -341,9 +350,9 @@ def test_an_upgrade_can_give_the_nodes_new_names(kv, released, at_once):
     wait_voters(cluster)
 
 
-@LONG
-def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, redis):
-    cluster = Upgrade(kv, tmp_path, released, redis)
+@pytest.mark.parametrize("old", [pytest.param(old, marks=() if old == LAST else LONG) for old in COMMITS])
+def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, old, redis):
+    cluster = Upgrade(kv, tmp_path, released_program(old), redis)
     for number in range(3):
         cluster.go_on()
         cluster.replace(number)
@@ -354,7 +363,8 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, released, r
     cluster.check_logs()
 
 
-def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path, released):
+def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path):
+    released = released_program("0.3.0")
     nodes = kv.cluster(2)
     nodes[0].write_many((f"key{i}", i) for i in range(100))
     node = nodes[1].stop()
@@ -369,9 +379,9 @@ def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_
     assert nodes.wait_equal() == 100
 
 
-def test_the_released_version_links_with_a_node_that_has_a_region_and_compresses(kv, released):
+def test_0_3_0_links_with_a_node_that_has_a_region_and_compresses(kv):
     new = kv.node(region="eu", link_compression="on")
-    nodes = Cluster([new, kv.node(binary=released, peers=new.address)]).wait_linked()
+    nodes = Cluster([new, kv.node(binary=released_program("0.3.0"), peers=new.address)]).wait_linked()
     for node in nodes:
         node.write_many((f"{node.name}:{i}", i) for i in range(100))
     assert nodes.wait_equal() == 200
