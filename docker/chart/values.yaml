@@ -14,7 +14,8 @@ image:
 nodes: 3
 
 # leader: a pod is ready if both of its ports serve. local: the port 8080 is enough; for applications that use only this port.
-readiness: leader
+# "": a release keeps what its pods have, which is local if 0.3.0 installed it. A new release gets leader.
+readiness: ""
 
 # As in the spec of a service. With IPv6 or two families, the nodes also listen on IPv6.
 service:

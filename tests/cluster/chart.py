@@ -1,6 +1,7 @@
 """The Helm chart in docker/chart, and nodes that start from its output.
 
     render(values)      {"Kind/name": object}, as `helm template` prints them
+    Release             a release that Helm installs and upgrades in a stand-in for the API server
     Pods                stands in for the kubelet and the DNS of Kubernetes
 """
 
@@ -15,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import yaml
 
+from apiserver import ApiServer
 from kvtest import REPOSITORY, Conn, Node, eventually
 from securitytest import PASSWORD, Client, replace_text
 
@@ -39,7 +41,8 @@ def helm(*words, values=None, config=os.devnull):
     """Helm sees only the Kubernetes in `config`, never one of the person who runs the tests."""
     done = subprocess.run([HELM, *map(str, words), *([] if values is None else ["--values", "-"])],
                           input=json.dumps(values), capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S,
-                          env={"KUBECONFIG": str(config), "HOME": "/nonexistent", "GOGC": "off"})
+                          env={"KUBECONFIG": str(config), "KUBECACHEDIR": os.devnull, "HOME": "/nonexistent",
+                               "GOGC": "off"})
     if done.returncode != 0:
         raise Refused(done.stderr)
     return done.stdout
@@ -56,8 +59,35 @@ def render(values=None, release="simple-kv", chart=CHART):
     return objects_in(helm("template", release, chart, "--namespace", NAMESPACE, values=values))
 
 
+class Release(ApiServer):
+    """Unlike `helm template`, an upgrade sees the objects and the values of the earlier revisions.
+    install and upgrade return the objects afterwards."""
+
+    def __init__(self, directory, name="simple-kv"):
+        if helm("version", "--short").startswith("v3."):
+            pytest.skip("needs Helm 4, which sends whole objects instead of patches")
+        super().__init__(directory)
+        self.name = name
+
+    def _run(self, command, chart, *words, values):
+        helm(command, self.name, chart, *words, "--namespace", NAMESPACE, "--disable-openapi-validation", "--no-hooks",
+             values=values, config=self.config)
+        return {name: item for name, item in self.objects.items() if not name.startswith("Secret/sh.helm.")}
+
+    def install(self, chart, values=None):
+        return self._run("install", chart, values=values)
+
+    def upgrade(self, *words, chart=CHART, values=None):
+        return self._run("upgrade", chart, *words, values=values)
+
+
 def pod_of(stateful_set):
     return stateful_set["spec"]["template"]["spec"]
+
+
+def readiness_of(stateful_set):
+    path = pod_of(stateful_set)["containers"][0]["readinessProbe"]["httpGet"]["path"]
+    return {"/readyz": "local", "/readyz?leader": "leader"}[path]
 
 
 def variables_of(stateful_set, pod_name=None, namespace=NAMESPACE):
@@ -144,7 +174,7 @@ class Pods:
 
     def apply(self, objects, rolls=False, binary=None):
         """As `helm upgrade --wait`. rolls: pods may be replaced."""
-        if self.pods:
+        if self.pods and any(item["kind"] == "Job" for item in objects.values()):
             self.run_hook(objects)
         wanted = {f"{item['metadata']['name']}-{number}": item for item in objects.values()
                   if item["kind"] == "StatefulSet" for number in range(item["spec"]["replicas"])}

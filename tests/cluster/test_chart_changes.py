@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 import pytest
 
 import test_chart
-from chart import Pod, Pods, Refused, needs_helm, render
+from chart import Pod, Pods, Refused, Release, needs_helm, render
 from kvtest import KvError, eventually
 from released import released_program, unpack_release
 from securitytest import PASSWORD
@@ -95,16 +95,25 @@ def test_the_pods_of_a_shrink_that_was_given_up_are_restarted_and_vote_again(net
     assert all(pods.passes(name, "livenessProbe") for name in NAMES[:3])
 
 
-def test_a_release_of_the_last_version_is_upgraded_pod_by_pod(network, kv, tmp_path):
+def test_a_release_of_0_3_0_is_upgraded_pod_by_pod_and_keeps_its_local_port_without_a_quorum(network, kv, tmp_path):
     unpack_release("0.3.0", tmp_path, "docker/chart")
     pods, values = Pods(kv, network), {"password": PASSWORD}
-    pods.apply(render(values, "cache", tmp_path / "docker/chart"), binary=released_program("0.3.0"))
+    with Release(tmp_path, "cache") as cache:
+        pods.apply(cache.install(tmp_path / "docker/chart", values), binary=released_program("0.3.0"))
+        upgraded = cache.upgrade(values=values)
     with load(pods):
         with pytest.raises(Refused, match="upgrade first"):
             pods.apply(render({**values, "nodes": 1}, "cache"))
-        pods.apply(render(values, "cache"), rolls=True)
+        pods.apply(upgraded, rolls=True)
         wait_voters(pods)
-    assert pods.ask("cache-simple-kv-0", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "cache-simple-kv")[1] == b"6379"
+    first, *others = (f"cache-{name}" for name in NAMES[:3])
+    assert pods.ask(first, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "cache-simple-kv")[1] == b"6379"
+
+    for name in others:
+        pods[name].kill()
+    eventually(lambda: pods.info(first)["leader_port_ready"] == "0", 60, "the last pod has no leader")
+    pods.wait_ready(first)
+    assert pods.ask(first, "SET", "local", 1, port="kv") == b"OK"
 
 
 def test_pods_protect_the_quorum_and_can_be_updated_without_it(network, kv):

@@ -9,9 +9,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from chart import CHART, DOCUMENT, MANIFEST, Refused, files_of, helm, needs_helm, variables_of
+from chart import CHART, DOCUMENT, MANIFEST, Refused, files_of, helm, needs_helm, pod_of, readiness_of, variables_of
 from discoverytest import Service
 from kvtest import eventually, free_ports
+from released import unpack_release
 from securitytest import PASSWORD
 from test_chart import MANY_VALUES
 
@@ -140,6 +141,18 @@ def test_a_release_is_installed_upgraded_and_removed(plane):
     space.helm("uninstall", "simple-kv")
     assert space.names("statefulsets,services,secrets") == []
     assert space.names("persistentvolumeclaims") == [f"data-simple-kv-{number}" for number in range(4)]
+
+
+@pytest.mark.parametrize("version, readiness", [("0.3.0", "local"), ("0.4.0", "leader")])
+def test_an_older_release_keeps_its_readiness_and_its_user(plane, tmp_path, version, readiness):
+    unpack_release(version, tmp_path, "docker/chart")
+    space, values = Namespace(plane, readiness), {"password": PASSWORD}
+    space.helm("install", "simple-kv", tmp_path / "docker/chart", values=values)
+    before = pod_of(space.get("statefulset/simple-kv"))["securityContext"]
+    for words, given in (["--reuse-values"], None), (["--reuse-values"], None), ([], values), ([], values):
+        space.helm("upgrade", "simple-kv", CHART, *words, values=given)
+        after = space.get("statefulset/simple-kv")
+        assert (readiness_of(after), pod_of(after)["securityContext"]) == (readiness, before)
 
 
 def test_a_release_keeps_its_disks_when_it_gets_shards(plane):

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- /* Refuses values that do not fit together. values.schema.json checks each value alone. */ -}}
 {{- $name := include "simple-kv.name" . }}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,45}[a-z0-9])?$" $name) }}

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := include "simple-kv.name" . }}
 {{- $clusters := include "simple-kv.clusters" . | fromJson | keys | sortAlpha }}

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- $release := include "simple-kv.name" . }}
 {{- $values := .Values }}
 {{- $users := include "simple-kv.users" . }}

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- $name := include "simple-kv.name" . }}
 {{- with .Values.password }}
 ---

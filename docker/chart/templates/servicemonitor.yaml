@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- if .Values.serviceMonitor.enabled }}
 {{- $secret := .Values.serviceMonitor.existingSecret | default (print (include "simple-kv.name" .) "-metrics") }}
 {{- range $name, $_ := include "simple-kv.clusters" . | fromJson }}

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- range $name, $_ := include "simple-kv.clusters" . | fromJson }}
 ---
 apiVersion: v1

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- if .Values.shards }}
 {{- /* A running node would keep its old map if the new one had a gap or an overlap, but it could not start again. */}}
 {{- $ranges := list }}

@@ -1,3 +1,4 @@
+{{- include "simple-kv.completeValues" . }}
 {{- /* The job runs unless Helm can see that no StatefulSet shrinks. A rollback runs the job of the older revision. */}}
 {{- $name := include "simple-kv.name" . }}
 {{- $clusters := include "simple-kv.clusters" . | fromJson | keys | sortAlpha }}

@@ -1,0 +1,20 @@
+# The values that the chart has gained since 0.3.0, with their defaults. `helm upgrade --reuse-values` replaces values.yaml
+# with the one of the old chart, so templates/_upgrades.tpl takes the missing values from here. A test compares both files.
+readiness: ""
+service:
+  ipFamilies: []
+  ipFamilyPolicy: ""
+extraVolumes: []
+extraVolumeMounts: []
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
