@@ -85,6 +85,7 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
   backup FILE|-       into a file, verified; packed if its name ends in .zst; - is stdout
   restore FILE|-      write a backup's keys over what the cluster holds; asks first, unless --yes
   export [FILE|-]     as JSON lines, for other programs; for Redis if the name ends in .rdb
+    --for VERSION       leave out what this earlier version cannot import, and say what that is
   import [FILE|-]     write the keys of JSON lines
   import ADDRESS      write all keys of a running Redis: redis://[USER:PASSWORD@]HOST[:PORT], or
                       rediss://… for TLS. With /NUMBER at the end, only the keys of this database
@@ -158,8 +159,9 @@ Environment:
                     nodes need one
   KV_CERT_KEY       the private key of KV_CERT, if it is in another file
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
-  KV_BINARY         the program simple-kv, for up, backup, restore, export, import, move and reshard
-                    (default: the build of the source tree, else the installed program)
+  KV_BINARY         the program simple-kv, for up, export, import, move and reshard (default: the
+                    build of the source tree, else the installed program). backup and restore also
+                    work without it
   REDIS_PASSWORD    for an ADDRESS: the password, if the address has none
   REDIS_CA          for rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for rediss://…: like KV_CERT

@@ -2,7 +2,7 @@
 # `kv-cli.sh backup`, `restore`, `export` and `import`: all data into a file, and back.
 #
 # Sourced by kv-cli.sh, whose nodes and line protocol it uses. The program simple-kv reads all formats,
-# here or in a node's container.
+# here or in a node's container. Without it, backup and restore use verify.sh.
 # shellcheck disable=SC2153,SC2034
 set -o pipefail
 export -n REDIS_PASSWORD # only simple-kv --fetch, --move and --reshard get it
@@ -15,13 +15,15 @@ converse() {
     bash -c "$TALK" talk "${HOST[$NODE]}" "${PORT[$NODE]}" 4< <(login)
 }
 
-parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
+parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES, SKIP and FOR
     local command=$1 argument
     local -a files=()
-    YES='' SKIP=''
-    shift
-    for argument in "$@"; do
+    YES='' SKIP='' FOR=''
+    while shift && (($# > 0)); do
+        argument=$1
         case $command:$argument in
+            export:--for) shift && FOR=${1:-?} ;;
+            export:--for=*) FOR=${argument#*=} FOR=${FOR:-?} ;;
             restore:--yes | restore:-y) YES=yes ;;
             restore:--skip-unsupported | import:--skip-unsupported) SKIP=$argument ;;
             *:- | backup:/dev/stdout | export:/dev/stdout) files+=(-) ;;
@@ -42,7 +44,7 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES and SKIP
 
 # --- programs -------------------------------------------------------------------------------------
 
-require_program() { # COMMAND: sets PROGRAM to what runs simple-kv, and CONTAINER if it runs in one
+find_program() { # sets PROGRAM to what runs simple-kv, and CONTAINER if it runs in one; false if nothing does
     local node
     CONTAINER=''
     find_binary && PROGRAM=("$BINARY") && return
@@ -50,7 +52,12 @@ require_program() { # COMMAND: sets PROGRAM to what runs simple-kv, and CONTAINE
         CONTAINER=simple-kv-$node PROGRAM=(docker exec -i "simple-kv-$node" simple-kv)
         ! docker exec "$CONTAINER" true 2>/dev/null || return 0
     done
-    die 1 "$1 needs the program simple-kv, and there is none: neither KV_BINARY, nor" \
+    CONTAINER='' PROGRAM=()
+    return 1
+}
+
+require_program() { # WHAT needs it
+    find_program || die 1 "$1 needs the program simple-kv, and there is none: neither KV_BINARY, nor" \
         "$ROOT/build/simple-kv (./kv-cli.sh up builds it), nor a running container of a node"
 }
 
@@ -151,26 +158,64 @@ finish_file() {
 }
 
 # QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
-pull() { # COMMAND TASK: a backup of the chosen node goes through this task of the program into FILE
-    require_program "$1"
+pull() { # FILTER…: a backup of the chosen node goes through this command to stdout or PART
     [[ $FILE != *.zst ]] || require_zstd
     request COUNT # also where writes are refused
     begin_file
-    printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter | program "$2" 2>"$WORK/task.err" |
+    printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter | "$@" 2>"$WORK/task.err" |
         save || pull_failed $? "$(tail -n 1 "$WORK/task.err")"
-    [[ $2 != --export-rdb ]] || cat "$WORK/task.err" >&2
-    finish_file
+    cat "$WORK/task.err" >&2
 }
 
 backup() {
     parse_file backup "$@"
     [[ $FILE != - || ! -t 1 ]] || misused "a backup is no text for a terminal; redirect it"
-    pull backup --unpack
+    if find_program; then
+        pull program --unpack
+    elif [[ $FILE == - ]]; then
+        part verify.sh && pull verify_passing
+    else
+        part verify.sh && pull cat && verify_part
+    fi
+    finish_file
+}
+
+# 0.3.0 refuses a file with a library, or with the expiry of a field. In a JSON text, each quote has a backslash, so no key
+# or value can match these patterns.
+export_for_0_3_0() {
+    local text='"([^"\\]|\\.)*"' count
+    program --export | sed -E "
+        /^\{\"library(_base64)?\":/ {
+            w $WORK/libraries
+            d
+        }
+        /_expires_ms\":\{/ !b
+        s/,\"hash(_base64)?_expires_ms\":\{($text:[0-9]+,?)*\}//g
+        T
+        h
+        s/^\{\"key(_base64)?\":($text).*/\2/
+        w $WORK/hashes
+        x" || return
+    count=$(wc -l <"$WORK/libraries")
+    ((count == 0)) || say "0.3.0 has no functions. Libraries that were left out: $count"
+    [[ -s $WORK/hashes ]] || return 0
+    say "In 0.3.0, fields cannot expire. The fields of these hashes will stay until you delete them:"
+    uniq "$WORK/hashes" >&2
 }
 
 export_keys() {
     parse_file export "$@"
-    if [[ ${FILE%.zst} == *.[Rr][Dd][Bb] ]]; then pull export --export-rdb; else pull export --export; fi
+    [[ $FOR =~ ^(0\.[34]\.0)?$ ]] || misused "--for takes the version that will import the file: 0.3.0 or 0.4.0"
+    require_program export
+    if [[ ${FILE%.zst} == *.[Rr][Dd][Bb] ]]; then
+        [[ -z $FOR ]] || misused "--for writes JSON lines; choose a name that does not end in .rdb"
+        pull program --export-rdb
+    elif [[ $FOR == 0.3.0 ]]; then
+        pull export_for_0_3_0
+    else
+        pull program --export
+    fi
+    finish_file
 }
 
 # --- restore and import ---------------------------------------------------------------------------
@@ -197,7 +242,8 @@ confirm() {
     local answer
     [[ -z $YES ]] || return 0
     # A large list or hash has several lines, one after the other.
-    KEYS="$(program --export <"$SOURCE" | sed -E '/^\{"library/d; s/,"[a-z0-9_]+":.*//' | uniq | wc -l) keys"
+    ((${#PROGRAM[@]} == 0)) ||
+        KEYS="$(program --export <"$SOURCE" | sed -E '/^\{"library/d; s/,"[a-z0-9_]+":.*//' | uniq | wc -l) keys"
     [[ $FILE != - && -t 0 ]] ||
         misused "restore writes $KEYS over what the cluster holds now; --yes says that it may"
     read -r -p "Write $KEYS over what the cluster holds now, by way of $NODE? [y/N] " answer
@@ -268,8 +314,7 @@ push() { # SOURCE, to the chosen node
 restore() {
     parse_file restore "$@"
     require_restore
-    require_program restore
-    convert --unpack "$FILE"
+    if find_program; then convert --unpack "$FILE"; else part verify.sh && verify_file; fi
     confirm
     push
 }

@@ -111,14 +111,14 @@ def test_import_reads_a_pipe_that_has_a_name(cli, node, name):
     assert node.cmd("GET", "new") == "x"
 
 
-def test_only_commands_on_files_need_the_program(node, tmp_path):
+def test_only_export_and_import_need_the_program(node, tmp_path):
     """A copy of the script alone, where neither a build nor a container is at hand."""
     shutil.copy(CLI, tmp_path)
     shutil.copytree(REPOSITORY / "src" / "cli", tmp_path / "src" / "cli")
     cli = Cli([node], script=tmp_path / "kv-cli.sh", PATH=tool(tmp_path / "tools", "docker", "exit 1"))
     for words in "set a b", "get a", "del a", "status":
         cli.out(*words.split())
-    for command in "backup", "restore", "export", "import":
+    for command in "export", "import":
         fails(cli(command, "-"), MISSING, "needs the program simple-kv")
 
 

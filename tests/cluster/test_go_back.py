@@ -1,0 +1,56 @@
+"""The data goes back to each released version, as docs/guide/upgrading.md says."""
+
+import json
+
+import pytest
+
+from clitest import USAGE, Cli, fails
+from kvtest import BINARY
+from released import COMMITS, released_program, unpack_release
+from resp import Resp
+
+LIBRARY = b"#!lua name=%s\nredis.register_function('%s', function() return 1 end) -- %s"
+TRAP = ',"hash_expires_ms":{"a":1}'
+COMMANDS = [
+    ["FUNCTION", "LOAD", LIBRARY % (b"text", b"f", b"")], ["FUNCTION", "LOAD", LIBRARY % (b"binary", b"g", b"\xff")],
+    ["SET", "library", TRAP], ["SET", TRAP, "x", "EX", 1000], ["RPUSH", "list", "a", b"\xff"], ["SADD", "set", "a"],
+    ["ZADD", "zset", "inf", "a"], ["PFADD", "visitors", "a"], ["SETBIT", "bits", 5000, 1], ["INCR", "count"],
+    ["XADD", "stream", "1-1", "a", "b"], ["XGROUP", "CREATE", "stream", "group", 0],
+    ["XREADGROUP", "GROUP", "group", "me", "STREAMS", "stream", ">"],
+    ["HSET", "lasting", TRAP, TRAP], ["HSET", "session", "a", TRAP, '"}\\', "b", b"\xff", "c", "stays", "d"],
+    ["HEXPIRE", "session", 1000, "FIELDS", 3, "a", '"}\\', b"\xff"], ["EXPIRE", "session", 2000],
+    ["HSET", "large", *range(5000)], ["HEXPIRE", "large", 1000, "FIELDS", 2500, *range(0, 5000, 2)],
+    ["SELECT", 3], ["HSET", b"\xfe", "a", "b"], ["HEXPIRE", b"\xfe", 1000, "FIELDS", 1, "a"]]
+
+
+def content(lines, without=()):
+    found = [{name: value for name, value in json.loads(line).items() if not name.startswith(without)}
+             for line in lines.splitlines()]
+    return sorted(json.dumps(line, sort_keys=True) for line in found if line)
+
+
+@pytest.mark.parametrize("version", COMMITS)
+def test_a_released_version_imports_what_was_exported_for_it(kv, tmp_path, version):
+    new, old = kv.node(), kv.node(binary=released_program(version))
+    with Resp(new.host, new.port) as conn:
+        for words in COMMANDS:
+            conn.value(*words)
+    unpack_release(version, tmp_path / "old", "kv-cli.sh", "src/cli")
+    cli = Cli([new], KV_BINARY=BINARY)
+    old_cli = Cli([old], script=tmp_path / "old/kv-cli.sh", KV_BINARY=str(old.binary))
+
+    done = cli("export", "--for", version, tmp_path / "all.jsonl")
+    assert done.returncode == 0, done
+    assert old_cli.out("import", tmp_path / "all.jsonl") == b"OK 13 keys\n"
+    lost = ("library", "hash_expires_ms", "hash_base64_expires_ms") if version == "0.3.0" else ()
+    assert content(old_cli.out("export")) == content(cli.out("export"), lost)
+    for words in b"left out: 2", b'\n"session"\n', b'\n"large"\n', b'\n"/g=="\n':
+        assert done.stderr.count(words) == bool(lost), done.stderr
+    assert b"lasting" not in done.stderr
+
+
+def test_export_names_the_versions_for_which_it_can_write():
+    cli = Cli("127.0.0.1:1", KV_BINARY=BINARY)
+    for words in ["--for", "0.2.0"], ["--for"]:
+        fails(cli("export", *words), USAGE, *COMMITS)
+    fails(cli("export", "--for=0.3.0", "dump.rdb"), USAGE, "JSON lines")
