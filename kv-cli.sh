@@ -14,7 +14,8 @@ export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
-readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover forget move reshard up down restart logs secret help)
+readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover forget move reshard
+    safe-to-stop up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly ORDER_WAIT_S=60 # for FORGET and FAILOVER, which a node gives up after 5 times --leader-timeout
 readonly TOP_SECONDS=2 # between two looks
@@ -112,8 +113,9 @@ Cluster:
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
   failover [NODE]     move the lead to this node, or to the fittest other one
-  forget NAME         remove the node with this name from the cluster; if there is a leader, the
-                      node may still run. NAME can also be an address that is no longer in use
+  safe-to-stop NODE   wait up to 30 s until the other nodes can keep a leader without this one
+  forget NAME…        remove the nodes with these names from the cluster; if there is a leader,
+                      they may still run. NAME can also be an address that is no longer in use
   reshard MAP         move slots to their shards in this new map, while applications run
     --even              give all shards of MAP the same number of slots, and print that map
     --max-pause SECONDS give up if the writes would wait longer (default: 1)
@@ -125,8 +127,10 @@ Cluster:
 Local nodes, with data and logs in .run/; or containers, with --docker:
   up [--docker] [NODE…]        install what is missing, build, start, wait until all are linked
   down [--docker] [-v] [NODE…] stop; the data stays, unless -v or --volumes removes it
-  restart [--docker] [NODE…]   down, then up; without --docker, the first node has to serve before
-                               the others stop. A single NODE first waits until it is safe to stop
+  restart [--docker] [NODE…]   down, then up. Some of the nodes: one at a time, each when it is
+                               safe to stop; fails if a node is still needed after 30 s. All nodes:
+                               at once; without --docker, the first has to serve before others stop
+    --force                      restart the named nodes at once, even if the leader port pauses
   logs [--docker] [-f] [NODE…] show the logs; -f goes on as they grow
   `up` builds nothing if KV_BINARY is set, or if simple-kv is installed and this tree has no build
   KV_ variables reach the nodes that `up` starts: KV_MIN_ACKS=1 ./kv-cli.sh up
@@ -143,7 +147,7 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
 
 Exit status:
   0  ok
-  1  key missing, node down or test failed
+  1  key missing, node down or still needed, or test failed
   2  usage
   3  cannot connect
   4  the server answered with an error or refused the login
@@ -1139,9 +1143,10 @@ cmd_import() { part backup.sh && import_keys "$@"; }
 cmd_move() { part backup.sh && part move.sh && move "$@"; }
 cmd_reshard() { part backup.sh && part reshard.sh && reshard "$@"; }
 cmd_test() { part test.sh && test_cluster "$@"; }
+cmd_safe-to-stop() { part safety.sh && safe_to_stop "$@"; }
 cmd_up() { part local.sh && up "$@"; }
 cmd_down() { part local.sh && down "$@"; }
-cmd_restart() { part local.sh && restart "$@"; }
+cmd_restart() { part safety.sh && part local.sh && restart "$@"; }
 cmd_logs() { part local.sh && logs "$@"; }
 
 # --- main -----------------------------------------------------------------------------------------

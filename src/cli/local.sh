@@ -15,14 +15,15 @@ readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_
 # Settings of one node, which this script chooses for each.
 readonly SINGLE_VARIABLES=(KV_NAME KV_PORT KV_HTTP_PORT KV_PEERS KV_DATA_DIR)
 
-parse_place() { # COMMAND [ARGUMENT…]: sets DOCKER, FOLLOW, VOLUMES, CHOSEN (as given), SELECTED
+parse_place() { # COMMAND [ARGUMENT…]: sets DOCKER, FOLLOW, FORCE, VOLUMES, CHOSEN (as given), SELECTED
     local command=$1
-    DOCKER='' FOLLOW='' VOLUMES='' CHOSEN=(${NODE:+"$NODE"})
+    DOCKER='' FOLLOW='' FORCE='' VOLUMES='' CHOSEN=(${NODE:+"$NODE"})
     shift
     for argument in "$@"; do
         case $command:$argument in
             *:--docker) DOCKER=yes ;;
             logs:-f | logs:--follow) FOLLOW=-f ;;
+            restart:--force) FORCE=yes ;;
             down:-v | down:--volumes) VOLUMES=-v ;;
             *:-*) misused "$command does not know $argument" ;;
             *) CHOSEN+=("$argument") ;;
@@ -372,8 +373,8 @@ prepare() { # builds what start_selected starts
     fi
 }
 
-start_selected() {
-    local node linked=yes
+launch_selected() {
+    local node
     if [[ -n $DOCKER ]]; then
         compose up -d "${CHOSEN[@]/#/kv-}" >&2 || die 1 "${COMPOSE[*]} up failed (if a \"pool" \
             "overlaps\", another project has the addresses; KV_SUBNET=172.30.0.0/16 chooses others)"
@@ -381,6 +382,11 @@ start_selected() {
         set_cluster
         for node in "${SELECTED[@]}"; do start_node "$node"; done
     fi
+}
+
+start_selected() {
+    local linked=yes
+    launch_selected
     await_links || linked=''
     print_status && [[ -n $linked ]] && return
     [[ -z $DOCKER ]] || compose logs --no-color --tail 1 "${CHOSEN[@]/#/kv-}" >&2 # why a node does not start
@@ -403,21 +409,23 @@ report_absence() { # NODE, which does not run
     fi
 }
 
+stop_selected() {
+    if [[ -z $DOCKER ]]; then
+        stop_nodes "${SELECTED[@]}"
+    elif ((${#CHOSEN[@]} > 0)); then
+        compose stop "${CHOSEN[@]/#/kv-}" >&2
+    else
+        compose down ${VOLUMES:+-v} >&2
+    fi
+}
+
 down() {
     local node
     parse_place down "$@"
-    if [[ -n $DOCKER ]]; then
-        [[ -z $VOLUMES || ${#CHOSEN[@]} == 0 ]] ||
-            misused "down --docker --volumes removes all data: it takes no node"
-        if ((${#CHOSEN[@]} > 0)); then
-            compose stop "${CHOSEN[@]/#/kv-}"
-        else
-            compose down $VOLUMES
-        fi >&2
-        return
-    fi
-    stop_nodes "${SELECTED[@]}"
-    [[ -n $VOLUMES ]] || return 0
+    [[ -z $DOCKER || -z $VOLUMES || ${#CHOSEN[@]} == 0 ]] ||
+        misused "down --docker --volumes removes all data: it takes no node"
+    stop_selected || return
+    [[ -n $VOLUMES && -z $DOCKER ]] || return 0
     for node in "${SELECTED[@]}"; do remove_data "$node"; done
 }
 
@@ -478,32 +486,45 @@ restart_first() { # ends the script unless the first node serves again; the othe
     require_started ', so no other node was restarted'
 }
 
-may_stop() { # NODE: it is safe to stop, or waiting would not help
-    node_info "$1" && [[ ${INFO[safe_to_stop]-} == 0 && ${INFO[state]} == up ]] || return 0
-    ((INFO[peers_linked] < 2 || INFO[peers_linked] <= ${INFO[voters_count]:-0} / 2))
+require_spare() { # NODE: ends the script if the cluster still needs this node after a wait
+    await_safety "$1" || [[ $SAFETY == never ]] ||
+        die 1 "$1 was not restarted: $NEED. Start the missing nodes (./kv-cli.sh status shows them), or add" \
+            "--force to accept an interruption"
+    [[ $SAFETY != never ]] || step "The leader port pauses until $1 is back: $NEED"
 }
 
-# The wait has a limit, because the restart may be what the cluster needs.
-await_safety() { # NODE
-    if ! may_stop "$1"; then
-        step "Waiting until the other nodes can keep a leader without $1"
-        eventually "$LINK_SECONDS" may_stop "$1"
+renew_selected() { # stops these nodes; the first local one already starts again
+    if [[ -n $DOCKER ]]; then
+        stop_selected
+    else
+        restart_first
+        stop_nodes "${SELECTED[@]:1}"
     fi
-    [[ ${INFO[safe_to_stop]-} != 0 || ${INFO[leader]} == - ]] ||
-        step "The leader port pauses until $1 is back: the other nodes cannot keep a leader"
+}
+
+restart_in_turn() { # NODE…
+    local node
+    local -a SELECTED CHOSEN
+    for node in "$@"; do
+        SELECTED=("$node") CHOSEN=("$node")
+        require_spare "$node"
+        renew_selected
+        [[ $node != "${!#}" ]] || return 0 # start_selected does the rest
+        launch_selected
+        await_links || die 1 "no node was restarted after $node"
+    done
 }
 
 restart() {
     parse_place restart "$@"
     [[ -n $DOCKER ]] || require_protection
     prepare # while the nodes still run, and keep running if this fails
-    ((${#SELECTED[@]} > 1)) || await_safety "${SELECTED[0]}"
-    if [[ -n $DOCKER ]]; then
-        down "$@"
+    [[ -n $DOCKER ]] || require_options
+    # KV_NODES may name only one node of a cluster.
+    if [[ -z $FORCE ]] && ((${#SELECTED[@]} < ${#NAMES[@]} || ${#NAMES[@]} == 1)); then
+        restart_in_turn "${SELECTED[@]}"
     else
-        require_options
-        restart_first
-        stop_nodes "${SELECTED[@]:1}"
+        renew_selected
     fi
     start_selected
 }

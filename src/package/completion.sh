@@ -30,12 +30,12 @@ _kv_cli() {
     local cur prev words cword help commands word command=''
     _init_completion || return
     help=$("$1" --help)
-    commands=$(sed -n 's/^  \([a-z]\+\) .*/\1/p' <<<"$help" | sort -u)
+    commands=$(sed -n 's/^  \([a-z][-a-z]*\) .*/\1/p' <<<"$help" | sort -u)
     for word in "${words[@]:1:cword-1}"; do
         [[ -n $command || $'\n'$commands$'\n' != *$'\n'$word$'\n'* ]] || command=$word
     done
     case $prev:$command:$cur in
-        -n:* | --node:* | *:status:* | *:failover:* | *:forget:* | *:move: | *:move:[!-]*) _simple_kv_offer "$(_kv_cli_nodes)" ;;
+        -n:* | --node:* | *:status:* | *:failover:* | *:forget:* | *:safe-to-stop:* | *:move: | *:move:[!-]*) _simple_kv_offer "$(_kv_cli_nodes)" ;;
         *:*:-*) _simple_kv_offer "-n $(grep -oP -- '--[a-z]+(?![a-z-])' <<<"$help")" ;;
         *::*) _simple_kv_offer "$commands" ;;
         *:backup:* | *:restore:* | *:export:* | *:import:* | *:reshard:* | *:secret:*) _filedir ;;

@@ -27,11 +27,9 @@ manual() { # PROGRAM WHAT-IT-IS
 # Another user may have installed before.
 rm -f "$out/kv-cli" "$out"/*.sh "$out"/*.gz
 installed kv-cli.sh >"$out/kv-cli"
-installed src/cli/backup.sh >"$out/backup.sh"
-installed src/cli/collections.sh >"$out/collections.sh"
-installed src/cli/move.sh >"$out/move.sh"
-installed src/cli/reshard.sh >"$out/reshard.sh"
-installed src/cli/test.sh >"$out/test.sh"
+for part in backup collections move reshard safety test verify; do
+    installed "src/cli/$part.sh" >"$out/$part.sh"
+done
 chmod +x "$out/kv-cli"
 manual "$program" 'replicated in-memory key-value store'
 manual "$out/kv-cli" 'use and check a simple-kv cluster'

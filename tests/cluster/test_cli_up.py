@@ -140,17 +140,43 @@ def test_single_nodes_go_down_up_and_restart(tree):
     assert rows(tree.out("status"))[1] == "3 of 3 up"
 
 
-def test_a_restart_waits_until_it_is_safe_unless_too_few_nodes_run(tree):
+def test_a_restart_leaves_a_needed_node_running(tree):
+    safety = tree.root / "src/cli/safety.sh"
+    up(tree)
+    assert tree("down", "node3").returncode == 0
+    before = tree.pids()
+    with tree.start("restart", "node1") as restart:
+        assert any(b"Waiting until the other nodes" in line for line in restart.stderr)
+        assert tree.pids() == before
+        tree("up", "node3")  # its status can show the restart
+        restart.communicate(timeout=60 * SLOWNESS)
+    assert restart.returncode == 0 and not alive(before["node1"])
+
+    assert tree("down", "node3").returncode == 0
+    before = tree.pids()
+    safety.write_text(re.sub("SPARE_SECONDS=.*", "SPARE_SECONDS=1", safety.read_text(), count=1))
+    for nodes in ["node1"], ["node2", "node1"]:
+        fails(tree("restart", *nodes), 1, f"{nodes[0]} was not restarted", "--force")
+    fails(tree("safe-to-stop", "node1"), 1, "node1 is not safe to stop")
+    assert tree.pids() == before
+    assert tree("restart", "--force", "node1").returncode == 0 and not alive(before["node1"])
+    assert tree("restart", "node3").returncode == 0  # which is down
+
+
+def test_several_nodes_restart_one_at_a_time(tree):
+    up(tree)
+    done = tree("restart", "node1", "node2")
+    assert done.returncode == 0
+    assert re.findall(r"(Stopped|Starting|Waiting for the nodes) ?(node.)?", done.stderr.decode())[:5] == [
+        ("Stopped", "node1"), ("Starting", "node1"), ("Waiting for the nodes", ""), ("Stopped", "node2"), ("Starting", "node2")]
+
+
+def test_a_restart_does_not_wait_if_the_cluster_always_needs_the_node(tree):
     up(tree, "node1")
     assert tree.out("set", "served", "at once") == b"OK\n"
     up(tree, "node2", "node3", env={"KV_LEADER_PORT": "0"})
-    before = tree.pids()["node1"]
-    with tree.start("restart", "node1") as restart:  # no other node could lead
-        assert any(b"Waiting until the other nodes" in line for line in restart.stderr)
-        assert alive(before)
-        assert tree("down", "node3").returncode == 0
-        assert b"The leader port pauses until node1 is back" in restart.stderr.read()
-    assert restart.returncode == 0 and not alive(before)
+    done = tree("restart", "node1")
+    assert done.returncode == 0 and b"pauses until node1 is back: no other node has a leader port" in done.stderr
 
 
 def test_nodes_keep_running_if_a_restart_cannot_build(tree):

@@ -1,8 +1,10 @@
 """The steps of the guides for operators run as they stand; disk-messages.md explains the log."""
 
 import re
+from urllib.request import ProxyHandler, build_opener
 
-from kvtest import REPOSITORY, Conn
+from clitest import Cli
+from kvtest import REPOSITORY, Conn, eventually
 
 GUIDES = "".join((REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("deploy", "backups", "runbook"))
 MESSAGES = (REPOSITORY / "docs" / "internals" / "disk-messages.md").read_text()
@@ -68,6 +70,24 @@ def test_every_step_does_what_it_says(tree):
     tree.everywhere("key5", "old5")
 
     assert not todo, f"steps that this test does not run: {list(todo)}"
+
+
+def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):
+    text = re.search(r"### Grow from one node.*?```ini\n(.*?)```", GUIDES, re.S)[1]
+    options = {name.replace("-", "_"): value for name, value in re.findall(r"(\S+) = (\S+)", text)}
+    secret, hosts = kv.directory / "kv.secret", list(net.hosts.values())
+    Cli([])("secret", secret)
+    del options["name"]
+    options.update(password_file=secret, peers=",".join(f"{host.address}:8080" for host in hosts))
+    nodes = [kv.prepare(f"node{i}", host=host.address, port=8080, net=host, data_dir=kv.directory / f"{i}.data",
+                        **options).start() for i, host in enumerate(hosts, 1)]
+    cli, browser = Cli(nodes, KV_PASSWORD_FILE=str(secret)), build_opener(ProxyHandler({}))
+    with hosts[0].entered():
+        eventually(lambda: cli("status").stdout.endswith(b"voters: all 3 nodes; 1 more may fail\n3 of 3 up\n"), 30,
+                   "the status is that of the runbook")
+        for node in nodes:
+            assert cli("safe-to-stop", node.name).returncode == 0
+            eventually(lambda: browser.open(f"http://{node.host}:8090/readyz/leader").read(), 15, "HAProxy's check")
 
 
 def messages(path):
