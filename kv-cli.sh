@@ -18,6 +18,7 @@ readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover for
     safe-to-stop up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly ORDER_WAIT_S=60 # for FORGET and FAILOVER, which a node gives up after 5 times --leader-timeout
+readonly ELECTION_WAIT_S=5 # what `status` gives an election
 readonly TOP_SECONDS=2 # between two looks
 readonly ENDED_EARLY="the connection ended before the answer was complete"
 readonly NO_CONNECTION='no connection'
@@ -809,6 +810,8 @@ status_row() { # NODE: its row, fields parted by tabs; then a line for each prob
             "${INFO[peers_linked]}/${INFO[peers_expected]}" "${INFO[lag_ms]} ms" \
             "${INFO[version]}" "${INFO[digest]:--}" "${INFO[ignored_settings]:--}"
         echo "$leader"
+        [[ ${INFO[state]}:$leader != up:*'(no leader)' ]] ||
+            ((INFO[leader_nodes_reached] < INFO[leader_nodes_needed])) || : >"$WORK/election"
         note_voters "$1"
         describe_links "$1"
         print_problems "$1"
@@ -836,11 +839,22 @@ write_rows() { # FUNCTION: runs it for each node of SELECTED; its output goes to
     wait "${queries[@]}"
 }
 
+# A healthy cluster has no leader for a moment after its start, and during a failover.
+write_status_rows() {
+    local end=$((SECONDS + ELECTION_WAIT_S))
+    write_rows status_row
+    while [[ -e $WORK/election ]] && ((SECONDS < end)); do
+        rm -f "$WORK/election" "$WORK"/voters.*
+        sleep 0.5
+        write_rows status_row
+    done
+}
+
 print_status() { # a table of SELECTED; false if one of them is not up
-    local node colour state loose=0 ignoring=0 fields width=10 leader=''
+    local node colour state loose=0 ignoring=0 fields width=10 leader='' led=0 unled=0
     local -A digests=() counts=([up]=0)
     local -a reasons=() views
-    write_rows status_row
+    write_status_rows
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
         IFS=$'\t' read -ra fields <"$WORK/row.$node" || exit 1
@@ -859,6 +873,10 @@ print_status() { # a table of SELECTED; false if one of them is not up
         else
             digests[${fields[7]}]=1
             [[ ${fields[4]%/*} == "${fields[4]#*/}" ]] || { colour=$YELLOW && ((loose += 1)); }
+            case ${fields[9]} in
+                *'(no leader)') colour=$YELLOW && ((unled += 1)) ;;
+                [0-9]*) ((led += 1)) ;;
+            esac
         fi
         print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
@@ -872,6 +890,8 @@ print_status() { # a table of SELECTED; false if one of them is not up
     ((loose == 0)) || printf ', %s not linked to all peers' "$loose"
     ((ignoring == 0)) || printf ', %s with a setting that has no effect' "$ignoring"
     ((${#digests[@]} < 2)) || printf ', data not equal yet'
+    ((unled == 0 || led > 0)) || printf ', no leader'
+    ((unled == 0 || led == 0)) || printf ', %s without a leader' "$unled"
     [[ ${counts[down]-} != "${#SELECTED[@]}" ]] ||
         printf ' (%s starts the nodes of this machine; KV_NODES names others)' "$START"
     echo
@@ -949,12 +969,22 @@ forget_on_each() { # NAME NODE…
     return "$status"
 }
 
+note_forgotten() { # NODE: adds the names and addresses that this node has forgotten to GONE
+    local line
+    ask "$1" PEERS || return 0
+    for line in "${ANSWER[@]}"; do
+        [[ ! $line =~ ^name=([^ ]+)\ address=([^ ]+)\ state=([a-z]+) ]] ||
+            [[ ${BASH_REMATCH[3]} != forgotten && $GONE != *" ${BASH_REMATCH[1]} "* ]] ||
+            GONE+="${BASH_REMATCH[1]} ${BASH_REMATCH[2]} "
+    done
+}
+
 # A leader removes a voter for the whole cluster. A node that is cut off must then get no FORGET: it would
 # stop waiting for that voter. In all other cases, such as an address or 0.3.0, each node needs the command.
-cmd_forget() {
+forget_one() { # NAME: sets LED to a node that had a leader, if the leader has removed the voter
     local node status=0 runs_at='' votes=''
-    local -a running=() led=() warnings=()
-    [[ $# == 1 && -z $NODE ]] || misused "forget takes the name of one node, and tells all others"
+    local -a running=() led=()
+    local -A silent=()
     for node in "${NAMES[@]}"; do
         if node_info "$node"; then
             running+=("$node")
@@ -963,22 +993,43 @@ cmd_forget() {
             [[ ,${INFO[voters]-}, != *",$1,"* ]] || votes=yes
         elif [[ $REASON == ERROR* ]]; then
             die "$EXIT_SERVER" "$node (${ADDR[$node]}) answered: $REASON"
-        elif [[ $node != "$1" ]]; then
-            warnings+=("cannot reach $node: $REASON; if it returns, run this command again")
-            [[ $REASON == *refused* ]] || status=$EXIT_CONNECT # it may be running
+        else
+            silent[$node]=$REASON
         fi
     done
     if [[ ${#led[@]} != 0 && -n $votes$runs_at ]]; then
         for node in "${led[@]}"; do
-            [[ $node == "$1" && ${#led[@]} != 1 ]] || tell_forget "$node" "$1" || return
+            [[ $node != "$1" || ${#led[@]} == 1 ]] || continue
+            tell_forget "$node" "$1" || return
+            LED=$node
         done
         [[ -z $runs_at ]] || say "$1 no longer votes, but still runs at $runs_at; you can stop it now"
         return 0
     fi
     [[ -z $runs_at ]] || die 1 "$1 still runs at $runs_at; stop it first"
-    ((${#warnings[@]} == 0)) || printf '%s\n' "${warnings[@]}" >&2
     ((${#running[@]} > 0)) || die "$EXIT_CONNECT" "no node answers (./kv-cli.sh status shows why)"
+    note_forgotten "${running[0]}"
+    for node in "${NAMES[@]}"; do
+        [[ -v silent[$node] && $GONE != *" $node "* && $GONE != *" ${ADDR[$node]/#localhost:/127.0.0.1:} "* ]] ||
+            continue
+        say "cannot reach $node: ${silent[$node]}; if it returns, run this command again." \
+            "If it is gone for good, forget it, too"
+        [[ ${silent[$node]} == *refused* ]] || status=$EXIT_CONNECT # it may be running
+    done
     forget_on_each "$1" "${running[@]}" && return "$status"
+}
+
+cmd_forget() {
+    local name status=0
+    [[ $# != 0 && -z $NODE ]] || misused "forget takes the names of nodes, and tells all others"
+    GONE=" $* " # the nodes that need not hear of it, by name or address
+    for name in "$@"; do
+        LED=''
+        forget_one "$name" || status=$?
+        # If that node has led, the next name needs the new leader.
+        [[ -z $LED || $name == "${!#}" ]] || eventually "$JOIN_WAIT_S" has_leader "$LED" "$name"
+    done
+    return "$status"
 }
 
 # --- top ------------------------------------------------------------------------------------------

@@ -692,10 +692,9 @@ def test_status_shows_a_lost_leader_and_forget_brings_one_back(kv):
     cluster[1].kill()
     why = {"node1": "no leader: a leader needs 2 of the 2 nodes, and this one reaches only itself; missing: node2"}
     eventually(lambda: reasons(cli("status", "node1").stdout) == why, 10, "status says why")
-    assert rows(cli.out("status", "node1"))[0]["node1"][8:] == ["(no", "leader)"]
-    done = cli("forget", "node2")
-    assert (done.returncode, done.stdout) == (0, b"node1 has forgotten node2\n")
-    assert b"cannot reach node3" in done.stderr
+    table, summary = rows(cli.out("status", "node1"))
+    assert table["node1"][8:] == ["(no", "leader)"] and summary.endswith(", no leader")
+    assert cli.out("forget", "node2") == b"node1 has forgotten node2\n"  # node3 is forgotten, and need not hear of it
     wait_leader([cluster[0]])
 
 

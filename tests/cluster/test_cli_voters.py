@@ -1,8 +1,8 @@
 """What operators see of the voters, and how kv-cli.sh changes them."""
 
-from clitest import CONNECT, USAGE, Cli, fails, reasons
+from clitest import CONNECT, USAGE, Cli, fails, reasons, rows
 from kvtest import eventually
-from leadertest import followers, leader_port, start_cluster, wait_leader
+from leadertest import followers, leader_port, start_cluster, wait_leader, wait_voters
 
 
 def shows_voters(cli, text):
@@ -57,3 +57,46 @@ def test_forget_succeeds_if_only_some_nodes_know_the_name(kv):
     gone.stop()
     eventually(lambda: first.number("peers_linked") == 0, 15, "the link has ended")
     assert Cli([kv.node("new"), first]).out("forget", gone.name).decode() == f"{first.name} has forgotten {gone.name}\n"
+
+
+def lose_two_of_three(kv):
+    cluster = start_cluster(kv)
+    wait_voters(cluster.nodes)
+    for node in cluster.nodes[1:]:
+        node.kill()
+    eventually(lambda: cluster[0].info()["leader"] == "-", 30, "the last node has no leader")
+    return cluster
+
+
+def test_forget_does_not_warn_of_nodes_that_it_forgets(kv):
+    cluster = lose_two_of_three(kv)
+    cli = Cli(cluster)
+    assert rows(cli("status").stdout)[1].endswith(", no leader")
+    assert cli.out("forget", "node2", "node3") == b"node1 has forgotten node2\nnode1 has forgotten node3\n"
+    eventually(lambda: rows(cli.out("status", "node1"))[1] == "1 of 1 up", 15, "node1 leads")
+
+
+def test_forget_warns_of_a_node_that_may_return(kv):
+    cli = Cli(lose_two_of_three(kv))
+    done = cli("forget", "node2")
+    assert done.returncode == 0 and b"cannot reach node3" in done.stderr and b"forget it, too" in done.stderr
+    assert cli.out("forget", "node3") == b"node1 has forgotten node3\n"
+
+
+def test_forget_takes_several_running_nodes(kv):
+    cluster = start_cluster(kv)
+    leader, (second, last) = wait_voters(cluster.nodes), followers(cluster)
+    done = Cli(cluster)("forget", leader.name, second.name)
+    assert done.returncode == 0, done
+    wait_voters([last])
+
+
+def test_safe_to_stop_needs_no_http_port(kv):
+    cluster = start_cluster(kv)
+    cli = Cli(cluster)
+    for node in cluster:
+        assert cli.out("safe-to-stop", node.name).decode() == f"{node.name} is safe to stop\n"
+        node.stop()
+        fails(cli("safe-to-stop", node.name), CONNECT, "cannot reach")
+        node.start()
+    fails(cli("safe-to-stop"), USAGE, "takes one node")
