@@ -1,0 +1,61 @@
+"""The last release's own tests of kv-cli.sh, against today's script and program.
+
+A test that is still the same runs as one of today's tests, and not here again. With KV_LONG, all run here."""
+
+import ast
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from kvtest import BINARY, REPOSITORY
+from released import LAST, unpack_release
+
+HERE = Path(__file__).resolve()
+# Tests of the last release that demand a fault. Empty this list after a release.
+OUTDATED = {
+    "test_cli_backup.py::test_only_commands_on_files_need_the_program",  # backup and restore fail without the program
+    "test_cli_up.py::test_a_restart_waits_until_it_is_safe_unless_too_few_nodes_run",  # restart stops a needed node
+    "test_cli.py::test_status_shows_a_lost_leader_and_forget_brings_one_back",  # forget warns of a forgotten node
+}
+
+
+def read_tests(path):
+    """Returns {name: code} of the file's tests, and the set of its other statements except imports and docstrings."""
+    tests, others = {}, set()
+    for statement in ast.parse(path.read_text() if path.exists() else "").body:
+        if isinstance(statement, ast.FunctionDef) and statement.name.startswith("test_"):
+            tests[statement.name] = ast.dump(statement)
+        elif not isinstance(statement, (ast.Import, ast.ImportFrom, ast.Expr)):
+            others.add(ast.dump(statement))
+    return tests, others
+
+
+def has_same_helpers(released):
+    return read_tests(released)[1] <= read_tests(HERE.with_name(released.name))[1]
+
+
+def changed_tests(folder):
+    """Yields the released tests that were changed or removed since, or whose helpers were."""
+    harness = [folder / "clitest.py", folder / "sourcetree.py"]
+    reuses = not os.environ.get("KV_LONG") and all(map(has_same_helpers, harness))
+    for path in [folder / "test_cli.py", *sorted(set(folder.glob("test_cli_*.py")) - {folder / HERE.name})]:
+        today = read_tests(HERE.with_name(path.name))[0] if reuses and has_same_helpers(path) else {}
+        yield from (f"{path.name}::{name}" for name, code in read_tests(path)[0].items() if today.get(name) != code)
+
+
+def test_the_tests_of_the_last_release_pass(tmp_path):
+    tree = tmp_path / "tree"
+    folder = tree / "tests/cluster"
+    unpack_release(LAST, tree, "tests/cluster")
+    for path in REPOSITORY.iterdir():
+        if path.name != "tests":
+            (tree / path.name).symlink_to(path)
+    tests = list(changed_tests(folder))
+    assert OUTDATED <= set(tests), "OUTDATED names a test that the last release lacks, or that is unchanged"
+    tests = [test for test in tests if test not in OUTDATED]
+    if tests:
+        command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", tmp_path / "t", *tests]
+        done = subprocess.run(command, cwd=folder, env={**os.environ, "KV_BINARY": os.path.abspath(BINARY)},
+                              capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
