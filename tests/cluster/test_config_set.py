@@ -1,10 +1,13 @@
 """CONFIG SET: a setting has its effect, on the leader port also after a failover, or is refused with advice."""
 
 import contextlib
+import shutil
 import socket
 
+import pytest
+
 from clitest import Cli
-from kvtest import Cluster, eventually
+from kvtest import MIB, Cluster, eventually
 from leadertest import ask, connect, followers, start_cluster, wait_leader
 from resp import Resp
 from test_clients import accepted_socket
@@ -20,10 +23,9 @@ def shown(node, *names):
         return {name: conn.value("CONFIG", "GET", name)[1].decode() for name in names}
 
 
-def test_settings_of_the_leader_port_hold_until_all_nodes_have_stopped(kv):
+def test_settings_of_the_leader_port_hold_after_all_nodes_have_stopped(kv):
     nodes = start_cluster(kv, max_memory="80000000", save="3600 1")
     leader, others = wait_leader(nodes), followers(nodes)
-    before = shown(leader, *SETTINGS)
     with connect(others[0]) as conn:
         conn.value("CONFIG", "SET", *(word for pair in SETTINGS.items() for word in pair))
     leader.kill()
@@ -39,9 +41,72 @@ def test_settings_of_the_leader_port_hold_until_all_nodes_have_stopped(kv):
     assert "maxmemory has no effect" in status and status.count("the option for") == 1, status
 
     for node in nodes:
-        node.kill()
+        node.stop()
+    assert shown(others[0].start().wait_ready(), *SETTINGS) == SETTINGS
+
+
+def start_raised_cache(kv, **options):
+    """Three caches that hold more than their --max-memory, because CONFIG SET has raised it."""
+    nodes = start_cluster(kv, max_memory="1MiB", max_memory_policy="allkeys-lru", **options)
+    assert ask(nodes[0], "CONFIG", "SET", "maxmemory", "50mb") == b"OK"
+    wait_limits(nodes, 50, 50, 50)
+    nodes[0].write_many((f"page:{i}", "x" * 1000) for i in range(3000))
+    assert nodes.wait_equal() == 3000
+    return nodes
+
+
+def wait_limits(nodes, *mib):
+    eventually(lambda: tuple(node.number("maxmemory") / MIB for node in nodes) == mib, 10, f"the limits are {mib}")
+
+
+def test_no_restart_evicts_by_a_limit_that_the_cluster_has_replaced(kv):
+    nodes = start_raised_cache(kv)
+    for node in nodes:
+        node.stop()
     Cluster([node.start() for node in nodes]).wait_linked()
-    assert shown(leader, *SETTINGS) == before
+    assert nodes.wait_equal() == 3000
+
+    for node in nodes:
+        node.stop()
+    (nodes[0].options["data_dir"] / "members").unlink()  # like that of 0.4.0, it then lacks the setting
+    nodes[0].start().wait_log("the cluster may have raised that limit", 30)
+    shutil.rmtree(nodes[1].options["data_dir"])
+    Cluster([nodes[0], nodes[1].start(), nodes[2].start()]).wait_linked()
+    wait_limits(nodes, 50, 50, 50)
+    assert nodes.wait_equal() == 3000
+
+
+@pytest.mark.parametrize("options", [{}, {"data_dir": None}], ids=["disks", "no disks"])
+def test_a_changed_option_replaces_config_set(kv, options):
+    def restart(node, **changes):
+        node.stop().options.update(changes)
+        node.start()
+        nodes.wait_linked()
+
+    def limit_of_new_node(option):
+        node = kv.node(peers=nodes[0].address, max_memory=option)
+        limit = node.number("maxmemory") / MIB
+        node.stop()
+        return limit
+
+    nodes = start_raised_cache(kv, **options)
+    assert ask(nodes[0], "CONFIG", "SET", "maxmemory-policy", "allkeys-lfu", "notify-keyspace-events", "Eg") == b"OK"
+    restart(nodes[0])
+    wait_limits(nodes, 50, 50, 50)
+    changes = {"max_memory": "20MiB", "max_memory_policy": "noeviction", "notify_keyspace_events": "Kg"}
+    restart(nodes[0], **changes)
+    wait_limits(nodes, 20, 50, 50)
+    restart(nodes[1], **changes)
+    restart(nodes[2], **changes)
+    restart(nodes[0])
+    wait_limits(nodes, 20, 20, 20)
+    assert list(shown(nodes[0], "maxmemory-policy", "notify-keyspace-events").values()) == ["noeviction", "gK"]
+    assert nodes.wait_equal() == 3000 and "no effect" not in Cli(list(nodes)).out("status").decode()
+
+    assert limit_of_new_node("70MiB") == 70
+    eventually(lambda: ask(nodes[0], "CONFIG", "SET", "maxmemory", "60mb") == b"OK", 20, "there is a leader")
+    wait_limits(nodes, 60, 60, 60)
+    assert limit_of_new_node("1MiB") == 60
 
 
 def test_timeout_closes_only_idle_clients(kv):

@@ -161,6 +161,34 @@ PAIR_TEST(3, eviction_frees_the_room_once_and_takes_it_from_an_idle_writer)
     assert_string_equal(pair_command(p, 2, "KEYS old*"), "0");
 }
 
+/* b gets the data of a higher limit from a, but not the limit. Another peer, which b cannot reach, may know it. */
+PAIR_TEST(2, eviction_waits_for_peers_if_a_node_starts_above_its_limit)
+{
+    struct pair *p = *state;
+    char line[64];
+    start_caches(p, EVICTION_ALLKEYS_LRU);
+    assert_string_equal(pair_command(p, 0, "CONFIG SET maxmemory 0"), "OK");
+    pair_stop(p, 1);
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(line, sizeof line, "SET old%u value", i);
+        assert_string_equal(pair_command(p, 0, line), "OK");
+    }
+    p->nodes[1].config.join_timeout_ms = 1000;
+    pair_start(p, 1);
+    mesh_add_peer(&p->nodes[1].node->mesh, bytes_text("10.0.0.9"), 1);
+    pair_run(p, 5000);
+    assert_string_equal(pair_command(p, 1, "DBSIZE"), "1000");
+    for (unsigned i = 0; i < 50; i++) {
+        snprintf(line, sizeof line, "SET new%u value", i);
+        assert_string_equal(pair_command(p, 1, line), "OK");
+        pair_settle(p);
+    }
+    assert_in_range(pair_info(p, 1, "evicted_keys"), 25, 75);
+    assert_string_equal(pair_command(p, 1, "CONFIG SET maxmemory 100000"), "OK");
+    pair_run(p, 1000);
+    assert_true(eviction_counted_bytes(replica_at(p, 1)) <= LIMIT_BYTES);
+}
+
 /* If all keys with parts waited for a scrub, a cache of hashes would grow, and search in vain after each write. */
 PAIR_TEST(1, eviction_during_a_delta_spares_only_the_key_that_arrives)
 {

@@ -8,6 +8,9 @@
 /* Evicts keys until the data fits --max-memory, but does not keep clients waiting for long. With any policy, it
  * first sweeps keys that have expired.
  *
+ * A node that starts with too much data may not know the limit of the cluster, and its evictions would delete the keys of
+ * all nodes. So until all its peers are linked, it only makes room for the writes of its own clients.
+ *
  * running        the session whose request has just ended. NULL in each turn: the peers then get the new
  *                frequencies of keys
  * written_bytes  by this request: a large write may take longer to make room
@@ -18,7 +21,7 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
 /* Sets the policy for the whole cluster. One node that evicted would delete the keys of all. */
 void evict_set_policy(struct clients *clients, struct moment now, enum eviction_policy policy);
 
-/* Adopts the policy of the cluster, if one was ever set. Call it when the settings may have changed. */
+/* Adopts the policy that settings_choose() gives, if one was ever set. Call it when the settings may have changed. */
 void evict_configure(struct clients *clients);
 
 #endif

@@ -1,6 +1,6 @@
-/* The settings that CONFIG SET changes in memory: those of settings.h from SETTING_FIRST_TUNED on.
+/* The settings that CONFIG SET can also change on one node: those of settings.h from SETTING_FIRST_TUNED on.
  *
- * The leader port is one Redis, so a change there holds for all nodes, until none of them runs any more. A change on
+ * The leader port is one Redis, so a change there holds for all nodes, as settings.h says. A change on
  * the local port holds for this node, until it stops or the next change for all nodes arrives. */
 #ifndef KV_CLIENT_TUNING_H
 #define KV_CLIENT_TUNING_H
@@ -25,7 +25,7 @@ void tuning_set(struct command_call *call, enum setting_id id, struct bytes valu
 /* Sets a number of the redis.conf, or the nearest one that is valid. name: as in settings_name(). */
 void tuning_start_with(struct clients *clients, const char *name, int64_t number);
 
-/* Applies the settings that have arrived from peers. */
+/* Applies the settings that have arrived from peers or from the disk. */
 void tuning_follow(struct clients *clients);
 
 #endif

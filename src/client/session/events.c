@@ -13,7 +13,7 @@ unsigned events_setting(const struct clients *clients)
 {
     const struct shared_setting *set = &clients->mesh->settings.all[SETTING_EVENTS];
     unsigned classes = clients->replica->config.events;
-    if (set->stamp != 0) /* a later version may know more letters: the others count */
+    if (setting_holds(set)) /* a later version may know more letters: the others count */
         (void)event_classes_parse(bytes_text(set->text), &classes);
     return classes;
 }
@@ -29,6 +29,13 @@ void events_set(struct clients *clients, struct moment now, unsigned classes)
 void events_configure(struct clients *clients)
 {
     struct replica *r = clients->replica;
+    struct settings *settings = &clients->mesh->settings;
+    char letters[EVENT_LETTERS_BYTES];
+    if (settings->all[SETTING_EVENTS].stamp != 0) {
+        settings_keep_option(settings, SETTING_EVENTS,
+                             event_classes_print(r->config.events, letters));
+        settings_choose(settings, SETTING_EVENTS, &r->notices);
+    }
     unsigned classes = events_setting(clients);
     r->changes.listeners -= (clients->events & (EVENT_HASH | EVENT_GENERIC)) != 0;
     clients->events = (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT)) != 0 ? classes : 0;

@@ -24,16 +24,21 @@ void evict_set_policy(struct clients *clients, struct moment now, enum eviction_
 
 static void adopt_policy(struct clients *clients)
 {
-    const struct shared_setting *set = &clients->mesh->settings.all[SETTING_EVICTION];
+    struct settings *settings = &clients->mesh->settings;
+    const struct shared_setting *set = &settings->all[SETTING_EVICTION];
     struct replica *r = clients->replica;
     enum eviction_policy policy = EVICTION_NONE; /* also for a name of a later version */
-    (void)eviction_policy_parse(bytes_text(set->text), &policy);
-    if (set->stamp == 0 || policy == r->config.eviction_policy)
+    if (set->stamp == 0)
         return;
-    notice_add(&r->notices, NOTICE_WARN,
-               "the policy for a full memory is %s, not %s: CONFIG SET "
-               "maxmemory-policy has set it for the whole cluster, and overrides the option",
-               eviction_policy_name(policy), eviction_policy_name(r->config.eviction_policy));
+    settings_keep_option(settings, SETTING_EVICTION,
+                         eviction_policy_name(r->config.eviction_policy));
+    const char *chosen = settings_choose(settings, SETTING_EVICTION, &r->notices);
+    (void)eviction_policy_parse(bytes_text(chosen), &policy);
+    if (policy != r->config.eviction_policy && setting_holds(set))
+        notice_add(&r->notices, NOTICE_WARN,
+                   "the policy for a full memory is %s, not %s: CONFIG SET "
+                   "maxmemory-policy has set it for the whole cluster, and overrides the option",
+                   eviction_policy_name(policy), eviction_policy_name(r->config.eviction_policy));
     r->config.eviction_policy = policy;
 }
 
@@ -66,6 +71,26 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
     return false;
 }
 
+/* More data than the limit allows at the start is a sign that the cluster has raised the limit. A majority is not enough to
+ * rule that out: its nodes may all have lost the setting. */
+static void judge_limit(struct mesh *mesh, struct moment now)
+{
+    struct replica *r = mesh->replica;
+    if (mesh->settings.limit_is_trusted || r->joining || r->loading ||
+        mesh->settings_noted != mesh->settings.generation)
+        return;
+    if (r->config.max_memory_bytes == 0 ||
+        store_data_bytes(r->store) <= r->config.max_memory_bytes ||
+        mesh_linked_count(mesh) >= members_expected(&mesh->members) + mesh->look_ups)
+        mesh->settings.limit_is_trusted = true;
+    else if (eviction_is_on(&r->config))
+        notice_warn_once(&r->notices, now.mono_ms, NULL,
+                         "this node has started with more data than maxmemory allows, but the "
+                         "cluster may have raised that limit. Until all peers are linked, the node "
+                         "evicts only as much as its clients write; to evict the rest now, send it "
+                         "CONFIG SET maxmemory");
+}
+
 /* An eviction is a write, so it waits whenever the writes of clients do. */
 static bool may_write(const struct clients *clients)
 {
@@ -80,7 +105,10 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
     struct replica *r = clients->replica;
     struct record gone;
     bool more = running == NULL && frequencies_send(clients->mesh, now);
-    if (running == NULL && r->eviction.unshared_bytes != 0 && has_level_peer(clients->mesh, now))
+    judge_limit(clients->mesh, now);
+    bool is_trusted = clients->mesh->settings.limit_is_trusted;
+    if (running == NULL && r->eviction.unshared_bytes != 0 && is_trusted &&
+        has_level_peer(clients->mesh, now))
         r->eviction.unshared_bytes = 0;
     if ((running == NULL || eviction_is_due(r)) && expiry_make_room(clients->mesh, now))
         return true;
@@ -94,7 +122,7 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
                                .heard = heard_from_all(clients->mesh),
                                .marks = r->has_peers,
                                .receives_delta = clients->mesh->delta_source != NULL,
-                               .catches_up = catch_up_is_under_way(clients->mesh),
+                               .catches_up = !is_trusted || catch_up_is_under_way(clients->mesh),
                                .budget = EVICT_ENTRIES + written_bytes};
     while (eviction_next(r, &run, &gone) && replica_write(r, now, &gone) == 0) {
         r->counters.evicted++;

@@ -232,15 +232,24 @@ bool tuning_check(const struct command_call *call, enum setting_id id, struct by
             versions_allow(call->clients->mesh, TUNING_FORMAT, reason, TUNING_REASON_BYTES));
 }
 
+static void tuning_keep_option(struct clients *clients, enum setting_id id)
+{
+    char text[TUNING_TEXT_BYTES];
+    settings_keep_option(&clients->mesh->settings, id, tuning_print(clients, id, text));
+}
+
 /* Returns false with a reason, and changes nothing, if the value does not fit this node. */
 static bool tuning_apply(struct clients *clients, enum setting_id id, struct bytes value,
                          char *reason)
 {
     struct shared_setting *shared = &clients->mesh->settings.all[id];
     int64_t number;
+    tuning_keep_option(clients, id);
     shared->has_arrived = shared->overrides_option = false;
-    if (!tuning_fits(clients, id, value, reason) || !tuning_parse(id, value, &number, reason))
+    /* An option may be outside of the range that CONFIG SET allows. */
+    if (!bytes_equal(value, bytes_text(shared->option)) && !tuning_fits(clients, id, value, reason))
         return false;
+    (void)tuning_parse(id, value, &number, reason);
     if (id == SETTING_SAVE) {
         bytes_copy(value, (uint8_t *)clients->rdb_saves.rules);
         clients->rdb_saves.rules[value.size] = 0;
@@ -253,9 +262,10 @@ static bool tuning_apply(struct clients *clients, enum setting_id id, struct byt
 void tuning_set(struct command_call *call, enum setting_id id, struct bytes value)
 {
     char text[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
+    struct settings *settings = &call->clients->mesh->settings;
+    settings->limit_is_trusted = settings->limit_is_trusted || id == SETTING_MAX_MEMORY;
     if (tuning_apply(call->clients, id, value, reason) && call->session->of_leader_port)
-        settings_set(&call->clients->mesh->settings, id,
-                     clock_stamp(&call->replica->clock, call->now),
+        settings_set(settings, id, clock_stamp(&call->replica->clock, call->now),
                      tuning_print(call->clients, id, text));
 }
 
@@ -276,17 +286,17 @@ void tuning_start_with(struct clients *clients, const char *name, int64_t number
     }
 }
 
-static void tuning_adopt(struct clients *clients, enum setting_id id)
+static void tuning_adopt(struct clients *clients, enum setting_id id, const char *chosen)
 {
     struct replica *r = clients->replica;
     struct shared_setting *shared = &clients->mesh->settings.all[id];
     char before[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
     bool was_usual = tuning_read(clients, id) == TUNING_RANGES[id].usual;
     tuning_print(clients, id, before);
-    if (!tuning_apply(clients, id, bytes_text(shared->text), reason)) {
+    if (!tuning_apply(clients, id, bytes_text(chosen), reason)) {
         notice_add(&r->notices, NOTICE_WARN, "CONFIG SET %s \"%s\" has no effect on this node: %s",
                    settings_name(id), shared->text, reason);
-    } else if (strcmp(before, shared->text) != 0) {
+    } else if (setting_holds(shared) && strcmp(before, shared->text) != 0) {
         shared->overrides_option = !was_usual && stamp_wall_ms(shared->stamp) < r->started.wall_ms;
         notice_add(
             &r->notices, shared->overrides_option ? NOTICE_WARN : NOTICE_INFO,
@@ -297,8 +307,13 @@ static void tuning_adopt(struct clients *clients, enum setting_id id)
 
 void tuning_follow(struct clients *clients)
 {
+    struct settings *settings = &clients->mesh->settings;
     for (enum setting_id id = SETTING_FIRST_TUNED; id < SETTING_IDS; id++) {
-        if (clients->mesh->settings.all[id].has_arrived)
-            tuning_adopt(clients, id);
+        if (settings->all[id].stamp == 0)
+            continue;
+        tuning_keep_option(clients, id);
+        const char *chosen = settings_choose(settings, id, &clients->replica->notices);
+        if (settings->all[id].has_arrived)
+            tuning_adopt(clients, id, chosen);
     }
 }

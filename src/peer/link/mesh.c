@@ -26,6 +26,7 @@ void mesh_init(struct mesh *mesh, struct replica *r)
     mesh->replica = r;
     mesh->is_new = mesh->searches = r->joining;
     members_init(&mesh->members, r->allocator);
+    mesh->settings.node = hash_checksum(bytes_text(r->config.name));
     list_init(&mesh->links);
     topics_init(&mesh->topics, r->allocator, hash_mix(r->config.random_seed, TOPIC_KINDS));
     buffer_init(&mesh->arrived, r->allocator);

@@ -1,10 +1,16 @@
 /* Merges the settings of the cluster, and passes them on to peers and to the disk. */
 #include "kv/peer/settings.h"
 
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
 #include "kv/peer/wire.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+
+/* A note travels as a setting whose name has this ending. Older versions ignore it. */
+#define NOTE_SUFFIX     "/option"
+#define NOTE_TEXT_BYTES 48u /* also enough for the name */
 
 static const char *const NAMES[SETTING_IDS] = {
     [SETTING_EVENTS] = "notify-keyspace-events",
@@ -38,6 +44,101 @@ void settings_set(struct settings *s, enum setting_id id, uint64_t stamp, const 
     s->generation++;
 }
 
+/* --- notes about options --------------------------------------------------------------------- */
+
+static const char *note_name(enum setting_id id, char name[NOTE_TEXT_BYTES])
+{
+    snprintf(name, NOTE_TEXT_BYTES, "%s" NOTE_SUFFIX, NAMES[id]);
+    return name;
+}
+
+static const char *note_print(struct option_note note, char text[NOTE_TEXT_BYTES])
+{
+    snprintf(text, NOTE_TEXT_BYTES, "%" PRIu32 " %" PRIu32 " %d", note.node, note.option,
+             note.wins);
+    return text;
+}
+
+static bool note_parse(struct bytes text, struct option_note *note)
+{
+    uint64_t node, option, wins;
+    if (!bytes_parse_u64(bytes_take_until(&text, ' '), &node) || node > UINT32_MAX ||
+        !bytes_parse_u64(bytes_take_until(&text, ' '), &option) || option > UINT32_MAX ||
+        !bytes_parse_u64(text, &wins) || wins > 1)
+        return false;
+    *note = (struct option_note){(uint32_t)node, (uint32_t)option, wins == 1};
+    return true;
+}
+
+/* Keeps one note for each node. Two options of one node show that its option has changed. */
+static void note_merge(struct settings *s, struct shared_setting *one, uint64_t stamp,
+                       struct option_note note)
+{
+    if (stamp < one->notes_stamp || stamp < one->stamp)
+        return;
+    if (stamp > one->notes_stamp)
+        one->note_count = 0;
+    one->notes_stamp = stamp;
+    for (uint32_t i = 0; i < one->note_count; i++) {
+        struct option_note *known = &one->notes[i];
+        if (known->node != note.node)
+            continue;
+        bool wins = known->wins || note.wins || known->option != note.option;
+        s->generation += wins != known->wins;
+        known->wins = wins;
+        return;
+    }
+    if (one->note_count < SETTING_NOTES_MAX) {
+        one->notes[one->note_count++] = note;
+        s->generation++;
+    }
+}
+
+/* True if the node has had another option under this setting. Once the options are being changed, a node that is new to the
+ * setting follows it only if a node with the same option still does. */
+static bool option_is_newer(const struct shared_setting *one, struct option_note own)
+{
+    bool is_followed = one->own_stamp == one->stamp, wins_elsewhere = false;
+    for (uint32_t i = 0; i < one->note_count && one->notes_stamp == one->stamp; i++) {
+        const struct option_note *note = &one->notes[i];
+        if (note->node == own.node)
+            return note->wins || note->option != own.option;
+        is_followed = is_followed || (!note->wins && note->option == own.option);
+        wins_elsewhere = wins_elsewhere || note->wins;
+    }
+    return wins_elsewhere && !is_followed;
+}
+
+void settings_keep_option(struct settings *s, enum setting_id id, const char *value)
+{
+    struct shared_setting *one = &s->all[id];
+    if (!one->has_option)
+        snprintf(one->option, sizeof one->option, "%s", value);
+    one->has_option = true;
+}
+
+const char *settings_choose(struct settings *s, enum setting_id id, struct notices *notices)
+{
+    struct shared_setting *one = &s->all[id];
+    struct option_note own = {.node = s->node, .option = hash_checksum(bytes_text(one->option))};
+    CHECK(one->stamp != 0 && one->has_option);
+    bool has_won = one->own_stamp == one->stamp && one->own.wins;
+    own.wins = has_won || option_is_newer(one, own);
+    if (own.wins && !has_won) {
+        one->has_arrived = true;
+        s->generation++;
+        notice_add(notices, NOTICE_INFO,
+                   "%s is \"%s\", not \"%s\": the option has changed since CONFIG SET", NAMES[id],
+                   one->option, one->text);
+    }
+    one->own = own;
+    one->own_stamp = one->stamp;
+    note_merge(s, one, one->stamp, own);
+    return own.wins ? one->option : one->text;
+}
+
+/* --- merging --------------------------------------------------------------------------------- */
+
 static bool is_setting_text(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
@@ -47,13 +148,23 @@ static bool is_setting_text(struct bytes text)
     return text.size <= SETTING_TEXT_BYTES;
 }
 
-/* Keeps the newer setting; of equal stamps, the greater text. Returns false if it is malformed. */
-static bool settings_merge(struct settings *s, struct bytes name, uint64_t stamp, struct bytes text)
+/* Keeps the newer setting; of equal stamps, the greater text. Returns false if it is malformed.
+ * is_own: it is from this node's disk. A note there is about this node, even if that had another name. */
+static bool settings_merge(struct settings *s, struct bytes name, uint64_t stamp, struct bytes text,
+                           bool is_own)
 {
+    char of_note[NOTE_TEXT_BYTES];
+    struct option_note note;
     if (stamp == 0 || stamp > INT64_MAX || !is_setting_text(text))
         return false;
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         struct shared_setting *one = &s->all[id];
+        if (bytes_equal(name, bytes_text(note_name(id, of_note)))) {
+            if (!note_parse(text, &note))
+                return false;
+            note.node = is_own ? s->node : note.node;
+            note_merge(s, one, stamp, note);
+        }
         if (!bytes_equal(name, bytes_text(NAMES[id])) || stamp < one->stamp ||
             (stamp == one->stamp && bytes_compare(text, bytes_text(one->text)) <= 0))
             continue;
@@ -71,10 +182,15 @@ static bool settings_merge(struct settings *s, struct bytes name, uint64_t stamp
 
 void settings_print(const struct settings *s, struct buffer *out)
 {
-    for (uint32_t id = 0; id < SETTING_FIRST_TUNED; id++) {
-        if (s->all[id].stamp != 0)
-            buffer_printf(out, "=%s %" PRIu64 " %s\n", NAMES[id], s->all[id].stamp,
-                          s->all[id].text);
+    char name[NOTE_TEXT_BYTES], text[NOTE_TEXT_BYTES];
+    for (uint32_t id = 0; id < SETTING_IDS; id++) {
+        const struct shared_setting *one = &s->all[id];
+        if (one->stamp == 0)
+            continue;
+        if (one->own_stamp == one->stamp)
+            buffer_printf(out, "=%s %" PRIu64 " %s\n", note_name(id, name), one->stamp,
+                          note_print(one->own, text));
+        buffer_printf(out, "=%s %" PRIu64 " %s\n", NAMES[id], one->stamp, one->text);
     }
 }
 
@@ -88,7 +204,7 @@ bool settings_parse(struct settings *s, struct bytes *text)
         uint64_t stamp;
         struct bytes name = bytes_take_until(&rest, ' ');
         if (name.size == 0 || !bytes_parse_u64(bytes_take_until(&rest, ' '), &stamp) ||
-            !settings_merge(s, bytes_after(name, 1), stamp, bytes_take_until(&rest, '\n')))
+            !settings_merge(s, bytes_after(name, 1), stamp, bytes_take_until(&rest, '\n'), true))
             return false;
     }
     return true;
@@ -98,20 +214,29 @@ bool settings_parse(struct settings *s, struct bytes *text)
 
 /* SETTING: stamp (8), name (text), value (text) */
 
+static void send_setting(struct link *l, const char *name, uint64_t stamp, const char *text)
+{
+    size_t begun = frame_begin(&l->out);
+    frame_put_u64(&l->out, stamp);
+    frame_put_text(&l->out, bytes_text(name));
+    frame_put_text(&l->out, bytes_text(text));
+    frame_end(&l->out, begun, FRAME_SETTING);
+}
+
+/* The notes go first, so that the other end has them when it chooses. */
 void link_send_settings(struct link *l)
 {
+    char name[NOTE_TEXT_BYTES], text[NOTE_TEXT_BYTES];
     const struct settings *s = &l->mesh->settings;
     if (l->state != LINK_HOLD && l->state != LINK_LIVE)
         return;
     l->settings_told = s->generation;
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
-        if (s->all[id].stamp == 0)
-            continue;
-        size_t begun = frame_begin(&l->out);
-        frame_put_u64(&l->out, s->all[id].stamp);
-        frame_put_text(&l->out, bytes_text(NAMES[id]));
-        frame_put_text(&l->out, bytes_text(s->all[id].text));
-        frame_end(&l->out, begun, FRAME_SETTING);
+        const struct shared_setting *one = &s->all[id];
+        for (uint32_t i = 0; i < one->note_count; i++)
+            send_setting(l, note_name(id, name), one->notes_stamp, note_print(one->notes[i], text));
+        if (one->stamp != 0)
+            send_setting(l, NAMES[id], one->stamp, one->text);
     }
 }
 
@@ -121,5 +246,5 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
     struct bytes name = frame_read_text(payload), text = frame_read_text(payload);
     (void)now;
     payload->failed = payload->failed || payload->rest.size > 0 ||
-                      !settings_merge(&l->mesh->settings, name, stamp, text);
+                      !settings_merge(&l->mesh->settings, name, stamp, text, false);
 }

@@ -10,7 +10,7 @@
 
 extern char **environ;
 
-/* CONFIG SET changes these two for the whole cluster, and for good. Libraries add the events that they need. */
+/* CONFIG SET changes these two for the whole cluster, on either port. Libraries add the events that they need. */
 static void add_overridden(const struct loop *l, char *text, size_t size)
 {
     const struct options *o = l->options;
