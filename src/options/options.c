@@ -243,6 +243,40 @@ static int read_environment(struct parser *p, char **env)
     return result;
 }
 
+/* True if the option is not set, and a node that needs it would lose data or let strangers in. variables_check() refuses
+ * the names of the files with passwords. */
+static bool is_unset_safeguard(const struct parser *p, enum option_id id)
+{
+    const struct options *o = p->o;
+    switch (id) {
+    case OPTION_DATA_DIR_ID:
+    case OPTION_BACKUP_DIR_ID:
+    case OPTION_USERS_FILE_ID:
+    case OPTION_DISCOVER_LOGIN_ID:
+    case OPTION_TLS_CERT_ID:
+    case OPTION_TLS_KEY_ID:
+    case OPTION_TLS_CA_ID:
+        return ((const char *)o)[OPTION_TABLE[id].offset] == '\0';
+    case OPTION_FSYNC_ID:
+        return o->data_dir[0] != '\0' && p->sources[id].kind == SOURCE_DEFAULT;
+    case OPTION_CONFIG_ID: /* the file may have any of these */
+        return p->path == NULL;
+    default:
+        return false;
+    }
+}
+
+/* --healthcheck and --move do not get the command line of the node, which may set the option. */
+static bool misspells_safeguard(const struct parser *p, const char *entry,
+                                char text[VARIABLES_TEXT_BYTES])
+{
+    for (enum option_id id = 0; id < OPTION_COUNT && !p->o->healthcheck && !p->o->move; id++) {
+        if (is_unset_safeguard(p, id) && variables_misspell(entry, &OPTION_TABLE[id], text))
+            return true;
+    }
+    return false;
+}
+
 /* Tasks such as --check and --import need no variables. */
 static int check_environment(struct parser *p, char **env)
 {
@@ -251,7 +285,7 @@ static int check_environment(struct parser *p, char **env)
         p->o->export_json || p->o->export_rdb || p->o->import_json || p->o->unpack)
         return 0;
     for (; *env != NULL; env++) {
-        if (variables_check(*env, text) == VARIABLES_REFUSED)
+        if (variables_check(*env, text) == VARIABLES_REFUSED || misspells_safeguard(p, *env, text))
             return fail(p, "%s", text);
     }
     return 0;

@@ -115,22 +115,51 @@ static void variables_describe(const char *name, const struct option *near,
     snprintf(text, VARIABLES_TEXT_BYTES, "environment variable %s has no effect: %s", name, advice);
 }
 
-enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES])
+/* Returns false if the variable is fine. words: its name as that of an option, such as "data-dir". */
+static bool is_unknown_variable(const char *entry, char name[NAME_BYTES], char words[NAME_BYTES])
 {
-    char name[NAME_BYTES], words[NAME_BYTES], right[OPTIONS_VARIABLE];
+    char right[OPTIONS_VARIABLE];
     const char *value = split(entry, name);
     if (strncasecmp(name, "KV_", 3) != 0 || value[0] == '\0' || is_one_of(name) ||
         variables_is_service(entry))
-        return VARIABLES_FINE;
+        return false;
     strcpy(words, name + 3);
     for (char *at = words; *at != '\0'; at++)
         *at = *at == '_' ? '-' : (char)tolower((unsigned char)*at);
     const struct option *near = option_find(words, strlen(words));
-    if (near != NULL && !option_is_only_flag(near)) {
-        option_variable(near, right);
-        if (strcmp(name, right) == 0)
-            return VARIABLES_FINE;
-    }
+    if (near == NULL || option_is_only_flag(near))
+        return true;
+    option_variable(near, right);
+    return strcmp(name, right) != 0;
+}
+
+static bool has_swapped_letters(const char *words, const char *right)
+{
+    size_t at = 0;
+    while (words[at] != '\0' && words[at] == right[at])
+        at++;
+    return words[at] != '\0' && right[at] != '\0' && words[at] == right[at + 1] &&
+           words[at + 1] == right[at] && strcmp(words + at + 2, right + at + 2) == 0;
+}
+
+bool variables_misspell(const char *entry, const struct option *option,
+                        char text[VARIABLES_TEXT_BYTES])
+{
+    char name[NAME_BYTES], words[NAME_BYTES], right[OPTIONS_VARIABLE];
+    if (!is_unknown_variable(entry, name, words) ||
+        (option_misspelt(words, strlen(words)) != option &&
+         !has_swapped_letters(words, option->name)))
+        return false;
+    option_variable(option, right);
+    snprintf(text, VARIABLES_TEXT_BYTES, "environment variable %s: did you mean %s?", name, right);
+    return true;
+}
+
+enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES])
+{
+    char name[NAME_BYTES], words[NAME_BYTES];
+    if (!is_unknown_variable(entry, name, words))
+        return VARIABLES_FINE;
     if (variables_is_secret(words)) {
         snprintf(text, VARIABLES_TEXT_BYTES,
                  "environment variable %s: expected the password in a file, and the path of the "

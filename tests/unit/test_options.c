@@ -154,11 +154,39 @@ FIXTURE_TEST(options_parse_refuses_an_address_with_a_protocol)
 FIXTURE_TEST(options_parse_accepts_variables_that_name_no_option)
 {
     struct fixture *f = *state;
-    assert_accepted(f, NOTHING, ARGUMENTS("KV_MIN_ACK=1", "KV_FSYNCH=always", "kv_data-dir=d"));
+    assert_accepted(f, NOTHING, ARGUMENTS("KV_MIN_ACK=1", "KV_FSYNCH=always", "KV_DATA_URL=d"));
     /* Those of kv-cli.sh. */
     assert_accepted(f, NOTHING,
                     ARGUMENTS("KV_NODES=x", "KV_USER=x", "KV_CA=x", "KV_CERT=x", "KV_TIMEOUT=5",
                               "KV_RUN_DIR=x", "KV_BINARY=x", "KV_METRICS_PASSWORD_FILE=x"));
+}
+
+FIXTURE_TEST(options_parse_refuses_a_misspelt_variable_for_data_or_passwords_that_are_not_set)
+{
+    struct fixture *f = *state;
+    static const char *const CASES[][2] = {
+        {"KV_DATADIR=d", "KV_DATADIR: did you mean KV_DATA_DIR?"},
+        {"kv_data-dir=d", "KV_DATA_DIR?"},
+        {"KV_DATA_DRI=d", "KV_DATA_DIR?"},
+        {"KV_BACKUPDIR=d", "KV_BACKUP_DIR?"},
+        {"KV_USER_FILE=f", "KV_USERS_FILE?"},
+        {"KV_TLS_CRT=f", "KV_TLS_CERT?"},
+        {"KV_TLSCA=f", "KV_TLS_CA?"},
+        {"KV_CONFG=f", "KV_CONFIG?"},
+        {"KV_PASSWORDFILE=f", "KV_PASSWORD_FILE"}};
+    for (size_t i = 0; i < COUNT_OF(CASES); i++)
+        assert_refused(f, NOTHING, ARGUMENTS((char *)CASES[i][0]), "variable", CASES[i][1]);
+    assert_refused(f, ARGUMENTS("--data-dir=d"), ARGUMENTS("KV_FSYNCH=always"), "KV_FSYNCH",
+                   "KV_FSYNC?");
+    assert_accepted(f, ARGUMENTS("--data-dir=d", "--fsync=no"),
+                    ARGUMENTS("KV_DATADIR=e", "KV_FSYNCH=always"));
+    assert_accepted(f, ARGUMENTS("--healthcheck"), ARGUMENTS("KV_DATADIR=d"));
+    assert_accepted(f, NOTHING, ARGUMENTS("KV_DATADIR=", "KV_TLS_PORT=6380"));
+    /* Kubernetes and the links of Docker set these for services named kv and kv-data. */
+    assert_accepted(f, NOTHING,
+                    ARGUMENTS("KV_PORT=tcp://10.0.0.1:80", "KV_SERVICE_HOST=10.0.0.1",
+                              "KV_DATA_PORT=tcp://10.0.0.1:80", "KV_DATA_NAME=/app/kv-data",
+                              "KV_ENV_KV_DATA_DIR=/data", "KV_DATA_PORT_80_TCP_ADDR=10.0.0.1"));
 }
 
 FIXTURE_TEST(options_parse_ignores_mistakes_in_the_variables_of_new_options)

@@ -1,5 +1,5 @@
 /* The rule for KV_ variables: the node ignores and reports one that it cannot use, unless its name is that of a
- * password or of a strict option. */
+ * password or of a strict option, or misspells an option for data or passwords that is not set (options.c). */
 #ifndef KV_OPTIONS_VARIABLES_H
 #define KV_OPTIONS_VARIABLES_H
 
@@ -24,6 +24,11 @@ bool variables_are_strict(const struct option *option);
 
 /* Checks one variable. entry: "NAME=value". text: for the last two results, the reason. */
 enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES]);
+
+/* True if the variable is unknown, and its name differs from that of the option only in case, in one letter, or in the
+ * order of two adjacent letters. text: then the reason for a refusal. */
+bool variables_misspell(const char *entry, const struct option *option,
+                        char text[VARIABLES_TEXT_BYTES]);
 
 /* True if a name in lower case, such as "requirepass", is probably that of a password. No message may quote its value. */
 bool variables_is_secret(const char *words);
