@@ -1,5 +1,6 @@
 """The leader port of real nodes: it works like the local port, through every node, and survives the leader."""
 
+import select
 import signal
 import socket
 import threading
@@ -7,7 +8,7 @@ import threading
 import pytest
 
 from kvtest import MIB, Closed, eventually, free_ports
-from leadertest import connect, connect_line, followers, leader_port, start_cluster, wait_leader
+from leadertest import ask, connect, connect_line, followers, leader_port, prepare_nodes, start_cluster, wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
 
@@ -73,6 +74,24 @@ def test_a_client_may_send_a_whole_pipeline_before_it_reads(kv):
         conn.send(encode(["ECHO", value]) * count)
         conn.sock.shutdown(socket.SHUT_WR)
         assert conn.rest() == b"$1000\r\n%s\r\n" % value * count
+
+
+@pytest.mark.parametrize("io_threads", [0, 2])
+def test_a_write_that_waits_for_a_leader_runs_only_if_its_client_is_still_there(kv, io_threads):
+    node, *others = prepare_nodes(kv, io_threads=io_threads, bootstrap_expect=3, leader_timeout="10m")
+    node.start()
+    with connect(node) as stays:
+        stays.send(encode(["SET", "stays", "v"]))
+        stays.sock.shutdown(socket.SHUT_WR)
+        for key, size in ("small", 1), ("large", 40_000):
+            with connect(node) as goes:
+                goes.send(encode(["SET", key, "v" * size]))
+        eventually(lambda: select.select([], [], [stays.sock], 0)[2], 5, "the node has probed the connection")
+        eventually(lambda: node.number("connected_clients") == 2, 5, "the node has noticed that two clients have gone")
+        for other in others:
+            other.start()
+        assert stays.rest() == b"+OK\r\n"
+    assert ask(node, "KEYS", "*") == [b"stays"]
 
 
 def test_limits_apply_to_clients_that_are_passed_on(kv):

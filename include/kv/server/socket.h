@@ -52,6 +52,7 @@ struct socket {
     bool reading;
     bool closing;
     bool lingering; /* all output is sent; input is discarded */
+    bool has_probed; /* socket_is_abandoned() has sent its byte */
     uint64_t linger_mono_ms; /* when lingering ends */
     uv_shutdown_t shutdown;
     struct tls *tls; /* owned; NULL = no TLS */
@@ -145,6 +146,10 @@ void socket_tick(struct socket *s, struct moment now);
 
 /* Returns how long the other end has received nothing; 0 = no output waits for it. */
 uint64_t socket_stalled_ms(const struct socket *s, uint64_t mono_ms);
+
+/* True if the other end has closed the whole connection, not only its sending side. Over a network, the answer can take
+ * a round trip and a further call. */
+bool socket_is_abandoned(struct socket *s);
 
 /* Closes the connection at once; output that is not sent yet is lost. */
 void socket_close(struct socket *s);

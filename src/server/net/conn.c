@@ -16,6 +16,9 @@
 #define LINGER_MS      2000u
 #define STOP_LINGER_MS 300u
 
+/* After a request has waited so long for a leader, the node checks whether its client is still there. */
+#define LEADERLESS_MS 100u
+
 /* Time for a TLS handshake. */
 #define HANDSHAKE_MS 10000u
 
@@ -307,6 +310,19 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
     return used;
 }
 
+/* True if a request waits for a leader, and its client has gone. The client may have sent newer writes elsewhere since,
+ * so the request must not run any more. A leader that has the request may only be busy, and gets more time. */
+static bool has_given_up(struct conn *c, struct moment now)
+{
+    const struct session *s = &c->session;
+    if (!(route_is_remote(s) || s->waits_for_leader) || session_wants_input(s) || s->unsent > 0)
+        return false;
+    uint64_t patience_ms = s->route->state == ROUTE_PASSED
+                               ? c->loop->node->replica.config.leader_timeout_ms / 2
+                               : LEADERLESS_MS;
+    return now.mono_ms >= c->moved_mono_ms + patience_ms && socket_is_abandoned(&c->socket);
+}
+
 /* The client has closed its sending side, but may still read replies. */
 static void end_of_input(struct conn *c)
 {
@@ -315,6 +331,8 @@ static void end_of_input(struct conn *c)
     if (!c->identified && c->sniffed_bytes > 0)
         session_read(&c->session, now, bytes_of(c->sniffed, c->sniffed_bytes));
     session_read_end(&c->session, now);
+    if (has_given_up(c, now))
+        conn_close(c);
 }
 
 static bool is_shaking_hands(const struct conn *c)
@@ -356,6 +374,7 @@ static bool wants_input(const struct conn *c)
 static void take_input(struct conn *c, struct bytes bytes, bool has_more)
 {
     size_t used = c->identified ? 0 : conn_identify(c, bytes);
+    c->moved_mono_ms = uv_now(&c->loop->uv);
     /* The link before this one may have merged for seconds. With the time from before, this peer's clock would look ahead. */
     if (c->kind == CONN_PEER)
         uv_update_time(&c->loop->uv);
@@ -490,6 +509,7 @@ static size_t *unsent_of(struct conn *c)
 static void count_sent(struct conn *c, size_t size)
 {
     struct counters *counters = &c->loop->node->replica.counters;
+    c->moved_mono_ms = uv_now(&c->loop->uv);
     if (c->kind == CONN_PEER)
         counters->peer_bytes_sent += size;
     else
@@ -604,8 +624,9 @@ void conn_tick(struct conn *c, struct moment now)
         return;
     if (c->over_limit && !c->identified && now.mono_ms - c->opened_mono_ms >= IDENTIFY_MS)
         refuse_client(c, false);
-    else if (c->session.user == NULL && !route_is_remote(&c->session) &&
-             now.mono_ms - c->session.stranger_mono_ms >= c->loop->options->login_timeout_ms)
+    else if (has_given_up(c, now) ||
+             (c->session.user == NULL && !route_is_remote(&c->session) &&
+              now.mono_ms - c->session.stranger_mono_ms >= c->loop->options->login_timeout_ms))
         conn_close(c);
     else if (socket_stalled_ms(&c->socket, now.mono_ms) >= patience_ms)
         close_stalled(c, patience_ms, "--output-timeout");

@@ -25,6 +25,7 @@ struct conn {
     bool has_input; /* has bytes in loop.input */
     bool over_limit; /* above --max-clients: refused unless it is a peer */
     uint64_t opened_mono_ms;
+    uint64_t moved_mono_ms; /* when bytes were last received or sent */
 };
 
 void conn_accept(struct loop *l, struct listener *from);

@@ -1,4 +1,5 @@
 /* TCP connections with libuv. */
+#define _GNU_SOURCE /* POLLRDHUP */
 #include "kv/server/socket.h"
 
 #include "kv/base/check.h"
@@ -594,6 +595,25 @@ void socket_tick(struct socket *s, struct moment now)
 uint64_t socket_stalled_ms(const struct socket *s, uint64_t mono_ms)
 {
     return s->untaken_bytes == 0 ? 0 : mono_ms - s->progress_mono_ms;
+}
+
+static int hang_ups(int fd)
+{
+    struct pollfd one = {.fd = fd, .events = POLLRDHUP};
+    return poll(&one, 1, 0) == 1 ? one.revents : 0;
+}
+
+/* In TCP, both ways to close look the same until data arrives: only a closed socket answers it with a reset. An urgent
+ * byte is such data, and the other kernel keeps it out of the stream. A second one could push the first into the stream. */
+bool socket_is_abandoned(struct socket *s)
+{
+    struct sockaddr_storage own = {.ss_family = AF_UNIX};
+    socklen_t bytes = sizeof own;
+    int fd = fd_of(s);
+    if (!s->has_probed && hang_ups(fd) == POLLRDHUP &&
+        getsockname(fd, (struct sockaddr *)&own, &bytes) == 0 && own.ss_family != AF_UNIX)
+        s->has_probed = send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL) == 1;
+    return (hang_ups(fd) & (POLLHUP | POLLERR)) != 0;
 }
 
 /* --- addresses ----------------------------------------------------------------------------- */
