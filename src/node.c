@@ -276,6 +276,7 @@ static void move_stamps(struct node *n, struct moment now)
     link_end_all(&n->mesh);
     join_refused_no_more(&n->mesh);
     uint64_t moved = shift_apply(r, now, &shift);
+    n->mesh.newcomer_stamp = stamp_shifted(&shift, n->mesh.newcomer_stamp);
     tracking_drop_all(&n->clients.tracking); /* expiries have moved */
     election_begin(&n->mesh, now);
     list_for_each (item, &n->clients.sessions) {

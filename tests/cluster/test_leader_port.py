@@ -94,6 +94,21 @@ def test_a_write_that_waits_for_a_leader_runs_only_if_its_client_is_still_there(
     assert ask(node, "KEYS", "*") == [b"stays"]
 
 
+def test_wait_counts_a_renamed_node_once(kv):
+    cluster = start_cluster(kv)
+    leader, (node, _) = wait_leader(cluster), followers(cluster)
+    with connect(leader) as led, Resp(leader.host, leader.port) as local:
+        for conn in led, local:
+            conn.value("SET", "k", "v")
+            assert conn.value("WAITAOF", 0, 2, 0)[1] == 2
+        node.stop()
+        node.port, node.options["name"] = free_ports(1)[0], "renamed"
+        node.start().wait_ready()
+        for conn in led, local:
+            assert [conn.value("WAIT", 2, 0), conn.value("WAITAOF", 0, 2, 0)[1]] == [2, 2]
+            assert [conn.value("WAIT", 3, 200), conn.value("WAITAOF", 0, 3, 200)[1]] == [2, 2]
+
+
 def test_limits_apply_to_clients_that_are_passed_on(kv):
     cluster = start_cluster(kv, max_clients=6, max_value="1KiB", output_timeout="500ms", script_timeout="50ms")
     one, two = followers(cluster)

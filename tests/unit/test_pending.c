@@ -55,6 +55,29 @@ TEST(session_answers_a_held_write_without_waiting_for_a_heartbeat)
     close_three(p);
 }
 
+/* c is down. b confirms, and returns as another member at c's address, while its old links still seem to stand. */
+TEST(session_counts_a_node_once_that_returns_with_another_name_and_address)
+{
+    struct pair *p = open_three(2);
+    pair_stop(p, 2);
+    assert_string_equal(pair_command(p, 0, "SET k v"), "");
+    pair_run(p, 100);
+    pair_cut(p, 0, 1);
+    pair_cut(p, 1, 2);
+    p->nodes[2].name[0] = 'x';
+    p->nodes[2].config.join_timeout_ms = 0;
+    pair_start(p, 2);
+    pair_run(p, 950);
+    assert_string_equal(pair_command(p, 2, "GET k"), "v");
+    assert_string_equal(pair_replies(p, 0),
+                        "ERROR 1 of 2 peers confirmed within 1000 ms; this node has the write");
+    assert_string_equal(pair_command(p, 0, "WAIT 1 0"), "1");
+    pair_heal(p, 0, 1); /* they are two nodes after all */
+    pair_run(p, 100);
+    assert_string_equal(pair_command(p, 0, "WAIT 2 0"), "2");
+    close_three(p);
+}
+
 TEST(session_says_how_many_confirmed_when_time_is_over)
 {
     struct pair *p = open_three(2);

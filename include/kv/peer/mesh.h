@@ -37,6 +37,8 @@ struct mesh {
     struct members members;
     struct list links; /* struct link, linked by .all */
     struct link *delta_source; /* the link that receives a delta, or NULL */
+    const struct member *newcomer; /* mesh_note_newcomer(); NULL = none */
+    uint64_t newcomer_stamp; /* of this node, at that time */
     uint32_t deltas_out; /* number of deltas being served */
     bool clock_disagrees; /* with most peers: this node refuses writes */
     unsigned crowding; /* like a member's: peers should slow down their writers */
@@ -84,6 +86,10 @@ void mesh_note_members(struct mesh *mesh);
  * term. */
 uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
 uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
+
+/* Notes that a new run of a member has linked. It may be another member under a new name, and one node must not count twice.
+ * So the other members count for earlier writes again only after they have confirmed a later stamp. */
+void mesh_note_newcomer(struct mesh *mesh, const struct member *m, struct moment now);
 
 /* Returns the least stamp in this node's tail, or UINT64_MAX. The tail is still on its way: it can renew keys that have expired
  * since, and can have records that newer tombstones must beat. So this node confirms no later time to its peers. */

@@ -241,18 +241,6 @@ static void end_run(struct member *m)
     m->sender = m->receiver = NULL;
 }
 
-/* A renamed node must not confirm a write under both of its names. */
-static void void_earlier_names(struct members *members, const struct member *m)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        struct member *other = members->list[i];
-        if (other == m || other->port != m->port || strcmp(other->host, m->host) != 0)
-            continue;
-        vector_close(&other->confirmed);
-        vector_close(&other->durable);
-    }
-}
-
 /* Accepts the other end as a member. If there is no room, returns false and changes nothing. */
 static bool handshake_admit(struct link *l, struct moment now, const struct hello *h)
 {
@@ -276,6 +264,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         vector_close(&m->agreed);
         vector_close(&m->awaited);
         m->refusals = 0;
+        mesh_note_newcomer(mesh, m, now);
     }
     if (m->run != h->origin || m->format != handshake_format(h)) {
         members_meet_run(&mesh->members, m, h->origin, vector_get(&l->vector, h->origin));
@@ -295,7 +284,6 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         mesh->members.generation++;
     }
     set_address(l, m, h);
-    void_earlier_names(&mesh->members, m);
     m->contact_mono_ms = now.mono_ms;
     clocks_told(mesh, m, now, h->wall_ms, vector_greatest(&l->vector, UINT64_MAX));
     l->member = m;

@@ -60,6 +60,24 @@ static bool keeps_entry(const struct mesh *mesh, const struct member *m, uint64_
            m->sender->vote.answer.kept >= stamp;
 }
 
+void mesh_note_newcomer(struct mesh *mesh, const struct member *m, struct moment now)
+{
+    struct replica *r = mesh->replica;
+    if (mesh->members.count < 2 || (r->last_write == 0 && r->log.term == 0))
+        return; /* no write of this node has been confirmed */
+    mesh->newcomer = m;
+    mesh->newcomer_stamp = r->acks_wanted = clock_stamp(&r->clock, now);
+    if (!replica_is_paused(r)) /* otherwise the next heartbeat does it */
+        CHECK(vector_advance(&r->vector, r->origin, mesh->newcomer_stamp) == 0);
+}
+
+/* True if the member cannot be the newcomer under an earlier name, given that it has confirmed `stamp`. */
+static bool is_distinct(const struct mesh *mesh, const struct member *m, uint64_t stamp)
+{
+    return m == mesh->newcomer || stamp == 0 || stamp >= mesh->newcomer_stamp ||
+           vector_covers(&m->confirmed, mesh->replica->origin, mesh->newcomer_stamp);
+}
+
 uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
 {
     uint32_t count = 0;
@@ -69,6 +87,7 @@ uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t s
         bool has = stamp == 0 ? m->sender != NULL
                               : vector_covers(&m->confirmed, origin, stamp) ||
                                     keeps_entry(mesh, m, origin, stamp);
+        has = has && is_distinct(mesh, m, stamp);
         count += has;
     }
     return count;
@@ -80,7 +99,8 @@ uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint6
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         bool told = stamp != 0 || m->sender != NULL;
-        count += told && m->keeps_disk && vector_covers(&m->durable, origin, stamp);
+        count += told && m->keeps_disk && vector_covers(&m->durable, origin, stamp) &&
+                 is_distinct(mesh, m, stamp);
     }
     return count;
 }
