@@ -8,7 +8,8 @@ import threading
 import pytest
 
 from kvtest import MIB, Closed, eventually, free_ports
-from leadertest import ask, connect, connect_line, followers, leader_port, prepare_nodes, start_cluster, wait_leader
+from leadertest import (ask, connect, connect_line, followers, leader_port, prepare_nodes, start_cluster, wait_leader,
+                        wait_voters)
 from resp import Resp, encode
 from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
 
@@ -160,6 +161,7 @@ def test_nodes_without_the_port_vote_but_never_lead(kv):
     last.options["leader_port"] = free_ports(1)[0]
     last.start()
     assert wait_leader(cluster) is last
+    wait_voters(cluster)
     cluster[0].kill()
     eventually(lambda: answers(last), 10, "two nodes are a majority")
 
