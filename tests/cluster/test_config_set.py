@@ -76,6 +76,24 @@ def test_no_restart_evicts_by_a_limit_that_the_cluster_has_replaced(kv):
     assert nodes.wait_equal() == 3000
 
 
+def test_a_restart_does_not_evict_the_keys_of_peers_that_have_raised_their_own_limits(kv):
+    nodes = kv.cluster(3, max_memory="1MiB", max_memory_policy="allkeys-lru")
+    for node in nodes:
+        with Resp(node.host, node.port) as conn:
+            conn.value("CONFIG", "SET", "maxmemory", "50mb")
+    nodes[0].write_many((f"page:{i}", "x" * 1000) for i in range(3000))
+    assert nodes.wait_equal() == 3000
+    restarted = nodes[2].stop().start()
+    nodes.wait_linked()
+    eventually(lambda: restarted.number("evicted_keys") or "may have raised that limit" in restarted.log(), 20,
+               "the node has judged its limit")
+    assert nodes.wait_equal() == 3000
+
+    with Resp(restarted.host, restarted.port) as conn:
+        conn.value("CONFIG", "SET", "maxmemory", "1mb")
+    eventually(lambda: nodes[0].number("keys") < 1000, 20, "it evicts once its limit is confirmed")
+
+
 @pytest.mark.parametrize("options", [{}, {"data_dir": None}], ids=["disks", "no disks"])
 def test_a_changed_option_replaces_config_set(kv, options):
     def restart(node, **changes):

@@ -9,7 +9,8 @@
  * first sweeps keys that have expired.
  *
  * A node that starts with too much data may not know the limit of the cluster, and its evictions would delete the keys of
- * all nodes. So until all its peers are linked, it only makes room for the writes of its own clients.
+ * all nodes. So it only makes room for the writes of its own clients, until all its peers are linked and none has a
+ * limit from its local port.
  *
  * running        the session whose request has just ended. NULL in each turn: the peers then get the new
  *                frequencies of keys

@@ -71,6 +71,16 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
     return false;
 }
 
+/* True if no peer can have a limit that this node does not know. */
+static bool knows_all_limits(const struct mesh *mesh)
+{
+    list_for_each (item, &mesh->links) {
+        if (container_of(item, struct link, all)->has_local_limit)
+            return false;
+    }
+    return mesh_linked_count(mesh) >= members_expected(&mesh->members) + mesh->look_ups;
+}
+
 /* More data than the limit allows at the start is a sign that the cluster has raised the limit. A majority is not enough to
  * rule that out: its nodes may all have lost the setting. */
 static void judge_limit(struct mesh *mesh, struct moment now)
@@ -80,15 +90,14 @@ static void judge_limit(struct mesh *mesh, struct moment now)
         mesh->settings_noted != mesh->settings.generation)
         return;
     if (r->config.max_memory_bytes == 0 ||
-        store_data_bytes(r->store) <= r->config.max_memory_bytes ||
-        mesh_linked_count(mesh) >= members_expected(&mesh->members) + mesh->look_ups)
+        store_data_bytes(r->store) <= r->config.max_memory_bytes || knows_all_limits(mesh))
         mesh->settings.limit_is_trusted = true;
     else if (eviction_is_on(&r->config))
         notice_warn_once(&r->notices, now.mono_ms, NULL,
                          "this node has started with more data than maxmemory allows, but the "
-                         "cluster may have raised that limit. Until all peers are linked, the node "
-                         "evicts only as much as its clients write; to evict the rest now, send it "
-                         "CONFIG SET maxmemory");
+                         "cluster may have raised that limit. While a peer is not linked, or has "
+                         "a limit from its local port, the node evicts only as much as its clients "
+                         "write; send it CONFIG SET maxmemory with the right limit");
 }
 
 /* An eviction is a write, so it waits whenever the writes of clients do. */
