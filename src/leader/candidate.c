@@ -74,6 +74,19 @@ static bool may_have_unknown_peers(const struct mesh *mesh, struct moment now)
            now.mono_ms - mesh->replica->started.mono_ms < 3 * DIAL_BACKOFF_CANDIDATE_MS;
 }
 
+/* A leader with a full disk still answers reads, unless the others can do more without it. It first commits its tail: if their
+ * disks fill next, no stand-in could tell whether clients have seen these entries. */
+static bool makes_way(struct mesh *mesh, struct moment now, bool is_needless)
+{
+    struct election *e = &mesh->election;
+    const struct replica *r = mesh->replica;
+    if (!is_needless || e->needless_mono_ms == 0)
+        e->needless_mono_ms = is_needless ? now.mono_ms : 0;
+    bool commits_tail = r->log.term != 0 && r->outbox.blocked && oplog_has_tail(&r->log) &&
+                        now.mono_ms - e->needless_mono_ms < r->config.leader_timeout_ms;
+    return is_needless && !commits_tail;
+}
+
 void candidate_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
@@ -96,9 +109,12 @@ void candidate_count_voters(struct mesh *mesh, struct moment now)
     bool may_begin = !replica_is_paused(mesh->replica) && !mesh->replica->joining &&
                      !may_have_unknown_peers(mesh, now);
     bool able = runs && keeps && quorum_is_reached(e, &reached) && (e->began != 0 || may_begin);
-    /* A leader with a full disk still answers reads, unless the others can do more without it. */
-    bool stays = runs && (e->own.answer.flags & VOTE_COUNTS) != 0 && (keeps || !others_may_lead);
-    e->flags = (stays ? e->flags & ~CANDIDATE_ABLE : 0) | (able ? CANDIDATE_ABLE : 0);
+    bool stays = !makes_way(mesh, now, !keeps && others_may_lead) && runs &&
+                 (e->own.answer.flags & VOTE_COUNTS) != 0;
+    bool reads = stays && !able && !others_may_lead && (e->began != 0 || may_begin) &&
+                 stand_in_is_possible(mesh, now);
+    e->flags = (stays ? e->flags & ~CANDIDATE_BIDS : 0) | (able ? CANDIDATE_ABLE : 0) |
+               (reads ? CANDIDATE_READS : 0);
 }
 
 /* --- rule 2: the term ------------------------------------------------------------------------ */
@@ -118,12 +134,12 @@ void candidate_give_up(struct mesh *mesh)
             requests_forget_vote(l);
     }
     e->term = e->began = e->confirmed = e->own.needs = e->own.answer.kept = 0;
-    e->commits_in_pairs = e->is_stalled = e->hides_tail = false;
+    e->commits_in_pairs = e->is_stalled = e->hides_tail = e->stands_in = false;
     e->successor = NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++)
         mesh->members.list[i]->entrusted = 0;
     e->stage = e->stage == ELECTION_YIELDS ? ELECTION_RUNS : e->stage;
-    e->flags &= CANDIDATE_ABLE;
+    e->flags &= CANDIDATE_BIDS;
 }
 
 /* This node may be the only voter that knows its own clock. */
@@ -140,6 +156,7 @@ static uint64_t latest_term(const struct mesh *mesh, struct moment now)
 {
     const struct replica *r = mesh->replica;
     uint64_t latest = stamp_greater(r->log.now.promised, oplog_position_of(&r->vector).term);
+    bool is_won = mesh->election.stands_in ? mesh->election.began != 0 : r->log.term != 0;
     latest = stamp_greater(latest, r->log.voters.at.term);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->sender;
@@ -148,7 +165,7 @@ static uint64_t latest_term(const struct mesh *mesh, struct moment now)
         const struct vote_answer *a = &l->vote.answer;
         /* A voter promises a term once. If that was with an earlier vote, it needs a new term. */
         bool is_spent = a->number != 0 && a->promised == mesh->election.term &&
-                        (a->flags & VOTE_PROMISES) == 0 && r->log.term == 0;
+                        (a->flags & VOTE_PROMISES) == 0 && !is_won;
         latest = stamp_greater(latest, stamp_greater(a->promised + is_spent, a->merged.term));
     }
     return latest;
@@ -172,6 +189,7 @@ static void take_term(struct mesh *mesh, struct moment now)
     if (term <= r->log.now.promised || replica_promise(r, term) != 0)
         return;
     mesh->election.term = term;
+    mesh->election.stands_in = (mesh->election.flags & CANDIDATE_READS) != 0;
     requests_next_round(&mesh->election, true);
 }
 
@@ -241,10 +259,11 @@ static bool is_elected(struct mesh *mesh, struct moment now)
     if (replica_follow_vector(r) != 0)
         return false;
     quorum_take_census(mesh, now); /* the adopted log may have other voters */
-    e->own.is_adopted =
-        replica_log_kept(r).promised == e->term || (e->decides_alone && r->outbox.blocked);
+    e->own.is_adopted = e->stands_in || replica_log_kept(r).promised == e->term ||
+                        (e->decides_alone && r->outbox.blocked);
     e->own.confirmed = UINT64_MAX;
-    return !e->census.is_hearsay && quorum_value(mesh, now, confirmed_after_report) >= came;
+    return (e->stands_in || !e->census.is_hearsay) &&
+           quorum_value(mesh, now, confirmed_after_report) >= came;
 }
 
 /* Under the rules of 0.3.0, the voters that have elected this node count as intact in its term. */
@@ -280,16 +299,34 @@ static void lead_alone(struct mesh *mesh, struct moment now)
     e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS;
 }
 
+/* Returns false if this node must give up its term. */
+static bool use_term(struct mesh *mesh, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    const struct replica *r = mesh->replica;
+    if (e->stands_in) {
+        if (e->began == 0 && !replica_is_paused(r) && is_elected(mesh, now))
+            stand_in_begin(mesh, now);
+        return e->began == 0 || stand_in_step(mesh, now);
+    }
+    if (r->log.term == 0 && !replica_is_paused(r) && is_elected(mesh, now))
+        begin_to_lead(mesh, now);
+    return r->log.term != e->term || leader_step(mesh, now);
+}
+
 void candidate_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
     bool has_votes = quorum_value(mesh, now, is_given) != 0;
-    bool has_met_voters = e->began != 0 && r->log.term == 0 && !mesh_is_own_voter(mesh);
+    bool has_met_voters =
+        e->began != 0 && r->log.term == 0 && !e->stands_in && !mesh_is_own_voter(mesh);
     bool is_outdated = has_met_voters || (e->term != 0 && latest_term(mesh, now) > e->term);
+    /* The promises for a stand-in are on no disk, so its term must never become that of a log. */
+    bool has_other_bid = e->term != 0 && e->stands_in != ((e->flags & CANDIDATE_READS) != 0);
     if (e->began != 0 && is_outdated)
         e->deposed_round = requests_next_round(e, true);
-    if ((!has_votes || is_outdated) && (e->term != 0 || e->began != 0))
+    if ((!has_votes || is_outdated || has_other_bid) && (e->term != 0 || e->began != 0))
         candidate_step_down(mesh, now);
     if (r->log.term != 0 && r->log.term != e->term)
         (void)replica_resign(r); /* after a paused script, or when there is memory */
@@ -300,11 +337,9 @@ void candidate_step(struct mesh *mesh, struct moment now)
         return;
     }
     if (e->term == 0) {
-        e->flags &= CANDIDATE_ABLE;
+        e->flags &= CANDIDATE_BIDS;
         take_term(mesh, now);
     }
-    if (e->term != 0 && r->log.term == 0 && !replica_is_paused(r) && is_elected(mesh, now))
-        begin_to_lead(mesh, now);
-    if (e->term != 0 && r->log.term == e->term && !leader_step(mesh, now))
+    if (e->term != 0 && !use_term(mesh, now))
         candidate_step_down(mesh, now);
 }

@@ -140,6 +140,11 @@ static void note_stall(struct mesh *mesh, struct moment now)
         e->hides_tail = false;
 }
 
+uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now)
+{
+    return quorum_value(mesh, now, confirmed_round);
+}
+
 bool leader_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
@@ -147,12 +152,15 @@ bool leader_step(struct mesh *mesh, struct moment now)
     note_own(mesh);
     /* Only entries of this term count. They commit all that comes before them. */
     uint64_t kept = quorum_value(mesh, now, kept_stamp);
+    /* No reply waits for a hidden tail, so none promises that this node's disk has it. */
+    if (e->hides_tail && r->outbox.blocked)
+        kept = stamp_greater(kept, quorum_value_of_others(mesh, now, kept_stamp));
     if (kept != 0)
         follower_commit(mesh, now, (struct oplog_position){e->term, kept});
     bool has_begun = r->log.merged.term == e->term;
     if (has_begun && !r->request.paused && e->census.rules == CENSUS_LEGACY)
         (void)replica_become_intact(r);
-    e->confirmed = quorum_value(mesh, now, confirmed_round);
+    e->confirmed = leader_confirmed_round(mesh, now);
     bool is_settled = look_at_voters(mesh, now) >= e->nodes_reached && has_begun;
     note_stall(mesh, now);
     if (has_begun && !e->is_stalled && (e->reviews_voters || e->successor != NULL)) {

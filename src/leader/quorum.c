@@ -73,8 +73,9 @@ struct vote *quorum_vote_of(const struct member *m, struct moment now)
     return v->answer.number != 0 && (v->answer.flags & VOTE_COUNTS) != 0 ? v : NULL;
 }
 
-uint64_t quorum_value(const struct mesh *mesh, struct moment now,
-                      uint64_t (*value_of)(const struct vote *v))
+/* own: this node's vote; NULL = the quorum must do without it. */
+static uint64_t value_reached(const struct mesh *mesh, struct moment now,
+                              uint64_t (*value_of)(const struct vote *v), const struct vote *own)
 {
     const struct election *e = &mesh->election;
     const struct vote *sorted[MEMBERS_MAX];
@@ -89,8 +90,13 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
             sorted[at] = sorted[at - 1];
         sorted[at] = v;
     }
-    uint64_t value = e->own.answer.number == 0 ? 0 : value_of(&e->own);
-    quorum_count(&t, &e->own);
+    uint64_t value = UINT64_MAX;
+    if (own != NULL) {
+        value = own->answer.number == 0 ? 0 : value_of(own);
+        quorum_count(&t, own);
+    } else if (quorum_is_reached(e, &t)) { /* written-off nodes alone keep nothing */
+        return 0;
+    }
     for (uint32_t i = 0; !quorum_is_reached(e, &t); i++) {
         if (i == count)
             return 0;
@@ -98,6 +104,18 @@ uint64_t quorum_value(const struct mesh *mesh, struct moment now,
         value = value_of(sorted[i]) < value ? value_of(sorted[i]) : value;
     }
     return value;
+}
+
+uint64_t quorum_value(const struct mesh *mesh, struct moment now,
+                      uint64_t (*value_of)(const struct vote *v))
+{
+    return value_reached(mesh, now, value_of, &mesh->election.own);
+}
+
+uint64_t quorum_value_of_others(const struct mesh *mesh, struct moment now,
+                                uint64_t (*value_of)(const struct vote *v))
+{
+    return value_reached(mesh, now, value_of, NULL);
 }
 
 /* --- the census ------------------------------------------------------------------------------ */
@@ -185,7 +203,8 @@ static void revoke_write_offs(struct mesh *mesh, struct moment now)
         if (election_hears_member(m, now))
             write_offs_revoke(&mesh->write_offs, m->name);
     }
-    if (mesh->election.began == 0 || has_written_off_voter(mesh, committed) ||
+    if (mesh->election.began == 0 || mesh->election.stands_in ||
+        has_written_off_voter(mesh, committed) ||
         has_written_off_voter(mesh, &mesh->election.census.voters.roster))
         return;
     for (uint32_t i = 0; i < committed->count; i++) {

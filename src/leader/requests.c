@@ -138,7 +138,7 @@ void requests_send(struct link *l)
     if (has_to_ask(l))
         ask(l);
     if (e->term != 0 && v->told.term == e->term && (v->told.flags & CANDIDATE_LEADS) != 0 &&
-        v->answer.number != 0)
+        v->answer.number != 0 && !e->stands_in)
         entries_send(l, e->term, v->answer.number, v->answer.merged);
 }
 
@@ -184,7 +184,8 @@ void link_on_vote(struct link *l, struct moment now, struct frame_reader *payloa
         read_report(l, now, payload);
     a.kept = is_of_term && a.kept <= l->replica->log.last ? a.kept : 0;
     a.flags &= is_of_term ? ~0u : ~(VOTE_PROMISES | VOTE_REPORTS);
-    v->confirmed = is_of_term ? a.round : v->confirmed;
+    bool confirms = is_of_term && (!e->stands_in || (a.flags & VOTE_LEVEL) != 0);
+    v->confirmed = confirms ? a.round : v->confirmed;
     v->arrival = a.round != v->answer.round ? ++e->answers : v->arrival;
     v->answer = a;
     e->due = l->replica->acks_arrived = true;

@@ -38,7 +38,8 @@ unsigned voter_state(const struct mesh *mesh, struct moment now)
 
 /* --- rule 1: the choice ---------------------------------------------------------------------- */
 
-enum bid { BID_UNABLE, BID_ABLE, BID_LEADS };
+/* A node that could take writes comes before a stand-in. */
+enum bid { BID_UNABLE, BID_READS, BID_STANDS_IN, BID_ABLE, BID_LEADS };
 
 struct choice {
     enum bid bid;
@@ -49,6 +50,8 @@ struct choice {
 
 static enum bid bid_of(unsigned flags)
 {
+    if ((flags & CANDIDATE_READS) != 0)
+        return (flags & CANDIDATE_LEADS) != 0 ? BID_STANDS_IN : BID_READS;
     if ((flags & CANDIDATE_LEADS) != 0)
         return BID_LEADS;
     return (flags & CANDIDATE_ABLE) != 0 ? BID_ABLE : BID_UNABLE;
@@ -58,7 +61,7 @@ static enum bid bid_of(unsigned flags)
 static enum bid bid_of_link(const struct link *l)
 {
     const struct vote_request *q = &l->candidacy.request;
-    bool is_outdated = bid_of(q->flags) == BID_LEADS && q->term < l->replica->log.now.promised;
+    bool is_outdated = (q->flags & CANDIDATE_LEADS) != 0 && q->term < l->replica->log.now.promised;
     return is_outdated ? BID_UNABLE : bid_of(q->flags);
 }
 
@@ -109,24 +112,30 @@ static void promise(struct link *l)
 {
     struct replica *r = l->replica;
     const struct vote_request *q = &l->candidacy.request;
-    if (bid_of(q->flags) == BID_ABLE && q->term > r->log.now.promised && r->log.term == 0 &&
-        !r->request.paused && replica_promise(r, q->term) == 0)
+    bool asks = bid_of(q->flags) == BID_ABLE || bid_of(q->flags) == BID_READS;
+    if (asks && q->term > r->log.now.promised && r->log.term == 0 && !r->request.paused &&
+        replica_promise(r, q->term) == 0)
         l->candidacy.promise = q->term;
 }
 
 /* A node that cannot take part in an election still follows a leader: it needs the entries, and can confirm reads. */
+static bool may_vote_for(enum bid bid, unsigned own_flags)
+{
+    unsigned needed = bid == BID_ABLE ? VOTE_KEEPS : bid == BID_READS ? VOTE_COUNTS : 0;
+    return bid != BID_UNABLE && (own_flags & needed) == needed;
+}
+
 struct link *voter_choose(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     struct choice best = best_candidate(mesh, now);
-    enum bid needed = (e->own.answer.flags & VOTE_KEEPS) != 0 ? BID_ABLE : BID_LEADS;
-    if (best.bid < needed)
+    if (!may_vote_for(best.bid, e->own.answer.flags))
         voter_take_vote_back(e);
     else if (best.link != e->chosen || (best.link == NULL && e->own.answer.number == 0))
         give_vote(e, best.link);
     if (e->chosen != NULL)
         promise(e->chosen);
-    return best.bid == BID_LEADS ? best.link : NULL;
+    return best.bid == BID_LEADS || best.bid == BID_STANDS_IN ? best.link : NULL;
 }
 
 /* --- requests and answers -------------------------------------------------------------------- */
@@ -157,14 +166,26 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     e->due = true;
 }
 
-/* Rule 3. Returns true if the report is complete. */
+/* Rule 3. Returns true if the report is complete. A stand-in needs only the vector. */
 static bool report(struct link *l)
 {
     const struct candidacy *c = &l->candidacy;
-    if ((c->told.flags & VOTE_REPORTS) != 0 && c->told.promised == c->promise)
+    if (((c->told.flags & VOTE_REPORTS) != 0 && c->told.promised == c->promise) ||
+        (c->request.flags & CANDIDATE_READS) != 0)
         return true;
     return replica_log_kept(l->replica).promised == c->promise &&
            entries_send(l, c->promise, l->mesh->election.number, c->request.merged);
+}
+
+/* Only a candidate that might stand in gets this flag. Beside a leader, it would change with every write. */
+static bool is_level_with(const struct link *l)
+{
+    const struct election *e = &l->mesh->election;
+    const struct vote_request *q = &l->candidacy.request;
+    bool matters =
+        (q->flags & CANDIDATE_READS) != 0 || (e->leader == NULL && bid_of(q->flags) == BID_UNABLE);
+    return matters && e->census.rules == CENSUS_ROSTER &&
+           (e->own.answer.flags & VOTE_COUNTS) != 0 && stand_in_is_level(l->replica, q->merged);
 }
 
 static struct vote_answer answer_for(struct link *l)
@@ -177,6 +198,7 @@ static struct vote_answer answer_for(struct link *l)
                             .merged = log->merged,
                             .flags = e->own.answer.flags};
     a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
+    a.flags |= is_level_with(l) ? VOTE_LEVEL : 0;
     if (l != e->chosen)
         return a;
     a.number = e->number;

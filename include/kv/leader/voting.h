@@ -84,14 +84,19 @@ struct vote *quorum_vote_of(const struct member *m, struct moment now);
 /* Returns the greatest value that the votes of a quorum reach, among them this node's. 0 = there is no quorum. */
 uint64_t quorum_value(const struct mesh *mesh, struct moment now,
                       uint64_t (*value_of)(const struct vote *v));
+/* The same for a quorum without this node. */
+uint64_t quorum_value_of_others(const struct mesh *mesh, struct moment now,
+                                uint64_t (*value_of)(const struct vote *v));
 
 /* --- candidate.c --- */
 
-/* True if the member could vote for this node. This node must get what the voter has, which takes the link from it. */
+/* True if the member could vote for this node. This node must get what the voter has, which takes the link from it.
+ * What it got as a stand-in does not count, because it would need a new term. */
 static inline bool candidate_reaches(const struct member *m, struct moment now)
 {
     return election_hears(m->sender, now) && (m->sender->vote.answer.flags & VOTE_KEEPS) != 0 &&
-           (m->receiver != NULL || m->sender->vote.confirmed != 0);
+           (m->receiver != NULL ||
+            (m->sender->vote.confirmed != 0 && !m->sender->mesh->election.stands_in));
 }
 /* Counts the members that could vote for this node. */
 struct headcount candidate_count_others(const struct mesh *mesh, struct moment now);
@@ -153,6 +158,19 @@ void orders_step(struct mesh *mesh, struct moment now);
 
 /* Commits what a quorum keeps, and notes which round it has confirmed. Returns false if another node must lead. */
 bool leader_step(struct mesh *mesh, struct moment now);
+/* Returns the last round that a quorum has confirmed. */
+uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now);
+
+/* --- stand_in.c --- */
+
+/* True if this node keeps no entry after the position that changes the data or the voters. */
+bool stand_in_is_level(const struct replica *r, struct oplog_position merged);
+/* True if this node could serve reads without a log, and hears no node that could do more. */
+bool stand_in_is_possible(const struct mesh *mesh, struct moment now);
+/* Call it when a quorum has reported. */
+void stand_in_begin(struct mesh *mesh, struct moment now);
+/* Notes which round a quorum has confirmed. Returns false if the stand-in must step down. */
+bool stand_in_step(struct mesh *mesh, struct moment now);
 
 /* --- requests.c --- */
 

@@ -15,6 +15,8 @@
 #define CANDIDATE_SETTLED  16u /* all nodes that it reaches have the first entry of its term */
 #define CANDIDATE_APPOINTS 32u /* it wants the receiver to lead next */
 #define CANDIDATE_STALLED  64u /* it can commit nothing, so entrusted replies must not leave */
+#define CANDIDATE_READS    128u /* it could only be a stand-in, or is one */
+#define CANDIDATE_BIDS     (CANDIDATE_ABLE | CANDIDATE_READS)
 
 /* Flags of VOTE. */
 #define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
@@ -26,6 +28,7 @@
 #define VOTE_AILS     64u /* its disk hangs, or it stops */
 #define VOTE_FETCHES  128u /* it needs a delta */
 #define VOTE_SEASONED 256u /* it has run for ELECTION_SEASONED_MS */
+#define VOTE_LEVEL    512u /* it keeps no change that the candidate has not merged */
 
 /* A forgotten node that has started again votes after this time. A pod that is about to be deleted does not get so old. */
 #define ELECTION_SEASONED_MS 30000u
@@ -201,6 +204,7 @@ struct election {
     uint64_t hindrance_mono_ms; /* when it last changed */
     uint64_t warned; /* `changes` + 1 when the log last said that there is no leader */
     uint64_t term; /* that it asks for, or leads in; 0 = none */
+    bool stands_in; /* that term is only for reads: leader/stand_in.c */
     uint64_t round; /* the last one that was sent on any link */
     uint64_t hurried_round; /* `round` at the last election_hurry() */
     uint64_t wanted, wanted_of_all; /* this round is due: for the near voters; for all */
@@ -221,6 +225,8 @@ struct election {
     bool is_stalled; /* too many disks take no writes, so nothing can be committed */
     uint64_t stall_round; /* the first one that has said so */
     bool hides_tail; /* since a stall, commands read the store without the tail */
+    uint64_t needless_mono_ms; /* since when the others could do more without it; 0 = they cannot */
+    struct oplog_position shown; /* how far a stand-in had merged the log when it began */
     enum election_stage stage;
     uint64_t stage_mono_ms; /* when the stage began */
     bool hands_over; /* it has led until it retired */

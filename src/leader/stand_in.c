@@ -1,0 +1,77 @@
+/* Rule 9 of docs/internals/leader.md: while too many disks take no writes for an election, a stand-in serves reads.
+ *
+ * Its term is on no disk, so it fences no other leader, and the stand-in must neither write nor send entries. Its reads are
+ * fresh for another reason: a quorum keeps every committed entry, and a quorum says after each read that it keeps no change
+ * that the stand-in has not merged. */
+#include "kv/leader/voting.h"
+
+/* The first entry of a term usually repeats the voters. */
+static bool changes_nothing(const struct oplog *log, const struct oplog_entry *e)
+{
+    struct roster roster;
+    return e->records.size == 0 &&
+           (e->roster.size == 0 || (roster_decode(&roster, e->roster) &&
+                                    roster_is_equal(&roster, &log->committed.roster)));
+}
+
+/* The node has acknowledged no entry that its journal lacks, so entries that are only in memory do not matter. */
+bool stand_in_is_level(const struct replica *r, struct oplog_position merged)
+{
+    const struct oplog *log = &r->log;
+    struct oplog_position end = r->outbox.open ? log->written.end : log->now.end;
+    struct bytes rest = oplog_bytes_from(log, log->offset + log->tail_at);
+    struct oplog_entry e;
+    if (oplog_is_before(merged, oplog_position_of(&r->vector)) ||
+        oplog_is_before(merged, log->committed.at))
+        return false;
+    for (; oplog_read(rest, &e) && !oplog_is_before(end, e.at);
+         rest = bytes_after(rest, e.whole.size)) {
+        if (oplog_is_before(merged, e.at) && !changes_nothing(log, &e))
+            return false;
+    }
+    return true;
+}
+
+/* Only the quorums of the committed voters are sure to meet the quorum that would commit the next change. */
+bool stand_in_is_possible(const struct mesh *mesh, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    const struct oplog *log = &mesh->replica->log;
+    if (log->term != 0 || e->census.rules != CENSUS_ROSTER || rank_best_member(mesh, now) != NULL)
+        return false;
+    struct headcount level = quorum_none(e);
+    quorum_count(&level, &e->own);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (election_hears(m->sender, now) && m->receiver != NULL &&
+            (m->sender->vote.answer.flags & VOTE_LEVEL) != 0)
+            quorum_count(&level, &m->sender->vote);
+    }
+    return quorum_is_reached(e, &level) && stand_in_is_level(mesh->replica, log->merged) &&
+           roster_is_equal(&e->census.voters.roster, &log->committed.roster);
+}
+
+void stand_in_begin(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    e->began = clock_stamp(&mesh->replica->clock, now);
+    e->shown = mesh->replica->log.merged;
+    e->is_stalled = e->hides_tail = true;
+    requests_next_round(e, true);
+}
+
+/* The voters compare their logs with what the request names. A read that has run before a merge must not profit from it. */
+bool stand_in_step(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    if (!oplog_is_same(e->shown, mesh->replica->log.merged) || !stand_in_is_possible(mesh, now))
+        return false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        if (mesh->members.list[i]->sender != NULL)
+            mesh->members.list[i]->sender->vote.is_near = true;
+    }
+    e->confirmed = leader_confirmed_round(mesh, now);
+    e->flags = CANDIDATE_READS | CANDIDATE_LEADS | CANDIDATE_STALLED |
+               (e->stage != ELECTION_RUNS ? CANDIDATE_RESIGNS : 0);
+    return true;
+}
