@@ -60,6 +60,8 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
     const struct member *was = e->leader;
     e->leader_link = e->began != 0 ? NULL : from;
     e->leader = e->began != 0 ? &e->self : from != NULL ? from->member : NULL;
+    if (e->leader != NULL)
+        handover_note_reign(mesh, now);
     if (e->leader == was)
         return;
     e->changes += e->leader != NULL;

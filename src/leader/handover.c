@@ -1,11 +1,16 @@
-/* Moves the lead from a healthy leader: for FAILOVER, for --leader-priority, and before the leader is forgotten.
+/* Moves the lead from a healthy leader: for FAILOVER, to a node that reaches more leader ports, for --leader-priority,
+ * and before the leader is forgotten.
  *
  * The leader appoints a successor, which then announces the best rank. The leader runs no more commands, sends the replies
  * that it owes, and steps down. An ordinary election follows. */
 #include "kv/leader/voting.h"
 
-/* A preferred node must have been fit for so many times --leader-timeout. */
-#define PREFERRED_FIT_TIMEOUTS 5u
+/* A successor must have been fit, and the better leader, for so many times --leader-timeout. */
+#define BETTER_TIMEOUTS 5u
+
+/* This wait doubles for a preferred node that keeps losing the lead, up to so many times. If the node leads for as long as
+ * the longest wait, its lapses are forgiven. */
+#define WAIT_DOUBLINGS_MAX 6u
 
 static bool may_succeed(const struct member *m, struct moment now)
 {
@@ -36,34 +41,122 @@ static const struct member *ordered_successor(const struct mesh *mesh, struct mo
     return NULL;
 }
 
-/* Returns the voter with the highest priority, from `least` on, that has been fit for so long; NULL = there is none. */
-static const struct member *preferred_successor(const struct mesh *mesh, struct moment now,
-                                                uint32_t least, uint64_t fit_ms)
+/* --- a better leader ------------------------------------------------------------------------- */
+
+/* The reach counts before the priority. Every node compares in this order, and hands over only to a greater merit. So the
+ * lead comes to rest unless the network changes. */
+static uint32_t merit(uint8_t reach, uint32_t rank)
 {
-    const struct member *best = NULL;
+    return reach * (RANK_PRIORITY + 1) + (rank & RANK_PRIORITY);
+}
+
+static bool no_link_is_known_broken(const struct mesh *mesh, struct moment now)
+{
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
-        uint32_t priority = rank_of_member(m, now) & RANK_PRIORITY;
-        if (priority < least || !may_succeed(m, now) || is_to_be_forgotten(mesh, now, m->name) ||
-            now.mono_ms - m->sender->vote.fit_mono_ms < fit_ms)
+        if (m->leader_port == 0 || !member_counts(m))
             continue;
-        best = m;
-        least = priority + 1;
+        if (!election_hears(m->receiver, now))
+            return false;
+        uint8_t reach = m->receiver->candidacy.request.reach;
+        if (reach != 0 && reach != mesh->election.reach)
+            return false;
     }
-    return best;
+    return true;
 }
+
+/* A node of 0.4.0 names no reach, and hands over by the priority alone. Beside a broken link, that could close a circle. */
+static uint8_t reach_of(const struct mesh *mesh, struct moment now, const struct member *m)
+{
+    uint8_t reach = m->receiver->candidacy.request.reach;
+    return reach != 0 ? reach : no_link_is_known_broken(mesh, now) ? mesh->election.reach : 1;
+}
+
+/* Returns 0 if the member could not take over. */
+static uint32_t merit_of(const struct mesh *mesh, struct moment now, const struct member *m)
+{
+    return may_succeed(m, now) ? merit(reach_of(mesh, now, m), rank_of_member(m, now)) : 0;
+}
+
+static void note_better_voters(struct mesh *mesh, struct moment now)
+{
+    const struct election *e = &mesh->election;
+    uint32_t own = merit(e->reach, mesh->replica->config.leader_priority);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->sender == NULL)
+            continue;
+        struct vote *v = &m->sender->vote;
+        if (merit_of(mesh, now, m) <= own)
+            v->better_mono_ms = 0;
+        else if (v->better_mono_ms < v->fit_mono_ms)
+            v->better_mono_ms = now.mono_ms;
+    }
+}
+
+static uint64_t wait_ms(const struct mesh *mesh, uint32_t doublings)
+{
+    return (BETTER_TIMEOUTS * mesh->replica->config.leader_timeout_ms) << doublings;
+}
+
+/* A single lapse can be a restart. Clients that are refused do not wait for a back-off. */
+static bool has_proved_better(const struct mesh *mesh, struct moment now, const struct member *m)
+{
+    uint64_t since_ms = m->sender->vote.better_mono_ms;
+    bool backs_off = m->lapses > 1 && reach_of(mesh, now, m) == mesh->election.reach;
+    return since_ms != 0 && now.mono_ms - since_ms >= wait_ms(mesh, backs_off ? m->lapses - 1 : 0);
+}
+
+static bool is_failover_ordered(const struct mesh *mesh, struct moment now)
+{
+    for (uint32_t i = 0; i <= mesh->members.count; i++) {
+        if (orders_of_node(mesh, now, i, ORDER_FAILOVER) != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Every node counts the lapses, because any of them can lead next, and the preferred node forgets them in a crash. */
+void handover_note_reign(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    struct reign *last = &e->reign;
+    const struct link *l = e->leader_link;
+    struct member *leader = l != NULL ? l->member : NULL;
+    uint32_t priority = l != NULL ? l->candidacy.request.rank & RANK_PRIORITY
+                                  : mesh->replica->config.leader_priority;
+    if (leader != last->leader) {
+        if (last->leader != NULL && priority < last->priority &&
+            last->leader->lapses <= WAIT_DOUBLINGS_MAX && !is_failover_ordered(mesh, now))
+            last->leader->lapses++;
+        last->leader = leader;
+        last->began_mono_ms = now.mono_ms;
+    }
+    last->priority = priority;
+    if (leader != NULL && now.mono_ms - last->began_mono_ms >= wait_ms(mesh, WAIT_DOUBLINGS_MAX))
+        leader->lapses = 0;
+}
+
+/* --- the handover ---------------------------------------------------------------------------- */
 
 static const struct member *choose_successor(const struct mesh *mesh, struct moment now)
 {
-    const struct node_config *config = &mesh->replica->config;
-    const struct member *ordered = ordered_successor(mesh, now);
-    if (ordered != NULL)
-        return ordered;
-    if (!mesh->election.own.seats[ROSTER_NEW].is_taken ||
-        is_to_be_forgotten(mesh, now, config->name))
-        return preferred_successor(mesh, now, 0, 0);
-    return preferred_successor(mesh, now, config->leader_priority + 1u,
-                               PREFERRED_FIT_TIMEOUTS * config->leader_timeout_ms);
+    const struct election *e = &mesh->election;
+    const struct member *best = ordered_successor(mesh, now);
+    if (best != NULL)
+        return best;
+    bool must_go = !e->own.seats[ROSTER_NEW].is_taken ||
+                   is_to_be_forgotten(mesh, now, mesh->replica->config.name);
+    uint32_t most = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (merit_of(mesh, now, m) <= most || is_to_be_forgotten(mesh, now, m->name) ||
+            !(must_go || has_proved_better(mesh, now, m)))
+            continue;
+        best = m;
+        most = merit_of(mesh, now, m);
+    }
+    return best;
 }
 
 void handover_step(struct mesh *mesh, struct moment now)
@@ -74,6 +167,7 @@ void handover_step(struct mesh *mesh, struct moment now)
         election_enter_stage(e, now, ELECTION_RUNS);
     if (e->stage != ELECTION_RUNS)
         return;
+    note_better_voters(mesh, now);
     e->successor = changes_are_running(&mesh->replica->log) ? NULL : choose_successor(mesh, now);
     if (e->successor != was)
         requests_next_round(e, true);

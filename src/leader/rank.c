@@ -73,6 +73,21 @@ static void note_setback(struct mesh *mesh, struct moment now)
     e->progress_mono_ms = now.mono_ms;
 }
 
+/* A node forwards its clients on the link that the leader has opened. */
+static void note_reach(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    uint8_t was = e->reach;
+    e->reach = 1;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->leader_port != 0 && election_hears(m->sender, now))
+            e->reach++;
+    }
+    if (e->reach != was)
+        requests_next_round(e, true);
+}
+
 /* Nodes of 0.3.0 choose by the name alone, and all nodes must choose the same candidate. */
 void rank_update(struct mesh *mesh, struct moment now)
 {
@@ -82,6 +97,7 @@ void rank_update(struct mesh *mesh, struct moment now)
     /* A founder can hear of its seat before it hears that the candidate leads, and must not outrank it then. */
     bool is_seated = e->own.seats[ROSTER_NEW].is_taken || e->census.rules == CENSUS_FOUNDING;
     note_setback(mesh, now);
+    note_reach(mesh, now);
     if (e->began != 0 || now.mono_ms - e->appointed_mono_ms >= config->leader_timeout_ms)
         e->appointed_mono_ms = 0;
     e->rank = (e->appointed_mono_ms != 0 ? RANK_APPOINTED : 0) |

@@ -1,6 +1,6 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
- * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags (2), since 0.4.0: rank (4)
+ * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
  *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
 #include "kv/leader/voting.h"
@@ -33,7 +33,8 @@ static struct vote_request request_for(const struct link *l)
                                  .commits = l->vote.is_pair ? e->own.answer.kept : 0,
                                  .wall_ms = l->now.wall_ms,
                                  .flags = e->flags | personal,
-                                 .rank = e->rank};
+                                 .rank = e->rank,
+                                 .reach = e->reach};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages, or if its disk is slower than
@@ -119,7 +120,7 @@ static void ask(struct link *l)
     frame_put_u64(&l->out, q.merged.stamp);
     frame_put_u64(&l->out, q.commits);
     frame_put_u64(&l->out, q.wall_ms);
-    frame_put_u16(&l->out, (uint16_t)q.flags);
+    frame_put_u16(&l->out, (uint16_t)(q.flags | (unsigned)q.reach << CANDIDATE_REACH_SHIFT));
     if (l->member->format >= PROFILE_FORMAT)
         frame_put_u32(&l->out, q.rank);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
@@ -149,7 +150,7 @@ void requests_forget_vote(struct link *l)
     struct vote *v = &l->vote;
     v->confirmed = v->came = v->needs = v->answer.kept = l->entries.session = 0;
     v->answer.flags &= ~VOTE_REPORTS;
-    v->goal = v->fit_mono_ms = 0;
+    v->goal = v->fit_mono_ms = v->better_mono_ms = 0;
     v->is_adopted = v->is_pair = v->is_spare = v->has_caught_up = false;
     vector_close(&v->vector);
     buffer_close(&l->entries.in);

@@ -150,6 +150,8 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     q.commits = frame_read_u64(payload);
     q.wall_ms = frame_read_u64(payload);
     q.flags = frame_read_u16(payload);
+    q.reach = (uint8_t)(q.flags >> CANDIDATE_REACH_SHIFT);
+    q.flags &= (1u << CANDIDATE_REACH_SHIFT) - 1;
     q.rank = payload->rest.size > 0 ? frame_read_u32(payload) : 0;
     bool leads = (q.flags & CANDIDATE_LEADS) != 0;
     payload->failed =

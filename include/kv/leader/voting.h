@@ -119,7 +119,7 @@ void candidate_step_down(struct mesh *mesh, struct moment now);
 #define RANK_CAUGHT_UP      (1u << 16)
 #define RANK_PRIORITY       0xffffu
 
-/* Sets this node's rank. A candidate without progress stands back. */
+/* Sets this node's rank and its reach. A candidate without progress stands back. */
 void rank_update(struct mesh *mesh, struct moment now);
 /* Returns the rank of a member that could lead now, or 0. */
 uint32_t rank_of_member(const struct member *m, struct moment now);
@@ -145,6 +145,8 @@ void changes_step(struct mesh *mesh, struct moment now);
 
 /* Chooses whether another node should lead, and begins to hand over when that node is ready. */
 void handover_step(struct mesh *mesh, struct moment now);
+/* Notes whether a preferred node has lost the lead. Call it in each step that has a leader. */
+void handover_note_reign(struct mesh *mesh, struct moment now);
 
 /* --- orders.c --- */
 

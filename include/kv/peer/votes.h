@@ -18,6 +18,10 @@
 #define CANDIDATE_READS    128u /* it could only be a stand-in, or is one */
 #define CANDIDATE_BIDS     (CANDIDATE_ABLE | CANDIDATE_READS)
 
+/* The upper half of the same field has the candidate's reach. Older nodes ignore it, and send 0. */
+#define CANDIDATE_REACH_SHIFT 8u
+_Static_assert(1 + MEMBERS_MAX <= UINT8_MAX, "a reach has 8 bits");
+
 /* Flags of VOTE. */
 #define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
 #define VOTE_KEEPS    2u /* … and its disk takes writes */
@@ -43,6 +47,7 @@ struct vote_request {
     uint64_t wall_ms;
     unsigned flags;
     uint32_t rank; /* the greater one is fitter to lead: leader/rank.c */
+    uint8_t reach; /* the leader ports that it could serve, with its own; 0 = unknown */
 };
 
 /* What a VOTE frame says, except for the report. */
@@ -108,6 +113,7 @@ struct vote {
         goal_mono_ms; /* the end of the log at a time; it moves when the voter keeps it */
     uint64_t
         fit_mono_ms; /* since when it is healthy, and reaches its goals in time; 0 = it does not */
+    uint64_t better_mono_ms; /* since when it is fit, and would be a better leader; 0 = it is not */
     bool has_caught_up; /* it is fit, and has the voters and all data from before the term */
 };
 
@@ -164,12 +170,20 @@ enum election_hindrance {
     ELECTION_CUT_OFF /* other nodes have a leader that this one does not hear */
 };
 
+/* The time of the last leader that this node has seen. */
+struct reign {
+    struct member *leader; /* NULL = this node, or none */
+    uint32_t priority;
+    uint64_t began_mono_ms;
+};
+
 struct election {
     struct member self; /* this node: its name and its addresses */
     const struct member *leader; /* `self`, a member, or NULL */
     struct link *leader_link; /* from the leader; NULL = there is none, or this node leads */
     uint64_t leaderless_mono_ms; /* since when there is no leader, or no hindrance */
     uint64_t changes; /* how often this node has seen a new leader */
+    struct reign reign;
     bool due; /* something has happened that election_step() must look at */
     uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */
@@ -193,6 +207,7 @@ struct election {
     struct vote own; /* its vote for itself */
     unsigned flags; /* for CANDIDATE */
     uint32_t rank; /* for CANDIDATE */
+    uint8_t reach; /* for CANDIDATE */
     uint32_t setbacks; /* how often it has stood back since it last saw a leader at work */
     uint64_t progress_mono_ms; /* when its candidacy last made progress */
     uint64_t appointed_mono_ms; /* when the leader last wanted it to lead next; 0 = it does not */
