@@ -69,17 +69,9 @@ def node_packages():
 def small_disk(tmp_path):
     """A directory with a file system of 1 MiB of its own: one that a test can fill. It must come before `kv` in the
     test's arguments, so that it stays until the nodes have ended."""
-    yield from mounted(tmp_path / "mount")
-
-
-@pytest.fixture
-def other_small_disk(tmp_path):
-    yield from mounted(tmp_path / "other-mount")
-
-
-def mounted(mount):
     if os.geteuid() != 0:
         pytest.skip("mounts a file system")
+    mount = tmp_path / "mount"
     mount.mkdir()
     done = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", mount],
                           capture_output=True, text=True, check=False)

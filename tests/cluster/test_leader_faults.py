@@ -37,27 +37,41 @@ def is_full(node):
     return "No space" in node.info()["disk_error"]
 
 
-def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, other_small_disk, kv):
-    cluster = prepare_nodes(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
-    first, *others = cluster
-    first.options["data_dir"] = other_small_disk / "data"
-    wait_voters([node.start() for node in cluster])
-    # One disk fills before the others. A leader whose disk is the first steps down, and full nodes elect no new one.
-    fill(other_small_disk / "ballast")
-    eventually(lambda: is_full(first), 20, "the first disk is full")
-    leader = wait_leader(others)
+def expect_reads(cluster):
+    def all_answer():
+        return [ask(node, "GET", "k") for node in cluster] == [b"v"] * 3
+    eventually(all_answer, 20, "a leader answers reads")
+    always(all_answer, 1.5, "reads are answered")
+    assert b"No space" in ask(cluster[0], "SET", "k", "refused")
+
+
+def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, kv):
+    cluster = start_cluster(kv, directory=small_disk, segment_size="64KiB", leader_timeout="1s")
+    leader = wait_leader(cluster)
     assert ask(leader, "SET", "k", "v") == b"OK"
     fill(small_disk / "ballast")
     with suppress(OSError), connect(leader, timeout_s=0.5) as conn:  # the last write may get no reply
         while not conn.ask("SET", "ballast", "x" * 20_000).is_error:
             pass
     eventually(lambda: all([is_full(node) for node in cluster]), 20, "all disks are full")
+    expect_reads(cluster)
 
-    always(lambda: [ask(node, "GET", "k") for node in cluster] == [b"v"] * 3, 1.5, "reads are answered")
-    assert b"No space" in ask(leader, "SET", "k", "refused")
+    wait_leader(cluster).kill().start()  # whichever disk was the first, now full nodes must elect a leader
+    expect_reads(cluster)
 
     (small_disk / "ballast").unlink()
     assert eventually(lambda: ask(leader, "SET", "k", "w", "GET") == b"v", 20, "writes are answered again")
+
+
+def test_the_lead_moves_to_the_node_that_reaches_both_ends_of_a_broken_link(net, kv):
+    preferred, far, third = nodes = prepare_nodes(kv, nets=list(net.hosts.values()), leader_timeout="800ms")
+    preferred.options["leader_priority"] = 1
+    wait_voters([node.start() for node in nodes])
+    eventually(lambda: wait_leader(nodes) is preferred, 20, "the preferred node leads")
+
+    net.part("a", "b")
+    eventually(lambda: all(node.info()["leader"] == third.name for node in nodes), 30, "the third node leads")
+    eventually(lambda: all(ask(node, "SET", "k", "v") == b"OK" for node in (preferred, far)), 20, "both ends serve")
 
 
 def test_a_node_with_an_empty_disk_does_not_let_a_stale_node_win(kv):

@@ -36,7 +36,8 @@ void history_close(struct history *h)
 /* --- the sequence ---------------------------------------------------------------------------- */
 
 /* No write that has run between the request and its parent may ever count. There is one exception. While too many disks
- * are full, a leader answers reads without its tail. The requests of that tail can take effect after these reads. */
+ * are full, a leader answers reads without its tail. The requests of that tail can take effect after these reads. A stand-in
+ * does the same with the tails of earlier leaders. */
 static void note_skipped(struct sim *s, uint32_t number)
 {
     struct history *h = &s->leader->history;
@@ -44,7 +45,7 @@ static void note_skipped(struct sim *s, uint32_t number)
     for (uint32_t at = h->requests[r->parent].place + 1; at < r->place; at++) {
         struct request *other = &h->requests[h->order[at]];
         if (other->after == NULL || other->place != at ||
-            (r->hides_tail && other->reign == r->reign && at > r->floor))
+            (r->hides_tail && (other->reign == r->reign || r->by_stand_in) && at > r->floor))
             continue;
         if (other->counts)
             sim_fail(s, 28, "request %u has not seen request %u", number, h->order[at]);
@@ -65,7 +66,7 @@ void history_count(struct sim *s, uint32_t number)
                      r->skipped_by);
         else if (r->reign < h->reign && r->place > h->reign_counts)
             sim_fail(s, 28, "request %u takes effect after a reply of the next leader", number);
-        if (r->reign > h->reign) {
+        if (r->reign > h->reign && !r->by_stand_in) {
             h->reign = r->reign;
             h->reign_counts = r->place;
         }
@@ -190,6 +191,7 @@ static void take_place(struct sim *s, const struct sim_node *n, uint32_t number)
     h->requests[number].parent = history_last(n);
     h->requests[number].clock_ms = sim_now(s, n).wall_ms;
     h->requests[number].hides_tail = n->node->mesh.election.hides_tail;
+    h->requests[number].by_stand_in = n->node->mesh.election.stands_in;
     local_check_imports(s, n);
 }
 
@@ -213,6 +215,8 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
 {
     struct history *h = &s->leader->history;
     char tag[16];
+    if (h->requests[number].by_stand_in)
+        sim_fail(s, 28, "request %u writes on a stand-in", number);
     snprintf(tag, sizeof tag, "%u", TAG_FIRST + number);
     struct record rec = {.key = bytes_text(LAST_KEY), .value = bytes_text(tag)};
     CHECK(call->replica->request.paused || replica_write(call->replica, call->now, &rec) == 0);

@@ -1,4 +1,4 @@
-/* The state of a run with a leader port. Private to leader*.c, operator*.c and round_trip_stories.c. */
+/* The state of a run with a leader port. Private to leader*.c, operator*.c and their stories. */
 #ifndef LEADER_INTERNAL_H
 #define LEADER_INTERNAL_H
 
@@ -12,6 +12,7 @@
 #define IDS_MAX         64u /* that are remembered of a node */
 #define OPERATOR_SEEDS  50u /* of so many seeds, the first ones tell the stories of the operator */
 #define ROUND_TRIP_SEED 16u /* those of one round trip begin here */
+#define CHOICE_SEED     31u /* those of the choice of a leader */
 #define PIPELINE_MAX    3u
 #define REQUESTS_MAX    20000u
 #define PLACES_MAX      (4 * REQUESTS_MAX) /* a command that waits can run several times */
@@ -73,6 +74,7 @@ struct request {
     uint32_t
         floor; /* the place of the last write that replies had shown when it was sent, or that its own connection got before it */
     bool hides_tail; /* it ran while too many disks were full */
+    bool by_stand_in;
     struct model *after; /* owned; NULL = it has not written */
     uint32_t skipped_by; /* a later request that counts, and has not seen it; 0 = none */
     struct oplog_position unlogged; /* origin and stamp of its write, if its leader had no log */
@@ -348,10 +350,15 @@ void operator_tell_story(struct sim *s, const struct operator_story *story);
 /* Returns NULL behind the last one. */
 const struct operator_story *round_trip_story_at(uint64_t place);
 
+/* choice_stories.c */
+/* Returns NULL behind the last one. */
+const struct operator_story *choice_story_at(uint64_t place);
+
 /* leader_stories.c */
 /* About half of the runs only repeat one story, in the cluster that it needs. Returns NULL for the others. */
 const struct leader_story *leader_story_of(const struct sim_plan *plan);
 void leader_tell_story(struct sim *s);
+void leader_block(struct sim *s, const struct sim_node *a, const struct sim_node *b, bool blocked);
 /* but: may be NULL. */
 void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_node *but);
 void leader_isolate(struct sim *s, struct sim_node *n);

@@ -7,7 +7,7 @@
 
 /* --- the steps ------------------------------------------------------------------------------- */
 
-static void block(struct sim *s, const struct sim_node *a, const struct sim_node *b, bool blocked)
+void leader_block(struct sim *s, const struct sim_node *a, const struct sim_node *b, bool blocked)
 {
     s->blocked[a->index][b->index] = s->blocked[b->index][a->index] = blocked;
     checker_upset_all(s);
@@ -20,7 +20,7 @@ void leader_cut_off(struct sim *s, const struct sim_node *n, const struct sim_no
              but != NULL ? but->name : "none");
     for (uint32_t i = 0; i < s->size; i++) {
         if (i != n->index)
-            block(s, n, &s->nodes[i], &s->nodes[i] != but);
+            leader_block(s, n, &s->nodes[i], &s->nodes[i] != but);
     }
 }
 
@@ -103,7 +103,7 @@ static bool write_is_answered(struct sim *s)
 /* Ends the connections, so that nothing arrives of what is on its way, and lets no new ones be made. */
 static void sever(struct sim *s, struct sim_node *a, struct sim_node *b)
 {
-    block(s, a, b, true);
+    leader_block(s, a, b, true);
     network_reset(s, a->index, b->index);
 }
 
@@ -182,7 +182,7 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
     depose(s, next);
     for (uint32_t i = 0; i < s->size; i++) {
         if (&s->nodes[i] != next)
-            block(s, leader, &s->nodes[i], false);
+            leader_block(s, leader, &s->nodes[i], false);
     }
     callers_pass(s, s->leader->timeout_ms);
 }
@@ -190,7 +190,7 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
 /* Rule 3: only the leader knows that its last write is committed, and the next leader does not have it. */
 static void tell_heir(struct sim *s, struct sim_node *leader)
 {
-    block(s, leader, first_other(s, leader), true);
+    leader_block(s, leader, first_other(s, leader), true);
     callers_pass(s, 1 + leader_draw(s, 300));
     if (leader_draw(s, 3) ==
         0) { /* the followers answer the round long before they have the entry */
@@ -215,8 +215,8 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
     leader_hush(s);
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        block(s, leader, n, n != leader && n != follower);
-        block(s, follower, n, n != leader && n != follower);
+        leader_block(s, leader, n, n != leader && n != follower);
+        leader_block(s, follower, n, n != leader && n != follower);
     }
     sim_tell(s, "network: %s and %s are cut off", leader->name, follower->name);
     if (leader_draw(s, 4) != 0 && leader_is_awake(s, leader)) {
@@ -282,14 +282,14 @@ static void tell_figure_8(struct sim *s, struct sim_node *a)
     leader_isolate(s, a);
     callers_await(s, has_successor, ELECTION_MS);
     leader_isolate(s, c); /* the first entry of the second term is only there */
-    block(s, a, b, false);
+    leader_block(s, a, b, false);
     s->bytes_per_s[a->index][b->index] = LINK_FRAME_BYTES;
     callers_await(s, has_successor, ELECTION_MS);
     callers_pass(s, 1500);
     if (leader_is_awake(s, a))
         local_read(s, a);
     leader_isolate(s, a);
-    block(s, b, c, false);
+    leader_block(s, b, c, false);
     s->leader->kinds = s->leader->kinds_drawn;
     await_successor(s, 1000);
 }
@@ -300,7 +300,7 @@ static void tell_blackout(struct sim *s, struct sim_node *leader)
 {
     put_ahead(s, leader, 3800);
     for (uint32_t i = 0; i < (s->size - 1) / 2; i++)
-        block(s, leader, i == 0 ? first_other(s, leader) : another(s, leader), true);
+        leader_block(s, leader, i == 0 ? first_other(s, leader) : another(s, leader), true);
     callers_pass(s, 1 + leader_draw(s, 100));
     callers_await(s, write_is_answered, 1000);
     if (leader_draw(s, 3) == 0) {
@@ -318,7 +318,7 @@ static void tell_blackout(struct sim *s, struct sim_node *leader)
 static void tell_blank(struct sim *s, struct sim_node *leader)
 {
     struct sim_node *lagging = another(s, leader);
-    block(s, leader, lagging, true);
+    leader_block(s, leader, lagging, true);
     callers_pass(s, 1 + leader_draw(s, 50));
     callers_await(s, write_is_answered, 1000);
     leader_isolate(s, leader);
@@ -340,7 +340,7 @@ static void tell_lost_promise(struct sim *s, struct sim_node *leader)
     callers_await(s, write_is_answered, 1000);
     sever(s, voter, next);
     crash(s, voter, 0);
-    block(s, voter, leader, false);
+    leader_block(s, voter, leader, false);
     callers_pass(s, s->leader->timeout_ms);
 }
 
@@ -415,8 +415,8 @@ static void tell_away(struct sim *s, struct sim_node *leader)
         sim_tell(s, "network: %u nodes from %s on are cut off", away, s->nodes[first].name);
         for (uint32_t i = 0; i < s->size; i++) {
             for (uint32_t k = 0; k < i; k++)
-                block(s, &s->nodes[(first + i) % s->size], &s->nodes[(first + k) % s->size],
-                      (i < away) != (k < away));
+                leader_block(s, &s->nodes[(first + i) % s->size], &s->nodes[(first + k) % s->size],
+                             (i < away) != (k < away));
         }
         callers_pass(s, ELECTION_MS);
     }

@@ -238,6 +238,8 @@ const struct operator_story *operator_story_of(const struct sim_plan *plan)
     uint64_t place = plan->seed % OPERATOR_SEEDS;
     if (plan->parts != PARTS_OPERATOR)
         return NULL;
+    if (place >= CHOICE_SEED)
+        return choice_story_at(place - CHOICE_SEED);
     if (place >= ROUND_TRIP_SEED)
         return round_trip_story_at(place - ROUND_TRIP_SEED);
     return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
