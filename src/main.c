@@ -87,5 +87,5 @@ int main(int argc, char **argv)
     if (options.healthcheck)
         return healthcheck_run(&options);
     warn_of_variables(&options);
-    return server_run(&options);
+    return server_run(&options, argv);
 }

@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
 #include "kv/disk/other_files.h"
+#include "kv/disk/set_aside.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -126,8 +127,16 @@ static bool ends_with(const char *name, const char *end)
     return size >= end_size && strcmp(name + size - end_size, end) == 0;
 }
 
+bool set_aside_is_name(const char *name, const char *ending)
+{
+    return strncmp(name, SET_ASIDE_PREFIX, strlen(SET_ASIDE_PREFIX)) == 0 &&
+           ends_with(name, ending);
+}
+
 bool recovery_is_unfinished(const char *name)
 {
+    if (set_aside_is_name(name, SET_ASIDE_UNFINISHED))
+        return true;
     return (strncmp(name, "snapshot-", 9) == 0 || strncmp(name, "members", 7) == 0) &&
            ends_with(name, ".tmp");
 }
@@ -150,7 +159,8 @@ bool storage_is_own_name(const char *name)
 {
     return storage_is_data_name(name) || recovery_is_unfinished(name) || name[0] == '.' ||
            strcmp(name, "lock") == 0 || strcmp(name, STORAGE_MEMBERS_NAME) == 0 ||
-           ends_with(name, ".damaged");
+           ends_with(name, ".damaged") || set_aside_is_name(name, SET_ASIDE_PENDING) ||
+           set_aside_is_name(name, SET_ASIDE_DONE);
 }
 
 /* True for NAME.NUMBER.kept: a dump that a save has replaced. */
@@ -312,6 +322,53 @@ static int find_backup(struct storage *s, const struct buffer *names)
                                           : files_refuse(s, &g);
 }
 
+/* --- data that was set aside --------------------------------------------------------------- */
+
+static const char *find_pending(const struct buffer *names)
+{
+    for (size_t at = 0; at < buffer_size(names); at += DISK_NAME_BYTES) {
+        const char *name = (const char *)buffer_bytes(names).data + at;
+        if (set_aside_is_name(name, SET_ASIDE_PENDING))
+            return name;
+    }
+    return NULL;
+}
+
+/* The rename comes last, so that the next start goes on after a crash. */
+static int remove_replaced_data(struct storage *s, const struct buffer *names, const char *pending)
+{
+    char done[DISK_NAME_BYTES];
+    int error = s->disk->claim(s->disk);
+    for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES) {
+        const char *name = (const char *)buffer_bytes(names).data + at;
+        if (storage_is_data_name(name) || strcmp(name, STORAGE_MEMBERS_NAME) == 0)
+            error = s->disk->remove_now(s->disk, name);
+    }
+    snprintf(done, sizeof done, "%.*s" SET_ASIDE_DONE,
+             (int)(strlen(pending) - strlen(SET_ASIDE_PENDING)), pending);
+    if (error == 0)
+        error = s->disk->rename_now(s->disk, pending, done);
+    if (error != 0)
+        return recovery_give_up(s, error, "removing the data that is set aside in", pending);
+    notice_add(&s->replica->notices, NOTICE_INFO,
+               "disk: the earlier data of this node is set aside in %s; the node starts empty",
+               done);
+    return 0;
+}
+
+/* --- the list ------------------------------------------------------------------------------ */
+
+static int take_names(struct storage *s, const struct buffer *names)
+{
+    const char *pending = s->config.read_only ? NULL : find_pending(names);
+    int error = 0;
+    if (pending != NULL)
+        return remove_replaced_data(s, names, pending);
+    for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
+        error = take_name(s, (const char *)buffer_bytes(names).data + at);
+    return error == 0 && buffer_size(&s->files) == 0 ? find_backup(s, names) : error;
+}
+
 int recovery_list(struct storage *s)
 {
     struct buffer names;
@@ -321,12 +378,7 @@ int recovery_list(struct storage *s)
     int error = s->disk->list(s->disk, &names);
     if (error == 0 && buffer_failed(&names))
         error = -ENOMEM;
-    if (error != 0)
-        error = recovery_give_up(s, error, "listing", "it");
-    for (size_t at = 0; error == 0 && at < buffer_size(&names); at += DISK_NAME_BYTES)
-        error = take_name(s, (const char *)buffer_bytes(&names).data + at);
-    if (error == 0 && buffer_size(&s->files) == 0)
-        error = find_backup(s, &names);
+    error = error != 0 ? recovery_give_up(s, error, "listing", "it") : take_names(s, &names);
     buffer_close(&names);
     struct storage_file *files = storage_files(s, &count);
     if (count > 1)

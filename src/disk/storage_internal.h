@@ -31,7 +31,7 @@ bool recovery_is_backup(const struct storage_file *f);
 /* Gives this backup, if there is one, the name of a snapshot. Returns 0, or an error that prevents
  * the start. */
 int recovery_keep_backup(struct storage *s);
-/* True if the name is that of an unfinished snapshot or list of members. */
+/* True if the name is that of an unfinished snapshot, list of members or file of set_aside.h. */
 bool recovery_is_unfinished(const char *name);
 
 /* journal.c */

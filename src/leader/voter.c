@@ -27,7 +27,7 @@ unsigned voter_state(const struct mesh *mesh, struct moment now)
     const struct replica *r = mesh->replica;
     bool is_alone = mesh->election.decides_alone; /* then no other node could do better */
     bool has_joined = !r->joining || (mesh->join_seat_mono_ms != 0 && !r->refilling);
-    bool counts = has_joined && (!mesh->clock_disagrees || is_alone);
+    bool counts = has_joined && !mesh->wiped.sets_aside && (!mesh->clock_disagrees || is_alone);
     return (counts ? VOTE_COUNTS : 0) |
            (counts && (disk_keeps(r, now) || is_alone) ? VOTE_KEEPS : 0) |
            (r->log.is_intact ? 0 : VOTE_BLANK) |

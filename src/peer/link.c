@@ -560,10 +560,11 @@ struct buffer *link_output(struct link *l, struct moment now)
     l->now = now;
     link_check_version(l); /* before any record is sent */
     link_resume(l);
-    if (l->settings_told != l->mesh->settings.generation)
+    bool shares = wiped_may_share(l);
+    if (shares && l->settings_told != l->mesh->settings.generation)
         link_send_settings(l);
     profile_send(l);
-    if (l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
+    if (shares && l->role == LINK_SENDER && (l->state == LINK_HOLD || l->state == LINK_LIVE)) {
         requests_send(l); /* the news of a commit goes ahead of the replies in the tunnels */
         link_sender_fill(l);
     } else if (l->role == LINK_RECEIVER) {

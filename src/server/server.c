@@ -2,6 +2,7 @@
 #include "kv/server/server.h"
 
 #include "discover/discover.h"
+#include "files/aside.h"
 #include "files/backups.h"
 #include "files/persistence.h"
 #include "files/rdb_saver.h"
@@ -71,6 +72,7 @@ struct server {
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */
     bool has_warned_of_merging;
+    char **argv; /* borrowed */
     int status; /* exit status */
     uint64_t stop_mono_ms; /* deadline of the shutdown */
     char name[OPTIONS_TEXT_MAX];
@@ -266,6 +268,7 @@ static void on_tick(uv_timer_t *timer)
     }
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
+    aside_tick(&s->loop, s->argv);
     rdb_saver_tick(&s->saver);
     discover_tick(&s->discover);
     probes_tick(&s->loop);
@@ -619,6 +622,7 @@ static int run_loop(struct server *s)
     }
     if (!discover_open(&s->discover, &s->loop) || !start_io(s))
         exit(1); /* handles of the event loop still use the node, so it cannot be freed */
+    aside_open(&s->loop, s->argv);
     credentials_begin(&s->credentials);
     handover_await_probes(&s->loop.node->clients, loop_now(&s->loop));
     if (s->loop.options->has_one_port && leader_port != 0)
@@ -660,11 +664,12 @@ static bool may_start(struct server *s)
     return has_user && has_credentials;
 }
 
-int server_run(const struct options *options)
+int server_run(const struct options *options, char **argv)
 {
     struct server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return 1;
+    s->argv = argv;
     s->loop.options = options;
     s->loop.log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};

@@ -28,4 +28,7 @@ void leader_take(struct session *session, struct buffer *out);
 /* After each turn that the node has survived: its clients read what was taken. */
 void leader_turn(struct sim *s, struct sim_node *n);
 
+/* Call it when the node has found that it must set its data aside. It starts again, empty. */
+void leader_set_aside(struct sim *s, struct sim_node *n);
+
 #endif

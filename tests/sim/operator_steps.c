@@ -2,6 +2,7 @@
 #include "leader_internal.h"
 
 #include "checker.h"
+#include "leader.h"
 
 #include "kv/leader/orders.h"
 
@@ -81,6 +82,14 @@ void operator_wipe(struct sim *s, struct sim_node *n, uint32_t down_ms)
     checker_disk_void(s, n);
     leader_disk_void(s, n);
     limits_wiped(s, n);
+}
+
+/* The server writes the file, and gives the next run the members. */
+void leader_set_aside(struct sim *s, struct sim_node *n)
+{
+    sim_tell(s, "%s: sets its data aside", n->name);
+    n->peers = s->leader->members & ~(1u << n->index);
+    operator_wipe(s, n, 0);
 }
 
 void operator_rename(struct sim *s, struct sim_node *n, uint32_t down_ms)

@@ -217,6 +217,8 @@ void sim_turn(struct sim *s, struct sim_node *n)
     checker_look(s, n);
     bank_audit(s, n);
     fields_turn(s, n);
+    if (n->node->mesh.wiped.sets_aside)
+        leader_set_aside(s, n);
 }
 
 /* --- what happens next --------------------------------------------------------------------- */

@@ -34,6 +34,12 @@
       "TO",                                                                                        \
       "Clients get `LOADING`, because {detail}. If `./kv-cli.sh move` was interrupted, run it "    \
       "again. To give up the move and open the cluster, run `./kv-cli.sh move --cancel FROM TO`.") \
+    X(UNSAVED, ERRORS, BOTH, "a-node-has-set-its-writes-aside",                                    \
+      "This node cannot join its cluster",                                                         \
+      "this node has led alone, and cannot set those writes aside ({detail})",                     \
+      "It has started empty and led alone, and must first save those writes in a file. That "      \
+      "fails: {detail}. Make room there; the node tries again by itself. Or make a backup of "     \
+      "this node, and start it empty with `--peers`.")                                             \
     X(NO_LEADER, ERRORS, BOTH, "there-is-no-leader", "There is no leader", "no leader: {detail}",  \
       "The leader port ({n}) refuses clients: {detail}. The local port is not affected. Start "    \
       "the missing nodes, or repair the network. If a node is gone for good, send `FORGET NAME`"   \
@@ -50,8 +56,14 @@
       "restart it so that it votes again.")                                                        \
     X(UNLISTED, WARNING, BOTH, "add-a-node", "This node lists no peers",                           \
       "without --bootstrap-expect, this node would lead by itself if it lost its disk",            \
-      "If it starts with an empty disk, it takes itself for the whole cluster. Give it "           \
-      "`--peers` and `--bootstrap-expect {n}`.")                                                   \
+      "If it starts with an empty disk, it takes itself for the whole cluster until a peer dials " \
+      "it. Give it `--peers` and `--bootstrap-expect {n}`.")                                       \
+    X(SET_ASIDE, WARNING, BOTH, "a-node-has-set-its-writes-aside",                                 \
+      "This node has set writes aside",                                                            \
+      "writes from the time when this node led alone are not in the cluster, but in {path}",       \
+      "It had started empty and led alone, so its clients may have got ids and locks a second "    \
+      "time. Their writes are only in the backup {path}. Take what you need, and remove the "      \
+      "file.")                                                                                     \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \

@@ -11,6 +11,7 @@
  *     snapshot-….tmp               a snapshot that is being written
  *     members                      the other members; see members_file.c
  *     NAME.damaged                 a damaged file that a snapshot has replaced; never read again
+ *     set-aside-…                  what a wiped first node has written alone; see set_aside.h
  *     lock                         locked by the process that uses the directory
  *
  * Call storage_recover() until it returns 0. Then call storage_write() and storage_step() every

@@ -9,6 +9,7 @@
 #include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/votes.h"
+#include "kv/peer/wiped.h"
 
 /* Progress of the sweep: expiry.h. */
 struct expiry_sweep {
@@ -56,6 +57,8 @@ struct mesh {
     uint64_t join_log_mono_ms; /* when the log last said what the node waits for */
     uint64_t members_noted; /* the generations of `members` that replica.members_text contains */
     uint64_t earlier_name_hash; /* of this node's name in its last run; 0 = unknown */
+    struct wiped wiped;
+    uint64_t notes_generation; /* rises if these two have news for replica.members_text */
     struct write_offs write_offs;
     uint64_t write_offs_noted;
     struct settings settings;

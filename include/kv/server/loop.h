@@ -27,6 +27,13 @@ struct listener {
     bool accept_waits; /* out of memory: the next tick accepts the connection */
 };
 
+/* See files/aside.h. */
+struct loop_aside {
+    char path[OPTIONS_TEXT_MAX + DISK_NAME_BYTES]; /* of the newest file; "" = none */
+    char failure[256]; /* why the last try has failed; "" = none has */
+    uint64_t retry_mono_ms;
+};
+
 struct loop {
     uv_loop_t uv;
     const struct options *options; /* borrowed */
@@ -50,6 +57,7 @@ struct loop {
     struct watchdog watchdog;
     struct history history; /* for INFO and the status page */
     struct view_past past; /* for the status page */
+    struct loop_aside aside;
     bool credentials_invalid; /* the files have changed, but cannot be used: credentials.h */
     bool peers_need_password; /* refuse peers without TLS */
     bool dials_with_password; /* dial peers with TLS */

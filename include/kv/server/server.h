@@ -6,7 +6,7 @@
 #include "kv/options/options.h"
 
 /* Runs a node until a signal ends it, and ends the process. If the node cannot start, logs why and
- * returns the exit status. options: borrowed. */
-int server_run(const struct options *options);
+ * returns the exit status. options, and the argv that they were read from: borrowed. */
+int server_run(const struct options *options, char **argv);
 
 #endif

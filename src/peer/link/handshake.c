@@ -318,6 +318,8 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     enum refusal code = handshake_judge(l, &h, now, reason);
     if (l->state == LINK_CLOSED)
         return; /* this node's clock has jumped ahead: all links end */
+    if (code == 0)
+        code = wiped_judge_hello(l->mesh, h.known_names, reason);
     if (code == 0 && !handshake_admit(l, now, &h)) {
         code = REFUSED_FULL;
         snprintf(reason, sizeof reason, "no room for another member; at most %u", MEMBERS_MAX);

@@ -3,6 +3,7 @@
  *     =self 1 HASH               of this node's name
  *     =familiar 1 HASH           of each familiar address
  *     =write-off VERSION HASH    see write_offs.h
+ *     =alone PAST 0              see wiped.h
  *
  * These lines have the form of settings, so settings_parse() skips them. */
 #include "kv/base/hash.h"
@@ -14,10 +15,16 @@
 #define LINE_SELF      "=self"
 #define LINE_FAMILIAR  "=familiar"
 #define LINE_WRITE_OFF "=write-off"
+#define LINE_ALONE     "=alone"
 
-static uint64_t members_generations(const struct members *m)
+static uint64_t members_generations(const struct mesh *mesh)
 {
-    return m->generation + m->familiar_generation;
+    return mesh->members.generation + mesh->members.familiar_generation + mesh->notes_generation;
+}
+
+static uint64_t own_name_hash(const struct mesh *mesh)
+{
+    return hash_key(bytes_text(mesh->replica->config.name));
 }
 
 static void parse_hashes(struct mesh *mesh, struct bytes text)
@@ -34,6 +41,8 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             members_restore_familiar(&mesh->members, hash);
         else if (bytes_equal(kind, bytes_text(LINE_WRITE_OFF)))
             write_offs_merge(&mesh->write_offs, (struct write_off){hash, version});
+        else if (bytes_equal(kind, bytes_text(LINE_ALONE)) && version <= WIPED_IS_REMEMBERED)
+            mesh->wiped.past = (enum wiped_past)version;
     }
 }
 
@@ -47,7 +56,7 @@ void mesh_restore_members(struct mesh *mesh)
         notice_add(&r->notices, NOTICE_WARN,
                    "disk: the list of members has malformed lines; the node ignores them");
     r->has_peers = r->has_peers || mesh->members.count > 0;
-    mesh->members_noted = members_generations(&mesh->members);
+    mesh->members_noted = members_generations(mesh);
     r->marks_first = mesh->members.count > 0;
 }
 
@@ -59,22 +68,25 @@ static void print_hash(struct buffer *out, const char *kind, uint64_t version, u
 static void print_hashes(const struct mesh *mesh, struct buffer *out)
 {
     if (mesh->members.familiar_count > 0)
-        print_hash(out, LINE_SELF, 1, hash_key(bytes_text(mesh->replica->config.name)));
+        print_hash(out, LINE_SELF, 1, own_name_hash(mesh));
     for (uint32_t i = 0; i < mesh->members.familiar_count; i++)
         print_hash(out, LINE_FAMILIAR, 1, mesh->members.familiar[i]);
     for (uint32_t i = 0; i < mesh->write_offs.count; i++) {
         const struct write_off *w = &mesh->write_offs.list[i];
         print_hash(out, LINE_WRITE_OFF, w->version, w->name_hash);
     }
+    if (mesh->wiped.past != WIPED_IN_CLUSTER)
+        print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
 }
 
 void mesh_note_members(struct mesh *mesh)
 {
     struct replica *r = mesh->replica;
     struct buffer text;
+    wiped_note_past(mesh);
     bool is_urgent = mesh->settings_noted != mesh->settings.generation ||
                      mesh->write_offs_noted != mesh->write_offs.generation;
-    if (mesh->members_noted == members_generations(&mesh->members) && !is_urgent)
+    if (mesh->members_noted == members_generations(mesh) && !is_urgent)
         return;
     buffer_init(&text, r->allocator);
     members_print(&mesh->members, &text);
@@ -84,7 +96,7 @@ void mesh_note_members(struct mesh *mesh)
         bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
         mesh->settings_noted = mesh->settings.generation;
         mesh->write_offs_noted = mesh->write_offs.generation;
-        mesh->members_noted = members_generations(&mesh->members);
+        mesh->members_noted = members_generations(mesh);
         r->members_generation += differs;
         r->members_urgent = r->members_urgent || (is_urgent && differs);
         buffer_move(&r->members_text, &text);

@@ -137,7 +137,7 @@ void link_on_profile(struct link *l, struct moment now, struct frame_reader *pay
     (void)now;
     payload->failed = payload->failed || !is_member ||
                       (committed.size > 0 && committed_at.term <= OPLOG_TERM_MARK);
-    if (payload->failed)
+    if (payload->failed || !wiped_accepts_voters(l, committed))
         return;
     l->profile = p;
     buffer_close(&l->profile.voters);

@@ -10,6 +10,7 @@
 #include "kv/server/view.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #define FULL_PERCENT     90u /* of --max-memory and --max-clients */
 #define CLOCK_DRIFT_MS   1000u /* that is reported */
@@ -189,6 +190,15 @@ static void check_seat(struct diagnosis *g, const struct mesh *mesh)
         report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
 }
 
+static void check_aside(struct diagnosis *g, const struct loop_aside *a)
+{
+    struct problem_details d = {.detail = a->failure, .path = a->path};
+    if (a->failure[0] != '\0')
+        report(g, PROBLEM_UNSAVED, &d);
+    if (a->path[0] != '\0' && access(a->path, F_OK) == 0)
+        report(g, PROBLEM_SET_ASIDE, &d);
+}
+
 static void check_limits(struct diagnosis *g, const struct node *n)
 {
     const struct replica *r = &n->replica;
@@ -263,6 +273,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_state(&g, n);
     check_closed(&g, &n->clients);
     check_pause(&g, &n->clients.pause);
+    check_aside(&g, &l->aside);
     check_leader(&g, &n->mesh);
     for (uint32_t i = 0; i < g.view.count; i++)
         check_node(&g, &g.view.nodes[i]);

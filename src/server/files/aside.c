@@ -1,0 +1,205 @@
+/* Writes the file of a wiped first node, and starts the program again. */
+#include "aside.h"
+
+#include "kv/disk/dump.h"
+#include "kv/disk/set_aside.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#define ASIDE_RETRY_MS   5000u
+#define ASIDE_STEP_BYTES (1u << 20)
+
+/* From one run to the next: the members that this node has met, and the path of its file. */
+#define ASIDE_MEMBERS_VARIABLE "SIMPLE_KV_REJOIN"
+#define ASIDE_PATH_VARIABLE    "SIMPLE_KV_SET_ASIDE"
+
+/* Without an ending. */
+#define ASIDE_NAME_BYTES 64u
+
+static const char *aside_directory(const struct options *o)
+{
+    const char *temporary = getenv("TMPDIR");
+    if (o->data_dir[0] != '\0')
+        return o->data_dir;
+    if (o->backup_dir[0] != '\0')
+        return o->backup_dir;
+    return temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp";
+}
+
+/* name: any ending is replaced by the last one. */
+static void aside_note_path(struct loop *l, const char *name)
+{
+    snprintf(l->aside.path, sizeof l->aside.path, "%s/%.*s" SET_ASIDE_DONE,
+             aside_directory(l->options), (int)strcspn(name, "."), name);
+}
+
+/* --- the file -------------------------------------------------------------------------------- */
+
+static int aside_write_bytes(int fd, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t written = write(fd, bytes.data, bytes.size);
+        if (written < 0 && errno != EINTR)
+            return errno;
+        bytes = bytes_after(bytes, written < 0 ? 0 : (size_t)written);
+    }
+    return 0;
+}
+
+/* Returns 0 or an errno, like the next function. */
+static int aside_write_backup(struct loop *l, int fd)
+{
+    struct replica *r = &l->node->replica;
+    struct segment_header header = {
+        .kind = SEGMENT_BACKUP, .created_ms = loop_now(l).wall_ms, .origin = r->origin};
+    struct dump dump;
+    struct buffer out;
+    int error = 0;
+    buffer_init(&out, &l->allocator);
+    dump_begin(&dump, r, &header);
+    for (bool more = true; more && error == 0; buffer_truncate(&out, 0)) {
+        more = dump_read(&dump, ASIDE_STEP_BYTES, &out);
+        error = buffer_failed(&out) ? ENOMEM : -dump.walk.error;
+        if (error == 0)
+            error = aside_write_bytes(fd, buffer_bytes(&out));
+    }
+    dump_end(&dump);
+    buffer_close(&out);
+    return error == 0 && fsync(fd) != 0 ? errno : error;
+}
+
+/* After an error, no file may stay: the node goes on, and a pending file would replace later writes. */
+static int aside_publish(struct loop *l, int directory, const char *name)
+{
+    bool has_disk = l->options->data_dir[0] != '\0';
+    char unfinished[DISK_NAME_BYTES], complete[DISK_NAME_BYTES];
+    snprintf(unfinished, sizeof unfinished, "%s" SET_ASIDE_UNFINISHED, name);
+    snprintf(complete, sizeof complete, "%s%s", name,
+             has_disk ? SET_ASIDE_PENDING : SET_ASIDE_DONE);
+    int fd = openat(directory, unfinished, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                    has_disk ? 0640 : 0600);
+    if (fd < 0)
+        return errno;
+    int error = aside_write_backup(l, fd);
+    close(fd);
+    if (error == 0 && renameat(directory, unfinished, directory, complete) != 0)
+        error = errno;
+    if (error == 0 && fsync(directory) != 0 && errno != EINVAL)
+        error = errno;
+    if (error != 0) {
+        unlinkat(directory, unfinished, 0);
+        unlinkat(directory, complete, 0);
+    }
+    return error;
+}
+
+static int aside_save(struct loop *l)
+{
+    char name[ASIDE_NAME_BYTES], when[sizeof "YYYYMMDDTHHMMSSZ"] = "";
+    time_t seconds = (time_t)(loop_now(l).wall_ms / 1000);
+    struct tm utc;
+    if (gmtime_r(&seconds, &utc) != NULL)
+        strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", &utc);
+    snprintf(name, sizeof name, SET_ASIDE_PREFIX "%s-%08" PRIx32, when,
+             (uint32_t)l->node->replica.origin);
+    int directory = open(aside_directory(l->options), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0)
+        return errno;
+    int error = aside_publish(l, directory, name);
+    close(directory);
+    if (error == 0)
+        aside_note_path(l, name);
+    return error;
+}
+
+/* --- the next run ---------------------------------------------------------------------------- */
+
+/* If the members get lost, the next run leads alone again, until a peer dials it. */
+static void aside_start_again(struct loop *l, char **argv)
+{
+    struct buffer members;
+    buffer_init(&members, &l->allocator);
+    members_print(&l->node->mesh.members, &members);
+    buffer_append(&members, bytes_of("", 1));
+    if (!buffer_failed(&members))
+        setenv(ASIDE_MEMBERS_VARIABLE, (const char *)buffer_bytes(&members).data, 1);
+    setenv(ASIDE_PATH_VARIABLE, l->aside.path, 1);
+    /* This path also works after an upgrade has replaced the program. All descriptors of the node close on exec. */
+    execv("/proc/self/exe", argv);
+    log_write(&l->log, LOG_LEVEL_ERROR, "cannot start again: %s; start the node, so that it joins",
+              strerror(errno));
+    _exit(1);
+}
+
+static void aside_fail(struct loop *l, int error)
+{
+    struct loop_aside *a = &l->aside;
+    a->retry_mono_ms = loop_now(l).mono_ms + ASIDE_RETRY_MS;
+    if (a->failure[0] == '\0')
+        log_write(&l->log, LOG_LEVEL_ERROR,
+                  "cannot set this node's writes aside in \"%s\": %s; the node refuses its peers "
+                  "and the clients of its leader port, and tries again every %u s",
+                  aside_directory(l->options), strerror(error), ASIDE_RETRY_MS / 1000);
+    snprintf(a->failure, sizeof a->failure, "%.160s: %s", aside_directory(l->options),
+             strerror(error));
+}
+
+void aside_tick(struct loop *l, char **argv)
+{
+    struct node *n = l->node;
+    if (!n->mesh.wiped.sets_aside || l->stopping || loop_now(l).mono_ms < l->aside.retry_mono_ms ||
+        !replica_take_store(&n->replica))
+        return;
+    loop_log_notices(l);
+    int error = aside_save(l);
+    if (error != 0) {
+        aside_fail(l, error);
+        return;
+    }
+    log_write(&l->log, LOG_LEVEL_WARN,
+              "this node has started empty and led alone, but it belongs to a cluster. Its writes "
+              "could undo those of the cluster, so it has set its %" PRIu64
+              " keys aside in the backup %s. It now starts again, and fetches the cluster's data",
+              store_live_count(n->replica.store), l->aside.path);
+    aside_start_again(l, argv);
+}
+
+/* Notes the newest file. The start renames a pending one. */
+static void aside_look_for_files(struct loop *l)
+{
+    char newest[DISK_NAME_BYTES] = "";
+    DIR *files = opendir(l->options->data_dir);
+    if (files == NULL)
+        return;
+    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+        if ((set_aside_is_name(file->d_name, SET_ASIDE_PENDING) ||
+             set_aside_is_name(file->d_name, SET_ASIDE_DONE)) &&
+            strcmp(file->d_name, newest) > 0)
+            snprintf(newest, sizeof newest, "%.127s", file->d_name);
+    }
+    closedir(files);
+    if (newest[0] != '\0')
+        aside_note_path(l, newest);
+}
+
+void aside_open(struct loop *l, char **argv)
+{
+    const char *members = getenv(ASIDE_MEMBERS_VARIABLE), *path = getenv(ASIDE_PATH_VARIABLE);
+    if (members != NULL)
+        wiped_rejoin(&l->node->mesh, bytes_text(members));
+    if (path == NULL) {
+        aside_look_for_files(l);
+        return;
+    }
+    snprintf(l->aside.path, sizeof l->aside.path, "%s", path);
+    const char *slash = strrchr(argv[0], '/');
+    prctl(PR_SET_NAME, slash != NULL ? slash + 1 : argv[0], 0L, 0L, 0L); /* otherwise it is "exe" */
+}
