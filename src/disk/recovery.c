@@ -30,6 +30,7 @@ void storage_recover_init(struct storage *s)
     vector_init(&r->scratch_vector, s->allocator);
     vector_init(&r->scratch_dropped, s->allocator);
     vector_init(&r->dropped_all, s->allocator);
+    vector_init(&r->before_damage, s->allocator);
     buffer_init(&r->batch, s->allocator);
     buffer_init(&r->entry, s->allocator);
 }
@@ -43,6 +44,7 @@ void storage_recover_close(struct storage *s)
     vector_close(&r->scratch_vector);
     vector_close(&r->scratch_dropped);
     vector_close(&r->dropped_all);
+    vector_close(&r->before_damage);
 }
 
 /* --- which files, in which order ----------------------------------------------------------- */
@@ -125,6 +127,8 @@ static int take_header(struct storage *s, const struct storage_file *f)
         suspect(s, "the segment before it is missing, or ends too early");
         return 1;
     }
+    if (r->pass == RECOVERY_LOAD)
+        recovery_file(s, r->index)->origin = r->header.origin;
     if (journal)
         s->replica->last_origin = r->header.origin;
     if (!journal && r->pass == RECOVERY_LOAD)
@@ -209,6 +213,28 @@ static int distrust(struct storage *s)
     return 1;
 }
 
+/* A peer that has heard of one of the earlier runs, or covers the oldest record, has had this node's data. The runs after the
+ * damage prove nothing: an empty peer may have met them. */
+static int await_repair(struct storage *s)
+{
+    struct recovery *r = &s->recovery;
+    size_t count;
+    const struct storage_file *files = storage_files(s, &count);
+    int error = 0;
+    s->replica->has_remains = r->oldest.stamp != 0;
+    s->replica->before_damage = &r->before_damage;
+    if (r->oldest.stamp != 0)
+        error = vector_advance(&r->before_damage, r->oldest.origin, r->oldest.stamp);
+    for (size_t i = 0; i < count && error == 0; i++) {
+        if (files[i].origin == 0)
+            continue;
+        error = vector_advance(&r->before_damage, files[i].origin, 1);
+        if (error == 0)
+            vector_take_back(&r->before_damage, files[i].origin, 1); /* any stamp will do */
+    }
+    return error == 0 ? 0 : recovery_out_of_memory(s);
+}
+
 static int restore_node(struct storage *s)
 {
     struct recovery *r = &s->recovery;
@@ -231,7 +257,7 @@ static int restore_node(struct storage *s)
         return recovery_out_of_memory(s);
     replica->refilling = !trusted && !s->config.salvage;
     s->snapshot.wanted = !trusted || healed;
-    return 0;
+    return replica->refilling ? await_repair(s) : 0;
 }
 
 /* The journal and its marks continue from what was restored, all of which counts as synced. */

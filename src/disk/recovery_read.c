@@ -132,6 +132,8 @@ static int merge_record(void *storage, const struct record *rec)
     if (rec->origin == REPLICA_NOTE_ORIGIN)
         return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
+    if (r->pass == RECOVERY_SALVAGE && (r->oldest.stamp == 0 || rec->stamp < r->oldest.stamp))
+        r->oldest = (struct vector_entry){rec->origin, rec->stamp};
     outbox_note(s->outbox, rec->stamp);
     r->version = r->header.version;
     int error = r->version == 3 ? format3_make_way(s, rec) : 0;

@@ -11,7 +11,7 @@ import shutil
 import pytest
 
 from disktest import TINY, check, names, ready, restarted
-from kvtest import SLOWNESS, eventually
+from kvtest import SLOWNESS, Cluster, always, eventually
 from seeds import one_seed
 
 SNAPSHOT_BY_HAND = {**TINY, "snapshot_size": "1GiB"}
@@ -122,6 +122,34 @@ def test_a_damaged_node_is_refilled_by_its_peers(kv, tmp_path):
             node.kill()
     print(f"{ROUNDS} damages, {noticed} noticed, all refilled to equality")
     assert noticed > ROUNDS // 2
+
+
+@pytest.mark.parametrize("way_out", ["peer", "salvage"])
+def test_an_empty_peer_is_no_repair(kv, tmp_path, way_out):
+    directory = tmp_path / "damaged"
+    nodes = [ready(kv.node(data_dir=directory, **SNAPSHOT_BY_HAND))]
+    nodes += [ready(kv.node(data_dir=tmp_path / name, peers=nodes[0].address)) for name in ("empty", "whole")]
+    damaged, empty, whole = nodes
+    damaged.write_many([(f"k{i}", "x" * 100) for i in range(100)], window=5)
+    Cluster(nodes).wait_linked().wait_equal()
+    for node in nodes:
+        node.stop()
+    shutil.rmtree(tmp_path / "empty")
+    damage = Damage(directory, random.Random(SEED), cut=False)
+    damage.name, damage.offset = names(directory, "journal-")[0], 1000
+    damage.do()
+    assert ready(empty.start()).cmd("SET", "new", "v") == "OK"
+    for _ in range(2):  # what the empty peer has heard of the first run proves nothing either
+        damaged.start()
+        eventually(lambda: f"{empty.name} does not have this node's data" in damaged.cmd("GET", "k0"), 20, "it waits")
+        always(lambda: damaged.info()["refilling"] == "yes", 1.2, "it still waits")
+        damaged.stop()
+    if way_out == "peer":
+        whole.start()
+    else:
+        damaged.options["salvage"] = True
+    Cluster([ready(damaged.start()), empty]).wait_equal()
+    assert damaged.cmd("GET", "new") == "v" and int(damaged.cmd("COUNT")) >= (101 if way_out == "peer" else 90)
 
 
 @pytest.mark.parametrize("number", range(4))

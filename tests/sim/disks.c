@@ -14,6 +14,7 @@
 #define SNAPSHOT_BYTES (12u << 10)
 #define STOP_STEPS_MAX 1000u
 #define DOOM_STEPS     16u
+#define SALVAGE_MS     8000u /* for the peers to link, and to catch up with each other */
 
 static uint32_t draw(struct sim *s, uint32_t bound)
 {
@@ -323,6 +324,7 @@ static void damage(struct sim *s, struct sim_node *n, enum fault f)
     if (somebody_is_harmed(s) || n->disk.dying)
         return;
     n->disk.harmed = true;
+    n->disk.harmed_origin = n->config.origin;
     sim_tell(s, "%s: its disk takes harm", n->name);
     sim_stop_node(s, n, disk_crash_drawn(s));
     n->restart_ms = s->now_ms + 1 + draw(s, 3000);
@@ -333,6 +335,29 @@ static void damage(struct sim *s, struct sim_node *n, enum fault f)
         lose_files(s, &n->disk.memory);
     checker_disk_void(s, n);
     leader_disk_void(s, n);
+}
+
+/* A node that has heard of the last run before the damage must repair the disk without the operator. */
+void disk_salvage(struct sim *s, struct sim_node *n)
+{
+    struct sim_disk *d = &n->disk;
+    if (!s->healing || !n->node->replica.refilling)
+        return;
+    if (d->salvage_ms == 0)
+        d->salvage_ms = s->now_ms + SALVAGE_MS;
+    for (uint32_t i = 0; i < s->size; i++) {
+        const struct node *other = s->nodes[i].node;
+        if (other != NULL && vector_get(&other->replica.vector, d->harmed_origin) != 0)
+            return;
+    }
+    if (s->now_ms < d->salvage_ms)
+        return;
+    sim_tell(s, "%s: no peer has its data, so the operator starts it with --salvage", n->name);
+    sim_stop_node(s, n, MEMORY_KILL);
+    checker_disk_void(s, n);
+    leader_disk_void(s, n);
+    d->config.salvage = true;
+    n->restart_ms = s->now_ms + 1;
 }
 
 void disk_fault(struct sim *s, struct sim_node *n, enum fault f)

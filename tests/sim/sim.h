@@ -105,8 +105,10 @@ struct sim_disk {
     bool older_taken;
     struct memory_disk copy; /* as of a step at which the node is going to have died */
     bool dying; /* there will be such a step */
-    bool harmed; /* something in it is damaged, and nothing sound has taken its place yet */
     enum memory_crash how; /* … and this becomes of it then */
+    bool harmed; /* something in it is damaged, and nothing sound has taken its place yet */
+    uint64_t harmed_origin; /* of the last run before that */
+    uint64_t salvage_ms; /* when the operator gives up waiting for a peer; 0 = not set yet */
     struct storage_config config;
     struct storage *storage; /* NULL while the node is down, or has no disk */
     uint64_t failing_until_ms; /* with the dials as they are */
@@ -313,6 +315,8 @@ void disk_hang(struct sim *s, struct sim_node *n, uint32_t ms);
 void disk_take_image(struct sim *s, struct sim_node *n);
 void disk_roll_back(struct sim *s, struct sim_node *n);
 void disk_end_faults(struct sim_node *n);
+/* After the faults: restarts a damaged node with --salvage if no other node has its data. */
+void disk_salvage(struct sim *s, struct sim_node *n);
 enum memory_crash disk_crash_drawn(struct sim *s);
 
 /* network.c */

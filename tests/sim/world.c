@@ -219,6 +219,8 @@ void sim_turn(struct sim *s, struct sim_node *n)
     fields_turn(s, n);
     if (n->node->mesh.wiped.sets_aside)
         leader_set_aside(s, n);
+    else
+        disk_salvage(s, n);
 }
 
 /* --- what happens next --------------------------------------------------------------------- */

@@ -129,6 +129,8 @@ struct replica {
     bool joining; /* clients are not served yet; always true while loading or refilling */
     bool loading; /* the node is reading its data from the disk */
     bool refilling; /* the disk was damaged, and no peer has sent what is missing */
+    bool has_remains; /* … but some of its records were intact */
+    const struct vector *before_damage; /* borrowed from the storage: peer/members/repair.h */
     unsigned loading_percent;
 
     /* The members and settings that the mesh knows, as text. The storage saves it for the next start. */

@@ -88,6 +88,8 @@ struct storage_file {
     enum storage_file_kind kind;
     uint64_t number;
     uint64_t bytes; /* of data; 0 for the current segment */
+    uint64_t
+        origin; /* of the run that began it, if a start has read it before any damage; else 0 */
     bool damaged; /* renamed, not removed, when a snapshot replaces it */
     bool unused; /* a segment without entries, created ahead */
     bool padded; /* unused space follows the data, and could not be cut off */
@@ -152,6 +154,8 @@ struct recovery {
     uint64_t damaged_offset, damaged_position; /* if torn: of the batch in which it is */
     uint64_t damaged_batch_bytes; /* of this batch, before the damage */
     const char *damage; /* description for messages */
+    struct vector before_damage; /* the runs that wrote the files up to it, and then `oldest` */
+    struct vector_entry oldest; /* of the intact records, in RECOVERY_SALVAGE; stamp 0 = none */
     /* For storage_resume(). */
     bool tidied; /* leftovers of earlier runs were removed */
     bool creating; /* creation of the segment has begun; its result was not checked yet */

@@ -16,7 +16,8 @@
  * if it knows of each address that no node runs there, or that the node there is new, too. With --bootstrap-expect,
  * it also waits for so many nodes, unless it learns that the cluster has begun.
  *
- * After damage to its disk, a node stays joining until a peer has sent it a complete delta. */
+ * After damage to its disk, a node stays joining until a peer that has had its data has sent it a complete
+ * delta (members/repair.h). */
 #ifndef KV_PEER_JOIN_H
 #define KV_PEER_JOIN_H
 

@@ -6,6 +6,7 @@
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 #include "rdb_once.h"
+#include "repair.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -509,6 +510,23 @@ static void describe_missing(const struct mesh *mesh, char *text)
         snprintf(text, JOIN_TEXT_BYTES, "looking for peers");
 }
 
+static void describe_damage(const struct mesh *mesh, char *text)
+{
+    int size =
+        snprintf(text, JOIN_TEXT_BYTES, "%s",
+                 "its disk was damaged; waiting for a peer that can bring back what is missing");
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->receiver;
+        if (!counts(l) || repair_is_complete(l, &l->vector))
+            continue;
+        snprintf(text + size, JOIN_TEXT_BYTES - (size_t)size,
+                 "; %s does not have this node's data. If no node has, restart this one with "
+                 "--salvage",
+                 l->member->name);
+        return;
+    }
+}
+
 void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
 {
     const struct link *source = mesh->delta_source, *behind = first_behind(mesh);
@@ -520,8 +538,7 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
         snprintf(text, JOIN_TEXT_BYTES, "fetching what it missed from %s, %u %% done",
                  source->member->name, source->delta_in.partitions * 100 / STORE_PARTITIONS);
     else if (mesh->replica->refilling)
-        snprintf(text, JOIN_TEXT_BYTES,
-                 "its disk was damaged; waiting for a peer that can bring back what is missing");
+        describe_damage(mesh, text);
     else if (behind != NULL && mesh->replica->outbox.blocked)
         snprintf(text, JOIN_TEXT_BYTES,
                  "its disk takes no writes, and it has missed more than fits in memory meanwhile");

@@ -4,6 +4,7 @@
 
 #include "sync.h"
 
+#include "../members/repair.h"
 #include "kv/base/check.h"
 
 /* Returns true if the sender's backlog closes the whole gap. It does not if the sender has records
@@ -62,6 +63,11 @@ static void ask_for_delta(struct link *l, struct moment now)
 static void consider(struct link *l, struct moment now)
 {
     struct mesh *mesh = l->mesh;
+    if (l->replica->refilling && !repair_may_fetch(l))
+        return;
+    /* The other end had nothing at its last delta, and has got data since. */
+    if (l->replica->refilling && mesh->delta_source == NULL && repair_is_complete(l, &l->vector))
+        l->delta_wanted = true;
     if (l->state == LINK_HOLD && mesh->delta_source != l) {
         l->delta_wanted = !stream_suffices(l) || stream_would_repeat(l, now);
         if (!l->delta_wanted)

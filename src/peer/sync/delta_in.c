@@ -2,6 +2,7 @@
 #include "sync.h"
 
 #include "../members/rdb_once.h"
+#include "../members/repair.h"
 #include "fragments.h"
 #include "kv/base/check.h"
 #include "kv/data/replica_log.h"
@@ -241,7 +242,7 @@ static void complete_delta(struct link *l)
         return;
     }
     link_close_gap(l);
-    if (l->replica->refilling) {
+    if (l->replica->refilling && repair_is_complete(l, &d->vector)) {
         l->replica->refilling = false;
         notice_add(&l->replica->notices, NOTICE_INFO,
                    "%s has brought back what the damaged disk had lost", l->member->name);

@@ -1,0 +1,26 @@
+/* Compares a peer's vector with what a damaged disk still says about its past. */
+#include "repair.h"
+
+#include "kv/data/replica.h"
+#include "kv/peer/link.h"
+
+static bool is_witness(const struct replica *r, const struct vector *theirs)
+{
+    const struct vector *past = r->before_damage;
+    for (uint32_t i = 0; past != NULL && i < past->count; i++) {
+        if (vector_covers(theirs, past->entries[i].origin, past->entries[i].stamp))
+            return true;
+    }
+    return false;
+}
+
+bool repair_may_fetch(const struct link *l)
+{
+    return !l->replica->has_remains || is_witness(l->replica, &l->vector);
+}
+
+bool repair_is_complete(const struct link *l, const struct vector *theirs)
+{
+    const struct replica *r = l->replica;
+    return is_witness(r, theirs) || (!r->has_remains && !store_is_empty(r->store));
+}
