@@ -241,7 +241,8 @@ static void note_own_expect(struct mesh *mesh)
     e->voters = e->census.rules == CENSUS_ROSTER ? e->census.sizes[ROSTER_NEW] : nodes;
     if (e->census.rules == CENSUS_ROSTER)
         nodes = 1 + members_listed_nodes(&mesh->members);
-    expect = expect != 0 ? expect : nodes / 2 + 1;
+    expect_note_voters(mesh);
+    expect = expect_lowered(mesh, expect != 0 ? expect : nodes / 2 + 1);
     e->generation += expect != e->expect;
     e->expect = (uint16_t)expect;
 }

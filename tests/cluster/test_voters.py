@@ -56,6 +56,34 @@ def test_the_local_port_of_a_node_that_has_joined_waits_for_no_voters(kv):
     assert nodes[0].start().wait_ready().cmd("SET", "k", "v") == "OK"
 
 
+@pytest.mark.parametrize("options", [{}, {"leader_port": None}])
+def test_new_nodes_begin_without_a_node_whose_address_they_forget(kv, options):
+    *nodes, missing = prepare_nodes(kv, bootstrap_expect=3, **options)
+    typo = f"127.0.0.1:{free_ports(1)[0]}"
+    for node in nodes:
+        node.options["peers"] += f",{typo}"
+        assert node.start().cmd("FORGET", typo) == "OK"
+    for node in nodes:
+        node.wait_log(f"begins with 3 nodes .* has 2 so far; looking for {missing.address}")
+    for node in nodes:
+        assert node.cmd("FORGET", missing.address) == "OK"
+    assert nodes[0].wait_ready().cmd("SET", "k", "v") == "OK"
+    if not options:
+        wait_voters(nodes)
+
+
+def test_a_new_node_forgets_the_address_of_a_node_that_it_has_met(kv):
+    node, gone, never = prepare_nodes(kv, bootstrap_expect=3)
+    node.start(), gone.start()
+    eventually(lambda: node.number("peers_linked") == 1, 20, "they link")
+    gone.kill()
+    eventually(lambda: node.number("peers_linked") == 0, 20, "the links end")
+    assert node.cmd("FORGET", never.address) == "OK"
+    eventually(lambda: node.cmd("FORGET", gone.address) == "OK" and node.number("members_forgotten") == 1, 20,
+               "it is forgotten")
+    wait_voters([node])
+
+
 # --- growing and shrinking --------------------------------------------------------------------------
 
 def test_one_node_becomes_three_five_three_and_one_under_load(kv):
@@ -117,6 +145,25 @@ def test_the_last_node_serves_again_after_it_has_forgotten_the_lost_ones(kv):
     assert ask(last, "GET", "k") == b"v"
     wait_reason(rename(last.stop()).start(), "lower --bootstrap-expect to 1")
     wait_voters([last, wipe(b).start(), wipe(c).start()])
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_after_a_shrink_the_old_bootstrap_expect_does_not_block_a_recovery(kv, restarts):
+    last, *others = nodes = list(start_cluster(kv, 5, bootstrap_expect=5))
+    wait_voters(nodes)
+    assert ask(last, "SET", "k", "v") == b"OK"
+    for node in others[2:]:
+        assert last.cmd("FORGET", node.name) == "OK"
+        node.stop()
+    wait_voters(nodes[:3])
+    assert "bootstrap-expect" not in str(last.info())  # the operator may have lowered it for the next start
+    if restarts:
+        eventually(lambda: "=forgotten 2" in (last.options["data_dir"] / "members").read_text(), 20, "it is on disk")
+        assert "the cluster has shrunk: lower it to 3" in str(last.stop().start().wait_ready().info())
+    for node in [node.kill() for node in others[:2]]:
+        assert last.cmd("FORGET", node.name) == "OK"
+    wait_voters([last])
+    assert ask(last, "GET", "k") == b"v"
 
 
 # --- new names, and lost data -----------------------------------------------------------------------

@@ -64,6 +64,10 @@
       "It had started empty and led alone, so its clients may have got ids and locks a second "    \
       "time. Their writes are only in the backup {path}. Take what you need, and remove the "      \
       "file.")                                                                                     \
+    X(EXPECTS_MORE, WARNING, BOTH, "remove-a-node-for-good", "This node expects too many nodes",   \
+      "--bootstrap-expect is {limit}, but the cluster has shrunk: lower it to {n}",                \
+      "If this node loses its disk, an election can wait for {limit} nodes. Set "                  \
+      "`--bootstrap-expect {n}`, and restart the node.")                                           \
     X(FEW_ACKS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                       \
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \

@@ -14,7 +14,7 @@
  * A *new* node has no data. If it started alone while its peers run, its first writes would replace
  * their data. So until it has caught up with one node that has data, it has no timeouts: it starts only
  * if it knows of each address that no node runs there, or that the node there is new, too. With --bootstrap-expect,
- * it also waits for so many nodes, unless it learns that the cluster has begun.
+ * it also waits for so many nodes, less those that FORGET has removed, unless it learns that the cluster has begun.
  *
  * After damage to its disk, a node stays joining until a peer that has had its data has sent it a complete
  * delta (members/repair.h). */

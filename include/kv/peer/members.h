@@ -123,7 +123,7 @@ struct address {
     uint64_t awaited_mono_ms; /* since when a joining node waits for it; 0 = not yet */
     uint32_t ended; /* how often its node has gone away while this one was joining */
     bool forgotten; /* no node was ever identified there, and none is expected any more */
-    bool still_counts; /* like the member's */
+    bool still_counts, is_dismissed; /* like the member's */
     uint64_t clock_refused_mono_ms; /* like the member's, while `member` is NULL */
     char reason[MEMBER_REASON_BYTES]; /* why the last attempt failed; "" = it did not */
 };

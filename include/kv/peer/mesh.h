@@ -5,6 +5,7 @@
 #include "kv/base/list.h"
 #include "kv/base/moment.h"
 #include "kv/data/store.h"
+#include "kv/peer/expect.h"
 #include "kv/peer/members.h"
 #include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
@@ -58,6 +59,7 @@ struct mesh {
     uint64_t members_noted; /* the generations of `members` that replica.members_text contains */
     uint64_t earlier_name_hash; /* of this node's name in its last run; 0 = unknown */
     struct wiped wiped;
+    struct expect expect;
     uint64_t notes_generation; /* rises if these two have news for replica.members_text */
     struct write_offs write_offs;
     uint64_t write_offs_noted;

@@ -88,7 +88,7 @@ static bool forget_address(struct members *members, struct bytes text)
 {
     struct address *unmet = members_find_unmet(members, text);
     if (unmet != NULL) {
-        unmet->forgotten = true;
+        unmet->forgotten = unmet->is_dismissed = true;
         unmet->still_counts = false;
     }
     return members_release_address(members, text) || unmet != NULL;
@@ -125,6 +125,21 @@ static void forget_voter(struct command_call *call, const char *name, struct mem
         "Stop and forget failed nodes first");
 }
 
+/* A new node can know the name of a missing node from a peer, and still names the address that it waits for. */
+static struct member *missing_at(const struct mesh *mesh, struct bytes word)
+{
+    char text[ADDRESS_TEXT_BYTES];
+    if (!mesh->replica->joining || !mesh->began_new)
+        return NULL;
+    for (uint32_t i = 0; i < mesh->members.address_count; i++) {
+        const struct address *a = mesh->members.addresses[i];
+        address_text(a->host, a->port, text);
+        if (a->member != NULL && !mesh_hears(a->member) && bytes_equal(bytes_text(text), word))
+            return a->member;
+    }
+    return NULL;
+}
+
 static void cmd_forget(struct command_call *call)
 {
     struct mesh *mesh = call->clients->mesh;
@@ -137,6 +152,8 @@ static void cmd_forget(struct command_call *call)
                    roster_find(&mesh->election.census.voters.roster, name) != NULL;
     /* A default name has the form of an address. */
     bool is_address = m == NULL && forget_address(&mesh->members, word);
+    if (!is_node)
+        m = missing_at(mesh, word);
     if (is_node && orders_are_needed(mesh) && !call->replica->loading) {
         forget_voter(call, name, m);
     } else if (m != NULL && mesh_hears(m)) {

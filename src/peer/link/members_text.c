@@ -4,6 +4,7 @@
  *     =familiar 1 HASH           of each familiar address
  *     =write-off VERSION HASH    see write_offs.h
  *     =alone PAST 0              see wiped.h
+ *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
  * These lines have the form of settings, so settings_parse() skips them. */
 #include "kv/base/hash.h"
@@ -16,6 +17,7 @@
 #define LINE_FAMILIAR  "=familiar"
 #define LINE_WRITE_OFF "=write-off"
 #define LINE_ALONE     "=alone"
+#define LINE_FORGOTTEN "=forgotten"
 
 static uint64_t members_generations(const struct mesh *mesh)
 {
@@ -43,6 +45,9 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             write_offs_merge(&mesh->write_offs, (struct write_off){hash, version});
         else if (bytes_equal(kind, bytes_text(LINE_ALONE)) && version <= WIPED_IS_REMEMBERED)
             mesh->wiped.past = (enum wiped_past)version;
+        else if (bytes_equal(kind, bytes_text(LINE_FORGOTTEN)) && version <= ROSTER_ROWS_MAX &&
+                 hash == own_name_hash(mesh))
+            mesh->expect = (struct expect){(uint32_t)version, (uint32_t)version};
     }
 }
 
@@ -77,6 +82,8 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
     }
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
+    if (mesh->expect.forgotten != 0)
+        print_hash(out, LINE_FORGOTTEN, mesh->expect.forgotten, own_name_hash(mesh));
 }
 
 void mesh_note_members(struct mesh *mesh)

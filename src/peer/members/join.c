@@ -298,7 +298,7 @@ bool join_awaits_founders(const struct mesh *mesh)
     const struct replica *r = mesh->replica;
     return r->joining && mesh->began_new && !oplog_knows_voters(&r->log) &&
            (mesh->is_new || (mesh_has_leader_ports(mesh) && !r->log.is_legacy)) &&
-           1 + count_linked(mesh) < r->config.bootstrap_expect;
+           1 + count_linked(mesh) < expect_lowered(mesh, r->config.bootstrap_expect);
 }
 
 static bool awaits_somebody(struct mesh *mesh, struct moment now)
@@ -483,10 +483,10 @@ static void describe_founders(const struct mesh *mesh, char *text)
 {
     const struct address *a = missing_address(mesh);
     char name[ADDRESS_TEXT_BYTES];
-    int size =
-        snprintf(text, JOIN_TEXT_BYTES,
-                 "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",
-                 mesh->replica->config.bootstrap_expect, 1 + count_linked(mesh));
+    int size = snprintf(
+        text, JOIN_TEXT_BYTES,
+        "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",
+        expect_lowered(mesh, mesh->replica->config.bootstrap_expect), 1 + count_linked(mesh));
     if (a == NULL)
         return;
     address_text(a->host, a->port, name);

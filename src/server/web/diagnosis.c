@@ -190,6 +190,14 @@ static void check_seat(struct diagnosis *g, const struct mesh *mesh)
         report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
 }
 
+static void check_expect(struct diagnosis *g, const struct mesh *mesh)
+{
+    struct problem_details d = {.n = expect_outdated(mesh),
+                                .limit = mesh->replica->config.bootstrap_expect};
+    if (d.n != 0)
+        report(g, PROBLEM_EXPECTS_MORE, &d);
+}
+
 static void check_aside(struct diagnosis *g, const struct loop_aside *a)
 {
     struct problem_details d = {.detail = a->failure, .path = a->path};
@@ -281,6 +289,7 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_shard_map(&g, n->clients.shards);
     check_regions(&g, &n->mesh);
     check_seat(&g, &n->mesh);
+    check_expect(&g, &n->mesh);
     check_limits(&g, n);
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)
