@@ -9,7 +9,7 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        checker_shift.c choice_stories.c disks.c faults.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c libraries.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
-                       leader_operator.c leader_requests.c leader_stories.c leader_voters.c
+                       leader_operator.c leader_requests.c leader_stories.c leader_voters.c member_stories.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c workload.c world.c)

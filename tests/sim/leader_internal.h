@@ -13,6 +13,7 @@
 #define OPERATOR_SEEDS  50u /* of so many seeds, the first ones tell the stories of the operator */
 #define ROUND_TRIP_SEED 16u /* those of one round trip begin here */
 #define CHOICE_SEED     31u /* those of the choice of a leader */
+#define MEMBER_SEED     44u /* those of member_stories.c begin here */
 #define PIPELINE_MAX    3u
 #define REQUESTS_MAX    20000u
 #define PLACES_MAX      (4 * REQUESTS_MAX) /* a command that waits can run several times */
@@ -345,6 +346,10 @@ void operator_act(struct sim *s);
 /* Returns NULL if the run has no such story. */
 const struct operator_story *operator_story_of(const struct sim_plan *plan);
 void operator_tell_story(struct sim *s, const struct operator_story *story);
+
+/* member_stories.c */
+/* Returns NULL behind the last one. */
+const struct operator_story *member_story_at(uint64_t place);
 
 /* round_trip_stories.c */
 /* Returns NULL behind the last one. */

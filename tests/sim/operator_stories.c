@@ -238,6 +238,8 @@ const struct operator_story *operator_story_of(const struct sim_plan *plan)
     uint64_t place = plan->seed % OPERATOR_SEEDS;
     if (plan->parts != PARTS_OPERATOR)
         return NULL;
+    if (place >= MEMBER_SEED)
+        return member_story_at(place - MEMBER_SEED);
     if (place >= CHOICE_SEED)
         return choice_story_at(place - CHOICE_SEED);
     if (place >= ROUND_TRIP_SEED)
