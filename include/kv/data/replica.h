@@ -96,6 +96,7 @@ struct replica {
     struct oplog log; /* the requests of the leader port */
     struct vector vector; /* what was merged here */
     struct vector durable; /* the part of `vector` that survives a crash */
+    struct vector restored; /* what the disk had at the start: the earlier runs */
     struct vector dropped; /* per origin, greatest stamp of a tombstone dropped here or by a peer */
     uint64_t unconfirmed_stamp; /* greatest stamp of a tombstone dropped unconfirmed */
     bool lacks_own_dump; /* the cluster has left out the dump of Redis that this run has read */

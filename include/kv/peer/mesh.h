@@ -92,6 +92,9 @@ void mesh_note_members(struct mesh *mesh);
 uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
 uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
 
+/* For WAIT: like mesh_confirmations(), but a member must also have the writes of this node's earlier runs. */
+uint32_t mesh_full_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp);
+
 /* Notes that a new run of a member has linked. It may be another member under a new name, and one node must not count twice.
  * So the other members count for earlier writes again only after they have confirmed a later stamp. */
 void mesh_note_newcomer(struct mesh *mesh, const struct member *m, struct moment now);

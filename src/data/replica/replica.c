@@ -23,6 +23,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
     random_init(&r->random, config->random_seed);
     vector_init(&r->vector, allocator);
     vector_init(&r->durable, allocator);
+    vector_init(&r->restored, allocator);
     vector_init(&r->dropped, allocator);
     outbox_init(&r->outbox, allocator);
     oplog_init(&r->log, allocator);
@@ -54,6 +55,7 @@ void replica_close(struct replica *r)
     outbox_close(&r->outbox);
     vector_close(&r->vector);
     vector_close(&r->durable);
+    vector_close(&r->restored);
     vector_close(&r->dropped);
     buffer_close(&r->members_text);
     buffer_close(&r->eviction.key);
@@ -94,6 +96,8 @@ int replica_restore(struct replica *r, const struct vector *vector, const struct
     int error = vector_merge(&r->vector, vector);
     if (error == 0)
         error = vector_merge(&r->durable, vector);
+    if (error == 0)
+        error = vector_merge(&r->restored, vector);
     if (error == 0)
         error = vector_merge(&r->dropped, dropped);
     if (error != 0)

@@ -78,29 +78,62 @@ static bool is_distinct(const struct mesh *mesh, const struct member *m, uint64_
            vector_covers(&m->confirmed, mesh->replica->origin, mesh->newcomer_stamp);
 }
 
+static bool has_confirmed(const struct mesh *mesh, const struct member *m, uint64_t origin,
+                          uint64_t stamp)
+{
+    /* Nothing was written yet, so every linked peer has all of it. */
+    bool has = stamp == 0 ? m->sender != NULL
+                          : vector_covers(&m->confirmed, origin, stamp) ||
+                                keeps_entry(mesh, m, origin, stamp);
+    return has && is_distinct(mesh, m, stamp);
+}
+
 uint32_t mesh_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        /* Nothing was written yet, so every linked peer has all of it. */
-        bool has = stamp == 0 ? m->sender != NULL
-                              : vector_covers(&m->confirmed, origin, stamp) ||
-                                    keeps_entry(mesh, m, origin, stamp);
-        has = has && is_distinct(mesh, m, stamp);
+        bool has = has_confirmed(mesh, mesh->members.list[i], origin, stamp);
         count += has;
+    }
+    return count;
+}
+
+/* The stream of this run can overtake the delta with the earlier runs. The node does not know which origins were its own,
+ * so all count. A move of stamps can have lowered an entry since the start. */
+static bool has_earlier_runs(const struct replica *r, const struct member *m,
+                             const struct vector *of_member)
+{
+    for (uint32_t i = 0; i < r->restored.count; i++) {
+        const struct vector_entry *e = &r->restored.entries[i];
+        uint64_t has = vector_get(of_member, e->origin);
+        if (e->origin != m->origin && has < e->stamp && has < vector_get(&r->vector, e->origin))
+            return false;
+    }
+    return true;
+}
+
+uint32_t mesh_full_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
+{
+    const struct replica *r = mesh->replica;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        count += has_confirmed(mesh, m, origin, stamp) &&
+                 (stamp == 0 || origin != r->origin || has_earlier_runs(r, m, &m->confirmed));
     }
     return count;
 }
 
 uint32_t mesh_disk_confirmations(const struct mesh *mesh, uint64_t origin, uint64_t stamp)
 {
+    const struct replica *r = mesh->replica;
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         bool told = stamp != 0 || m->sender != NULL;
         count += told && m->keeps_disk && vector_covers(&m->durable, origin, stamp) &&
-                 is_distinct(mesh, m, stamp);
+                 is_distinct(mesh, m, stamp) &&
+                 (stamp == 0 || origin != r->origin || has_earlier_runs(r, m, &m->durable));
     }
     return count;
 }
