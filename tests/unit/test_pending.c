@@ -313,3 +313,43 @@ TEST(node_tick_names_the_deadline_of_a_held_reply)
     assert_true(strncmp(pair_replies(p, 0), "ERROR 0 of 2", 12) == 0);
     close_three(p);
 }
+
+/* Returns what WAITAOF would count if the only peer had all its data on a disk. */
+static uint32_t on_disks_after_sync(struct node *n)
+{
+    struct member *m = n->mesh.members.list[0];
+    m->keeps_disk = true;
+    assert_int_equal(vector_merge(&m->durable, &m->confirmed), 0);
+    return mesh_disk_confirmations(&n->mesh, n->replica.origin, n->replica.last_write);
+}
+
+/* The peer gets the stream of the new run at once, and the delta with the earlier run only later. */
+PAIR_TEST(2, pending_wait_counts_a_peer_only_with_the_writes_of_earlier_runs)
+{
+    struct pair *p = *state;
+    struct vector disk, none;
+    pair_start_all(p);
+    pair_run(p, 3000);
+    struct replica *r = &p->nodes[0].node->replica;
+    struct record old = {.key = bytes_text("old"),
+                         .value = bytes_text("1"),
+                         .stamp = stamp_of_wall(p->now.wall_ms - 5000),
+                         .origin = 999};
+    vector_init(&disk, r->allocator);
+    vector_init(&none, r->allocator);
+    assert_int_equal(vector_advance(&disk, old.origin, old.stamp), 0);
+    assert_int_equal(replica_restore_record(r, &old), 0);
+    assert_int_equal(replica_restore(r, &disk, &none), 0);
+    vector_close(&disk);
+    vector_close(&none);
+
+    assert_string_equal(pair_command(p, 0, "SET new 1\nWAIT 1 0"), "OK");
+    pair_settle(p);
+    assert_string_equal(pair_command(p, 1, "GET new\nGET old"), "1\nNOT_FOUND");
+    assert_string_equal(pair_replies(p, 0), "");
+    assert_int_equal(on_disks_after_sync(p->nodes[0].node), 0);
+    pair_run(p, 5000);
+    assert_string_equal(pair_replies(p, 0), "1");
+    assert_int_equal(on_disks_after_sync(p->nodes[0].node), 1);
+    assert_string_equal(pair_command(p, 1, "GET old"), "1");
+}

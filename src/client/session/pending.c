@@ -88,6 +88,8 @@ static bool is_synced(const struct session *s, const struct pending_reply *p)
 static uint32_t confirmations(const struct session *s, const struct pending_reply *p)
 {
     uint64_t origin = replica_origin_of(s->clients->replica, p->wait.of_log);
+    if (p->wait.counts && !p->wait.counts_synced)
+        return mesh_full_confirmations(s->clients->mesh, origin, p->wait.stamp);
     return p->wait.counts_synced ? mesh_disk_confirmations(s->clients->mesh, origin, p->wait.stamp)
                                  : mesh_confirmations(s->clients->mesh, origin, p->wait.stamp);
 }

@@ -109,7 +109,7 @@ static void cmd_wait(struct command_call *call)
     }
     if (!read_timeout(call, 2, people, &timeout_ms))
         return;
-    uint32_t confirmed = mesh_confirmations(call->clients->mesh, origin, stamp);
+    uint32_t confirmed = mesh_full_confirmations(call->clients->mesh, origin, stamp);
     if (peers <= (int64_t)confirmed || call->in_exec) {
         reply_number(call->reply, confirmed);
         return;
