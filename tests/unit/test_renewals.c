@@ -104,6 +104,51 @@ PAIR_TEST(3, renewals_the_majority_keeps_what_an_absent_node_renews)
     assert_sessions_live(p);
 }
 
+/* A is in the state after a restart of its peers: it has heard their new runs, but has not fetched C's renewals yet. */
+PAIR_TEST(3, renewals_a_new_run_does_not_speak_for_the_one_before)
+{
+    struct pair *p = *state;
+    start(p);
+    log_in(p);
+    cut_off(p, A);
+    each(p, C, "PEXPIRE s%u 1000000", "1");
+    pair_run(p, AWAY_MS);
+    struct member *const *members = p->nodes[A].node->mesh.members.list;
+    for (uint32_t i = 0; i < 2; i++) {
+        uint64_t stamp = stamp_of_wall(p->now.wall_ms), run = 1000 + i;
+        members_meet_run(&p->nodes[A].node->mesh.members, members[i], run, stamp);
+        assert_int_equal(vector_advance(&replica_of(p, A)->vector, run, stamp), 0);
+    }
+    pair_run(p, 1000);
+    heal(p, A);
+    pair_run(p, AWAY_MS);
+    assert_sessions_live(p);
+}
+
+/* A never hears C. B passes the sessions on to C, and restarts before A learns that the two have met. */
+PAIR_TEST(3, renewals_a_run_that_has_ended_may_have_passed_the_key_on)
+{
+    struct pair *p = *state;
+    start(p);
+    cut_off(p, C);
+    pair_run(p, 2 * AWAY_MS);
+    each(p, A, "HSET s%u user 1 cart %u", "2");
+    each(p, A, "PEXPIRE s%u 20000", "1");
+    pair_run(p, 1000);
+    pair_cut(p, A, B);
+    pair_heal(p, B, C);
+    pair_run(p, 10000);
+    pair_cut(p, B, C);
+    assert_int_equal(each(p, C, "PEXPIRE s%u 1000000", "1"), SESSIONS);
+    pair_stop(p, B);
+    pair_start(p, B);
+    pair_heal(p, A, B);
+    pair_run(p, 2 * AWAY_MS);
+    heal(p, C);
+    pair_run(p, AWAY_MS);
+    assert_sessions_live(p);
+}
+
 PAIR_TEST(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
 {
     struct pair *p = *state;

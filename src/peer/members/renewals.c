@@ -34,7 +34,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
     uint64_t after =
         stamp_of_wall(expired->expires_ms + r->clock.lead_ms + r->config.max_clock_drift_ms);
     uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
-    uint64_t last = 0, last_of_forgotten = 0;
+    uint64_t last = 0, last_of_forgotten = 0, last_relay = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t until = vector_get(&r->vector, m->run);
@@ -46,9 +46,17 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         heard += has_told_all;
         unheard += !has_told_all;
         uint64_t contact = last_contact(r, now, m->contact_mono_ms);
+        /* The member can have passed the key on to an absent one, and not have reported this contact. Its earlier
+         * runs never will. */
+        last_relay = stamp_greater(last_relay, m->run_stamp);
+        if (m->receiver != NULL && !has_told_all)
+            last_relay = stamp_greater(last_relay, contact);
         uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
         if (until < after)
             *latest = stamp_greater(*latest, stamp_greater(until, contact));
+        /* The stream of a new run can overtake the renewals of the runs before it. */
+        else if (vector_get(&m->agreed, m->run) == 0)
+            *latest = stamp_greater(*latest, m->run_stamp);
     }
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
@@ -56,7 +64,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
     /* A node that is cut off forgets all its peers after --forget-after. */
     if (!is_majority)
         last = stamp_greater(last, last_of_forgotten);
-    if (last == 0 || !may_have_reached(r, expired, last))
+    if (last == 0 || !may_have_reached(r, expired, stamp_greater(last, last_relay)))
         return RENEWAL_NONE;
     return is_majority ? RENEWAL_BY_MINORITY : RENEWAL_BY_MAJORITY;
 }
