@@ -159,13 +159,15 @@ static int prepare_key(struct replica *r, struct moment now, struct record *part
 }
 
 /* Rule 2: returns `since` for a part, so that a delete which ends the expiry also ends the part. Other nodes can still
- * have a tombstone that this node has dropped, and the part must win against that, too. */
+ * have a tombstone that this node has dropped, and the part must win against that, too. After an unconfirmed drop, an
+ * older delete can still arrive. Then an odd `since` shows that the part belongs to the expiry: see peer/sync/orphans.h. */
 static uint64_t since_under(struct replica *r, const struct record *part, const struct expiry *x)
 {
     if (x->expires_ms == 0)
         return 0;
-    uint64_t dropped =
-        least(vector_greatest(&r->dropped, UINT64_MAX), expiry_end(x->expires_ms, x->stamp) - 1);
+    bool marks = r->unconfirmed_stamp > x->since && part->kind != RECORD_PIECE;
+    uint64_t dropped = least(vector_greatest(&r->dropped, UINT64_MAX) | marks,
+                             expiry_end(x->expires_ms, x->stamp) - 1);
     uint64_t replaced = store_part_since(r->store, part);
     uint64_t since = x->since > dropped ? x->since : dropped;
     return since > replaced ? since : replaced;

@@ -9,6 +9,7 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/peer/tombstone_gc.h"
+#include "orphans.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -67,7 +68,6 @@ static void delete_expiry_later(struct link *l, const struct record *rec)
 {
     struct record gone = *rec;
     gone.tombstone = true;
-    gone.expires_ms = 0;
     gone.value = bytes_of(NULL, 0);
     uint8_t *at = buffer_reserve(&l->delta_in.expiries, record_bytes(&gone));
     if (at == NULL) {
@@ -78,7 +78,6 @@ static void delete_expiry_later(struct link *l, const struct record *rec)
     buffer_added(&l->delta_in.expiries, record_bytes(&gone));
 }
 
-/* A tombstone without an expiry would lose against the key's own record, so this record is dropped. */
 static void delete_expiries(struct link *l)
 {
     struct buffer *expiries = &l->delta_in.expiries;
@@ -86,10 +85,9 @@ static void delete_expiries(struct link *l)
     while (buffer_size(expiries) > 0 && l->state != LINK_CLOSED) {
         int64_t size = record_decode(&gone, buffer_bytes(expiries));
         CHECK(size > 0);
-        int outcome = gone.kind == RECORD_KEY ? replica_drop(l->replica, &gone)
-                                              : replica_merge(l->replica, &gone, false);
-        if (outcome < 0)
-            link_fail_merge(l, outcome);
+        int error = orphans_remove_expiry(l->mesh, l->now, &gone);
+        if (error != 0)
+            link_fail_merge(l, error);
         buffer_consume(expiries, (size_t)size);
     }
 }
@@ -125,9 +123,9 @@ static void compare_delete_record(struct link *l, const struct record *rec)
     CHECK(!rec->tombstone);
     bool divergence = is_divergence(l, rec), expiring = is_expiring(l, rec);
     int outcome = fragments_before_delete(l, rec);
-    if (outcome == 0 && rec->kind == RECORD_EXPIRY)
+    if (outcome == 0 && (rec->kind == RECORD_EXPIRY || (!expiring && expires_parts(l, rec))))
         delete_expiry_later(l, rec);
-    else if (outcome == 0)
+    if (outcome == 0 && rec->kind != RECORD_EXPIRY)
         outcome = delete_now(l, rec, expiring);
     if (outcome < 0) {
         link_fail_merge(l, outcome);

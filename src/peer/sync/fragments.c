@@ -2,23 +2,12 @@
 #include "fragments.h"
 
 #include "kv/data/rdb_origin.h"
-#include "kv/peer/wire.h"
+#include "sync.h"
 
 #include <errno.h>
 
 /* A comparison looks at about so many parts of a key for each one that it deletes. */
 #define PARTS_PER_DELETE 64u
-
-/* A run that is linked hears of the eviction, too, and knows whether it had heard of it before it wrote. */
-static bool is_linked(const struct mesh *mesh, uint64_t origin)
-{
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct link *l = mesh->members.list[i]->receiver;
-        if (l != NULL && l->origin == origin)
-            return true;
-    }
-    return false;
-}
 
 /* Finds the own record of a key that has not expired, and sets the expiry that counts. Unlike store_get(), this trims
  * nothing, so records that point into the store stay valid. */
@@ -61,6 +50,7 @@ struct split {
         leaves_unaware; /* an element of a writer that had not heard of the tombstone, or that cannot say so */
 };
 
+/* A run that is linked hears of the eviction, too, and knows whether it had heard of it before it wrote. */
 static struct split find_split(const struct mesh *mesh, const struct record *tombstone)
 {
     struct split split = {0};
@@ -71,7 +61,7 @@ static struct split find_split(const struct mesh *mesh, const struct record *tom
         bool stays = record_since(&part) >= tombstone->since;
         split.ends = split.ends || !stays;
         split.leaves = split.leaves || stays;
-        split.leaves_unaware = split.leaves_unaware || (stays && !is_linked(mesh, part.origin));
+        split.leaves_unaware = split.leaves_unaware || (stays && !run_is_linked(mesh, part.origin));
     }
     store_cursor_close(&c);
     return split;

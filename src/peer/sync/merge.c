@@ -6,6 +6,7 @@
 #include "kv/base/check.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/data/replica_log.h"
+#include "orphans.h"
 
 #include <errno.h>
 
@@ -17,6 +18,8 @@ static int end_earlier_life(struct mesh *mesh, struct moment now, const struct r
 {
     if (rec->evicted)
         return fragments_before_eviction(mesh, now, rec);
+    if (rec->kind == RECORD_KEY)
+        return orphans_before_delete(mesh, now, rec);
     if (rec->kind == RECORD_EXPIRY || rec->first)
         return replica_life_arrives(mesh->replica, now, rec, delta != NULL ? &delta->vector : NULL);
     return 0;

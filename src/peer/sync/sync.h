@@ -22,6 +22,17 @@ struct list_entry {
 #define LINK_BEGIN_CHECKED 1u
 #define LINK_BEGIN_BEHIND  2u
 
+/* True if this origin is the present run of a member, and has a link to this node. */
+static inline bool run_is_linked(const struct mesh *mesh, uint64_t origin)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct link *l = mesh->members.list[i]->receiver;
+        if (l != NULL && l->origin == origin)
+            return true;
+    }
+    return false;
+}
+
 /* sender.c */
 link_handler link_on_stream;
 void link_sender_fill(struct link *l);

@@ -5,6 +5,7 @@
 #include "kv/data/headroom.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
+#include "orphans.h"
 #include "verdict.h"
 
 /* Entries checked per call, so that a call stays short. */
@@ -66,6 +67,17 @@ static bool drop(struct mesh *mesh, const struct record *rec, enum verdict verdi
     return true;
 }
 
+/* If an expired key first has to lose its orphans, it stays until the next search. */
+static bool drop_if_due(struct mesh *mesh, const struct record *rec, const struct collection *c)
+{
+    enum verdict verdict = verdict_of(mesh, rec, c);
+    if (verdict != STAYS && verdict != STAYS_AS_DATA && rec->kind == RECORD_KEY &&
+        rec->expires_ms != 0 && rec->stamp <= mesh->replica->unconfirmed_stamp &&
+        orphans_before_drop(mesh, c->now, rec) != 0)
+        return false;
+    return drop(mesh, rec, verdict);
+}
+
 /* Deletes the expiry of an empty key if it is due. Returns true if it has. */
 static bool clear_left_over(struct mesh *mesh, const struct record *rec, struct collection *c)
 {
@@ -116,8 +128,8 @@ static uint64_t pass_step(struct mesh *mesh, struct collection *c, uint64_t budg
         if (found == STORE_NEEDED)
             continue;
         uint64_t stamp = record_ended(&rec);
-        bool gone = found == STORE_LEFT_OVER ? clear_left_over(mesh, &rec, c)
-                                             : drop(mesh, &rec, verdict_of(mesh, &rec, c));
+        bool gone =
+            found == STORE_LEFT_OVER ? clear_left_over(mesh, &rec, c) : drop_if_due(mesh, &rec, c);
         c->gone += gone;
         if (!gone && stamp < mesh->pass.least)
             mesh->pass.least = stamp;
