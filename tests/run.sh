@@ -312,6 +312,7 @@ run_sim() {
     check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --mode cache --seed "$first" --seeds 20
     check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" "${extra_amount[@]}"
     check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode lives --seed $((first + 1000000)) --seeds 5
+    check "sim windows" "$out/gcc/tests/sim/simple-kv-sim" --mode windows --seed "$first" "${extra_amount[@]}"
     local mode
     [ "$long" != 0 ] || extra_amount=(--seeds 30)
     for mode in fields leader-fields; do

@@ -42,6 +42,8 @@
     X(ENDING, "expires now")                                                                       \
     /* A write to the key was only on nodes that have crashed. */                                  \
     X(CRASHED, "lost in a crash")                                                                  \
+    /* Damage to a disk has destroyed the expiry of the key, and has left its elements. */         \
+    X(DAMAGED, "damaged disk")                                                                     \
     /* A request on the key has failed in its middle, for lack of memory. */                       \
     X(TORN, "failed allocation")                                                                   \
     /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \

@@ -1,4 +1,4 @@
-/* Four ways to use a key, and what an application relies on for each of them. */
+/* Five ways to use a key, and what an application relies on for each of them. */
 #include "lives.h"
 
 #include "parts.h"
@@ -27,6 +27,7 @@ enum use {
     USE_CART, /* gets elements on all nodes, and an expiry once. 36: the elements and the expiry stay */
     USE_REBORN, /* expires, and is created again without an expiry. 37: clients see the new life, and only that */
     USE_MIXED, /* is written as every type. 38: all nodes show the same */
+    USE_WINDOW, /* each write sets a short expiry, on any node. 36: it expires. Only in the mode "windows" */
     USES
 };
 
@@ -210,9 +211,31 @@ static void use_mixed(struct sim *s, struct sim_node *n, struct life *l)
     }
 }
 
+static void use_window(struct sim *s, struct sim_node *n, struct life *l)
+{
+    static const char *const ADDS[] = {
+        "HSET life%u f%u v\n", "INCR life%u\n",          "RPUSH life%u %u\n",
+        "SADD life%u m%u\n",   "ZINCRBY life%u 1 m%u\n", "SETBIT life%u 1%02u0000 1\n",
+        "PFADD life%u e%u\n",  "XADD life%u * f %u\n",   "HINCRBY life%u f 1\n"};
+    char command[64], lines[VISITS_LINE_BYTES];
+    uint64_t expires_ms = sim_now(s, n).wall_ms + (draw(s, 2) == 0 ? SHORT_MS : SESSION_MS);
+    snprintf(command, sizeof command, ADDS[l->number % (sizeof ADDS / sizeof ADDS[0])], l->number,
+             l->count);
+    snprintf(lines, sizeof lines, "MULTI\n%sPEXPIREAT life%u %" PRIu64 "\nEXEC\n", command,
+             l->number, expires_ms);
+    if (draw(s, 10) == 0) {
+        snprintf(lines, sizeof lines, "DEL life%u\n", l->number);
+        expires_ms = 0;
+    }
+    write_lines(s, n, l, lines, expires_ms);
+    l->next_ms = draw(s, 6) == 0 ? UINT64_MAX : s->now_ms + draw(s, 200);
+}
+
 static void begin_life(struct sim *s, const struct sim_node *n)
 {
-    struct life l = {.number = life_count(s), .use = (enum use)draw(s, USES)};
+    struct life l = {.number = life_count(s), .use = (enum use)draw(s, USE_WINDOW)};
+    if (s->plan.parts == PARTS_WINDOWS && l.use != USE_SESSION)
+        l.use = USE_WINDOW;
     l.type = draw(s, l.use == USE_SESSION ? TYPE_COUNT : TYPE_COUNT - 1);
     l.home = draw(s, 4) == 0 ? SIM_NODES_MAX : n->index;
     buffer_append(&s->lives, bytes_of(&l, sizeof l));
@@ -302,6 +325,15 @@ static void check_reborn(struct sim *s, struct sim_node *n, const struct life *l
                  l->number, n->name, count, least);
 }
 
+/* No drop excuses the key, whether its node has waited for the members or not. */
+static void check_window(struct sim *s, struct sim_node *n, const struct life *l)
+{
+    unsigned counting = EXCUSE_BIT(TORN) | EXCUSE_BIT(WRONG_CLOCK) | EXCUSE_BIT(DAMAGED);
+    if (s->settled && !excused(s, CHECK_EXPIRES, l->excuses & counting) && never_expires(s, n, l))
+        sim_fail(s, 36, "each write to life%u has set an expiry, but it has none on %s", l->number,
+                 n->name);
+}
+
 static uint64_t read_mixed(struct sim *s, struct sim_node *n, const struct life *l)
 {
     static const char *const READS[] = {"TYPE life%u\n",
@@ -325,6 +357,8 @@ static uint64_t read_mixed(struct sim *s, struct sim_node *n, const struct life 
 
 static void check_life(struct sim *s, struct sim_node *n, const struct life *l)
 {
+    if (l->use == USE_WINDOW)
+        check_window(s, n, l);
     if (l->count == 0 || !covers(n, &l->writes[0]))
         return;
     if (l->use == USE_SESSION)
@@ -349,8 +383,8 @@ void lives_check(struct sim *s)
 
 void lives_step(struct sim *s, struct sim_node *n)
 {
-    static void (*const USE[USES])(struct sim *, struct sim_node *,
-                                   struct life *) = {use_session, use_cart, use_reborn, use_mixed};
+    static void (*const USE[USES])(struct sim *, struct sim_node *, struct life *) = {
+        use_session, use_cart, use_reborn, use_mixed, use_window};
     if (life_count(s) <= s->now_ms / BIRTH_MS)
         begin_life(s, n);
     unsigned count = life_count(s), active = count < ACTIVE_LIVES ? count : ACTIVE_LIVES;
@@ -385,11 +419,27 @@ static bool has_dropped(const struct sim_node *n, const struct life *l)
            !store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec);
 }
 
+static void note_damage(struct sim *s, const struct sim_node *n)
+{
+    struct store *store = n->node->replica.store;
+    for (unsigned i = 0; i < life_count(s); i++) {
+        char name[16];
+        struct expiry x;
+        snprintf(name, sizeof name, "life%u", i);
+        struct record key = {.key = bytes_text(name), .database = VISITS_DATABASE};
+        if (life_at(s, i)->use == USE_WINDOW && store_parts_newest(store, &key) != 0 &&
+            !store_find_expiry(store, &key, &x))
+            life_at(s, i)->excuses |= EXCUSE_BIT(DAMAGED);
+    }
+}
+
 void lives_turn(struct sim *s, struct sim_node *n)
 {
     const struct counters *now = &n->node->replica.counters, *before = &n->counted;
-    if (s->plan.parts != PARTS_LIVES || n->stranger)
+    if (!parts_have_lives(&s->plan) || n->stranger)
         return;
+    if (n->node->replica.refilling && now->records_received == 0)
+        note_damage(s, n);
     unsigned excuses = now->expired_forced != before->expired_forced ? EXCUSE_BIT(FORCED_OUT) : 0;
     if (now->tombstones_dropped != before->tombstones_dropped && excuses_is_unawaited(s, n))
         excuses |= EXCUSE_BIT(UNAWAITED);

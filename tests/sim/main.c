@@ -41,6 +41,7 @@ static int usage(void)
           "      visits          streams, HyperLogLogs and bitmaps\n"
           "      cache           the same with eviction\n"
           "      lives           many keys that are renewed, expire and return\n"
+          "      windows         the same with short expiries on every write, and few tombstones\n"
           "      fields          hashes whose fields expire, and functions\n"
           "      leader-fields   the same on the leader port\n"
           "  --events N        of the phase under faults [10000]\n"

@@ -47,6 +47,8 @@ void parts_plan(struct sim_plan *plan)
     if (plan->story >= STORY_SHARE ||
         (plan->parts != PARTS_NONE && hash_mix(plan->seed, 8) % 2 != 0))
         plan->faults &= ~EXCUSES;
+    if (plan->parts == PARTS_WINDOWS)
+        plan->faults |= 1u << FAULT_TOMBSTONES | 1u << FAULT_PARTITION;
 }
 
 void parts_open(struct sim *s, struct sim_node *n)

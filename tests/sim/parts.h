@@ -17,12 +17,18 @@ enum parts_kinds {
     PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --mode */
     PARTS_LIVES, /* lives.h, instead of all other requests; only with --mode */
     PARTS_FIELDS, /* fields.h and libraries.h, instead of all other requests; only with --mode */
+    PARTS_WINDOWS, /* PARTS_LIVES with keys whose writers all set an expiry; only with --mode */
     PARTS_KINDS
 };
 
 static inline bool parts_have_leader(const struct sim_plan *plan)
 {
     return plan->parts >= PARTS_LEADER && plan->parts <= PARTS_LEADER_FIELDS;
+}
+
+static inline bool parts_have_lives(const struct sim_plan *plan)
+{
+    return plan->parts == PARTS_LIVES || plan->parts == PARTS_WINDOWS;
 }
 
 /* Returns which of them a run with this seed has, unless --mode says so: enum parts_kinds. */

@@ -161,13 +161,15 @@ static void check_elements(struct sim *s, struct sim_node *n, enum application a
 static void check(struct sim *s, struct sim_node *n, enum application a)
 {
     struct record rec;
-    if (a == CART || !is_delivered(s, KEYS[a]) || !find_key(s, n, a, &rec) ||
-        excused(s, CHECK_APPLICATION,
-                parts_excuses(s, KEYS[a]) | (s->parts->torn[a] ? EXCUSE_BIT(TORN) : 0)))
+    if (a == CART || !is_delivered(s, KEYS[a]) || !find_key(s, n, a, &rec))
         return;
-    if (rec.expires_ms == 0)
+    unsigned excuses = parts_excuses(s, KEYS[a]) | (s->parts->torn[a] ? EXCUSE_BIT(TORN) : 0);
+    /* After an unconfirmed drop, the expiry can be missing until the nodes have compared the key. */
+    unsigned passing =
+        s->settled ? EXCUSE_BIT(UNSEEN_WRITE) | EXCUSE_BIT(UNAWAITED) | EXCUSE_BIT(FORCED_OUT) : 0;
+    if (!excused(s, CHECK_APPLICATION, excuses & ~passing) && rec.expires_ms == 0)
         sim_fail(s, 26, "%s on %s never expires", parts_name(KEYS[a]), n->name);
-    if (a != LIMITER)
+    if (a != LIMITER && excuses == 0)
         check_elements(s, n, a);
 }
 

@@ -220,7 +220,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     messages_publish(s, n);
     if (s->plan.parts == PARTS_BANK || s->plan.parts >= PARTS_VISITS) {
         (s->plan.parts == PARTS_BANK     ? bank_step
-         : s->plan.parts == PARTS_LIVES  ? lives_step
+         : parts_have_lives(&s->plan)    ? lives_step
          : s->plan.parts == PARTS_FIELDS ? fields_step
                                          : visits_step)(s, n);
         messages_publish(s, n);
