@@ -1,6 +1,7 @@
 /* Nodes hide due fields at once, and free them only when no member can have renewed them. */
 #include "client.h"
 
+#include "kv/data/deadlines.h"
 #include "kv/peer/expiry.h"
 
 #define LONG_MS 20000u
@@ -160,7 +161,10 @@ PAIR_TEST(1, due_fields_are_freed_in_small_steps)
         pair_command(p, A, line);
     }
     p->now.wall_ms += 10;
-    expiry_sweep(mesh, p->now);
+    for (uint64_t swept = 0; swept < 4000; swept = store_swept_fields(mesh->replica->store)) {
+        expiry_sweep(mesh, p->now);
+        assert_in_range(store_swept_fields(mesh->replica->store) - swept, 1, 400);
+    }
     for (uint64_t left = 4000; left > 0; left = parts_at(p, A)) {
         bool asks_for_more = expiry_free_fields(mesh, p->now);
         assert_in_range(left - parts_at(p, A), 1, 400);

@@ -12,7 +12,7 @@ enum key_change {
      * the time of expiry. If a write comes first, only store_merge_noting() reports it. */
     CHANGE_EXPIRED,
     /* Fields of the hash are due. The record is as above, with the last of their deadlines. With `tombstone`, no
-     * field is left. */
+     * field is left. If a write comes before the sweep, only store_merge_noting() reports it. */
     CHANGE_FIELDS_EXPIRED
 };
 

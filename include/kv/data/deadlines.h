@@ -1,7 +1,8 @@
 /* The deadlines of hash fields, in the store. docs/internals/replication.md ("Deadlines of fields") has the rules.
  *
  * A deadline is the expires_ms of the field's own record. From then on, the field is *due*: the record is hidden, with
- * the shares that began before record_end(). They stay in the store until a tombstone *frees* them. */
+ * the shares that began before record_end(). They stay in the store until a tombstone *frees* them. Once the sweep has
+ * reported a field, its memory counts like that of an expired key. */
 #ifndef KV_DATA_DEADLINES_H
 #define KV_DATA_DEADLINES_H
 
@@ -11,6 +12,9 @@
 struct stored_field {
     struct record own; /* stamp 0 = it has no living record of its own */
     uint64_t shares_since; /* the greatest `since` of its shares; 0 = it has none */
+    uint64_t begun; /* the least `since` of its records */
+    uint64_t hidden_since; /* the greatest `since` of the records that its deadline hides */
+    uint64_t bytes; /* of memory */
 };
 
 /* field: only its key, database and part are used. found->own borrows them. */
@@ -55,7 +59,10 @@ bool store_has_only_freed(const struct store *s, const struct record *rec);
 /* Returns a lower bound for all deadlines. */
 uint64_t store_earliest_deadline(const struct store *s);
 
-/* Goes on with a search for the fields that were due at until_ms. Each key and field takes 1 from *budget. Returns
+/* Returns how many due fields the sweep has ever found. */
+uint64_t store_swept_fields(const struct store *s);
+
+/* Goes on with a search for the swept fields that were due at until_ms. Each key and field takes 1 from *budget. Returns
  * false if that is used up, or at the end of the store. *due points into the store. The next call finds the same field,
  * unless the caller has freed it or has called store_spare_due(). */
 bool store_next_due(struct store *s, uint64_t until_ms, uint64_t *budget, struct record *due);

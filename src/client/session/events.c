@@ -37,11 +37,9 @@ void events_configure(struct clients *clients)
         settings_choose(settings, SETTING_EVENTS, &r->notices);
     }
     unsigned classes = events_setting(clients);
-    r->changes.listeners -= (clients->events & (EVENT_HASH | EVENT_GENERIC)) != 0;
     clients->events = (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT)) != 0 ? classes : 0;
-    r->changes.listeners += (clients->events & (EVENT_HASH | EVENT_GENERIC)) != 0;
     r->changes.listeners -= r->notes_expired;
-    r->notes_expired = (clients->events & EVENT_EXPIRED) != 0;
+    r->notes_expired = (clients->events & (EVENT_EXPIRED | EVENT_HASH | EVENT_GENERIC)) != 0;
     r->changes.listeners += r->notes_expired;
 }
 

@@ -39,6 +39,7 @@ static bool deadline_cells_have(const struct deadline_cells *d, struct bytes nam
 void deadline_cells_of(const struct store *s, const struct cell *field, struct deadline_cells *d)
 {
     d->count = 0;
+    d->ms = field->expires_ms;
     d->since = field->since;
     if (field->expires_ms == 0 || field->expires_ms == RECORD_FIELD_NEVER)
         return;
@@ -46,6 +47,7 @@ void deadline_cells_of(const struct store *s, const struct cell *field, struct d
     uint64_t hash =
         hash_mix(hash_seeded(field->name, s->hash_seed), hash_mix(field->stamp, field->since));
     d->count = cell_outlives(field, end) ? DEADLINE_LISTS : 1;
+    d->bytes = (uint32_t)(cell_bytes(field) + cell_head(0) + DEADLINE_NAME_BYTES + sizeof d->bytes);
     for (unsigned list = 0; list < d->count; list++) {
         uint8_t *name = d->names[list].data;
         put_u64(name, __builtin_bswap64(deadline_number(list, field->expires_ms)));
@@ -132,6 +134,44 @@ bool deadline_is_marked(const struct tree_place *at)
     return tree_cell(at).data[CELL_AT_MARK] != 0;
 }
 
+bool deadline_is_reported(const struct tree *t, const struct deadline_cells *d)
+{
+    struct tree_place at;
+    if (d->count == 0)
+        return false;
+    struct target target = target_of(CELL_INDEX, deadline_name(d, DEADLINES_ALL));
+    return tree_get(t, &target, &at) && deadline_is_marked(&at);
+}
+
+static bool is_marked_rank(const struct tree *t, uint64_t rank)
+{
+    struct tree_place at;
+    return deadline_at(t, rank, &at) != UINT64_MAX && deadline_is_marked(&at);
+}
+
+uint64_t deadlines_marked(const struct tree *t)
+{
+    uint64_t low = 0, high = is_marked_rank(t, 0) ? deadlines_due(t, DEADLINES_ALL, UINT64_MAX) : 0;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (is_marked_rank(t, middle))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+uint64_t deadlines_marked_bytes(const struct tree *t)
+{
+    if (!is_marked_rank(t, 0))
+        return 0;
+    uint64_t bytes = tree_bytes_before(t, deadline_order(DEADLINES_OUTLIVED, 0));
+    if (cells_before_index(t) != 0)
+        bytes -= cell_sum(tree_first_cell(t->root), t->forest->origins).bytes;
+    return bytes;
+}
+
 bool deadlines_hide_all(const struct tree *t, uint64_t wall_ms)
 {
     struct cell last;
@@ -158,12 +198,33 @@ bool deadlines_have_emptied(const struct merge *m)
 
 /* --- changing ------------------------------------------------------------------------------ */
 
-void deadline_mark(struct merge *m, const struct tree_place *at)
+/* Changes a cell of DEADLINES_ALL in place. */
+static void rewrite_deadline(struct merge *m, struct tree_place *at, bool marked, uint32_t bytes)
 {
+    struct sum before = cell_sum(tree_cell(at), NULL);
+    uint8_t *cell = at->page->cells + at->offset;
     undo_cell_at(&m->store->undo, at);
-    at->page->cells[at->offset + CELL_AT_MARK] = 1;
-    m->store->due.marked_ms =
-        stamp_greater(m->store->due.marked_ms, deadline_in(cell_name(tree_cell(at))));
+    cell[CELL_AT_MARK] = marked;
+    put_u32(cell + tree_cell(at).size - sizeof bytes, bytes);
+    tree_written(&m->tree, at, cell_order(tree_cell(at)), &before);
+}
+
+static uint32_t deadline_bytes(const struct tree_place *at)
+{
+    return get_u32(cell_value_at(tree_cell(at).data).data);
+}
+
+void deadline_mark(struct merge *m, struct tree_place *at)
+{
+    struct due_search *due = &m->store->due;
+    rewrite_deadline(m, at, true, deadline_bytes(at));
+    due->marked_ms = stamp_greater(due->marked_ms, deadline_in(cell_name(tree_cell(at))));
+    due->swept++;
+}
+
+static bool precedes_mark(struct tree_place at)
+{
+    return tree_next(&at) && is_in_first_list(tree_cell(&at)) && deadline_is_marked(&at);
 }
 
 static void note_deadline(struct merge *m, uint64_t ms)
@@ -174,14 +235,19 @@ static void note_deadline(struct merge *m, uint64_t ms)
 
 int deadlines_add(struct merge *m, const struct deadline_cells *d)
 {
+    uint8_t bytes[sizeof d->bytes];
+    put_u32(bytes, d->bytes);
     for (unsigned list = 0; list < d->count; list++) {
         struct tree_place at;
         struct cell c = {.name = deadline_name(d, list),
+                         .value = bytes_of(bytes, list == DEADLINES_ALL ? sizeof bytes : 0),
                          .stamp = d->since,
                          .since = d->since,
                          .kind = CELL_INDEX};
         struct target target = target_of(CELL_INDEX, c.name);
         tree_find(&m->tree, &target, &at);
+        if (at.found && list == DEADLINES_ALL && deadline_bytes(&at) != d->bytes)
+            rewrite_deadline(m, &at, deadline_is_marked(&at), d->bytes);
         if (at.found)
             continue;
         uint8_t *cell = tree_put(&m->tree, &target, &at, cell_bytes(&c));
@@ -190,6 +256,8 @@ int deadlines_add(struct merge *m, const struct deadline_cells *d)
         cell_write(&c, cell);
         undo_new_cell_at(&m->store->undo, &at);
         tree_written(&m->tree, &at, target.order, &SUM_EMPTY);
+        if (list == DEADLINES_ALL && precedes_mark(at))
+            deadline_mark(m, &at);
         m->has_deadlines = true;
         note_deadline(m, deadline_in(c.name));
     }
@@ -200,14 +268,10 @@ void deadlines_remove(struct merge *m, const struct deadline_cells *gone,
                       const struct deadline_cells *kept)
 {
     for (unsigned list = 0; list < gone->count; list++) {
-        struct tree_place at, before;
+        struct tree_place at;
         struct target target = target_of(CELL_INDEX, deadline_name(gone, list));
         if (deadline_cells_have(kept, target.name) || !tree_get(&m->tree, &target, &at))
             continue;
-        uint64_t marked = deadline_is_marked(&at) ? tree_place_rank(&at) : 0;
-        if (marked > 0 && tree_at(&m->tree, marked - 1, &before) &&
-            is_in_first_list(tree_cell(&before)))
-            deadline_mark(m, &before);
         undo_cell_at(&m->store->undo, &at);
         tree_remove(&m->tree, &at);
     }
@@ -260,9 +324,9 @@ void deadlines_prune(struct merge *m, uint64_t sure_ms)
         struct sum before = cell_sum(tree_cell(&at), NULL);
         uint8_t *cell = at.page->cells + at.offset;
         put_u64(cell + cell_stamp_at(cell[0]), field.since);
-        tree_written(&m->tree, &at, cell_order(tree_cell(&at)), &before);
         if (field.expires_ms > sure_ms)
             cell[CELL_AT_MARK] = 0;
+        tree_written(&m->tree, &at, cell_order(tree_cell(&at)), &before);
         note_deadline(m, field.expires_ms);
         rank++;
     }

@@ -8,8 +8,9 @@
  *     +------+----------+--------------------+--------------------+-------+
  *        1        7               8                    8           0 … 20    bytes, big-endian
  *
- * So counting the due fields takes O(log n). The origin of a cell is a mark: 1 = this deadline and all before it have
- * been reported. */
+ * So counting the due fields takes O(log n). The origin of a cell in DEADLINES_ALL is a mark: 1 = the sweep has reported
+ * the field. The marked cells come first. The value is the memory of the field (4), which the sums of the tree add up
+ * for the marked cells: this memory counts like that of an expired key. */
 #ifndef KV_DATA_STORE_DEADLINES_H
 #define KV_DATA_STORE_DEADLINES_H
 
@@ -28,7 +29,8 @@ enum deadline_list {
 /* The cells that one field has in the index. */
 struct deadline_cells {
     unsigned count; /* it is in so many lists */
-    uint64_t since;
+    uint64_t ms, since;
+    uint32_t bytes; /* of the field and its first cell here */
     struct {
         uint8_t data[DEADLINE_NAME_BYTES + BYTES_DIGITS_MAX];
         size_t size;
@@ -80,7 +82,16 @@ bool deadline_rest(const struct store *s, const struct tree *t, const struct cel
                    struct bytes *value);
 
 bool deadline_is_marked(const struct tree_place *at);
-void deadline_mark(struct merge *m, const struct tree_place *at);
+void deadline_mark(struct merge *m, struct tree_place *at);
+
+/* Returns true if the index has a field's cell, and it is marked. */
+bool deadline_is_reported(const struct tree *t, const struct deadline_cells *d);
+
+/* Returns how many cells are marked. */
+uint64_t deadlines_marked(const struct tree *t);
+
+/* Returns the memory of the fields whose cells are marked. */
+uint64_t deadlines_marked_bytes(const struct tree *t);
 
 /* Adds the cells that the fields will have after a shift. Returns 0 or -ENOMEM. */
 int deadlines_reserve_shift(struct merge *m, const struct stamp_shift *shift);
@@ -91,10 +102,27 @@ void deadlines_prune(struct merge *m, uint64_t sure_ms);
 
 /* --- store_due.c: due fields --------------------------------------------------------------- */
 
-/* Call it before a tombstone frees a field, which the sweep may not have reported yet. */
-void due_report_freed(struct merge *m, uint64_t deadline_ms);
+/* Fields that are due, and that the sweep has not reported. A record that ends them must report them instead. */
+struct unreported {
+    uint64_t deadline_ms; /* 0 = there are none */
+    uint64_t since; /* of one of them */
+    bool are_last; /* the hash has nothing else that lives or is unreported */
+};
 
-/* Reports the fields that have become due. Returns when the sweep must come again. */
-uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms);
+/* Call it before a record of the field is merged. d: its cells. */
+struct unreported due_before_field(const struct merge *m, const struct record *rec,
+                                   const struct deadline_cells *d);
+
+/* Call it before a key's own record is merged, which was written at wall_ms. */
+struct unreported due_before_key(struct store *s, const struct record *rec, uint64_t wall_ms);
+
+void due_report(struct store *s, const struct record *key, const struct unreported *u);
+
+/* Reports a field that has arrived after the sweep had passed its deadline. d: its cells. */
+void due_report_late(const struct merge *m, const struct deadline_cells *d);
+
+/* Marks and reports the fields that have become due, and takes 1 from *budget for each. Returns when the sweep must come
+ * again; 0 = the budget was too small. */
+uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms, uint64_t *budget);
 
 #endif

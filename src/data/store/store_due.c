@@ -74,62 +74,118 @@ void store_find_field(struct store *s, const struct record *field, struct stored
     cell_read(tree_cell(&at), &c);
     if (c.since >= entry_trim_since(e))
         read_own_record(s, &c, &found->own);
+    found->bytes = cell_bytes(&c);
+    found->begun = cell_sum(tree_cell(&at), s->forest.origins).oldest;
+    found->hidden_since = c.since;
     for (unsigned i = 0; c.counted && i < tally_count(c.value); i++) {
         uint64_t since = tally_share(c.value, i).since;
         if (since >= entry_trim_since(e))
             found->shares_since = stamp_greater(found->shares_since, since);
+        if (since < record_end(&found->own))
+            found->hidden_since = stamp_greater(found->hidden_since, since);
     }
 }
 
 /* --- reporting ----------------------------------------------------------------------------- */
 
-static void report_fields(const struct merge *m, uint64_t deadline_ms, bool none_left)
+/* Returns nothing if the key has expired before the field. */
+static struct unreported unreported_of(const struct merge *m, uint64_t deadline_ms, bool are_last)
 {
     struct expiry x;
-    struct record key = {.key = m->base.key,
-                         .expires_ms = deadline_ms,
-                         .database = m->base.database,
-                         .tombstone = none_left};
     merge_expiry(m, &x);
-    if (m->store->report_to != NULL && tree_holds_fields(&m->tree) &&
-        (x.expires_ms == 0 || x.expires_ms > deadline_ms))
-        changes_report(m->store->report_to, CHANGE_FIELDS_EXPIRED, &key);
+    bool counts = tree_holds_fields(&m->tree) && (x.expires_ms == 0 || x.expires_ms > deadline_ms);
+    return (struct unreported){.deadline_ms = counts ? deadline_ms : 0, .are_last = are_last};
 }
 
-static void report_unmarked(struct merge *m, uint64_t wall_ms)
+void due_report(struct store *s, const struct record *key, const struct unreported *u)
+{
+    if (s->report_to != NULL && u->deadline_ms != 0)
+        changes_report(s->report_to, CHANGE_FIELDS_EXPIRED,
+                       &(struct record){.key = key->key,
+                                        .expires_ms = u->deadline_ms,
+                                        .database = key->database,
+                                        .tombstone = u->are_last});
+}
+
+/* A tombstone that frees the field can come from a faster clock. */
+struct unreported due_before_field(const struct merge *m, const struct record *rec,
+                                   const struct deadline_cells *d)
+{
+    const struct tree *t = &m->tree;
+    uint64_t wall_ms = m->store->due.written_ms, deadline_ms = d->ms;
+    if (record_frees_field(rec) && rec->expires_ms == deadline_ms)
+        wall_ms = stamp_greater(wall_ms, deadline_ms);
+    if (d->count == 0 || deadline_ms > wall_ms || deadline_is_reported(t, d))
+        return (struct unreported){0};
+    return unreported_of(m, deadline_ms,
+                         deadlines_hide_all(t, wall_ms) &&
+                             deadlines_due(t, DEADLINES_ALL, wall_ms) == deadlines_marked(t) + 1);
+}
+
+struct unreported due_before_key(struct store *s, const struct record *rec, uint64_t wall_ms)
+{
+    struct merge m;
+    struct tree_place at;
+    struct entry *e = store_find_entry(s, rec->database, rec->key);
+    if (e == NULL || !entry_has_deadlines(e) || entry_trim(e) != NULL)
+        return (struct unreported){0};
+    merge_look(&m, s, e);
+    uint64_t deadline_ms = deadline_last_due(&m.tree, wall_ms, &at);
+    if (deadline_ms == 0 || deadline_is_marked(&at))
+        return (struct unreported){0};
+    struct unreported u = unreported_of(&m, deadline_ms, deadlines_hide_all(&m.tree, wall_ms));
+    u.since = cell_stamp(tree_cell(&at));
+    return u;
+}
+
+static void report_fields(const struct merge *m, uint64_t deadline_ms, bool are_last)
+{
+    struct unreported u = unreported_of(m, deadline_ms, are_last);
+    due_report(m->store, &m->base, &u);
+}
+
+void due_report_late(const struct merge *m, const struct deadline_cells *d)
+{
+    if (d->count > 0 && d->ms <= m->store->due.marked_ms && deadline_is_reported(&m->tree, d))
+        report_fields(m, d->ms, false);
+}
+
+/* One report stands for all fields, however many steps the marking takes. Returns true if it is done. */
+static bool mark_due(struct merge *m, uint64_t wall_ms, uint64_t *budget)
 {
     struct tree_place at;
-    uint64_t deadline_ms = deadline_last_due(&m->tree, wall_ms, &at);
-    if (deadline_ms == 0 || deadline_is_marked(&at))
-        return;
-    deadline_mark(m, &at);
-    report_fields(m, deadline_ms, deadlines_hide_all(&m->tree, wall_ms));
+    uint64_t rank = deadlines_marked(&m->tree),
+             due = deadlines_due(&m->tree, DEADLINES_ALL, wall_ms);
+    deadline_at(&m->tree, rank, &at);
+    for (; rank<due && * budget> 0; rank++, --*budget) {
+        deadline_mark(m, &at);
+        tree_next(&at);
+    }
+    if (rank == due)
+        report_fields(m, deadline_last_due(&m->tree, wall_ms, &at),
+                      deadlines_hide_all(&m->tree, wall_ms));
+    return rank >= due;
 }
 
-/* The tombstone can come from a faster clock. Then other fields with this deadline are still left to the sweep. */
-void due_report_freed(struct merge *m, uint64_t deadline_ms)
-{
-    if (deadline_ms <= m->store->swept_ms)
-        report_unmarked(m, m->store->swept_ms);
-    else
-        report_fields(m, deadline_ms,
-                      deadlines_hide_all(&m->tree, deadline_ms) &&
-                          deadlines_hidden(&m->tree, deadline_ms) == 1);
-}
-
-uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms)
+uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms, uint64_t *budget)
 {
     struct merge m;
     struct tree_place at;
     struct tree t = entry_tree(s, e);
+    bool is_done = true;
     if (entry_trim(e) != NULL)
         return wall_ms + 1;
     if (deadline_last_due(&t, wall_ms, &at) != 0 && !deadline_is_marked(&at)) {
         merge_begin_entry(&m, s, e);
-        report_unmarked(&m, wall_ms);
+        is_done = mark_due(&m, wall_ms, budget);
         merge_end(&m);
     }
-    return first_not_due(&t, wall_ms);
+    return is_done ? first_not_due(&t, wall_ms) : 0;
+}
+
+uint64_t store_swept_fields(const struct store *s)
+{
+    return s->due.swept;
 }
 
 /* --- the search for fields to free --------------------------------------------------------- */
@@ -173,7 +229,8 @@ static bool due_in_key(struct store *s, struct entry *e, uint64_t until_ms, stru
     struct tree t = entry_tree(s, e);
     struct tree_place at;
     struct cell field;
-    if (entry_trim(e) != NULL || deadline_at(&t, s->due.spared, &at) > until_ms) {
+    if (entry_trim(e) != NULL || deadline_at(&t, s->due.spared, &at) > until_ms ||
+        !deadline_is_marked(&at)) {
         store_note_deadline(s, s->due.cursor.partition, deadline_at(&t, 0, &at));
         return false;
     }

@@ -59,9 +59,13 @@ struct sum cell_sum_at(struct packed cell, uint64_t order, const uint64_t *origi
     if (cell_layout(cell.data[0])->counted)
         return sum_of_counted(cell, order, origins);
     cell_read(cell, &c);
-    if (!cell_is_record(c.kind))
-        return (struct sum){.count = 1, .newest = c.stamp, .oldest = c.stamp};
-    return cell_plain_sum(&c, order, origins);
+    if (cell_is_record(c.kind))
+        return cell_plain_sum(&c, order, origins);
+    bool weighs = c.kind == CELL_INDEX && c.origin != 0 && c.value.size > 0;
+    return (struct sum){.count = 1,
+                        .bytes = weighs ? get_u32(c.value.data) : 0,
+                        .newest = c.stamp,
+                        .oldest = c.stamp};
 }
 
 bool cell_outlives(const struct cell *c, uint64_t since)

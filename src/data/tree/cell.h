@@ -48,7 +48,7 @@ enum cell_form {
 #define CELL_AT_DEADLINE 29
 
 /* The kind of the cells that order fields by their deadlines. They share the place of the expiry, and are in the order
- * of their names. */
+ * of their names. If such a cell has an origin and a value, the value (4) is its `bytes` in the sums. */
 #define CELL_INDEX RECORD_KEY
 
 /* False if the cells of this kind only belong to a record. */

@@ -411,6 +411,23 @@ uint64_t tree_rank(const struct tree *t, const struct target *target)
     return tree_place_rank(&at);
 }
 
+uint64_t tree_bytes_before(const struct tree *t, uint64_t order)
+{
+    struct tree_place at;
+    uint64_t bytes = 0;
+    tree_find(t, &(struct target){.order = order, .only_order = true}, &at);
+    for (unsigned i = 0; i < at.height; i++) {
+        for (unsigned k = 0; k < at.above[i].index; k++)
+            bytes += sums(at.above[i].node)[k].bytes;
+    }
+    for (uint32_t offset = 0; at.page != NULL && offset < at.offset;) {
+        struct packed cell = page_cell(at.page, offset);
+        bytes += cell_sum_at(cell, 0, t->forest->origins).bytes;
+        offset += cell.size;
+    }
+    return bytes;
+}
+
 bool tree_find_old(const struct tree *t, uint64_t since, struct tree_place *at)
 {
     struct tree_node *n = t->root;

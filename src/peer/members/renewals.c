@@ -1,6 +1,7 @@
 /* Compares the life of an expired key with the times at which this node has last heard its members. */
 #include "renewals.h"
 
+#include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
@@ -14,13 +15,24 @@ static uint64_t last_contact(const struct replica *r, struct moment now, uint64_
     return stamp_of_wall(stamp_ms > ago_ms ? stamp_ms - ago_ms : 0);
 }
 
+/* Returns the least `since` of the records that have expired. */
+static uint64_t life_begun(struct store *s, const struct record *expired)
+{
+    struct stored_field field;
+    struct expiry x;
+    if (expired->kind == RECORD_FIELD) {
+        store_find_field(s, expired, &field);
+        return field.begun;
+    }
+    store_find_expiry(s, expired, &x);
+    uint64_t oldest = store_parts_oldest(s, expired);
+    return x.begun < oldest ? x.begun : oldest;
+}
+
 /* True if the key is old enough to have reached a member of which this node has heard nothing after `last`. */
 static bool may_have_reached(const struct replica *r, const struct record *key, uint64_t last)
 {
-    struct expiry x;
-    store_find_expiry(r->store, key, &x);
-    uint64_t oldest = store_parts_oldest(r->store, key);
-    uint64_t begun = x.begun < oldest ? x.begun : oldest;
+    uint64_t begun = life_begun(r->store, key);
     /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
     return begun <= last + stamp_of_wall(LINK_SILENCE_MS + LINK_AHEAD_MS + LINK_HEARTBEAT_MS +
                                          2 * r->config.max_clock_drift_ms);

@@ -32,11 +32,22 @@ static int write_freeing(struct replica *r, struct moment now, struct record *go
     return error;
 }
 
+/* An absent member may have written the field before its deadline. As with an expired key, such a write stays: the
+ * tombstone deletes only what this node has. */
+static uint64_t since_unconfirmed(struct store *s, const struct record *due)
+{
+    struct stored_field field;
+    store_find_field(s, due, &field);
+    return field.hidden_since + 1;
+}
+
 /* names: room for a copy, because the write moves the field. */
 static bool free_field(struct replica *r, struct moment now, const struct record *due,
-                       struct buffer *names)
+                       bool is_confirmed, struct buffer *names)
 {
     struct record gone = field_tombstone(due);
+    if (!is_confirmed)
+        gone.since = since_unconfirmed(r->store, due);
     buffer_truncate(names, 0);
     buffer_append(names, due->key);
     buffer_append(names, due->part);
@@ -47,23 +58,44 @@ static bool free_field(struct replica *r, struct moment now, const struct record
     return write_freeing(r, now, &gone) == 0;
 }
 
+/* Returns false if the field stays: by the verdict, or because memory has run out. */
+static bool judge_and_free(struct mesh *mesh, const struct record *due, const struct collection *c,
+                           struct buffer *names)
+{
+    struct replica *r = mesh->replica;
+    enum verdict verdict = verdict_of_field(mesh, due, c);
+    r->counts_expired = r->counts_expired || verdict == STAYS_AS_DATA;
+    if (verdict == STAYS || verdict == STAYS_AS_DATA)
+        return false;
+    uint64_t price = verdict == GOES_FOR_ROOM ? verdict_price(mesh, due) : 0;
+    if (!free_field(r, c->now, due, verdict == GOES, names))
+        return false;
+    mesh->pass.paid_bytes += price;
+    r->counters.expired_forced += verdict == GOES_FOR_ROOM;
+    return true;
+}
+
 bool expiry_free_fields(struct mesh *mesh, struct moment now)
 {
     struct replica *r = mesh->replica;
-    if (store_earliest_deadline(r->store) > mesh->sweep.goal_ms || r->joining || r->outbox.blocked)
+    if (store_earliest_deadline(r->store) > mesh->sweep.goal_ms || r->joining ||
+        r->outbox.blocked || !replica_take_store(r))
         return false;
     struct collection c = verdict_plan(mesh, now);
-    uint64_t until_ms = verdict_fields_until_ms(mesh, &c), budget = DUE_STEP_ENTRIES, spared = 0;
+    uint64_t until_ms = verdict_fields_until_ms(mesh, &c), budget = DUE_STEP_ENTRIES;
+    uint64_t freed = 0, spared = 0;
     struct record due;
     struct buffer names;
     buffer_init(&names, r->allocator);
+    until_ms = until_ms < mesh->sweep.goal_ms ? until_ms : mesh->sweep.goal_ms;
     while (store_next_due(r->store, until_ms, &budget, &due)) {
-        if (is_own_turn(r, &due, until_ms) && verdict_frees_field(mesh, &due, &c) &&
-            free_field(r, now, &due, &names))
-            continue;
-        store_spare_due(r->store);
-        spared++;
+        if (is_own_turn(r, &due, until_ms) && judge_and_free(mesh, &due, &c, &names)) {
+            freed++;
+        } else {
+            store_spare_due(r->store);
+            spared++;
+        }
     }
     buffer_close(&names);
-    return budget == 0 && spared < DUE_STEP_ENTRIES;
+    return budget == 0 && (freed > 0 || spared == 0);
 }

@@ -1,6 +1,7 @@
 /* Decides how far and how fast the sweep goes. */
 #include "kv/peer/expiry.h"
 
+#include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
 #include "kv/peer/clocks.h"
 #include "kv/peer/mesh.h"
@@ -8,7 +9,7 @@
 /* Entries that a step checks, so that clients do not wait long. */
 #define STEP_ENTRIES 400U
 
-/* A step has found many keys if it has ended so many. */
+/* A step has found many keys if it has ended so many keys and fields. */
 #define MANY_KEYS (STEP_ENTRIES / 32)
 
 /* Steps of one expiry_make_room(). */
@@ -40,12 +41,12 @@ static uint64_t goal_ms(struct mesh *mesh, struct moment now)
 bool expiry_sweep(struct mesh *mesh, struct moment now)
 {
     struct replica *r = mesh->replica;
-    uint64_t live = store_live_count(r->store);
+    uint64_t live = store_live_count(r->store), fields = store_swept_fields(r->store);
     mesh->sweep.goal_ms = goal_ms(mesh, now);
     bool more = store_expire(r->store, mesh->sweep.goal_ms, STEP_ENTRIES);
     uint64_t ended = live - store_live_count(r->store);
     r->counters.expired += ended;
-    mesh->sweep.finds_many = more && ended >= MANY_KEYS;
+    mesh->sweep.finds_many = more && ended + store_swept_fields(r->store) - fields >= MANY_KEYS;
     return more;
 }
 
@@ -53,7 +54,7 @@ bool expiry_make_room(struct mesh *mesh, struct moment now)
 {
     struct replica *r = mesh->replica;
     if (!is_short(r) || r->loading || r->request.open || replica_is_paused(r) ||
-        !store_has_expiring(r->store))
+        (!store_has_expiring(r->store) && store_earliest_deadline(r->store) > now.wall_ms))
         return false;
     if (!mesh->sweep.finds_many && goal_ms(mesh, now) <= mesh->sweep.goal_ms + NODE_TICK_MS)
         return false;

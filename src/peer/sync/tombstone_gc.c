@@ -2,8 +2,10 @@
 #include "kv/peer/tombstone_gc.h"
 
 #include "kv/base/check.h"
+#include "kv/data/deadlines.h"
 #include "kv/data/headroom.h"
 #include "kv/data/replica.h"
+#include "kv/peer/expiry.h"
 #include "kv/peer/mesh.h"
 #include "orphans.h"
 #include "verdict.h"
@@ -191,7 +193,9 @@ bool tombstone_gc(struct mesh *mesh, struct moment now)
 
 uint64_t tombstone_gc_made(const struct mesh *mesh)
 {
-    return store_tombstone_count(mesh->replica->store) + mesh->replica->counters.tombstones_dropped;
+    const struct replica *r = mesh->replica;
+    return store_tombstone_count(r->store) + r->counters.tombstones_dropped +
+           store_swept_fields(r->store);
 }
 
 void tombstone_gc_hurry(struct mesh *mesh, struct moment now)
@@ -210,8 +214,8 @@ void tombstone_gc_hurry(struct mesh *mesh, struct moment now)
     if (r->loading || replica_is_paused(r))
         return;
     for (uint64_t seen = GC_ENTRIES; verdict_is_over_limit(mesh); seen += GC_ENTRIES) {
-        bool finds = tombstone_gc(mesh, now);
-        mesh->pass.hurries = finds && verdict_is_over_limit(mesh);
+        bool finds = tombstone_gc(mesh, now), frees = expiry_free_fields(mesh, now);
+        mesh->pass.hurries = (finds || frees) && verdict_is_over_limit(mesh);
         /* Twice as many as have come, to make up for the turns in which none could go. */
         if (r->counters.tombstones_dropped - dropped >= 2 * fresh ||
             (!finds && seen >= HURRY_ENTRIES * fresh))

@@ -3,6 +3,7 @@
 
 #include "../members/renewals.h"
 #include "kv/base/check.h"
+#include "kv/data/deadlines.h"
 #include "kv/data/headroom.h"
 #include "kv/data/replica.h"
 #include "kv/data/walk.h"
@@ -71,11 +72,18 @@ static bool confirmed_by_all(const struct mesh *mesh, const struct record *tombs
     return true;
 }
 
+/* A tombstone of its own frees a due field, so no delta or snapshot has to meet the field. */
+static bool is_due_field(const struct record *rec)
+{
+    return !rec->tombstone;
+}
+
 /* Returns true if a delta being served still needs the tombstone: see tombstone_gc.h. */
 static bool is_promised(const struct mesh *mesh, uint32_t partition, const struct record *rec)
 {
     list_for_each (item, &mesh->links) {
-        if (delta_out_promises(container_of(item, struct link, all), partition, rec))
+        if (!is_due_field(rec) &&
+            delta_out_promises(container_of(item, struct link, all), partition, rec))
             return true;
     }
     return false;
@@ -86,7 +94,7 @@ static bool is_awaited(const struct mesh *mesh, const struct record *rec)
 {
     list_for_each (item, &mesh->replica->walks) {
         const struct walk *w = container_of(item, struct walk, all);
-        if (walk_awaits(w, mesh->pass.partition, rec->stamp))
+        if (!is_due_field(rec) && walk_awaits(w, mesh->pass.partition, rec->stamp))
             return true;
     }
     return false;
@@ -119,7 +127,11 @@ bool verdict_is_over_limit(const struct mesh *mesh)
 
 uint64_t verdict_price(const struct mesh *mesh, const struct record *expired)
 {
-    return store_key_bytes(mesh->replica->store, expired) / BYTES_PER_REQUESTED;
+    struct stored_field field;
+    if (!is_due_field(expired))
+        return store_key_bytes(mesh->replica->store, expired) / BYTES_PER_REQUESTED;
+    store_find_field(mesh->replica->store, expired, &field);
+    return field.bytes / BYTES_PER_REQUESTED;
 }
 
 /* Returns true if the members that are linked would have confirmed the expiry by now. */
@@ -151,7 +163,8 @@ static bool is_due_unconfirmed(const struct mesh *mesh, const struct record *exp
 {
     struct store *store = mesh->replica->store;
     return exceeds_limit(mesh, store_tombstone_bytes(store)) ||
-           (is_overdue(expired, c) && store_parts_newest(store, expired) >= record_end(expired));
+           (!is_due_field(expired) && is_overdue(expired, c) &&
+            store_parts_newest(store, expired) >= record_end(expired));
 }
 
 enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
@@ -237,34 +250,25 @@ struct collection verdict_plan(struct mesh *mesh, struct moment now)
 
 /* --- due fields ---------------------------------------------------------------------------- */
 
-/* A member renews a field by its clock, but its stamps follow the fastest clock. */
-uint64_t verdict_fields_until_ms(const struct mesh *mesh, const struct collection *c)
+/* No other node can renew a field. But in a node's first seconds, others may be about to link. */
+static bool is_alone(const struct mesh *mesh, const struct collection *c)
 {
     const struct replica *r = mesh->replica;
-    uint64_t heard = mesh_unsettled_stamp(mesh) - 1;
-    if (c->confirmed == 0 || !c->runs_are_known)
-        return 0;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && vector_get(&m->agreed, m->origin) < heard)
-            heard = vector_get(&m->agreed, m->origin);
-    }
-    uint64_t ahead_ms = r->clock.lead_ms + r->config.max_clock_drift_ms;
-    uint64_t ms = stamp_wall_ms(heard) > ahead_ms ? stamp_wall_ms(heard) - ahead_ms : 0;
-    /* A node without members waits only in its first seconds, in which others may be about to link. */
-    if (c->now.mono_ms - r->started.mono_ms < r->config.max_clock_drift_ms)
-        return 0;
-    return ms < mesh->sweep.goal_ms ? ms : mesh->sweep.goal_ms;
+    return mesh->members.count == 0 && c->confirmed != 0 &&
+           c->now.mono_ms - r->started.mono_ms >= r->config.max_clock_drift_ms &&
+           mesh_unsettled_stamp(mesh) >
+               stamp_of_wall(c->now.wall_ms + r->config.max_clock_drift_ms);
 }
 
-/* A member that lacks the record may still write with a `since` that the tombstone would beat. */
-bool verdict_frees_field(const struct mesh *mesh, const struct record *due,
-                         const struct collection *c)
+uint64_t verdict_fields_until_ms(const struct mesh *mesh, const struct collection *c)
 {
-    bool is_stranded = record_ended(due) < c->stranded &&
-                       !vector_covers(&mesh->replica->vector, due->origin, due->stamp);
-    return (confirmed_by_all(mesh, due) || is_stranded) &&
-           renewals_unheard(mesh, c->now, due) == RENEWAL_NONE;
+    return is_alone(mesh, c) ? c->now.wall_ms : stamp_wall_ms(c->old);
+}
+
+enum verdict verdict_of_field(const struct mesh *mesh, const struct record *due,
+                              const struct collection *c)
+{
+    return is_alone(mesh, c) && confirmed_by_all(mesh, due) ? GOES : verdict_of(mesh, due, c);
 }
 
 /* --- expiries of empty keys ---------------------------------------------------------------- */

@@ -30,10 +30,11 @@ enum verdict verdict_of(const struct mesh *mesh, const struct record *rec,
 bool verdict_clears_left_over(const struct mesh *mesh, const struct record *rec,
                               struct collection *c);
 
-/* Returns the last deadline that a field can have if it may be freed now. verdict_frees_field() judges each of them. */
+/* Returns the last deadline that a field can have if it may be freed now. verdict_of_field() judges each of them, like
+ * an expired key. */
 uint64_t verdict_fields_until_ms(const struct mesh *mesh, const struct collection *c);
-bool verdict_frees_field(const struct mesh *mesh, const struct record *due,
-                         const struct collection *c);
+enum verdict verdict_of_field(const struct mesh *mesh, const struct record *due,
+                              const struct collection *c);
 
 /* True if a tombstone that a comparison has just merged goes at once. */
 bool verdict_drops_compared(const struct mesh *mesh, const struct record *rec);
@@ -41,7 +42,7 @@ bool verdict_drops_compared(const struct mesh *mesh, const struct record *rec);
 /* True if the tombstones take more than --tombstone-memory. */
 bool verdict_is_over_limit(const struct mesh *mesh);
 
-/* Returns the part of the clients' writes for which dropping the key makes room. */
+/* Returns the part of the clients' writes for which dropping the key or field makes room. */
 uint64_t verdict_price(const struct mesh *mesh, const struct record *expired);
 
 #endif
