@@ -2,8 +2,10 @@
 #include "kv/db/fields.h"
 
 #include "elements_inside.h"
+#include "kv/client/clients.h"
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
+#include "kv/peer/versions.h"
 
 static struct record field_record(const struct db_elements *e, struct bytes name)
 {
@@ -34,44 +36,62 @@ bool db_field_uncover(struct db_elements *e, struct bytes name)
     rec.since = stamp_greater(field.own.since, field.shares_since);
     /* An increment from just before the expiry would return, too, if another node has replaced the expiry. */
     rec.share = replica_share(e->call->replica);
-    if (field.own.expires_ms <= e->call->now.wall_ms &&
+    if (field.deadline.expires_ms <= e->call->now.wall_ms &&
         store_find_share(e->call->replica->store, &rec, &(struct record){0}))
         rec.since = STAMP_MAX;
     return elements_have_memory(
         e, replica_life_arrives(e->call->replica, e->call->now, &rec, NULL) == 0);
 }
 
-/* A share that has begun without the deadline could outlive a delete of the field's record, and would never expire.
- * So the node replaces the shares by their sum. */
-static bool must_write_sum(const struct command_call *call, const struct stored_field *field)
+/* Returns the `since` for a counter's deadline, or 0 if the field's own record can take the deadline. A delete must not
+ * remove the deadline and leave a share, which would never expire. */
+static uint64_t since_of_counter(const struct command_call *call, const struct stored_field *field)
 {
     struct record share = field->own, mine;
-    if (field->shares_since == 0)
-        return false;
-    if (field->own.expires_ms <= call->now.wall_ms)
-        return true;
+    if (field->deadline.expires_ms <= call->now.wall_ms)
+        return field->shares_since;
     share.share = replica_share(call->replica);
-    return store_find_share(call->replica->store, &share, &mine) && mine.since > field->own.since;
+    if (store_find_share(call->replica->store, &share, &mine) && mine.since > field->deadline.since)
+        return mine.since;
+    return record_is_deadline_share(&field->deadline) ? field->deadline.since : 0;
+}
+
+/* value: may be in the store. */
+static bool write_own_record(struct db_elements *e, struct record *rec, struct bytes value)
+{
+    struct buffer copy;
+    buffer_init(&copy, db_allocator(e->call));
+    buffer_append(&copy, value);
+    rec->value = buffer_bytes(&copy);
+    bool done = elements_have_memory(e, !buffer_failed(&copy)) && elements_write_record(e, rec);
+    buffer_close(&copy);
+    return done;
 }
 
 bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_ms)
 {
-    struct record rec = field_record(e, name);
+    struct command_call *call = e->call;
+    struct record rec = field_record(e, name), share = rec;
     struct stored_field field;
     struct db_element shown;
-    struct buffer value;
+    uint8_t deadline[RECORD_SHARE_BYTES];
     if (!db_elements_get(e, name, &shown))
         return elements_have_memory(e, !e->inside.failed);
-    store_find_field(e->call->replica->store, &rec, &field);
-    bool sums = must_write_sum(e->call, &field);
-    buffer_init(&value, db_allocator(e->call));
-    buffer_append(&value, sums ? shown.value : field.own.value);
-    rec.value = buffer_bytes(&value);
-    rec.since = sums ? 0 : field.own.since;
+    store_find_field(call->replica->store, &rec, &field);
     rec.expires_ms = expires_ms != 0 ? expires_ms : RECORD_FIELD_NEVER;
-    bool done = elements_have_memory(e, !buffer_failed(&value)) && elements_write_record(e, &rec);
-    buffer_close(&value);
-    return done;
+    share.share = RECORD_DEADLINE_SHARE;
+    share.since = since_of_counter(call, &field);
+    if (share.since == 0) {
+        rec.since = field.own.since;
+        return write_own_record(e, &rec, field.own.value);
+    }
+    /* Nodes of 0.4.0 know no such share. The sum replaces all shares, also those that have not arrived. */
+    if (!versions_allow(call->clients->mesh, record_format(&share), NULL, 0))
+        return write_own_record(e, &rec, shown.value);
+    put_u64(deadline, rec.expires_ms);
+    share.value = bytes_of(deadline, sizeof deadline);
+    return elements_have_memory(e, replica_end_due_field(call->replica, call->now, &rec) == 0) &&
+           elements_write_record(e, &share);
 }
 
 bool db_field_remove_due(struct db_elements *e, struct bytes name)
@@ -81,7 +101,7 @@ bool db_field_remove_due(struct db_elements *e, struct bytes name)
     if (elements_parts(e)->due_ms == 0 || !e->call->replica->has_peers)
         return true;
     store_find_field(e->call->replica->store, &rec, &field);
-    if (!record_expired(&field.own, e->call->now.wall_ms))
+    if (!record_expired(&field.deadline, e->call->now.wall_ms))
         return true;
     e->call->replica->request.deletes_due = true;
     bool done = elements_erase(e, RECORD_FIELD, name);

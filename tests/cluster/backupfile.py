@@ -12,6 +12,7 @@ VECTOR_MARK, END_MARK, SHIFT_MARK, STOP_MARK, CHANGES_MARK = 1, 2, 3, 4, 5
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
 COUNT, FIELD, MEMBER, ITEM, SCORE, EXPIRY, SHARE = 1, 2, 3, 4, 5, 6, 128
 HEADER_BYTES, MARK_FLAGS = 64, 0x80
+DEADLINE_SHARE = 2
 
 
 class Damaged(ValueError):
@@ -106,7 +107,7 @@ class File:
         require(len(data) >= HEADER_BYTES and data[:8] == b"SIMPLEKV", "magic")
         version, self.kind, self.number, self.position, self.created_ms, self.origin = \
             struct.unpack_from("<IIQQQQ", data, 8)
-        require(version in (1, 2, 3, 4, 5, 6) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
+        require(version in (1, 2, 3, 4, 5, 6, 7) and self.kind in (SEGMENT, SNAPSHOT, BACKUP), "version, kind")
         self.share_run = struct.unpack_from("<Q", data, 48)[0]
         require((self.share_run != 0) == (self.kind == SEGMENT and version >= 3), "share_run")
         self.flags = struct.unpack_from("<I", data, 56)[0]
@@ -147,6 +148,8 @@ class File:
             if record.tombstone or record.since < ends or kind == EXPIRY:
                 continue
             kind = 0 if kind == COUNT else kind
+            if share == DEADLINE_SHARE:
+                continue
             if share:
                 shares.setdefault((key, kind, name), []).append(int.from_bytes(record.value, "little"))
             else:

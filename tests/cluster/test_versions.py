@@ -106,7 +106,7 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
     (data / "members").write_bytes(line + b"checksum=%08x\n" % checksum(line))
     node = kv.node(data_dir=data, join_timeout="100ms")
     Cluster([node, other.start()]).wait_linked()
-    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 6\n"), 10, "the format is noted")
+    eventually(lambda: (data / "members").read_bytes().startswith(line[:-1] + b" 7\n"), 10, "the format is noted")
 
 
 later_formats = pytest.mark.parametrize("files, read", [

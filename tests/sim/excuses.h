@@ -50,8 +50,6 @@
     X(WRITER_GONE, "writer gone")                                                                  \
     /* A client has created the key on a node that lacked a write of its earlier life. */          \
     X(UNAWARE, "writer unaware")                                                                   \
-    /* The limits of fields that expire. This command gives a counter its first deadline. */       \
-    X(SUM, "sum written")                                                                          \
     /* This write is under the key's expiry, and its node knows no deadline of the field. */       \
     X(BLIND, "deadline unknown")                                                                   \
     /* A deadline has arrived between this increment and its HEXPIRE NX. */                        \

@@ -12,15 +12,12 @@
 /* Letters of enum hash_verb: the first commands, and those that are drawn afterwards. */
 static const struct {
     const char *first, *drawn;
-} VERBS[SCENARIOS] = {[SCENARIO_IN_TURN] = {"", "sxxeenpdiiDEE"},
-                      [SCENARIO_ONE_WRITER] = {"", "sxxeenpdiiDEE"},
-                      [SCENARIO_MIXED] = {"", "sxxeenpdiiDEE"},
-                      [SCENARIO_SESSION] = {"", "sxepE"},
-                      [SCENARIO_COUNTER] = {"x", "iiep"},
-                      [SCENARIO_LIMITER] = {"", "iiiiiidDEx"},
-                      [SCENARIO_SPLIT_LIMITER] = {"", "iiiiiidDEx"},
-                      [SCENARIO_CACHE] = {"", "sxxEE"},
-                      [SCENARIO_TOKENS] = {"sE", "sxegg"}};
+} VERBS[SCENARIOS] = {
+    [SCENARIO_IN_TURN] = {"", "sxxeenpdiiDEE"}, [SCENARIO_ONE_WRITER] = {"", "sxxeenpdiiDEE"},
+    [SCENARIO_MIXED] = {"", "sxxeenpdiiDEE"},   [SCENARIO_SESSION] = {"", "sxepE"},
+    [SCENARIO_COUNTER] = {"x", "iiep"},         [SCENARIO_NEW_COUNTER] = {"", "iiinnep"},
+    [SCENARIO_LIMITER] = {"", "iiiiiidDEx"},    [SCENARIO_SPLIT_LIMITER] = {"", "iiiiiidDEx"},
+    [SCENARIO_CACHE] = {"", "sxxEE"},           [SCENARIO_TOKENS] = {"sE", "sxegg"}};
 
 static unsigned draw(struct sim *s, unsigned bound)
 {
@@ -53,7 +50,7 @@ static struct hash_command draw_command(struct sim *s, const struct used_hash *h
     c.verb = (h->unused >> place & 1) != 0 ? VERB_HGET : (enum hash_verb)drawn[place];
     if (h->scenario == SCENARIO_TOKENS) {
         c.deadline_ms = now_ms + h->tempo_ms * LIVES[0];
-    } else if (h->scenario != SCENARIO_COUNTER) {
+    } else if (!fields_is_counter(h)) {
         c.field = draw(s, 4) == 0;
         c.deadline_ms = now_ms + h->tempo_ms * LIVES[draw(s, 3)];
     }

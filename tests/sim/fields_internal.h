@@ -19,6 +19,7 @@ enum scenario {
     SCENARIO_MIXED,
     SCENARIO_SESSION,
     SCENARIO_COUNTER, /* its deadline is renewed, and never comes */
+    SCENARIO_NEW_COUNTER, /* the same, but each node may begin it, and give it its first deadline */
     SCENARIO_LIMITER, /* HINCRBY and HEXPIRE, with nothing in between */
     SCENARIO_SPLIT_LIMITER, /* records can arrive between the two */
     SCENARIO_CACHE,
@@ -70,6 +71,11 @@ static inline struct used_hash *fields_at(const struct sim *s, unsigned number)
 static inline bool fields_covers(const struct sim_node *n, const struct hash_record *x)
 {
     return n->node != NULL && vector_covers(&n->node->replica.vector, x->origin, x->stamp);
+}
+
+static inline bool fields_is_counter(const struct used_hash *h)
+{
+    return h->scenario == SCENARIO_COUNTER || h->scenario == SCENARIO_NEW_COUNTER;
 }
 
 static inline bool fields_is_limiter(const struct used_hash *h)

@@ -96,6 +96,9 @@ static struct used_hash *observe(struct sim *s, struct sim_node *n, const struct
     else
         hash_merge(&h->unfreed, x);
     hash_merge(&h->whole, x);
+    /* A counter that begins after a deadline deletes the expired life, whether that was freed or not. */
+    if (hash_deadline(&h->whole, x.field)->share != 0 && !h->whole.fields[x.field].lives)
+        hash_merge(&h->unfreed, h->whole.fields[x.field]);
     CHECK(h->write_count < FIELDS_WRITES_MAX);
     h->writes[h->write_count++] = (struct field_write){.record = x, .of_client = of_client};
     return h;

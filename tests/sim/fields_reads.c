@@ -28,8 +28,11 @@ static bool ask_view(struct sim *s, struct sim_node *n, const char *key, struct 
         return false;
     *view = (struct hash_view){0};
     uint64_t unlisted = 0;
-    for (unsigned f = 0; f < HASH_FIELDS; f++)
+    for (unsigned f = 0; f < HASH_FIELDS; f++) {
+        bool is_zero = *at == '0';
         unlisted += view->values[f] = take_number(&at);
+        view->values[f] |= is_zero ? HASH_ZERO : 0;
+    }
     for (unsigned f = 0; f < HASH_FIELDS; f++)
         view->deadlines_ms[f] = take_number(&at);
     uint64_t count = take_number(&at), exists = take_number(&at);
@@ -95,7 +98,8 @@ bool fields_are_freed(struct sim *s)
     for (unsigned i = fields_count(s); i-- > 0;) {
         for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != NULL; n++) {
             hash_load(&mine, n->node->replica.store, FIELDS_DATABASE, fields_at(s, i)->name);
-            for (const struct hash_record *x = mine.fields; x < mine.fields + HASH_FIELDS; x++) {
+            for (unsigned f = 0; f < HASH_FIELDS; f++) {
+                const struct hash_record *x = hash_deadline(&mine, f);
                 if (hash_is_due(x, sim_now(s, n).wall_ms + SOON_MS) && fields_covers(n, x))
                     return false;
             }

@@ -9,7 +9,7 @@
 struct attempt {
     struct hash_command c;
     struct hash_records mine; /* on its node */
-    uint64_t now_ms, share, drift_ms; /* of its node */
+    uint64_t now_ms, drift_ms; /* of its node */
     uint64_t stored; /* in the field, on all nodes together */
     unsigned first; /* the place of its first record among the writes of the hash */
 };
@@ -48,23 +48,11 @@ static void put_command(struct buffer *to, const char *key, const struct hash_co
     buffer_append(to, bytes_of("", 1));
 }
 
-/* True if the command gives a counter its first deadline, or if the node's share began after the field. */
-static bool writes_sum(const struct attempt *a)
-{
-    const struct hash_record *own = &a->mine.fields[a->c.field];
-    bool renews = own->lives && own->expires_ms > a->now_ms;
-    for (unsigned i = 0; i < a->mine.share_count; i++) {
-        const struct hash_record *x = &a->mine.shares[i];
-        if (x->field == a->c.field && (!renews || (x->share == a->share && x->since > own->since)))
-            return true;
-    }
-    return false;
-}
-
 static void check_renewal(struct sim *s, struct used_hash *h, const struct attempt *a,
                           uint64_t stored)
 {
-    unsigned limit = writes_sum(a) ? EXCUSE_BIT(SUM) : 0;
+    const struct hash_record *deadline = hash_deadline(&a->mine, a->c.field);
+    unsigned limit = 0;
     for (const struct field_write *w = h->writes; w < h->writes + a->first; w++) {
         if (w->is_blind && w->record.field == a->c.field &&
             w->record.since == a->mine.fields[a->c.field].since)
@@ -72,8 +60,8 @@ static void check_renewal(struct sim *s, struct used_hash *h, const struct attem
     }
     h->deleted &= limit != 0 ? ~stored : UINT64_MAX;
     h->writes[h->write_count - 1].persists = a->c.verb == VERB_HPERSIST;
-    if (hash_is_due(&a->mine.expiry, a->now_ms)) /* it has deleted the expired life */
-        return;
+    if (hash_is_due(&a->mine.expiry, a->now_ms) || hash_is_due(deadline, a->now_ms))
+        return; /* it has deleted the expired life */
     if (!excused(s, CHECK_RENEWAL, h->excuses | limit) && stored != a->stored)
         sim_fail(s, 43, "a renewal changes a field of %s from %" PRIx64 " to %" PRIx64, h->name,
                  a->stored, stored);
@@ -82,7 +70,7 @@ static void check_renewal(struct sim *s, struct used_hash *h, const struct attem
 static void check_last_wins(struct sim *s, struct used_hash *h, const struct attempt *a,
                             uint64_t stored)
 {
-    const struct hash_record *own = &a->mine.fields[a->c.field];
+    const struct hash_record *own = hash_deadline(&a->mine, a->c.field);
     bool is_blind =
         a->c.verb != VERB_HSETEX && own->expires_ms == 0 && a->mine.expiry.expires_ms > a->now_ms;
     uint64_t stamp = stamp_of_wall(a->now_ms), newest = 0;
@@ -106,7 +94,7 @@ static void check_new_life(struct sim *s, const struct used_hash *h, const struc
         const struct hash_record *x = &h->whole.shares[i];
         if (x->field == a->c.field && x->value != 0 &&
             h->command_ms[__builtin_ctzll(x->value) / 2] + a->drift_ms <
-                a->mine.fields[x->field].expires_ms)
+                hash_deadline(&a->mine, x->field)->expires_ms)
             sim_fail(s, 43, "the expired increments %" PRIx64 " of %s are back", x->value, h->name);
     }
 }
@@ -126,13 +114,14 @@ static void check_effect(struct sim *s, struct used_hash *h, const struct attemp
     h->counted += verb == VERB_HINCRBY || verb == VERB_HSETEX ? a->c.value : 0;
     if (excused(s, CHECK_FIELD_SUM, h->excuses))
         return;
-    if (verb == VERB_HINCRBY && key_lives && hash_is_due(&a->mine.fields[a->c.field], a->now_ms))
+    if (verb == VERB_HINCRBY && key_lives &&
+        hash_is_due(hash_deadline(&a->mine, a->c.field), a->now_ms))
         check_new_life(s, h, a);
     if ((stored & FIELDS_TWICE) != 0)
         sim_fail(s, 43, "an increment of %s counts twice in %" PRIx64, h->name, stored);
     if ((stored & h->deleted) != 0)
         sim_fail(s, 43, "the older value %" PRIx64 " of %s is back", stored & h->deleted, h->name);
-    if (h->scenario == SCENARIO_COUNTER && stored != h->counted)
+    if (fields_is_counter(h) && stored != h->counted)
         sim_fail(s, 43, "%s has lost the increments %" PRIx64, h->name, h->counted - stored);
 }
 
@@ -140,10 +129,8 @@ bool fields_run(struct sim *s, struct sim_node *n, struct used_hash *h,
                 const struct hash_command *c)
 {
     struct replica *r = &n->node->replica;
-    struct attempt a = {.c = *c,
-                        .now_ms = sim_now(s, n).wall_ms,
-                        .share = r->share,
-                        .drift_ms = n->config.max_clock_drift_ms};
+    struct attempt a = {
+        .c = *c, .now_ms = sim_now(s, n).wall_ms, .drift_ms = n->config.max_clock_drift_ms};
     struct buffer line;
     fields_observe(s, n, false);
     hash_load(&a.mine, r->store, FIELDS_DATABASE, h->name);

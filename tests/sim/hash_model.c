@@ -20,7 +20,9 @@ struct hash_record hash_record_of(const struct record *rec)
         return x;
     x.field = (uint8_t)(rec->part.data[0] - '0');
     CHECK(x.field < HASH_FIELDS);
-    if (x.lives && x.share != 0)
+    if (x.lives && x.share == RECORD_DEADLINE_SHARE)
+        x.expires_ms = get_u64(rec->value.data);
+    else if (x.lives && x.share != 0)
         x.value = get_u64(rec->value.data);
     else if (x.lives)
         CHECK(bytes_parse_u64(rec->value, &x.value));
@@ -90,6 +92,15 @@ uint64_t hash_stored(const struct hash_records *h, unsigned field, uint64_t sinc
     return sum;
 }
 
+const struct hash_record *hash_deadline(const struct hash_records *h, unsigned field)
+{
+    for (unsigned i = 0; i < h->share_count; i++) {
+        if (h->shares[i].field == field && h->shares[i].expires_ms != 0)
+            return &h->shares[i];
+    }
+    return &h->fields[field];
+}
+
 static uint64_t hides_below(const struct hash_record *x, uint64_t now_ms)
 {
     return hash_is_due(x, now_ms) ? expiry_end(x->expires_ms, x->stamp) : 0;
@@ -99,9 +110,11 @@ struct hash_view hash_shown(const struct hash_records *h, uint64_t now_ms)
 {
     struct hash_view view = {0};
     for (unsigned f = 0; f < HASH_FIELDS; f++) {
-        const struct hash_record *own = &h->fields[f];
+        const struct hash_record *own = hash_deadline(h, f);
         uint64_t since = stamp_greater(hides_below(own, now_ms), hides_below(&h->expiry, now_ms));
         view.values[f] = hash_stored(h, f, since);
+        if (view.values[f] == 0 && own->share != 0 && own->since >= since)
+            view.values[f] = HASH_ZERO;
         if (own->lives && own->since >= since && own->expires_ms != RECORD_FIELD_NEVER)
             view.deadlines_ms[f] = own->expires_ms;
     }

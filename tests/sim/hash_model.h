@@ -8,6 +8,9 @@
 #define HASH_FIELDS     2u
 #define HASH_SHARES_MAX 32u
 
+/* In a view: the field shows 0, because only the deadline of its counter has arrived. */
+#define HASH_ZERO (UINT64_C(1) << 62)
+
 /* What clients see. 0 = there is no such field, or no deadline. */
 struct hash_view {
     uint64_t values[HASH_FIELDS], deadlines_ms[HASH_FIELDS];
@@ -38,6 +41,9 @@ static inline bool hash_is_due(const struct hash_record *x, uint64_t now_ms)
 {
     return x->lives && x->expires_ms != 0 && x->expires_ms <= now_ms;
 }
+
+/* Returns the record whose deadline counts for the field. */
+const struct hash_record *hash_deadline(const struct hash_records *h, unsigned field);
 
 /* Returns the sum of the field's records that began at `since` or later. */
 uint64_t hash_stored(const struct hash_records *h, unsigned field, uint64_t since);

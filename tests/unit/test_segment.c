@@ -87,7 +87,7 @@ static int64_t decode_prefix(struct bytes bytes, size_t size)
 TEST(segment_header_has_the_bytes_as_drawn)
 {
     uint8_t at[SEGMENT_HEADER_BYTES];
-    static const uint8_t EXPECTED[60] = {'S',  'I',  'M',  'P',  'L',  'E',  'K',  'V',  6,    0,
+    static const uint8_t EXPECTED[60] = {'S',  'I',  'M',  'P',  'L',  'E',  'K',  'V',  7,    0,
                                          0,    0,    1,    0,    0,    0,    7,    0,    0,    0,
                                          0,    0,    0,    0,    0x88, 0x77, 0x66, 0x55, 0x44, 0x33,
                                          0x22, 0x11, 0x00, 0x68, 0xe5, 0xcf, 0x8b, 0x01, 0,    0,

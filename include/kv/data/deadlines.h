@@ -1,23 +1,28 @@
 /* The deadlines of hash fields, in the store. docs/internals/replication.md ("Deadlines of fields") has the rules.
  *
- * A deadline is the expires_ms of the field's own record. From then on, the field is *due*: the record is hidden, with
- * the shares that began before record_end(). They stay in the store until a tombstone *frees* them. Once the sweep has
- * reported a field, its memory counts like that of an expired key. */
+ * A deadline is the expires_ms of the field's own record. But a new own record would delete the shares of a counter. So a
+ * counter can have its deadline in a share, RECORD_DEADLINE_SHARE, which then counts instead.
+ *
+ * From the deadline on, the field is *due*: its records that began before record_end() are hidden. They stay in the store
+ * until a tombstone *frees* them. Once the sweep has reported a field, its memory counts like that of an expired key. */
 #ifndef KV_DATA_DEADLINES_H
 #define KV_DATA_DEADLINES_H
 
+#include "kv/base/moment.h"
 #include "kv/data/store.h"
 
 /* What the store has of a field, hidden or not. Valid until the store changes. */
 struct stored_field {
     struct record own; /* stamp 0 = it has no living record of its own */
+    struct record
+        deadline; /* the record that counts, with expires_ms and without a value; stamp 0 = none */
     uint64_t shares_since; /* the greatest `since` of its shares; 0 = it has none */
     uint64_t begun; /* the least `since` of its records */
     uint64_t hidden_since; /* the greatest `since` of the records that its deadline hides */
     uint64_t bytes; /* of memory */
 };
 
-/* field: only its key, database and part are used. found->own borrows them. */
+/* field: only its key, database and part are used. The records in *found borrow them. */
 void store_find_field(struct store *s, const struct record *field, struct stored_field *found);
 
 /* Returns false if no field of the key has a deadline. key, here and below: only its key and database are used. */
@@ -31,6 +36,20 @@ bool store_cursor_is_due(const struct store_cursor *c, uint64_t wall_ms);
 
 /* Returns the key's first deadline after wall_ms; UINT64_MAX = there is none. */
 uint64_t store_next_deadline(struct store *s, const struct record *key, uint64_t wall_ms);
+
+/* --- writes: replica_parts.c --- */
+
+struct replica;
+struct vector;
+
+/* Writes the tombstone of a field that is due. Otherwise it would hide an increment, or come back with a new deadline.
+ * of: a record of the field. Returns 0, -ENOMEM or -ENOSPC, like the next one. */
+int replica_end_due_field(struct replica *r, struct moment now, const struct record *of);
+
+/* Call it before a peer's RECORD_DEADLINE_SHARE is merged. Like replica_life_arrives(), it deletes an earlier life, which the new
+ * deadline would bring back. */
+int replica_deadline_arrives(struct replica *r, struct moment now, const struct record *rec,
+                             const struct vector *delta);
 
 /* --- freeing --- */
 

@@ -25,7 +25,7 @@
  *          1      4  part_bytes, at most RECORD_PART_BYTES_MAX
  *         (5      8  share, only with 128)
  *          …         name of the part, value of the part; for a share a sum of 8 bytes: an integer, or for a score
- *                    a double
+ *                    a double. In the share RECORD_DEADLINE_SHARE of a field, it is a deadline
  */
 #ifndef KV_DATA_RECORD_H
 #define KV_DATA_RECORD_H
@@ -56,6 +56,9 @@
 /* The expires_ms of a field whose deadline was removed. */
 #define RECORD_FIELD_NEVER ((uint64_t)RECORD_EXPIRES_MAX)
 
+/* The share that has the deadline of a counter in a hash: deadlines.h. The shares of nodes are odd. */
+#define RECORD_DEADLINE_SHARE 2u
+
 enum record_flag {
     RECORD_TOMBSTONE = 1,
     RECORD_EXPIRES = 2,
@@ -68,7 +71,7 @@ enum record_flag {
 };
 
 /* The newest format of files, and of the records in them. docs/internals/files.md says what each one has added. */
-#define RECORD_FORMAT 6u
+#define RECORD_FORMAT 7u
 
 struct record {
     struct bytes key; /* borrowed */
@@ -93,11 +96,18 @@ struct record {
     bool first;
 };
 
+static inline bool record_is_deadline_share(const struct record *rec)
+{
+    return rec->kind == RECORD_FIELD && rec->share == RECORD_DEADLINE_SHARE;
+}
+
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
     if (rec->kind == RECORD_KEY && !rec->evicted) /* every SET gets here */
         return 1;
+    if (record_is_deadline_share(rec))
+        return 7;
     if (rec->kind == RECORD_FIELD && rec->expires_ms != 0)
         return 6;
     bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;

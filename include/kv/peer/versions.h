@@ -1,4 +1,4 @@
-/* Nodes of 0.3.0 and of this version in one cluster.
+/* Nodes of 0.3.0, of 0.4.0 and of this version in one cluster.
  *
  * HELLO shows which format a node can store (member.format), and two rules keep the data of all nodes equal:
  *

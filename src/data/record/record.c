@@ -90,6 +90,9 @@ static bool take_part(struct record *rec)
         (rec->kind == RECORD_COUNT && (!share || size != 0)) ||
         (rec->kind == RECORD_ITEM && size < POSITION_BYTES))
         return false;
+    if (record_is_deadline_share(rec) && rec->value.size == RECORD_SHARE_BYTES &&
+        (get_u64(rec->value.data) == 0 || get_u64(rec->value.data) > RECORD_EXPIRES_MAX))
+        return false;
     const struct kind *kind = &record_kinds[rec->kind];
     if (kind->is_valid != NULL && !kind->is_valid(rec->part, rec->tombstone ? NULL : &rec->value))
         return false;

@@ -204,7 +204,8 @@ int replica_write_part(struct replica *r, struct moment now, struct record *rec)
     int error = prepare_key(r, now, rec, &x);
     if (error != 0)
         return error;
-    if (rec->expires_ms != 0) /* a renewal brings its `since`; otherwise it is fresh */
+    /* A renewal brings its `since`; otherwise it is fresh. */
+    if (rec->expires_ms != 0 || record_is_deadline_share(rec))
         return write_apart(r, now, rec, &x);
     if (rec->kind != RECORD_PIECE || rec->since == 0) /* pieces share a life: piece.h */
         rec->since = since_under(r, rec, &x);
@@ -239,15 +240,27 @@ int replica_write_copy(struct replica *r, struct moment now, struct record *rec)
     return replica_write(r, now, rec);
 }
 
-/* A due field would hide the increment, or come back with it. */
-static int end_due_field(struct replica *r, struct moment now, const struct record *share)
+int replica_end_due_field(struct replica *r, struct moment now, const struct record *of)
 {
     struct stored_field field;
-    if (store_earliest_deadline(r->store) > now.wall_ms || !store_has_deadlines(r->store, share))
+    if (store_earliest_deadline(r->store) > now.wall_ms || !store_has_deadlines(r->store, of))
         return 0;
-    store_find_field(r->store, share, &field);
-    struct record gone = field_tombstone(&field.own);
-    return record_expired(&field.own, now.wall_ms) ? replica_write(r, now, &gone) : 0;
+    store_find_field(r->store, of, &field);
+    struct record gone = field_tombstone(&field.deadline);
+    return record_expired(&field.deadline, now.wall_ms) ? replica_write(r, now, &gone) : 0;
+}
+
+/* Rule 6 for a field. A sender that has had the old deadline has applied the rule itself, or knows of a renewal. */
+int replica_deadline_arrives(struct replica *r, struct moment now, const struct record *rec,
+                             const struct vector *delta)
+{
+    struct stored_field field;
+    store_find_field(r->store, rec, &field);
+    if (delta != NULL && vector_covers(delta, field.deadline.origin, field.deadline.stamp))
+        return 0;
+    struct record gone = field_tombstone(&field.deadline);
+    bool is_later = record_deadline(&field.deadline) != 0 && record_since(rec) >= gone.since;
+    return is_later && !rec->tombstone ? replica_write(r, now, &gone) : 0;
 }
 
 /* A new share joins the life of its field, so that whatever ends a deadline also ends the share. Other shares may have
@@ -256,8 +269,8 @@ static void join_field(struct replica *r, struct record *share)
 {
     struct stored_field field;
     store_find_field(r->store, share, &field);
-    if (field.own.expires_ms != 0)
-        share->since = field.own.since;
+    if (field.deadline.expires_ms != 0)
+        share->since = field.deadline.since;
     else if (field.own.stamp == 0 && field.shares_since != 0)
         share->since = field.shares_since;
 }
@@ -280,7 +293,7 @@ int replica_add(struct replica *r, struct moment now, struct record *rec, int64_
     rec->share = replica_share(r);
     int error = prepare_key(r, now, rec, &x);
     if (error == 0 && rec->kind == RECORD_FIELD)
-        error = end_due_field(r, now, rec);
+        error = replica_end_due_field(r, now, rec);
     if (error != 0)
         return error;
     bool goes_on = store_find_share(r->store, rec, &old);

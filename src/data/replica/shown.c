@@ -92,6 +92,7 @@ static bool begin_value(struct shown *s, const struct record *rec)
     if (is_same_value(s, rec))
         return true;
     s->is_number = true;
+    s->has_deadline_share = false;
     s->deadline_ms = s->ended = 0;
     buffer_truncate(&s->tally, 0);
     buffer_truncate(&s->base, 0);
@@ -130,7 +131,9 @@ static bool shown_add_share(struct shown *s, const struct record *rec)
     if (count == TALLY_SHARES_MAX)
         return true;
     tally_put_share(tally, count,
-                    &(struct share){.since = record_since(rec), .sum = get_u64(rec->value.data)});
+                    &(struct share){.id = record_is_deadline_share(rec) ? TALLY_DEADLINE_ID : 0,
+                                    .since = record_since(rec),
+                                    .sum = get_u64(rec->value.data)});
     put_u16(tally, (uint16_t)(count + 1));
     buffer_added(&s->tally, share_bytes);
     return true;
@@ -142,19 +145,29 @@ static struct bytes shown_sum(struct shown *s, uint8_t kind)
     return tally_shown(buffer_bytes(&s->tally));
 }
 
+/* rec: a field's own record, or the share with its deadline, which comes before it. */
+static void shown_note_deadline(struct shown *s, const struct record *rec, uint64_t wall_ms)
+{
+    struct record deadline = *rec;
+    if (s->has_deadline_share)
+        return;
+    s->has_deadline_share = rec->share != 0;
+    if (s->has_deadline_share)
+        deadline.expires_ms = get_u64(rec->value.data);
+    bool is_due = record_expired(&deadline, wall_ms);
+    s->ended = is_due ? record_end(&deadline) : 0;
+    s->deadline_ms = is_due ? 0 : record_deadline(&deadline);
+}
+
 int shown_next(struct shown *s, const struct record *rec, uint64_t wall_ms, struct bytes *value)
 {
     bool is_share = rec->share != 0;
     if (!begin_value(s, rec))
         return -ENOMEM;
-    if (rec->kind == RECORD_FIELD && !is_share) {
-        uint64_t deadline_ms = record_deadline(rec);
-        if (deadline_ms != 0 && deadline_ms <= wall_ms) {
-            s->ended = record_end(rec);
-            return 0;
-        }
-        s->deadline_ms = deadline_ms;
-    }
+    if (rec->kind == RECORD_FIELD && (!is_share || record_is_deadline_share(rec)))
+        shown_note_deadline(s, rec, wall_ms);
+    if (!is_share && s->ended != 0)
+        return 0;
     if (!(is_share ? shown_add_share(s, rec) : shown_set_base(s, rec)))
         return -ENOMEM;
     bool is_sum = s->is_number && buffer_size(&s->tally) > 0;

@@ -97,7 +97,8 @@ uint64_t parts_deadline(const struct parts *parts, struct bytes name)
     if (deadline_at(&t, 0, &at) == UINT64_MAX || !tree_get(&t, &target, &at))
         return 0;
     cell_read(tree_cell(&at), &c);
-    return c.expires_ms <= parts->due_ms || c.expires_ms == RECORD_FIELD_NEVER ? 0 : c.expires_ms;
+    uint64_t ms = cell_deadline(&c).ms;
+    return ms <= parts->due_ms || ms == RECORD_FIELD_NEVER ? 0 : ms;
 }
 
 /* Not inlined, so that parts_use() stays short for most keys. */

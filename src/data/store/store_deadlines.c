@@ -38,19 +38,20 @@ static bool deadline_cells_have(const struct deadline_cells *d, struct bytes nam
 
 void deadline_cells_of(const struct store *s, const struct cell *field, struct deadline_cells *d)
 {
+    struct cell_deadline deadline = cell_deadline(field);
     d->count = 0;
-    d->ms = field->expires_ms;
-    d->since = field->since;
-    if (field->expires_ms == 0 || field->expires_ms == RECORD_FIELD_NEVER)
+    d->ms = deadline.ms;
+    d->since = deadline.since;
+    if (d->ms == 0 || d->ms == RECORD_FIELD_NEVER)
         return;
-    uint64_t end = expiry_end(field->expires_ms, field->stamp);
+    uint64_t end = expiry_end(d->ms, deadline.stamp);
     uint64_t hash =
-        hash_mix(hash_seeded(field->name, s->hash_seed), hash_mix(field->stamp, field->since));
+        hash_mix(hash_seeded(field->name, s->hash_seed), hash_mix(deadline.stamp, d->since));
     d->count = cell_outlives(field, end) ? DEADLINE_LISTS : 1;
     d->bytes = (uint32_t)(cell_bytes(field) + cell_head(0) + DEADLINE_NAME_BYTES + sizeof d->bytes);
     for (unsigned list = 0; list < d->count; list++) {
         uint8_t *name = d->names[list].data;
-        put_u64(name, __builtin_bswap64(deadline_number(list, field->expires_ms)));
+        put_u64(name, __builtin_bswap64(deadline_number(list, d->ms)));
         put_u64(name + NAME_AT_ORDER, __builtin_bswap64(part_order(RECORD_FIELD, field->name)));
         put_u64(name + NAME_AT_HASH, hash);
         d->names[list].size = DEADLINE_NAME_BYTES;
@@ -302,10 +303,12 @@ static int add_shifted(struct merge *m, struct packed cell, const struct stamp_s
 int deadlines_reserve_shift(struct merge *m, const struct stamp_shift *shift)
 {
     struct tree_place at;
+    struct cell field;
     int error = 0;
     for (uint64_t left = tree_count(m->tree.root); left > 0 && error == 0; left--) {
         CHECK(tree_at(&m->tree, tree_count(m->tree.root) - left, &at));
-        if (cell_has_deadline(tree_cell(&at).data[0]))
+        cell_read(tree_cell(&at), &field);
+        if (cell_deadline(&field).ms != 0)
             error = add_shifted(m, tree_cell(&at), shift);
     }
     return error;
@@ -321,13 +324,14 @@ void deadlines_prune(struct merge *m, uint64_t sure_ms)
             tree_remove(&m->tree, &at);
             continue;
         }
+        struct cell_deadline deadline = cell_deadline(&field);
         struct sum before = cell_sum(tree_cell(&at), NULL);
         uint8_t *cell = at.page->cells + at.offset;
-        put_u64(cell + cell_stamp_at(cell[0]), field.since);
-        if (field.expires_ms > sure_ms)
+        put_u64(cell + cell_stamp_at(cell[0]), deadline.since);
+        if (deadline.ms > sure_ms)
             cell[CELL_AT_MARK] = 0;
         tree_written(&m->tree, &at, cell_order(tree_cell(&at)), &before);
-        note_deadline(m, field.expires_ms);
+        note_deadline(m, deadline.ms);
         rank++;
     }
 }

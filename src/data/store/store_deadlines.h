@@ -1,7 +1,7 @@
 /* The index of the deadlines of a hash. Private to the files of the store.
  *
  * Its cells (CELL_INDEX) are in the tree of the key, between the expiry and all other parts. The stamp of a cell is the
- * `since` of its field, so a trim ends both. Its name is:
+ * `since` of its deadline, so a trim ends both. Its name is:
  *
  *     +------+----------+--------------------+--------------------+-------+
  *     | list | deadline | order of the field | hash of its record | (sum) |

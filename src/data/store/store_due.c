@@ -60,6 +60,18 @@ static void read_own_record(const struct store *s, const struct cell *c, struct 
     rec->expires_ms = c->expires_ms;
 }
 
+/* Sets all but the names. */
+static void read_deadline(const struct store *s, const struct cell *c, struct record *rec)
+{
+    struct cell_deadline deadline = cell_deadline(c);
+    rec->kind = RECORD_FIELD;
+    rec->share = deadline.is_share ? RECORD_DEADLINE_SHARE : 0;
+    rec->stamp = deadline.stamp;
+    rec->since = deadline.since;
+    rec->origin = s->forest.origins[deadline.origin];
+    rec->expires_ms = deadline.ms;
+}
+
 void store_find_field(struct store *s, const struct record *field, struct stored_field *found)
 {
     struct tree_place at;
@@ -69,11 +81,14 @@ void store_find_field(struct store *s, const struct record *field, struct stored
     struct target target = target_of(RECORD_FIELD, field->part);
     *found = (struct stored_field){
         .own = {.key = field->key, .part = field->part, .database = field->database}};
+    found->deadline = found->own;
     if (!tree_get(&t, &target, &at))
         return;
     cell_read(tree_cell(&at), &c);
     if (c.since >= entry_trim_since(e))
         read_own_record(s, &c, &found->own);
+    if (cell_deadline(&c).ms != 0 && cell_deadline(&c).since >= entry_trim_since(e))
+        read_deadline(s, &c, &found->deadline);
     found->bytes = cell_bytes(&c);
     found->begun = cell_sum(tree_cell(&at), s->forest.origins).oldest;
     found->hidden_since = c.since;
@@ -81,7 +96,7 @@ void store_find_field(struct store *s, const struct record *field, struct stored
         uint64_t since = tally_share(c.value, i).since;
         if (since >= entry_trim_since(e))
             found->shares_since = stamp_greater(found->shares_since, since);
-        if (since < record_end(&found->own))
+        if (since < record_end(&found->deadline))
             found->hidden_since = stamp_greater(found->hidden_since, since);
     }
 }
@@ -238,7 +253,7 @@ static bool due_in_key(struct store *s, struct entry *e, uint64_t until_ms, stru
     *due = (struct record){.key = bytes_of(entry_key(e), entry_key_bytes(e)),
                            .part = field.name,
                            .database = entry_database(e)};
-    read_own_record(s, &field, due);
+    read_deadline(s, &field, due);
     return true;
 }
 

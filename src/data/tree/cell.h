@@ -142,15 +142,41 @@ static inline uint64_t part_order(uint8_t kind, struct bytes name)
 struct cell {
     struct bytes name, value; /* borrowed */
     uint64_t stamp, since; /* equal if the part's life began with this record */
-    uint64_t expires_ms; /* of a field */
+    uint64_t expires_ms; /* of a field's own record; cell_deadline() finds the one that counts */
     uint32_t origin; /* index */
     uint8_t kind;
     bool counted;
 };
 
+/* The record that has the deadline of a field. */
+struct cell_deadline {
+    uint64_t ms; /* 0 = there is none */
+    uint64_t stamp, since;
+    uint32_t origin; /* index */
+    bool is_share;
+};
+
+/* The share counts whenever there is one: it has the greater `since`, so no trim leaves the other deadline alone. */
+static inline struct cell_deadline cell_deadline(const struct cell *c)
+{
+    for (unsigned i = 0; c->counted && i < tally_count(c->value); i++) {
+        struct share s = tally_share(c->value, i);
+        if (s.id == TALLY_DEADLINE_ID && s.since >= c->since)
+            return (struct cell_deadline){s.sum, s.stamp, s.since, s.origin, true};
+    }
+    return (struct cell_deadline){c->expires_ms, c->stamp, c->since, c->origin, false};
+}
+
 static inline bool cell_is_due(const struct cell *c, uint64_t wall_ms)
 {
-    return c->expires_ms != 0 && c->expires_ms <= wall_ms;
+    uint64_t ms = cell_deadline(c).ms;
+    return ms != 0 && ms <= wall_ms;
+}
+
+/* Returns the `share` of a record. origins: by index. */
+static inline uint64_t share_name(const struct share *share, const uint64_t *origins)
+{
+    return share->id == TALLY_DEADLINE_ID ? RECORD_DEADLINE_SHARE : origins[share->id];
 }
 
 /* Returns the form of a head that needs no anchor. */

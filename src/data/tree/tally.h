@@ -32,6 +32,9 @@ enum tally_form {
 #define TALLY_SHORT_SIGN UINT64_C(0x800000)
 #define TALLY_SHARES_MAX UINT16_MAX
 
+/* The id of RECORD_DEADLINE_SHARE. Its `sum` is a time, which adds nothing. */
+#define TALLY_DEADLINE_ID TALLY_SHORT_MASK
+
 struct share {
     uint32_t id; /* index of the run that began it */
     uint32_t origin; /* index of the run that changed it last */

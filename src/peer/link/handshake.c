@@ -24,6 +24,7 @@
 #define HELLO_EXPANDS    2048u /* accepts COMPRESSED */
 #define HELLO_HAS_REGION 4096u
 #define HELLO_HAS_REALM  8192u
+#define HELLO_FORMAT_7   16384u
 #define HELLO_HAS_TAIL                                                                             \
     512u /* its own entry in its vector confirms nothing: mesh_unsettled_stamp() */
 
@@ -57,14 +58,14 @@ void link_send_hello(struct link *l, struct moment now)
     l->distance.hello_mono_ms = now.mono_ms;
     l->searches_told = link_searches(l);
     frame_put_u16(&l->out, FRAME_PROTOCOL_VERSION);
-    frame_put_u16(&l->out,
-                  (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
-                             (l->replica->refilling ? HELLO_REFILLING : 0) |
-                             (l->mesh->is_new ? HELLO_IS_NEW : 0) |
-                             (l->searches_told ? HELLO_SEARCHES : 0) | HELLO_FORMAT_4 |
-                             HELLO_FORMAT_5 | HELLO_FORMAT_6 | (has_tail ? HELLO_HAS_TAIL : 0) |
-                             (realm != NULL ? HELLO_HAS_REALM : 0) | (expands ? HELLO_EXPANDS : 0) |
-                             (self->region[0] != 0 ? HELLO_HAS_REGION : 0)));
+    frame_put_u16(
+        &l->out,
+        (uint16_t)((l->replica->config.keeps_disk ? HELLO_KEEPS_DISK : 0) |
+                   (l->replica->refilling ? HELLO_REFILLING : 0) |
+                   (l->mesh->is_new ? HELLO_IS_NEW : 0) | (l->searches_told ? HELLO_SEARCHES : 0) |
+                   HELLO_FORMAT_4 | HELLO_FORMAT_5 | HELLO_FORMAT_6 | HELLO_FORMAT_7 |
+                   (has_tail ? HELLO_HAS_TAIL : 0) | (realm != NULL ? HELLO_HAS_REALM : 0) |
+                   (expands ? HELLO_EXPANDS : 0) | (self->region[0] != 0 ? HELLO_HAS_REGION : 0)));
     frame_put_u64(&l->out, l->replica->origin);
     frame_put_u64(&l->out, now.wall_ms);
     frame_put_u64(&l->out, backlog_floor(&l->replica->backlog));
@@ -127,7 +128,9 @@ static unsigned handshake_format(const struct hello *h)
 {
     if ((h->flags & HELLO_FORMAT_5) == 0)
         return 4;
-    return (h->flags & HELLO_FORMAT_6) != 0 ? 6 : 5;
+    if ((h->flags & HELLO_FORMAT_6) == 0)
+        return 5;
+    return (h->flags & HELLO_FORMAT_7) != 0 ? 7 : 6;
 }
 
 /* Returns by how many ms the other end's clock, or a stamp in its vector, is ahead; 0 = neither. */

@@ -42,11 +42,11 @@ bool versions_fit(const struct mesh *mesh, struct bytes name, unsigned format, c
                  "%.*s runs a version of simple-kv before 0.3.0: upgrade all nodes to 0.3.0 first",
                  (int)name.size, (const char *)name.data);
     else if (format < store_format(mesh->replica->store))
-        snprintf(
-            reason, size,
-            "%.*s runs simple-kv 0.3.0, which cannot store all records that %s has: upgrade %.*s",
-            (int)name.size, (const char *)name.data, mesh->replica->config.name, (int)name.size,
-            (const char *)name.data);
+        snprintf(reason, size,
+                 "%.*s runs simple-kv %s, which cannot store all records that %s has: upgrade %.*s",
+                 (int)name.size, (const char *)name.data,
+                 format < PROFILE_FORMAT ? "0.3.0" : "0.4.0", mesh->replica->config.name,
+                 (int)name.size, (const char *)name.data);
     else if (format < PROFILE_FORMAT && oplog_knows_voters(&mesh->replica->log))
         snprintf(reason, size,
                  "%.*s runs a version of simple-kv before 0.4.0, which does not know the voters "

@@ -4,6 +4,7 @@
 #include "../members/rdb_once.h"
 #include "fragments.h"
 #include "kv/base/check.h"
+#include "kv/data/deadlines.h"
 #include "kv/data/rdb_origin.h"
 #include "kv/data/replica_log.h"
 #include "orphans.h"
@@ -22,6 +23,9 @@ static int end_earlier_life(struct mesh *mesh, struct moment now, const struct r
         return orphans_before_delete(mesh, now, rec);
     if (rec->kind == RECORD_EXPIRY || rec->first)
         return replica_life_arrives(mesh->replica, now, rec, delta != NULL ? &delta->vector : NULL);
+    if (record_is_deadline_share(rec))
+        return replica_deadline_arrives(mesh->replica, now, rec,
+                                        delta != NULL ? &delta->vector : NULL);
     return 0;
 }
 
