@@ -78,6 +78,9 @@ bool store_has_only_freed(const struct store *s, const struct record *rec);
 /* Returns a lower bound for all deadlines. */
 uint64_t store_earliest_deadline(const struct store *s);
 
+/* Returns true if fields or keys have arrived that had already expired, and the sweep has not finished since. */
+bool store_has_overdue(const struct store *s);
+
 /* Returns how many due fields the sweep has ever found. */
 uint64_t store_swept_fields(const struct store *s);
 

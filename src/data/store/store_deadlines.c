@@ -48,7 +48,7 @@ void deadline_cells_of(const struct store *s, const struct cell *field, struct d
     uint64_t hash =
         hash_mix(hash_seeded(field->name, s->hash_seed), hash_mix(deadline.stamp, d->since));
     d->count = cell_outlives(field, end) ? DEADLINE_LISTS : 1;
-    d->bytes = (uint32_t)(cell_bytes(field) + cell_head(0) + DEADLINE_NAME_BYTES + sizeof d->bytes);
+    d->bytes = deadline_field_bytes(field);
     for (unsigned list = 0; list < d->count; list++) {
         uint8_t *name = d->names[list].data;
         put_u64(name, __builtin_bswap64(deadline_number(list, d->ms)));

@@ -30,12 +30,18 @@ enum deadline_list {
 struct deadline_cells {
     unsigned count; /* it is in so many lists */
     uint64_t ms, since;
-    uint32_t bytes; /* of the field and its first cell here */
+    uint32_t bytes; /* deadline_field_bytes() */
     struct {
         uint8_t data[DEADLINE_NAME_BYTES + BYTES_DIGITS_MAX];
         size_t size;
     } names[DEADLINE_LISTS];
 };
+
+/* Returns the memory of a field with a deadline, and of its cell in DEADLINES_ALL. */
+static inline uint32_t deadline_field_bytes(const struct cell *field)
+{
+    return (uint32_t)(cell_bytes(field) + cell_head(0) + DEADLINE_NAME_BYTES + sizeof(uint32_t));
+}
 
 static inline bool tree_holds_fields(const struct tree *t)
 {

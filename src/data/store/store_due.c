@@ -89,7 +89,7 @@ void store_find_field(struct store *s, const struct record *field, struct stored
         read_own_record(s, &c, &found->own);
     if (cell_deadline(&c).ms != 0 && cell_deadline(&c).since >= entry_trim_since(e))
         read_deadline(s, &c, &found->deadline);
-    found->bytes = cell_bytes(&c);
+    found->bytes = deadline_field_bytes(&c);
     found->begun = cell_sum(tree_cell(&at), s->forest.origins).oldest;
     found->hidden_since = c.since;
     for (unsigned i = 0; c.counted && i < tally_count(c.value); i++) {

@@ -71,6 +71,7 @@ static bool judge_and_free(struct mesh *mesh, const struct record *due, const st
     if (!free_field(r, c->now, due, verdict == GOES, names))
         return false;
     mesh->pass.paid_bytes += price;
+    r->counters.tombstones_unconfirmed += verdict != GOES;
     r->counters.expired_forced += verdict == GOES_FOR_ROOM;
     return true;
 }

@@ -56,7 +56,8 @@ bool expiry_make_room(struct mesh *mesh, struct moment now)
     if (!is_short(r) || r->loading || r->request.open || replica_is_paused(r) ||
         (!store_has_expiring(r->store) && store_earliest_deadline(r->store) > now.wall_ms))
         return false;
-    if (!mesh->sweep.finds_many && goal_ms(mesh, now) <= mesh->sweep.goal_ms + NODE_TICK_MS)
+    if (!mesh->sweep.finds_many && !store_has_overdue(r->store) &&
+        goal_ms(mesh, now) <= mesh->sweep.goal_ms + NODE_TICK_MS)
         return false;
     if (!replica_take_store(r))
         return false;
