@@ -33,10 +33,24 @@ def test_a_delete_wins_over_writes_under_the_old_expiry(pair):
     assert pair.both("EXISTS " + " ".join(WRITES)) == 0
 
 
-def test_a_limit_still_expires_after_its_nodes_were_cut_off_for_two_windows(pair):
+LIMITS = pytest.mark.parametrize("count, expire, read", [
+    ("INCR limit", "PEXPIRE limit {} NX", "GET limit"),
+    ("HINCRBY limit f 1", "HPEXPIRE limit {} NX FIELDS 1 f", "HGET limit f")], ids=["key", "field"])
+
+
+@LIMITS
+def test_a_limit_that_two_nodes_begin_counts_all_calls(pair, count, expire, read):
+    with pair.held():
+        for node in pair.a, pair.b, pair.a, pair.a:
+            node("MULTI", count, expire.format(1000000), "EXEC")
+    assert pair.both(read) == b"4"
+
+
+@LIMITS
+def test_a_limit_still_expires_after_its_nodes_were_cut_off_for_two_windows(pair, count, expire, read):
     def request(node, window_ms):
-        if node("INCR limit") == 1:
-            node(f"PEXPIRE limit {window_ms}")
+        if node(count) == 1:
+            node(expire.format(window_ms))
         node("HSET session seen 1", f"PEXPIRE session {window_ms}")
 
     with pair.held():
@@ -47,7 +61,7 @@ def test_a_limit_still_expires_after_its_nodes_were_cut_off_for_two_windows(pair
     # An expired key can hide a later one until its tombstone is dropped.
     eventually(lambda: all((node.number("keys"), node.number("tombstones")) == (1, 0) for node in pair.nodes), 15,
                "only the key of settle() is left")
-    assert pair.both("EXISTS limit session") == 0
+    assert pair.both("EXISTS limit session") == 0 and pair.both(read) is None
 
 
 def test_a_new_key_does_not_inherit_the_expiry_of_a_set_that_two_nodes_have_emptied(pair):

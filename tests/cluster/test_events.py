@@ -202,14 +202,17 @@ def wait_setting(nodes, letters):
     eventually(lambda: all(setting(node) == letters for node in nodes), 15, f"all nodes have {letters}")
 
 
-def expired_until_now(listeners, writer):
+def expired_until_now(listeners, writer, name="expired"):
     """The keys that each listener hears expire, up to a key that expires after all others. One sweep finds keys in
     any order, so a second such key follows."""
     told = [[] for _ in listeners]
     for last in "last", "very last":
-        writer.ask("SET", last, "1", "PX", "150")
+        if name == "expired":
+            writer.ask("SET", last, "1", "PX", "150")
+        else:
+            writer.ask("HSETEX", last, "PX", "150", "FIELDS", "1", "f", "1")
         for keys, listener in zip(told, listeners):
-            while (one := message(listener)) != event("expired", last):
+            while (one := message(listener)) != event(name, last):
                 keys.append(one[1].decode())
     return [sorted(keys) for keys in told]
 
@@ -245,6 +248,21 @@ def test_a_key_that_is_overwritten_before_the_sweep_has_expired_once(kv, create,
             pass
         run(writer, again)
     assert expired_until_now(listeners, writer) == [["k"] * 5] * 2
+
+
+@pytest.mark.parametrize("create, again", [
+    ("HSET k f 1", "HSET k f 2"), ("HSET k f 1 other 1", "HSETEX k EX 99 FIELDS 1 f 2"), ("HSET k f 1", "SET k 2"),
+    ("HINCRBY k f 1", "HINCRBY k f 1"), ("HINCRBY k f 1", "DEL k"), ("HSET k f 1", "HDEL k f"),
+    ("HSET k f 1", "SADD k a")])
+def test_a_field_that_is_overwritten_before_the_sweep_has_expired_once(kv, create, again):
+    nodes = kv.cluster(2, notify_keyspace_events="Eh")
+    listeners, writer = [listen(client(node), "__keyevent@0__:hexpired") for node in nodes], client(nodes[0])
+    for _ in range(5):
+        run(writer, f"MULTI; DEL k; {create}; HPEXPIRE k 2 FIELDS 1 f; EXEC")
+        while writer.value("HEXISTS", "k", "f"):
+            pass
+        run(writer, again)
+    assert expired_until_now(listeners, writer, "hexpired") == [["k"] * 5] * 2
 
 
 def test_a_restart_announces_only_keys_that_expire_after_it(kv):

@@ -16,11 +16,12 @@ def counted(node):
 
 
 def flood(nodes, prefix):
-    """Writes ten times the limit, as strings and hashes, to the nodes in turn."""
+    """Writes ten times the limit, as strings, hashes and fields that expire, to the nodes in turn."""
     for batch in range(10 * LIMIT // len(VALUE) // 20):
         node = nodes[batch % len(nodes)]
         requests = [f"SET {prefix}:s{batch}:{i} {VALUE}" for i in range(10)]
-        requests += [f"HSET {prefix}:h{batch}:{i} field {VALUE}" for i in range(10)]
+        requests += [f"HSET {prefix}:h{batch}:{i} field {VALUE}" for i in range(5)]
+        requests += [f"HSETEX {prefix}:f{batch}:{i} EX 1000 FIELDS 1 field {VALUE}" for i in range(5)]
         with node.connect() as client:
             assert set(client.pipeline([line.encode() for line in requests])) == {b"OK", b"1"}
         eventually(lambda: counted(node) <= LIMIT, 10, f"{node.name} is within the limit")

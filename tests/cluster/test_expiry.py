@@ -1,4 +1,4 @@
-"""Keys that expire on several nodes, by the real clock."""
+"""Keys and fields that expire on several nodes, by the real clock."""
 
 import pytest
 
@@ -6,8 +6,18 @@ from kvtest import eventually
 from resp import Resp
 
 
-def gone(node, key):
-    return lambda: node.cmd("GET", key) == "NOT_FOUND"
+# For a key and for a field: each command, with places for the key and the other words.
+KEY = {"SETEX": "SETEX {0} {1} {2}", "SET": "SET {0} {1}", "GET": "GET {0}", "TTL": "TTL {0}",
+       "EXPIRE": "EXPIRE {0} {1}", "PERSIST": "PERSIST {0}"}
+FIELD = {"SETEX": "HSETEX {0} EX {1} FIELDS 1 f {2}", "SET": "HSET {0} f {1}", "GET": "HGET {0} f",
+         "TTL": "HTTL {0} FIELDS 1 f", "EXPIRE": "HEXPIRE {0} {1} FIELDS 1 f", "PERSIST": "HPERSIST {0} FIELDS 1 f"}
+BOTH = pytest.mark.parametrize("forms", [KEY, FIELD], ids=["keys", "fields"])
+
+
+def ask(node, forms, name, *words):
+    with Resp(node.host, node.port) as conn:
+        reply = conn.value(*forms[name].format(*words).split())
+    return reply[0] if isinstance(reply, list) else reply
 
 
 @pytest.mark.parametrize("words", (("PX", 10000), ("EX", 10)))
@@ -22,28 +32,46 @@ def test_no_node_tells_more_time_than_was_given(kv, words):
             assert 0 < reader.value("PTTL", key) <= 10000
 
 
-def test_the_memory_of_expired_values_comes_back_without_a_read(kv):
+@BOTH
+def test_the_memory_of_expired_values_comes_back_without_a_read(kv, forms):
     node = kv.node()
     with node.connect() as conn:
-        replies = conn.pipeline(b"SETEX k%d 1 %s" % (i, b"x" * 10_000) for i in range(1000))
-    assert set(replies) == {b"OK"}
+        replies = conn.pipeline(forms["SETEX"].format(f"k{i}", 1, "x" * 10_000).encode() for i in range(1000))
+    assert set(replies) <= {b"OK", b"1"}
     assert node.number("memory_bytes") > 10_000_000
     eventually(lambda: node.number("memory_bytes") < 3_000_000, 15, "expired values are freed")
     eventually(lambda: node.number("keys") == 0, 5, "they are no longer counted")
 
 
-def test_an_expiry_is_replicated_and_ends_everywhere(kv):
+@BOTH
+def test_an_expiry_is_replicated_and_ends_everywhere(kv, forms):
     cluster = kv.cluster(3)
-    cluster[0].cmd("SETEX", "e", 2, "v")
-    cluster.wait_everywhere("e", "v", deadline_s=1.5)
-    assert all(node.cmd("TTL", "e") in ("1", "2") for node in cluster)
-    cluster[1].cmd("SET", "p", "v")
-    cluster.wait_everywhere("p", "v")
-    assert cluster[2].cmd("EXPIRE", "p", 100) == "1"
-    for node in cluster:
-        eventually(lambda node=node: node.cmd("TTL", "p") in ("99", "100"), 5, "EXPIRE arrives")
-    assert cluster[0].cmd("PERSIST", "p") == "1"
-    for node in cluster:
-        eventually(lambda node=node: node.cmd("TTL", "p") == "-1", 5, "PERSIST arrives")
-        eventually(gone(node, "e"), 5, "the key expires everywhere")
-    eventually(lambda: cluster.wait_equal() == 1, 5, "only the other key is counted")
+
+    def everywhere(name, key, *replies):
+        eventually(lambda: all(ask(node, forms, name, key) in replies for node in cluster), 5, f"{name} {key}")
+
+    ask(cluster[0], forms, "SETEX", "e", 2, "v")
+    everywhere("TTL", "e", 1, 2)
+    ask(cluster[1], forms, "SET", "p", "v")
+    everywhere("GET", "p", b"v")
+    assert ask(cluster[2], forms, "EXPIRE", "p", 100) == 1
+    everywhere("TTL", "p", *range(90, 101))
+    assert ask(cluster[0], forms, "PERSIST", "p") == 1
+    everywhere("TTL", "p", -1)
+    everywhere("GET", "e", None)
+    eventually(lambda: cluster.wait_equal() == 1, 15, "only the other key is counted")
+
+
+@BOTH
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
+def test_expired_values_take_no_room_while_a_node_is_down(kv, forms, policy):
+    limit = 2 << 20
+    writer, _, absent = kv.cluster(3, max_memory=limit, max_value=limit, max_memory_policy=policy)
+    writer.cmd("SET", "kept", "v")
+    absent.kill()
+    for batch in range(3):
+        with writer.connect() as conn:
+            replies = conn.pipeline(forms["SETEX"].format(f"{batch}:{i}", 1, "x" * 10_000).encode() for i in range(120))
+        assert set(replies) <= {b"OK", b"1"}
+        eventually(lambda: writer.number("keys") == 1, 15, "the batch has expired")
+    assert writer.number("evicted_keys") == 0

@@ -143,17 +143,34 @@ def test_a_cluster_is_7_4_after_its_last_upgrade(kv):
     eventually(lambda: hashes_of(old) == {(b"h", b"f"): (b"v", LATER)}, 10, "the deadline has arrived")
 
 
+def test_a_counter_gets_its_deadline_in_a_cluster_with_0_4_0(kv):
+    new = kv.node()
+    old = kv.node(binary=released_program("0.4.0"), peers=new.address)
+    nodes = Cluster([new, old]).wait_linked()
+    for field in "before", "after":
+        tell(new, f"HINCRBY h {field} 5", f"HPEXPIREAT h {LATER} FIELDS 1 {field}")
+        eventually(lambda field=field: hashes_of(old).get((b"h", field.encode())) == (b"5", LATER), 10, "it arrives")
+        old.stop().binary = BINARY
+        old.start()
+        nodes.wait_linked()
+    old.stop().binary = released_program("0.4.0")
+    old.start()
+    eventually(lambda: "runs simple-kv 0.4.0, which cannot store" in new.log(), 15, "the old version is refused")
+
+
 # --- in and out -------------------------------------------------------------------------------------
 
 EXPECTED = {(b"h", b"a"): (b"1", -1), (b"h", b"b"): (b"2", LATER + 5), (b"h", b"\xff"): (b"3", LATER),
             (b"h", b"n"): (b"6", LATER), (b"h", b"m"): (b"1", -1), (b"long", b"f"): (b"v" * 99, LATER),
-            (b"counter", b"n"): (b"1", -1)}
+            (b"counter", b"n"): (b"1", -1), (b"counter", b"limit"): (b"8", LATER)}
 
 
 def fill(server):
     """The first deadline of the field b has passed at the end, and so has that of a counter."""
     tell(server, f"HSETEX h PXAT {LATER} FIELDS 3 a 1 \xff 3 n 4", "HPERSIST h FIELDS 1 a", "HINCRBY h n 2",
          "HINCRBY h m 1", "HINCRBY counter n 1", f"HSETEX long PXAT {LATER} FIELDS 1 f {'v' * 99}",
+         "HSET counter limit 3", "HINCRBY counter limit 5",
+         f"HPEXPIREAT counter {LATER} FIELDS 1 limit", "HINCRBY gone due 1", "HPEXPIRE gone 100 FIELDS 1 due",
          "MULTI", "HSETEX h PX 100 FIELDS 2 b 2 due 1", "HINCRBY h due 1", f"HPEXPIREAT h {LATER + 5} FIELDS 1 b",
          "HSETEX gone PX 100 FIELDS 1 f v", "EXEC")
     eventually(lambda: tell(server, "HGET h due") is None and hashes_of(server) == EXPECTED, 10, "fields expire")

@@ -51,7 +51,10 @@ void evictions_step(struct sim *s, struct sim_node *n)
     }
     /* Only an element that is written after a new expiry outlives the old one. */
     uint64_t before = n->node->replica.last_write;
-    if (hit)
+    if (hit && s->plan.seed % 8 > 4) /* the hashes also have fields that expire meanwhile */
+        visits_ask(s, n, "MULTI\nEXPIRE u%u %u\nHSETEX u%u PX 200 FIELDS 1 seen%u 1\nEXEC\n", user,
+                   life_s, user, choice % 2);
+    else if (hit)
         visits_ask(s, n, "MULTI\nEXPIRE u%u %u\nHSET u%u seen%u 1\nEXEC\n", user, life_s, user,
                    choice % 2);
     else

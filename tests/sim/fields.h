@@ -17,7 +17,7 @@ void fields_stopped(struct sim *s, struct sim_node *n);
 /* The node has moved its stamps back. */
 void fields_shifted(struct sim *s, const struct sim_node *n);
 
-/* True if no node has a field that is due, or soon will be. A record that is in no vector may stay. */
+/* In any run: true if no node has a field that is due, or soon will be. A record that is in no vector may stay. */
 bool fields_are_freed(struct sim *s);
 
 /* All is calm: checks every hash on every node. */

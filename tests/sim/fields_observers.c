@@ -40,6 +40,13 @@ static bool most_clocks_are_wrong(const struct sim *s)
     return 2 * count > s->size;
 }
 
+/* True if the node may have dropped or freed something in this turn without the confirmation of every node. */
+static bool has_not_waited(const struct sim *s, const struct sim_node *n)
+{
+    return n->node->replica.counters.tombstones_unconfirmed != n->counted.tombstones_unconfirmed ||
+           excuses_is_unawaited(s, n);
+}
+
 /* The node removes something of the hash for good. is_forced: perhaps without waiting for every node. */
 static void note_removal(struct sim *s, struct used_hash *h, bool is_forced)
 {
@@ -92,7 +99,7 @@ static struct used_hash *observe(struct sim *s, struct sim_node *n, const struct
     if (excuses_clock_is_wrong(s, n) && (!frees || most_clocks_are_wrong(s)))
         excuse(s, h, EXCUSE_WRONG_CLOCK);
     if (frees)
-        note_removal(s, h, excuses_is_unawaited(s, n));
+        note_removal(s, h, has_not_waited(s, n));
     else
         hash_merge(&h->unfreed, x);
     hash_merge(&h->whole, x);
@@ -169,13 +176,13 @@ void fields_turn(struct sim *s, struct sim_node *n)
 {
     if (s->plan.parts != PARTS_FIELDS)
         return;
-    const struct counters *now = &n->node->replica.counters, *before = &n->counted;
+    const struct counters *now = &n->node->replica.counters;
     fields_observe(s, n, false);
-    if (now->tombstones_dropped == before->tombstones_dropped)
-        return;
-    bool is_forced = now->tombstones_unconfirmed != before->tombstones_unconfirmed ||
-                     now->expired_forced != before->expired_forced || excuses_is_unawaited(s, n);
+    bool drops = now->tombstones_dropped != n->counted.tombstones_dropped;
+    bool is_forced = has_not_waited(s, n);
     n->counted = *now;
+    if (!drops)
+        return;
     for (unsigned i = 0; i < fields_count(s); i++) {
         struct used_hash *h = fields_at(s, i);
         if (h->excuses == 0 && (is_forced || !fields_has_all(n, h, true)) && has_dropped(s, n, h))

@@ -3,6 +3,8 @@
 
 #include "requests.h"
 
+#include "kv/data/deadlines.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -92,18 +94,35 @@ bool fields_read(struct sim *s, struct sim_node *n, struct used_hash *h, struct 
     return true;
 }
 
+static bool has_due_fields(const struct sim *s, const struct sim_node *n)
+{
+    struct store *store = n->node->replica.store;
+    uint64_t soon_ms = sim_now(s, n).wall_ms + SOON_MS;
+    struct stored_field field;
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    bool found = false;
+    if (store_earliest_deadline(store) > soon_ms)
+        return false;
+    store_pass_begin(&c, store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (!found && store_pass_next(&c, &work, UINT32_MAX, &rec)) {
+        if (rec.kind != RECORD_FIELD)
+            continue;
+        store_find_field(store, &rec, &field);
+        found =
+            record_expired(&field.deadline, soon_ms) &&
+            vector_covers(&n->node->replica.vector, field.deadline.origin, field.deadline.stamp);
+    }
+    store_cursor_close(&c);
+    return found;
+}
+
 bool fields_are_freed(struct sim *s)
 {
-    struct hash_records mine;
-    for (unsigned i = fields_count(s); i-- > 0;) {
-        for (struct sim_node *n = s->nodes; n < s->nodes + s->size && n->node != NULL; n++) {
-            hash_load(&mine, n->node->replica.store, FIELDS_DATABASE, fields_at(s, i)->name);
-            for (unsigned f = 0; f < HASH_FIELDS; f++) {
-                const struct hash_record *x = hash_deadline(&mine, f);
-                if (hash_is_due(x, sim_now(s, n).wall_ms + SOON_MS) && fields_covers(n, x))
-                    return false;
-            }
-        }
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->size; n++) {
+        if (n->node != NULL && has_due_fields(s, n))
+            return false;
     }
     return true;
 }

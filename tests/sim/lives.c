@@ -2,9 +2,11 @@
 #include "lives.h"
 
 #include "parts.h"
+#include "stories.h"
 #include "visits.h"
 
 #include "kv/base/check.h"
+#include "kv/data/deadlines.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -36,17 +38,24 @@ struct type {
     const char *add; /* adds one to what `count` answers */
     const char *count;
     bool adds_up; /* the adds of two nodes both stay */
+    const char *fields; /* these expire, instead of the key */
 };
 
 static const struct type TYPES[] = {
-    {"HSET life%u f%u v\n", "HLEN life%u\n", true},
-    {"INCR life%u\n", "GET life%u\n", true},
-    {"RPUSH life%u %u\n", "LLEN life%u\n", true},
-    {"ZINCRBY life%u 1 m%u\n", "ZCARD life%u\n", true},
-    {"SETBIT life%u 1%02u0000 1\n", "BITCOUNT life%u\n", true},
-    {"APPEND life%u x\n", "STRLEN life%u\n", false},
+    {"HSET life%u f%u v\n", "HLEN life%u\n", true, NULL},
+    {"INCR life%u\n", "GET life%u\n", true, NULL},
+    {"RPUSH life%u %u\n", "LLEN life%u\n", true, NULL},
+    {"ZINCRBY life%u 1 m%u\n", "ZCARD life%u\n", true, NULL},
+    {"SETBIT life%u 1%02u0000 1\n", "BITCOUNT life%u\n", true, NULL},
+    {"APPEND life%u x\n", "STRLEN life%u\n", false, NULL},
 };
 #define TYPE_COUNT (unsigned)(sizeof TYPES / sizeof TYPES[0])
+
+/* In a quarter of the runs, these replace the types above. Only sessions have the second one. */
+static const struct type FIELD_TYPES[] = {
+    {"HINCRBY life%u f 1\n", "HGET life%u f\n", true, " FIELDS 1 f"},
+    {"HSET life%u f%u v\n", "HLEN life%u\n", true, " FIELDS 2 f0 f1"},
+};
 
 struct life_write {
     uint64_t origin, stamp;
@@ -81,6 +90,27 @@ static struct life *life_at(const struct sim *s, unsigned number)
     return (struct life *)(void *)s->lives.data + number;
 }
 
+static bool has_field_types(const struct sim *s)
+{
+    return s->plan.seed % 16 >= 6 && s->plan.seed % 16 < 10 && s->plan.story < STORY_SEARCH;
+}
+
+static const struct type *type_of(const struct sim *s, const struct life *l)
+{
+    if (!has_field_types(s) || l->use >= USE_MIXED)
+        return &TYPES[l->type];
+    return &FIELD_TYPES[l->use == USE_SESSION ? l->type % 2 : 0];
+}
+
+/* Returns the size of the line. */
+static size_t print_expiry(const struct sim *s, const struct life *l, uint64_t expires_ms, char *to,
+                           size_t room)
+{
+    const char *fields = type_of(s, l)->fields;
+    return (size_t)snprintf(to, room, "%sPEXPIREAT life%u %" PRIu64 "%s\n", fields ? "H" : "",
+                            l->number, expires_ms, fields ? fields : "");
+}
+
 static const char *reply_of(const struct sim *s)
 {
     return (const char *)buffer_bytes(&s->scratch).data;
@@ -113,7 +143,7 @@ static void write_lines(struct sim *s, struct sim_node *n, struct life *l, const
 static void add(struct sim *s, struct sim_node *n, struct life *l)
 {
     char line[VISITS_LINE_BYTES];
-    snprintf(line, sizeof line, TYPES[l->type].add, l->number, l->count + 2);
+    snprintf(line, sizeof line, type_of(s, l)->add, l->number, l->count + 2);
     write_lines(s, n, l, line, 0);
 }
 
@@ -121,7 +151,7 @@ static void expire(struct sim *s, struct sim_node *n, struct life *l, uint64_t i
 {
     char line[VISITS_LINE_BYTES];
     uint64_t expires_ms = sim_now(s, n).wall_ms + in_ms;
-    snprintf(line, sizeof line, "PEXPIREAT life%u %" PRIu64 "\n", l->number, expires_ms);
+    print_expiry(s, l, expires_ms, line, sizeof line);
     write_lines(s, n, l, line, expires_ms);
 }
 
@@ -133,9 +163,9 @@ static void create(struct sim *s, struct sim_node *n, struct life *l, uint64_t i
     size_t size = strlen(lines);
     for (unsigned i = 0; i < 2; i++)
         size +=
-            (size_t)snprintf(lines + size, sizeof lines - size, TYPES[l->type].add, l->number, i);
-    snprintf(lines + size, sizeof lines - size, "PEXPIREAT life%u %" PRIu64 "\nEXEC\n", l->number,
-             expires_ms);
+            (size_t)snprintf(lines + size, sizeof lines - size, type_of(s, l)->add, l->number, i);
+    size += print_expiry(s, l, expires_ms, lines + size, sizeof lines - size);
+    snprintf(lines + size, sizeof lines - size, "EXEC\n");
     write_lines(s, n, l, lines, expires_ms);
 }
 
@@ -247,7 +277,7 @@ static void begin_life(struct sim *s, const struct sim_node *n)
 static int64_t count_of(struct sim *s, struct sim_node *n, const struct life *l)
 {
     char line[VISITS_LINE_BYTES];
-    snprintf(line, sizeof line, TYPES[l->type].count, l->number);
+    snprintf(line, sizeof line, type_of(s, l)->count, l->number);
     visits_ask(s, n, "%s", line);
     if (strncmp(reply_of(s), "NOT_FOUND", 9) == 0)
         return 0;
@@ -256,8 +286,9 @@ static int64_t count_of(struct sim *s, struct sim_node *n, const struct life *l)
 
 static bool never_expires(struct sim *s, struct sim_node *n, const struct life *l)
 {
-    visits_ask(s, n, "PTTL life%u\n", l->number);
-    return strcmp(reply_of(s), "-1\n") == 0;
+    const char *fields = type_of(s, l)->fields;
+    visits_ask(s, n, "%sPTTL life%u%s\n", fields ? "H" : "", l->number, fields ? fields : "");
+    return strcmp(reply_of(s), fields ? "1\n-1\n" : "-1\n") == 0;
 }
 
 /* Returns the earliest expiry that can count on the node: the newest one that it surely has, or a newer one. */
@@ -278,7 +309,7 @@ static uint64_t sure_until_ms(const struct sim_node *n, const struct life *l)
 static void check_session(struct sim *s, struct sim_node *n, const struct life *l)
 {
     /* A node whose clock was ahead shows the key again after it has moved its stamps, and after a scrub. */
-    bool was_early = !s->settled && (TYPES[l->type].adds_up ? (l->seen_early >> n->index) & 1
+    bool was_early = !s->settled && (type_of(s, l)->adds_up ? (l->seen_early >> n->index) & 1
                                                             : l->seen_early) != 0;
     uint64_t until_ms = sure_until_ms(n, l);
     if (until_ms <= sim_now(s, n).wall_ms || until_ms <= SIM_START_WALL_MS + s->now_ms ||
@@ -409,12 +440,26 @@ static bool expires_within(const struct life *l, uint64_t after_ms, uint64_t unt
     return false;
 }
 
+/* The two fields of a session go one by one. */
+static bool has_freed_one(struct store *store, struct record field)
+{
+    struct stored_field first, second;
+    field.part = bytes_text("f0");
+    store_find_field(store, &field, &first);
+    field.part = bytes_text("f1");
+    store_find_field(store, &field, &second);
+    return (first.deadline.stamp == 0) != (second.deadline.stamp == 0);
+}
+
 /* True if the node has had the key, and has nothing of it now. */
 static bool has_dropped(const struct sim_node *n, const struct life *l)
 {
     char name[16];
     struct record rec;
     snprintf(name, sizeof name, "life%u", l->number);
+    if (has_freed_one(n->node->replica.store,
+                      (struct record){.key = bytes_text(name), .database = VISITS_DATABASE}))
+        return true;
     return l->count > 0 && covers(n, &l->writes[0]) &&
            !store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec);
 }
@@ -441,7 +486,8 @@ void lives_turn(struct sim *s, struct sim_node *n)
     if (n->node->replica.refilling && now->records_received == 0)
         note_damage(s, n);
     unsigned excuses = now->expired_forced != before->expired_forced ? EXCUSE_BIT(FORCED_OUT) : 0;
-    if (now->tombstones_dropped != before->tombstones_dropped && excuses_is_unawaited(s, n))
+    bool may_drop = now->tombstones_dropped != before->tombstones_dropped || has_field_types(s);
+    if (may_drop && excuses_is_unawaited(s, n))
         excuses |= EXCUSE_BIT(UNAWAITED);
     n->counted = *now;
     uint64_t right_ms = SIM_START_WALL_MS + s->now_ms, own_ms = sim_now(s, n).wall_ms;

@@ -101,7 +101,7 @@ static void run_calm(struct sim *s)
     run_until_true(s, messages_arrive, CONVERGE_MS, "messages have not arrived");
     if (failed(s))
         return;
-    if (s->plan.parts == PARTS_FIELDS)
+    if (s->plan.parts >= PARTS_CACHE)
         run_until_true(s, fields_are_freed, SWEEP_MS, "due fields are kept");
     if (s->plan.parts == PARTS_LEADER_FIELDS)
         run_until_true(s, has_no_deadlines, SWEEP_MS, "due fields are kept");

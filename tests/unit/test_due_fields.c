@@ -114,6 +114,71 @@ PAIR_TEST(2, due_fields_that_two_nodes_increment_count_both)
     client_assert_both(p, "HGET h f", "2");
 }
 
+/* B's write has the greater stamp, but is older than the deadline. */
+PAIR_TEST(2, due_fields_that_go_unconfirmed_leave_the_write_of_the_absent_node)
+{
+    struct pair *p = *state;
+    p->nodes[A].config.tombstone_memory_bytes = 500;
+    pair_cut(started(state), A, B);
+    pair_run(p, 2 * LONG_MS);
+    char line[700];
+    snprintf(line, sizeof line, "HSETEX h PX 2000 FIELDS 1 f %0600u", 0u);
+    pair_command(p, A, line);
+    pair_run(p, 1000);
+    pair_command(p, B, "HSET h f unseen");
+    pair_run(p, LONG_MS);
+    assert_int_equal(parts_at(p, A), 0);
+    pair_heal(p, A, B);
+    pair_run(p, LONG_MS);
+    client_assert_both(p, "HGET h f", "unseen");
+}
+
+/* --- counters --- */
+
+#define COUNT_CALL "HINCRBY h f 1\nHEXPIRE h 900 NX FIELDS 1 f"
+
+PAIR_TEST(2, due_fields_counters_that_two_nodes_begin_keep_all_increments)
+{
+    struct pair *p = started(state);
+    client_write_both(p, COUNT_CALL "\nHINCRBY h f 999", COUNT_CALL);
+    client_assert_both(p, "HGET h f", "1001");
+    pair_run(p, 1000);
+    client_write_both(p, "HEXPIRE h 20 FIELDS 1 f", "HINCRBY h f 1");
+    client_assert_both(p, "HGET h f", "1002");
+    pair_run(p, 2 * LONG_MS);
+    assert_int_equal(parts_at(p, A) + parts_at(p, B), 0);
+}
+
+PAIR_TEST(2, due_fields_counters_keep_their_deadline_if_they_outlive_a_delete)
+{
+    struct pair *p = started(state);
+    pair_command(p, A, "HSET h f 5");
+    pair_settle(p);
+    pair_cut(p, A, B);
+    pair_command(p, A, "HDEL h f");
+    pair_run(p, 100);
+    pair_command(p, B, "HINCRBY h f 1\nHEXPIRE h 30 FIELDS 1 f");
+    pair_heal(p, A, B);
+    pair_run(p, 10000);
+    client_assert_both(p, "HGET h f", "1");
+    pair_run(p, LONG_MS);
+    client_assert_both(p, "EXISTS h", "0");
+}
+
+PAIR_TEST(2, due_fields_counters_of_a_later_life_bring_no_expired_increments_back)
+{
+    struct pair *p = started(state);
+    pair_cut(p, A, B);
+    pair_command(p, A, "HINCRBY h f 100\nHPEXPIRE h 100 FIELDS 1 f");
+    pair_run(p, 1000);
+    pair_command(p, B, COUNT_CALL);
+    pair_heal(p, A, B);
+    pair_run(p, 4000);
+    client_assert_both(p, "HGET h f", "1");
+}
+
+/* --- clients --- */
+
 PAIR_TEST(2, due_fields_call_off_a_watch_once)
 {
     struct pair *p = started(state);

@@ -1,6 +1,5 @@
-/* Keys that have expired cost no living key and no write, even while the sweep would wait for the clocks. */
-#include "pair.h"
-#include "unit.h"
+/* Keys and fields that have expired cost no living key and no write, even while the sweep would wait for the clocks. */
+#include "with_fields.h"
 
 #define LIMIT_BYTES 400000u
 #define SESSIONS    100u /* about a third of the limit */
@@ -17,9 +16,14 @@ static void write_keys(struct pair *p, uint32_t node, unsigned count, unsigned t
 {
     char line[1100];
     for (unsigned i = 0; i < count; i++) {
-        snprintf(line, sizeof line, "PSETEX %u:%u:%u %u %01000u", ttl_ms, (unsigned)p->now.mono_ms,
-                 i, ttl_ms, i);
-        assert_string_equal(pair_command(p, node, line), "OK");
+        unsigned now_ms = (unsigned)p->now.mono_ms;
+        /* Fields with short lives share their hashes. */
+        if (with_fields)
+            snprintf(line, sizeof line, "HSETEX %u:%u PX %u FIELDS 1 %u:%u %01000u", ttl_ms,
+                     ttl_ms > 1000 ? i : i % 3, ttl_ms, now_ms, i, i);
+        else
+            snprintf(line, sizeof line, "PSETEX %u:%u:%u %u %01000u", ttl_ms, now_ms, i, ttl_ms, i);
+        assert_string_equal(pair_command(p, node, line), with_fields ? "1" : "OK");
     }
 }
 
@@ -100,3 +104,41 @@ PAIR_TEST(3, expiry_room_a_full_node_ends_no_value_by_a_clock_that_has_jumped)
     pair_run(p, CLOCK_DOUBT_MS + 2000);
     assert_int_equal(store_live_count(replica_of(p, C)->store), SESSIONS * 5 / 2);
 }
+
+/* Lasts for longer than the absent node may have the keys. */
+static void assert_absence_costs_nothing(struct pair *p, enum eviction_policy policy)
+{
+    for (uint32_t i = 0; i < p->size; i++)
+        p->nodes[i].config.tombstone_memory_bytes = LIMIT_BYTES / 4;
+    start_with_sessions(p, policy);
+    pair_stop(p, C);
+    for (int step = 0; step < 300; step++) {
+        write_keys(p, A, 5, 100);
+        pair_run(p, 100);
+        assert_in_range(store_expired_bytes(replica_of(p, B)->store), 0, LIMIT_BYTES * 5 / 4);
+    }
+    pair_start(p, C);
+    pair_run(p, 30000);
+    for (uint32_t i = 0; i < p->size; i++) {
+        assert_int_equal(store_live_count(replica_of(p, i)->store), SESSIONS);
+        assert_int_equal(store_tombstone_bytes(replica_of(p, i)->store), 0);
+    }
+}
+
+PAIR_TEST(3, expiry_room_a_node_that_is_down_costs_no_write)
+{
+    assert_absence_costs_nothing(*state, EVICTION_NONE);
+}
+
+PAIR_TEST(3, expiry_room_a_node_that_is_down_costs_no_living_key)
+{
+    assert_absence_costs_nothing(*state, EVICTION_ALLKEYS_LRU);
+}
+
+ALSO_WITH_FIELDS(3, expiry_room_a_node_that_has_just_started_evicts_no_living_key)
+ALSO_WITH_FIELDS(2, expiry_room_a_node_that_has_started_alone_refuses_no_write)
+ALSO_WITH_FIELDS(3, expiry_room_one_clock_that_is_far_behind_does_not_fill_the_others)
+ALSO_WITH_FIELDS(1, expiry_room_a_sweep_that_is_behind_goes_before_evictions)
+ALSO_WITH_FIELDS(3, expiry_room_a_full_node_ends_no_value_by_a_clock_that_has_jumped)
+ALSO_WITH_FIELDS(3, expiry_room_a_node_that_is_down_costs_no_write)
+ALSO_WITH_FIELDS(3, expiry_room_a_node_that_is_down_costs_no_living_key)

@@ -1,6 +1,5 @@
 /* A key that has expired on one node is not taken for deleted, and its expiry hides no later life. */
-#include "pair.h"
-#include "unit.h"
+#include "with_fields.h"
 
 #define SESSIONS 40u
 #define TTL_MS   3000u
@@ -34,14 +33,18 @@ static void heal(struct pair *p, uint32_t node)
         pair_heal(p, node, i);
 }
 
-/* line: has one %u. Returns how many of the sessions give the reply. */
+/* line: has one %u. Returns how many of the sessions give the reply. With fields, EXPIRE becomes HEXPIRE. */
 static unsigned each(struct pair *p, uint32_t node, const char *line, const char *reply)
 {
     char text[1200];
     unsigned count = 0;
     for (unsigned i = 0; i < SESSIONS; i++) {
-        snprintf(text, sizeof text, line, i, i);
-        count += strcmp(pair_command(p, node, text), reply) == 0;
+        int size = snprintf(text + 1, sizeof text - 1, line, i, i);
+        bool of_fields = with_fields && strstr(line, "EXPIRE ") != NULL;
+        text[0] = 'H';
+        if (of_fields)
+            snprintf(text + 1 + size, sizeof text - 1 - (size_t)size, " FIELDS 2 user cart");
+        count += strcmp(pair_command(p, node, text + !of_fields), reply) == 0;
     }
     return count;
 }
@@ -169,10 +172,10 @@ PAIR_TEST(3, renewals_forget_frees_the_expired_keys)
     pair_run(p, AWAY_MS);
     assert_string_equal(pair_command(p, A, "FORGET b"), "OK");
     pair_run(p, 1000);
-    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), SESSIONS);
+    assert_true(store_expired_bytes(replica_of(p, A)->store) > SESSIONS * UINT64_C(1000));
     assert_string_equal(pair_command(p, A, "FORGET c"), "OK");
     pair_run(p, 1000);
-    assert_int_equal(store_tombstone_count(replica_of(p, A)->store), 0);
+    assert_int_equal(store_expired_bytes(replica_of(p, A)->store), 0);
 }
 
 PAIR_TEST(3, renewals_a_full_memory_forces_keys_out_once_a_majority_is_heard)
@@ -307,6 +310,16 @@ PAIR_TEST(3, renewals_a_node_that_catches_up_evicts_nothing_for_its_peers)
     pair_run(p, AWAY_MS);
     assert_sessions_live(p);
 }
+
+ALSO_WITH_FIELDS(3, renewals_a_node_without_clients_deletes_nothing_when_it_returns)
+ALSO_WITH_FIELDS(3, renewals_the_majority_keeps_what_an_absent_node_renews)
+ALSO_WITH_FIELDS(3, renewals_a_key_that_the_absent_node_cannot_have_is_dropped)
+ALSO_WITH_FIELDS(3, renewals_forget_frees_the_expired_keys)
+ALSO_WITH_FIELDS(3, renewals_a_full_memory_forces_keys_out_once_a_majority_is_heard)
+ALSO_WITH_FIELDS(3, renewals_a_minority_forces_out_only_what_its_clients_need)
+ALSO_WITH_FIELDS(3, renewals_a_fast_clock_confirms_no_expiry_early)
+ALSO_WITH_FIELDS(3, renewals_a_clock_that_was_ahead_during_a_cut_ends_nothing)
+ALSO_WITH_FIELDS(3, renewals_a_stream_alone_makes_no_majority)
 
 /* --- a later life ---------------------------------------------------------------------------- */
 

@@ -7,6 +7,7 @@
 #include "kv/data/parts.h"
 
 #define FIELDS 200u
+#define SHOWN  128
 
 struct fixture {
     struct failing_allocator allocator;
@@ -24,7 +25,7 @@ static uint64_t below(struct fixture *f, uint64_t end)
 static void merge_some_record(struct fixture *f)
 {
     static const uint8_t ONE[RECORD_SHARE_BYTES] = {1}, NO_EXPIRY[EXPIRY_VALUE_BYTES];
-    uint8_t name = (uint8_t)below(f, f->names);
+    uint8_t name = (uint8_t)below(f, f->names), deadline[RECORD_SHARE_BYTES];
     uint64_t what = below(f, 200), ms = ++f->now_ms - below(f, 20);
     struct record rec = {.key = bytes_text("h"), .stamp = stamp_of_wall(ms), .origin = 1};
     rec.since = below(f, 2) * (rec.stamp - stamp_of_wall(below(f, 200)));
@@ -41,28 +42,43 @@ static void merge_some_record(struct fixture *f)
         rec.value = rec.share != 0 ? bytes_of(ONE, sizeof ONE) : bytes_of("1", !rec.tombstone);
         if (rec.share == 0 && below(f, 8) != 0)
             rec.expires_ms = below(f, 8) == 0 ? RECORD_FIELD_NEVER : (ms + below(f, 60)) / 8 * 8;
+        if (rec.expires_ms != 0 && what >= 120) {
+            put_u64(deadline, rec.expires_ms);
+            rec.value = bytes_of(deadline, sizeof deadline);
+            rec.share = RECORD_DEADLINE_SHARE;
+            rec.expires_ms = 0;
+        }
     }
     store_merge(f->store, &rec, false);
 }
 
-/* Returns how many fields are due. values: by name; 0 = missing. */
+/* Returns how many fields are due. values: by name, plus SHOWN; 0 = missing. */
 static uint64_t read_records(struct fixture *f, uint8_t values[FIELDS])
 {
-    uint64_t ends[FIELDS] = {0}, due = 0;
+    struct record deadlines[FIELDS] = {0}, rec;
     struct store_cursor c;
-    struct record rec;
+    uint64_t due = 0;
     for (uint32_t pass = 0, work = 0; pass < 2; pass++) {
         store_cursor_open_parts(&c, f->store, 0, bytes_text("h"), 0);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
-            if (pass == 0 && record_expired(&rec, f->now_ms)) {
-                ends[rec.part.data[0]] = record_end(&rec);
-                due++;
-            }
-            if (pass == 1 && rec.kind == RECORD_FIELD &&
-                record_since(&rec) >= ends[rec.part.data[0]])
-                values[rec.part.data[0]]++;
+            if (rec.kind != RECORD_FIELD)
+                continue;
+            struct record *deadline = &deadlines[rec.part.data[0]];
+            bool is_share = record_is_deadline_share(&rec);
+            if (is_share)
+                rec.expires_ms = get_u64(rec.value.data);
+            /* The share comes before the field's own record. */
+            if (pass == 0 &&
+                (is_share || (rec.share == 0 && record_since(&rec) > record_since(deadline))))
+                *deadline = rec;
+            if (pass == 1 && (!record_expired(deadline, f->now_ms) ||
+                              record_since(&rec) >= record_end(deadline)))
+                values[rec.part.data[0]] =
+                    (uint8_t)((values[rec.part.data[0]] | SHOWN) + !is_share);
         }
     }
+    for (unsigned i = 0; i < FIELDS; i++)
+        due += record_expired(&deadlines[i], f->now_ms);
     return due;
 }
 
@@ -75,13 +91,13 @@ static void assert_shown(struct fixture *f, const uint8_t values[FIELDS])
     assert_true(parts_use(&parts, 0, bytes_text("h"), f->now_ms));
     for (uint8_t name = 0; name < FIELDS; name++) {
         bool found = parts_find(&parts, bytes_of(&name, 1), &part);
-        assert_int_equal(found ? part.value.data[0] - '0' : 0, values[name]);
+        assert_int_equal(found ? SHOWN + part.value.data[0] - '0' : 0, values[name]);
         count += found;
     }
     assert_int_equal(parts_count(&parts), count);
     uint64_t rank = below(f, count + 1);
     for (struct parts_walk w = parts_walk(&parts, rank); parts_next(&w, &part); rank++)
-        assert_int_equal(part.value.data[0] - '0', values[part.name.data[0]]);
+        assert_int_equal(SHOWN + part.value.data[0] - '0', values[part.name.data[0]]);
     assert_int_equal(rank, count);
     assert_int_equal(store_get(f->store, bytes_text("h"), f->now_ms, &key), count > 0);
     store_expire(f->store, f->now_ms, UINT64_MAX);
@@ -145,10 +161,12 @@ TEST(deadlines_hide_what_the_records_say_and_freeing_changes_nothing)
             change_store(&f);
             uint64_t due = read_records(&f, values);
             assert_shown(&f, values);
+            assert_int_equal(store_expired_bytes(f.store) != 0, due != 0);
             if (below(&f, 10) != 0)
                 continue;
             assert_int_equal(free_all_due(&f), due);
             assert_shown(&f, values);
+            assert_int_equal(store_expired_bytes(f.store), 0);
         }
         store_free(f.store);
     }
