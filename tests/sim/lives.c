@@ -97,7 +97,7 @@ static bool has_field_types(const struct sim *s)
 
 static const struct type *type_of(const struct sim *s, const struct life *l)
 {
-    if (!has_field_types(s) || l->use >= USE_MIXED)
+    if (!has_field_types(s) || l->use == USE_MIXED)
         return &TYPES[l->type];
     return &FIELD_TYPES[l->use == USE_SESSION ? l->type % 2 : 0];
 }
@@ -247,12 +247,13 @@ static void use_window(struct sim *s, struct sim_node *n, struct life *l)
         "HSET life%u f%u v\n", "INCR life%u\n",          "RPUSH life%u %u\n",
         "SADD life%u m%u\n",   "ZINCRBY life%u 1 m%u\n", "SETBIT life%u 1%02u0000 1\n",
         "PFADD life%u e%u\n",  "XADD life%u * f %u\n",   "HINCRBY life%u f 1\n"};
-    char command[64], lines[VISITS_LINE_BYTES];
+    char command[64], expiry[96], lines[VISITS_LINE_BYTES];
     uint64_t expires_ms = sim_now(s, n).wall_ms + (draw(s, 2) == 0 ? SHORT_MS : SESSION_MS);
-    snprintf(command, sizeof command, ADDS[l->number % (sizeof ADDS / sizeof ADDS[0])], l->number,
+    const char *format = ADDS[l->number % (sizeof ADDS / sizeof ADDS[0])];
+    snprintf(command, sizeof command, has_field_types(s) ? type_of(s, l)->add : format, l->number,
              l->count);
-    snprintf(lines, sizeof lines, "MULTI\n%sPEXPIREAT life%u %" PRIu64 "\nEXEC\n", command,
-             l->number, expires_ms);
+    print_expiry(s, l, expires_ms, expiry, sizeof expiry);
+    snprintf(lines, sizeof lines, "MULTI\n%s%sEXEC\n", command, expiry);
     if (draw(s, 10) == 0) {
         snprintf(lines, sizeof lines, "DEL life%u\n", l->number);
         expires_ms = 0;
@@ -473,7 +474,7 @@ static void note_damage(struct sim *s, const struct sim_node *n)
         snprintf(name, sizeof name, "life%u", i);
         struct record key = {.key = bytes_text(name), .database = VISITS_DATABASE};
         if (life_at(s, i)->use == USE_WINDOW && store_parts_newest(store, &key) != 0 &&
-            !store_find_expiry(store, &key, &x))
+            !store_has_deadlines(store, &key) && !store_find_expiry(store, &key, &x))
             life_at(s, i)->excuses |= EXCUSE_BIT(DAMAGED);
     }
 }

@@ -177,6 +177,24 @@ PAIR_TEST(2, due_fields_counters_of_a_later_life_bring_no_expired_increments_bac
     client_assert_both(p, "HGET h f", "1");
 }
 
+PAIR_TEST(2, due_fields_counters_do_not_outlive_a_deadline_whose_delete_was_dropped)
+{
+    struct pair *p = *state;
+    p->nodes[A].config.tombstone_memory_bytes = 1;
+    pair_command(started(state), A, COUNT_CALL "\nHSETEX h EX 900 FIELDS 1 g 1");
+    pair_settle(p);
+    pair_cut(p, A, B);
+    pair_command(p, A, "HDEL h f g");
+    pair_command(p, B, COUNT_CALL "\nHINCRBY h g 1");
+    pair_run(p, LONG_MS);
+    assert_int_equal(store_tombstone_count(p->nodes[A].node->replica.store), 0);
+    struct backlog *backlog = &p->nodes[A].node->replica.backlog;
+    backlog_skip(backlog, backlog->last); /* otherwise the stream brings the delete */
+    pair_heal(p, A, B);
+    pair_run(p, 2 * LONG_MS);
+    client_assert_both(p, "EXISTS h", "0");
+}
+
 /* --- clients --- */
 
 PAIR_TEST(2, due_fields_call_off_a_watch_once)

@@ -33,7 +33,8 @@ static void heal(struct pair *p, uint32_t node)
         pair_heal(p, node, i);
 }
 
-/* line: has one %u. Returns how many of the sessions give the reply. With fields, EXPIRE becomes HEXPIRE. */
+/* line: has one %u. Returns how many of the sessions give the reply. With fields, EXPIRE becomes HEXPIRE,
+ * which must renew both fields. */
 static unsigned each(struct pair *p, uint32_t node, const char *line, const char *reply)
 {
     char text[1200];
@@ -44,7 +45,8 @@ static unsigned each(struct pair *p, uint32_t node, const char *line, const char
         text[0] = 'H';
         if (of_fields)
             snprintf(text + 1 + size, sizeof text - 1 - (size_t)size, " FIELDS 2 user cart");
-        count += strcmp(pair_command(p, node, text + !of_fields), reply) == 0;
+        count +=
+            strcmp(pair_command(p, node, text + !of_fields), of_fields ? "2\n1\n1" : reply) == 0;
     }
     return count;
 }
@@ -320,6 +322,8 @@ ALSO_WITH_FIELDS(3, renewals_a_minority_forces_out_only_what_its_clients_need)
 ALSO_WITH_FIELDS(3, renewals_a_fast_clock_confirms_no_expiry_early)
 ALSO_WITH_FIELDS(3, renewals_a_clock_that_was_ahead_during_a_cut_ends_nothing)
 ALSO_WITH_FIELDS(3, renewals_a_stream_alone_makes_no_majority)
+ALSO_WITH_FIELDS(3, renewals_a_new_run_does_not_speak_for_the_one_before)
+ALSO_WITH_FIELDS(3, renewals_a_run_that_has_ended_may_have_passed_the_key_on)
 
 /* --- a later life ---------------------------------------------------------------------------- */
 

@@ -14,12 +14,12 @@
 /* What the store has of a field, hidden or not. Valid until the store changes. */
 struct stored_field {
     struct record own; /* stamp 0 = it has no living record of its own */
-    struct record
-        deadline; /* the record that counts, with expires_ms and without a value; stamp 0 = none */
+    struct record deadline; /* the one that counts, without a value; stamp 0 = none */
     uint64_t shares_since; /* the greatest `since` of its shares; 0 = it has none */
     uint64_t begun; /* the least `since` of its records */
     uint64_t hidden_since; /* the greatest `since` of the records that its deadline hides */
     uint64_t bytes; /* of memory */
+    bool has_increments; /* a share other than the deadline */
 };
 
 /* field: only its key, database and part are used. The records in *found borrow them. */

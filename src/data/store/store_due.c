@@ -96,6 +96,7 @@ void store_find_field(struct store *s, const struct record *field, struct stored
         uint64_t since = tally_share(c.value, i).since;
         if (since >= entry_trim_since(e))
             found->shares_since = stamp_greater(found->shares_since, since);
+        found->has_increments |= tally_share(c.value, i).id != TALLY_DEADLINE_ID;
         if (since < record_end(&found->deadline))
             found->hidden_since = stamp_greater(found->hidden_since, since);
     }

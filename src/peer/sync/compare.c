@@ -8,6 +8,7 @@
 #include "fragments.h"
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/peer/expiry.h"
 #include "kv/peer/tombstone_gc.h"
 #include "orphans.h"
 
@@ -169,6 +170,15 @@ static bool end_string(struct link *l, const struct record *rec)
     return true;
 }
 
+/* The same for the increments under the deadline of a field. */
+static bool end_counter(struct link *l, const struct record *rec)
+{
+    int outcome = is_divergence(l, rec) ? 0 : expiry_end_counter(l->replica, l->now, rec);
+    if (outcome < 0)
+        link_fail_merge(l, outcome);
+    return outcome != 0;
+}
+
 /* Returns the same as record_compare() for two records with values. */
 static int compare_listed(const struct list_entry *e, const struct record *rec)
 {
@@ -213,7 +223,7 @@ static void compare_record(struct link *l, const struct record *rec, bool listed
         return;
     }
     if (e == NULL || (compare_listed(e, rec) < 0 && may_be_deleted(l, record_since(rec)))) {
-        if (!end_string(l, rec))
+        if (!end_string(l, rec) && !end_counter(l, rec))
             compare_delete_record(l, rec);
     } else if (compare_listed(e, rec) > 0 && vector_covers(&d->asked, e->origin, e->stamp) &&
                !may_be_deleted(l, e->since)) {

@@ -1,9 +1,12 @@
-/* Frees the hash fields that are due, a few at a time. verdict.c says which may go. */
+/* Frees the hash fields that are due, a few at a time. verdict.c says which may go. Also deletes the counters whose
+ * deadline is gone. */
 #include "kv/peer/expiry.h"
 
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
 #include "verdict.h"
+
+#include <errno.h>
 
 /* Keys and fields that a step looks at. */
 #define DUE_STEP_ENTRIES 400U
@@ -41,21 +44,26 @@ static uint64_t since_unconfirmed(struct store *s, const struct record *due)
     return field.hidden_since + 1;
 }
 
-/* names: room for a copy, because the write moves the field. */
+/* gone: its names point into the store. names: room for a copy, because the write moves the field. */
+static bool copy_names(struct record *gone, struct buffer *names)
+{
+    buffer_truncate(names, 0);
+    buffer_append(names, gone->key);
+    buffer_append(names, gone->part);
+    if (buffer_failed(names))
+        return false;
+    gone->key = bytes_of(buffer_bytes(names).data, gone->key.size);
+    gone->part = bytes_after(buffer_bytes(names), gone->key.size);
+    return true;
+}
+
 static bool free_field(struct replica *r, struct moment now, const struct record *due,
                        bool is_confirmed, struct buffer *names)
 {
     struct record gone = field_tombstone(due);
     if (!is_confirmed)
         gone.since = since_unconfirmed(r->store, due);
-    buffer_truncate(names, 0);
-    buffer_append(names, due->key);
-    buffer_append(names, due->part);
-    if (buffer_failed(names))
-        return false;
-    gone.key = bytes_of(buffer_bytes(names).data, due->key.size);
-    gone.part = bytes_after(buffer_bytes(names), due->key.size);
-    return write_freeing(r, now, &gone) == 0;
+    return copy_names(&gone, names) && write_freeing(r, now, &gone) == 0;
 }
 
 /* Returns false if the field stays: by the verdict, or because memory has run out. */
@@ -99,4 +107,24 @@ bool expiry_free_fields(struct mesh *mesh, struct moment now)
     }
     buffer_close(&names);
     return budget == 0 && (freed > 0 || spared == 0);
+}
+
+/* Whatever has deleted the deadline had a greater `since`, so it would have deleted these shares, too. */
+int expiry_end_counter(struct replica *r, struct moment now, const struct record *lost)
+{
+    struct stored_field field;
+    struct buffer names;
+    if (lost->kind != RECORD_FIELD || (lost->expires_ms == 0 && !record_is_deadline_share(lost)))
+        return 0;
+    store_find_field(r->store, lost, &field);
+    if (!field.has_increments || field.deadline.stamp != lost->stamp ||
+        record_deadline(&field.deadline) == 0)
+        return 0;
+    struct record gone = field_tombstone(&field.deadline);
+    gone.since = record_since(lost) + 1;
+    gone.expires_ms = 0;
+    buffer_init(&names, r->allocator);
+    int error = copy_names(&gone, &names) ? replica_write(r, now, &gone) : -ENOMEM;
+    buffer_close(&names);
+    return error == 0 ? 1 : error;
 }
