@@ -465,6 +465,18 @@ static bool has_dropped(const struct sim_node *n, const struct life *l)
            !store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec);
 }
 
+/* If most clocks say that a string has expired, the nodes free its value. No node can know better. */
+static bool is_swept_by_most_clocks(const struct sim *s, const struct sim_node *n,
+                                    const struct life *l)
+{
+    char name[16];
+    struct record rec;
+    snprintf(name, sizeof name, "life%u", l->number);
+    return 2 * (uint32_t)__builtin_popcount(l->seen_early) > s->size &&
+           store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec) &&
+           rec.tombstone && rec.expires_ms > SIM_START_WALL_MS + s->now_ms;
+}
+
 static void note_damage(struct sim *s, const struct sim_node *n)
 {
     struct store *store = n->node->replica.store;
@@ -497,6 +509,8 @@ void lives_turn(struct sim *s, struct sim_node *n)
         struct life *l = life_at(s, i);
         if (is_ahead && expires_within(l, right_ms, own_ms))
             l->seen_early |= 1u << n->index;
+        if (is_ahead && is_swept_by_most_clocks(s, n, l))
+            l->excuses |= EXCUSE_BIT(WRONG_CLOCK);
         if (excuses != 0 && expires_within(l, 0, own_ms) && has_dropped(n, l))
             l->excuses |= excuses;
     }
