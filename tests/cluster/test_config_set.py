@@ -76,6 +76,28 @@ def test_no_restart_evicts_by_a_limit_that_the_cluster_has_replaced(kv):
     assert nodes.wait_equal() == 3000
 
 
+def wait_limit_judged(node):
+    eventually(lambda: node.number("evicted_keys") or "may have raised that limit" in node.log(), 20,
+               "the node has judged its limit")
+
+
+def test_a_lower_option_evicts_only_when_no_node_has_a_higher_limit(kv):
+    def restart(node, limit):
+        node.stop().options["max_memory"] = limit
+        node.start()
+        nodes.wait_linked()
+
+    nodes = start_raised_cache(kv)
+    restart(nodes[0], "64MiB")
+    restart(nodes[0], "2MiB")
+    wait_limits(nodes, 2, 50, 50)
+    wait_limit_judged(nodes[0])
+    assert nodes.wait_equal() == 3000
+    restart(nodes[1], "2MiB")
+    restart(nodes[2], "2MiB")
+    eventually(lambda: nodes[0].number("keys") < 2000, 20, "all nodes have the lower limit, and evict")
+
+
 def test_a_restart_does_not_evict_the_keys_of_peers_that_have_raised_their_own_limits(kv):
     nodes = kv.cluster(3, max_memory="1MiB", max_memory_policy="allkeys-lru")
     for node in nodes:
@@ -85,8 +107,7 @@ def test_a_restart_does_not_evict_the_keys_of_peers_that_have_raised_their_own_l
     assert nodes.wait_equal() == 3000
     restarted = nodes[2].stop().start()
     nodes.wait_linked()
-    eventually(lambda: restarted.number("evicted_keys") or "may have raised that limit" in restarted.log(), 20,
-               "the node has judged its limit")
+    wait_limit_judged(restarted)
     assert nodes.wait_equal() == 3000
 
     with Resp(restarted.host, restarted.port) as conn:

@@ -10,7 +10,7 @@
  *
  * A node that starts with too much data may not know the limit of the cluster, and its evictions would delete the keys of
  * all nodes. So it only makes room for the writes of its own clients, until all its peers are linked and none has a
- * limit from its local port.
+ * higher limit.
  *
  * running        the session whose request has just ended. NULL in each turn: the peers then get the new
  *                frequencies of keys

@@ -73,11 +73,11 @@ struct settings {
     uint64_t generation; /* rises with every change */
     uint32_t node; /* this one, as in its notes */
     bool limit_is_trusted; /* the node may evict all that exceeds its maxmemory: client/evict.h */
-    bool has_local_limit, had_local_limit;
+    uint64_t limit_bytes; /* its maxmemory; UINT64_MAX = none; 0 = no CONFIG SET has concerned it */
 };
 
-/* Notes whether this node's maxmemory is from a CONFIG SET on its local port, and tells the peers. */
-void settings_set_local_limit(struct settings *s, bool is_local);
+/* Tells the peers this node's maxmemory. bytes: 0 = it has none. */
+void settings_tell_limit(struct settings *s, uint64_t bytes);
 
 /* Keeps the node's option. Call it before each change of the value. value: the present one; only the first call counts. */
 void settings_keep_option(struct settings *s, enum setting_id id, const char *value);

@@ -71,11 +71,12 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
     return false;
 }
 
-/* True if no peer can have a limit that this node does not know. */
-static bool knows_all_limits(const struct mesh *mesh)
+/* True if CONFIG SET can have left no peer with a higher limit. */
+static bool has_highest_limit(const struct mesh *mesh)
 {
     list_for_each (item, &mesh->links) {
-        if (container_of(item, struct link, all)->has_local_limit)
+        if (container_of(item, struct link, all)->limit_bytes >
+            mesh->replica->config.max_memory_bytes)
             return false;
     }
     return mesh_linked_count(mesh) >= members_expected(&mesh->members) + mesh->look_ups;
@@ -90,14 +91,14 @@ static void judge_limit(struct mesh *mesh, struct moment now)
         mesh->settings_noted != mesh->settings.generation)
         return;
     if (r->config.max_memory_bytes == 0 ||
-        store_data_bytes(r->store) <= r->config.max_memory_bytes || knows_all_limits(mesh))
+        store_data_bytes(r->store) <= r->config.max_memory_bytes || has_highest_limit(mesh))
         mesh->settings.limit_is_trusted = true;
     else if (eviction_is_on(&r->config))
         notice_warn_once(&r->notices, now.mono_ms, NULL,
                          "this node has started with more data than maxmemory allows, but the "
-                         "cluster may have raised that limit. While a peer is not linked, or has "
-                         "a limit from its local port, the node evicts only as much as its clients "
-                         "write; send it CONFIG SET maxmemory with the right limit");
+                         "cluster may have raised that limit. While a peer is not linked, or has a "
+                         "higher limit, the node evicts only as much as its clients write; give it "
+                         "the right limit, by its option or by CONFIG SET");
 }
 
 /* An eviction is a write, so it waits whenever the writes of clients do. */

@@ -256,6 +256,8 @@ static bool tuning_apply(struct clients *clients, enum setting_id id, struct byt
     } else {
         tuning_write(clients, id, number);
     }
+    if (id == SETTING_MAX_MEMORY)
+        settings_tell_limit(&clients->mesh->settings, clients->replica->config.max_memory_bytes);
     return true;
 }
 
@@ -264,11 +266,7 @@ void tuning_set(struct command_call *call, enum setting_id id, struct bytes valu
     char text[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
     struct settings *settings = &call->clients->mesh->settings;
     settings->limit_is_trusted = settings->limit_is_trusted || id == SETTING_MAX_MEMORY;
-    if (!tuning_apply(call->clients, id, value, reason))
-        return;
-    if (id == SETTING_MAX_MEMORY)
-        settings_set_local_limit(settings, !call->session->of_leader_port);
-    if (call->session->of_leader_port)
+    if (tuning_apply(call->clients, id, value, reason) && call->session->of_leader_port)
         settings_set(settings, id, clock_stamp(&call->replica->clock, call->now),
                      tuning_print(call->clients, id, text));
 }
@@ -297,8 +295,6 @@ static void tuning_adopt(struct clients *clients, enum setting_id id, const char
     char before[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
     bool was_usual = tuning_read(clients, id) == TUNING_RANGES[id].usual;
     tuning_print(clients, id, before);
-    if (id == SETTING_MAX_MEMORY)
-        settings_set_local_limit(&clients->mesh->settings, false);
     if (!tuning_apply(clients, id, bytes_text(chosen), reason)) {
         notice_add(&r->notices, NOTICE_WARN, "CONFIG SET %s \"%s\" has no effect on this node: %s",
                    settings_name(id), shared->text, reason);

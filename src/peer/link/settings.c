@@ -12,8 +12,8 @@
 #define NOTE_SUFFIX     "/option"
 #define NOTE_TEXT_BYTES 48u /* also enough for the name */
 
-/* So does the news of settings_set_local_limit(). */
-#define LOCAL_LIMIT "maxmemory/local"
+/* So does the news of settings_tell_limit(). */
+#define OWN_LIMIT "maxmemory/own"
 
 static const char *const NAMES[SETTING_IDS] = {
     [SETTING_EVENTS] = "notify-keyspace-events",
@@ -47,11 +47,11 @@ void settings_set(struct settings *s, enum setting_id id, uint64_t stamp, const 
     s->generation++;
 }
 
-void settings_set_local_limit(struct settings *s, bool is_local)
+void settings_tell_limit(struct settings *s, uint64_t bytes)
 {
-    s->generation += is_local != s->has_local_limit;
-    s->has_local_limit = is_local;
-    s->had_local_limit = s->had_local_limit || is_local;
+    uint64_t limit = bytes != 0 ? bytes : UINT64_MAX;
+    s->generation += limit != s->limit_bytes;
+    s->limit_bytes = limit;
 }
 
 /* --- notes about options --------------------------------------------------------------------- */
@@ -241,8 +241,9 @@ void link_send_settings(struct link *l)
     if (l->state != LINK_HOLD && l->state != LINK_LIVE)
         return;
     l->settings_told = s->generation;
-    if (s->had_local_limit)
-        send_setting(l, LOCAL_LIMIT, 1, s->has_local_limit ? "1" : "0");
+    snprintf(text, sizeof text, "%" PRIu64, s->limit_bytes);
+    if (s->limit_bytes != 0)
+        send_setting(l, OWN_LIMIT, 1, text);
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &s->all[id];
         for (uint32_t i = 0; i < one->note_count; i++)
@@ -257,8 +258,8 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
     uint64_t stamp = frame_read_u64(payload);
     struct bytes name = frame_read_text(payload), text = frame_read_text(payload);
     (void)now;
-    if (bytes_equal(name, bytes_text(LOCAL_LIMIT)))
-        l->has_local_limit = bytes_equal(text, bytes_text("1"));
+    if (bytes_equal(name, bytes_text(OWN_LIMIT)) && !bytes_parse_u64(text, &l->limit_bytes))
+        payload->failed = true;
     payload->failed = payload->failed || payload->rest.size > 0 ||
                       !settings_merge(&l->mesh->settings, name, stamp, text, false);
 }
