@@ -141,7 +141,8 @@ def test_an_empty_peer_is_no_repair(kv, tmp_path, way_out):
     assert ready(empty.start()).cmd("SET", "new", "v") == "OK"
     for _ in range(2):  # what the empty peer has heard of the first run proves nothing either
         damaged.start()
-        eventually(lambda: f"{empty.name} does not have this node's data" in damaged.cmd("GET", "k0"), 20, "it waits")
+        eventually(lambda: f"{empty.name} cannot bring back this node's data" in damaged.cmd("GET", "k0"),
+                   20, "it waits")
         always(lambda: damaged.info()["refilling"] == "yes", 1.2, "it still waits")
         damaged.stop()
     if way_out == "peer":

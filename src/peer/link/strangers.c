@@ -52,8 +52,8 @@ void strangers_describe(const struct address *a, struct bytes name, char *reason
     char address[ADDRESS_TEXT_BYTES];
     address_text(a->host, a->port, address);
     snprintf(reason, LINK_REASON_BYTES,
-             "the unknown node %.*s has a member's address; to let it join, give it --peers, or "
-             "send FORGET %.96s",
+             "the unknown node %.*s has a member's address; to let it join, start it empty with "
+             "--peers, or send FORGET %.96s",
              (int)(name.size < MEMBER_NAME_BYTES ? name.size : MEMBER_NAME_BYTES),
              name.size == 0 ? "" : (const char *)name.data, address);
 }

@@ -520,7 +520,7 @@ static void describe_damage(const struct mesh *mesh, char *text)
         if (!counts(l) || repair_is_complete(l, &l->vector))
             continue;
         snprintf(text + size, JOIN_TEXT_BYTES - (size_t)size,
-                 "; %s does not have this node's data. If no node has, restart this one with "
+                 "; %s cannot bring back this node's data. If no node can, restart this one with "
                  "--salvage",
                  l->member->name);
         return;
@@ -549,8 +549,8 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
                  mesh->election.leader->name);
     else if (searching != NULL)
         snprintf(text, JOIN_TEXT_BYTES,
-                 "%s is new, too, and looks for a node that this one does "
-                 "not know; its log names it",
+                 "%s is new, too, or its disk is damaged, and it looks for a node that this one "
+                 "does not know; its log names it",
                  searching->name);
     else
         describe_missing(mesh, text);
