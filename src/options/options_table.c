@@ -50,6 +50,15 @@ size_t option_distance(const char *a, size_t a_bytes, const char *b)
     return row[b_bytes];
 }
 
+/* True for a name such as "tls-cert-file" and the option "tls-cert". */
+static bool adds_file(const char *name, size_t name_bytes, const char *option)
+{
+    const size_t bytes = strlen(option);
+    return name_bytes == bytes + strlen("-file") && memcmp(name, option, bytes) == 0 &&
+           (memcmp(name + bytes, "-file", name_bytes - bytes) == 0 ||
+            memcmp(name + bytes, "-path", name_bytes - bytes) == 0);
+}
+
 const struct option *option_nearest(const char *name, size_t name_bytes)
 {
     if (name_bytes > SUGGEST_BYTES_MAX)
@@ -59,7 +68,8 @@ const struct option *option_nearest(const char *name, size_t name_bytes)
     for (size_t i = 0; i < OPTION_COUNT; i++) {
         const struct option *option = &OPTION_TABLE[i];
         size_t wrong = option_distance(name, name_bytes, option->name);
-        if (name_bytes >= PREFIX_BYTES_MIN && strncmp(option->name, name, name_bytes) == 0)
+        if ((name_bytes >= PREFIX_BYTES_MIN && strncmp(option->name, name, name_bytes) == 0) ||
+            adds_file(name, name_bytes, option->name))
             wrong = least(wrong, 1);
         if (wrong < best) {
             best = wrong;

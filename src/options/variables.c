@@ -142,13 +142,28 @@ static bool has_swapped_letters(const char *words, const char *right)
            words[at + 1] == right[at] && strcmp(words + at + 2, right + at + 2) == 0;
 }
 
+static void drop_dashes(const char *words, char letters[NAME_BYTES])
+{
+    for (; *words != '\0'; words++) {
+        if (*words != '-')
+            *letters++ = *words;
+    }
+    *letters = '\0';
+}
+
+static bool is_near_miss(const char *words, const struct option *option)
+{
+    char given[NAME_BYTES], right[NAME_BYTES];
+    drop_dashes(words, given);
+    drop_dashes(option->name, right);
+    return option_distance(given, strlen(given), right) <= 1 || has_swapped_letters(given, right);
+}
+
 bool variables_misspell(const char *entry, const struct option *option,
                         char text[VARIABLES_TEXT_BYTES])
 {
     char name[NAME_BYTES], words[NAME_BYTES], right[OPTIONS_VARIABLE];
-    if (!is_unknown_variable(entry, name, words) ||
-        (option_misspelt(words, strlen(words)) != option &&
-         !has_swapped_letters(words, option->name)))
+    if (!is_unknown_variable(entry, name, words) || !is_near_miss(words, option))
         return false;
     option_variable(option, right);
     snprintf(text, VARIABLES_TEXT_BYTES, "environment variable %s: did you mean %s?", name, right);

@@ -168,6 +168,9 @@ FIXTURE_TEST(options_parse_refuses_a_misspelt_variable_for_data_or_passwords_tha
         {"KV_DATADIR=d", "KV_DATADIR: did you mean KV_DATA_DIR?"},
         {"kv_data-dir=d", "KV_DATA_DIR?"},
         {"KV_DATA_DRI=d", "KV_DATA_DIR?"},
+        {"KV_DATADIRS=d", "KV_DATA_DIR?"},
+        {"KV_DATADRI=d", "KV_DATA_DIR?"},
+        {"KV_USERFILE=f", "KV_USERS_FILE?"},
         {"KV_BACKUPDIR=d", "KV_BACKUP_DIR?"},
         {"KV_USER_FILE=f", "KV_USERS_FILE?"},
         {"KV_TLS_CRT=f", "KV_TLS_CERT?"},
@@ -182,6 +185,8 @@ FIXTURE_TEST(options_parse_refuses_a_misspelt_variable_for_data_or_passwords_tha
                     ARGUMENTS("KV_DATADIR=e", "KV_FSYNCH=always"));
     assert_accepted(f, ARGUMENTS("--healthcheck"), ARGUMENTS("KV_DATADIR=d"));
     assert_accepted(f, NOTHING, ARGUMENTS("KV_DATADIR=", "KV_TLS_PORT=6380"));
+    assert_accepted(f, NOTHING,
+                    ARGUMENTS("KV_DATA=d", "KV_DATA_ID=1", "KV_USER_ROLE=r", "KV_CONFIG_FILE=f"));
     /* Kubernetes and the links of Docker set these for services named kv and kv-data. */
     assert_accepted(f, NOTHING,
                     ARGUMENTS("KV_PORT=tcp://10.0.0.1:80", "KV_SERVICE_HOST=10.0.0.1",
@@ -232,6 +237,8 @@ TEST(variables_check_names_variables_without_effect)
         {"KV_MAX_MEMROY=1GiB", "KV_MAX_MEMROY has no effect: did you mean KV_MAX_MEMORY?"},
         {"KV_MIN_ACK=1", "KV_MIN_ACK has no effect: did you mean KV_MIN_ACKS?"},
         {"KV_data-dir=d", "KV_data-dir has no effect: did you mean KV_DATA_DIR?"},
+        {"KV_TLS_CERT_FILE=f", "KV_TLS_CERT_FILE has no effect: did you mean KV_TLS_CERT?"},
+        {"KV_TLS_CA_PATH=f", "KV_TLS_CA_PATH has no effect: did you mean KV_TLS_CA?"},
         {"KV_SALVAGE=1", "KV_SALVAGE has no effect: --salvage works only on the command line"},
         {"KV_REST_API_TOKEN=1", "KV_REST_API_TOKEN has no effect: there is no such option"},
         {"KV_KEYWORD=1", "KV_KEYWORD has no effect: there is no such option"},

@@ -25,8 +25,8 @@ bool variables_are_strict(const struct option *option);
 /* Checks one variable. entry: "NAME=value". text: for the last two results, the reason. */
 enum variables_result variables_check(const char *entry, char text[VARIABLES_TEXT_BYTES]);
 
-/* True if the variable is unknown, and its name differs from that of the option only in case, in one letter, or in the
- * order of two adjacent letters. text: then the reason for a refusal. */
+/* True if the variable is unknown, and its name differs from that of the option only in case and underscores, and in
+ * one letter or the order of two adjacent letters. text: then the reason for a refusal. */
 bool variables_misspell(const char *entry, const struct option *option,
                         char text[VARIABLES_TEXT_BYTES]);
 
