@@ -758,14 +758,19 @@ describe_voters() { # prints the voters as INFO has them
     fi
     [[ ${INFO[voters_may_fail]} != 0 ]] || spare='no more may fail'
     [[ ${INFO[voters_state]} != changing ]] || spare='a change is running'
-    echo "voters: $voters; $spare"
+    echo "voters: $voters; $spare${INFO[shard]:+ (shard ${INFO[shard]})}"
 }
 
 note_voters() { # NODE, whose fields are in INFO: the name of the file says how well the node knows the voters
     local view=3
     [[ ${INFO[voters]:--} != - ]] || return 0
     [[ ${INFO[leader]} == - ]] || view=$((2 - INFO[is_leader]))
-    describe_voters >"$WORK/voters.$view.$1"
+    { printf '%s\t' "${INFO[shard]-}" && describe_voters; } >"$WORK/voters.$view.$1"
+}
+
+print_voters() { # for each shard, the best view
+    local -a views=("$WORK"/voters.*)
+    [[ ! -e ${views[0]} ]] || sort -s -u -t $'\t' -k 1,1 "${views[@]}" | cut -f 2
 }
 
 # Only for a node with --region: scripts from before that option expect one line for each node.
@@ -853,7 +858,7 @@ write_status_rows() {
 print_status() { # a table of SELECTED; false if one of them is not up
     local node colour state loose=0 ignoring=0 fields width=10 leader='' led=0 unled=0
     local -A digests=() counts=([up]=0)
-    local -a reasons=() views
+    local -a reasons=()
     write_status_rows
     for node in "${SELECTED[@]}"; do
         ((${#node} <= width)) || width=${#node}
@@ -881,8 +886,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
         print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
-    views=("$WORK"/voters.*)
-    [[ ! -e ${views[0]} ]] || cat "${views[0]}"
+    print_voters
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
     for state in joining readonly refused down; do
         [[ -z ${counts[$state]-} ]] || printf ', %s %s' "${counts[$state]}" "$state"
@@ -979,15 +983,57 @@ note_forgotten() { # NODE: adds the names and addresses that this node has forgo
     done
 }
 
+ask_members() { # NODE: sets MEMBERS to the names and addresses of its peers, each between spaces
+    local line
+    MEMBERS=' '
+    ask "$1" PEERS || return
+    for line in "${ANSWER[@]}"; do
+        [[ ! $line =~ ^name=([^ ]+)\ address=([^ ]+) ]] || MEMBERS+="${BASH_REMATCH[1]} ${BASH_REMATCH[2]} "
+    done
+}
+
+# Each shard is a cluster of its own. A node without --shard stays, because its cluster may be about to become a shard.
+find_other_shards() { # NAME: sets OTHERS to the nodes of KV_NODES whose shard does not know NAME, each between spaces
+    local node shard owner='' ours=' ' theirs=' '
+    local -A known=()
+    OTHERS=' '
+    for node in "${!SHARD[@]}"; do
+        ask_members "$node"
+        known[${SHARD[$node]}]+=" ${OWN_NAME[$node]}$MEMBERS"
+    done
+    for shard in "${!known[@]}"; do
+        [[ ${known[$shard]} == *" $1 "* ]] || { theirs+=${known[$shard]} && continue; }
+        [[ -z $owner ]] || die 1 "the shards $owner and $shard both know $1; name the nodes of only one in KV_NODES"
+        owner=$shard ours=${known[$shard]}
+    done
+    [[ -n $owner ]] || return 0
+    for node in "${NAMES[@]}"; do
+        if [[ -v SHARD[$node] ]]; then
+            [[ ${SHARD[$node]} == "$owner" ]] || OTHERS+="$node "
+        elif [[ $theirs == *" $node "* && $ours != *" $node "* ]]; then
+            OTHERS+="$node "
+        fi
+    done
+}
+
+drop_others() { # ARRAY of nodes: removes OTHERS from it
+    local -n nodes=$1
+    local node
+    local -a kept=()
+    for node in "${nodes[@]}"; do [[ $OTHERS == *" $node "* ]] || kept+=("$node"); done
+    nodes=("${kept[@]}")
+}
+
 # A leader removes a voter for the whole cluster. A node that is cut off must then get no FORGET: it would
 # stop waiting for that voter. In all other cases, such as an address or 0.3.0, each node needs the command.
 forget_one() { # NAME: sets LED to a node that had a leader, if the leader has removed the voter
     local node status=0 runs_at='' votes=''
     local -a running=() led=()
-    local -A silent=()
+    local -A silent=() SHARD=() OWN_NAME=()
     for node in "${NAMES[@]}"; do
         if node_info "$node"; then
             running+=("$node")
+            [[ -z ${INFO[shard]-} ]] || SHARD[$node]=${INFO[shard]} OWN_NAME[$node]=${INFO[name]}
             [[ ${INFO[name]-} != "$1" ]] || runs_at=${ADDR[$node]}
             [[ ${INFO[leader]:--} == - || ! ${INFO[voters_state]-} =~ settled|changing ]] || led+=("$node")
             [[ ,${INFO[voters]-}, != *",$1,"* ]] || votes=yes
@@ -997,6 +1043,9 @@ forget_one() { # NAME: sets LED to a node that had a leader, if the leader has r
             silent[$node]=$REASON
         fi
     done
+    find_other_shards "$1"
+    drop_others running
+    drop_others led
     if [[ ${#led[@]} != 0 && -n $votes$runs_at ]]; then
         for node in "${led[@]}"; do
             [[ $node != "$1" || ${#led[@]} == 1 ]] || continue
@@ -1010,7 +1059,7 @@ forget_one() { # NAME: sets LED to a node that had a leader, if the leader has r
     ((${#running[@]} > 0)) || die "$EXIT_CONNECT" "no node answers (./kv-cli.sh status shows why)"
     note_forgotten "${running[0]}"
     for node in "${NAMES[@]}"; do
-        [[ -v silent[$node] && $GONE != *" $node "* && $GONE != *" ${ADDR[$node]/#localhost:/127.0.0.1:} "* ]] ||
+        [[ -v silent[$node] && $GONE$OTHERS != *" $node "* && $GONE != *" ${ADDR[$node]/#localhost:/127.0.0.1:} "* ]] ||
             continue
         say "cannot reach $node: ${silent[$node]}; if it returns, run this command again." \
             "If it is gone for good, forget it, too"

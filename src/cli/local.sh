@@ -463,9 +463,10 @@ await_end() { # NODE, which has been asked to stop
     fi
 }
 
+# The program reads its variables as for a start, before it refuses two equal ports. --healthcheck would let misspelt ones pass.
 require_options() { # ends the script if a KV_ variable is wrong, with which no node would start
-    REASON=$("$BINARY" --healthcheck 2>&1)
-    (($? != 2)) || die "$EXIT_USAGE" "nothing was restarted: ${REASON#simple-kv: }"
+    REASON=$("$BINARY" --data-dir "$(data_dir "${SELECTED[0]}")" --port 1 --leader-port 1 2>&1)
+    [[ $? != 2 || $REASON == *'--leader-port "1"'* ]] || die "$EXIT_USAGE" "nothing was restarted: ${REASON#simple-kv: }"
 }
 
 # If the peers refuse the node, they may need the same new settings first.
@@ -487,8 +488,8 @@ restart_first() { # ends the script unless the first node serves again; the othe
 }
 
 require_spare() { # NODE: ends the script if the cluster still needs this node after a wait
-    await_safety "$1" || [[ $SAFETY == never ]] ||
-        die 1 "$1 was not restarted: $NEED. Start the missing nodes (./kv-cli.sh status shows them), or add" \
+    await_safety "$1" restarts || [[ $SAFETY == never ]] ||
+        die 1 "$1 was not restarted: $NEED. ./kv-cli.sh status shows what is missing. Mend that, or add" \
             "--force to accept an interruption"
     [[ $SAFETY != never ]] || step "The leader port pauses until $1 is back: $NEED"
 }

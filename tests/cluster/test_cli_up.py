@@ -11,9 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from clitest import CLI, MISSING, USAGE, Cli, fails, nodes_list, ports_for_up, reasons, rows
+from clitest import CLI, MISSING, USAGE, Cli, answering, fails, nodes_list, ports_for_up, reasons, rows
 from disktest import fill
 from kvtest import BINARY, REPOSITORY, SLOWNESS, Conn, eventually, free_ports
+from leadertest import followers, start_cluster, wait_leader, wait_voters
+from shardtest import Shards
 
 NOBODY = 65534
 FAKE_TOOLS = {
@@ -161,6 +163,81 @@ def test_a_restart_leaves_a_needed_node_running(tree):
     assert tree.pids() == before
     assert tree("restart", "--force", "node1").returncode == 0 and not alive(before["node1"])
     assert tree("restart", "node3").returncode == 0  # which is down
+
+
+def test_a_node_that_does_not_answer_restarts_only_if_the_others_can_do_without_it(tree):
+    tree("secret", tree.root / "right")
+    tree("secret", tree.root / "wrong")
+    tree.env["KV_PASSWORD_FILE"] = str(tree.root / "right")
+    up(tree)
+    eventually(lambda: b"1 more may fail" in tree("status").stdout, 30, "all nodes vote")
+    assert tree("failover", "node2").returncode == 0
+    hanging = tree.pids()["node2"]
+    local = tree.root / "src/cli/local.sh"
+    local.write_text(re.sub("STOP_SECONDS=10", "STOP_SECONDS=1", local.read_text()))
+    os.kill(hanging, signal.SIGSTOP)
+    assert tree("restart", "node2").returncode == 0 and not alive(hanging)
+
+    assert tree("down", "node3").returncode == 0
+    eventually(lambda: b"no more may fail" in tree("status", "node1").stdout, 30, "node1 misses node3")
+    before = tree.pids()
+    safety = tree.root / "src/cli/safety.sh"
+    safety.write_text(re.sub("SPARE_SECONDS=.*", "SPARE_SECONDS=0", safety.read_text(), count=1))
+    fails(tree("restart", "node2", env={"KV_PASSWORD_FILE": str(tree.root / "wrong")}), 1,
+          "node2 was not restarted", "wrong user name or password", "--force")
+    os.kill(before["node2"], signal.SIGSTOP)
+    fails(tree("restart", "node2", env={"KV_TIMEOUT": "1"}), 1, "node2 was not restarted", "within 1 s", "--force")
+    os.kill(before["node2"], signal.SIGCONT)
+    assert tree.pids() == before
+
+
+def test_a_node_that_was_cut_off_a_moment_ago_may_be_needed(kv, tree):
+    """The other node has a leader only because this one has linked again since its answer."""
+    cluster = start_cluster(kv)
+    wait_voters(cluster.nodes)
+    back, lost = followers(cluster)
+    leader = wait_leader(cluster)
+    lost.kill()
+    eventually(lambda: leader.number("voters_may_fail") == 0, 30, "the leader misses a voter")
+    stale = {**back.info(), "leader": "-", "peers_linked": 0, "safe_to_stop": 0}
+    safety = tree.root / "src/cli/safety.sh"
+    safety.write_text(re.sub("SPARE_SECONDS=.*", "SPARE_SECONDS=0", safety.read_text(), count=1))
+    with answering("".join(f"{name}:{value}\n" for name, value in stale.items()).encode() + b"+OK\n") as nodes:
+        env = {"KV_NODES": f"back={nodes.split('=')[-1]},{nodes_list([leader])}"}
+        fails(tree("safe-to-stop", "back", env=env), 1, "cannot keep a leader without it")
+
+
+def test_a_restart_gives_a_single_node_its_first_password(tree):
+    tree.env["KV_NODES"] = f"node1=localhost:{tree.ports[0]}"
+    tree("secret", tree.root / "kv.secret")
+    up(tree)
+    assert tree("restart", env={"KV_PASSWORD_FILE": str(tree.root / "kv.secret")}).returncode == 0
+
+
+def test_a_restart_with_a_misspelt_variable_stops_nothing(tree):
+    up(tree, "node1")
+    before = tree.pids()
+    fails(tree("restart", "node1", env={"KV_USERSFILE": "/nowhere"}), USAGE, "nothing was restarted", "KV_USERS_FILE?")
+    assert tree.pids() == before
+    assert tree("restart", "node1", env={"KV_DATADIR": "/nowhere"}).returncode == 0  # the script sets --data-dir
+
+
+def test_a_restart_does_not_take_the_word_of_another_shard(kv, tree):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"a": 3, "b": 3})
+    tree.env["KV_NODES"] = nodes_list(shards.nodes)
+    for shard in "ab":
+        wait_voters(shards[shard].nodes)
+    safety = tree.root / "src/cli/safety.sh"
+    safety.write_text(re.sub("SPARE_SECONDS=.*", "SPARE_SECONDS=0", safety.read_text(), count=1))
+    last, *lost = shards["b"].nodes
+    for node in lost:
+        node.kill()
+    eventually(lambda: (last.info()["leader"], last.number("peers_linked")) == ("-", 0), 30, "b1 is alone")
+    fails(tree("safe-to-stop", "b1"), 1, "b1 is not safe to stop")
+    last.send_signal(signal.SIGSTOP)
+    fails(tree("restart", "--docker", "b1", env={"KV_TIMEOUT": "1"}), 1, "b1 was not restarted")
+    last.send_signal(signal.SIGCONT)
+    assert tree.calls() == ["docker-compose build"]
 
 
 def test_several_nodes_restart_one_at_a_time(tree):

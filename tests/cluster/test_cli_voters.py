@@ -1,8 +1,11 @@
 """What operators see of the voters, and how kv-cli.sh changes them."""
 
+import re
+
 from clitest import CONNECT, USAGE, Cli, fails, reasons, rows
 from kvtest import eventually
 from leadertest import followers, leader_port, start_cluster, wait_leader, wait_voters
+from shardtest import Shards
 
 
 def shows_voters(cli, text):
@@ -89,6 +92,23 @@ def test_forget_takes_several_running_nodes(kv):
     done = Cli(cluster)("forget", leader.name, second.name)
     assert done.returncode == 0, done
     wait_voters([last])
+
+
+def test_status_and_forget_keep_shards_apart(kv):
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"}, {"a": 3, "b": 3})
+    cli = Cli(shards.nodes)
+    for shard in "ab":
+        wait_voters(shards[shard].nodes)
+    for node in shards["b"].nodes[1:]:
+        node.kill()
+    eventually(lambda: shards["b"][0].info()["leader"] == "-", 30, "shard b has no leader")
+    lines = rb"\nvoters: a., a., a.; 1 more may fail \(shard a\)\nvoters: b., b., b.; no more may fail \(shard b\)\n"
+    eventually(lambda: re.search(lines, cli("status").stdout), 15, "status has the voters of both shards")
+    shards["a"][2].kill()
+    assert cli.out("forget", "b2", "b3") == b"b1 has forgotten b2\nb1 has forgotten b3\n"
+    wait_voters(shards["b"].nodes[:1])
+    wait_leader(shards["a"].nodes[:2])
+    assert cli.out("forget", "a3") == b"a1 has forgotten a3\na2 has forgotten a3\n"
 
 
 def test_safe_to_stop_needs_no_http_port(kv):
