@@ -50,10 +50,11 @@ static uint64_t since_of_counter(const struct command_call *call, const struct s
     struct record share = field->own, mine;
     if (field->deadline.expires_ms <= call->now.wall_ms)
         return field->shares_since;
+    uint64_t since = stamp_greater(field->deadline.since, field->deadline_shares_since);
     share.share = replica_share(call->replica);
-    if (store_find_share(call->replica->store, &share, &mine) && mine.since > field->deadline.since)
+    if (store_find_share(call->replica->store, &share, &mine) && mine.since > since)
         return mine.since;
-    return record_is_deadline_share(&field->deadline) ? field->deadline.since : 0;
+    return field->deadline_shares_since;
 }
 
 /* value: may be in the store. */
@@ -79,7 +80,7 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
         return elements_have_memory(e, !e->inside.failed);
     store_find_field(call->replica->store, &rec, &field);
     rec.expires_ms = expires_ms != 0 ? expires_ms : RECORD_FIELD_NEVER;
-    share.share = RECORD_DEADLINE_SHARE;
+    share.share = record_deadline_share(replica_share(call->replica));
     share.since = since_of_counter(call, &field);
     if (share.since == 0) {
         rec.since = field.own.since;

@@ -12,7 +12,6 @@ VECTOR_MARK, END_MARK, SHIFT_MARK, STOP_MARK, CHANGES_MARK = 1, 2, 3, 4, 5
 TOMBSTONE, EXPIRES, SINCE, PART, EMPTY_KEY, DROP = 1, 2, 4, 8, 16, 32
 COUNT, FIELD, MEMBER, ITEM, SCORE, EXPIRY, SHARE = 1, 2, 3, 4, 5, 6, 128
 HEADER_BYTES, MARK_FLAGS = 64, 0x80
-DEADLINE_SHARE = 2
 
 
 class Damaged(ValueError):
@@ -148,7 +147,7 @@ class File:
             if record.tombstone or record.since < ends or kind == EXPIRY:
                 continue
             kind = 0 if kind == COUNT else kind
-            if share == DEADLINE_SHARE:
+            if share and share % 2 == 0:  # a deadline
                 continue
             if share:
                 shares.setdefault((key, kind, name), []).append(int.from_bytes(record.value, "little"))

@@ -1,9 +1,11 @@
 """An expiry on one node meets a delete or a write on another one: docs/internals/replication.md ("Expiry")."""
 
+import time
+
 import pytest
 
 from kvtest import eventually
-from relay import Pair
+from relay import Pair, run
 
 WRITES = {"counter": "INCR counter", "hash": "HSET hash seen 1", "set": "SADD set m", "zset": "ZADD zset 1 m",
           "list": "RPUSH list m"}
@@ -44,6 +46,37 @@ def test_a_limit_that_two_nodes_begin_counts_all_calls(pair, count, expire, read
         for node in pair.a, pair.b, pair.a, pair.a:
             node("MULTI", count, expire.format(1000000), "EXEC")
     assert pair.both(read) == b"4"
+
+
+COUNTERS = pytest.mark.parametrize("count, expire, read, read_expiry", [
+    ("INCR n", "PEXPIREAT n {}", "GET n", "PEXPIRETIME n"),
+    ("HINCRBY n f 1", "HPEXPIREAT n {} FIELDS 1 f", "HGET n f", "HPEXPIRETIME n FIELDS 1 f")], ids=["key", "field"])
+LATER_MS = 4_000_000_000_000
+
+
+def in_turn(*steps):
+    """Each step is a node and its commands, and gets later stamps than the one before."""
+    for node, *lines in steps:
+        node(*lines)
+        done = time.time()
+        eventually(lambda done=done: time.time() > done + 0.02, 5, "the clock moves")
+
+
+@COUNTERS
+@pytest.mark.parametrize("last_ms", [LATER_MS + 1, LATER_MS - 1], ids=["longer", "shorter"])
+def test_the_last_expiry_wins_for_a_counter_that_two_nodes_begin(kv, pair, count, expire, read, read_expiry, last_ms):
+    begin = count, expire.format(LATER_MS)
+    with pair.held():
+        in_turn((pair.a, *begin), (pair.b, *begin), (pair.a, expire.format(last_ms)))
+    for _ in range(2):
+        assert pair.both(read) == b"2" and pair.both(read_expiry) in (last_ms, [last_ms])
+        pair.nodes[0].stop().start()
+        pair.settle()
+    with pair.nodes[1].connect() as source, (restored := kv.node("restored")).connect() as target:
+        source.send(b"BACKUP\n")
+        target.send(b"RESTORE\n" + source.rest())
+        assert target.rest().startswith(b"OK")
+    assert [run(restored, line) for line in (read, read_expiry)] == [b"2", pair.both(read_expiry)]
 
 
 @LIMITS

@@ -43,7 +43,7 @@
  * With fields that expire (fields.h), and functions (libraries.h):
  *  41 a node shows exactly the fields that are not due by its clock; nodes that have all writes show the same
  *  42 if each writer has all earlier writes, a hash behaves as in Redis
- *  43 the last write of a field wins, a renewal undoes no write, and no increment is lost, is back or counts twice
+ *  43 the last write or deadline of a field wins, a renewal undoes no write, and no increment is lost, is back or counts twice
  *  44 a field expires if every writer has set a deadline
  *  45 freeing a due field changes nothing that clients see
  *  46 a node runs the newest version of a library that it has had; in the end, all nodes run the same functions

@@ -22,6 +22,7 @@
     X(LIKE_REDIS, "fields expire as in Redis (42)")                                                \
     X(RENEWAL, "a renewal undoes no write (43)")                                                   \
     X(LAST_WINS, "the last write of a field wins (43)")                                            \
+    X(LAST_DEADLINE, "the last deadline of a counter wins (43)")                                   \
     X(FIELD_SUM, "no value is back, lost or doubled (43)")                                         \
     X(LIMITER, "a limiter's field expires (44)")                                                   \
     X(FREEING, "freeing changes no field (45)")                                                    \

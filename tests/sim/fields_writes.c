@@ -67,6 +67,20 @@ static void check_renewal(struct sim *s, struct used_hash *h, const struct attem
                  a->stored, stored);
 }
 
+/* Nothing deletes a counter, so no deadline but a later one may count instead of this one. */
+static void check_last_deadline(struct sim *s, const struct used_hash *h, const struct attempt *a)
+{
+    uint64_t stamp = h->writes[h->write_count - 1].record.stamp;
+    uint64_t wanted_ms = a->c.verb == VERB_HPERSIST ? 0 : a->c.deadline_ms;
+    uint64_t shown_ms = hash_shown(&h->whole, a->now_ms).deadlines_ms[a->c.field];
+    for (const struct field_write *w = h->writes; w < h->writes + a->first; w++) {
+        if (w->record.expires_ms != 0 && w->record.stamp >= stamp)
+            return;
+    }
+    if (!excused(s, CHECK_LAST_DEADLINE, h->excuses) && shown_ms != wanted_ms)
+        sim_fail(s, 43, "the last deadline of %s loses against %" PRIu64, h->name, shown_ms);
+}
+
 static void check_last_wins(struct sim *s, struct used_hash *h, const struct attempt *a,
                             uint64_t stored)
 {
@@ -105,8 +119,11 @@ static void check_effect(struct sim *s, struct used_hash *h, const struct attemp
     uint64_t stored = hash_stored(&h->whole, a->c.field, 0);
     bool key_lives = !hash_is_due(&a->mine.expiry, a->now_ms);
     if ((verb == VERB_HEXPIRE || verb == VERB_HEXPIRE_NX || verb == VERB_HPERSIST) &&
-        h->write_count > a->first)
+        h->write_count > a->first) {
         check_renewal(s, h, a, stored);
+        if (fields_is_counter(h))
+            check_last_deadline(s, h, a);
+    }
     if (verb == VERB_HSET || verb == VERB_HSETEX ||
         (verb == VERB_HDEL && key_lives && hash_stored(&a->mine, a->c.field, 0) != 0))
         check_last_wins(s, h, a, stored);

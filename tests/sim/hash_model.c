@@ -20,7 +20,7 @@ struct hash_record hash_record_of(const struct record *rec)
         return x;
     x.field = (uint8_t)(rec->part.data[0] - '0');
     CHECK(x.field < HASH_FIELDS);
-    if (x.lives && x.share == RECORD_DEADLINE_SHARE)
+    if (x.lives && x.share != 0 && x.share % 2 == 0)
         x.expires_ms = get_u64(rec->value.data);
     else if (x.lives && x.share != 0)
         x.value = get_u64(rec->value.data);
@@ -94,11 +94,15 @@ uint64_t hash_stored(const struct hash_records *h, unsigned field, uint64_t sinc
 
 const struct hash_record *hash_deadline(const struct hash_records *h, unsigned field)
 {
-    for (unsigned i = 0; i < h->share_count; i++) {
-        if (h->shares[i].field == field && h->shares[i].expires_ms != 0)
-            return &h->shares[i];
+    const struct hash_record *last = &h->fields[field];
+    for (const struct hash_record *x = h->shares; x < h->shares + h->share_count; x++) {
+        bool is_later =
+            x->stamp != last->stamp ? x->stamp > last->stamp : x->expires_ms > last->expires_ms;
+        if (x->field == field && x->expires_ms != 0 &&
+            (!last->lives || last->expires_ms == 0 || is_later))
+            last = x;
     }
-    return &h->fields[field];
+    return last;
 }
 
 static uint64_t hides_below(const struct hash_record *x, uint64_t now_ms)

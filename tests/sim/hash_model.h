@@ -6,7 +6,7 @@
 #include "kv/data/store.h"
 
 #define HASH_FIELDS     2u
-#define HASH_SHARES_MAX 32u
+#define HASH_SHARES_MAX 64u
 
 /* In a view: the field shows 0, because only the deadline of its counter has arrived. */
 #define HASH_ZERO (UINT64_C(1) << 62)

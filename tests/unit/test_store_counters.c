@@ -36,7 +36,7 @@ static void add(struct fixture *f, const char *field, uint64_t stamp, int64_t su
                          .value = bytes_of(value, sizeof value),
                          .stamp = stamp,
                          .origin = 1,
-                         .share = stamp,
+                         .share = 2 * stamp + 1,
                          .kind = field == NULL ? RECORD_COUNT : RECORD_FIELD};
     assert_int_equal(store_merge(f->store, &rec, false), STORE_MERGED);
 }

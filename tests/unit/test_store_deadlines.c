@@ -38,18 +38,41 @@ static void merge_some_record(struct fixture *f)
         rec.kind = RECORD_FIELD;
         rec.part = bytes_of(&name, 1);
         rec.tombstone = what < 20;
-        rec.share = what >= 150 ? 5 + below(f, 3) : 0;
+        rec.share = what >= 150 ? 5 + 2 * below(f, 3) : 0;
         rec.value = rec.share != 0 ? bytes_of(ONE, sizeof ONE) : bytes_of("1", !rec.tombstone);
         if (rec.share == 0 && below(f, 8) != 0)
             rec.expires_ms = below(f, 8) == 0 ? RECORD_FIELD_NEVER : (ms + below(f, 60)) / 8 * 8;
         if (rec.expires_ms != 0 && what >= 120) {
             put_u64(deadline, rec.expires_ms);
             rec.value = bytes_of(deadline, sizeof deadline);
-            rec.share = RECORD_DEADLINE_SHARE;
+            rec.share = record_deadline_share(5 + 2 * below(f, 3));
             rec.expires_ms = 0;
         }
     }
     store_merge(f->store, &rec, false);
+}
+
+/* Gives each field two deadlines, and deletes the key between their beginnings. That leaves the one that did not count. */
+static void uncover_deadlines(struct fixture *f)
+{
+    uint64_t stamp = stamp_of_wall(++f->now_ms);
+    uint8_t deadline[RECORD_SHARE_BYTES];
+    for (uint64_t i = 0; i < 2 * f->names; i++) {
+        uint8_t name = (uint8_t)(i / 2);
+        put_u64(deadline, f->now_ms + below(f, 60));
+        struct record rec = {.key = bytes_text("h"),
+                             .part = bytes_of(&name, 1),
+                             .value = bytes_of(deadline, sizeof deadline),
+                             .stamp = stamp + 3 + i % 2,
+                             .since = i % 2 == 0 ? stamp + 2 : stamp,
+                             .origin = 1,
+                             .share = record_deadline_share(5 + 2 * (i % 2)),
+                             .kind = RECORD_FIELD};
+        store_merge(f->store, &rec, false);
+    }
+    struct record gone = {
+        .key = bytes_text("h"), .stamp = stamp + 1, .origin = 1, .tombstone = true};
+    store_merge(f->store, &gone, false);
 }
 
 /* Returns how many fields are due. values: by name, plus SHOWN; 0 = missing. */
@@ -67,9 +90,9 @@ static uint64_t read_records(struct fixture *f, uint8_t values[FIELDS])
             bool is_share = record_is_deadline_share(&rec);
             if (is_share)
                 rec.expires_ms = get_u64(rec.value.data);
-            /* The share comes before the field's own record. */
-            if (pass == 0 &&
-                (is_share || (rec.share == 0 && record_since(&rec) > record_since(deadline))))
+            if (pass == 0 && rec.expires_ms != 0 && !rec.tombstone &&
+                (rec.stamp != deadline->stamp ? rec.stamp > deadline->stamp
+                                              : rec.expires_ms > deadline->expires_ms))
                 *deadline = rec;
             if (pass == 1 && (!record_expired(deadline, f->now_ms) ||
                               record_since(&rec) >= record_end(deadline)))
@@ -137,7 +160,9 @@ static void change_store(struct fixture *f)
     bool takes_back = below(f, 4) == 0;
     if (takes_back)
         store_open(f->store);
-    else
+    if (below(f, 16) == 0)
+        uncover_deadlines(f);
+    if (!takes_back)
         failing_allocator_arm(&f->allocator, below(f, 20));
     for (uint64_t i = below(f, 40); i > 0; i--)
         merge_some_record(f);

@@ -121,7 +121,7 @@ static void make_record(struct fixture *f, uint32_t i)
     rec->tombstone = rec->kind != RECORD_COUNT && below(f, 3) == 0;
     bool counts = rec->kind == RECORD_FIELD || rec->kind == RECORD_SCORE;
     if (rec->kind == RECORD_COUNT || (counts && !rec->tombstone && below(f, 3) == 0)) {
-        rec->share = 100 + below(f, 3);
+        rec->share = 101 + 2 * below(f, 3);
         put_u64(f->sums[i], some_sum(f));
         if (rec->kind == RECORD_SCORE)
             memcpy(f->sums[i], &(double){(double)below(f, 9) / 10}, 8);

@@ -85,7 +85,7 @@ static const struct record *next_part(struct fixture *f)
         if (rec->kind == RECORD_SCORE)
             memcpy(w->value, &score, sizeof score);
         rec->value = bytes_of(w->value, RECORD_SHARE_BYTES);
-        rec->share = 100 + below(f, 3);
+        rec->share = 101 + 2 * below(f, 3);
         rec->since = 1 + below(f, rec->stamp);
     } else if (below(f, 8) == 0) {
         rec->tombstone = true;

@@ -1,7 +1,7 @@
 /* The deadlines of hash fields, in the store. docs/internals/replication.md ("Deadlines of fields") has the rules.
  *
  * A deadline is the expires_ms of the field's own record. But a new own record would delete the shares of a counter. So a
- * counter can have its deadline in a share, RECORD_DEADLINE_SHARE, which then counts instead.
+ * counter can also have a *deadline share* of each node. Of all these deadlines, the one with the greatest stamp counts.
  *
  * From the deadline on, the field is *due*: its records that began before record_end() are hidden. They stay in the store
  * until a tombstone *frees* them. Once the sweep has reported a field, its memory counts like that of an expired key. */
@@ -16,10 +16,11 @@ struct stored_field {
     struct record own; /* stamp 0 = it has no living record of its own */
     struct record deadline; /* the one that counts, without a value; stamp 0 = none */
     uint64_t shares_since; /* the greatest `since` of its shares; 0 = it has none */
+    uint64_t deadline_shares_since; /* the same for its deadline shares alone */
     uint64_t begun; /* the least `since` of its records */
     uint64_t hidden_since; /* the greatest `since` of the records that its deadline hides */
     uint64_t bytes; /* of memory */
-    bool has_increments; /* a share other than the deadline */
+    bool has_increments; /* a share that is no deadline */
 };
 
 /* field: only its key, database and part are used. The records in *found borrow them. */
@@ -46,7 +47,7 @@ struct vector;
  * of: a record of the field. Returns 0, -ENOMEM or -ENOSPC, like the next one. */
 int replica_end_due_field(struct replica *r, struct moment now, const struct record *of);
 
-/* Call it before a peer's RECORD_DEADLINE_SHARE is merged. Like replica_life_arrives(), it deletes an earlier life, which the new
+/* Call it before a peer's deadline share is merged. Like replica_life_arrives(), it deletes an earlier life, which the new
  * deadline would bring back. */
 int replica_deadline_arrives(struct replica *r, struct moment now, const struct record *rec,
                              const struct vector *delta);

@@ -25,7 +25,7 @@
  *          1      4  part_bytes, at most RECORD_PART_BYTES_MAX
  *         (5      8  share, only with 128)
  *          …         name of the part, value of the part; for a share a sum of 8 bytes: an integer, or for a score
- *                    a double. In the share RECORD_DEADLINE_SHARE of a field, it is a deadline
+ *                    a double. In an even share of a field, it is a deadline
  */
 #ifndef KV_DATA_RECORD_H
 #define KV_DATA_RECORD_H
@@ -55,9 +55,6 @@
 
 /* The expires_ms of a field whose deadline was removed. */
 #define RECORD_FIELD_NEVER ((uint64_t)RECORD_EXPIRES_MAX)
-
-/* The share that has the deadline of a counter in a hash: deadlines.h. The shares of nodes are odd. */
-#define RECORD_DEADLINE_SHARE 2u
 
 enum record_flag {
     RECORD_TOMBSTONE = 1,
@@ -96,9 +93,15 @@ struct record {
     bool first;
 };
 
+/* A node's increments have an odd share. Returns the share for the deadline that it gives a counter: deadlines.h. */
+static inline uint64_t record_deadline_share(uint64_t share)
+{
+    return share - 1;
+}
+
 static inline bool record_is_deadline_share(const struct record *rec)
 {
-    return rec->kind == RECORD_FIELD && rec->share == RECORD_DEADLINE_SHARE;
+    return rec->kind == RECORD_FIELD && rec->share != 0 && rec->share % 2 == 0;
 }
 
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */

@@ -13,7 +13,7 @@ struct shown {
     bool is_number;
     uint64_t deadline_ms; /* of the field that is added up; 0 = none */
     uint64_t ended; /* if that field is due: its shares with a smaller `since` do not count */
-    bool has_deadline_share; /* of that field */
+    uint64_t written_stamp, written_ms; /* its last deadline so far, which may have passed */
     bool waits; /* the field has shares, and shown_take_counter() has not returned it yet */
     struct buffer key; /* whose records are being read: database and key; empty = none yet */
     uint64_t expires_ms; /* of this key; 0 = never */

@@ -270,7 +270,7 @@ static void join_field(struct replica *r, struct record *share)
     struct stored_field field;
     store_find_field(r->store, share, &field);
     if (field.deadline.expires_ms != 0)
-        share->since = field.deadline.since;
+        share->since = stamp_greater(field.deadline.since, field.deadline_shares_since);
     else if (field.own.stamp == 0 && field.shares_since != 0)
         share->since = field.shares_since;
 }

@@ -92,8 +92,7 @@ static bool begin_value(struct shown *s, const struct record *rec)
     if (is_same_value(s, rec))
         return true;
     s->is_number = true;
-    s->has_deadline_share = false;
-    s->deadline_ms = s->ended = 0;
+    s->deadline_ms = s->ended = s->written_stamp = s->written_ms = 0;
     buffer_truncate(&s->tally, 0);
     buffer_truncate(&s->base, 0);
     buffer_truncate(&s->name, 0);
@@ -131,7 +130,7 @@ static bool shown_add_share(struct shown *s, const struct record *rec)
     if (count == TALLY_SHARES_MAX)
         return true;
     tally_put_share(tally, count,
-                    &(struct share){.id = record_is_deadline_share(rec) ? TALLY_DEADLINE_ID : 0,
+                    &(struct share){.id = record_is_deadline_share(rec) ? TALLY_DEADLINE : 0,
                                     .since = record_since(rec),
                                     .sum = get_u64(rec->value.data)});
     put_u16(tally, (uint16_t)(count + 1));
@@ -145,15 +144,17 @@ static struct bytes shown_sum(struct shown *s, uint8_t kind)
     return tally_shown(buffer_bytes(&s->tally));
 }
 
-/* rec: a field's own record, or the share with its deadline, which comes before it. */
+/* rec: a field's own record, or a deadline share, which comes before it. */
 static void shown_note_deadline(struct shown *s, const struct record *rec, uint64_t wall_ms)
 {
     struct record deadline = *rec;
-    if (s->has_deadline_share)
-        return;
-    s->has_deadline_share = rec->share != 0;
-    if (s->has_deadline_share)
+    if (rec->share != 0)
         deadline.expires_ms = get_u64(rec->value.data);
+    if (deadline.expires_ms == 0 || rec->stamp < s->written_stamp ||
+        (rec->stamp == s->written_stamp && deadline.expires_ms < s->written_ms))
+        return;
+    s->written_stamp = rec->stamp;
+    s->written_ms = deadline.expires_ms;
     bool is_due = record_expired(&deadline, wall_ms);
     s->ended = is_due ? record_end(&deadline) : 0;
     s->deadline_ms = is_due ? 0 : record_deadline(&deadline);

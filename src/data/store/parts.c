@@ -44,7 +44,8 @@ uint64_t parts_digest(const struct parts *parts)
 static inline bool find_root(struct parts *parts, struct entry *e)
 {
     bool hidden;
-    if (!parts->by_name && entry_trim(e) != NULL && !store_trim_all(parts->store, e))
+    if (entry_trim(e) != NULL && (!parts->by_name || entry_has_deadlines(e)) &&
+        !store_trim_all(parts->store, e))
         return false;
     parts->ended = entry_trim_since(e);
     parts->root = entry_root(e, &hidden);

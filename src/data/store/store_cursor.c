@@ -115,7 +115,7 @@ static bool next_of_cell(struct store_cursor *c, const struct cell *cell, uint64
     *rec = (struct record){.part = cell->name,
                            .stamp = own ? cell->stamp : next.stamp,
                            .origin = origins[own ? cell->origin : next.origin],
-                           .share = own ? 0 : share_name(&next, origins),
+                           .share = own ? 0 : share_name(next.id, origins),
                            .expires_ms = own ? cell->expires_ms : 0,
                            .database = c->database,
                            .kind = cell->kind};

@@ -36,9 +36,9 @@ static bool deadline_cells_have(const struct deadline_cells *d, struct bytes nam
     return list < d->count && bytes_equal(deadline_name(d, list), name);
 }
 
-void deadline_cells_of(const struct store *s, const struct cell *field, struct deadline_cells *d)
+static void cells_for_deadline(const struct store *s, const struct cell *field,
+                               struct cell_deadline deadline, struct deadline_cells *d)
 {
-    struct cell_deadline deadline = cell_deadline(field);
     d->count = 0;
     d->ms = deadline.ms;
     d->since = deadline.since;
@@ -59,6 +59,11 @@ void deadline_cells_of(const struct store *s, const struct cell *field, struct d
             d->names[list].size +=
                 tally_shown_since(field->value, RECORD_FIELD, end, name + DEADLINE_NAME_BYTES).size;
     }
+}
+
+void deadline_cells_of(const struct store *s, const struct cell *field, struct deadline_cells *d)
+{
+    cells_for_deadline(s, field, cell_deadline(field), d);
 }
 
 /* --- reading ------------------------------------------------------------------------------- */
@@ -276,6 +281,21 @@ void deadlines_remove(struct merge *m, const struct deadline_cells *gone,
         undo_cell_at(&m->store->undo, &at);
         tree_remove(&m->tree, &at);
     }
+}
+
+int deadlines_reserve_trim(struct merge *m, struct packed cell)
+{
+    struct deadline_cells d;
+    struct cell field;
+    if (!m->has_deadlines || cell_kind(cell.data) != RECORD_FIELD)
+        return 0;
+    cell_read(cell, &field);
+    if (cell_deadline(&field).since >= m->trim->since)
+        return 0;
+    uint64_t count = tree_count(m->tree.root);
+    cells_for_deadline(m->store, &field, cell_deadline_since(&field, m->trim->since), &d);
+    int error = deadlines_add(m, &d);
+    return error != 0 ? error : tree_count(m->tree.root) != count;
 }
 
 /* --- shifts -------------------------------------------------------------------------------- */

@@ -99,6 +99,10 @@ uint64_t deadlines_marked(const struct tree *t);
 /* Returns the memory of the fields whose cells are marked. */
 uint64_t deadlines_marked_bytes(const struct tree *t);
 
+/* Call it before a cell is trimmed. If a field loses its deadline and keeps an earlier one, this adds the cells of that.
+ * Returns 1 if it has added any, so that places in the tree are invalid; 0; or -ENOMEM. */
+int deadlines_reserve_trim(struct merge *m, struct packed cell);
+
 /* Adds the cells that the fields will have after a shift. Returns 0 or -ENOMEM. */
 int deadlines_reserve_shift(struct merge *m, const struct stamp_shift *shift);
 

@@ -7,7 +7,7 @@ static struct tree indexed_tree(struct store *s, const struct record *key)
     struct entry *e = store_find_entry(s, key->database, key->key);
     bool is_indexed =
         e != NULL && entry_has_deadlines(e) && (entry_trim(e) == NULL || store_trim_end(s, e));
-    return entry_tree(s, is_indexed ? e : NULL);
+    return entry_tree(s, is_indexed && entry_trim(e) == NULL ? e : NULL);
 }
 
 static uint64_t first_not_due(const struct tree *t, uint64_t wall_ms)
@@ -61,11 +61,10 @@ static void read_own_record(const struct store *s, const struct cell *c, struct 
 }
 
 /* Sets all but the names. */
-static void read_deadline(const struct store *s, const struct cell *c, struct record *rec)
+static void read_deadline(const struct store *s, struct cell_deadline deadline, struct record *rec)
 {
-    struct cell_deadline deadline = cell_deadline(c);
     rec->kind = RECORD_FIELD;
-    rec->share = deadline.is_share ? RECORD_DEADLINE_SHARE : 0;
+    rec->share = deadline.share_id != 0 ? share_name(deadline.share_id, s->forest.origins) : 0;
     rec->stamp = deadline.stamp;
     rec->since = deadline.since;
     rec->origin = s->forest.origins[deadline.origin];
@@ -87,8 +86,9 @@ void store_find_field(struct store *s, const struct record *field, struct stored
     cell_read(tree_cell(&at), &c);
     if (c.since >= entry_trim_since(e))
         read_own_record(s, &c, &found->own);
-    if (cell_deadline(&c).ms != 0 && cell_deadline(&c).since >= entry_trim_since(e))
-        read_deadline(s, &c, &found->deadline);
+    struct cell_deadline deadline = cell_deadline_since(&c, entry_trim_since(e));
+    if (deadline.ms != 0)
+        read_deadline(s, deadline, &found->deadline);
     found->bytes = deadline_field_bytes(&c);
     found->begun = cell_sum(tree_cell(&at), s->forest.origins).oldest;
     found->hidden_since = c.since;
@@ -96,7 +96,10 @@ void store_find_field(struct store *s, const struct record *field, struct stored
         uint64_t since = tally_share(c.value, i).since;
         if (since >= entry_trim_since(e))
             found->shares_since = stamp_greater(found->shares_since, since);
-        found->has_increments |= tally_share(c.value, i).id != TALLY_DEADLINE_ID;
+        if (!share_is_deadline(tally_share(c.value, i)))
+            found->has_increments = true;
+        else if (since >= entry_trim_since(e))
+            found->deadline_shares_since = stamp_greater(found->deadline_shares_since, since);
         if (since < record_end(&found->deadline))
             found->hidden_since = stamp_greater(found->hidden_since, since);
     }
@@ -254,7 +257,7 @@ static bool due_in_key(struct store *s, struct entry *e, uint64_t until_ms, stru
     *due = (struct record){.key = bytes_of(entry_key(e), entry_key_bytes(e)),
                            .part = field.name,
                            .database = entry_database(e)};
-    read_deadline(s, &field, due);
+    read_deadline(s, cell_deadline(&field), due);
     return true;
 }
 

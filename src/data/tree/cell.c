@@ -147,7 +147,7 @@ uint64_t cell_shift(uint8_t *at, struct packed cell, const struct stamp_shift *s
         share.stamp = stamp_shifted(shift, share.stamp);
         share.since = shifted_since(shift, share.since, share.stamp);
         share.origin = origin;
-        if (share.id == TALLY_DEADLINE_ID && share.sum != RECORD_FIELD_NEVER)
+        if (share_is_deadline(share) && share.sum != RECORD_FIELD_NEVER)
             share.sum = expiry_shifted(share.sum, shift);
         tally_put_share(tally, i, &share);
         moved++;

@@ -153,18 +153,35 @@ struct cell_deadline {
     uint64_t ms; /* 0 = there is none */
     uint64_t stamp, since;
     uint32_t origin; /* index */
-    bool is_share;
+    uint32_t share_id; /* 0 = it is the field's own record */
 };
 
-/* The share counts whenever there is one: it has the greater `since`, so no trim leaves the other deadline alone. */
-static inline struct cell_deadline cell_deadline(const struct cell *c)
+/* Two nodes can have written the same stamp. The index of an origin would not order these alike on all nodes. */
+static inline bool deadline_is_later(const struct cell_deadline *a, const struct cell_deadline *b)
 {
+    if (a->stamp != b->stamp)
+        return a->stamp > b->stamp;
+    return a->ms != b->ms ? a->ms > b->ms : a->since > b->since;
+}
+
+/* Returns the last deadline that was written, of those that began at `since` or later. */
+static inline struct cell_deadline cell_deadline_since(const struct cell *c, uint64_t since)
+{
+    struct cell_deadline last = {c->since >= since ? c->expires_ms : 0, c->stamp, c->since,
+                                 c->origin, 0};
     for (unsigned i = 0; c->counted && i < tally_count(c->value); i++) {
         struct share s = tally_share(c->value, i);
-        if (s.id == TALLY_DEADLINE_ID && s.since >= c->since)
-            return (struct cell_deadline){s.sum, s.stamp, s.since, s.origin, true};
+        struct cell_deadline one = {s.sum, s.stamp, s.since, s.origin, s.id};
+        if (share_is_deadline(s) && s.since >= since &&
+            (last.ms == 0 || deadline_is_later(&one, &last)))
+            last = one;
     }
-    return (struct cell_deadline){c->expires_ms, c->stamp, c->since, c->origin, false};
+    return last;
+}
+
+static inline struct cell_deadline cell_deadline(const struct cell *c)
+{
+    return cell_deadline_since(c, 0);
 }
 
 static inline bool cell_is_due(const struct cell *c, uint64_t wall_ms)
@@ -174,9 +191,10 @@ static inline bool cell_is_due(const struct cell *c, uint64_t wall_ms)
 }
 
 /* Returns the `share` of a record. origins: by index. */
-static inline uint64_t share_name(const struct share *share, const uint64_t *origins)
+static inline uint64_t share_name(uint32_t id, const uint64_t *origins)
 {
-    return share->id == TALLY_DEADLINE_ID ? RECORD_DEADLINE_SHARE : origins[share->id];
+    uint64_t name = origins[id & ~TALLY_DEADLINE];
+    return (id & TALLY_DEADLINE) != 0 ? record_deadline_share(name) : name;
 }
 
 /* Returns the form of a head that needs no anchor. */

@@ -74,7 +74,7 @@ static inline size_t print_sum(struct bytes tally, uint64_t total, uint64_t sinc
 {
     for (unsigned i = 0; i < tally_count(tally); i++) {
         struct share share = tally_share(tally, i);
-        total += share.since >= since && share.id != TALLY_DEADLINE_ID ? share.sum : 0;
+        total += share.since >= since && !share_is_deadline(share) ? share.sum : 0;
     }
     bool negative = total > INT64_MAX;
     text[0] = '-';
@@ -137,7 +137,7 @@ static inline void need_share(struct needs *n, const struct share *share)
     n->count++;
     n->flags |= (share->since != share->stamp ? TALLY_SINCE : 0u) |
                 (share->sum != tally_short_sum(share->sum) ? TALLY_LONG_SUMS : 0u);
-    if (share->id == TALLY_DEADLINE_ID)
+    if (share_is_deadline(*share))
         return;
     n->negative |= negative;
     n->magnitude += negative ? 0 - share->sum : share->sum;

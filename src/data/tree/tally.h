@@ -32,8 +32,8 @@ enum tally_form {
 #define TALLY_SHORT_SIGN UINT64_C(0x800000)
 #define TALLY_SHARES_MAX UINT16_MAX
 
-/* The id of RECORD_DEADLINE_SHARE. Its `sum` is a time, which adds nothing. */
-#define TALLY_DEADLINE_ID TALLY_SHORT_MASK
+/* In the id of a deadline share. Its `sum` is a time, which adds nothing. */
+#define TALLY_DEADLINE UINT32_C(0x800000)
 
 struct share {
     uint32_t id; /* index of the run that began it */
@@ -41,6 +41,11 @@ struct share {
     uint64_t stamp, since;
     uint64_t sum; /* of the increments, modulo 2^64 */
 };
+
+static inline bool share_is_deadline(struct share share)
+{
+    return (share.id & TALLY_DEADLINE) != 0;
+}
 
 static inline unsigned tally_count(struct bytes tally)
 {

@@ -117,8 +117,8 @@ int expiry_end_counter(struct replica *r, struct moment now, const struct record
     if (lost->kind != RECORD_FIELD || (lost->expires_ms == 0 && !record_is_deadline_share(lost)))
         return 0;
     store_find_field(r->store, lost, &field);
-    if (!field.has_increments || field.deadline.stamp != lost->stamp ||
-        record_deadline(&field.deadline) == 0)
+    bool is_deadline = field.deadline.stamp == lost->stamp || record_is_deadline_share(lost);
+    if (!field.has_increments || !is_deadline || record_deadline(&field.deadline) == 0)
         return 0;
     struct record gone = field_tombstone(&field.deadline);
     gone.since = record_since(lost) + 1;
