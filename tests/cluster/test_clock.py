@@ -9,6 +9,7 @@ import time
 import pytest
 
 from kvtest import Clock, Cluster, always, eventually
+from relay import run
 
 LINKED_WITHIN_S = 20
 NOTICED_WITHIN_S = 15  # two peers have to have refused, and been refused, since
@@ -158,6 +159,7 @@ def test_what_was_written_an_hour_ahead_keeps_its_place_in_time(kv, tmp_path, di
     assert two.cmd("SET", "k", "old") == two.cmd("SET", "only-here", "v") == "OK"
     assert two.cmd("DEL", "deleted") == two.cmd("DEL", "written-again") == "1"
     assert two.cmd("SETEX", "lock", 1000, "v") == "OK"
+    assert run(two, "HSET h text v", "HINCRBY h count 1", "HEXPIRE h 1000 FIELDS 2 text count") == [1, 1]
     pass_time(one)
     assert one.cmd("SET", "k", "new") == one.cmd("SET", "written-again", "v") == "OK"
     set_right(clock, [two], restarted)
@@ -169,6 +171,7 @@ def test_what_was_written_an_hour_ahead_keeps_its_place_in_time(kv, tmp_path, di
         assert [node.cmd("GET", key) for key in ("k", "only-here", "deleted", "written-again")] == [
             "new", "v", "NOT_FOUND", "v"]
         assert 900 < int(node.cmd("TTL", "lock")) <= 1000, "as long as was asked for, by any clock"
+        assert all(900 < left <= 1000 for left in run(node, "HTTL h FIELDS 2 text count"))
         assert 1700 < int(node.cmd("TTL", "session")) <= 1800, "no wrong clock lets it expire"
         # The cause is said once on each side.
         assert len(re.findall(r"WARN .*clock of two", node.log())) == 1 + restarted * (node is two)

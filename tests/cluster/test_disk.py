@@ -10,6 +10,7 @@ import pytest
 
 from disktest import fill
 from kvtest import BINARY, MIB, SLOWNESS, Closed, clean_environment, eventually, free_ports
+from relay import run
 
 SMALL = {"segment_size": "64KiB", "snapshot_size": "64KiB", "snapshot_percent": 100}
 
@@ -51,12 +52,16 @@ def test_a_restart_keeps_writes_deletes_and_expiry(kv, tmp_path, fsync, end):
     assert node.cmd("DEL", "k7", "k8") == "2"
     assert node.cmd("SETEX", "short", 1, "v") == "OK"
     assert node.cmd("EXPIRE", "k9", 1000) == "1"
+    assert run(node, "HSETEX h EX 1 FIELDS 1 short v", "HSET h text v", "HINCRBY h count 1",
+               "HEXPIRE h 1000 FIELDS 2 text count") == [1, 1]
     before = content(node, 500)
     getattr(node, end)()
     again(node)
     assert content(node, 500) == before
     assert node.cmd("GET", "k7") == "NOT_FOUND" and 900 < int(node.cmd("TTL", "k9")) <= 1000
     eventually(lambda: node.cmd("GET", "short") == "NOT_FOUND", 5, "it expires all the same")
+    assert all(900 < left <= 1000 for left in run(node, "HTTL h FIELDS 2 text count"))
+    eventually(lambda: run(node, "HLEN h") == 2, 5, "so does the field")
 
 
 @pytest.mark.parametrize("fsync", ["always", "everysec"])

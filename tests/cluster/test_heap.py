@@ -24,19 +24,21 @@ def test_a_small_gap_at_the_end_of_the_heap_does_not_keep_the_other_pages(kv):
         eventually(lambda: node.rss_bytes() < 40 * MIB, 20, "the process gets smaller")
 
 
-def test_pages_go_back_to_the_kernel_when_the_last_keys_between_them_expire(kv):
+@pytest.mark.parametrize("write, expire", [
+    (b"SET s%d %s", b"PEXPIRE s%d 1"), (b"HSET s%d f %s", b"HPEXPIRE s%d 1 FIELDS 1 f")], ids=["keys", "fields"])
+def test_pages_go_back_to_the_kernel_when_the_last_keys_between_them_expire(kv, write, expire):
     """The pass after most keys have expired finds only small pieces, and the rest frees little."""
     node = kv.node(binary=PLAIN_BINARY)
     with node.connect(timeout_s=60) as conn:
         for at in range(0, 100_000, 1000):
-            conn.pipeline(b"SET s%d %s" % (i, b"x" * 1000) for i in range(at, at + 1000))
+            conn.pipeline(write % (i, b"x" * 1000) for i in range(at, at + 1000))
         conn.pipeline(b"RPUSH witness %s" % (b"x" * 100_000) for _ in range(400))
-        conn.pipeline(b"PEXPIRE s%d 1" % i for i in range(100_000) if i % 50)
+        conn.pipeline(expire % i for i in range(100_000) if i % 50)
         eventually(lambda: node.cmd("DBSIZE") == "2001", 30, "most keys expire")
         full = node.rss_bytes()
         assert conn.cmd("DEL", "witness") == "1"
         eventually(lambda: node.rss_bytes() < full - 20 * MIB, 20, "a pass has run")
-        conn.pipeline(b"PEXPIRE s%d 1" % i for i in range(0, 100_000, 50))
+        conn.pipeline(expire % i for i in range(0, 100_000, 50))
     eventually(lambda: node.rss_bytes() < 50 * MIB, 20, "the process gets smaller")
 
 

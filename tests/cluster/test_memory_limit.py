@@ -65,11 +65,14 @@ def start_cache(kv, confine, count, limit_mib):
 
 
 @contextmanager
-def flood(node, value_bytes):
-    """Clients set new keys. redis-benchmark ends at the first error."""
+def flood(node, value_bytes, kind="keys"):
+    """Clients set new keys, or fields that expire. redis-benchmark ends at the first error."""
     pipeline, clients = 64 if value_bytes < 1000 else 1, 50 if value_bytes < 100_000 else 10
-    words = ["redis-benchmark", "-p", node.port, "-t", "set", "-n", 10 ** 9, "-r", 10 ** 9, "-d", value_bytes,
-             "-P", pipeline, "-c", clients, "-q"]
+    words = ["redis-benchmark", "-p", node.port, "-n", 10 ** 9, "-r", 10 ** 9, "-P", pipeline, "-c", clients, "-q"]
+    if kind == "keys":
+        words += ["-t", "set", "-d", value_bytes]
+    else:
+        words += ["HSETEX", "key:__rand_int__", "EX", 1000, "FIELDS", 1, "f", "x" * value_bytes]
     process = subprocess.Popen([str(word) for word in words], stdout=subprocess.DEVNULL)
     try:
         yield
@@ -110,13 +113,13 @@ def read_backup_slowly(node):
     return size
 
 
-@pytest.mark.parametrize("limit_mib, value_bytes", [
-    (16, 30), (32, 20_000),
-    *(pytest.param(256, size, marks=LONG) for size in (30, 20_000, 1_000_000))])
-def test_the_memory_of_a_cluster_stays_within_the_aim(confine, kv, limit_mib, value_bytes):
+@pytest.mark.parametrize("limit_mib, value_bytes, kind", [
+    (16, 30, "keys"), (32, 20_000, "keys"), (16, 900, "fields"),
+    *(pytest.param(256, size, "keys", marks=LONG) for size in (30, 20_000, 1_000_000))])
+def test_the_memory_of_a_cluster_stays_within_the_aim(confine, kv, limit_mib, value_bytes, kind):
     cluster = start_cache(kv, confine, 3, limit_mib)
     writer, _, absent = cluster
-    with flood(writer, value_bytes):
+    with flood(writer, value_bytes, kind):
         with phase("healthy", cluster, limit_mib):
             wait_for_turnover(writer, limit_mib, value_bytes)
         with phase("a node is away", cluster, limit_mib):
@@ -136,12 +139,13 @@ def test_the_memory_of_a_cluster_stays_within_the_aim(confine, kv, limit_mib, va
     print("deltas:", [node.number("deltas_received") for node in cluster])
 
 
-def test_the_memory_of_one_node_stays_within_the_aim(confine, kv):
+@pytest.mark.parametrize("kind, counted_bytes", [("keys", 3), ("fields", 200)])
+def test_the_memory_of_one_node_stays_within_the_aim(confine, kv, kind, counted_bytes):
     limit_mib = 16
     cluster = start_cache(kv, confine, 1, limit_mib)
-    with flood(cluster[0], 3), phase("alone", cluster, limit_mib):
+    with flood(cluster[0], 3, kind), phase("alone", cluster, limit_mib):
         for _ in range(2):
-            wait_for_turnover(cluster[0], limit_mib, 3)
+            wait_for_turnover(cluster[0], limit_mib, counted_bytes)
 
 
 @pytest.mark.parametrize("write, read, old_bytes, new_bytes", [

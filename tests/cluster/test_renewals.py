@@ -5,6 +5,8 @@ docs/internals/replication.md ("Expired is not deleted") has the rules.
 
 import time
 
+import pytest
+
 from kvtest import eventually
 from leadertest import connect, followers, start_cluster, wait_leader
 from relay import Pair, run
@@ -12,15 +14,16 @@ from relay import Pair, run
 SESSIONS = [f"session:{i}" for i in range(50)]
 
 
-def test_a_node_without_clients_deletes_no_renewed_session_when_it_returns(kv):
+@pytest.mark.parametrize("expire", ["PEXPIREAT {} {}", "HPEXPIREAT {} {} FIELDS 2 user cart"], ids=["keys", "fields"])
+def test_a_node_without_clients_deletes_no_renewed_session_when_it_returns(kv, expire):
     with Pair(kv, max_clock_drift="300ms", tombstone_memory="1KiB") as pair:
         a, b = pair.nodes
         pair.a(*(f"HSET {key} user 1 cart {'c' * 500}" for key in SESSIONS))
         expires_ms = int(time.time() * 1000) + 8000
-        pair.a(*(f"PEXPIREAT {key} {expires_ms}" for key in SESSIONS))
+        pair.a(*(expire.format(key, expires_ms) for key in SESSIONS))
         with pair.cut():
-            assert pair.a(*(f"EXPIRE {key} 1000" for key in SESSIONS)) == 1
-            eventually(lambda: b.number("expired_keys") == len(SESSIONS), 30, "the sessions expire on b")
+            assert pair.a(*(expire.format(key, expires_ms + 1_000_000) for key in SESSIONS)) in (1, [1, 1])
+            eventually(lambda: b.number("keys") == 1, 30, "the sessions expire on b")
             # A tombstone that is newer than the expiry shows that the search for tombstones has run.
             pair.b(f"DEL {'x' * 2000}")
             eventually(lambda: b.number("tombstones_dropped_unconfirmed") > 0, 20, "b drops what it may")

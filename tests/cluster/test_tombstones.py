@@ -7,17 +7,28 @@ from kvtest import always, eventually
 DROPPED_WITHIN_S = 30  # 5 s of allowed clock drift, confirmations, one rotation over the store
 
 
+def write(node, count):
+    """Half are strings, and half are fields with a deadline."""
+    with node.connect() as conn:
+        assert set(conn.pipeline((b"SET k%d v" if i % 2 else b"HSETEX k%d EX 1000 FIELDS 1 f v") % i
+                                 for i in range(count))) == {b"OK", b"1"}
+
+
+def delete(node, count):
+    with node.connect() as conn:
+        assert set(conn.pipeline((b"DEL k%d" if i % 2 else b"HDEL k%d f") % i for i in range(count))) == {b"1"}
+
+
 def count_is(node, count):
     return lambda: node.number("tombstones") == count
 
 
 def test_tombstones_are_dropped_once_all_members_have_confirmed_them(kv):
     cluster = kv.cluster(3)
-    cluster[0].write_many((f"k{i}", "v") for i in range(1000))
+    write(cluster[0], 1000)
     cluster.wait_equal()
     start = time.monotonic()
-    with cluster[1].connect() as conn:
-        assert set(conn.pipeline(b"DEL k%d" % i for i in range(1000))) == {b"1"}
+    delete(cluster[1], 1000)
     for node in cluster:
         eventually(count_is(node, 1000), 4, f"{node.name} keeps the tombstones")
         eventually(lambda node=node: node.cmd("COUNT") == "0", 5, "the keys are gone")
@@ -39,11 +50,10 @@ def test_tombstones_are_dropped_once_all_members_have_confirmed_them(kv):
 
 def test_tombstones_stay_while_a_member_is_down_and_go_when_it_is_back(kv):
     cluster = kv.cluster(3)
-    cluster[0].write_many((f"k{i}", "v") for i in range(100))
+    write(cluster[0], 100)
     cluster.wait_equal()
     cluster[2].stop()
-    with cluster[0].connect() as conn:
-        conn.pipeline(b"DEL k%d" % i for i in range(100))
+    delete(cluster[0], 100)
     up = cluster.nodes[:2]
     for node in up:
         eventually(count_is(node, 100), 5, f"{node.name} has the tombstones")
