@@ -222,6 +222,9 @@ def test_a_confirmation_releases_a_reply_that_waits_for_it(kv, peer):
         link.send(HEARTBEAT, peer.heartbeat())
         asking.join(10 * SLOWNESS)
         assert replies == ["OK"]
+        assert client.cmd("WAIT", "1", "1") == "0", "the peer lacks the writes of the node's earlier run"
+        peer.vector = {**said["vector"], **peer.vector}
+        link.send(HEARTBEAT, peer.heartbeat())
         assert client.cmd("WAIT", "1", "0") == "1"
 
 
