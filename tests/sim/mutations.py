@@ -24,6 +24,7 @@ import re
 import shlex
 import subprocess
 import sys
+import threading
 import time
 
 INVARIANTS = range(1, 47)
@@ -119,14 +120,17 @@ def known_lines():
 
 def run(simulator, options, limit_s):
     """Returns what the simulator says, up to its first failure or the limit."""
-    lines, deadline = [], time.monotonic() + limit_s
+    lines = []
     with subprocess.Popen([simulator, *options], stdout=subprocess.PIPE, text=True) as process:
+        timer = threading.Timer(limit_s, process.kill)  # a mutant can loop without a word
+        timer.start()
         try:
             for line in process.stdout:
                 lines.append(line.strip())
-                if "simple-kv-sim --seed" in line or time.monotonic() > deadline:
+                if "simple-kv-sim --seed" in line:
                     break
         finally:
+            timer.cancel()
             process.kill()
     return lines
 
