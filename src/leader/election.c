@@ -174,6 +174,7 @@ bool election_step(struct mesh *mesh, struct moment now)
         (void)replica_follow_vector(r);
     if (e->self.leader_port != 0 && !r->loading)
         candidate_step(mesh, now);
+    stand_in_stay_level(mesh);
     follow_leader(mesh, now);
     note_leader(mesh, now, from);
     orders_step(mesh, now);

@@ -32,6 +32,18 @@ bool stand_in_is_level(const struct replica *r, struct oplog_position merged)
     return true;
 }
 
+/* A disk that gets space again would store these entries, and they would look like acknowledged ones. A later leader sends
+ * them again if they count. If out of memory, the next step tries again. */
+void stand_in_stay_level(struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    struct replica *r = mesh->replica;
+    bool follows = e->chosen != NULL && (e->chosen->candidacy.request.flags & CANDIDATE_READS) == 0;
+    bool has_own_term = r->log.term != 0 || (e->term != 0 && !e->stands_in);
+    if (r->outbox.blocked && !follows && !has_own_term && !r->loading && !r->request.paused)
+        (void)replica_drop_unwritten_tail(r);
+}
+
 /* Only the quorums of the committed voters are sure to meet the quorum that would commit the next change. */
 bool stand_in_is_possible(const struct mesh *mesh, struct moment now)
 {

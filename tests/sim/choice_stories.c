@@ -146,6 +146,32 @@ static void tell_unknown_commit(struct sim *s, struct sim_node *leader)
     expect_answers(s, "GET value", ELECTION_MS);
 }
 
+/* Only the leader can store its last write. After its death, one follower gets space for that write, and may restart. */
+static void tell_one_disk_freed(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *freed = after(s, leader, 1 + leader_draw(s, 2));
+    leader_hush(s);
+    disk_refuse_writes(s, after(s, leader, 1), LONG_MS);
+    disk_refuse_writes(s, after(s, leader, 2), LONG_MS);
+    leader_ask(s, leader, "SET value #");
+    callers_pass(s, 500);
+    disk_refuse_writes(s, leader, LONG_MS);
+    operator_restart(s, leader, MEMORY_KILL, way_of(s) % 2 == 0 ? 2000 : LONG_MS);
+    callers_pass(s, 4000);
+    expect_answers(s, "GET value", ELECTION_MS);
+    leader_hush(s);
+    sim_tell(s, "%s: its disk has space again", freed->name);
+    disk_end_faults(freed);
+    callers_pass(s, 4000);
+    if (way_of(s) / 2 % 2 == 1) {
+        operator_restart(s, freed, MEMORY_KILL, 0);
+        callers_pass(s, 100);
+    }
+    expect_answers(s, "GET value", HANDOVER_MS);
+    operator_mend(s);
+    expect_answers(s, "SET value #", ELECTION_MS);
+}
+
 /* --- links and priorities: rule 9 of docs/internals/voters.md --------------------------------- */
 
 /* The third node reaches both ends of the link. In every other run, the leader is the preferred node. */
@@ -200,15 +226,18 @@ static void tell_flapping(struct sim *s, struct sim_node *leader)
     expect_lead(s, preferred, HANDOVER_MS);
 }
 
+/* Place 6 has no story, because the list of regressions needs such a seed. */
 static const struct operator_story STORIES[] = {
     {"disks fill", tell_disks_fill, 3, 3, false},
     {"full and dead", tell_full_and_dead, 5, 5, false},
     {"unknown commit", tell_unknown_commit, 5, 5, false},
     {"broken link", tell_broken_link, 3, 3, false},
     {"none reaches all", tell_none_reaches_all, 5, 5, false},
-    {"flapping", tell_flapping, 3, 3, false}};
+    {"flapping", tell_flapping, 3, 3, false},
+    [7] = {"one disk freed", tell_one_disk_freed, 3, 3, false}};
 
 const struct operator_story *choice_story_at(uint64_t place)
 {
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    bool exists = place < sizeof STORIES / sizeof STORIES[0] && STORIES[place].tell != NULL;
+    return exists ? &STORIES[place] : NULL;
 }

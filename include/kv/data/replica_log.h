@@ -63,6 +63,9 @@ int replica_commit_entry(struct replica *r, const struct oplog_entry *e);
 /* Removes from the tail what a delta has brought, or has made void. */
 int replica_follow_vector(struct replica *r);
 
+/* Discards the tail if the journal has none of it, as a crash would. The node must not lead. */
+int replica_drop_unwritten_tail(struct replica *r);
+
 /* Call before stamps move. If a stamp of the log would move, empties the log: the node then has a new id. */
 int replica_shift_log(struct replica *r, const struct stamp_shift *shift);
 

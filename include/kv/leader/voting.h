@@ -167,6 +167,8 @@ uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now);
 
 /* True if this node keeps no entry after the position that changes the data or the voters. */
 bool stand_in_is_level(const struct replica *r, struct oplog_position merged);
+/* Discards the entries that a full disk has refused, unless a leader or a candidate that could write counts on them. */
+void stand_in_stay_level(struct mesh *mesh);
 /* True if this node could serve reads without a log, and hears no node that could do more. */
 bool stand_in_is_possible(const struct mesh *mesh, struct moment now);
 /* Call it when a quorum has reported. */

@@ -267,6 +267,25 @@ static void make_void(struct oplog *log, struct oplog_position merged)
     oplog_clear(log);
 }
 
+static int note_void(struct replica *r, struct oplog_position merged)
+{
+    int error = reserve(r, POSITION_NOTE_BYTES);
+    if (error != 0)
+        return error;
+    note_position(r, NOTE_VOID, merged);
+    make_void(&r->log, merged);
+    return 0;
+}
+
+int replica_drop_unwritten_tail(struct replica *r)
+{
+    const struct oplog *log = &r->log;
+    CHECK(log->term == 0);
+    bool is_unwritten =
+        r->outbox.open && oplog_has_tail(log) && !oplog_is_before(log->merged, log->written.end);
+    return is_unwritten ? note_void(r, log->merged) : 0;
+}
+
 int replica_follow_vector(struct replica *r)
 {
     struct oplog *log = &r->log;
@@ -282,14 +301,7 @@ int replica_follow_vector(struct replica *r)
     }
     bool is_void = oplog_is_before(merged, log->merged) || /* after damage to the disk */
                    (oplog_first(log, &first) && !oplog_is_covered(&r->vector, first.after));
-    if (!is_void || log->term != 0)
-        return 0;
-    int error = reserve(r, POSITION_NOTE_BYTES);
-    if (error != 0)
-        return error;
-    note_position(r, NOTE_VOID, merged);
-    make_void(log, merged);
-    return 0;
+    return is_void && log->term == 0 ? note_void(r, merged) : 0;
 }
 
 /* shift_vector() lowers the vector to shift->floor, so the node no longer knows what it has of the log after that. */
@@ -300,13 +312,7 @@ int replica_shift_log(struct replica *r, const struct stamp_shift *shift)
         return 0;
     draw_id(r);
     int error = replica_note_state(r);
-    if (error == 0)
-        error = reserve(r, POSITION_NOTE_BYTES);
-    if (error != 0)
-        return error;
-    note_position(r, NOTE_VOID, (struct oplog_position){0, 0});
-    make_void(log, (struct oplog_position){0, 0});
-    return 0;
+    return error != 0 ? error : note_void(r, (struct oplog_position){0, 0});
 }
 
 /* --- reading notes ------------------------------------------------------------------------- */
