@@ -150,6 +150,7 @@ static void look_around(struct mesh *mesh, struct moment now)
         (void)replica_note_state(r);
     quorum_take_census(mesh, now);
     e->own.answer.flags = voter_state(mesh, now);
+    health_count_backers(mesh, now);
     if (e->self.leader_port == 0)
         return;
     candidate_count_voters(mesh, now);

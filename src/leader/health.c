@@ -24,8 +24,78 @@ bool health_is_voter(const struct mesh *mesh, const struct member *m)
     const struct vote *v = m == &e->self ? &e->own : m->sender != NULL ? &m->sender->vote : NULL;
     if (e->census.rules == CENSUS_LEGACY)
         return member_counts(m) && (v == NULL || (v->answer.flags & VOTE_BLANK) == 0);
+    if (v != NULL)
+        return v->seats[ROSTER_NEW].is_own;
     const struct roster_row *row = roster_find(&e->census.voters.roster, m->name);
-    return row != NULL && row->votes[ROSTER_NEW] && (v == NULL || v->seats[ROSTER_NEW].is_own);
+    return row != NULL && row->votes[ROSTER_NEW];
+}
+
+static bool is_backer(const struct mesh *mesh, const struct member *m, struct moment now)
+{
+    return is_healthy(&mesh->election, m, now) && health_is_voter(mesh, m);
+}
+
+void health_count_backers(struct mesh *mesh, struct moment now)
+{
+    struct election *e = &mesh->election;
+    uint16_t was = e->backers;
+    bool has_changed = false;
+    e->backers = is_backer(mesh, &e->self, now);
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->sender == NULL)
+            continue;
+        bool backs = is_backer(mesh, m, now);
+        has_changed = has_changed || backs != m->sender->vote.is_backer;
+        m->sender->vote.is_backer = backs;
+        e->backers += backs;
+    }
+    if (!has_changed && e->backers == was)
+        return;
+    e->backers_mono_ms = now.mono_ms;
+    requests_next_round(e, true);
+}
+
+/* The healthy nodes with a leader port. */
+struct candidates {
+    uint32_t count;
+    uint32_t backers[1 + MEMBERS_MAX]; /* of each, without this node */
+};
+
+/* Lists all but this node. An older node names no backers, so the lowest known number counts for it.
+ * others: the healthy voters that this node reaches, without itself. */
+static void list_candidates(const struct mesh *mesh, struct moment now, uint32_t others,
+                            struct candidates *c)
+{
+    uint32_t lowest = others;
+    c->count = 0;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->leader_port == 0 || !is_healthy(&mesh->election, m, now))
+            continue;
+        uint32_t named =
+            election_hears(m->receiver, now) ? m->receiver->candidacy.request.backers : 0;
+        c->backers[c->count++] = named;
+        lowest = named < lowest ? named : lowest;
+    }
+    for (uint32_t i = 0; i < c->count; i++)
+        c->backers[i] = c->backers[i] == BACKERS_UNKNOWN ? lowest : c->backers[i];
+}
+
+static uint32_t count_backed(const struct candidates *c, uint32_t backers)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->count; i++)
+        count += c->backers[i] >= backers;
+    return count;
+}
+
+/* The failures can hit the best-linked candidates, and one must remain that can spare so many backers. If all can, the links
+ * are no limit. needed: the backers of a quorum, without this node. */
+static bool links_allow(const struct candidates *c, uint32_t needed, uint32_t failures)
+{
+    uint32_t backed = count_backed(c, needed + failures);
+    return backed > failures || backed == c->count;
 }
 
 struct health health_of(const struct mesh *mesh, struct moment now)
@@ -35,19 +105,24 @@ struct health health_of(const struct mesh *mesh, struct moment now)
         return (struct health){.state = "none"};
     if (e->census.is_hearsay || changes_are_running(&mesh->replica->log))
         return (struct health){.state = "changing", .voters = e->census.sizes[ROSTER_NEW]};
-    uint32_t others = 0, needed = e->voters / 2 + 1;
-    bool others_may_lead = false;
-    for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        others += is_healthy(e, m, now) && health_is_voter(mesh, m);
-        others_may_lead = others_may_lead || (is_healthy(e, m, now) && m->leader_port != 0);
-    }
-    uint32_t all = others + (is_healthy(e, &e->self, now) && health_is_voter(mesh, &e->self));
-    return (struct health){.state = e->census.rules == CENSUS_LEGACY ? "upgrading" : "settled",
-                           .voters = e->voters,
-                           .may_fail = all > needed ? all - needed : 0,
-                           .is_safe_to_stop =
-                               e->leader != NULL && others >= needed && others_may_lead};
+    uint32_t others = 0, own = is_backer(mesh, &e->self, now), needed = e->voters / 2 + 1;
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        others += is_backer(mesh, mesh->members.list[i], now);
+    struct candidates c;
+    list_candidates(mesh, now, others, &c);
+    /* If this node has just lost a voter, the candidates may be about to lose it, too. */
+    bool is_steady = others + own == e->backers &&
+                     now.mono_ms - e->backers_mono_ms >= mesh->replica->config.leader_timeout_ms;
+    bool others_can_lead = count_backed(&c, needed) > 0 && (others >= needed || is_steady);
+    struct health h = {.state = e->census.rules == CENSUS_LEGACY ? "upgrading" : "settled",
+                       .voters = e->voters,
+                       .may_fail = others + own > needed ? others + own - needed : 0,
+                       .is_safe_to_stop = e->leader != NULL && others_can_lead};
+    if (e->self.leader_port != 0 && is_healthy(e, &e->self, now))
+        c.backers[c.count++] = others;
+    while (h.may_fail > 0 && !links_allow(&c, needed - own, h.may_fail))
+        h.may_fail--;
+    return h;
 }
 
 void health_print_voters(const struct mesh *mesh, struct buffer *out)

@@ -1,6 +1,7 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
- * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4)
+ * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4),
+ *            since 0.5.0: backers (2)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
  *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
 #include "kv/leader/voting.h"
@@ -34,7 +35,8 @@ static struct vote_request request_for(const struct link *l)
                                  .wall_ms = l->now.wall_ms,
                                  .flags = e->flags | personal,
                                  .rank = e->rank,
-                                 .reach = e->reach};
+                                 .reach = e->reach,
+                                 .backers = (uint16_t)(e->backers - l->vote.is_backer)};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages, or if its disk is slower than
@@ -123,6 +125,8 @@ static void ask(struct link *l)
     frame_put_u16(&l->out, (uint16_t)(q.flags | (unsigned)q.reach << CANDIDATE_REACH_SHIFT));
     if (l->member->format >= PROFILE_FORMAT)
         frame_put_u32(&l->out, q.rank);
+    if (l->member->format >= BACKERS_FORMAT)
+        frame_put_u16(&l->out, q.backers);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
     l->vote.told = q;
     l->vote.told_mono_ms = l->now.mono_ms;

@@ -153,6 +153,7 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     q.reach = (uint8_t)(q.flags >> CANDIDATE_REACH_SHIFT);
     q.flags &= (1u << CANDIDATE_REACH_SHIFT) - 1;
     q.rank = payload->rest.size > 0 ? frame_read_u32(payload) : 0;
+    q.backers = payload->rest.size > 0 ? frame_read_u16(payload) : BACKERS_UNKNOWN;
     bool leads = (q.flags & CANDIDATE_LEADS) != 0;
     payload->failed =
         payload->failed || q.round == 0 || ((leads || q.term != 0) && q.term <= OPLOG_TERM_MARK);

@@ -72,6 +72,20 @@ def test_the_lead_moves_to_the_node_that_reaches_both_ends_of_a_broken_link(net,
     net.part("a", "b")
     eventually(lambda: all(node.info()["leader"] == third.name for node in nodes), 30, "the third node leads")
     eventually(lambda: all(ask(node, "SET", "k", "v") == b"OK" for node in (preferred, far)), 20, "both ends serve")
+    eventually(lambda: [node.number("safe_to_stop") for node in nodes] == [1, 1, 0], 20, "the third node is needed")
+    eventually(lambda: third.number("voters_may_fail") == 0, 20, "no node may fail")
+
+
+def test_a_node_without_a_leader_port_is_needed_while_the_others_are_apart(net, kv):
+    *_, witness = nodes = prepare_nodes(kv, nets=list(net.hosts.values()), leader_timeout="800ms")
+    del witness.options["leader_port"]
+    for node in nodes:
+        node.start()
+    eventually(lambda: witness.info().get("safe_to_stop") == "1", 30, "the node may stop")
+
+    net.part("a", "b")
+    eventually(lambda: witness.number("safe_to_stop") + witness.number("voters_may_fail") == 0, 20, "it is needed")
+    always(lambda: witness.number("safe_to_stop") == 0, 2, "the node stays needed")
 
 
 def test_a_node_with_an_empty_disk_does_not_let_a_stale_node_win(kv):

@@ -2,6 +2,8 @@
  * failing. They are told like those of the operator. */
 #include "leader_internal.h"
 
+#include "kv/leader/health.h"
+
 #define ELECTION_MS 8000u
 #define HANDOVER_MS 12000u /* to notice a better leader, to wait for 5 timeouts, and to hand over */
 #define LONG_MS     1000000u /* longer than a story */
@@ -202,6 +204,37 @@ static void tell_none_reaches_all(struct sim *s, struct sim_node *leader)
     expect_rest(s);
 }
 
+static void expect_health(struct sim *s, const struct sim_node *n, bool is_safe, uint32_t may_fail)
+{
+    struct health h = health_of(&n->node->mesh, sim_now(s, n));
+    if (h.is_safe_to_stop != is_safe || h.may_fail != may_fail)
+        sim_fail(s, 39, "%s calls itself %s to stop, and says that %u voters may fail", n->name,
+                 h.is_safe_to_stop ? "safe" : "unsafe", h.may_fail);
+}
+
+/* The leader is the only node that reaches a quorum without each of the others. */
+static void tell_followers_apart(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *a = after(s, leader, 1), *b = after(s, leader, 2);
+    leader_hush(s);
+    break_link(s, a, b);
+    callers_pass(s, ELECTION_MS);
+    for (uint32_t i = 0; i < s->size; i++)
+        expect_health(s, &s->nodes[i], i != leader->index, 0);
+    network_heal(s);
+    callers_pass(s, HANDOVER_MS);
+    for (uint32_t i = 0; i < s->size; i++)
+        expect_health(s, &s->nodes[i], true, 1);
+
+    /* The leader cannot tell a in time that b has died. */
+    faults_pause(s, leader, 300);
+    operator_restart(s, b, MEMORY_KILL, LONG_MS);
+    callers_pass(s, 250);
+    if (!mesh_is_linked(members_find(&a->node->mesh.members, bytes_text(b->name))))
+        expect_health(s, a, false, 0);
+    operator_mend(s);
+}
+
 /* The preferred node crashes, or is cut off, every 10 s. Without a back-off, each time costs two elections. */
 static void tell_flapping(struct sim *s, struct sim_node *leader)
 {
@@ -234,7 +267,8 @@ static const struct operator_story STORIES[] = {
     {"broken link", tell_broken_link, 3, 3, false},
     {"none reaches all", tell_none_reaches_all, 5, 5, false},
     {"flapping", tell_flapping, 3, 3, false},
-    [7] = {"one disk freed", tell_one_disk_freed, 3, 3, false}};
+    [7] = {"one disk freed", tell_one_disk_freed, 3, 3, false},
+    {"followers apart", tell_followers_apart, 3, 3, false}};
 
 const struct operator_story *choice_story_at(uint64_t place)
 {

@@ -4,11 +4,12 @@
 
 #include "kv/peer/mesh.h"
 
-/* As far as this node can see. */
+/* As far as this node can see, and the candidates say what they reach. */
 struct health {
     const char *state; /* "settled", "changing", "upgrading" (the rules of 0.3.0 hold), or "none" */
     uint32_t voters;
-    uint32_t may_fail; /* so many more voters, whichever they are, and a quorum remains */
+    uint32_t
+        may_fail; /* so many more voters, whichever they are, and a candidate reaches a quorum */
     bool is_safe_to_stop; /* there is a leader, and the others have one without this node */
 };
 

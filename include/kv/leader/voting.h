@@ -128,6 +128,11 @@ const struct member *rank_best_member(const struct mesh *mesh, struct moment now
 /* True if only this leader's disk keeps the log from being committed, and another node could lead. */
 bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
 
+/* --- health.c --- */
+
+/* Counts the healthy voters that this node reaches, and announces a change. */
+void health_count_backers(struct mesh *mesh, struct moment now);
+
 /* --- changes.c --- */
 
 /* Returns the voters with which this candidate begins its term. */

@@ -22,6 +22,10 @@
 #define CANDIDATE_REACH_SHIFT 8u
 _Static_assert(1 + MEMBERS_MAX <= UINT8_MAX, "a reach has 8 bits");
 
+/* CANDIDATE has the backers only between nodes of this format. */
+#define BACKERS_FORMAT  7u
+#define BACKERS_UNKNOWN UINT16_MAX
+
 /* Flags of VOTE. */
 #define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
 #define VOTE_KEEPS    2u /* … and its disk takes writes */
@@ -48,6 +52,7 @@ struct vote_request {
     unsigned flags;
     uint32_t rank; /* the greater one is fitter to lead: leader/rank.c */
     uint8_t reach; /* the leader ports that it could serve, with its own; 0 = unknown */
+    uint16_t backers; /* the healthy voters that it reaches, with itself and without the receiver */
 };
 
 /* What a VOTE frame says, except for the report. */
@@ -99,6 +104,7 @@ struct vote {
     bool is_near; /* it is among the quickest voters that a majority needs */
     bool is_spare; /* quicker voters commit the entries without it */
     bool is_pair; /* it makes a quorum with the leader */
+    bool is_backer; /* it counts in election.backers */
     struct seat seats[ROSTER_SETS];
 
     /* with this number, and in this term */
@@ -208,6 +214,8 @@ struct election {
     unsigned flags; /* for CANDIDATE */
     uint32_t rank; /* for CANDIDATE */
     uint8_t reach; /* for CANDIDATE */
+    uint16_t backers; /* the healthy voters that it reaches, with itself */
+    uint64_t backers_mono_ms; /* when they last changed */
     uint32_t setbacks; /* how often it has stood back since it last saw a leader at work */
     uint64_t progress_mono_ms; /* when its candidacy last made progress */
     uint64_t appointed_mono_ms; /* when the leader last wanted it to lead next; 0 = it does not */
