@@ -153,7 +153,7 @@ static int recovery_open_file(struct storage *s)
     if (error != 0)
         return recovery_give_up(s, error, "opening", f->name);
     /* Its records will count as durable, but after a crash they may only be in the page cache. */
-    if (f->kind == STORAGE_JOURNAL && !s->config.read_only && r->pass == RECOVERY_LOAD &&
+    if (f->kind == STORAGE_JOURNAL && !s->config.read_only && r->pass != RECOVERY_SURVEY &&
         (error = s->disk->sync_now(s->disk, r->file)) != 0)
         return recovery_give_up(s, error, "syncing", f->name);
     r->offset = 0;
