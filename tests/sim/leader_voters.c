@@ -52,8 +52,18 @@ static void note_seat(struct sim *s, const struct sim_node *n)
         ln->has_voted = true;
 }
 
+/* A node refuses those of 0.3.0 as soon as it has voters in its log, even before their commit. */
+static void check_upgraded(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t i = 0; i < s->size && oplog_knows_voters(&n->node->replica.log); i++) {
+        if (s->nodes[i].is_old)
+            sim_fail(s, 40, "there are voters, although %s is not upgraded", s->nodes[i].name);
+    }
+}
+
 void voters_look(struct sim *s, const struct sim_node *n)
 {
+    check_upgraded(s, n);
     const struct oplog_voters *committed = &n->node->replica.log.committed;
     /* After a fork, the newest voters can be gone with their nodes. */
     bool has_won = s->leader->excused != 0 && n == limits_leader(s) &&
@@ -61,11 +71,8 @@ void voters_look(struct sim *s, const struct sim_node *n)
     if (!has_won && !oplog_is_before(s->leader->voters.at, committed->at))
         return;
     s->leader->voters = *committed;
-    for (uint32_t i = 0; i < s->size; i++) {
+    for (uint32_t i = 0; i < s->size; i++)
         note_seat(s, &s->nodes[i]);
-        if (s->nodes[i].is_old)
-            sim_fail(s, 40, "there are voters, although %s is not upgraded", s->nodes[i].name);
-    }
     if (!voters_are_all(s))
         local_forget_imports(s);
     voters_note_minorities(s);
