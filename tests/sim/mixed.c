@@ -10,7 +10,7 @@ static bool catches_up(const struct node *node)
         if (l->gap_open || (node->mesh.delta_source == l && !l->delta_in.scrub))
             return true;
     }
-    return false;
+    return node->replica.refilling;
 }
 
 static bool has_gap_in_log(const struct node *node)
