@@ -213,24 +213,19 @@ static int distrust(struct storage *s)
     return 1;
 }
 
-/* A peer that has heard of one of the earlier runs, or covers the oldest record, has had this node's data. The runs after the
- * damage prove nothing: an empty peer may have met them. */
+/* A peer that has heard of one of the earlier runs, or of the writer of an intact record, has had this node's data. The runs
+ * after the damage prove nothing: an empty peer may have met them. */
 static int await_repair(struct storage *s)
 {
     struct recovery *r = &s->recovery;
     size_t count;
     const struct storage_file *files = storage_files(s, &count);
     int error = 0;
-    s->replica->has_remains = r->oldest.stamp != 0;
+    s->replica->has_remains = r->salvaged_origin != 0;
     s->replica->before_damage = &r->before_damage;
-    if (r->oldest.stamp != 0)
-        error = vector_advance(&r->before_damage, r->oldest.origin, r->oldest.stamp);
     for (size_t i = 0; i < count && error == 0; i++) {
-        if (files[i].origin == 0)
-            continue;
-        error = vector_advance(&r->before_damage, files[i].origin, 1);
-        if (error == 0)
-            vector_take_back(&r->before_damage, files[i].origin, 1); /* any stamp will do */
+        if (files[i].origin != 0)
+            error = recovery_note_witness(r, files[i].origin);
     }
     return error == 0 ? 0 : recovery_out_of_memory(s);
 }

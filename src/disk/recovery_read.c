@@ -125,6 +125,12 @@ static int64_t next_entry(struct storage *s, struct segment_entry *e)
 
 /* --- entries ------------------------------------------------------------------------------- */
 
+int recovery_note_witness(struct recovery *r, uint64_t origin)
+{
+    int error = vector_advance(&r->before_damage, origin, 1); /* any stamp will do */
+    return error == -ENOSPC ? 0 : error; /* a full vector has enough of them */
+}
+
 static int merge_record(void *storage, const struct record *rec)
 {
     struct storage *s = storage;
@@ -132,8 +138,11 @@ static int merge_record(void *storage, const struct record *rec)
     if (rec->origin == REPLICA_NOTE_ORIGIN)
         return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
-    if (r->pass == RECOVERY_SALVAGE && (r->oldest.stamp == 0 || rec->stamp < r->oldest.stamp))
-        r->oldest = (struct vector_entry){rec->origin, rec->stamp};
+    if (r->pass == RECOVERY_SALVAGE && rec->origin != r->salvaged_origin) {
+        r->salvaged_origin = rec->origin;
+        if (recovery_note_witness(r, rec->origin) != 0)
+            return -ENOMEM;
+    }
     outbox_note(s->outbox, rec->stamp);
     r->version = r->header.version;
     int error = r->version == 3 ? format3_make_way(s, rec) : 0;

@@ -33,6 +33,8 @@ bool recovery_is_backup(const struct storage_file *f);
 int recovery_keep_backup(struct storage *s);
 /* True if the name is that of an unfinished snapshot, list of members or file of set_aside.h. */
 bool recovery_is_unfinished(const char *name);
+/* Notes that a peer which has heard of this origin can repair the damage. Returns 0 or -ENOMEM. */
+int recovery_note_witness(struct recovery *r, uint64_t origin);
 
 /* journal.c */
 /* Returns the position after the last byte written. */

@@ -154,8 +154,8 @@ struct recovery {
     uint64_t damaged_offset, damaged_position; /* if torn: of the batch in which it is */
     uint64_t damaged_batch_bytes; /* of this batch, before the damage */
     const char *damage; /* description for messages */
-    struct vector before_damage; /* the runs that wrote the files up to it, and then `oldest` */
-    struct vector_entry oldest; /* of the intact records, in RECOVERY_SALVAGE; stamp 0 = none */
+    struct vector before_damage; /* the writers of the files up to it, and of intact records */
+    uint64_t salvaged_origin; /* of the last intact record, in RECOVERY_SALVAGE; 0 = none */
     /* For storage_resume(). */
     bool tidied; /* leftovers of earlier runs were removed */
     bool creating; /* creation of the segment has begun; its result was not checked yet */
