@@ -46,7 +46,8 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
     uint64_t after =
         stamp_of_wall(expired->expires_ms + r->clock.lead_ms + r->config.max_clock_drift_ms);
     uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
-    uint64_t last = 0, last_of_forgotten = 0, last_relay = 0;
+    uint64_t last = 0, last_of_forgotten = 0, last_relay = 0, last_start = 0;
+    bool awaits_linked = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t until = vector_get(&r->vector, m->run);
@@ -60,9 +61,11 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         uint64_t contact = last_contact(r, now, m->contact_mono_ms);
         /* The member can have passed the key on to an absent one, and not have reported this contact. Its earlier
          * runs never will. */
-        last_relay = stamp_greater(last_relay, m->run_stamp);
-        if (m->receiver != NULL && !has_told_all)
+        last_start = stamp_greater(last_start, m->run_stamp);
+        if (m->receiver != NULL && !has_told_all) {
             last_relay = stamp_greater(last_relay, contact);
+            awaits_linked = true;
+        }
         uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
         if (until < after)
             *latest = stamp_greater(*latest, stamp_greater(until, contact));
@@ -70,6 +73,10 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         else if (vector_get(&m->agreed, m->run) == 0)
             *latest = stamp_greater(*latest, m->run_stamp);
     }
+    last_relay = stamp_greater(last_relay, last_start);
+    /* If a member has lost its data, only a third node may still have the last renewal of its earlier run. */
+    if (awaits_linked && last_start > life_begun(r->store, expired))
+        last = stamp_greater(last, last_start);
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
     bool is_majority = heard > unheard + unknown;
