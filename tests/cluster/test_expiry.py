@@ -66,12 +66,15 @@ def test_an_expiry_is_replicated_and_ends_everywhere(kv, forms):
 @pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
 def test_expired_values_take_no_room_while_a_node_is_down(kv, forms, policy):
     limit = 2 << 20
-    writer, _, absent = kv.cluster(3, max_memory=limit, max_value=limit, max_memory_policy=policy)
+    writer, peer, absent = kv.cluster(3, max_memory=limit, max_value=limit, max_memory_policy=policy)
     writer.cmd("SET", "kept", "v")
     absent.kill()
     for batch in range(3):
         with writer.connect() as conn:
             replies = conn.pipeline(forms["SETEX"].format(f"{batch}:{i}", 1, "x" * 10_000).encode() for i in range(120))
         assert set(replies) <= {b"OK", b"1"}
-        eventually(lambda: writer.number("keys") == 1, 15, "the batch has expired")
-    assert writer.number("evicted_keys") == 0
+        # Each node sweeps in its own tick, and counts the batch until then.
+        assert writer.cmd("SET", "kept", f"{batch}") == "OK"
+        eventually(lambda batch=batch: peer.cmd("GET", "kept") == f"{batch}", 15, "the peer has the batch")
+        eventually(lambda: writer.number("keys") == peer.number("keys") == 1, 15, "the batch has expired")
+    assert writer.number("evicted_keys") == peer.number("evicted_keys") == 0
