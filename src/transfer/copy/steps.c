@@ -1,0 +1,87 @@
+#include "steps.h"
+
+#include "kv/options/escape.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+#define LINE_BYTES 2560u
+
+/* It is clearly a mistake to replace keys by none, or at least so many by less than a tenth of them. */
+#define MANY_KEYS 100u
+
+#define CONFIRM_MS 30000u
+
+static void add_line(char lines[STEPS_TEXT_BYTES], const char *who, const char *text)
+{
+    char line[LINE_BYTES], shown[LINE_BYTES + 1];
+    snprintf(line, sizeof line, "%s%s%s", who != NULL ? who : "", who != NULL ? ": " : "", text);
+    escape_text(shown, LINE_BYTES, line, strlen(line), ESCAPE_TEXT);
+    size_t used = strlen(lines), size = strlen(shown);
+    memcpy(shown + size, "\n", 2);
+    if (strstr(lines, shown) == NULL && used + size + 2 <= STEPS_TEXT_BYTES)
+        memcpy(lines + used, shown, size + 2);
+}
+
+void steps_object(struct steps *s, int status, const char *who, const char *format, ...)
+{
+    char text[LINE_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    add_line(s->obstacles, who, text);
+    s->status = s->status != 0 ? s->status : status;
+}
+
+bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice)
+{
+    if (r->status != 0 && advice != NULL)
+        steps_object(s, r->status, r->name, "%s (%s)", r->io.reason, advice);
+    else if (r->status != 0)
+        steps_object(s, r->status, r->name, "%s", r->io.reason);
+    return r->status == 0;
+}
+
+void steps_would_delete(struct steps *s, const struct deletion *d)
+{
+    char text[LINE_BYTES];
+    if (d->keys == 0)
+        return;
+    bool shrinks = d->replacements == 0 || (d->keys >= MANY_KEYS && d->replacements < d->keys / 10);
+    if (shrinks && !d->is_outdated) {
+        steps_object(s, STATUS_FAILED, d->who,
+                     "it would lose its data (keys: %" PRIu64
+                     "), and get almost none (keys: %" PRIu64
+                     "). Are FROM and TO swapped? If not, send it FLUSHALL first",
+                     d->keys, d->replacements);
+    } else if (!d->has_consent) {
+        steps_object(s, STATUS_FAILED, d->who, "%s (keys: %" PRIu64 "). To delete them, add %s",
+                     d->doubt != NULL ? d->doubt : "it is not empty", d->keys, d->consent);
+    } else {
+        snprintf(text, sizeof text, "%s deletes its data (keys: %" PRIu64 ")", d->consent, d->keys);
+        add_line(s->deletions, d->who, text);
+    }
+}
+
+int steps_go_ahead(struct steps *s, FILE *messages)
+{
+    int status = s->status;
+    for (struct bytes lines = bytes_text(status != 0 ? s->obstacles : s->deletions);
+         lines.size > 0;) {
+        struct bytes line = bytes_take_until(&lines, '\n');
+        fprintf(messages, "%s%.*s\n", status != 0 ? "simple-kv: " : "", (int)line.size, line.data);
+    }
+    *s = (struct steps){0};
+    return status;
+}
+
+bool steps_confirm(struct remote *node)
+{
+    remote_query(node, "INFO simple-kv");
+    /* With the node itself, half of its peers are a majority. */
+    uint64_t needed = (remote_number(node, "peers_expected") + 1) / 2;
+    if (remote_try(node, "WAIT %" PRIu64 " %u", needed, CONFIRM_MS).number < (int64_t)needed)
+        remote_fail(node, STATUS_FAILED, "most nodes have not confirmed the keys");
+    return node->status == 0;
+}
