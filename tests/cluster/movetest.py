@@ -1,19 +1,22 @@
 """For tests of `kv-cli.sh move`: the running command, a proxy that stops it at a step, and applications."""
 
+import itertools
 import os
 import re
 import signal
 import socket
 import subprocess
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import redis
 
-from clitest import heed_interrupts
-from kvtest import SLOWNESS, eventually, free_ports
-from resp import encode
+from clitest import Cli, heed_interrupts
+from kvtest import BINARY, SLOWNESS, eventually, free_ports
+from resp import RedisServer, Resp, encode
 from securitytest import shut
+
+AT_ONCE = "--switch", "--watch", "0"
 
 
 class Move:
@@ -49,6 +52,43 @@ class Move:
             os.killpg(self.process.pid, number)
         self.process.wait(30)
         self.process.stdin.close()
+
+
+class World:
+    """Starts things, and stops them at the end of the test."""
+
+    def __init__(self, directory, stack):
+        self.stack, self.paths = stack, (directory / str(number) for number in itertools.count())
+
+    def own(self, thing):
+        return self.stack.enter_context(closing(thing))
+
+    def redis(self, *options, **more):
+        (directory := next(self.paths)).mkdir()
+        return self.own(RedisServer(directory, "--repl-diskless-sync-delay", "0", *map(str, options), **more))
+
+    def move(self, source, target, *options, **variables):
+        """The side with a name is the node."""
+        sides = [getattr(side, "name", None) or url(side) for side in (source, target)]
+        cli = Cli([source if getattr(source, "name", None) else target], KV_BINARY=BINARY, **variables)
+        move = Move(cli, next(self.paths), *sides, *options)
+        self.stack.callback(move.kill)
+        return move
+
+    def tripwire(self, server, words):
+        wire = self.own(Tripwire(server.port, words))
+        wire.name = getattr(server, "name", None)
+        return wire
+
+
+def url(server):
+    return server if isinstance(server, str) else f"redis://127.0.0.1:{server.port}"
+
+
+def tell(server, *requests):
+    """Returns the last reply, which can be an error."""
+    with Resp("127.0.0.1", server.port) as conn:
+        return [conn.ask(*request.split()).raw for request in requests][-1].decode().rstrip()
 
 
 class Tripwire:

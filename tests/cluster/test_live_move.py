@@ -2,47 +2,19 @@
 
 import itertools
 import signal
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 
 import pytest
 
 from clitest import CONNECT, SERVER, USAGE, Cli, fails
 from kvtest import BINARY, Clock, always, eventually, free_ports
 from leadertest import ask, followers, leader_port, start_cluster
-from movetest import Application, Balancer, Move, Tripwire
-from resp import RedisServer, conda_server
+from movetest import AT_ONCE, Application, Balancer, World, tell, url
+from resp import conda_server
 from securitytest import PASSWORD, Authority, Meddler, SafeLab
 from test_moving import connect, contents, fill, pipeline, run
 
-AT_ONCE = "--switch", "--watch", "0"
 FENCE = "min-replicas-to-write 999"
-
-
-class World:
-    """Starts things, and stops them at the end of the test."""
-
-    def __init__(self, directory, stack):
-        self.stack, self.paths = stack, (directory / str(number) for number in itertools.count())
-
-    def own(self, thing):
-        return self.stack.enter_context(closing(thing))
-
-    def redis(self, *options, **more):
-        (directory := next(self.paths)).mkdir()
-        return self.own(RedisServer(directory, "--repl-diskless-sync-delay", "0", *map(str, options), **more))
-
-    def move(self, source, target, *options, **variables):
-        """The side with a name is the node."""
-        sides = [getattr(side, "name", None) or url(side) for side in (source, target)]
-        cli = Cli([source if getattr(source, "name", None) else target], KV_BINARY=BINARY, **variables)
-        move = Move(cli, next(self.paths), *sides, *options)
-        self.stack.callback(move.kill)
-        return move
-
-    def tripwire(self, server, words):
-        wire = self.own(Tripwire(server.port, words))
-        wire.name = getattr(server, "name", None)
-        return wire
 
 
 @pytest.fixture
@@ -54,16 +26,6 @@ def world(tmp_path):
 @pytest.fixture
 def node(kv):
     return kv.node_with_data("node1")
-
-
-def url(server):
-    return server if isinstance(server, str) else f"redis://127.0.0.1:{server.port}"
-
-
-def tell(server, *requests):
-    """Returns the last reply, which can be an error."""
-    with connect(server.port) as conn:
-        return [conn.ask(*request.split()).raw for request in requests][-1].decode().rstrip()
 
 
 def writer_of(name):
