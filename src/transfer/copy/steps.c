@@ -52,9 +52,10 @@ void steps_would_delete(struct steps *s, const struct deletion *d)
     if (shrinks && !d->is_outdated) {
         steps_object(s, STATUS_FAILED, d->who,
                      "it would lose its data (keys: %" PRIu64
-                     "), and get almost none (keys: %" PRIu64
-                     "). Are FROM and TO swapped? If not, send it FLUSHALL first",
-                     d->keys, d->replacements);
+                     "), and get almost none (keys: %" PRIu64 "). %s",
+                     d->keys, d->replacements,
+                     d->way != NULL ? d->way
+                                    : "Are FROM and TO swapped? If not, send it FLUSHALL first");
     } else if (!d->has_consent) {
         steps_object(s, STATUS_FAILED, d->who, "%s (keys: %" PRIu64 "). To delete them, add %s",
                      d->doubt != NULL ? d->doubt : "it is not empty", d->keys, d->consent);

@@ -28,6 +28,7 @@ struct deletion {
     const char *who; /* has them */
     uint64_t keys, replacements;
     const char *doubt; /* why they may be the only or the newest copy; NULL = no reason is known */
+    const char *way; /* to delete them although almost nothing replaces them; NULL = FLUSHALL */
     const char *consent; /* the option that allows it, such as "--flush" */
     bool has_consent;
     bool is_outdated; /* they are known to be an older copy of the replacements */
