@@ -39,7 +39,7 @@ def test_a_cluster_is_closed_from_fill_to_switch(kv, port):
         tool.value("RPUSH", "list", *(f"{i:0900}" for i in range(100)))
         tool.value("RESTORE", "copy", 0, tool.value("DUMP", "list"))
         assert status(tool) == {"state": "filling", "run": "second", "other": "old:6379", "note": "a b",
-                                "old_nodes": "", "absent_nodes": "", "policy": "noeviction"}
+                                "old_nodes": "", "absent_nodes": "", "all_slots": "yes", "policy": "noeviction"}
         for node in cluster:
             for words in ("PING",), ("GET", "k"), ("SET", "k", 1), ("PUBLISH", "c", "m"):
                 assert CLOSED in node.cmd(*words) and CLOSED.encode() in ask(node, *words)

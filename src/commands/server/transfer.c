@@ -5,6 +5,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
+#include "kv/client/shard_map.h"
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
@@ -405,9 +406,18 @@ static void cmd_transfer_fill(struct command_call *call)
         transfer_begin_closing(call, transfer_fill);
 }
 
+static bool transfer_has_all_slots(const struct shard_map *map)
+{
+    return map == NULL || map->shards[map->own].slot_count == SHARD_SLOTS;
+}
+
 static void cmd_transfer_fence(struct command_call *call)
 {
-    transfer_begin_closing(call, transfer_fence);
+    if (!transfer_has_all_slots(call->clients->shards))
+        reply_error(call->reply, "a move would take only the keys of this shard; use ./kv-cli.sh "
+                                 "export --all-shards");
+    else
+        transfer_begin_closing(call, transfer_fence);
 }
 
 static void cmd_transfer_note(struct command_call *call)
@@ -463,6 +473,8 @@ static void cmd_transfer_status(struct command_call *call)
                   (const char *)c.other.data, (int)c.note.size, (const char *)c.note.data);
     transfer_list(&text, "old_nodes", call->clients->mesh, transfer_is_old);
     transfer_list(&text, "absent_nodes", call->clients->mesh, transfer_is_absent);
+    buffer_printf(&text, "all_slots:%s\n",
+                  transfer_has_all_slots(call->clients->shards) ? "yes" : "no");
     buffer_printf(
         &text, "policy:%s\n",
         eviction_policy_name(eviction_is_on(config) ? config->eviction_policy : EVICTION_NONE));
