@@ -112,8 +112,8 @@ def test_a_flush_or_swap_reaches_the_target(world, node, inward, change):
     assert contents(target.port) == expected
 
 
-STEPS = [(True, 1, "RESTORE"), (True, 0, FENCE), (True, 1, "TRANSFER SWITCH"),
-         (False, 1, "RESTORE"), (False, 1, "DEL simple-kv:move"), (False, 0, "TRANSFER SWITCH")]
+STEPS = [(True, 1, "ABSTTL"), (True, 0, FENCE), (True, 1, "TRANSFER SWITCH"),
+         (False, 1, "ABSTTL"), (False, 1, "DEL simple-kv:move"), (False, 0, "TRANSFER SWITCH")]
 
 
 @pytest.mark.parametrize("first_run", ["dies", "wakes up"])
@@ -128,7 +128,8 @@ def test_a_second_run_replaces_one_that_hangs_at_any_step(world, node, inward, s
     if first_run == "dies":
         first.kill()
         wire.release(drops=True)
-    second = world.move(*sides, "--then", "read -r").follows()
+    consent = ["--flush"] if (inward, step) == (False, "TRANSFER SWITCH") else []
+    second = world.move(*sides, *consent, "--then", "read -r").follows()
     writer.goes_on()
     second.switch().says("Switched")
     tell(target, "SET w:0 new")
@@ -186,7 +187,7 @@ def test_the_only_copy_survives_a_redis_that_dies(world, node, tmp_path):
     move.ends(CONNECT).says("may have restarted")
     world.move(source, node, "--cancel").ends(1).says("backup FILE")
     source.start()
-    world.move(source, node, *AT_ONCE).ends(1).says("has fewer keys")
+    world.move(source, node, *AT_ONCE, "--flush").ends(1).says("almost none.*--cancel --flush")
     assert cli("backup", tmp_path / "copy").returncode == 0
     world.move(source, node, "--cancel", "--flush").ends()
     assert cli.out("restore", "--yes", tmp_path / "copy").startswith(b"OK 1 key")
@@ -326,6 +327,7 @@ def test_the_way_back_stops_if_a_client_writes_to_redis(world, node, write):
 @pytest.mark.parametrize("restarts", [False, True])
 def test_the_way_back_keeps_a_write_between_two_runs(world, node, restarts):
     target = world.redis()
+    tell(node, "SET key 1")
     world.move(node, target).follows().kill()
     tell(target, "SET early 1", "SAVE")
     if restarts:
@@ -355,7 +357,7 @@ def test_a_fenced_redis_does_not_move_into_a_second_cluster(kv, world, node):
     source, abandoned = world.redis(), kv.node("other")
     world.move(source, abandoned).follows().kill()
     world.move(source, node, "--then", "false", *AT_ONCE).ends(1).says("--then has failed")
-    world.move(source, abandoned, *AT_ONCE).ends(1).says("another move has fenced it, so its data may be stale")
+    world.move(source, abandoned, *AT_ONCE).ends(1).says("another move has fenced Redis, so its data may be stale")
     assert tell(source, "SET late 1").startswith("-NOREPLICAS")
 
 
@@ -382,17 +384,20 @@ def test_a_target_that_would_evict_stops_the_move(kv, world, inward):
     limit = {"max_memory": "2MiB", "max_memory_policy": "allkeys-lru"} if inward else {}
     other = world.redis("--maxmemory", "0" if inward else "3mb", "--maxmemory-policy", "allkeys-lru")
     source, target = (other, kv.node("node1", **limit))[::1 if inward else -1]
+    move = world.move(source, target).follows()
     with connect(source.port) as conn:
         pipeline(conn, [("SET", i, "v" * 10000) for i in range(600)])
-    world.move(source, target, *AT_ONCE).says("OOM|evicted copied keys").says("not complete")
+    move.says("OOM|evicted copied keys").says("not complete")
     assert tell(source, "SET more 1", "DBSIZE") == ":601"
 
 
 def test_the_way_back_waits_for_the_writes_of_a_node_that_is_away(kv, world):
     cluster, target = start_cluster(kv), world.redis()
     here, away = followers(cluster)
+    move = world.move(here, target).follows()
     away.stop()
-    move = world.move(here, target, "--switch").says("Not switched: a node is away")
+    eventually(lambda: away.name in tell(here, "TRANSFER STATUS"), 15, "the node is missed")
+    move.switch().says("Not switched: a node is away")
     assert tell(here, "SET key 1") == "+OK"
     away.start()
     cluster.wait_linked()

@@ -1,7 +1,6 @@
 /* The steps of a move, in both directions: copy, follow until the user asks, and switch. */
 #include "kv/transfer/move.h"
 
-#include "../copy/info_text.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
@@ -188,39 +187,12 @@ static void copy_all(struct follower *f)
 
 /* --- the three tasks -------------------------------------------------------------------------- */
 
-static void check_servers(struct move *m)
-{
-    remote_query(m->redis, "INFO");
-    struct bytes info = buffer_bytes(&m->redis->info);
-    if (info_text_has_mode(info, "cluster"))
-        remote_fail(
-            m->redis, STATUS_SERVER,
-            "it is a node of a Redis Cluster, which cannot move live. Stop the writers, and "
-            "use ./kv-cli.sh import with the dump.rdb of each primary");
-    if (info_text_has_mode(info, "sentinel"))
-        remote_fail(m->redis, STATUS_SERVER, "it is a Sentinel. Use the address of the primary");
-    if (info_text_field(info, "memory_bytes").size > 0)
-        remote_fail(m->redis, STATUS_USAGE,
-                    "it is simple-kv, not Redis. To move a cluster, add the new nodes to it, and "
-                    "forget the old ones");
-    if (remote_field(m->node, "old_nodes").size > 0)
-        remote_fail(m->node, STATUS_FAILED,
-                    "a live move needs simple-kv 0.4.0 or later on all nodes");
-    m->has_sentinels = remote_try(m->redis, "PUBSUB CHANNELS __sentinel__:hello").number > 0;
-    move_check_sides(m);
-}
-
 /* A lost connection does not start the copy over: if the source has restarted empty, the target has the only copy. */
-static void copy_and_switch(struct move *m, const struct move_way *way)
+static void copy_and_switch(struct follower *f)
 {
-    struct follower f = {.move = m, .way = way};
-    if (!m->request.switches && !read_request(&f))
-        remote_fail(m->node, STATUS_USAGE,
-                    "standard input is closed, so you could not ask for the switch; add --switch");
-    way->check(m);
-    move_connect(m, &m->mirror.tracker);
-    if (m->has_sentinels && mirror_is_intact(&m->mirror)) {
-        f.earliest_ms = upstream_clock_ms() + SENTINEL_WAIT_MS;
+    struct move *m = f->move;
+    if (m->has_sentinels) {
+        f->earliest_ms = upstream_clock_ms() + SENTINEL_WAIT_MS;
         move_say(m,
                  "Sentinels watch Redis. To rule out a recent failover, there is no switch in the "
                  "first %u s.",
@@ -229,13 +201,13 @@ static void copy_and_switch(struct move *m, const struct move_way *way)
     while (!m->is_switched && mirror_failure(&m->mirror) == NULL) {
         if (m->mirror.is_void)
             move_say(m, "The source was flushed, or has swapped databases. The copy starts over.");
-        copy_all(&f);
-        follow(&f);
+        copy_all(f);
+        follow(f);
     }
     if (!m->is_switched)
         return;
     remote_query(&m->mirror.source, "INFO stats");
-    uint64_t evicted = mind_memory(&f);
+    uint64_t evicted = mind_memory(f);
     if (evicted > 0)
         move_say(m, "Keys that the source has evicted during the move: %" PRIu64, evicted);
 }
@@ -243,9 +215,12 @@ static void copy_and_switch(struct move *m, const struct move_way *way)
 /* Each side opens, even if the other one is down. The node opens first, so that no run can switch after the fence is gone. */
 static int cancel(struct move *m)
 {
+    move_judge(m);
+    int status = steps_go_ahead(&m->steps, stderr);
+    if (status != 0)
+        return status;
     bool was_switched = move_state_is(m, "switched") || move_state_is(m, "left");
-    bool was_filling = move_state_is(m, "filling");
-    move_protect_copy(m);
+    bool was_filling = move_state_is(m, "filling") && move_read_note(m).process != 0;
     if (remote_run(m->node, "TRANSFER OPEN"))
         move_say(m, "%s is open%s.", m->node->name, was_filling ? ", and empty" : "");
     bool was_fenced = fence_run(m->redis) != 0;
@@ -263,27 +238,34 @@ static int cancel(struct move *m)
     else if (was_fenced && m->node->status != 0)
         move_say(m, "Redis was fenced, so the move may have switched: then only simple-kv has the "
                     "writes since.");
-    move_tell_failure(m, m->node);
-    move_tell_failure(m, m->redis);
-    return m->node->status != 0 ? m->node->status : m->redis->status;
+    move_take_failure(m, m->node);
+    move_take_failure(m, m->redis);
+    return steps_go_ahead(&m->steps, stderr);
 }
 
 static int run_task(struct move *m)
 {
-    const struct move_way *way = m->request.is_inward ? &move_in : &move_out;
+    struct follower f = {.move = m, .way = m->request.is_inward ? &move_in : &move_out};
     move_connect(m, m->node);
     move_connect(m, m->redis);
     if (m->request.cancels)
         return cancel(m);
-    check_servers(m);
-    if (mirror_is_intact(&m->mirror) && m->request.retires)
-        way->retire(m);
-    else if (mirror_is_intact(&m->mirror))
-        copy_and_switch(m, way);
+    if (!m->request.switches && !m->request.retires && !read_request(&f))
+        steps_object(&m->steps, STATUS_USAGE, NULL,
+                     "standard input is closed, so you could not ask for the switch; add --switch");
+    int status = move_check(m);
+    if (status != 0)
+        return status;
+    m->has_sentinels = remote_try(m->redis, "PUBSUB CHANNELS __sentinel__:hello").number > 0;
+    if (move_check_sides(m) && m->request.retires)
+        f.way->retire(m);
+    else if (mirror_failure(&m->mirror) == NULL)
+        copy_and_switch(&f);
     const struct remote *failed = mirror_failure(&m->mirror);
     if (failed == NULL || m->is_switched)
         return 0;
-    move_tell_failure(m, failed);
+    move_take_failure(m, failed);
+    steps_go_ahead(&m->steps, stderr);
     if (m->has_begun)
         fputs(MOVE_NOT_COMPLETE, stderr);
     return failed->status;

@@ -19,22 +19,6 @@ static uint64_t count_changes(struct move *m)
     return remote_number(m->redis, LATE_WRITES_FIELD);
 }
 
-static void in_check(struct move *m)
-{
-    move_protect_copy(m);
-    uint64_t fenced_by = fence_run(m->redis);
-    if (move_state_is(m, "switched"))
-        remote_fail(m->node, STATUS_FAILED,
-                    "a move into this cluster has switched, and another copy would delete the "
-                    "writes since then. If that move was interrupted, redirect the applications, "
-                    "and add --retire");
-    else if (fenced_by != 0 &&
-             (!move_state_is(m, "filling") || fenced_by != remote_number(m->node, "run")))
-        remote_fail(
-            m->redis, STATUS_FAILED,
-            "another move has fenced it, so its data may be stale. To open it, add --cancel");
-}
-
 static void tell_how_redis_closes(struct move *m)
 {
     if (!m->needs_stopped_writers)
@@ -51,12 +35,6 @@ static void in_begin(struct move *m)
 {
     uint64_t earlier_run = remote_number(m->node, "run");
     bool resumes = move_state_is(m, "filling");
-    remote_query(m->node, "INFO keyspace");
-    if (!resumes && !m->request.flushes && move_count_keys(m->node) > 0)
-        remote_fail(m->node, STATUS_FAILED,
-                    "the cluster is not empty (keys: %" PRIu64
-                    "). To delete all that it has, add --flush",
-                    move_count_keys(m->node));
     if (!remote_run(m->node, "TRANSFER FILL %" PRIu64 " %s%s", m->run, m->redis->name,
                     m->request.flushes ? " FLUSH" : "") ||
         m->has_begun)
@@ -140,11 +118,6 @@ static const char *in_switch_over(struct move *m)
 static void in_retire(struct move *m)
 {
     m->run = remote_number(m->node, "run");
-    if (!move_state_is(m, "switched") || !remote_field_is(m->node, "other", m->redis->name)) {
-        remote_fail(m->node, STATUS_FAILED, "no move from %s has switched; leave out --retire",
-                    m->redis->name);
-        return;
-    }
     m->needs_stopped_writers = !fence_write(m->redis, fence_of_run(m->run));
     if (remote_try(m->redis, "CLIENT KILL TYPE normal").kind != ':' ||
         remote_try(m->redis, "CLIENT KILL TYPE pubsub").kind != ':')
@@ -155,4 +128,4 @@ static void in_retire(struct move *m)
     late_writes_watch(m, move_read_note(m).changes);
 }
 
-const struct move_way move_in = {in_check, in_begin, in_switch_over, in_retire};
+const struct move_way move_in = {in_begin, in_switch_over, in_retire};

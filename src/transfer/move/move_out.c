@@ -1,14 +1,11 @@
 /* The way from a cluster back to Redis. The cluster's record closes the source, and a key marks the target. */
 #include "../copy/info_text.h"
+#include "move_mark.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
 #include <inttypes.h>
 #include <poll.h>
-
-/* While this key exists, Redis holds an incomplete copy, which the next run may delete. Its value names the process
- * and write_calls.others, so that the next run notices the writes of other clients. */
-#define MARK "simple-kv:move"
 
 /* The name of a run's connection to Redis. */
 #define CLIENT_NAME "simple-kv-move"
@@ -43,59 +40,12 @@ static void shut_out_other_runs(struct remote *redis)
     }
 }
 
-static bool is_marked(struct remote *redis)
-{
-    remote_select(redis, 0);
-    return remote_try(redis, "EXISTS " MARK).number == 1;
-}
-
 bool move_out_abandon(struct move *m)
 {
-    if (!is_marked(m->redis))
+    if (!move_mark_exists(m->redis))
         return false;
     shut_out_other_runs(m->redis);
-    return remote_run(m->redis, "DEL " MARK);
-}
-
-static bool has_only_copy(struct move *m)
-{
-    uint64_t process = 0, known = 0;
-    remote_select(m->redis, 0);
-    struct bytes mark = remote_try(m->redis, "GET " MARK).text;
-    return bytes_parse_u64(bytes_take_until(&mark, ';'), &process) &&
-           bytes_parse_u64(mark, &known) && process == move_process_of(&m->redis_info) &&
-           write_calls_count(m->redis).others <= known;
-}
-
-static void out_check(struct move *m)
-{
-    if (move_state_is(m, "left"))
-        remote_fail(m->node, STATUS_FAILED,
-                    "a move out of this cluster has switched, so its data is stale. Redirect the "
-                    "applications to Redis. If Redis has lost the data, --cancel opens the cluster "
-                    "as it was at the switch");
-    if (move_state_is(m, "filling"))
-        remote_fail(m->node, STATUS_FAILED,
-                    "it has only the incomplete copy of a move into it. To give up that move, add "
-                    "--cancel");
-    bool resumes = move_state_is(m, "fenced") && remote_field_is(m->node, "other", m->redis->name);
-    if (m->node->status != 0 || m->request.flushes || has_only_copy(m))
-        return;
-    if (is_marked(m->redis))
-        remote_fail(
-            m->redis, STATUS_FAILED,
-            "another client has written to it since the last copy began, or a restart hides "
-            "such writes. To delete them with the copy, add --flush");
-    if (resumes)
-        return;
-    remote_query(m->redis, "INFO keyspace");
-    if (move_count_keys(m->redis) > 0)
-        remote_fail(m->redis, STATUS_FAILED,
-                    "it is not empty (keys: %" PRIu64 "). To delete them, add --flush",
-                    move_count_keys(m->redis));
-    remote_query(m->redis, "INFO memory");
-    if (remote_number(m->redis, "number_of_libraries") > 0)
-        remote_fail(m->redis, STATUS_FAILED, "it has functions. To delete them, add --flush");
+    return remote_run(m->redis, "DEL " MOVE_MARK);
 }
 
 static bool close_cluster(struct move *m)
@@ -118,14 +68,48 @@ static void lift_earlier_fence(struct move *m)
         remote_fail(m->redis, STATUS_FAILED,
                     "a client still tries to write to it, and the copy could overwrite these "
                     "writes. Find that client with CLIENT LIST, and send it to the cluster");
-    fence_lift(m->redis, move_read_note(m).unfenced);
+    fence_lift(m->redis, m->unfenced);
+}
+
+/* Returns the next cursor. */
+static uint64_t delete_some(struct move *m, uint64_t cursor)
+{
+    uint8_t digits[BYTES_DIGITS_MAX];
+    remote_ask(m->redis, "SCAN", 3,
+               (struct bytes[]){bytes_of(digits, bytes_print_u64(cursor, digits)),
+                                bytes_text("COUNT"), bytes_text("1000")});
+    remote_read(m->redis, '*');
+    bool goes_on = bytes_parse_u64(remote_read(m->redis, '$').text, &cursor);
+    int64_t count = remote_read(m->redis, '*').number;
+    for (int64_t i = 0; i < count && m->redis->status == 0; i++)
+        remote_ask(m->redis, "DEL", 1, (struct bytes[]){remote_read(m->redis, '$').text});
+    for (int64_t i = 0; i < count && m->redis->status == 0; i++, m->known_writes.deletes++)
+        remote_read(m->redis, ':');
+    return goes_on ? cursor : 0;
+}
+
+/* Many operators turn off FLUSHALL. */
+static void empty_redis(struct move *m)
+{
+    uint64_t database, keys, cursor = 0;
+    remote_try(m->redis, "FUNCTION FLUSH"); /* Redis 6.2 has none */
+    if (remote_try(m->redis, "FLUSHALL").kind != '-')
+        return;
+    remote_query(m->redis, "INFO keyspace");
+    for (struct bytes info = buffer_bytes(&m->redis->info);
+         info_text_take_database(&info, &database, &keys);) {
+        remote_select(m->redis, database);
+        while ((cursor = delete_some(m, cursor)) != 0)
+            continue;
+    }
 }
 
 static void out_begin(struct move *m)
 {
     shut_out_other_runs(m->redis);
-    move_read_record(m);
-    out_check(m); /* another run may have switched meanwhile */
+    if (!m->has_begun && !move_judge(m)) /* another run may have switched meanwhile */
+        remote_fail(m->node, STATUS_FAILED, "the state has changed since the check");
+    m->unfenced = move_read_note(m).unfenced;
     /* The node refuses the new fence if the earlier run has switched. */
     if (mirror_failure(&m->mirror) == NULL && move_state_is(m, "fenced") && close_cluster(m))
         remote_run(m->node, "TRANSFER OPEN %" PRIu64, m->run);
@@ -137,12 +121,8 @@ static void out_begin(struct move *m)
         lift_earlier_fence(m);
     if (!m->has_begun && move_state_is(m, "switched"))
         redis_replicas_lift(m);
-    remote_select(m->redis, 0);
-    remote_run(m->redis, "FLUSHALL");
-    remote_try(m->redis, "FUNCTION FLUSH"); /* Redis 6.2 has none */
-    m->known_writes.others++;
-    remote_run(m->redis, "SET " MARK " %" PRIu64 ";%" PRIu64, move_process_of(&m->redis_info),
-               m->known_writes.others);
+    empty_redis(m);
+    move_mark_set(m);
     if (!m->has_begun && m->redis->status == 0)
         move_say(m, "Redis is open during the copy. Send no application there before the switch.");
     m->has_begun = true;
@@ -161,9 +141,9 @@ static void reopen_cluster(struct move *m)
 /* The mark goes before the switch, so that it never stands beside data that exists nowhere else. */
 static void finish_copy(struct move *m)
 {
-    if (!is_marked(m->redis))
+    if (!move_mark_exists(m->redis))
         remote_fail(m->redis, STATUS_FAILED, "a client has flushed it during the copy");
-    remote_run(m->redis, "DEL " MARK);
+    remote_run(m->redis, "DEL " MOVE_MARK);
 }
 
 static const char *out_switch_over(struct move *m)
@@ -172,6 +152,7 @@ static const char *out_switch_over(struct move *m)
         return "a node is away, and may have writes that the others lack; start it, or forget it "
                "(./kv-cli.sh status)";
     close_cluster(m);
+    move_write_note(m, 0);
     mirror_last_round(&m->mirror);
     if (move_check_sides(m))
         finish_copy(m);
@@ -181,13 +162,15 @@ static const char *out_switch_over(struct move *m)
     return NULL;
 }
 
-static bool saves_dumps(struct remote *redis)
+int64_t move_out_save_rules(struct remote *redis)
 {
+    if (info_text_is(remote_try(redis, "INFO persistence").text, "aof_enabled", "1"))
+        return 0;
     remote_ask(redis, "CONFIG GET save", 0, NULL);
     if (remote_read_any(redis).number != 2)
-        return false;
+        return -1;
     remote_read(redis, '$');
-    return remote_read(redis, '$').number > 0;
+    return remote_read(redis, '$').number;
 }
 
 static void await_save(struct remote *redis)
@@ -198,33 +181,33 @@ static void await_save(struct remote *redis)
     } while (remote_field_is(redis, "rdb_bgsave_in_progress", "1"));
 }
 
-/* Until its next save, a crash would take Redis back to a part of the copy. */
+/* Until its next save, a crash would take Redis back to a part of the copy. A running save may be older than the copy. */
 static void save_copy(struct move *m)
 {
-    if (remote_field_is(m->redis, "aof_enabled", "1"))
-        return;
-    if (!saves_dumps(m->redis)) {
+    struct remote *r = m->redis;
+    int64_t rules = move_out_save_rules(r);
+    struct upstream_reply a = {0};
+    do {
+        await_save(r);
+        a = rules != 0 ? remote_try(r, "BGSAVE") : a;
+    } while (bytes_equal(a.text, bytes_text("ERR Background save already in progress")));
+    bool saves = a.kind == '+', appends = remote_field_is(r, "aof_enabled", "1");
+    await_save(r);
+    if (!saves && !appends && rules <= 0)
         move_say(m, "Warning: Redis may keep the data only in memory. Check its settings save and "
                     "appendonly.");
-        return;
-    }
-    await_save(m->redis);
-    remote_try(m->redis, "BGSAVE"); /* a rule may just have begun one */
-    await_save(m->redis);
-    if (!remote_field_is(m->redis, "rdb_last_bgsave_status", "ok"))
-        remote_fail(m->redis, STATUS_FAILED,
-                    "it cannot save the data; see its log. Keep the cluster until BGSAVE works");
+    else if (appends ? remote_field_is(r, "aof_last_write_status", "err")
+                     : !saves || remote_field_is(r, "rdb_last_bgsave_status", "err"))
+        remote_fail(r, STATUS_FAILED,
+                    "it cannot save the data; see its log. Keep the cluster until --retire works");
 }
 
 /* The nodes disconnect their clients, and stay closed after a restart. */
 static void out_retire(struct move *m)
 {
-    if (move_state_is(m, "left"))
-        save_copy(m);
-    else
-        remote_fail(m->node, STATUS_FAILED, "no move has switched; leave out --retire");
+    save_copy(m);
     if (mirror_is_intact(&m->mirror))
         move_say(m, "The cluster stays closed. You can stop its nodes.");
 }
 
-const struct move_way move_out = {out_check, out_begin, out_switch_over, out_retire};
+const struct move_way move_out = {out_begin, out_switch_over, out_retire};

@@ -3,7 +3,7 @@
 #include "../copy/info_text.h"
 
 #include "kv/base/hash.h"
-#include "kv/options/escape.h"
+#include "kv/rdb/functions.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -64,24 +64,6 @@ void move_write_note(struct move *m, uint64_t changes)
                m->unfenced.replicas, m->unfenced.lag, move_process_of(&m->redis_info), changes);
 }
 
-void move_protect_copy(struct move *m)
-{
-    remote_query(m->redis, "INFO");
-    if (!move_state_is(m, "filling") || m->request.flushes ||
-        move_read_note(m).process == move_process_of(&m->redis->info))
-        return;
-    remote_query(m->node, "INFO keyspace");
-    uint64_t copied = move_count_keys(m->node);
-    move_read_record(m);
-    if (copied > move_count_keys(m->redis))
-        remote_fail(m->node, STATUS_FAILED,
-                    "Redis %s, so the cluster's copy (keys: %" PRIu64 ") may be the best one. "
-                    "./kv-cli.sh backup FILE saves it. To delete it, add --flush",
-                    m->redis->status != 0 ? "does not answer"
-                                          : "has restarted or failed over, and has fewer keys",
-                    copied);
-}
-
 /* After a failover, the old primary can keep our connection, and even its role. But it has lost a replica. */
 static void check_redis(struct move *m)
 {
@@ -89,8 +71,7 @@ static void check_redis(struct move *m)
     struct bytes before = buffer_bytes(&m->redis_info);
     remote_query(r, "INFO");
     if (remote_field_is(r, "role", "slave") || remote_field_is(r, "role", "replica"))
-        remote_fail(r, STATUS_FAILED, "%s. Use the address of the primary",
-                    before.size == 0 ? "it is a replica" : "it has failed over");
+        remote_fail(r, STATUS_FAILED, "it has failed over. Use the address of the primary");
     if (remote_number(r, "connected_slaves") < info_text_number(before, "connected_slaves"))
         remote_fail(r, STATUS_FAILED,
                     "it has lost a replica, so it may have failed over. Check which server is the "
@@ -130,13 +111,20 @@ bool move_check_sides(struct move *m)
     return mirror_is_intact(&m->mirror);
 }
 
-uint64_t move_count_keys(const struct remote *r)
+struct move_contents move_contents_of(struct remote *r)
 {
-    uint64_t database, keys, sum = 0;
+    remote_query(r, "INFO");
+    struct upstream_reply functions = remote_try(r, "FUNCTION DUMP");
+    struct move_contents c = {
+        .bytes = remote_number(r, "used_memory_dataset"),
+        .has_libraries = remote_number(r, "number_of_libraries") > 0 ||
+                         (functions.kind == '$' && functions.number > RDB_NO_LIBRARIES_BYTES)};
+    uint64_t database, keys, dead_bytes = remote_number(r, "tombstone_bytes");
+    c.bytes -= dead_bytes < c.bytes ? dead_bytes : c.bytes;
     for (struct bytes info = buffer_bytes(&r->info);
-         info_text_take_database(&info, &database, &keys);)
-        sum += keys;
-    return sum;
+         info_text_take_database(&info, &database, &keys); c.keys += keys)
+        c.last_database = database;
+    return c;
 }
 
 /* --- reports ---------------------------------------------------------------------------------- */
@@ -195,16 +183,8 @@ static const char *advice_for(const struct move *m, const struct remote *r)
     return is_login ? "check KV_PASSWORD_FILE and KV_USER" : NULL;
 }
 
-void move_tell_failure(struct move *m, const struct remote *r)
+bool move_take_failure(struct move *m, const struct remote *r)
 {
-    char reason[sizeof r->io.reason];
-    if (r->status == 0)
-        return;
-    const char *advice = advice_for(m, r);
     clear_progress(m);
-    escape_text(reason, sizeof reason, r->io.reason, strlen(r->io.reason), ESCAPE_TEXT);
-    fprintf(stderr, "simple-kv: %s: %s", r->name, reason);
-    if (advice != NULL)
-        fprintf(stderr, " (%s)", advice);
-    fputc('\n', stderr);
+    return steps_take_failure(&m->steps, r, advice_for(m, r));
 }

@@ -3,11 +3,12 @@
 #define KV_TRANSFER_MOVE_MOVE_STATE_H
 
 #include "../copy/mirror.h"
+#include "../copy/steps.h"
 #include "fence.h"
 #include "move_request.h"
 #include "write_calls.h"
 
-/* What a move from Redis leaves in the cluster's record, for later runs. */
+/* What a move leaves in the cluster's record, for later runs. */
 struct move_note {
     struct fence unfenced; /* the settings of Redis before the move */
     uint64_t process; /* a hash of its run_id; 0 = there is no note */
@@ -18,6 +19,7 @@ struct move {
     struct move_request request;
     struct allocator allocator;
     struct mirror mirror;
+    struct steps steps;
     struct remote *node, *redis; /* the mirror's source and target, in the order of the request */
     uint64_t run; /* names this run, in the cluster's record and in the fence */
     bool has_begun; /* the target was changed */
@@ -33,8 +35,6 @@ struct move {
 
 /* What differs between the two directions. A function reports a failure in one of the remotes. */
 struct move_way {
-    /* Refuses a move that must not happen, and changes nothing. */
-    void (*check)(struct move *m);
     /* Empties the target, and shuts out earlier runs. Runs again if the copy starts over. */
     void (*begin)(struct move *m);
     /* Stops the source's writes, runs the last round, and sets `is_switched`. Otherwise lets the writes go on, and
@@ -61,15 +61,17 @@ void move_write_note(struct move *m, uint64_t changes);
 /* Returns a number that changes when Redis restarts. info: its INFO. */
 uint64_t move_process_of(const struct buffer *info);
 
-/* Fails if Redis may have lost keys that the cluster's incomplete copy still has, unless the user has said --flush. */
-void move_protect_copy(struct move *m);
-
 /* Fails if Redis may have failed over since the last call, if a target has evicted keys or has other writers, or if
  * another run has shut out this one. Returns true if the mirror is intact. */
 bool move_check_sides(struct move *m);
 
-/* Returns the keys in the remote's `info`. */
-uint64_t move_count_keys(const struct remote *r);
+struct move_contents {
+    uint64_t keys, bytes, last_database;
+    bool has_libraries;
+};
+
+/* Replaces r->info. */
+struct move_contents move_contents_of(struct remote *r);
 
 /* Prints a line. */
 __attribute__((format(printf, 2, 3))) void move_say(struct move *m, const char *format, ...);
@@ -78,7 +80,7 @@ __attribute__((format(printf, 2, 3))) void move_say(struct move *m, const char *
 __attribute__((format(printf, 2, 3))) void move_show_progress(struct move *m, const char *format,
                                                               ...);
 
-/* Prints the failure of a remote, if it has one. */
-void move_tell_failure(struct move *m, const struct remote *r);
+/* Notes the failure of a remote in m->steps. Returns true if it has none. */
+bool move_take_failure(struct move *m, const struct remote *r);
 
 #endif

@@ -1,0 +1,153 @@
+/* The states of a move, and what each command does in them. docs/internals/moves.md shows them as a table. */
+#include "move_mark.h"
+#include "move_ways.h"
+
+enum task { IN, BACK, RETIRE_IN, RETIRE_BACK, CANCEL };
+
+/* What Redis shows, compared with the cluster's record. */
+enum sign {
+    ANY = 0,
+    OTHER_FENCE = 1, /* a move that is not the record's has fenced it */
+    NAMED = 2, /* the record names it, or its fence */
+    SAME = 4, /* it is the process in the record's note, and still a primary */
+    NO_NOTE = 8, /* the run has copied nothing */
+    MARKED = 16, /* it has the incomplete copy of a way back */
+    ONLY_COPY = 32 /* and nothing else */
+};
+
+enum action {
+    GO, /* deletes nothing */
+    RESUME, /* deletes an incomplete copy, whose source still has the data */
+    REPLACE, /* deletes the target's data only with --flush */
+    REFUSE
+};
+
+#define MAY_BE_NEWEST                                                                              \
+    "Redis has stopped, restarted or failed over, so the cluster's copy may be the newest one. "   \
+    "./kv-cli.sh backup FILE saves its keys"
+#define HAS_NOT_SWITCHED "no move between these servers has switched; leave out --retire"
+
+/* The first rule that fits applies. state: of the record; NULL = any. */
+static const struct rule {
+    enum task task;
+    const char *state;
+    unsigned signs;
+    enum action action;
+    const char *reason;
+} RULES[] = {
+    {IN, NULL, OTHER_FENCE, REFUSE,
+     "another move has fenced Redis, so its data may be stale. To open it, add --cancel"},
+    {IN, NULL, MARKED, REFUSE,
+     "Redis has only the incomplete copy of a move to it. To go on with that move, swap FROM and "
+     "TO. To give it up, add --cancel"},
+    {IN, "filling", SAME | NAMED, RESUME, NULL},
+    {IN, "filling", NO_NOTE, REPLACE, NULL},
+    {IN, "filling", ANY, REPLACE, MAY_BE_NEWEST},
+    {IN, "switched", NAMED, REFUSE,
+     "a move into this cluster has switched, and another copy would delete the writes since then. "
+     "If that move was interrupted, redirect the applications, and add --retire. If it was a "
+     "rehearsal, first end it with --cancel"},
+    {IN, "switched", ANY, REFUSE,
+     "a move from another address has switched, and another copy would delete the writes since "
+     "then. If that move was a rehearsal, first end it with --cancel"},
+    {IN, "fenced", ANY, REFUSE, "a move out of this cluster is not complete. End it with --cancel"},
+    {IN, NULL, ANY, REPLACE, NULL},
+
+    {BACK, "filling", ANY, REFUSE,
+     "the cluster has only the incomplete copy of a move into it. To go on with that move, swap "
+     "FROM and TO. To give it up, add --cancel"},
+    {BACK, "left", ANY, REFUSE,
+     "a move out of this cluster has switched, so its data is stale. Redirect the applications to "
+     "Redis, and add --retire. If Redis has lost the data, --cancel opens the cluster as it was at "
+     "the switch"},
+    {BACK, NULL, ONLY_COPY, RESUME, NULL},
+    {BACK, NULL, MARKED, REPLACE,
+     "another client has written to it since the last copy began, or one side has restarted, so "
+     "it may have the newest data"},
+    {BACK, "fenced", ANY, REPLACE,
+     "the last run stopped just before the switch, so clients may have written to it since"},
+    {BACK, NULL, ANY, REPLACE, NULL},
+
+    {RETIRE_IN, NULL, MARKED, REFUSE,
+     "the way back has begun; swap FROM and TO, and leave out --retire"},
+    {RETIRE_IN, "switched", NAMED, GO, NULL},
+    {RETIRE_IN, NULL, ANY, REFUSE, HAS_NOT_SWITCHED},
+
+    {RETIRE_BACK, "left", SAME, GO, NULL},
+    {RETIRE_BACK, "left", ANY, REFUSE,
+     "Redis has restarted since the switch, or is another server. Check its data before you stop "
+     "the nodes. If it has lost the data, --cancel opens the cluster as it was at the switch"},
+    {RETIRE_BACK, NULL, ANY, REFUSE, HAS_NOT_SWITCHED},
+
+    {CANCEL, "filling", SAME, RESUME, NULL},
+    {CANCEL, "filling", NO_NOTE, GO, NULL},
+    {CANCEL, "filling", ANY, REPLACE, MAY_BE_NEWEST},
+    {CANCEL, NULL, ANY, GO, NULL}};
+
+static unsigned read_signs(struct move *m)
+{
+    bool is_marked = move_mark_exists(m->redis), is_only_copy = is_marked && move_mark_holds(m);
+    uint64_t fence = fence_run(m->redis);
+    remote_query(m->redis, "INFO");
+    move_read_record(m);
+    uint64_t process = move_read_note(m).process;
+    bool has_fence =
+        fence != 0 && fence == remote_number(m->node, "run") && !move_state_is(m, "open");
+    bool is_same =
+        process == move_process_of(&m->redis->info) && remote_field_is(m->redis, "role", "master");
+    return (fence != 0 && !has_fence ? OTHER_FENCE : 0u) |
+           (has_fence || remote_field_is(m->node, "other", m->redis->name) ? NAMED : 0u) |
+           (is_same ? SAME : 0u) | (process == 0 ? NO_NOTE : 0u) | (is_marked ? MARKED : 0u) |
+           (is_only_copy ? ONLY_COPY : 0u);
+}
+
+static const struct rule *find_rule(const struct move *m, unsigned signs)
+{
+    const struct move_request *q = &m->request;
+    enum task task = q->is_inward ? (q->retires ? RETIRE_IN : IN) : q->retires ? RETIRE_BACK : BACK;
+    const struct rule *r = RULES;
+    while (r->task != (q->cancels ? CANCEL : task) || (r->signs & ~signs) != 0 ||
+           (r->state != NULL && !move_state_is(m, r->state)))
+        r++;
+    return r;
+}
+
+/* A closed side refuses FLUSHALL, which steps_would_delete() would advise. */
+static const char *way_to_delete(struct move *m, bool is_back)
+{
+    if (!is_back && move_state_is(m, "filling"))
+        return "./kv-cli.sh backup FILE saves it. To delete it, add --cancel --flush";
+    bool is_closed = is_back ? fence_run(m->redis) != 0 : move_state_is(m, "left");
+    return is_closed
+               ? "--cancel opens it with this data. If the data must go, then send it FLUSHALL"
+               : NULL;
+}
+
+bool move_judge(struct move *m)
+{
+    struct move_contents cluster = move_contents_of(m->node), redis = move_contents_of(m->redis);
+    unsigned signs = read_signs(m);
+    const struct rule *r = find_rule(m, signs);
+    bool is_back = r->task == BACK, flushes = m->request.flushes;
+    if (r->task != CANCEL && mirror_failure(&m->mirror) != NULL)
+        return false;
+    if (r->action == REFUSE)
+        steps_object(&m->steps, STATUS_FAILED, NULL, "%s", r->reason);
+    if (r->action == REFUSE || r->action == GO)
+        return r->action == GO;
+    redis.keys -= (signs & MARKED) != 0 && redis.keys > 0;
+    struct deletion d = {.who = is_back ? m->redis->name : m->node->name,
+                         .keys = is_back ? redis.keys : cluster.keys,
+                         .replacements = is_back ? cluster.keys : redis.keys,
+                         .doubt = r->reason,
+                         .way = way_to_delete(m, is_back),
+                         .consent = r->action == RESUME ? "this command" : "--flush",
+                         .has_consent = r->action == RESUME || flushes};
+    if (r->task == CANCEL && (flushes || r->action == REPLACE))
+        d.replacements = d.keys; /* a closed cluster has no other way to be emptied */
+    steps_would_delete(&m->steps, &d);
+    if (d.keys == 0 && !d.has_consent && (is_back ? redis : cluster).has_libraries)
+        steps_object(&m->steps, STATUS_FAILED, d.who,
+                     "it has functions. To delete them, add --flush");
+    return m->steps.status == 0;
+}
