@@ -120,10 +120,10 @@ Cluster:
   reshard MAP         move slots to their shards in this new map, while applications run
     --even              give all shards of MAP the same number of slots, and print that map
     --max-pause SECONDS give up if the writes would wait longer (default: 1)
-  reshard copy MAP    copy each key whose slot has another shard in this new map; deletes nothing
-  reshard finish MAP  once all nodes run the map: compare both copies, and delete the old one.
-                      With --keep-new, also if a client has changed the key on the new shard
-    --drop-strays       only delete the keys of other shards' slots, after an old backup's restore
+  reshard copy MAP    only check that the slots can move
+  reshard finish MAP  move the slots, and bring keys that are on the wrong shard to their owners
+    --keep-new          if the owner has another value, keep that one
+    --drop-strays       only delete such keys, if their owners have them, too
 
 Local nodes, with data and logs in .run/; or containers, with --docker:
   up [--docker] [NODE…]        install what is missing, build, start, wait until all are linked

@@ -12,8 +12,8 @@ reshard() {
         case $step:$1 in
             live:--even) step=even ;;
             finish:--keep-new | finish:--drop-strays) step=${1#--} ;;
-            live:--max-pause=* | even:--max-pause=*) pause=:${1#*=} ;;
-            live:--max-pause | even:--max-pause) pause=:${2-} && shift $(($# > 1)) ;;
+            *:--max-pause=*) pause=:${1#*=} ;;
+            *:--max-pause) pause=:${2-} && shift $(($# > 1)) ;;
             *)
                 [[ -z $map && $1 != --* ]] || misused "reshard takes $forms"
                 map=$1

@@ -1,10 +1,11 @@
-"""`kv-cli.sh reshard` adds a shard, and loses nothing (docs/guide/sharding.md)."""
+"""`kv-cli.sh reshard` checks first, keeps the released steps working, and loses no stray (docs/guide/sharding.md)."""
 
 import pytest
 
 from clitest import CONNECT, SERVER, USAGE, Cli, fails
 from kvtest import BINARY, Clock, eventually, free_ports
 from leadertest import leader_port, wait_leader
+from released import released_program
 from resp import Resp
 from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab
 from shardtest import Shards, give_map, leader_address, slot_of
@@ -22,7 +23,8 @@ STAYS, FROM_A, FROM_B = tag_in(0, 5460), tag_in(5461, 8191), tag_in(13653, 16383
 
 
 class Move(Shards):
-    """Three shards that run the map OLD. With a meddler, the map lists its ports. A stall changes no leader."""
+    """Three shards that run the map OLD. With a meddler, the map lists its ports. A stall changes no leader.
+    A shard of 0.4.0 follows its file, until a tool stores a map."""
 
     def __init__(self, kv, size=None, meddler=None, **options):
         self.directory, self.meddler, self.ports = kv.directory, meddler, {}
@@ -52,6 +54,15 @@ class Move(Shards):
         assert done.returncode == 0, done
         return done.stdout.decode()
 
+    def copy_as_0_4_0(self):
+        assert "keys copied" in self.must("copy", env={"KV_BINARY": str(released_program())})
+
+    def upgrade(self):
+        for node in self.nodes:
+            node.stop().binary = BINARY
+            node.start().wait_ready()
+        self.wait_ready()
+
     def connect(self, shard):
         return Resp("127.0.0.1", leader_port(self[shard][0]))
 
@@ -62,13 +73,26 @@ class Move(Shards):
 
     def strings(self, shard):
         """All keys of the shard, whatever their slots."""
-        keys = self.run(shard, "KEYS *")
+        keys = self.run(shard, "RESHARD", "KEYS *")
         return dict(zip(keys, self.run(shard, "RESHARD", ["MGET", *keys]))) if keys else {}
+
+    def numbers(self, shard):
+        """The same, by their names after FROM_A. The notes of 0.4.0 have the value None."""
+        return {key.decode().removeprefix(FROM_A): value and int(value) for key, value in self.strings(shard).items()}
+
+    def set_strays(self, shard, **values):
+        """As a restore of 0.4.0 leaves them."""
+        self.run(shard, "RESHARD", *(f"SET {FROM_A}{name} {value}" for name, value in values.items()))
 
 
 @pytest.fixture
 def shards(kv):
     return Move(kv)
+
+
+@pytest.fixture
+def old_shards(kv):
+    return Move(kv, binary=released_program())
 
 
 def fill_with_all_types(shards, shard, tag):
@@ -88,123 +112,229 @@ def fill_with_all_types(shards, shard, tag):
     return [["GET", odd], *looks.replace("@", tag).split(";")]
 
 
-def test_a_third_shard_gets_keys_of_all_types(kv):
-    shards = Move(kv, {"a": 3}, max_value="100KiB")
+# --- copy, a new file, finish ---------------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("copier", ["today", "0.4.0", "none"])
+def test_a_third_shard_gets_keys_of_all_types(kv, copier):
+    shards = Move(kv, max_value="100KiB", binary=released_program())
     looks = {name: fill_with_all_types(shards, name, tag) for name, tag in (("a", FROM_A), ("b", FROM_B))}
     before = {name: [shards.run(name, look) for look in looks[name]] for name in looks}
-    shards.run("a", f"SET {STAYS} v", ["MSET", *(f"{FROM_A}{i // 2}" for i in range(2400))])
+    shards.run("a", f"SET {STAYS} v", ["MSET", *(f"{FROM_A}{i // 2}" for i in range(2400))],
+               *(["SETRANGE", f"{FROM_A}wide{i}", 100_000, "x"] for i in range(100)))
     shards.run("a", ["FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() return 1 end)"])
     moving = shards.run("a", "DBSIZE") + shards.run("b", "DBSIZE") - 1
-
-    leader = wait_leader(shards["a"])
-    last = next(node for node in shards["a"][1:] if node is not leader)
-    last.kill()
-    assert f"keys copied: {moving}\n" in shards.must("copy")
-    shards.install(NEW, [node for node in shards.nodes if node is not last])
-    fails(shards.reshard("finish"), UNFINISHED, f"{leader_address(last)} of shard a does not answer")
-    last.start().wait_ready()
-    shards.wait_ready()
-    fails(shards.reshard("finish"), UNFINISHED, f"{leader_address(last)} of shard a runs another map",
-          "nothing was deleted")
-    assert shards.run("a", "DBSIZE") + shards.run("b", "DBSIZE") == moving + 1
-
-    shards.install(NEW, [last])
-    assert shards.must("finish").startswith(f"keys deleted on their old shard: {moving}\n")
+    if copier == "today":
+        shards.must("copy")
+    elif copier == "0.4.0":
+        shards.copy_as_0_4_0()
+    shards.install(NEW)
+    if copier == "0.4.0":
+        shards.upgrade()
+    shards.must("finish")
     assert {name: [shards.run("c", look) for look in looks[name]] for name in looks} == before
-    assert [shards.run(name, "DBSIZE") for name in NEW] == [1, 0, moving] and shards.run("c", "FCALL f 0") == 1
+    assert [node.number("keys") for node in shards.nodes] == [1, 0, moving] and shards.run("c", "FCALL f 0") == 1
     assert shards.must("finish") == "Every key is on its shard. Start the applications.\n"
 
 
-def test_writes_between_the_steps_are_noticed_and_not_lost(shards):
-    names = "same old-set old-del old-ttl new-set new-del both expired".split()
-    shards.run("a", *(f"SET {FROM_A}{name} 1" for name in names))
-    shards.must("copy")
+def write_on_the_old_shard(shards):
+    """Returns the keys that must result."""
     shards.run("a", f"SET {FROM_A}old-set 2", f"DEL {FROM_A}old-del", f"EXPIRE {FROM_A}old-ttl 100000",
-               f"SET {FROM_A}old-add 2", f"INCR {FROM_A}both", f"PEXPIRE {FROM_A}expired 1")
+               f"SET {FROM_A}old-add 2", f"PEXPIRE {FROM_A}expired 1")
     eventually(lambda: shards.run("a", f"EXISTS {FROM_A}expired") == 0, 5, "the key has expired")
+    return {"same": 1, "old-set": 2, "old-ttl": 1, "old-add": 2}
+
+
+def fill_with_ones(shards, *more):
+    shards.run("a", *(f"SET {FROM_A}{name} 1" for name in ["same", "old-set", "old-del", "old-ttl", "expired", *more]))
+
+
+def test_after_copy_a_file_moves_no_slot_and_no_write_is_lost(old_shards):
+    shards = old_shards
+    fill_with_ones(shards)
+    shards.must("copy")
+    assert shards.numbers("c") == {}
+    shards.install(NEW)
+    wanted = write_on_the_old_shard(shards)
+    shards.must("finish")
+    assert (shards.numbers("a"), shards.numbers("c")) == ({}, wanted)
+
+
+@pytest.mark.parametrize("slots, owner, other", [(NEW, "c", "a"), (OLD, "a", "c")])
+def test_the_copies_of_0_4_0_undo_no_write_while_the_old_map_is_in_force(shards, slots, owner, other):
+    fill_with_ones(shards)
+    shards.copy_as_0_4_0()
+    wanted = write_on_the_old_shard(shards)
+    shards.must("finish", slots=slots)
+    assert (shards.numbers(other), shards.numbers(owner)) == ({}, wanted)
+
+
+def test_writes_on_both_shards_after_a_copy_of_0_4_0_are_not_lost(old_shards):
+    shards = old_shards
+    fill_with_ones(shards, "new-set", "new-del", "both")
+    shards.copy_as_0_4_0()
+    wanted = {**write_on_the_old_shard(shards), "new-set": 3, "new-add": 3, "both": 2}
+    shards.run("a", f"INCR {FROM_A}both")
     shards.install(NEW)
     shards.run("c", f"SET {FROM_A}new-set 3", f"DEL {FROM_A}new-del", f"SET {FROM_A}new-add 3", f"INCR {FROM_A}both")
-
-    def held(shard):
-        return {key.decode().removeprefix(FROM_A): int(value) for key, value in shards.strings(shard).items() if value}
-
     done = shards.reshard("finish")
     assert done.returncode == UNFINISHED and b"--keep-new" in done.stderr
-    assert sorted(done.stdout.decode().splitlines()) == [
-        f"changed on the new shard, from a to c: {FROM_A}new-del",
-        f"changed on the new shard, from a to c: {FROM_A}new-set",
-        f"differs on both shards, from a to c: {FROM_A}both", "keys copied: 3", "keys deleted on their old shard: 4",
-        "keys that clients have written since their copy, now up to date: 4"]
-    on_c = {"same": 1, "old-set": 2, "old-ttl": 1, "old-add": 2, "new-set": 3, "new-add": 3, "both": 2}
-    assert (held("a"), held("c")) == ({"new-set": 1, "new-del": 1, "both": 2}, on_c)
+    assert done.stdout.decode().startswith(f"kept on a, differs from its owner c: {FROM_A}both\nkeys copied")
+    assert (shards.numbers("a"), shards.numbers("c")) == ({"both": 2}, {**wanted, "simple-kv:reshard": None})
     assert shards.run("c", f"TTL {FROM_A}old-ttl") > 0
-
-    fails(shards.reshard("copy", slots=OLD), UNFINISHED, "finish that move first")
+    shards.run("c", f"SET {FROM_A}new-set 1", f"SET {FROM_A}new-del 1")  # as in their notes
     shards.must("finish", "--keep-new")
-    assert (held("a"), held("c"), shards.run("c", "DBSIZE")) == ({}, on_c, len(on_c))
+    assert (shards.numbers("a"), shards.numbers("c")) == ({}, {**wanted, "new-set": 1, "new-del": 1})
 
 
-def test_a_move_goes_on_after_an_interruption_at_any_write(kv):
+def test_the_notes_of_a_finished_move_delete_no_key(old_shards):
+    """A backup can bring them back."""
+    shards = old_shards
+    shards.run("a", f"SET {FROM_A}key 1")
+    shards.copy_as_0_4_0()
+    notes = shards.run("c", "RESHARD", "DUMP simple-kv:reshard")
+    shards.install(NEW)
+    shards.must("finish")
+    shards.run("c", "RESHARD", ["RESTORE", "simple-kv:reshard", 0, notes])
+    assert shards.reshard().returncode == UNFINISHED
+    shards.must("finish", "--keep-new")
+    assert shards.numbers("c") == {"key": 1}
+
+
+# --- strays ---------------------------------------------------------------------------------------------------------
+
+def test_finish_moves_the_strays_of_the_local_port_and_overwrites_nothing(shards):
+    shards.run("a", f"SET {FROM_A}equal 1", f"SET {FROM_A}differs 1")
+    for name in "equal 1", "differs 2", "only 3":
+        assert shards["b"][0].cmd("SET", *f"{FROM_A}{name}".split()) == "OK"
+    for words in [], ["copy"], ["finish"], ["finish", "--keep-new"], ["finish", "--drop-strays"]:
+        fails(shards.reshard(*words), UNFINISHED, "missing on the owner: 1, different: 1", "the map that is in force")
+    assert len(shards.numbers("b")) == 3
+    assert shards.reshard("finish", slots=OLD).returncode == UNFINISHED
+    wanted = {"equal": 1, "differs": 1, "only": 3}
+    assert (shards.numbers("a"), shards.numbers("b")) == (wanted, {"differs": 2})
+    said = shards.must("finish", "--keep-new", slots=OLD)
+    assert f"deleted on b, differs from its owner a: {FROM_A}differs\n" in said
+    assert (shards.numbers("a"), shards.numbers("b")) == (wanted, {})
+
+
+@pytest.mark.parametrize("option", ["--drop-strays", "--keep-new"])
+def test_a_stray_that_its_owner_lacks_is_neither_deleted_nor_revived_unasked(shards, option):
+    shards.run("a", f"SET {FROM_A}equal 1", f"SET {FROM_A}differs 2")
+    shards.must("finish")
+    shards.set_strays("a", equal=1, differs=1, deleted=1, only=1)
+    done = shards.reshard("finish")
+    assert done.returncode == UNFINISHED and b"--drop-strays" in done.stderr and len(shards.numbers("a")) == 4
+    done = shards.reshard("finish", option)
+    assert done.returncode == UNFINISHED
+    assert f"kept on a, missing on its owner c: {FROM_A}only\n" in done.stdout.decode()
+    assert (shards.numbers("a"), shards.numbers("c")) == ({"deleted": 1, "only": 1}, {"equal": 1, "differs": 2})
+    assert shards.reshard("finish", "--drop-strays").returncode == UNFINISHED
+    shards.run("a", "RESHARD", f"DEL {FROM_A}deleted")
+    shards.must("finish")
+    assert (shards.numbers("a"), shards.numbers("c")) == ({}, {"equal": 1, "differs": 2, "only": 1})
+
+
+def test_strays_move_after_an_interruption_at_any_write(kv):
     with Meddler() as meddler:
         shards = Move(kv, meddler=meddler)
-        shards.install(NEW)
         left = [0]
 
         def cut_at_a_write(pieces):
-            if b"EXEC" in pieces[-1] or b"HDEL" in pieces[-1]:
+            if b"EXEC" in pieces[-1] or b"\nDEL" in pieces[-1]:
                 left[0] -= 1
                 if left[0] < 0:
                     raise OSError
             return pieces[-1]
 
         for writes in range(100):
-            wanted = {f"{FROM_A}{i}".encode(): b"%d" % writes for i in range(3)}
-            shards.run("a", "RESHARD", *(["SET", *pair] for pair in wanted.items()))
+            shards.set_strays("c", one=writes, two=writes)
             left[0] = writes
             with meddler.changing(cut_at_a_write):
-                done = shards.reshard("finish")
+                done = shards.reshard("finish", slots=OLD)
             if done.returncode != 0:
-                fails(done, CONNECT, "can run again")
-                shards.must("finish")
-            assert (shards.strings("a"), shards.strings("c")) == ({}, wanted)
-            shards.run("c", ["DEL", *wanted])
+                assert done.returncode == CONNECT and b"can run again" in done.stderr, done
+                shards.must("finish", slots=OLD)
+            assert (shards.numbers("c"), shards.numbers("a")) == ({}, {"one": writes, "two": writes})
+            shards.run("a", "FLUSHALL")
             if done.returncode == 0:
                 break
-        assert 4 <= writes < 99
+        assert 3 <= writes < 99
 
 
-@pytest.mark.parametrize("command, shard, old_and_new",
-                         [(b"RESTORE", "c", [b"1", b"2"]), (b"\nDEL", "a", [None, b"2"])])
-def test_a_write_just_before_one_of_the_move_is_not_lost(kv, command, shard, old_and_new):
+@pytest.mark.parametrize("command, shard, stray_and_owned", [(b"RESTORE", "a", [1, 2]), (b"\nDEL", "c", [2, 1])])
+def test_a_write_just_before_one_of_the_move_is_not_lost(kv, command, shard, stray_and_owned):
     with Meddler() as meddler:
         shards = Move(kv, meddler=meddler)
-        shards.run("a", f"SET {FROM_A} 1")
-        shards.install(NEW)
+        shards.set_strays("c", key=1)
         written = []
 
         def write_first(pieces):
             if command in pieces[-1] and not written:
-                written.append(shards.run(shard, "RESHARD", f"SET {FROM_A} 2"))
+                written.append(shards.set_strays(shard, key=2))
             return pieces[-1]
 
         with meddler.changing(write_first):
-            done = shards.reshard("finish")
-        assert written and done.returncode == (0 if shard == "a" else UNFINISHED), done
-        assert [shards.strings(name).get(FROM_A.encode()) for name in "ac"] == old_and_new
+            done = shards.reshard("finish", slots=OLD)
+        assert written and done.returncode == UNFINISHED, done
+        assert [shards.numbers(name)["key"] for name in "ca"] == stray_and_owned
 
 
-def test_a_new_shard_without_room_stops_the_move_and_the_old_map_calls_it_off(shards):
-    shards.run("a", *(["SET", f"{FROM_A}{i}", "x" * 500_000] for i in range(6)))
-    shards.run("c", "CONFIG SET maxmemory 2000000", "CONFIG SET maxmemory-policy allkeys-lru")
-    fails(shards.reshard("copy"), 1, "shard c could evict", "maxmemory-policy noeviction")
-    assert shards.run("c", "DBSIZE") == 0
-    shards.run("c", "CONFIG SET maxmemory-policy noeviction")
-    fails(shards.reshard("copy"), SERVER, "shard c", "OOM", f'stopped at the key "{FROM_A}')
-    shards.run("c", "CONFIG SET maxmemory 0")
-    assert "written since" not in shards.must("copy")
-    assert shards.run("c", "DBSIZE") == 6 + 1
-    assert "copies for another map, now deleted: 6\n" in shards.must("finish", slots=OLD)
-    assert [shards.run(name, "DBSIZE") for name in OLD] == [6, 0, 0]
+# --- memory ---------------------------------------------------------------------------------------------------------
+
+def limit(shards, name, policy, size=2_000_000):
+    shards.run(name, f"CONFIG SET maxmemory {size} maxmemory-policy {policy}")
+
+
+def fill(shards, name, tag, count, *options):
+    """50 KB each."""
+    shards.run(name, *(["SET", f"{tag}{i}", "x" * 50_000, *options] for i in range(count)))
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru"])
+def test_a_full_cache_loses_a_shard(shards, policy):
+    for name, tag in ("a", FROM_A), ("b", FROM_B):
+        limit(shards, name, policy)
+        fill(shards, name, f"{tag}lasting", 10)
+        fill(shards, name, tag, 60, "EX", 100000)
+    shards.must("--max-pause", "60", slots={"a": "0-16383", "b": "-", "c": "-"})
+    kept = shards.strings("a")
+    assert 20 < len(kept) <= 40 and shards.strings("b") == {}
+    assert policy == "allkeys-lru" or sum(b"lasting" in key for key in kept) == 20
+
+
+def test_no_key_moves_to_a_shard_that_could_evict_it_or_has_no_room(shards):
+    fill(shards, "a", FROM_A, 50)
+    for own, theirs, status, problem in [("noeviction", "volatile-lru", UNFINISHED, "shard c could evict"),
+                                         ("volatile-lru", "allkeys-lru", UNFINISHED, "shard c could evict"),
+                                         ("volatile-lru", "volatile-lru", SERVER, "shard c needs 24"),
+                                         ("allkeys-lru", "noeviction", SERVER, "shard c needs 24")]:
+        for name in "ab":
+            limit(shards, name, own, 9_000_000)
+        limit(shards, "c", theirs)
+        fails(shards.reshard(), status, problem)
+    shards.must("--max-pause", "60", slots={"a": "5461-8191", "b": "8192-16383", "c": "0-5460"})
+    assert [shards.run(name, "DBSIZE") for name in OLD] == [50, 0, 0]
+
+
+def test_a_cache_of_0_4_0_is_refused_before_the_move(old_shards):
+    for name in OLD:
+        limit(old_shards, name, "allkeys-lru")
+    fails(old_shards.reshard(), UNFINISHED, "shard c", "upgrade first")
+
+
+# --- other obstacles ------------------------------------------------------------------------------------------------
+
+def test_all_obstacles_are_named_together(kv):
+    shards = Move(kv, {"a": 3})
+    fill(shards, "a", FROM_A, 50)
+    limit(shards, "c", "volatile-lru")
+    away = next(node for node in shards["a"][1:] if node is not wait_leader(shards["a"]))
+    for node in away, shards["b"][0]:
+        node.stop()
+    eventually(lambda: away.name.encode() in shards.run("a", "TRANSFER STATUS"), 30, "the leader misses the node")
+    fails(shards.reshard(), CONNECT, "shard b at", f"start or forget: {away.name}", "shard c could evict",
+          "shard c needs")
+    assert shards["c"][0].number("keys") == 0
 
 
 def test_a_wrong_map_or_clock_changes_nothing(kv):
@@ -217,9 +347,6 @@ def test_a_wrong_map_or_clock_changes_nothing(kv):
     local = new.replace(leader_address(shards["b"][0]), shards["b"][0].address)
     fails(shards.reshard("copy", slots=local), SERVER, "must list leader ports")
     fails(shards.reshard("move"), USAGE, "copy MAP")
-    short = new.replace(f" {leader_address(shards['c'][1])}", "")
-    shards.install(short)
-    fails(shards.reshard("finish", slots=short), UNFINISHED, "shard c has 2 nodes, but the map lists only 1")
     ahead = shards["b"][0].stop()
     ahead.clock = Clock(kv.directory / "clock", 86400)
     ahead.start()
@@ -237,7 +364,6 @@ def test_a_move_works_with_a_password_and_tls(tmp_path):
         shards.connect = lambda name: Client("127.0.0.1", leader_port(shards[name][0]), tls=authority.trust(own),
                                              login=[PASSWORD])
         shards.run("a", f"SET {FROM_A} 1")
-        shards.install(NEW)
         other = Authority(tmp_path, "other")
         fails(shards.reshard("finish", env={"KV_CA": str(other.certificate)}), CONNECT, "certificate is not valid")
         env = {"KV_CA": str(authority.certificate), "KV_CERT": str(own[0]), "KV_CERT_KEY": str(own[1])}

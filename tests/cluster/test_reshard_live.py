@@ -10,6 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from clitest import CONNECT, SERVER, Cli, fails
+from disktest import Faults
 from kvtest import BINARY, eventually, free_ports
 from leadertest import LONG, connect, leader_port, wait_leader
 from released import released_program
@@ -186,7 +187,6 @@ def test_an_even_map_moves_keys_of_all_types_and_outlasts_old_files(kv, meddler)
     assert shards.run("b", f"GET {FROM_B}") == shards.moved(FROM_B, "c")
 
     shards.must("copy", slots=OLD)
-    fails(shards.reshard(), UNFINISHED, "reshard finish")
     shards.must("finish", slots=OLD)
     assert [shards.run("a", look) for look in looks] == before and shards.run("c", "DBSIZE") == 0
 
@@ -261,22 +261,37 @@ def test_a_probe_shows_a_planned_map_only_when_it_is_in_force(shards):
 
 # --- refusals -------------------------------------------------------------------------------------------------------
 
-def test_a_move_that_cannot_succeed_leaves_all_keys_where_they_are(shards):
+def test_a_target_that_begins_to_evict_or_runs_full_leaves_all_keys_where_they_are(shards):
     shards.run("a", *(["SET", f"{FROM_A}{i}", "x" * 500_000] for i in range(6)))
+    for policy, problem in ("noeviction", "OOM"), ("allkeys-lru", "may have evicted"):
+        shards.run("c", "CONFIG SET maxmemory 0")
+        with shards.stopped_at("plan") as tool:
+            shards.run("c", f"CONFIG SET maxmemory 2000000 maxmemory-policy {policy}")
+        assert tool.returncode == SERVER and problem in tool.messages
+        assert [node.number("keys") for node in shards.nodes] == [6, 0, 0]
+    assert shards.run("c", "FLUSHALL") == b"OK"
+
+
+def test_a_source_keeps_its_keys_until_the_disk_of_the_target_has_them(kv, meddler):
+    shards = Live(kv, meddler, leader_timeout="60s")
+    a, b, c = shards.nodes
+    faults = Faults(kv.directory / "faults")
+    c.stop().env = faults.environment()
+    del b.stop().options["data_dir"]
+    a.stop().options["fsync"] = "no"
     for node in shards.nodes:
-        give_map(node, shards.text(NEW))
-    fails(shards.reshard(slots=OLD), UNFINISHED, "shard a has 6 keys of other shards' slots")
-    for node in shards.nodes:
-        fails(shards.reshard(), UNFINISHED, "6 keys" if node is shards.nodes[0] else "do not agree")
-        give_map(node, shards.text(OLD))
-    shards.run("c", "CONFIG SET maxmemory 2000000", "CONFIG SET maxmemory-policy allkeys-lru")
-    fails(shards.reshard(), UNFINISHED, "shard c could evict")
-    shards.run("c", "CONFIG SET maxmemory-policy noeviction")
-    fails(shards.reshard(), SERVER, "shard c", "OOM")
+        node.start().wait_ready()
+    shards.wait_ready()
+    shards.run("a", f"SET {FROM_A} 1")
     with shards.stopped_at("copy") as tool:
-        shards.run("c", "CONFIG SET maxmemory-policy allkeys-lru")
-    assert tool.returncode == SERVER and "may have evicted" in tool.messages
-    assert [node.number("keys") for node in shards.nodes] == [6, 0, 0] and shards.run("c", "FLUSHALL") == b"OK"
+        faults.set("fdatasync hang")
+        meddler.change = lambda pieces: pieces[-1].replace(b"$5\r\n30000\r", b"$3\r\n100\r")  # WAITAOF
+    faults.set()
+    assert tool.returncode == SERVER and "its disk has not confirmed" in tool.messages
+    assert shards.run("a", f"GET {FROM_A}") == b"1"
+    for name in "cba":  # with a disk, without one, and without syncs
+        shards.must(slots={**dict.fromkeys(OLD, "-"), name: "0-16383"})
+        assert shards.run(name, f"GET {FROM_A}") == b"1"
 
 
 def back_up(node):
@@ -307,27 +322,6 @@ def test_a_shard_of_another_installation_takes_no_slots(shards):
     fails(done, UNFINISHED, "another installation")
 
 
-@pytest.mark.parametrize("wiped", [True, False])
-def test_a_backup_from_before_a_move_undoes_no_write_on_the_new_shard(shards, wiped):
-    a, backup, keys = shards["a"][0], shards.directory / "a.backup", f"{FROM_A}deleted {FROM_A}"
-    shards.run("a", *(f"SET {key} old" for key in [STAYS, *keys.split()]))
-    assert shards.cli("backup", backup).returncode == 0
-    fails(shards.reshard("finish", "--drop-strays"), UNFINISHED, "only copies")
-    shards.must()
-    shards.run("c", f"DEL {FROM_A}deleted", f"SET {FROM_A} new")
-    if wiped:
-        wipe(a, backup)
-    else:
-        assert shards.cli("restore", "--yes", backup).returncode == 0
-    for words, slots in ("finish --keep-new", OLD), ("finish --drop-strays", OLD), ("copy", NEW), ("", NEW):
-        fails(shards.reshard(*words.split(), slots=slots), UNFINISHED, "--drop-strays")
-    shards.must("finish", "--drop-strays")
-    assert shards.run("c", f"MGET {keys}") == [None, b"new"]
-    assert shards.run("a", f"GET {STAYS}") == b"old" and a.number("keys") == 1
-    shards.must("copy", slots=OLD)
-    fails(shards.reshard("finish", "--drop-strays"), UNFINISHED, "reshard finish first")
-
-
 @pytest.mark.parametrize("remedy", ["file", "finish"])
 def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, remedy):
     a = shards["a"][0]
@@ -352,7 +346,8 @@ def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, r
     assert shards.run("a" if remedy == "finish" else "c", f"GET {FROM_A}") == shards.run("a", f"GET {STAYS}") == b"1"
 
 
-def test_backups_from_before_and_after_a_move_bring_no_deleted_key_back(shards):
+def test_backups_of_0_4_0_from_before_and_after_a_move_bring_no_deleted_key_back(kv, meddler):
+    shards = Live(kv, meddler, binary=released_program(), leader_timeout="60s")
     a, b, c = shards.nodes
     shards.run("a", f"SET {FROM_A} 1", f"SET {FROM_A}deleted 1")
     backups = {a: back_up(a)}
@@ -367,20 +362,9 @@ def test_backups_from_before_and_after_a_move_bring_no_deleted_key_back(shards):
     fails(shards.reshard("finish", "--drop-strays", slots=OLD), UNFINISHED, "newest backup")
     for node in shards.nodes:
         give_map(node, shards.text(NEW))
-    shards.must("finish", "--drop-strays")
-    assert shards.run("c", f"MGET {FROM_A} {FROM_A}deleted") == [b"1", None] and a.number("keys") == 0
-
-
-def test_strays_stay_if_their_shard_has_lost_its_keys(shards):
-    a, _, c = shards.nodes
-    shards.run("a", f"SET {FROM_A} 1")
-    backup = back_up(a)
-    shards.must()
-    wipe(a, backup)
-    wipe(c)
-    fails(shards.reshard("finish", "--drop-strays"), UNFINISHED, "shard c is empty")
-    shards.must("finish")
-    assert shards.run("c", f"GET {FROM_A}") == b"1"
+    for words in ["finish"], ["finish", "--drop-strays"]:
+        assert f"kept on a, missing on its owner c: {FROM_A}deleted" in shards.reshard(*words).stdout.decode()
+    assert shards.run("c", f"MGET {FROM_A} {FROM_A}deleted") == [b"1", None] and a.number("keys") == 1
 
 
 def test_a_move_waits_for_the_local_writes_of_a_node_that_is_away(kv, meddler):
@@ -392,7 +376,7 @@ def test_a_move_waits_for_the_local_writes_of_a_node_that_is_away(kv, meddler):
     away.stop()
     wait_leader([node.start() for node in others], 30)
     eventually(lambda: all(node.number("leader_port_ready") for node in others), 30, "the others serve")
-    fails(shards.reshard(*PATIENT), SERVER, "no confirmation", away.name)
+    fails(shards.reshard(*PATIENT), SERVER, "needs all its nodes", away.name)
     away.start()
     wait_leader(shards["a"].wait_linked(), 30)
     shards.wait_ready()
@@ -421,16 +405,13 @@ def test_a_wiped_new_shard_sends_no_clients_back_to_the_old_one(shards):
     eventually(lambda: b"missed a move" in shards.run("c", f"GET {FROM_A}"), 15, "c sees that it has lost the map")
 
 
-def test_with_a_node_of_0_3_0_only_copy_and_finish_work(kv, meddler):
+def test_with_a_node_of_0_3_0_every_step_refuses(kv, meddler):
     shards = Live(kv, meddler, {"a": 2}, binary=released_program("0.3.0"), leader_timeout="60s")
-    for node in shards.nodes[1:]:
+    for node in shards.nodes[1:-1]:
         node.stop().binary = BINARY
         node.start().wait_ready()
     shards.wait_ready()
     shards.run("a", f"SET {FROM_A} 1")
-    fails(shards.reshard(), UNFINISHED, "a node of shard a runs 0.3.0")
-    shards.must("copy")
-    for node in shards.nodes:
-        give_map(node, shards.text(NEW))
-    shards.must("finish")
-    assert shards.run("c", f"GET {FROM_A}") == b"1"
+    for words in [], ["copy"], ["finish"]:
+        fails(shards.reshard(*words), UNFINISHED, "shard a runs 0.3.0", "shard c runs 0.3.0", "upgrade first")
+    assert shards.run("a", f"GET {FROM_A}") == b"1" and shards["c"][0].number("keys") == 0

@@ -67,12 +67,12 @@ def move_to_third_shard(kv, shards):
         assert done.returncode in (0, CONNECT, SERVER), done
         return done.returncode == 0
 
-    eventually(lambda: run("copy"), 60, "the keys are copied while two nodes are down")
+    eventually(lambda: run("copy"), 60, "the check passes while two nodes are down")
     for node in shards.nodes:
         if not node.running:
             node.start().wait_ready()
         give_map(node, path.read_text())
-    eventually(lambda: run("finish"), 60, "the old copies are deleted")
+    eventually(lambda: run("finish"), 60, "the keys have moved")
 
 
 def test_no_answered_write_is_lost_while_nodes_are_killed_and_a_shard_is_added(kv, node_packages):

@@ -51,7 +51,7 @@ static void open_all_slots(struct command_call *call)
         if (map->shards[shard].slot_count > 0)
             buffer_printf(&text, "%s ", map->shards[shard].name);
     }
-    buffer_append_text(&text, "\n");
+    buffer_append_text(&text, "\nfills_caches:yes\n");
     if (buffer_failed(&text))
         reply_error(call->reply, "out of memory");
     else
@@ -164,16 +164,21 @@ static void cmd_reshard_pause(struct command_call *call)
     reply_ok(call->reply);
 }
 
+/* HOLD ms [policy]: a target may have evicted copies only by the policy that the tool has accepted. */
 static void cmd_reshard_hold(struct command_call *call)
 {
+    const struct node_config *config = &call->replica->config;
+    enum eviction_policy policy = eviction_is_on(config) ? config->eviction_policy : EVICTION_NONE;
     uint64_t ms = 0;
     if (!read_step_number(call, 1, RESHARD_WAIT_MS_MAX, &ms))
         return;
-    if (call->clients->shards->has_role[SLOT_EXPECTED] &&
-        (call->replica->config.eviction_policy != EVICTION_NONE ||
-         call->replica->counters.evicted != call->clients->handover.evicted)) {
-        reply_error(call->reply, "this shard may have evicted copies; it needs the policy "
-                                 "noeviction during the whole move");
+    bool fits = call->word_count == 4
+                    ? command_word_is(call, 3, eviction_policy_name(policy))
+                    : policy == EVICTION_NONE &&
+                          call->replica->counters.evicted == call->clients->handover.evicted;
+    if (call->clients->shards->has_role[SLOT_EXPECTED] && !fits) {
+        reply_error(call->reply, "this shard may have evicted copies; it must keep its "
+                                 "maxmemory-policy during the whole move");
         return;
     }
     call->clients->handover.hold_mono_ms = call->now.mono_ms + ms;
@@ -265,11 +270,11 @@ static void run_reshard_step(struct command_call *call)
         size_t words;
         bool needs_run;
         void (*run)(struct command_call *call);
-    } steps[] = {{"run", 3, false, cmd_reshard_run},   {"join", 3, false, cmd_reshard_join},
-                 {"map", 2, false, cmd_reshard_map},   {"adopt", 3, true, cmd_reshard_adopt},
-                 {"plan", 3, true, cmd_reshard_plan},  {"pause", 3, true, cmd_reshard_pause},
-                 {"hold", 3, true, cmd_reshard_hold},  {"give", 2, true, cmd_reshard_give},
-                 {"sweep", 3, true, cmd_reshard_sweep}};
+    } steps[] = {{"run", 3, false, cmd_reshard_run},  {"join", 3, false, cmd_reshard_join},
+                 {"map", 2, false, cmd_reshard_map},  {"adopt", 3, true, cmd_reshard_adopt},
+                 {"plan", 3, true, cmd_reshard_plan}, {"pause", 3, true, cmd_reshard_pause},
+                 {"hold", 3, true, cmd_reshard_hold}, {"give", 2, true, cmd_reshard_give},
+                 {"hold", 4, true, cmd_reshard_hold}, {"sweep", 3, true, cmd_reshard_sweep}};
     const struct session *s = call->session;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         if (command_word_is(call, 1, steps[i].name) && call->word_count == steps[i].words &&

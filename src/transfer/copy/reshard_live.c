@@ -2,9 +2,10 @@
 #include "mirror.h"
 #include "reshard_state.h"
 
-#include "kv/server/shards_file.h"
-
 #include <inttypes.h>
+#include <time.h>
+
+#define PROGRESS_S 10
 
 /* The pause begins after a round that was this short, or no shorter than the one before. */
 #define SHORT_ROUND_MS 20u
@@ -29,12 +30,26 @@ struct slot_move {
     uint64_t paused_at_ms;
 };
 
-/* --- one hand-over ---------------------------------------------------------------------------- */
-
 static bool key_moves(const void *context, struct bytes key)
 {
     const struct slot_move *move = context;
     return move->moves[shard_slot_of(key)];
+}
+
+/* A power cut may cost the last writes, but no old keys. A shard without a disk, or with --fsync no, confirms nothing. */
+static void await_disk(struct remote *target)
+{
+    bool syncs = true;
+    remote_ask(target, "CONFIG GET appendonly appendfsync", 0, NULL);
+    for (int64_t left = remote_read(target, '*').number; left > 0 && target->status == 0; left--)
+        syncs = !bytes_equal(remote_read(target, '$').text, bytes_text("no")) && syncs;
+    if (!syncs)
+        return;
+    remote_ask(target, "WAITAOF 1 0 30000", 0, NULL);
+    remote_read(target, '*');
+    if (remote_read(target, ':').number != 1)
+        remote_fail(target, STATUS_SERVER, "its disk has not confirmed the copies within 30 s");
+    remote_read(target, ':');
 }
 
 static void copy_slots_once(struct slot_move *move)
@@ -53,16 +68,15 @@ static void copy_slots_once(struct slot_move *move)
     remote_run(&m->target, "RESHARD JOIN %" PRIu64, r->run);
     /* Until a node has the plan, its local port accepts writes to these slots. */
     remote_run(&m->source, "TRANSFER AWAIT");
-    r->progress_at = time(NULL) + RESHARD_PROGRESS_S;
+    time_t progress_at = time(NULL) + PROGRESS_S;
     while (mirror_copy_some(m)) {
-        if (time(NULL) < r->progress_at)
+        if (time(NULL) < progress_at)
             continue;
         fprintf(r->messages, "%s -> %s: %" PRIu64 " keys copied so far\n", m->source.name,
                 m->target.name, m->copier.copied);
-        r->progress_at = time(NULL) + RESHARD_PROGRESS_S;
+        progress_at = time(NULL) + PROGRESS_S;
     }
-    /* A power cut may cost the last writes, but no old keys. A shard without a disk answers with an error. */
-    remote_try(&m->target, "WAITAOF 1 0 30000");
+    await_disk(&m->target);
 }
 
 /* Runs rounds until the next one probably fits into a pause. False if none does. */
@@ -90,7 +104,9 @@ static bool hold_other_shards(struct slot_move *move, uint64_t hold_ms)
         if (i != move->from && i != move->to)
             remote_run(&r->leaders[i], "RESHARD HOLD %" PRIu64, hold_ms);
     }
-    return remote_run(&move->mirror.target, "RESHARD HOLD %" PRIu64, hold_ms);
+    enum eviction_policy policy = r->policies[move->to]; /* 0.4.0 takes none */
+    return remote_run(&move->mirror.target, "RESHARD HOLD %" PRIu64 " %s", hold_ms,
+                      policy == EVICTION_NONE ? "" : eviction_policy_name(policy));
 }
 
 /* True if the source has given the slots away. */
@@ -175,82 +191,12 @@ static int hand_over(struct reshard *r, uint32_t first)
     return status != 0 ? status : called_off;
 }
 
-/* --- the whole move --------------------------------------------------------------------------- */
-
-static uint32_t even_share(const struct shard_map *map, uint32_t shard)
-{
-    return SHARD_SLOTS / map->shard_count + (shard < SHARD_SLOTS % map->shard_count);
-}
-
-/* Each shard that has too many slots gives away its last ones. */
-static void even_out(struct shard_map *map)
-{
-    uint32_t to = 0;
-    for (uint32_t slot = SHARD_SLOTS; slot-- > 0;) {
-        uint32_t from = map->owners[slot];
-        if (map->shards[from].slot_count <= even_share(map, from))
-            continue;
-        while (map->shards[to].slot_count >= even_share(map, to))
-            to++;
-        map->owners[slot] = (uint8_t)to;
-        map->shards[from].slot_count--;
-        map->shards[to].slot_count++;
-    }
-}
-
-/* A stray key can be the only copy. A move would overwrite it, or bring it back to life. */
-static int check_live_move(struct reshard *r)
+int reshard_live(struct reshard *r)
 {
     int status = 0;
-    for (uint32_t i = 0; i < r->map.shard_count; i++) {
-        if (r->strays[i] > 0)
-            return reshard_refuse_strays(r, i);
-        if (reshard_has_notes(r, i))
-            return reshard_complain(r, STATUS_FAILED,
-                                    "a move by reshard copy needs reshard finish first");
-    }
-    for (uint32_t slot = 0; status == 0 && slot < SHARD_SLOTS; slot++) {
-        if (r->current.owners[slot] != r->map.owners[slot])
-            status = reshard_check_keeps_keys(r, &r->leaders[r->map.owners[slot]]);
-    }
-    return status;
-}
-
-static int move_slots(struct reshard *r)
-{
-    if (reshard_map_is_in_force(r))
-        return 0;
-    /* From now on, no file can change the slots, and all nodes know the addresses of a new shard. */
-    reshard_next_version(r);
-    int status = reshard_spread_map(r, "RESHARD ADOPT");
     for (uint32_t slot = 0; status == 0 && slot < SHARD_SLOTS; slot++) {
         for (uint32_t i = 0; status == 0 && r->current.owners[slot] != r->map.owners[slot]; i++)
             status = i < RESTARTS_MAX ? hand_over(r, slot) : STATUS_FAILED;
     }
     return status;
-}
-
-int reshard_live(struct reshard *r, bool evenly)
-{
-    int status = reshard_take_over(r);
-    if (status == 0 && evenly) {
-        r->map = r->current;
-        even_out(&r->map);
-    }
-    status = status != 0 ? status : check_live_move(r);
-    status = status != 0 ? status : move_slots(r);
-    if (status != 0)
-        return reshard_complain(
-            r, status, "stopped%s; no key is lost, and the command can run again",
-            status == STATUS_CONNECT
-                ? " (has a leader changed, a disk failed or filled up, or another reshard begun?)"
-                : "");
-    for (uint32_t i = 0; evenly && i < r->map.shard_count; i++)
-        shards_file_print_line(r->out, &r->map, i);
-    if (fflush(r->out) != 0)
-        return reshard_complain(r, STATUS_FAILED,
-                                "cannot print the new map; run the command again");
-    fputs("Every key is on its shard. Write the new map into the file of every node.\n",
-          r->messages);
-    return 0;
 }

@@ -11,8 +11,4 @@
 void reshard_node_open(struct remote *n, const struct shard_map *map,
                        const struct shard_node *listed, struct allocator *allocator);
 
-/* Asks the node itself which map it runs, and notes the answer in `listed`. Commands would reach its leader instead. */
-void reshard_node_probe(const struct shard_map *map, struct shard_node *listed,
-                        struct allocator *allocator);
-
 #endif

@@ -1,4 +1,4 @@
-/* Talks to the leaders of all shards: reports their failures, and gives them the same map. */
+/* Talks to the leaders of all shards: connects, reports their failures, and gives them the same map. */
 #include "reshard_state.h"
 
 #include "kv/base/check.h"
@@ -9,7 +9,8 @@
 #include <openssl/rand.h>
 #include <stdarg.h>
 
-#define MESSAGE_BYTES 4096u
+#define MESSAGE_BYTES           4096u
+#define CLOCK_DIFFERENCE_MS_MAX 5000u
 
 int reshard_complain(const struct reshard *r, int status, const char *format, ...)
 {
@@ -39,23 +40,17 @@ static const char *advice_for(const char *reason)
     return "";
 }
 
-int reshard_tell_failure(const struct reshard *r, const struct remote *n)
+void reshard_note_failure(struct reshard *r, const struct remote *n)
 {
-    if (n->status == 0)
-        return 0;
-    return reshard_complain(r, n->status, "shard %s at %s: %s%s", n->name, n->address.url,
-                            n->io.reason, advice_for(n->io.reason));
+    if (n->status != 0)
+        steps_object(&r->steps, n->status, NULL, "shard %s at %s: %s%s", n->name, n->address.url,
+                     n->io.reason, advice_for(n->io.reason));
 }
 
-int reshard_check_keeps_keys(const struct reshard *r, const struct remote *n)
+int reshard_tell_failure(struct reshard *r, const struct remote *n)
 {
-    struct bytes policy = remote_field(n, "policy");
-    if (bytes_equal(policy, bytes_text("noeviction")))
-        return 0;
-    return reshard_complain(r, STATUS_FAILED,
-                            "shard %s could evict the keys that it gets (%.*s); send it CONFIG SET "
-                            "maxmemory-policy noeviction, and set its policy again after the move",
-                            n->name, (int)policy.size, policy.data);
+    reshard_note_failure(r, n);
+    return n->status == 0 ? 0 : steps_go_ahead(&r->steps, r->messages);
 }
 
 bool reshard_map_is_in_force(const struct reshard *r)
@@ -63,28 +58,74 @@ bool reshard_map_is_in_force(const struct reshard *r)
     return memcmp(r->current.owners, r->map.owners, SHARD_SLOTS) == 0;
 }
 
-bool reshard_has_notes(struct reshard *r, uint32_t shard)
+int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor)
 {
-    return remote_try(&r->leaders[shard], "EXISTS " RESHARD_NOTES).number == 1;
+    char text[UPSTREAM_TEXT_BYTES];
+    snprintf(text, sizeof text, "%s %" PRIu64 " COUNT 1000", command, *cursor);
+    *cursor = 0;
+    remote_ask(n, text, 0, NULL);
+    remote_read(n, '*');
+    if (!bytes_parse_u64(remote_read(n, '$').text, cursor))
+        remote_fail(n, STATUS_SERVER, "its answer to SCAN is not that of simple-kv");
+    return remote_read(n, '*').number;
 }
 
-int reshard_refuse_strays(const struct reshard *r, uint32_t shard)
+/* --- connecting ------------------------------------------------------------------------------- */
+
+/* If two names stood for one cluster, each key would be its own equal copy, and be deleted. */
+static void check_leader(struct reshard *r, struct remote *n)
 {
-    reshard_complain(
-        r, 0,
-        "shard %s has %" PRIu64
-        " keys of other shards' slots, from reshard copy, a changed file, a restore or its local "
-        "port. To move them, run reshard finish with the map that is in force",
-        r->map.shards[shard].name, r->strays[shard]);
-    bool knows_move = r->current.version.epoch != 0;
-    for (uint32_t i = 0; i < r->map.shard_count; i++)
-        knows_move |= remote_field_is(&r->leaders[i], "backup_map", "fits");
-    if (knows_move)
-        reshard_complain(
-            r, 0,
-            "if they are from a backup before a move, and the other shards still have their data, "
-            "add --drop-strays. Otherwise, keys that clients have deleted since then come back");
-    return STATUS_FAILED;
+    struct bytes own = remote_field(n, "shard"), others = remote_field(n, "with_slots");
+    if (!bytes_equal(own, bytes_text(n->name)))
+        remote_fail(n, STATUS_USAGE, "the map lists it for shard %s, but its --shard is %.*s",
+                    n->name, (int)own.size, own.data);
+    if (!remote_field_is(n, "live", "yes"))
+        remote_fail(n, STATUS_FAILED,
+                    "a node of shard %s runs 0.3.0, or has not shown its version; upgrade first, "
+                    "or forget that node",
+                    n->name);
+    while (others.size > 0) {
+        struct bytes name = bytes_take_until(&others, ' ');
+        if (shard_map_index(&r->map, name) == r->map.shard_count)
+            remote_fail(n, STATUS_USAGE,
+                        "the map lacks shard %.*s, which has slots now; to empty that shard, "
+                        "list it with - as its slots",
+                        (int)name.size, name.data);
+    }
+    r->has_backup_map |= remote_field(n, "backup_map").size > 0;
+    r->backup_differs |= remote_field_is(n, "backup_map", "differs");
+}
+
+/* On a shard whose clock is far ahead, copies would expire early. A slow answer cannot look like that. */
+static void check_clock(struct reshard *r, struct remote *first, struct remote *n)
+{
+    uint64_t before_ms = remote_time_ms(first), own_ms = remote_time_ms(n);
+    uint64_t after_ms = remote_time_ms(first);
+    if (first->status == 0 && n->status == 0 &&
+        (own_ms + CLOCK_DIFFERENCE_MS_MAX < before_ms ||
+         own_ms > after_ms + CLOCK_DIFFERENCE_MS_MAX))
+        steps_object(&r->steps, STATUS_FAILED, NULL,
+                     "the clocks of the shards %s and %s differ by more than %u s, so keys could "
+                     "expire early; set the clocks",
+                     first->name, n->name, CLOCK_DIFFERENCE_MS_MAX / 1000);
+}
+
+void reshard_connect(struct reshard *r)
+{
+    struct remote *first = r->leaders;
+    for (uint32_t shard = 0; shard < r->map.shard_count; shard++) {
+        const struct shard *s = &r->map.shards[shard];
+        struct remote *n = &r->leaders[shard];
+        for (uint32_t i = 0; i == 0 || (i < s->node_count && n->status != 0); i++) {
+            remote_close(n);
+            r->entrances[shard] = &r->map.nodes[s->first_node + i];
+            reshard_node_open(n, &r->map, r->entrances[shard], &r->allocator);
+        }
+        check_leader(r, n);
+        first = first->status == 0 ? first : n;
+        check_clock(r, first, n);
+        reshard_note_failure(r, n);
+    }
 }
 
 /* --- stored maps ------------------------------------------------------------------------------ */
@@ -157,19 +198,20 @@ static bool read_map_of(struct reshard *r, struct remote *n)
     return n->status == 0;
 }
 
-/* Sets r->current to the map with the highest epoch, and `holder` to a shard that has it. */
-static int read_newest_map(struct reshard *r, uint32_t *holder)
+int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
 {
-    bool fits = true, slots_differ = false, tokens_differ = false;
+    bool is_first = true, fits = true, slots_differ = false, tokens_differ = false;
     const struct shard_version *newest = &r->current.version, *one = &r->scratch.version;
     r->current = r->map;
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
+        if (r->leaders[i].status != 0)
+            continue;
         if (!read_map_of(r, &r->leaders[i]))
             return reshard_tell_failure(r, &r->leaders[i]);
-        if (i == 0 || one->epoch > newest->epoch) {
+        if (is_first || one->epoch > newest->epoch) {
             *holder = i;
             fits = shard_map_copy_slots(&r->current, &r->scratch) && fits;
-            slots_differ = tokens_differ = false;
+            is_first = slots_differ = tokens_differ = false;
         } else if (one->epoch == newest->epoch) {
             slots_differ |= one->slots != newest->slots;
             tokens_differ |= one->token != newest->token;
@@ -187,29 +229,13 @@ static int read_newest_map(struct reshard *r, uint32_t *holder)
     return 0;
 }
 
-static uint64_t count_keys_in_slots(struct remote *n, const bool slots[SHARD_SLOTS])
-{
-    uint8_t digits[BYTES_DIGITS_MAX];
-    uint64_t cursor = 0, count = 0;
-    do {
-        remote_ask(n, "SCAN", 3,
-                   (struct bytes[]){bytes_of(digits, bytes_print_u64(cursor, digits)),
-                                    bytes_text("COUNT"), bytes_text("1000")});
-        remote_read(n, '*');
-        if (!bytes_parse_u64(remote_read(n, '$').text, &cursor))
-            remote_fail(n, STATUS_SERVER, "its answer to SCAN is not that of simple-kv");
-        for (int64_t left = remote_read(n, '*').number; left > 0 && n->status == 0; left--)
-            count += slots[shard_slot_of(remote_read(n, '$').text)];
-    } while (cursor != 0 && n->status == 0);
-    return count;
-}
-
 /* The source of a hand-over is the first to have the new map. So if the newest map takes keys from a shard, then this shard
  * was restored, `finish` was interrupted, or the map is that of another installation. Only the user knows which. */
 static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
 {
     struct remote *n = &r->leaders[shard];
     bool lost[SHARD_SLOTS], loses = false;
+    uint64_t cursor = 0, keys = 0;
     if (!read_map_of(r, n))
         return reshard_tell_failure(r, n);
     uint32_t own = shard_map_index(&r->scratch, bytes_text(n->name));
@@ -217,16 +243,23 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
         lost[slot] = r->scratch.owners[slot] == own && r->current.owners[slot] != shard;
         loses |= lost[slot];
     }
-    r->strays[shard] = loses ? count_keys_in_slots(n, lost) : 0;
-    if (n->status != 0 || r->strays[shard] == 0)
+    /* The keys can also be from `reshard copy` of an earlier version. */
+    if (!loses || remote_try(n, "EXISTS " RESHARD_NOTES).number == 1)
+        return 0;
+    do {
+        for (int64_t left = reshard_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--)
+            keys += lost[shard_slot_of(remote_read(n, '$').text)];
+    } while (cursor != 0);
+    if (n->status != 0 || keys == 0)
         return reshard_tell_failure(r, n);
     const char *other = r->map.shards[holder].name;
-    reshard_complain(r, 0,
-                     "shard %s has a later map, which takes slots from shard %s. If a new shard "
-                     "has served in another installation, start it with empty data directories. If "
-                     "not, CLUSTER NODES on shard %s shows the map in force:",
-                     other, n->name, other);
-    return reshard_refuse_strays(r, shard);
+    return reshard_complain(
+        r, STATUS_FAILED,
+        "shard %s has a later map, which takes %" PRIu64 " keys from shard %s. "
+        "If a new shard has served in another installation, start it with empty "
+        "data directories. If not, run reshard finish with the map that CLUSTER "
+        "NODES shows on shard %s",
+        other, keys, n->name, other);
 }
 
 /* The maps are read only after the last RUN. Each reply then proves that this run has had all shards at one moment. So no
@@ -235,20 +268,12 @@ int reshard_take_over(struct reshard *r)
 {
     r->run = draw_token();
     for (struct remote *n = r->leaders; n < r->leaders + r->map.shard_count; n++) {
-        if (!remote_field_is(n, "live", "yes"))
-            return reshard_complain(r, STATUS_FAILED,
-                                    "a node of shard %s runs 0.3.0, or has not shown its version; "
-                                    "upgrade it or forget it",
-                                    n->name);
-    }
-    for (struct remote *n = r->leaders; n < r->leaders + r->map.shard_count; n++) {
         if (!remote_run(n, "RESHARD RUN %" PRIu64, r->run))
             return reshard_tell_failure(r, n);
     }
     uint32_t holder = 0;
-    int status = read_newest_map(r, &holder);
-    bool is_confirmed =
-        r->max_pause_ms == 0 && r->step != RESHARD_COPY && reshard_map_is_in_force(r);
+    int status = reshard_read_newest_map(r, &holder);
+    bool is_confirmed = r->step >= RESHARD_FINISH && reshard_map_is_in_force(r);
     for (uint32_t i = 0; status == 0 && !is_confirmed && i < r->map.shard_count; i++)
         status = check_keeps_slots(r, i, holder);
     if (status == 0 && r->current.version.epoch != 0)

@@ -1,13 +1,24 @@
-/* What the two ways of --reshard share: reshard.c moves keys while the applications stand still, reshard_live.c while they
- * run. Functions return an exit status, and have printed the reason. */
+/* What the files of --reshard share. A function that returns an exit status has printed the reason. */
 #ifndef KV_TRANSFER_COPY_RESHARD_STATE_H
 #define KV_TRANSFER_COPY_RESHARD_STATE_H
 
-#include "reshard_keys.h"
+#include "reshard_node.h"
+#include "steps.h"
 
-#include <time.h>
+#include "kv/data/eviction.h"
 
-#define RESHARD_PROGRESS_S 10
+/* The hash that `reshard copy` of 0.3.0 and 0.4.0 leaves on the new shard: see reshard_strays.c. */
+#define RESHARD_NOTES "simple-kv:reshard"
+
+/* Each step from RESHARD_FINISH on is a form of `finish`. */
+enum reshard_step {
+    RESHARD_LIVE,
+    RESHARD_EVEN,
+    RESHARD_COPY,
+    RESHARD_FINISH,
+    RESHARD_KEEP_NEW,
+    RESHARD_DROP_STRAYS
+};
 
 struct reshard {
     struct shard_map map; /* that the user wants */
@@ -15,21 +26,17 @@ struct reshard {
     const struct shard_node *entrances[SHARDS_MAX]; /* in `map`: where `leaders` have connected */
     struct allocator allocator;
     FILE *out, *messages;
-    time_t progress_at;
-
-    struct reshard_counts counts;
+    struct steps steps;
     enum reshard_step step;
-    bool has_libraries[SHARDS_MAX];
-    bool drops_strays; /* with RESHARD_FINISH: deletes keys of foreign slots, and copies none */
-    /* The last reply to SCAN or HSCAN: for each key a size of 8 bytes, its name, and the index of its other shard. */
-    struct buffer page;
-    struct buffer names; /* struct bytes: the keys of `page` with one other shard */
-
     uint64_t run, max_pause_ms;
     struct shard_map current; /* in force, with the shards of `map` in their order */
     struct shard_map scratch;
+    struct buffer page; /* the text of a map */
     uint64_t swept; /* keys that reshard_sweep() has deleted */
     uint64_t strays[SHARDS_MAX]; /* keys of foreign slots that are no copies of a live move */
+    bool has_backup_map, backup_differs; /* a shard of 0.4.0 has started from a backup */
+    bool owners_may_have_deleted; /* the strays that they lack */
+    enum eviction_policy policies[SHARDS_MAX]; /* EVICTION_NONE also without a limit */
 };
 
 /* --- reshard_shards.c --- */
@@ -38,23 +45,21 @@ struct reshard {
 __attribute__((format(printf, 3, 4))) int reshard_complain(const struct reshard *r, int status,
                                                            const char *format, ...);
 
-/* Prints the failure of a connection, if there is one. */
-int reshard_tell_failure(const struct reshard *r, const struct remote *n);
+/* Notes the failure of a connection in `steps`, if there is one. The second function prints it at once. */
+void reshard_note_failure(struct reshard *r, const struct remote *n);
+int reshard_tell_failure(struct reshard *r, const struct remote *n);
 
-/* A shard that evicts could drop a copy after the old one is deleted, or the note that protects a key. */
-int reshard_check_keeps_keys(const struct reshard *r, const struct remote *n);
+/* Opens `leaders`, and notes the obstacles in `steps`. */
+void reshard_connect(struct reshard *r);
 
 /* True if `map` has the slots of `current`. */
 bool reshard_map_is_in_force(const struct reshard *r);
 
-/* True if `reshard copy` has left notes on this shard. */
-bool reshard_has_notes(struct reshard *r, uint32_t shard);
-
-/* Prints what the user can do about the strays of a shard. Returns STATUS_FAILED. */
-int reshard_refuse_strays(const struct reshard *r, uint32_t shard);
-
 /* Shuts out all other runs, finishes or calls off their hand-over, and deletes their copies. Sets `current` and `strays`. */
 int reshard_take_over(struct reshard *r);
+
+/* Only sets `current`, to the newest map of the shards that have not failed. holder: gets a shard that has this map. */
+int reshard_read_newest_map(struct reshard *r, uint32_t *holder);
 
 /* Gives `current` the next epoch and a new token. */
 void reshard_next_version(struct reshard *r);
@@ -66,9 +71,28 @@ int reshard_spread_map(struct reshard *r, const char *step);
 /* Deletes the stale copies on a shard, and counts its strays. */
 int reshard_sweep(struct reshard *r, uint32_t shard);
 
+/* Sends SCAN or "HSCAN key", and advances the cursor. Returns how many items the caller must read. */
+int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor);
+
+/* --- reshard_check.c: these functions only note obstacles --- */
+
+/* Checks the shards that give or get slots, and sets `policies`. Replaces the `info` of the leaders. */
+void reshard_check_move(struct reshard *r);
+
+/* Objects if a shard could evict keys that are safe where they come from. */
+void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to);
+
+/* --- reshard_strays.c --- */
+
+/* Notes an obstacle if this step must not decide about the strays. */
+void reshard_check_strays(struct reshard *r);
+
+/* Moves the strays to their owners, or deletes them. Fails if some are left. */
+int reshard_settle_strays(struct reshard *r);
+
 /* --- reshard_live.c --- */
 
-/* Moves the slots until they are as in `map`. evenly: first gives all shards of `map` the same number. */
-int reshard_live(struct reshard *r, bool evenly);
+/* Moves the slots until they are as in `map`. All shards must have stored `current`. */
+int reshard_live(struct reshard *r);
 
 #endif
