@@ -2,6 +2,8 @@
 
 #include "../copy/info_text.h"
 
+#define NO_CONFIG_FILE "ERR The server is running without a config file"
+
 static bool read_setting(struct remote *redis, const char *name, uint64_t *value)
 {
     remote_ask(redis, "CONFIG GET", 1, (struct bytes[]){bytes_text(name)});
@@ -44,6 +46,13 @@ void fence_lift(struct remote *redis, struct fence settings)
         remote_fail(redis, STATUS_SERVER,
                     "it still refuses writes; send it CONFIG SET min-replicas-to-write %" PRIu64,
                     settings.replicas);
-    if (may_be_saved)
-        remote_try(redis, "CONFIG REWRITE");
+    if (!may_be_saved)
+        return;
+    struct upstream_reply a = remote_try(redis, "CONFIG REWRITE");
+    if (a.kind == '-' && !bytes_equal(a.text, bytes_text(NO_CONFIG_FILE)))
+        remote_fail(
+            redis, STATUS_SERVER,
+            "it accepts writes, but the fence may return at a restart. Delete "
+            "\"min-replicas-to-write %u\" from its redis.conf. CONFIG REWRITE answered: %.*s",
+            FENCE_REPLICAS, (int)a.text.size, a.text.data);
 }

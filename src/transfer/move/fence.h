@@ -41,7 +41,8 @@ uint64_t fence_run(struct remote *redis);
  * the fence. */
 bool fence_write(struct remote *redis, struct fence settings);
 
-/* Like fence_write(), but a refusal is a failure. If the fence may be in redis.conf, rewrites that file. */
+/* Like fence_write(), but a refusal is a failure. If the fence may be in redis.conf, rewrites that file,
+ * and fails if it cannot. */
 void fence_lift(struct remote *redis, struct fence settings);
 
 #endif
