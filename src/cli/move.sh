@@ -14,7 +14,7 @@ parse_move() { # ARGUMENT…: sets SIDES, OPTIONS, THEN, NODE and FILE
             --then:1 | --max-pause:1 | --watch:1) misused "$1 needs a value" ;;
             --then:*) THEN=$2 && shift ;;
             --max-pause:* | --watch:*) OPTIONS+=("$1" "$2") && shift ;;
-            --flush:* | --switch:* | --retire:* | --cancel:*) OPTIONS+=("$1") ;;
+            --flush:* | --switch:* | --skip-replicas:* | --retire:* | --cancel:*) OPTIONS+=("$1") ;;
             -*) misused "move does not know ${1/:\/\/*@/://}" ;;
             *://*) FILE=${1/:\/\/*@/://} SIDES+=("$1") ;;
             *)
@@ -34,6 +34,61 @@ move_program() { # [OPTION]
         KV_CERT=${KV_CERT-} KV_CERT_KEY=${KV_CERT_KEY-} "${PROGRAM[@]}" --move "${SIDES[@]}" "${OPTIONS[@]}" "$@"
 }
 
+check_program() { # NAME: sets REASON, and is false, if the shell cannot run it
+    local name=${1/#\~\//$HOME/} interpreter=''
+    [[ $name != \~* ]] || return 0
+    if [[ $name != */* ]]; then
+        REASON="there is no command $name"
+        [[ ! -f $name ]] || REASON+="; write ./$name"
+        bash -c 'type -- "$0"' "$name" >/dev/null 2>&1 # the functions of this script do not count
+        return
+    fi
+    REASON="there is no file $name"
+    [[ -f $name ]] || return
+    REASON="$name is not executable (chmod +x)"
+    [[ -x $name ]] || return
+    [[ ! -r $name ]] || read -r -n 256 interpreter <"$name"
+    [[ $interpreter =~ ^#![\ ]*(/usr/bin/env\ +([^-\ ][^\ ]*)|([^\ $'\t']+)) ]] || return 0
+    interpreter=${BASH_REMATCH[2]}${BASH_REMATCH[3]} REASON="$name needs ${interpreter@Q}, which is missing"
+    type -P -- "$interpreter" >/dev/null
+}
+
+# Reads only as far as the text is plain. A command can create a file for a later one, and a builtin can change PATH.
+check_then() { # sets REASON, and is false, if THEN cannot run
+    local rest=$THEN name has_run=''
+    local plain='[A-Za-z0-9_./~+-]+' quoted="'[^']*'|\"[^\"\\\`\$]*\""
+    local command="^[[:space:]]*($plain|$quoted)( ([^;&|'\"\\\`(#<"$'\n'"]|$quoted)*)?(&&|[|;"$'\n'"]|\$)(.*)"
+    REASON="it takes a command of the shell"
+    bash -n -c "$THEN" || return
+    while [[ $rest =~ $command ]]; do
+        name=${BASH_REMATCH[1]//[\'\"]/} rest=${BASH_REMATCH[5]}
+        [[ $has_run$name == yes*/* ]] && return 0
+        [[ ${BASH_REMATCH[4]} == '|' ]] || has_run=yes
+        check_program "$name" || return
+        [[ $name =~ ^(echo|printf)$ || ! $(type -t -- "$name") =~ builtin|keyword ]] || return 0
+    done
+    # Of a command with more syntax, the name is still known.
+    [[ -n $has_run || ! $rest =~ ^[[:space:]]*($plain)[[:space:]]+[^\([:space:]] ]] || check_program "${BASH_REMATCH[1]}"
+}
+
+# In a container, a port can be published under another number. There, 6379 of this machine may be the old Redis.
+find_address() { # sets ADDRESS to what the applications need
+    local port scheme=redis${KV_CA:+s} host=${ADDR[$NODE]%:*} door="leader port of $NODE"
+    ADDRESS="a leader port (./kv-cli.sh status lists them)"
+    node_info "$NODE" || return 0
+    if ! find_leader_port "$NODE"; then
+        ADDRESS="$scheme://${ADDR[$NODE]}. This is a local port: $NODE has no leader port (docs/guide/guarantees.md)"
+        return
+    fi
+    ADDRESS="the address at which they reach port ${INFO[leader_port]} of $NODE, its leader port"
+    for port in "$LEADER_PORT" ${INFO[leader_port_published]-}; do
+        HOST["$door"]=${HOST[$NODE]} PORT["$door"]=$port
+        KV_PASSWORD_FILE='' node_info "$door" || [[ $REASON == 'ERROR '* ]] || continue
+        ADDRESS=$scheme://$host:$port
+        return
+    done
+}
+
 move() {
     local status=0
     parse_move "$@"
@@ -43,16 +98,20 @@ move() {
         move_program
         return
     fi
-    bash -n -c "$THEN" || misused "--then takes a command of the shell"
+    if ! check_then; then
+        say "kv-cli.sh: --then cannot run: $REASON"
+        move_program --check --skip-replicas >/dev/null # names the other obstacles
+        exit "$EXIT_USAGE"
+    fi
     [[ -z ${REDIS_PASSWORD-} ]] || ! is_address "${SIDES[0]}" || mind_protection
+    ADDRESS=Redis
+    ! is_address "${SIDES[0]}" || find_address
     move_program || return
     exit_on INT 'say "Interrupted after the switch. Redirect the applications, and add --retire."; exit 130'
-    if [[ -z $THEN ]] && is_address "${SIDES[0]}"; then
-        echo "Redirect the applications now, to a leader port (./kv-cli.sh status lists them)."
-    elif [[ -z $THEN ]]; then
-        echo "Redirect the applications now."
+    if [[ -z $THEN ]]; then
+        echo "Redirect the applications now, to $ADDRESS"
     elif ! bash -c "$THEN"; then
-        say "kv-cli.sh: the command of --then has failed, but the move has switched. Redirect the applications now."
+        say "kv-cli.sh: the command of --then has failed, but the move has switched. Redirect the applications now, to $ADDRESS"
         status=1
     fi
     trap - INT

@@ -169,7 +169,7 @@ def test_the_guide_moves_all_data_and_a_queue_to_three_nodes_and_back(tree, star
     tree.run("./kv-cli.sh up")  # the quick start
     assert "3 of 3 up" in guide.run(guide.next("bash"))
     assert all(tree.ask(name, "COUNT").startswith("ERROR log in first") for name in tree.ports)
-    typed, *shown = guide.next("text").replace("8081", str(tree.ports["node1"])).splitlines()
+    typed, *shown = guide.next("text").splitlines()
     moved = guide.run(f"echo switch | {typed[2:]} --watch 0.01")
     assert all(re.sub(r".* ms", "", line) in moved for line in shown if not line.startswith("To switch")), moved
     guide.next("python")

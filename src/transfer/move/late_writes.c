@@ -12,10 +12,19 @@
 #define STOPPED_TIMEOUTS 4
 
 struct watch {
-    uint64_t changes, replicas, in_sync, refusals; /* at the last look */
+    uint64_t process, changes, seal, replicas, in_sync, refusals; /* at the last look */
+    bool was_open, was_unsealed;
     uint64_t late, refused; /* writes */
     uint64_t told_late, told_refused, told_ms;
 };
+
+uint64_t late_writes_seal(struct remote *redis)
+{
+    if (fence_run(redis) == 0)
+        return 2 * write_calls_count(redis).all;
+    struct bytes calls = remote_try(redis, "INFO commandstats").text;
+    return 2 * info_text_count(calls, "cmdstat_config|set") + 1; /* odd, unlike the other kind */
+}
 
 static void report(struct move *m, struct watch *w)
 {
@@ -71,6 +80,23 @@ static void mind_replicas(struct move *m, struct watch *w)
     w->in_sync = in_sync;
 }
 
+/* A write between INFO and the seal shows in the seal now, and in the changes at the next look. */
+static void count_late_writes(struct move *m, struct watch *w, bool has_restarted)
+{
+    uint64_t changes = info_text_number(buffer_bytes(&m->redis_info), LATE_WRITES_FIELD);
+    uint64_t seal = late_writes_seal(m->redis);
+    bool is_unsealed = seal == 0 || seal != w->seal;
+    /* The replay of an append-only file counts as changes, but not as calls. Unknown calls wrap around. */
+    uint64_t calls = has_restarted && w->was_open ? write_calls_count(m->redis).all - 1 : 0;
+    if (has_restarted)
+        w->late += calls < changes ? calls : changes;
+    else if (is_unsealed || w->was_unsealed) /* a save starts the count anew */
+        w->late += changes < w->changes ? changes : changes - w->changes;
+    w->changes = changes;
+    w->seal = seal;
+    w->was_unsealed = has_restarted ? calls > 0 : is_unsealed;
+}
+
 /* Returns false if there is nothing more to watch. */
 static bool look(struct move *m, struct watch *w)
 {
@@ -80,33 +106,33 @@ static bool look(struct move *m, struct watch *w)
     remote_query(r, "INFO");
     if (r->status != 0 || remote_field_is(r, "loading", "1"))
         return true;
-    bool has_restarted = !bytes_equal(remote_field(r, "run_id"),
-                                      info_text_field(buffer_bytes(&m->redis_info), "run_id"));
+    bool has_restarted = move_process_of(&r->info) != w->process;
+    w->was_open |= has_restarted && fence_run(r) == 0;
     if (!keep_fence(m, has_restarted))
         return false;
-    /* A save starts the count anew. */
-    uint64_t changes = remote_number(r, LATE_WRITES_FIELD);
-    w->late += has_restarted || changes < w->changes ? 0 : changes - w->changes;
-    if (has_restarted && changes > 0 && !remote_field_is(r, "aof_enabled", "1"))
-        w->late += changes; /* the replay of an append-only file counts, too */
-    else if (has_restarted && changes > 0)
-        move_say(m, "Redis may have accepted writes between its start and now.");
-    w->changes = changes;
+    w->process = move_process_of(&r->info);
     uint64_t refusals = info_text_count(buffer_bytes(&r->info), FENCE_REFUSALS_FIELD);
     w->refused += refusals > w->refusals ? refusals - w->refusals : 0;
     w->refusals = refusals;
     mind_replicas(m, w);
     buffer_move(&m->redis_info, &r->info);
+    count_late_writes(m, w, has_restarted);
+    w->was_open = false;
     report(m, w);
     return true;
 }
 
-void late_writes_watch(struct move *m, uint64_t changes)
+void late_writes_watch(struct move *m, bool was_open)
 {
-    struct bytes info = buffer_bytes(&m->redis_info);
-    struct watch w = {.changes = changes,
+    remote_query(m->redis, "INFO");
+    struct bytes info = buffer_bytes(&m->redis->info);
+    struct move_note note = move_read_note(m);
+    struct watch w = {.process = note.process,
+                      .changes = note.changes,
+                      .seal = note.seal,
                       .in_sync = redis_replicas_in_sync(info),
-                      .refusals = info_text_count(info, FENCE_REFUSALS_FIELD)};
+                      .refusals = info_text_count(info, FENCE_REFUSALS_FIELD),
+                      .was_open = was_open};
     uint64_t begun_ms = upstream_clock_ms(), seen_ms = begun_ms;
     uint64_t patience_ms = (uint64_t)(upstream_timeout_s() * 1000 * STOPPED_TIMEOUTS);
     if (m->has_sentinels || remote_number(m->redis, "connected_slaves") > 0)
@@ -130,4 +156,10 @@ void late_writes_watch(struct move *m, uint64_t changes)
     if (w.late > 0)
         remote_fail(m->redis, STATUS_FAILED, "late writes, which simple-kv does not have: %" PRIu64,
                     w.late);
+    info = buffer_bytes(&m->redis_info);
+    if (info_text_field(info, "master_host").size > 0 &&
+        !redis_replicas_have_fenced_primary(m, info))
+        remote_fail(m->redis, STATUS_FAILED,
+                    "it has failed over to a server without the fence, which may have accepted "
+                    "writes that simple-kv does not have");
 }

@@ -88,8 +88,12 @@ static bool read_request(struct follower *f)
             f->typed[f->typed_size++] = letter;
         if (letter != '\n')
             continue;
-        f->is_asked =
-            bytes_equal_ignoring_case(bytes_of(f->typed, f->typed_size), bytes_text("switch"));
+        struct bytes line = bytes_of(f->typed, f->typed_size);
+        f->is_asked = bytes_equal_ignoring_case(line, bytes_text("switch"));
+        if (bytes_equal_ignoring_case(line, bytes_text("skip"))) {
+            f->move->request.skips_replicas = true;
+            move_say(f->move, "The replicas get neither the password nor the fence.");
+        }
         f->typed_size = 0;
         if (!f->is_asked)
             prompt(f);
@@ -123,7 +127,8 @@ static void try_switch(struct follower *f)
     const char *obstacle = fits ? f->way->switch_over(m) : NULL;
     if (m->is_switched)
         move_say(m, "Switched in %" PRIu64 " ms: %s has the data (keys: %" PRIu64 ").",
-                 upstream_clock_ms() - begun_ms, m->mirror.target.name, m->mirror.source_keys);
+                 upstream_clock_ms() - begun_ms,
+                 m->request.is_inward ? "simple-kv" : m->redis->name, m->mirror.source_keys);
     if (m->is_switched || !mirror_is_intact(&m->mirror))
         return;
     if (fits) {
@@ -223,12 +228,11 @@ static int cancel(struct move *m)
     bool was_filling = move_state_is(m, "filling") && move_read_note(m).process != 0;
     if (remote_run(m->node, "TRANSFER OPEN"))
         move_say(m, "%s is open%s.", m->node->name, was_filling ? ", and empty" : "");
+    redis_replicas_lift(m);
     bool was_fenced = fence_run(m->redis) != 0;
     if (was_fenced)
         fence_lift(m->redis, move_read_note(m).unfenced);
     remote_try(m->redis, "CLIENT UNPAUSE");
-    if (was_fenced || was_switched)
-        redis_replicas_lift(m);
     bool has_copy = move_out_abandon(m);
     if (m->redis->status == 0)
         move_say(m, "%s is open%s.", m->redis->name, has_copy ? ", with an incomplete copy" : "");
@@ -248,18 +252,18 @@ static int run_task(struct move *m)
     struct follower f = {.move = m, .way = m->request.is_inward ? &move_in : &move_out};
     move_connect(m, m->node);
     move_connect(m, m->redis);
-    if (m->request.cancels)
+    if (m->request.cancels && !m->request.checks)
         return cancel(m);
     if (!m->request.switches && !m->request.retires && !read_request(&f))
         steps_object(&m->steps, STATUS_USAGE, NULL,
                      "standard input is closed, so you could not ask for the switch; add --switch");
     int status = move_check(m);
-    if (status != 0)
+    if (status != 0 || m->request.checks)
         return status;
-    m->has_sentinels = remote_try(m->redis, "PUBSUB CHANNELS __sentinel__:hello").number > 0;
-    if (move_check_sides(m) && m->request.retires)
+    /* The old primary may be a replica by now. */
+    if (m->request.retires && (m->request.is_inward || move_check_sides(m)))
         f.way->retire(m);
-    else if (mirror_failure(&m->mirror) == NULL)
+    else if (move_check_sides(m))
         copy_and_switch(&f);
     const struct remote *failed = mirror_failure(&m->mirror);
     if (failed == NULL || m->is_switched)

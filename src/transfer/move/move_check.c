@@ -1,6 +1,7 @@
 /* Finds each reason for which a move could not finish, before it changes anything. */
 #include "../copy/info_text.h"
 #include "move_ways.h"
+#include "redis_replicas.h"
 
 #include <inttypes.h>
 
@@ -25,7 +26,8 @@ static bool check_kind(struct move *m)
                     "it is simple-kv, not Redis. To move a cluster, add the new nodes to it, and "
                     "forget the old ones");
     bool is_redis = move_take_failure(m, m->redis);
-    if (info_text_is(info, "role", "slave") || info_text_is(info, "role", "replica"))
+    bool is_replica = info_text_is(info, "role", "slave") || info_text_is(info, "role", "replica");
+    if (is_replica && !(m->request.retires && m->request.is_inward))
         steps_object(&m->steps, STATUS_FAILED, m->redis->name,
                      "it is a replica. Use the address of the primary");
     return is_redis;
@@ -156,6 +158,9 @@ int move_check(struct move *m)
     bool has_node = move_take_failure(m, m->node), has_both = check_kind(m) && has_node;
     if (has_both)
         move_judge(m);
+    move_find_sentinels(m);
+    if (has_both && m->request.is_inward && !m->request.retires)
+        redis_replicas_check(m);
     if (has_node && !m->request.retires)
         check_nodes(m);
     if (has_both && !m->request.retires)

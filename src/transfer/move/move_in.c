@@ -5,7 +5,7 @@
 
 #include <inttypes.h>
 
-/* Beyond --max-pause, for the user's command. If this program dies before the fence, the writes wait no longer. */
+/* Beyond --max-pause. If this program dies before the fence, the writes wait no longer. */
 #define PAUSE_SPARE_MS 5000u
 
 /* Writers count as stopped if Redis does not change for so long. */
@@ -41,6 +41,8 @@ static void in_begin(struct move *m)
         return;
     m->has_begun = true;
     /* Only now is it certain that the earlier run cannot switch. */
+    if (resumes)
+        redis_replicas_lift(m);
     move_read_record(m);
     if (resumes && fence_run(m->redis) == earlier_run)
         fence_lift(m->redis, move_read_note(m).unfenced);
@@ -70,6 +72,7 @@ static const char *switch_without_fence(struct move *m)
     uint64_t changes = count_changes(m);
     mirror_rest(&m->mirror, STILL_MS);
     mirror_last_round(&m->mirror);
+    m->seal = late_writes_seal(m->redis);
     if (count_changes(m) != changes)
         return WRITERS_RUN;
     record_switch(m, changes);
@@ -88,44 +91,69 @@ static void reopen_redis(struct move *m)
     move_connect_like(m, &again, m->redis);
     uint64_t fenced_by = fence_run(&again);
     if (fenced_by == m->run)
-        fence_write(&again, m->unfenced);
+        fence_lift(&again, m->unfenced);
     if (fenced_by == m->run || fenced_by == 0)
         remote_try(&again, "CLIENT UNPAUSE");
+    move_take_failure(m, &again);
     remote_close(&again);
+    redis_replicas_reopen(m);
+}
+
+/* Returns false if the switch has certainly not happened.
+ * A pause also holds up the requests of Sentinel, which then fails over. So with Sentinels, the fence comes at once. */
+static bool stop_writes_and_switch(struct move *m)
+{
+    uint64_t pause_ms = m->request.max_pause_ms + PAUSE_SPARE_MS;
+    uint64_t end_ms = upstream_clock_ms() + pause_ms;
+    bool pauses = !m->has_sentinels &&
+                  remote_try(m->redis, "CLIENT PAUSE %" PRIu64 " WRITE", pause_ms).kind == '+';
+    uint64_t paused_changes = count_changes(m);
+    if (pauses)
+        mirror_last_round(&m->mirror);
+    if (fence_run(m->redis) != 0)
+        remote_fail(m->redis, STATUS_FAILED, "another move has fenced it");
+    if (move_check_sides(m) && !fence_write(m->redis, fence_of_run(m->run)))
+        remote_fail(m->redis, STATUS_SERVER, "it has refused CONFIG SET");
+    m->seal = late_writes_seal(m->redis);
+    uint64_t changes = count_changes(m);
+    if (!pauses || changes != paused_changes || upstream_clock_ms() >= end_ms)
+        mirror_last_round(&m->mirror);
+    if (!record_switch(m, changes))
+        return false;
+    remote_try(m->redis, "CLIENT UNPAUSE");
+    return true;
 }
 
 static const char *in_switch_over(struct move *m)
 {
     if (m->needs_stopped_writers)
         return switch_without_fence(m);
-    uint64_t pause_ms = m->request.max_pause_ms + PAUSE_SPARE_MS;
-    uint64_t end_ms = upstream_clock_ms() + pause_ms;
-    bool pauses = remote_try(m->redis, "CLIENT PAUSE %" PRIu64 " WRITE", pause_ms).kind == '+';
-    uint64_t paused_changes = count_changes(m);
-    mirror_last_round(&m->mirror);
-    if (fence_run(m->redis) != 0)
-        remote_fail(m->redis, STATUS_FAILED, "another move has fenced it");
-    if (move_check_sides(m) && !fence_write(m->redis, fence_of_run(m->run)))
-        remote_fail(m->redis, STATUS_SERVER, "it has refused CONFIG SET");
-    uint64_t changes = count_changes(m);
-    if (!pauses || changes != paused_changes || upstream_clock_ms() >= end_ms)
-        mirror_last_round(&m->mirror);
-    if (!record_switch(m, changes))
+    if (redis_replicas_list(m) && !m->request.switches)
+        return "Redis has a new replica";
+    move_find_sentinels(m);
+    bool is_safe = redis_replicas_fence(m) || !m->has_sentinels;
+    if (!move_check_sides(m) || !is_safe || !stop_writes_and_switch(m))
         reopen_redis(m);
-    return NULL;
+    return is_safe ? NULL : REDIS_REPLICAS_UNFENCED;
 }
 
 static void in_retire(struct move *m)
 {
+    move_read_record(m);
     m->run = remote_number(m->node, "run");
-    m->needs_stopped_writers = !fence_write(m->redis, fence_of_run(m->run));
+    struct move_note note = move_read_note(m);
+    m->request.skips_replicas |= note.skips_replicas != 0;
+    memcpy(m->replicas_fenced, note.replicas, sizeof note.replicas);
+    memcpy(m->replicas_named, note.replicas, sizeof note.replicas);
+    bool was_open = fence_run(m->redis) == 0;
+    m->needs_stopped_writers = was_open && !fence_write(m->redis, fence_of_run(m->run));
     if (remote_try(m->redis, "CLIENT KILL TYPE normal").kind != ':' ||
         remote_try(m->redis, "CLIENT KILL TYPE pubsub").kind != ':')
         move_say(m, "Redis forbids CLIENT KILL: restart the programs that are connected to it.");
     remote_try(m->redis, "CLIENT UNPAUSE");
     if (!m->needs_stopped_writers)
         redis_replicas_fence(m);
-    late_writes_watch(m, move_read_note(m).changes);
+    late_writes_watch(m, was_open);
 }
 
 const struct move_way move_in = {in_begin, in_switch_over, in_retire};

@@ -7,8 +7,10 @@
 
 static bool *find_switch(struct move_request *q, const char *word)
 {
-    const char *const names[] = {"--flush", "--switch", "--retire", "--cancel"};
-    bool *const fields[] = {&q->flushes, &q->switches, &q->retires, &q->cancels};
+    const char *const names[] = {"--flush",  "--switch", "--retire",
+                                 "--cancel", "--check",  "--skip-replicas"};
+    bool *const fields[] = {&q->flushes, &q->switches, &q->retires,
+                            &q->cancels, &q->checks,   &q->skips_replicas};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         if (strcmp(word, names[i]) == 0)
             return fields[i];
@@ -64,6 +66,7 @@ int move_request_read(struct move_request *q, char **arguments, struct upstream 
     if (*arguments != NULL || count != 2)
         return upstream_fail(problem,
                              "a move takes FROM and TO, and the options --flush, --switch, "
-                             "--max-pause SECONDS, --retire, --watch SECONDS and --cancel");
+                             "--skip-replicas, --max-pause SECONDS, --check, --retire, --watch "
+                             "SECONDS and --cancel");
     return read_sides(q, sides[0], sides[1], problem);
 }

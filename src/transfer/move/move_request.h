@@ -9,7 +9,7 @@ struct move_request {
     const char *node_text; /* borrowed: host:port */
     char node_password[UPSTREAM_PASSWORD_BYTES];
     bool is_inward; /* from Redis to the node */
-    bool flushes, switches, retires, cancels; /* the options of these names */
+    bool flushes, switches, retires, cancels, checks, skips_replicas; /* the options */
     uint64_t max_pause_ms, watch_ms;
 };
 

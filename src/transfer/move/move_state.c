@@ -46,11 +46,22 @@ struct move_note move_read_note(const struct move *m)
 {
     struct move_note note = {.unfenced.lag = FENCE_DEFAULT_LAG_S};
     struct bytes text = remote_field(m->node, "note");
-    uint64_t *fields[] = {&note.unfenced.replicas, &note.unfenced.lag, &note.process, &note.changes,
+    uint64_t *fields[] = {&note.unfenced.replicas,
+                          &note.unfenced.lag,
+                          &note.process,
+                          &note.changes,
+                          &note.seal,
+                          &note.skips_replicas,
                           NULL};
     for (uint64_t **field = fields; *field != NULL; field++)
         bytes_parse_u64(bytes_take_until(&text, ';'), *field);
+    snprintf(note.replicas, sizeof note.replicas, "%.*s", (int)text.size, text.data);
     return note;
+}
+
+void move_find_sentinels(struct move *m)
+{
+    m->has_sentinels |= remote_try(m->redis, "PUBSUB CHANNELS __sentinel__:hello").number > 0;
 }
 
 uint64_t move_process_of(const struct buffer *info)
@@ -60,8 +71,10 @@ uint64_t move_process_of(const struct buffer *info)
 
 void move_write_note(struct move *m, uint64_t changes)
 {
-    remote_run(m->node, "TRANSFER NOTE %" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";",
-               m->unfenced.replicas, m->unfenced.lag, move_process_of(&m->redis_info), changes);
+    remote_run(m->node,
+               "TRANSFER NOTE %" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%d;%s",
+               m->unfenced.replicas, m->unfenced.lag, move_process_of(&m->redis_info), changes,
+               m->seal, m->request.skips_replicas, m->replicas_fenced);
 }
 
 /* After a failover, the old primary can keep our connection, and even its role. But it has lost a replica. */

@@ -8,11 +8,17 @@
 #include "move_request.h"
 #include "write_calls.h"
 
+/* For lists such as "10.0.0.2:6379,10.0.0.3:6379,". A note has at most 1,024 bytes. */
+#define MOVE_ADDRESSES_BYTES       16384u
+#define MOVE_NOTED_ADDRESSES_BYTES 900u
+
 /* What a move leaves in the cluster's record, for later runs. */
 struct move_note {
     struct fence unfenced; /* the settings of Redis before the move */
     uint64_t process; /* a hash of its run_id; 0 = there is no note */
-    uint64_t changes; /* see late_writes_watch() */
+    uint64_t changes, seal; /* at the switch; see late_writes.h */
+    uint64_t skips_replicas;
+    char replicas[MOVE_NOTED_ADDRESSES_BYTES]; /* that may have the fence */
 };
 
 struct move {
@@ -28,6 +34,8 @@ struct move {
     struct fence unfenced; /* the settings of Redis before the move */
     struct buffer redis_info; /* its INFO at the last check */
     struct write_calls known_writes; /* of a Redis that is the target, without the copier's */
+    uint64_t seal; /* for the note */
+    char replicas_named[MOVE_ADDRESSES_BYTES], replicas_fenced[MOVE_NOTED_ADDRESSES_BYTES];
     bool has_sentinels;
     bool shows_progress; /* in a line of the terminal that is not finished */
     uint64_t progress_ms; /* when it was last shown */
@@ -57,6 +65,9 @@ bool move_state_is(const struct move *m, const char *state);
 /* Of the record that was read last. Without a note, returns the default settings of Redis. */
 struct move_note move_read_note(const struct move *m);
 void move_write_note(struct move *m, uint64_t changes);
+
+/* Sets `has_sentinels` if there are some. */
+void move_find_sentinels(struct move *m);
 
 /* Returns a number that changes when Redis restarts. info: its INFO. */
 uint64_t move_process_of(const struct buffer *info);

@@ -15,6 +15,7 @@ struct write_calls write_calls_count(struct remote *redis)
     remote_query(redis, "INFO commandstats");
     remote_ask(redis, "ACL CAT write", 0, NULL);
     struct upstream_reply list = remote_read_any(redis);
+    calls.all = list.kind == '*' && redis->status == 0;
     for (int64_t i = 0; list.kind == '*' && i < list.number; i++) {
         char field[64];
         struct bytes command = remote_read(redis, '$').text;
@@ -22,6 +23,7 @@ struct write_calls write_calls_count(struct remote *redis)
             break;
         snprintf(field, sizeof field, "cmdstat_%.*s", (int)command.size, command.data);
         uint64_t count = info_text_count(buffer_bytes(&redis->info), field);
+        calls.all += count;
         if (bytes_equal(command, bytes_text("del")))
             calls.deletes = count;
         else if (!fills_target(command))

@@ -9,6 +9,7 @@
 struct write_calls {
     uint64_t deletes; /* DEL */
     uint64_t others;
+    uint64_t all; /* 1 more than all calls, with those three */
 };
 
 /* Replaces redis->info. Returns zeros if Redis hides its commands or their statistics. */
