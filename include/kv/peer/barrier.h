@@ -50,6 +50,12 @@ enum barrier_outcome barrier_step(struct barrier *b, struct moment now);
 /* True unless the member is away, and an operator has forgotten it. After --forget-after, it may still serve clients. */
 bool barrier_counts(const struct mesh *mesh, const struct member *m);
 
+/* Returns the number of nodes of which a barrier needs a majority, with this one. */
+uint32_t barrier_nodes(const struct mesh *mesh);
+
+/* True if this node and its linked peers are a majority. Otherwise the node may lack what most nodes have. */
+bool barrier_reaches_majority(const struct mesh *mesh);
+
 /* True if the member has not done its part of the current step. */
 bool barrier_awaits(const struct barrier *b, const struct member *m);
 

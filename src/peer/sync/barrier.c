@@ -32,6 +32,20 @@ bool barrier_counts(const struct mesh *mesh, const struct member *m)
     return member_counts(m) || mesh_hears(m) || (!m->is_dismissed && !mesh_has_leader_ports(mesh));
 }
 
+uint32_t barrier_nodes(const struct mesh *mesh)
+{
+    uint32_t peers = 0;
+    uint32_t listed = members_known_nodes(&mesh->members); /* also those that it has never met */
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        peers += barrier_counts(mesh, mesh->members.list[i]);
+    return 1 + (listed > peers ? listed : peers);
+}
+
+bool barrier_reaches_majority(const struct mesh *mesh)
+{
+    return 2 * (1 + mesh_linked_count(mesh)) > barrier_nodes(mesh);
+}
+
 bool barrier_awaits(const struct barrier *b, const struct member *m)
 {
     const struct replica *r = b->mesh->replica;
@@ -62,9 +76,7 @@ static bool barrier_has_enough(const struct barrier *b, struct moment now)
             return false;
         missing++;
     }
-    uint32_t listed = 1 + members_known_nodes(members); /* also those that it has never met */
-    return b->goal.need == BARRIER_NEEDS_NONE ||
-           2 * (nodes - missing) > (listed > nodes ? listed : nodes);
+    return b->goal.need == BARRIER_NEEDS_NONE || 2 * (nodes - missing) > barrier_nodes(b->mesh);
 }
 
 /* A member answers only if it has news to confirm. Returns the stamp that is this news. */
