@@ -2,6 +2,8 @@
  *
  * A change is a job, whose stages have a barrier before each. The first barrier makes sure that this node decides by the
  * newest record. A stage that deletes keys needs all members: an absent one may have switched, or may still be filled. */
+#include "majority.h"
+
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
@@ -486,6 +488,8 @@ static void cmd_transfer_help(struct command_call *call)
     static const char *const lines[] = {
         "AWAIT",
         "    Wait until all nodes have this shard's map, and this node has their writes.",
+        "CONFIRM",
+        "    Wait until a majority of the nodes, with the leader, has this node's writes.",
         "FENCE <run> <target>",
         "    Close the cluster, and wait until all its writes have reached this node.",
         "FILL <run> <source> [FLUSH]",
@@ -505,6 +509,7 @@ static void cmd_transfer_help(struct command_call *call)
 
 static const struct command subcommands_transfer[] = {
     {"AWAIT", cmd_transfer_await, .access = ACCESS_ADMIN, .arity = 2},
+    {"CONFIRM", cmd_transfer_confirm, .access = ACCESS_ADMIN, .arity = 2},
     {"FENCE", cmd_transfer_fence, .access = ACCESS_ADMIN, .arity = 4},
     {"FILL", cmd_transfer_fill, .access = ACCESS_ADMIN, .arity = -4},
     {"HELP", cmd_transfer_help, .access = ACCESS_ADMIN, .arity = 2},

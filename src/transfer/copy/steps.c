@@ -79,6 +79,13 @@ int steps_go_ahead(struct steps *s, FILE *messages)
 
 bool steps_confirm(struct remote *node)
 {
+    struct upstream_reply reply = remote_try(node, "TRANSFER CONFIRM");
+    struct bytes text = reply.text;
+    if (!bytes_equal(bytes_take_until(&text, '\''), bytes_text("ERR unknown subcommand "))) {
+        remote_check(node, reply);
+        return node->status == 0;
+    }
+    /* Before 0.5.0, only WAIT can tell. */
     remote_query(node, "INFO simple-kv");
     /* With the node itself, half of its peers are a majority. */
     uint64_t needed = (remote_number(node, "peers_expected") + 1) / 2;
