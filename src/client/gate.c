@@ -218,6 +218,8 @@ static inline bool state_allows(struct command_call *call, unsigned flags)
     /* A disk can fail while a script has paused. The log must get all of the script, and needs no disk for that. */
     bool writes = (flags & (COMMAND_WRITE | COMMAND_HEALTH)) != 0 &&
                   !(call->in_script && q->logged && q->written != 0);
+    /* RESTORE asks by itself, and can name other obstacles, too. */
+    writes = writes && (flags & COMMAND_TAKES_OVER) == 0;
     const struct session *script = call->clients->script_session;
     if (script != NULL && script != call->session && (flags & COMMAND_BUSY) == 0) {
         command_refuse_busy(call);

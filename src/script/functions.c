@@ -12,6 +12,7 @@ struct question {
     struct bytes list;
     enum functions_policy policy;
     const struct glob *pattern;
+    struct buffer *clashes;
     bool with_code;
     bool result;
 };
@@ -51,15 +52,15 @@ static bool functions_ask(struct question q)
 }
 
 /* Like functions_ask(), but the client gets no error. */
-static bool functions_ask_quietly(const struct command_call *call,
-                                  bool (*answer)(lua_State *lua, const struct question *q))
+static bool functions_ask_quietly(const struct command_call *call, struct question q)
 {
     struct buffer error;
     struct reply unheard = {.out = &error, .form = REPLY_RESP2};
     struct command_call quiet = *call;
     quiet.reply = &unheard;
     buffer_init(&error, call->replica->allocator);
-    bool result = functions_ask((struct question){.call = &quiet, .answer = answer});
+    q.call = &quiet;
+    bool result = functions_ask(q);
     buffer_close(&error);
     return result;
 }
@@ -150,6 +151,73 @@ bool functions_check(struct command_call *call, struct bytes list, enum function
         (struct question){call, functions_check_all, .list = list, .policy = policy});
 }
 
+/* --- the libraries of a backup --------------------------------------------------------------- */
+
+/* Notes the library, and its name for each of its functions. */
+static void functions_note_new(lua_State *lua, struct bytes name, struct bytes code)
+{
+    if (!library_compile(lua, code, LIBRARY_LOAD_US)) {
+        lua_pop(lua, 1);
+        lua_newtable(lua);
+    }
+    for (int i = (int)lua_objlen(lua, -1); i > 0; i--) {
+        lua_rawgeti(lua, -1, i);
+        lua_rawgeti(lua, -1, ENTRY_LOWER_NAME);
+        script_push(lua, name);
+        lua_rawset(lua, NEW_FUNCTIONS);
+        lua_pop(lua, 1);
+    }
+    lua_pushliteral(lua, LIBRARY_PREFIX);
+    script_push(lua, name);
+    lua_concat(lua, 2);
+    lua_insert(lua, -2);
+    lua_rawset(lua, NEW_LIBRARIES);
+}
+
+/* The stored library is on top of the stack. */
+static void functions_name_clash(lua_State *lua, struct bytes name, struct buffer *clashes)
+{
+    bool found = false;
+    for (int i = (int)lua_objlen(lua, -1); i > 0 && !found; i--) {
+        lua_rawgeti(lua, -1, i);
+        lua_rawgeti(lua, -1, ENTRY_NAME);
+        lua_rawgeti(lua, -2, ENTRY_LOWER_NAME);
+        lua_rawget(lua, NEW_FUNCTIONS);
+        found = !lua_isnil(lua, -1);
+        if (found)
+            buffer_printf(clashes,
+                          "the function %s is in the library %s of the backup, and in %.*s of the "
+                          "cluster; delete that with FUNCTION DELETE, or import only the keys\n",
+                          lua_tostring(lua, -2), lua_tostring(lua, -1), (int)name.size,
+                          (const char *)name.data);
+        lua_pop(lua, 3);
+    }
+}
+
+static bool functions_name_clashes(lua_State *lua, const struct question *q)
+{
+    lua_newtable(lua);
+    lua_newtable(lua);
+    for (struct bytes list = q->list; list.size > 0;) {
+        struct bytes name = library_list_take(&list);
+        functions_note_new(lua, name, library_list_take(&list));
+    }
+    for (struct record rec = {0}; libraries_next(q->call->replica->store, &rec); lua_pop(lua, 1)) {
+        catalog_push_library(lua, &rec);
+        if (!functions_is_new(lua, &rec))
+            functions_name_clash(lua, library_name(&rec), q->clashes);
+    }
+    return !buffer_failed(q->clashes);
+}
+
+bool functions_find_clashes(const struct command_call *call, struct bytes list,
+                            struct buffer *clashes)
+{
+    struct question q = {.answer = functions_name_clashes, .list = list, .clashes = clashes};
+    return list.size == 0 || libraries_count(call->replica->store) == 0 ||
+           functions_ask_quietly(call, q);
+}
+
 /* --- FUNCTION DUMP --------------------------------------------------------------------------- */
 
 static bool functions_log_clashes(lua_State *lua, const struct question *q)
@@ -163,7 +231,7 @@ static bool functions_log_clashes(lua_State *lua, const struct question *q)
 void functions_warn_of_clashes(const struct command_call *call)
 {
     if (libraries_count(call->replica->store) > 1)
-        functions_ask_quietly(call, functions_log_clashes);
+        functions_ask_quietly(call, (struct question){.answer = functions_log_clashes});
 }
 
 /* --- FUNCTION LIST --------------------------------------------------------------------------- */
@@ -313,5 +381,5 @@ bool functions_may_write(const struct command_call *call)
 {
     if (call->session->transaction != NULL) /* the library can change before EXEC */
         return true;
-    return !functions_ask_quietly(call, functions_only_reads);
+    return !functions_ask_quietly(call, (struct question){.answer = functions_only_reads});
 }

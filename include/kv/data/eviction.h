@@ -33,6 +33,8 @@ struct eviction {
     uint64_t unshared_bytes; /* … and since a peer last had all their writes */
     uint64_t arriving; /* record_hash() of the key of which a delta has last brought a record */
     uint64_t settles_until; /* a stamp: see eviction_join_life() */
+    uint32_t watchers; /* restores that must know whether their keys are evicted */
+    uint64_t newest_lost; /* while they do: the greatest stamp of a key that any node has evicted */
     bool is_suspended; /* the cluster is closed for a move, which must lose no key */
     struct buffer key; /* that was chosen last */
 };
@@ -76,6 +78,9 @@ bool eviction_can_make_room(const struct replica *r, uint64_t bytes);
 
 /* Notes that a record of this origin has added to the data. Only if eviction_is_on(). */
 void eviction_note_growth(struct replica *r, uint64_t origin, uint64_t bytes);
+
+/* Call it before the tombstone of an eviction is merged. */
+void eviction_note_loss(struct replica *r, const struct record *tombstone);
 
 /* True if the node has too much data, and a key that the policy may evict. */
 bool eviction_is_due(struct replica *r);

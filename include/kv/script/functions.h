@@ -20,6 +20,11 @@ enum functions_policy {
  * Libraries of the list may have the same function, as in the store from which FUNCTION DUMP took them. */
 bool functions_check(struct command_call *call, struct bytes list, enum functions_policy policy);
 
+/* Appends a line to `clashes` for each stored library that has a function of a new one, and stays. list: the name and then
+ * the code of each new library; a code need not load. Returns false if out of memory. The client gets no reply. */
+bool functions_find_clashes(const struct command_call *call, struct bytes list,
+                            struct buffer *clashes);
+
 /* Logs a warning for each library that has a function of an older one. */
 void functions_warn_of_clashes(const struct command_call *call);
 

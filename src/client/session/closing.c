@@ -111,6 +111,8 @@ bool closing_allows(struct command_call *call)
     const struct command *c = call->command;
     if ((c->flags & COMMAND_EXECABORT) != 0) /* EXEC asks by itself, and ends the transaction */
         return true;
+    if ((c->flags & COMMAND_TAKES_OVER) != 0) /* RESTORE asks by itself, too */
+        return true;
     enum closing_state state = closing_read(call->clients).state;
     if (strcmp(c->name, "COUNT") == 0)
         return true; /* kv-cli.sh sends it before a backup */

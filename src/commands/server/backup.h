@@ -5,9 +5,15 @@
  * RESTORE ignores tombstones.
  *
  * If the backup may have changes (dump.h), no key is final before the end mark. Then RESTORE keeps all entries in memory
- * until the end mark, and writes the keys in a second pass (flatten.h). */
+ * until the end mark, and writes the keys in a second pass (flatten.h).
+ *
+ * RESTORE waits for a majority (majority.h) before its first write, and after its last one. If the line CHECK comes before
+ * the backup, it takes the same way, but hands the records to a trial (restore_trial.h) instead of the store. */
 #ifndef KV_COMMANDS_SERVER_BACKUP_H
 #define KV_COMMANDS_SERVER_BACKUP_H
+
+#include "majority.h"
+#include "restore_trial.h"
 
 #include "kv/base/byte_queue.h"
 #include "kv/client/job.h"
@@ -29,9 +35,12 @@ struct clients;
 
 enum restore_state {
     RESTORE_READING,
+    RESTORE_AWAITING, /* a majority, before the first entry */
     RESTORE_UNCHANGED_KEYS, /* the second pass over the entries that were kept */
     RESTORE_CHANGED_KEYS,
-    RESTORE_COMPLETE,
+    RESTORE_COMPLETE, /* all records are taken */
+    RESTORE_CONFIRMING,
+    RESTORE_DONE,
     RESTORE_FAILED /* see `reason` */
 };
 
@@ -46,6 +55,15 @@ struct backup {
     struct flatten flatten;
     bool begun; /* something of the current key was written */
     struct shown shown;
+    struct buffer libraries; /* the name and the code of each: they are written last */
+    struct majority majority;
+    struct restore_trial trial;
+    bool is_trial;
+    bool is_too_large; /* a trial no longer keeps the entries, and only looks at their limits */
+    unsigned databases; /* that the entries of the first pass use */
+    uint64_t skipped_bytes; /* a trial still has to skip them: the rest of a long value */
+    uint64_t first_write; /* its stamp; 0 = none yet */
+    bool has_written_to[UINT8_MAX + 1]; /* by database */
     uint64_t written; /* keys */
     uint32_t turn_records; /* left in this turn */
     uint64_t turn_bytes; /* left in this turn */

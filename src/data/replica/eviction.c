@@ -293,6 +293,17 @@ static uint64_t tombstone_since(struct replica *r, const struct eviction_run *ru
     return stamp_following(had > run->heard ? had : run->heard);
 }
 
+void eviction_note_loss(struct replica *r, const struct record *tombstone)
+{
+    struct record key;
+    if (r->eviction.watchers == 0 ||
+        !store_get_in(r->store, tombstone->database, tombstone->key, 0, &key) ||
+        record_since(&key) >= record_since(tombstone))
+        return;
+    uint64_t stamp = stamp_greater(key.stamp, store_parts_newest(r->store, &key));
+    r->eviction.newest_lost = stamp_greater(r->eviction.newest_lost, stamp);
+}
+
 /* The flag needs a `since`, which must be less than the stamp of the write. */
 static bool make_tombstone(struct replica *r, const struct eviction_run *run,
                            const struct record *key, struct record *tombstone)
@@ -311,6 +322,7 @@ static bool make_tombstone(struct replica *r, const struct eviction_run *run,
                                  .evicted = run->marks};
     uint64_t latest = run->marks ? clock_stamp(&r->clock, run->now) : STAMP_MAX;
     tombstone->since = tombstone->since < latest ? tombstone->since : latest;
+    eviction_note_loss(r, tombstone);
     return true;
 }
 

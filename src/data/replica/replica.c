@@ -217,13 +217,14 @@ int replica_merge(struct replica *r, const struct record *rec, bool covered)
 
 bool replica_fits_memory(const struct replica *r, const struct record *rec)
 {
-    uint64_t limit = r->config.max_memory_bytes;
+    return r->config.max_memory_bytes == 0 || replica_would_fit(r, eviction_counted_bytes(r), rec);
+}
+
+bool replica_would_fit(const struct replica *r, uint64_t used_bytes, const struct record *rec)
+{
     struct record old;
-    if (limit == 0)
-        return true;
-    uint64_t used = eviction_counted_bytes(r);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
-    if (used + wanted <= limit)
+    if (used_bytes + wanted <= r->config.max_memory_bytes)
         return true;
     if (!store_find_in(r->store, rec->database, rec->key, &old))
         return false;
@@ -423,6 +424,8 @@ static bool is_covered(const struct replica *r, const struct record *rec)
 static int receive(struct replica *r, const struct record *rec, bool covered)
 {
     wrong_port_check(r, rec, covered);
+    if (rec->evicted)
+        eviction_note_loss(r, rec);
     int outcome = replica_merge(r, rec, covered);
     if (outcome < 0)
         return outcome;

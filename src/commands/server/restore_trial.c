@@ -1,0 +1,180 @@
+#include "restore_trial.h"
+
+#include "kv/data/libraries.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#define SHOWN_KEY_BYTES 120u /* of the text */
+
+/* The scratch replica begins anew with the first key after so many bytes. */
+#define SCRATCH_BYTES (1u << 20)
+
+/* A key can have any bytes. */
+const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTORE_KEY_TEXT_BYTES])
+{
+    size_t i = 0, used = 1;
+    text[0] = '"';
+    for (; i < key.size && used <= SHOWN_KEY_BYTES; i++) {
+        if (key.data[i] >= ' ' && key.data[i] <= '~')
+            text[used++] = (char)key.data[i];
+        else
+            used += (size_t)snprintf(text + used, sizeof "\\xff", "\\x%02x", (unsigned)key.data[i]);
+    }
+    (void)snprintf(text + used, RESTORE_KEY_TEXT_BYTES - used, "%s\" in database %u",
+                   i < key.size ? "..." : "", (unsigned)database);
+    return text;
+}
+
+void trial_init(struct restore_trial *t, struct replica *r)
+{
+    *t = (struct restore_trial){.replica = r};
+    buffer_init(&t->obstacles, r->allocator);
+}
+
+static void trial_drop_scratch(struct restore_trial *t)
+{
+    if (t->scratch != NULL)
+        replica_close(t->scratch);
+    allocator_free(t->replica->allocator, t->scratch);
+    t->scratch = NULL;
+    t->scratch_bytes = 0;
+}
+
+void trial_close(struct restore_trial *t)
+{
+    trial_drop_scratch(t);
+    buffer_close(&t->obstacles);
+}
+
+void trial_object(struct restore_trial *t, const char *text)
+{
+    buffer_printf(&t->obstacles, "obstacle:%s\n", text);
+}
+
+void trial_object_once(struct restore_trial *t, enum trial_limit kind, const char *text)
+{
+    if ((t->named & kind) == 0)
+        trial_object(t, text);
+    t->named |= kind;
+}
+
+/* --- what is overwritten --------------------------------------------------------------------- */
+
+void trial_note_key(struct restore_trial *t, struct moment now, const struct record *rec,
+                    uint64_t made_ms)
+{
+    struct store *s = t->replica->store;
+    struct record old;
+    if (!store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
+        return;
+    uint64_t stamp = stamp_greater(old.stamp, store_parts_newest(s, &old));
+    bool is_newer = made_ms != 0 && stamp_wall_ms(stamp) > made_ms;
+    if (t->overwritten == 0 || (is_newer && t->newer == 0))
+        restore_key_text(rec->key, rec->database, t->example);
+    t->overwritten++;
+    t->newer += is_newer;
+}
+
+/* --- memory ---------------------------------------------------------------------------------- */
+
+static int trial_make_scratch(struct restore_trial *t, struct moment now)
+{
+    struct node_config config = t->replica->config;
+    config.max_memory_bytes = 0;
+    config.backlog_bytes = BACKLOG_BYTES_MIN;
+    t->scratch = allocator_zalloc(t->replica->allocator, sizeof *t->scratch);
+    if (t->scratch == NULL || replica_init(t->scratch, &config, t->replica->allocator, now) != 0)
+        return -ENOMEM;
+    t->scratch_bytes = store_entries_bytes(t->scratch->store);
+    return 0;
+}
+
+/* Returns the memory that would count for --max-memory after the records so far. */
+static uint64_t trial_used_bytes(const struct restore_trial *t)
+{
+    uint64_t keys = store_live_count(t->replica->store);
+    uint64_t tables = store_chunks_estimate(keys + t->added_keys) - store_chunks_estimate(keys);
+    uint64_t all = eviction_counted_bytes(t->replica) + t->added_bytes + tables;
+    return all > t->freed_bytes ? all - t->freed_bytes : 0;
+}
+
+static void trial_check_memory(struct restore_trial *t, const struct record *rec)
+{
+    uint64_t used = trial_used_bytes(t);
+    uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
+    if (!replica_would_fit(t->replica, used, rec) && used + wanted > t->needed_bytes)
+        t->needed_bytes = used + wanted;
+}
+
+int trial_take(struct restore_trial *t, struct moment now, const struct record *rec, bool is_first,
+               struct replica **into)
+{
+    struct store *s = t->replica->store;
+    uint64_t limit = t->replica->config.max_memory_bytes;
+    struct record old;
+    *into = NULL;
+    if (rec->database >= t->databases)
+        t->databases = rec->database + 1u;
+    t->libraries += record_is_library(rec) && libraries_find(s, library_name(rec), &old) &&
+                    !bytes_equal(old.value, rec->value);
+    if (limit == 0)
+        return 0;
+    trial_check_memory(t, rec);
+    if (is_first && store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
+        t->freed_bytes += store_key_entry_bytes(s, &old);
+    else
+        t->added_keys += is_first;
+    if (is_first && t->scratch_bytes > SCRATCH_BYTES)
+        trial_drop_scratch(t);
+    if (t->scratch_bytes > limit + SCRATCH_BYTES) { /* one key does not fit; a guess will do */
+        t->added_bytes += rec->part.size + rec->value.size;
+        return 0;
+    }
+    if (t->scratch == NULL && trial_make_scratch(t, now) != 0)
+        return -ENOMEM;
+    *into = t->scratch;
+    return 0;
+}
+
+void trial_measure(struct restore_trial *t)
+{
+    uint64_t bytes = store_entries_bytes(t->scratch->store);
+    t->added_bytes += bytes - t->scratch_bytes; /* also if it is less */
+    t->scratch_bytes = bytes;
+}
+
+/* --- the reply ------------------------------------------------------------------------------- */
+
+void trial_finish(struct restore_trial *t)
+{
+    const struct node_config *config = &t->replica->config;
+    if (t->databases > config->databases)
+        buffer_printf(&t->obstacles,
+                      "obstacle:the backup has keys in database %u, which this node does not have "
+                      "(--databases)\n",
+                      t->databases - 1);
+    if (t->needed_bytes != 0)
+        buffer_printf(&t->obstacles,
+                      "obstacle:with these keys, the node needs about %" PRIu64
+                      " bytes, but its memory is full at %" PRIu64
+                      " (--max-memory); raise the limit on all nodes, or delete keys\n",
+                      t->needed_bytes, config->max_memory_bytes);
+}
+
+void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *reply)
+{
+    struct buffer text;
+    buffer_init(&text, t->replica->allocator);
+    buffer_printf(&text,
+                  "keys:%" PRIu64 "\noverwritten_keys:%" PRIu64 "\nnewer_keys:%" PRIu64
+                  "\nexample:%s\noverwritten_libraries:%" PRIu64 "\n",
+                  keys, t->overwritten, t->newer, t->example, t->libraries);
+    buffer_append(&text, buffer_bytes(&t->obstacles));
+    if (buffer_failed(&text) || buffer_failed(&t->obstacles))
+        reply_error(reply, "out of memory");
+    else
+        reply_text(reply, buffer_bytes(&text));
+    buffer_close(&text);
+}
