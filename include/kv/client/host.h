@@ -18,6 +18,7 @@ struct node_periodic {
     uint64_t interval_ms;
     uint64_t last_ms; /* start of the last complete one, also of earlier runs, Unix ms; 0 = none */
     uint64_t last_bytes; /* 0 = it is of an earlier run */
+    bool last_was_cut_off; /* the node did not reach a majority when it made the last one */
     uint64_t failed;
     char error[64]; /* of the last attempt; "" = success */
 };

@@ -6,6 +6,7 @@
 #include "kv/client/statistics.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
+#include "kv/peer/barrier.h"
 #include "kv/peer/mesh.h"
 #include "kv/script/scripts.h"
 
@@ -324,6 +325,8 @@ static void tell_peers(const struct facts *f)
     fact_info(f, "members_forgotten", forgotten_count(clients));
     fact_number(f, "peers_linked", mesh_linked_count(clients->mesh), "peers_linked",
                 "Peers that are linked in both directions");
+    fact_number(f, "reaches_majority", barrier_reaches_majority(clients->mesh), "reaches_majority",
+                "1 if the node and its linked peers are a majority");
     fact_number(f, "peers_expected", members_expected(&clients->mesh->members), "peers_expected",
                 "Peers that should be linked");
     fact_number(f, "look_ups_failing", clients->mesh->look_ups_failing, "look_ups_failing",
@@ -376,6 +379,8 @@ static void tell_backups(const struct facts *f)
               "Time between two periodic backups (--backup-interval)");
     fact_number(f, "last_backup", p->last_ms / 1000, "backup_last_timestamp_seconds",
                 "Unix time of the last periodic backup, 0 = none yet");
+    fact_number(f, "last_backup_cut_off", p->last_was_cut_off, "backup_last_cut_off",
+                "1 if the node did not reach a majority during its last periodic backup");
     fact_info(f, "last_backup_bytes", p->last_bytes);
     fact_text(f, "last_backup_error", "%s", p->error[0] == 0 ? "none" : p->error);
     fact_number(f, "backups_failed", p->failed, "backups_failed_total",

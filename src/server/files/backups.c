@@ -3,11 +3,14 @@
 #include "backups.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/barrier.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #define PREFIX_BYTES 96
@@ -93,6 +96,20 @@ static void backups_add_name(struct periodic *p, const char *name)
     buffer_append(&p->names, bytes_of(padded, sizeof padded));
 }
 
+static const char *backups_newest(const struct periodic *p)
+{
+    return (const char *)buffer_bytes(&p->names).data + buffer_size(&p->names) - DISK_NAME_BYTES;
+}
+
+/* Returns 0 if there is no such file. It blocks, so it is only for the start and for rare events. */
+static uint64_t backups_size_of(const struct periodic *p, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat status;
+    snprintf(path, sizeof path, "%s/%s", p->loop->options->backup_dir, name);
+    return stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
+}
+
 /* --- the start ----------------------------------------------------------------------------- */
 
 static int take_listing(struct periodic *p, const struct buffer *listing)
@@ -117,6 +134,8 @@ static int take_listing(struct periodic *p, const struct buffer *listing)
     if (backups_count_of(p) > 1)
         qsort(p->names.data + p->names.start, backups_count_of(p), DISK_NAME_BYTES,
               backups_compare_names);
+    if (backups_count_of(p) > 0)
+        p->newest_bytes = backups_size_of(p, backups_newest(p));
     return 0;
 }
 
@@ -191,6 +210,7 @@ static void backups_create(struct periodic *p, struct moment now)
     struct segment_header header = {
         .kind = SEGMENT_BACKUP, .created_ms = now.wall_ms, .origin = r->origin};
     p->begun = now;
+    p->is_cut_off = !barrier_reaches_majority(&p->loop->node->mesh);
     backups_put_name(p, now.wall_ms, name);
     put_part(name, part);
     dump_file_create(&p->dump, r, &header, name, part);
@@ -229,10 +249,37 @@ static void remove_oldest(struct periodic *p)
                NULL);
 }
 
+static bool backups_is_loss(uint64_t before_bytes, uint64_t after_bytes)
+{
+    return after_bytes < before_bytes / 10;
+}
+
+/* Takes the last backup out of the rotation if the new one is much smaller. Returns true if a request runs for that. */
+static bool backups_keep_last(struct periodic *p)
+{
+    char prefix[PREFIX_BYTES], kept[DISK_NAME_BYTES];
+    if (backups_count_of(p) == 0 || !backups_is_loss(p->newest_bytes, p->dump.bytes))
+        return false;
+    put_prefix(p, prefix);
+    snprintf(kept, sizeof kept, "kept-%.*s" SUFFIX, (int)strlen(prefix) - 1, prefix);
+    bool is_second_loss = backups_is_loss(backups_size_of(p, kept), p->newest_bytes);
+    log_write(&p->loop->log, LOG_LEVEL_WARN,
+              "the periodic backup has shrunk from %" PRIu64 " to %" PRIu64
+              " bytes. If data was lost, restore %s",
+              p->newest_bytes, p->dump.bytes, is_second_loss ? backups_newest(p) : kept);
+    if (is_second_loss)
+        return false;
+    disk_begin(&p->disk.disk, &p->removal, DISK_RENAME, backups_newest(p), kept);
+    buffer_truncate(&p->names, buffer_size(&p->names) - DISK_NAME_BYTES);
+    return true;
+}
+
 static void backups_published(struct periodic *p)
 {
     struct moment now = loop_now(p->loop);
+    bool renames = backups_keep_last(p);
     backups_add_name(p, p->dump.name);
+    p->newest_bytes = p->dump.bytes;
     if (buffer_failed(&p->names))
         log_write(&p->loop->log, LOG_LEVEL_WARN,
                   "out of memory: old periodic backups stay until the next start");
@@ -242,16 +289,25 @@ static void backups_published(struct periodic *p)
     log_write(&p->loop->log, LOG_LEVEL_INFO,
               "periodic backup %s: %" PRIu64 " records, %" PRIu64 " bytes, in %" PRIu64 " ms",
               p->dump.name, p->dump.dump.records, p->dump.bytes, now.mono_ms - p->begun.mono_ms);
-    remove_oldest(p);
+    p->loop->node->clients.periodic.last_was_cut_off = p->is_cut_off;
+    if (p->is_cut_off)
+        log_write(&p->loop->log, LOG_LEVEL_WARN,
+                  "this node does not reach a majority of the nodes, so %s may lack their writes; "
+                  "make a backup on one of them",
+                  p->dump.name);
+    if (!renames)
+        remove_oldest(p);
 }
 
 static void backups_removed(struct periodic *p, int status)
 {
     if (status != 0)
         log_write(&p->loop->log, LOG_LEVEL_WARN,
-                  "cannot remove the old backup %s: %s; the next start tries again",
-                  p->removal.name, strerror(-status));
-    buffer_consume(&p->names, DISK_NAME_BYTES);
+                  "cannot %s the old backup %s: %s; it stays until the next start",
+                  p->removal.operation == DISK_REMOVE ? "remove" : "rename", p->removal.name,
+                  strerror(-status));
+    if (p->removal.operation == DISK_REMOVE)
+        buffer_consume(&p->names, DISK_NAME_BYTES);
     remove_oldest(p);
 }
 

@@ -2,7 +2,10 @@
  * --backup-keep.
  *
  * Files are named simple-kv-NAME-YYYYMMDDTHHMMSSZ.backup, so that nodes can share a directory.
- * Until a file is complete and synced, its name has ".part" at the end. */
+ * Until a file is complete and synced, its name has ".part" at the end.
+ *
+ * If a backup has less than a tenth of the size of the one before, the data was probably lost. The earlier one then becomes
+ * kept-simple-kv-NAME.backup, which --backup-keep does not remove. */
 #ifndef KV_SERVER_FILES_BACKUPS_H
 #define KV_SERVER_FILES_BACKUPS_H
 
@@ -23,9 +26,11 @@ struct periodic {
     bool open;
     struct disk_request look; /* before each backup: is the directory still there? */
     struct dump_file dump;
-    struct disk_request removal; /* of the oldest backup */
+    struct disk_request removal; /* of the oldest backup, or the renaming of one that is kept */
     struct buffer names; /* of finished backups, DISK_NAME_BYTES each, oldest first */
+    uint64_t newest_bytes; /* of the last one of `names` */
     struct moment begun;
+    bool is_cut_off; /* when the running backup began */
     uint64_t due_wall_ms; /* when the next backup begins */
 };
 
