@@ -38,6 +38,7 @@ NAMES=()        # the nodes of KV_NODES, in its order
 declare -A ADDR # host:port of each
 declare -A HOST PORT
 NODE=           # the one -n names
+NODE_NAMED=     # set if there is a -n
 TTL=            # what --ttl says
 WORDS=()        # what is on the command line besides
 ONLY_DATA=      # set if there is a --
@@ -1372,7 +1373,7 @@ main() {
     make_work_directory
     [[ $command =~ ^(help|secret|down|logs)$ ]] || require_login_files
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
-        NODE=${NODE:-${NAMES[0]}}
+        NODE_NAMED=$NODE NODE=${NODE:-${NAMES[0]}}
         await_joined
     fi
     [[ " ${COLLECTIONS[*]} " != *" $command "* ]] || part collections.sh
