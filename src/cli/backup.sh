@@ -8,6 +8,7 @@ set -o pipefail
 export -n REDIS_PASSWORD # only simple-kv --fetch, --move and --reshard get it
 
 readonly MAJORITY_WAIT_S=300
+readonly NO_BACKUP='this is not a backup'
 
 # Sends stdin to the chosen node, and its replies to stdout, until the node ends the connection, as
 # it does after a backup. There is no time limit.
@@ -133,6 +134,63 @@ pull_failed() { # STATUS REASON
 
 # --- backup and export ----------------------------------------------------------------------------
 
+reaches_majority() { # the node whose fields are in INFO. Before 0.5.0, it does not say so itself
+    [[ ${INFO[reaches_majority]:-$((2 * INFO[peers_linked] >= INFO[peers_expected]))} == 1 ]]
+}
+
+is_current() { [[ ${INFO[state]} != joining ]] && reaches_majority; } # the node whose fields are in INFO
+
+# KV_NODES may also list other shards, whose nodes can have the same names.
+choose_current_node() { # unless -n has named one: sets NODE. Sets STALE if it may lack writes, and EMPTY if it has no keys
+    local node first=$NODE shard='' MEMBERS='' why='does not answer'
+    STALE='' EMPTY=''
+    if node_info "$NODE"; then
+        [[ ${INFO[keys]-} != 0 ]] || EMPTY=yes
+        is_current && return
+        STALE=yes shard=${INFO[shard]-} why='is cut off, or still joins'
+        ask_members "$NODE"
+    elif [[ $REASON == ERROR* ]]; then # it runs; the backup gets its own answer
+        return
+    fi
+    [[ -z $NODE_NAMED ]] || return 0
+    for node in "${NAMES[@]}"; do
+        if [[ $node == "$first" ]] || ! node_info "$node" || ! is_current; then continue; fi
+        [[ ${INFO[shard]-} == "$shard" && ${INFO[peers_linked]} != 0 ]] || continue
+        [[ -z $STALE || $MEMBERS == *" ${INFO[name]} "* || $MEMBERS == *" ${ADDR[$node]} "* ]] || continue
+        say "$first $why; reading from $node"
+        NODE=$node STALE='' EMPTY=''
+        [[ ${INFO[keys]} != 0 ]] || EMPTY=yes
+        return
+    done
+}
+
+has_keys() { # PATH of a backup or an export. Without the program, the size must tell
+    if ((${#PROGRAM[@]} == 0)); then
+        (($(stat -c %s "$1") > $(stat -c %s "$PART")))
+    else
+        # shellcheck disable=SC2094
+        [[ -n $({ program --export <"$1" || program --import <"$1" | program --export; } 2>/dev/null | head -c 1) ]]
+    fi
+}
+
+# A job that runs after a FLUSHALL must not destroy the only backup. It must not fail either: the user may mean it.
+keep_old_file() { # renames FILE if PART is clearly a worse copy
+    local why n=1
+    [[ -s $FILE ]] || return 0
+    if [[ -n $EMPTY ]] && has_keys "$FILE"; then
+        why="$NODE has no keys"
+    elif (($(stat -c %s "$PART") < $(stat -c %s "$FILE") / 10)); then
+        why='the new file has less than a tenth of the size of the old one'
+    elif [[ -n $STALE && ! -e $FILE.1.kept ]]; then # only once, because a node can be alone for long
+        why='the old file may have newer data'
+    else
+        return 0
+    fi
+    while [[ -e $FILE.$n.kept ]]; do ((++n)); done
+    ln "$FILE" "$FILE.$n.kept" 2>/dev/null || mv "$FILE" "$FILE.$n.kept" || return
+    say "kv-cli.sh: warning: $why, so the old $FILE is kept as $FILE.$n.kept"
+}
+
 discard() { rm -f "$PART"; }
 
 begin_file() { # PART is where it is written to, and goes if it stays unfinished
@@ -150,7 +208,7 @@ begin_file() { # PART is where it is written to, and goes if it stays unfinished
 
 finish_file() {
     [[ $FILE != - ]] || return 0
-    if ! sync "$PART" || ! mv -f "$PART" "$FILE"; then
+    if ! sync "$PART" || ! keep_old_file || ! mv -f "$PART" "$FILE"; then
         die 1 "cannot write $FILE"
     fi
     AT_END=:
@@ -160,7 +218,10 @@ finish_file() {
 # QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
 pull() { # FILTER…: a backup of the chosen node goes through this command to stdout or PART
     [[ $FILE != *.zst ]] || require_zstd
+    choose_current_node
     request COUNT # also where writes are refused
+    [[ -z $STALE ]] || say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their" \
+        "writes (./kv-cli.sh status shows which nodes are up)"
     begin_file
     printf 'BACKUP\nQUIT\n' | converse 2>"$WORK/pull.err" | guard | meter | "$@" 2>"$WORK/task.err" |
         save || pull_failed $? "$(tail -n 1 "$WORK/task.err")"
@@ -250,12 +311,67 @@ confirm() {
     [[ ${answer,,} == y || ${answer,,} == yes ]] || die 1 "nothing was written"
 }
 
+# The node goes through the backup on stdin without writing. Nodes before 0.5.0 reply that it is no backup.
+try_restore() { # sets REASON to the first line of the reply, TRIAL to its fields, and OBSTACLES
+    local line
+    declare -gA TRIAL=()
+    OBSTACLES=()
+    { printf 'RESTORE\nCHECK\n' && cat; } | converse 2>"$WORK/push.err" | head -c 65536 | tr -d '\0' >"$WORK/trial"
+    REASON=$(head -n 1 "$WORK/trial" | head -c 1000)
+    [[ $REASON =~ ^[0-9]+$ ]] && grep -q '^keys:' "$WORK/trial" || return # the number of lines comes first
+    while IFS= read -r line; do
+        case $line in
+            "obstacle:$NO_BACKUP"*) ;; # require_restore sends none
+            obstacle:*) OBSTACLES+=("${line#*:}") ;;
+            ?*:*) TRIAL[${line%%:*}]=${line#*:} ;;
+        esac
+    done <"$WORK/trial"
+}
+
+name_obstacles() {
+    local line
+    for line in "${OBSTACLES[@]}"; do say "kv-cli.sh: $NODE: $line"; done
+    OBSTACLES=()
+}
+
+may_have_majority() { ! node_info "$NODE" || reaches_majority; }
+
+check_old_majority() { # of a node before 0.5.0, whose peers may be about to link
+    eventually "$ELECTION_WAIT_S" may_have_majority && return
+    OBSTACLES=("no majority: only $((INFO[peers_linked] + 1)) of the $((INFO[peers_expected] + 1)) nodes are linked.")
+    OBSTACLES[0]+=' Start the others. If they are gone for good, run ./kv-cli.sh forget NAME…'
+}
+
 # Ends the script unless the node accepts RESTORE: otherwise it would run the bytes of the backup as
 # commands. A node that accepts it refuses these 65 bytes, because no backup begins with them.
-require_restore() {
-    request PING
-    REASON=$({ echo RESTORE && printf 'QUIT\n%.0s' {1..13}; } | converse 2>/dev/null | head -n 1)
-    [[ $REASON == 'ERROR this is not a backup'* ]] || complain "$NODE" "$EXIT_SERVER"
+require_restore() { # sets OBSTACLES to those of the cluster
+    request COUNT # also where writes are refused
+    AT_END=name_obstacles # if the file has a fault, too
+    try_restore < <(printf 'QUIT\n%.0s' {1..13}) && return
+    [[ $REASON == "ERROR $NO_BACKUP"* ]] || complain "$NODE" "$EXIT_SERVER"
+    check_old_majority
+}
+
+describe_overwrites() { # to a person; scripts take any message for a failure
+    local newer=''
+    [[ -t 2 || -n $ASKS ]] || return 0
+    [[ ${TRIAL[newer_keys]:-0} == 0 ]] || newer="; written after the backup was made: ${TRIAL[newer_keys]}"
+    [[ ${TRIAL[overwritten_keys]:-0} == 0 ]] ||
+        say "Keys that are overwritten: ${TRIAL[overwritten_keys]}$newer; for example ${TRIAL[example]}"
+    [[ ${TRIAL[overwritten_libraries]:-0} == 0 ]] ||
+        say "Libraries of functions that get other code: ${TRIAL[overwritten_libraries]}"
+}
+
+check_first() { # [ASKS]: ends the script unless SOURCE can be restored; says what it would overwrite
+    local ASKS=${1-}
+    if ((${#TRIAL[@]} > 0)) && ! try_restore < <(meter "$(stat -c %s "$SOURCE")" <"$SOURCE"); then
+        [[ -z $REASON ]] || complain "$NODE" "$EXIT_SERVER"
+        find_fault "$WORK/push.err"
+        REASON=${REASON:-the connection ended early; nothing was written}
+        complain "$NODE" "$EXIT_CONNECT"
+    fi
+    ((${#OBSTACLES[@]} == 0)) || { name_obstacles && die "$EXIT_SERVER" "nothing was written"; }
+    describe_overwrites
 }
 
 # A peer has the keys if it lacks no write, or only writes that came later. The 6 s allow for whole
@@ -276,6 +392,7 @@ count_copies() { # SECONDS since the last key: sets MEMBERS, COPIES and COMING f
 }
 
 # The keys are no entries of the leader's log. A new leader is sure to have them only if a majority has.
+# Since 0.5.0, RESTORE waits for that itself.
 await_majority() {
     local begun=$SECONDS waited=0 told='' have="$NODE does not say which nodes have the keys" REASON
     while ask "$NODE" PEERS && [[ ${ANSWER[0]-} != ERROR* ]]; do
@@ -290,7 +407,7 @@ await_majority() {
         sleep 0.1
         waited=$((SECONDS - begun))
     done
-    say "kv-cli.sh: warning: $have. Until most nodes have them, the leader port may not show them," \
+    die "$EXIT_SERVER" "$have. Until most nodes have them, the leader port may not show them," \
         "and they are lost if $NODE loses its data (./kv-cli.sh status shows which nodes are up)"
 }
 
@@ -300,7 +417,7 @@ push() { # SOURCE, to the chosen node
     { echo RESTORE && meter "$size" <"$SOURCE"; } | converse >"$WORK/reply" 2>"$WORK/push.err"
     REASON=$(head -c 1000 "$WORK/reply" | tr -d '\0' | head -n 1)
     if [[ $REASON == OK* ]]; then
-        await_majority
+        ((${#TRIAL[@]} > 0)) || await_majority
         printf '%s\n' "$REASON"
     elif [[ -n $REASON ]]; then
         complain "$NODE" "$EXIT_SERVER"
@@ -315,6 +432,7 @@ restore() {
     parse_file restore "$@"
     require_restore
     if find_program; then convert --unpack "$FILE"; else part verify.sh && verify_file; fi
+    if [[ -n $YES ]]; then check_first; else check_first asks; fi
     confirm
     push
 }
@@ -394,6 +512,7 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
     esac
     [[ -z ${REDIS_PASSWORD-} && $address != *://?*:@* ]] || mind_protection
     convert --import "$SOURCE"
+    check_first
     push >/dev/null
     read -r _ came _ <<<"$REASON" # such as: OK 12 keys
     [[ $came != 1 ]] || keys=key
@@ -408,6 +527,7 @@ import_keys() {
         import_redis
     else
         convert --import "$FILE"
+        check_first
         push
     fi
 }

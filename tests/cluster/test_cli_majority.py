@@ -1,30 +1,194 @@
-"""kv-cli.sh import and restore return when most nodes have the keys, or warn."""
+"""kv-cli.sh restore and import check first, and exit with 0 only if clients find the keys on a majority of the nodes."""
 
-from clitest import Cli
-from kvtest import BINARY, SLOWNESS, eventually
+import json
+import re
+import subprocess
+from contextlib import suppress
+
+import pytest
+
+from clitest import SERVER, USAGE, Cli, fails
+from kvtest import BINARY, SLOWNESS, Clock, eventually
+from leadertest import ask, followers, start_cluster, wait_leader
+from released import released_program
 
 LINE = b'{"key":"k","value":"v"}\n'
+END_BYTES = 8  # without them, a backup is not complete
 
 
-def test_import_waits_for_a_majority_and_warns_without_one(kv):
-    first, slow, gone = kv.cluster(3)
-    for node in first, slow, gone:
-        node.wait_ready()
-    cli = Cli([first], KV_BINARY=BINARY)
-    gone.kill()
-    first.wait_let_go(gone.name)
-    (kv.directory / "keys").write_bytes(LINE)
+def lines(*objects):
+    return "".join(json.dumps(one) + "\n" for one in objects).encode()
 
-    slow.pause()
-    with cli.start("import", kv.directory / "keys") as process:
-        eventually(lambda: first.cmd("COUNT") == "1", 15, "the key is written")
-        asked = first.number("total_connections_received")
-        eventually(lambda: first.number("total_connections_received") > asked + 1, 15, "the script keeps asking")
-        slow.resume()
-        assert process.communicate(timeout=30 * SLOWNESS) == (b"OK 1 keys\n", b"")
-    assert slow.cmd("GET", "k") == first.cmd("GET", "k")
 
-    slow.kill()
-    done = cli("import", stdin=LINE)
-    assert (done.returncode, done.stdout) == (0, b"OK 1 keys\n")
-    assert b"warning: only 1 of the 3 nodes confirmed the keys" in done.stderr
+def keys(count, size=100):
+    return lines(*({"key": f"k{i}", "value": "v" * size} for i in range(count)))
+
+
+def library(name, answer):
+    return {"library": f"#!lua name={name}\nredis.register_function('price', function() return {answer} end)"}
+
+
+def converted(text):
+    return subprocess.run([BINARY, "--import"], input=text, capture_output=True, check=True).stdout
+
+
+def cli_of(*nodes):
+    return Cli(nodes, KV_BINARY=BINARY)
+
+
+def restore_with(node, between):
+    """Returns the reply to a RESTORE, and calls `between` after the node has written the key."""
+    data = converted(LINE)
+    with node.connect(timeout_s=60 * SLOWNESS) as conn:
+        conn.send(b"RESTORE\n" + data[:-END_BYTES])
+        eventually(lambda: node.cmd("GET", "k") == "v", 15, "the key is written")
+        between()
+        conn.send(data[-END_BYTES:])
+        return conn.line().decode()
+
+
+def test_the_last_node_refuses_and_names_the_way_that_works(kv):
+    last, *gone = start_cluster(kv)
+    cli = cli_of(last)
+    gone[0].kill()
+    assert cli.out("import", stdin=LINE) == b"OK 1 keys\n"
+    assert gone[1].cmd("GET", "k") == "v" and last.cmd("TRANSFER", "CONFIRM") == "OK"
+    gone[1].kill()
+    done = fails(cli("import", stdin=keys(1)), SERVER, "only 1 of the 3 nodes", "nothing was written")
+    assert last.cmd("COUNT") == "1"
+    advice = re.search(r"kv-cli.sh (forget .*)", done.stderr.decode()).group(1)
+    assert cli(*advice.split()).returncode == 0
+    assert cli.out("import", stdin=keys(1)) == b"OK 1 keys\n"
+    wait_leader([last])
+    assert ask(last, "EXISTS", "k0") == 1
+
+
+def test_both_ports_show_the_keys_at_once(kv):
+    cluster = start_cluster(kv)
+    node, other = followers(cluster)
+    assert cli_of(node).out("import", stdin=keys(5000)) == b"OK 5000 keys\n"
+    assert ask(other, "DBSIZE") == 5000 and ask(other, "TRANSFER", "CONFIRM") == b"OK"
+
+
+def test_a_majority_that_is_lost_meanwhile_is_an_error(kv):
+    node, peer = kv.cluster(2)
+    assert restore_with(node.wait_ready(), peer.kill).startswith("ERROR no majority: only 1 of the 2 nodes")
+
+
+def test_a_flush_meanwhile_is_an_error(kv):
+    node, peer = (one.wait_ready() for one in kv.cluster(2))
+
+    def flush():
+        eventually(lambda: peer.cmd("GET", "k") == "v", 15, "the peer has the key")
+        assert peer.cmd("FLUSHALL") == "OK"
+    assert restore_with(node, flush).startswith("ERROR a FLUSHALL or FLUSHDB has deleted keys of the backup")
+
+
+def test_a_peer_that_evicts_the_keys_is_an_error(kv):
+    node = kv.node()
+    peer = kv.node(peers=node.address, max_memory="1MiB", max_memory_policy="allkeys-lru")
+    eventually(lambda: node.number("peers_linked") == peer.number("peers_linked") == 1, 15, "they are linked")
+    fails(cli_of(node)("import", stdin=keys(3000, 1000)), SERVER, "a node has evicted keys of the backup")
+
+
+def test_a_peer_with_a_full_disk_does_not_count(small_disk, kv):
+    node = kv.node()
+    peer = kv.node(peers=node.address, data_dir=small_disk / "data", segment_size="64KiB")
+    eventually(lambda: node.number("peers_linked") == 1, 15, "they are linked")
+    fails(cli_of(node)("import", stdin=keys(2000, 1000)), SERVER, "no majority", "keys were written")
+    fails(cli_of(peer)("import", stdin=LINE), SERVER, "the disk takes no writes", "nothing was written")
+
+
+def test_an_earlier_flush_with_a_later_stamp_does_not_win(kv, tmp_path):
+    node = kv.node()
+    ahead = kv.node(peers=node.address, clock=Clock(tmp_path / "clock", 3))
+    eventually(lambda: node.number("peers_linked") == 1, 15, "they are linked")
+    with node.connect() as conn:
+        assert conn.cmd("PING") == "+PONG"
+        node.pause()  # so it reads the restore first
+        conn.send(b"RESTORE\n" + converted(LINE))
+        assert ahead.cmd("FLUSHALL") == "OK"
+        node.resume()
+        assert conn.line() == b"OK 1 keys"
+    assert node.cmd("GET", "k") == ahead.cmd("GET", "k") == "v"
+
+
+def test_all_obstacles_are_named_together(kv):
+    source = kv.node(databases=32)
+    cli_of(source).out("import", stdin=keys(1500, 500) + lines(
+        {"key": "long", "value": "v" * 3000}, {"key": "far", "value": "v", "database": 31}, library("old", 1)))
+    backup = cli_of(source).out("backup", "-")
+    node, peer = (one.wait_ready() for one in kv.cluster(2, max_value="2KiB", max_memory="1MiB"))
+    cli = cli_of(node)
+    cli.out("import", stdin=lines(library("new", 2)))
+    with node.connect() as conn:
+        assert conn.cmd("TRANSFER", "FENCE", "run", "elsewhere") == "OK"
+    peer.kill()
+    fails(cli("restore", "--yes", "-", stdin=backup), SERVER, "no majority", "this cluster is closed", "--max-memory",
+          '(--max-value), in the key "long"', "database 31", "price is in the library old of the backup, and in new",
+          "nothing was written")
+    assert node.number("keys") == 0
+
+
+def test_a_huge_value_hides_no_other_obstacle(kv):
+    source, node = kv.node(databases=32, max_value="8MiB"), kv.node(max_value="1KiB")
+    text = lines({"key": "huge", "value": "v" * 3_000_000}, {"key": "far", "value": "v", "database": 31})
+    cli_of(source).out("import", stdin=text)
+    done = fails(cli_of(node)("restore", "--yes", "-", stdin=cli_of(source).out("backup", "-")), SERVER, '"huge"', "database 31")
+    assert b"damaged" not in done.stderr
+
+
+@pytest.mark.parametrize("value", [{"value": "v" * 100}, {"hash": {f"f{i}": "v" for i in range(50)}},
+                                   {"zset": {f"m{i}": i for i in range(300)}}, {"list": ["item"] * 400}])
+def test_the_memory_that_keys_need_is_known_before(kv, value):
+    text = lines(*({"key": f"k{i}", **value} for i in range(6000 if "value" in value else 300)))
+    node = kv.node(max_memory="100KiB")
+    done = fails(cli_of(node)("import", stdin=text), SERVER, "--max-memory", "nothing was written")
+    assert node.cmd("COUNT") == "0"
+    needed = int(re.search(rb"needs about (\d+)", done.stderr).group(1))
+    assert node.cmd("CONFIG", "SET", "maxmemory", needed * 98 // 100) == "OK"
+    with node.connect() as conn, suppress(ConnectionError):  # without the check
+        conn.send(b"RESTORE\n" + converted(text))
+        assert b"memory is full" in conn.line()
+    assert node.cmd("CONFIG", "SET", "maxmemory", needed * 102 // 100) == "OK"
+    for _ in "fits", "frees what it overwrites":
+        assert cli_of(node).out("import", stdin=text).startswith(b"OK")
+
+
+def test_a_function_stays_in_one_library(kv):
+    node = kv.node()
+    cli = cli_of(node)
+    cli.out("import", stdin=lines(library("new", 2)))
+    with node.connect() as conn:
+        conn.send(b"RESTORE\n" + converted(lines(library("old", 1))))
+        assert conn.line().startswith(b"ERROR the function price is in the library old of the backup, and in new")
+    assert node.cmd("FCALL", "price", 0) == "2"
+    cli.out("import", stdin=lines({"library": "#!lua name=new\nredis.register_function('x', function() end)"}, library("old", 1)))
+    assert node.cmd("FCALL", "price", 0) == "1"
+
+
+def test_restore_says_what_it_would_overwrite(kv):
+    node = kv.node()
+    cli = cli_of(node)
+    cli.out("import", stdin=keys(3))
+    backup = cli.out("backup", "-")
+    assert (node.cmd("DEL", "k0"), node.cmd("SET", "k2", "newer")) == ("1", "OK")
+    fails(cli("restore", "-", stdin=backup), USAGE,
+          'overwritten: 2; written after the backup was made: 1; for example "k2" in database 0')
+
+
+@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+def test_older_nodes_need_a_majority_too(kv, version):
+    old = kv.node(binary=released_program(version))
+    new = kv.node(peers=old.address)
+    eventually(lambda: old.number("peers_linked") == new.number("peers_linked") == 1, 15, "they are linked")
+    assert cli_of(new).out("import", stdin=LINE) == b"OK 1 keys\n"
+    cli, restore = cli_of(old), ("restore", "--yes", "-")
+    backup = cli.out("backup", "-")
+    assert old.cmd("SET", "k", "changed") == "OK"
+    assert cli.out(*restore, stdin=backup) == b"OK 1 keys\n" and new.cmd("GET", "k") == "v"
+    new.kill()
+    old.wait_let_go(new.name)
+    assert old.cmd("DEL", "k") == "1"
+    fails(cli(*restore, stdin=backup), SERVER, "no majority", "nothing was written")
+    assert old.cmd("COUNT") == "0"

@@ -1,0 +1,75 @@
+"""A backup comes from a current node, and does not destroy a better one."""
+
+from backupfile import File
+from clitest import Cli
+from kvtest import BINARY, eventually
+
+
+def fill(node, count):
+    node.write_many((f"key{i}", "value") for i in range(count))
+
+
+def keys_in(path):
+    return len(File(path.read_bytes()).live())
+
+
+def test_a_node_that_is_cut_off_is_passed_over_or_named(kv, tmp_path):
+    stale, *others = kv.cluster(3)
+    stranger = kv.node("stranger")
+    fill(stale.wait_ready(), 1)
+    path, every = tmp_path / "all.backup", Cli([stale, stranger, *others], KV_BINARY=BINARY)
+    for node in others:
+        eventually(lambda: node.cmd("COUNT") == "1", 15, "it has the key")
+        node.kill()
+    stale.wait_let_go(*(node.name for node in others))
+    path.write_bytes(b"newer")
+    for _ in range(2):
+        done = every("backup", path)
+        assert done.returncode == 0 and b"warning: node1 does not reach a majority" in done.stderr, done
+    assert [one.read_bytes() for one in tmp_path.glob("all.backup.*")] == [b"newer"]
+
+    # The same members, which only the script can reach.
+    second = kv.node("node2", cluster="apart")
+    third = kv.node("node3", cluster="apart", peers=second.address)
+    eventually(lambda: second.number("peers_linked") == 1, 15, "they are linked")
+    fill(second, 2)
+    every = Cli([stale, stranger, second, third], KV_BINARY=BINARY)
+    assert b"reading from node2" in every("backup", path).stderr and keys_in(path) == 2
+    assert len(every("export").stdout.splitlines()) == 2
+    assert b"warning: node1" in every("-n", "node1", "backup", path).stderr and keys_in(path) == 1
+    stale.kill()
+    assert b"node1 does not answer; reading from node2" in every("backup", path).stderr and keys_in(path) == 2
+
+
+def test_a_job_after_a_flush_keeps_the_good_file(kv, tmp_path):
+    node = kv.node()
+    cli = Cli([node], KV_BINARY=BINARY)
+    for command, before, after in ("backup", 1, 0), ("backup", 1000, 3), ("export", 1, 0):
+        path = tmp_path / f"{command}{before}"
+        fill(node, before)
+        assert cli(command, path).returncode == 0
+        good = path.read_bytes()
+        assert node.cmd("FLUSHALL") == "OK"
+        fill(node, after)
+        first, second = cli(command, path), cli(command, path)
+        assert (first.returncode, second.returncode) == (0, 0)
+        assert f"is kept as {path}.1.kept" in first.stderr.decode() and b"warning" not in second.stderr
+        assert [one.read_bytes() for one in tmp_path.glob(f"{path.name}.*")] == [good] != [path.read_bytes()]
+
+
+def test_periodic_backups_keep_the_last_good_one_and_say_when_the_node_is_cut_off(kv, tmp_path):
+    directory = tmp_path / "backups"
+    peer = kv.node()
+    node = kv.node("saver", peers=peer.address, backup_dir=directory, backup_interval="1s", backup_keep=1)
+    fill(node, 1000)
+    node.wait_log(r"periodic backup \S+: 1000 records", 20)
+    assert node.number("last_backup_cut_off") == 0
+    peer.kill()
+    node.wait_log("does not reach a majority of the nodes, so .* may lack their writes", 20)
+    assert node.number("last_backup_cut_off") == 1
+    assert node.cmd("FLUSHALL") == "OK"
+    fill(node, 1)
+    node.wait_log("has shrunk .* restore kept-simple-kv-saver.backup", 20)
+    made = node.number("last_backup")
+    eventually(lambda: node.number("last_backup") > made and len(list(directory.glob("*.backup"))) == 2, 20, "they rotate")
+    assert keys_in(directory / "kept-simple-kv-saver.backup") == 1000
