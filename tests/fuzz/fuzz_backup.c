@@ -43,7 +43,8 @@ static bool restore(struct fuzz_input in)
     CHECK(s->closing);
     const char *answer = pair_replies(&p, 0);
     bool complete = strncmp(answer, "OK ", 3) == 0;
-    CHECK(complete || strncmp(answer, "ERROR ", 6) == 0);
+    if (!complete && strncmp(answer, "ERROR ", 6) != 0) /* the input has asked for a trial */
+        CHECK(strstr(answer, "keys:") != NULL && p.nodes[0].node->replica.last_write == 0);
     CHECK(store_live_count(p.nodes[0].node->replica.store) <= strtoull(answer + 3, NULL, 10) ||
           !complete);
     pair_close(&p);

@@ -349,9 +349,7 @@ TEST(restore_is_refused_while_the_clock_disagrees)
     (void)state;
     struct session *s = start(&p);
     p.nodes[0].node->mesh.clock_disagrees = true;
-    session_read(s, p.now, bytes_text("RESTORE\n"));
-    assert_null(s->job);
-    assert_memory_equal(pair_replies(&p, 0), "ERROR this node's clock", 23);
+    assert_memory_equal(push_backup(&p, data, 1000, false), "ERROR this node's clock", 23);
     assert_true(s->closing);
     s->closing = false; /* as if it had connected again */
     p.nodes[0].node->mesh.clock_disagrees = false;
@@ -379,6 +377,11 @@ TEST(restore_waits_for_its_peers)
     session_read(s, p.now, data);
     assert_true(session_is_waiting(s));
     assert_false(session_finished(s));
+    assert_int_equal(store_live_count(p.nodes[0].node->replica.store), 0);
+    for (int i = 0; i < 200 && s->job != NULL; i++) {
+        pair_run(&p, 10);
+        session_resume(s, p.now);
+    }
     pair_run(&p, 2000);
     assert_string_equal(pair_replies(&p, 0), "OK 5 keys");
     assert_true(pair_is_equal(&p));
@@ -546,6 +549,30 @@ TEST(backup_and_restore_survive_a_failure_at_every_allocation)
             assert_true(n > 2);
             break;
         }
+    }
+    release(data);
+}
+
+TEST(restore_trial_writes_nothing_and_survives_a_failure_at_every_allocation)
+{
+    struct bytes data = small_backup();
+    bool failed = true;
+    for (uint64_t n = 1; failed; n++) {
+        struct pair p;
+        struct session *s = start(&p);
+        p.nodes[0].node->replica.config.max_memory_bytes = 1u << 20;
+        pair_command(&p, 0, "SET key0 mine");
+        uint64_t last_write = p.nodes[0].node->replica.last_write;
+        failing_allocator_arm(&p.allocator, n);
+        session_read(s, p.now, bytes_text("RESTORE\nCHE"));
+        session_read(s, p.now, bytes_text("CK\n"));
+        session_read(s, p.now, data);
+        failed = failing_allocator_disarm(&p.allocator);
+        const char *reply = s->failed ? "out of memory" : pair_replies(&p, 0);
+        if (!failed || strstr(reply, "out of memory") == NULL)
+            assert_non_null(strstr(reply, "\nkeys:5\noverwritten_keys:1\n"));
+        assert_int_equal(p.nodes[0].node->replica.last_write, last_write);
+        pair_close(&p);
     }
     release(data);
 }

@@ -395,11 +395,11 @@ static void keep_entry(struct backup *b, const struct segment_entry *entry, stru
 static void refuse_value(struct backup *b, const struct record *rec, uint64_t offset)
 {
     char text[BACKUP_REASON_BYTES], key[RESTORE_KEY_TEXT_BYTES];
-    (void)snprintf(
-        text, sizeof text,
-        "a value at offset %" PRIu64 " is longer than %" PRIu64 " bytes (--max-value)%s the key %s",
-        offset, b->clients->replica->config.max_value_bytes, b->is_trial ? ", in" : "; stopped at",
-        restore_key_text(rec->key, rec->database, key));
+    (void)snprintf(text, sizeof text,
+                   "a value at offset %" PRIu64 " is longer than %" PRIu64
+                   " bytes (--max-value); stopped at the key %s",
+                   offset, b->clients->replica->config.max_value_bytes,
+                   restore_key_text(rec->key, rec->database, key));
     if (b->is_trial)
         trial_object_once(&b->trial, TRIAL_VALUE, text);
     else
