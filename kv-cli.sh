@@ -1373,6 +1373,7 @@ main() {
     make_work_directory
     [[ $command =~ ^(help|secret|down|logs)$ ]] || require_login_files
     if [[ " ${DATA[*]} ${COLLECTIONS[*]} " == *" $command "* ]]; then
+        # shellcheck disable=SC2034 # backup.sh reads it
         NODE_NAMED=$NODE NODE=${NODE:-${NAMES[0]}}
         await_joined
     fi

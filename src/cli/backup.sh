@@ -9,6 +9,7 @@ export -n REDIS_PASSWORD # only simple-kv --fetch, --move and --reshard get it
 
 readonly MAJORITY_WAIT_S=300
 readonly NO_BACKUP='this is not a backup'
+STALE='' EMPTY='' # see choose_current_node
 
 # Sends stdin to the chosen node, and its replies to stdout, until the node ends the connection, as
 # it does after a backup. There is no time limit.
@@ -143,7 +144,6 @@ is_current() { [[ ${INFO[state]} != joining ]] && reaches_majority; } # the node
 # KV_NODES may also list other shards, whose nodes can have the same names.
 choose_current_node() { # unless -n has named one: sets NODE. Sets STALE if it may lack writes, and EMPTY if it has no keys
     local node first=$NODE shard='' MEMBERS='' why='does not answer'
-    STALE='' EMPTY=''
     if node_info "$NODE"; then
         [[ ${INFO[keys]-} != 0 ]] || EMPTY=yes
         is_current && return
@@ -169,7 +169,8 @@ has_keys() { # PATH of a backup or an export. Without the program, the size must
         (($(stat -c %s "$1") > $(stat -c %s "$PART")))
     else
         # shellcheck disable=SC2094
-        [[ -n $({ program --export <"$1" || program --import <"$1" | program --export; } 2>/dev/null | head -c 1) ]]
+        [[ $({ program --export <"$1" || program --import <"$1" | program --export; } 2>/dev/null |
+            grep -c -m 1 '^{"key') == 1 ]]
     fi
 }
 
@@ -363,8 +364,9 @@ describe_overwrites() { # to a person; scripts take any message for a failure
 }
 
 check_first() { # [ASKS]: ends the script unless SOURCE can be restored; says what it would overwrite
-    local ASKS=${1-}
-    if ((${#TRIAL[@]} > 0)) && ! try_restore < <(meter "$(stat -c %s "$SOURCE")" <"$SOURCE"); then
+    local ASKS=${1-} size
+    size=$(stat -c %s "$SOURCE")
+    if ((${#TRIAL[@]} > 0)) && ! try_restore < <(meter "$size" <"$SOURCE"); then
         [[ -z $REASON ]] || complain "$NODE" "$EXIT_SERVER"
         find_fault "$WORK/push.err"
         REASON=${REASON:-the connection ended early; nothing was written}

@@ -71,5 +71,6 @@ def test_periodic_backups_keep_the_last_good_one_and_say_when_the_node_is_cut_of
     fill(node, 1)
     node.wait_log("has shrunk .* restore kept-simple-kv-saver.backup", 20)
     made = node.number("last_backup")
-    eventually(lambda: node.number("last_backup") > made and len(list(directory.glob("*.backup"))) == 2, 20, "they rotate")
+    eventually(lambda: node.number("last_backup") > made and len(list(directory.glob("*.backup"))) == 2,
+               20, "they rotate")
     assert keys_in(directory / "kept-simple-kv-saver.backup") == 1000

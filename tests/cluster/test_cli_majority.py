@@ -1,4 +1,4 @@
-"""kv-cli.sh restore and import check first, and exit with 0 only if clients find the keys on a majority of the nodes."""
+"""kv-cli.sh restore and import check first, and exit with 0 only if a majority of the nodes has the keys."""
 
 import json
 import re
@@ -125,8 +125,8 @@ def test_all_obstacles_are_named_together(kv):
         assert conn.cmd("TRANSFER", "FENCE", "run", "elsewhere") == "OK"
     peer.kill()
     fails(cli("restore", "--yes", "-", stdin=backup), SERVER, "no majority", "this cluster is closed", "--max-memory",
-          '(--max-value), in the key "long"', "database 31", "price is in the library old of the backup, and in new",
-          "nothing was written")
+          '(--max-value); stopped at the key "long"', "database 31",
+          "price is in the library old of the backup, and in new", "nothing was written")
     assert node.number("keys") == 0
 
 
@@ -134,7 +134,8 @@ def test_a_huge_value_hides_no_other_obstacle(kv):
     source, node = kv.node(databases=32, max_value="8MiB"), kv.node(max_value="1KiB")
     text = lines({"key": "huge", "value": "v" * 3_000_000}, {"key": "far", "value": "v", "database": 31})
     cli_of(source).out("import", stdin=text)
-    done = fails(cli_of(node)("restore", "--yes", "-", stdin=cli_of(source).out("backup", "-")), SERVER, '"huge"', "database 31")
+    backup = cli_of(source).out("backup", "-")
+    done = fails(cli_of(node)("restore", "--yes", "-", stdin=backup), SERVER, '"huge"', "database 31")
     assert b"damaged" not in done.stderr
 
 
@@ -163,7 +164,8 @@ def test_a_function_stays_in_one_library(kv):
         conn.send(b"RESTORE\n" + converted(lines(library("old", 1))))
         assert conn.line().startswith(b"ERROR the function price is in the library old of the backup, and in new")
     assert node.cmd("FCALL", "price", 0) == "2"
-    cli.out("import", stdin=lines({"library": "#!lua name=new\nredis.register_function('x', function() end)"}, library("old", 1)))
+    emptied = {"library": "#!lua name=new\nredis.register_function('x', function() end)"}
+    cli.out("import", stdin=lines(emptied, library("old", 1)))
     assert node.cmd("FCALL", "price", 0) == "1"
 
 
