@@ -105,7 +105,8 @@ def test_an_earlier_flush_with_a_later_stamp_does_not_win(kv, tmp_path):
     eventually(lambda: node.number("peers_linked") == 1, 15, "they are linked")
     with node.connect() as conn:
         assert conn.cmd("PING") == "+PONG"
-        node.pause()  # so it reads the restore first
+        node.pause()
+        ahead.write_many(((f"k{i}", "v" * 10000) for i in range(1000)), window=10)  # so the restore arrives first
         conn.send(b"RESTORE\n" + converted(LINE))
         assert ahead.cmd("FLUSHALL") == "OK"
         node.resume()

@@ -332,8 +332,7 @@ static void write_libraries(struct backup *b, struct moment now)
     buffer_close(&clashes);
     while (list.size > 0 && b->state != RESTORE_FAILED) {
         struct bytes name = library_list_take(&list);
-        size_t size = strlen(LIBRARY_PREFIX);
-        memcpy(part, LIBRARY_PREFIX, size);
+        size_t size = (size_t)snprintf(part, sizeof part, LIBRARY_PREFIX);
         memcpy(part + size, name.data, name.size);
         write_shown(b, now,
                     (struct record){.key = bytes_text(""),
