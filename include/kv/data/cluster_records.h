@@ -6,7 +6,7 @@
  * An empty value stands for a deleted one. Its name stays for good, so use few names.
  *
  * Most describe this cluster, not its data. So exports have only those of libraries.h, and backups also have
- * CLUSTER_RECORD_BACKUP_MAP. */
+ * CLUSTER_RECORD_BACKUP_MAP and CLUSTER_RECORD_BACKUP_SLOTS. */
 #ifndef KV_DATA_CLUSTER_RECORDS_H
 #define KV_DATA_CLUSTER_RECORDS_H
 
@@ -21,6 +21,9 @@
 #define CLUSTER_RECORD_MAP        "shards"
 #define CLUSTER_RECORD_BACKUP_MAP "backup-map"
 
+/* Only in backups, and never in a store: see client/backup_slots.h. */
+#define CLUSTER_RECORD_BACKUP_SLOTS "backup-slots"
+
 struct replica;
 struct store;
 
@@ -28,6 +31,12 @@ static inline bool record_is_backup_map(const struct record *rec)
 {
     return rec->kind == RECORD_CLUSTER &&
            bytes_equal(rec->part, bytes_text(CLUSTER_RECORD_BACKUP_MAP));
+}
+
+static inline bool record_is_backup_slots(const struct record *rec)
+{
+    return rec->kind == RECORD_CLUSTER &&
+           bytes_equal(rec->part, bytes_text(CLUSTER_RECORD_BACKUP_SLOTS));
 }
 
 /* Finds a record, also one with an empty value. *rec points into the store until the next change of a cluster record.
