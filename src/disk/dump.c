@@ -5,6 +5,8 @@
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
 
+#include <errno.h>
+
 void dump_begin(struct dump *d, struct replica *replica, const struct segment_header *header)
 {
     CHECK(header->kind != SEGMENT_JOURNAL); /* a snapshot or a backup */
@@ -107,13 +109,39 @@ static void put_changes_mark(const struct dump *d, uint64_t position, struct buf
     mark_encode(&mark, &none, &none, out);
 }
 
+static bool is_hidden(const struct dump *d, const struct record *rec)
+{
+    return d->view.clients != NULL && d->view.hides(&d->view, rec);
+}
+
+static bool view_has_changed(struct dump *d, bool is_last)
+{
+    bool has_changed = d->begun && d->view.clients != NULL && !d->view.holds(&d->view, is_last);
+    if (has_changed)
+        d->walk.error = -ECANCELED;
+    return has_changed;
+}
+
+static void put_shown_changes(struct dump *d, struct buffer *out)
+{
+    struct record rec;
+    for (struct bytes rest = buffer_bytes(&d->walk.changes); rest.size > 0;) {
+        int64_t size = record_read(&rec, rest);
+        CHECK(size > 0);
+        if (!is_hidden(d, &rec)) {
+            buffer_append(out, bytes_of(rest.data, (size_t)size));
+            d->records++;
+        }
+        rest = bytes_after(rest, (size_t)size);
+    }
+}
+
 /* The changes come before the next records of the walk, because the order counts for drops. */
 static void put_changes(struct dump *d, struct buffer *out)
 {
     size_t before = buffer_size(out);
     put_changes_mark(d, d->bytes, out);
-    buffer_append(out, buffer_bytes(&d->walk.changes));
-    d->records += d->walk.change_count;
+    put_shown_changes(d, out);
     put_changes_mark(d, d->bytes + buffer_size(out) - before, out);
     d->bytes += buffer_size(out) - before;
     d->walk.change_count = 0;
@@ -132,7 +160,7 @@ static void put_cluster_records(struct dump *d, struct buffer *out)
         put_record(d, &rec, out);
 }
 
-/* It comes before the keys, so that a restore can refuse the backup without having written any. */
+/* For --check, which prints the map. */
 static void put_backup_map(struct dump *d, struct buffer *out)
 {
     struct record rec;
@@ -144,6 +172,19 @@ static void put_backup_map(struct dump *d, struct buffer *out)
     put_record(d, &rec, out);
 }
 
+static void put_backup_slots(struct dump *d, struct buffer *out)
+{
+    struct record rec;
+    struct buffer text;
+    buffer_init(&text, d->replica->allocator);
+    if (d->view.clients != NULL && d->view.name_slots(&d->view, &rec, &text)) {
+        rec.stamp = rec.origin = 1; /* no store gets it */
+        put_record(d, &rec, out);
+    }
+    out->failed = out->failed || buffer_failed(&text);
+    buffer_close(&text);
+}
+
 static void put_slice(struct dump *d, size_t bytes, struct buffer *out)
 {
     size_t before = buffer_size(out);
@@ -152,17 +193,19 @@ static void put_slice(struct dump *d, size_t bytes, struct buffer *out)
     struct record rec, expiry;
     if (!d->begun) {
         put_beginning(d, out);
+        put_backup_slots(d, out);
         put_backup_map(d, out);
     }
     while (!buffer_failed(out) && buffer_size(out) - before < bytes &&
            entries < DUMP_SLICE_ENTRIES) {
         if (d->walk.partition == STORE_PARTITIONS) {
             put_cluster_records(d, out);
-            put_end(d, d->bytes + buffer_size(out) - before, out);
+            if (!view_has_changed(d, true))
+                put_end(d, d->bytes + buffer_size(out) - before, out);
             dump_end(d);
             break;
         }
-        if (!next_record(d, &rec, &entries))
+        if (!next_record(d, &rec, &entries) || is_hidden(d, &rec))
             continue;
         if (dump_expiry_before(&d->cursor, &rec, value, &expiry))
             put_record(d, &expiry, out);
@@ -176,7 +219,7 @@ bool dump_read(struct dump *d, size_t bytes, struct buffer *out)
     CHECK(!d->replica->log.is_open); /* the caller must take the store */
     size_t changed = buffer_size(&d->walk.changes);
     CHECK(!d->ended);
-    if (d->walk.error != 0) {
+    if (d->walk.error != 0 || view_has_changed(d, false)) {
         dump_end(d);
         return false;
     }

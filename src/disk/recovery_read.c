@@ -3,6 +3,7 @@
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/data/cluster_records.h"
 #include "kv/data/replica_log.h"
 #include "kv/data/shift.h"
 
@@ -138,6 +139,8 @@ static int merge_record(void *storage, const struct record *rec)
     if (rec->origin == REPLICA_NOTE_ORIGIN)
         return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
+    if (record_is_backup_slots(rec))
+        return 0;
     if (r->pass == RECOVERY_SALVAGE && rec->origin != r->salvaged_origin) {
         r->salvaged_origin = rec->origin;
         if (recovery_note_witness(r, rec->origin) != 0)

@@ -20,6 +20,18 @@
 
 struct replica;
 
+/* What the backup of a shard needs to know of its slots: see client/shard_view.h. */
+struct dump_view {
+    const void *clients; /* borrowed; NULL = the dump has all records, and names no slots */
+    uint64_t all_slots, own_slots; /* digests, for the functions */
+    /* Comes first. Sets the record that names the slots, with its value in `text`. False if there is none. */
+    bool (*name_slots)(struct dump_view *v, struct record *rec, struct buffer *text);
+    /* True if the dump must omit this record of a key. */
+    bool (*hides)(const struct dump_view *v, const struct record *rec);
+    /* False if the slots have changed. is_last: the end mark follows. */
+    bool (*holds)(struct dump_view *v, bool is_last);
+};
+
 struct dump {
     struct replica *replica; /* borrowed */
     struct segment_header header;
@@ -28,6 +40,7 @@ struct dump {
     struct store_cursor cursor;
     uint64_t bytes; /* produced so far */
     uint64_t records;
+    struct dump_view view;
     struct walk walk; /* in the replica's `walks` from the first dump_read() to the last */
 };
 
@@ -36,7 +49,7 @@ void dump_begin(struct dump *d, struct replica *replica, const struct segment_he
 void dump_end(struct dump *d);
 
 /* Appends all changes to `out`, and then at least `bytes` bytes of the walk, but stops after about DUMP_SLICE_ENTRIES
- * entries. False when the dump is complete, or has failed with d->walk.error. If out of memory, buffer_failed(out) is
+ * entries. False when the dump is complete, or has failed with d->walk.error, which is -ECANCELED if the slots of its view have changed. If out of memory, buffer_failed(out) is
  * true. */
 bool dump_read(struct dump *d, size_t bytes, struct buffer *out);
 

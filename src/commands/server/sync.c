@@ -5,6 +5,7 @@
 #include "backup.h"
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/shard_view.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 
@@ -108,6 +109,7 @@ static void cmd_sync(struct command_call *call)
     y->host = host->converter;
     buffer_init(&y->backup, call->replica->allocator);
     dump_begin(&y->dump, call->replica, &header);
+    shard_view_apply(&y->dump, call->clients);
     call->clients->backups++;
     job_begin(call->session, &y->job, &KIND);
 }

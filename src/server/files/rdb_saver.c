@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* realpath */
 #include "rdb_saver.h"
 
+#include "kv/client/shard_view.h"
 #include "kv/disk/storage.h"
 #include "kv/server/converter.h"
 #include "kv/server/own_dump.h"
@@ -116,6 +117,7 @@ static void begin_save(struct rdb_saver *s, struct moment now)
     memset(s->answer, 0, sizeof s->answer);
     buffer_init(&s->backup, n->replica.allocator);
     dump_begin(&s->dump, &n->replica, &header);
+    shard_view_apply(&s->dump, &n->clients);
 }
 
 /* If the backup or the converter fails, the input ends early. The converter then answers with an error. */

@@ -2,8 +2,7 @@
 #include "kv/transfer/verify.h"
 
 #include "flat_file.h"
-#include "kv/client/shard_text.h"
-#include "kv/data/cluster_records.h"
+#include "kv/client/backup_slots.h"
 #include "kv/server/shards_file.h"
 
 #include <errno.h>
@@ -34,7 +33,7 @@ struct verification {
     uint64_t keys, tombstones;
     uint64_t counted; /* hash of the key that was counted last; its parts follow it */
     struct vector vector, dropped;
-    struct shard_map map; /* of the backup of a shard; else without shards */
+    struct backup_slots slots;
     const char *damage; /* NULL = none */
 };
 
@@ -68,9 +67,12 @@ static int verify_file_report(const struct verification *v)
            r->header.kind == SEGMENT_JOURNAL ? " at most: the same may come again" : "");
     printf("tombstones %" PRIu64 "\n", v->tombstones);
     verify_print_vector("vector", &v->vector);
-    for (uint32_t i = 0; i < v->map.shard_count; i++) {
+    if (v->slots.are_named)
+        printf("slots      %s\n",
+               backup_slots_text(v->slots.named, (char[BACKUP_SLOTS_TEXT_BYTES]){0}));
+    for (uint32_t i = 0; i < v->slots.map.shard_count; i++) {
         printf("%-11s", i == 0 ? "shards" : "");
-        shards_file_print_line(stdout, &v->map, i);
+        shards_file_print_line(stdout, &v->slots.map, i);
     }
     if (v->damage == NULL) {
         puts("damage     none");
@@ -105,9 +107,7 @@ static int verify_file_fail(struct verification *v, int error)
 static void count_record(struct verification *v, const struct record *rec)
 {
     uint64_t hash = record_hash(rec->database, rec->key);
-    struct bytes value = rec->value;
-    if (record_is_backup_map(rec) && !shard_text_take_map(&value, &v->map))
-        v->map.shard_count = 0;
+    backup_slots_note(&v->slots, rec);
     v->tombstones += rec->tombstone;
     if (rec->tombstone || rec->kind == RECORD_EXPIRY || rec->kind == RECORD_CLUSTER ||
         hash == v->counted)
