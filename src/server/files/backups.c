@@ -3,6 +3,7 @@
 #include "backups.h"
 
 #include "kv/base/check.h"
+#include "kv/client/shard_view.h"
 #include "kv/peer/barrier.h"
 
 #include <errno.h>
@@ -214,6 +215,7 @@ static void backups_create(struct periodic *p, struct moment now)
     backups_put_name(p, now.wall_ms, name);
     put_part(name, part);
     dump_file_create(&p->dump, r, &header, name, part);
+    shard_view_apply(&p->dump.dump, &p->loop->node->clients);
 }
 
 /* If the directory was removed or replaced since the last backup, uses the one that is at its path
