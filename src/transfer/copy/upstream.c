@@ -84,11 +84,11 @@ static int await_retry(struct upstream *c, BIO *bio)
     return await(c, bio, BIO_should_read(bio) ? POLLIN : POLLOUT);
 }
 
-/* Ignores a failure: a server that refuses the connection has said why, and the next read gets that. */
-static void send_requests(struct upstream *c)
+int upstream_send(struct upstream *c)
 {
     size_t sent;
-    for (struct bytes rest = buffer_bytes(&c->requests); c->out != NULL && rest.size > 0;) {
+    struct bytes rest = buffer_bytes(&c->requests);
+    while (c->out != NULL && rest.size > 0) {
         if (BIO_write_ex(c->out, rest.data, rest.size, &sent) == 1)
             rest = bytes_after(rest, sent);
         else if (await_retry(c, c->out) != 0)
@@ -96,15 +96,17 @@ static void send_requests(struct upstream *c)
     }
     ERR_clear_error();
     buffer_truncate(&c->requests, 0);
+    return rest.size == 0 && !buffer_failed(&c->requests) ? 0 : -1;
 }
 
-static int read_more(struct upstream *c)
+int upstream_read_more(struct upstream *c)
 {
     size_t size;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
     if (room == NULL || buffer_failed(&c->requests))
         return upstream_fail(c, "out of memory");
-    send_requests(c);
+    upstream_send(
+        c); /* a server that refuses the connection has said why, and the read gets that */
     /* The pipe of upstream_attach() blocks. */
     if (c->in != c->out && await(c, c->in, POLLIN) != 0)
         return -1;
@@ -173,7 +175,7 @@ void upstream_close(struct upstream *c)
 {
     if (c->out != c->in) { /* its owner waits until the server hangs up */
         upstream_ask(c, 1, (struct bytes[]){bytes_text("QUIT")});
-        send_requests(c);
+        upstream_send(c);
         BIO_free(c->out);
     }
     BIO_free_all(c->in);
@@ -220,7 +222,7 @@ static int read_line(struct upstream *c, struct bytes *line)
         }
         if (end != NULL || input.size > LINE_BYTES_MAX)
             return upstream_fail(c, UPSTREAM_NOT_PROTOCOL);
-        if (read_more(c) != 0)
+        if (upstream_read_more(c) != 0)
             return -1;
     }
 }
@@ -253,7 +255,7 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
         return 0;
     size_t start = c->parsed, size = (size_t)reply->number;
     while (buffer_size(&c->replies) - start < size + 2) {
-        if (read_more(c) != 0)
+        if (upstream_read_more(c) != 0)
             return -1;
     }
     reply->text = bytes_of(buffer_bytes(&c->replies).data + start, size);

@@ -88,6 +88,10 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply);
 /* For another protocol than that of Redis: sends `requests`, and reads a line with its end. */
 int upstream_read_first_line(struct upstream *c, struct bytes *line);
 
+/* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`. */
+int upstream_send(struct upstream *c);
+int upstream_read_more(struct upstream *c);
+
 /* Adds the bytes that have arrived to `replies`, without waiting. False if the connection has ended; a read will say why. */
 bool upstream_receive(struct upstream *c);
 
