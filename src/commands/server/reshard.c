@@ -270,11 +270,11 @@ static void run_reshard_step(struct command_call *call)
         size_t words;
         bool needs_run;
         void (*run)(struct command_call *call);
-    } steps[] = {{"run", 3, false, cmd_reshard_run},  {"join", 3, false, cmd_reshard_join},
-                 {"map", 2, false, cmd_reshard_map},  {"adopt", 3, true, cmd_reshard_adopt},
-                 {"plan", 3, true, cmd_reshard_plan}, {"pause", 3, true, cmd_reshard_pause},
-                 {"hold", 3, true, cmd_reshard_hold}, {"give", 2, true, cmd_reshard_give},
-                 {"hold", 4, true, cmd_reshard_hold}, {"sweep", 3, true, cmd_reshard_sweep}};
+    } steps[] = {{"run", 3, false, cmd_reshard_run},    {"join", 3, false, cmd_reshard_join},
+                 {"adopt", 3, true, cmd_reshard_adopt}, {"plan", 3, true, cmd_reshard_plan},
+                 {"pause", 3, true, cmd_reshard_pause}, {"hold", 3, true, cmd_reshard_hold},
+                 {"give", 2, true, cmd_reshard_give},   {"hold", 4, true, cmd_reshard_hold},
+                 {"sweep", 3, true, cmd_reshard_sweep}};
     const struct session *s = call->session;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         if (command_word_is(call, 1, steps[i].name) && call->word_count == steps[i].words &&
@@ -290,7 +290,10 @@ static void cmd_reshard(struct command_call *call)
 {
     const struct session *s = call->session;
     const struct shard_map *map = call->clients->shards;
-    if (map == NULL || (!s->is_sharded && !s->moves_keys))
+    if (map != NULL && call->word_count == 2 &&
+        command_word_is(call, 1, "map")) /* any port shows where the shards are */
+        cmd_reshard_map(call);
+    else if (map == NULL || (!s->is_sharded && !s->moves_keys))
         reply_error(call->reply, "This instance has cluster support disabled");
     else if (call->word_count == 1)
         open_all_slots(call);
