@@ -1,0 +1,68 @@
+/* Decides which keys of a backup a node stores. */
+#include "restore_slots.h"
+
+#include "kv/client/shard_keys.h"
+#include "kv/data/cluster_records.h"
+#include "kv/data/replica.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+static bool is_one_of_shards(const struct clients *clients)
+{
+    return clients->shards != NULL && clients->shards->node_count > 0;
+}
+
+void restore_slots_close(struct restore_slots *s, const struct clients *clients)
+{
+    allocator_free(clients->replica->allocator, s->backup);
+}
+
+const char *restore_slots_refusal(const struct clients *clients)
+{
+    if (!is_one_of_shards(clients))
+        return NULL;
+    if (clients->shards->has_role[SLOT_LEAVING] || clients->shards->has_role[SLOT_EXPECTED])
+        return "slots are moving; wait for kv-cli.sh reshard, or run it again";
+    return handover_doubt(&clients->handover);
+}
+
+int restore_slots_follow(struct restore_slots *s, const struct clients *clients,
+                         const struct record *rec, bool is_new_key)
+{
+    s->is_counted = s->is_counted && !is_new_key;
+    if (!record_is_backup_map(rec) && !record_is_backup_slots(rec))
+        return 0;
+    if (s->backup == NULL)
+        s->backup = allocator_zalloc(clients->replica->allocator, sizeof *s->backup);
+    if (s->backup == NULL)
+        return -ENOMEM;
+    backup_slots_note(s->backup, rec);
+    return 0;
+}
+
+bool restore_slots_admit(struct restore_slots *s, const struct clients *clients,
+                         const struct record *rec)
+{
+    if (s->backup != NULL && backup_slots_hide(s->backup, rec))
+        return false;
+    /* Only the local port has other databases. A shard gets them back from the backup of a shard. */
+    if (!is_one_of_shards(clients) ||
+        (rec->database == 0 ? shards_have(clients, rec->key) : s->backup != NULL))
+        return true;
+    s->left_out += !s->is_counted;
+    s->is_counted = true;
+    return false;
+}
+
+bool restore_slots_explain(const struct restore_slots *s, char text[RESTORE_SLOTS_TEXT_BYTES])
+{
+    (void)snprintf(
+        text, RESTORE_SLOTS_TEXT_BYTES,
+        "%" PRIu64
+        " keys belong to other shards or databases, so this shard leaves them out; with the "
+        "program simple-kv, kv-cli.sh 0.5.0 sends each key to its shard",
+        s->left_out);
+    return s->left_out > 0;
+}
