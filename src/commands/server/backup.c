@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/shard_view.h"
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
@@ -30,6 +31,7 @@ static void backup_close_job(struct job *j, struct session *s)
         b->clients->backups--;
     }
     shown_close(&b->shown);
+    restore_slots_close(&b->slots, b->clients);
     byte_queue_close(&b->kept);
     flatten_close(&b->flatten);
     buffer_close(&b->libraries);
@@ -83,6 +85,7 @@ bool backup_begin_job(struct session *s, struct moment now)
     if (b == NULL)
         return false;
     dump_begin(&b->dump, s->clients->replica, &header);
+    shard_view_apply(&b->dump, s->clients);
     s->clients->backups++;
     return true;
 }
@@ -136,6 +139,8 @@ static void check_node(struct backup *b)
     struct closing_record c = closing_read(b->clients);
     if (clients_state(b->clients) != NODE_UP)
         object(b, clients_state_reason(b->clients, reason));
+    if (restore_slots_refusal(b->clients) != NULL)
+        object(b, restore_slots_refusal(b->clients));
     if (c.is_closed) {
         char text[CLOSING_REASON_BYTES + 128];
         (void)snprintf(text, sizeof text,
@@ -251,6 +256,8 @@ static void write_shown(struct backup *b, struct moment now, struct record rec)
     } else if (closing_read(clients).is_closed) {
         fail(b, "a move has closed this cluster; ended at offset %" PRIu64 " of the backup",
              b->reader.offset);
+    } else if (restore_slots_refusal(clients) != NULL) {
+        fail(b, "%s", restore_slots_refusal(clients));
     } else if (rec.database >= clients->replica->config.databases) {
         fail(b, "the backup has keys in database %u, which this node does not have (--databases)",
              (unsigned)rec.database);
@@ -348,13 +355,12 @@ static void take_record(struct backup *b, struct moment now, const struct record
         return;
     int step = shown_follow(&b->shown, read);
     b->begun = b->begun && step != SHOWN_NEW_KEY;
-    if (step < 0)
+    if (step < 0 || restore_slots_follow(&b->slots, b->clients, read, step == SHOWN_NEW_KEY) != 0)
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
-    else if (record_is_backup_map(read) && !handover_fits_backup(b->clients, read->value))
-        fail(b, HANDOVER_MISFIT);
     else if (library_is_live(read))
         keep_library(b, read);
-    else if (shown_is_visible(&b->shown, read, now.wall_ms))
+    else if (shown_is_visible(&b->shown, read, now.wall_ms) &&
+             restore_slots_admit(&b->slots, b->clients, read))
         write_record(b, now, read);
     if (b->state == RESTORE_FAILED && read->kind != RECORD_CLUSTER)
         name_key(b, read->key, read->database);
@@ -543,6 +549,9 @@ static void finish_writing(struct backup *b, struct moment now)
     if (!write_counter(b, now, NULL))
         return;
     write_libraries(b, now);
+    char text[RESTORE_SLOTS_TEXT_BYTES];
+    if (restore_slots_explain(&b->slots, text))
+        object(b, text);
     if (b->state == RESTORE_FAILED)
         return;
     b->state = b->first_write != 0 ? RESTORE_CONFIRMING : RESTORE_DONE;

@@ -13,6 +13,7 @@
 #define KV_COMMANDS_SERVER_BACKUP_H
 
 #include "majority.h"
+#include "restore_slots.h"
 #include "restore_trial.h"
 
 #include "kv/base/byte_queue.h"
@@ -55,6 +56,7 @@ struct backup {
     struct flatten flatten;
     bool begun; /* something of the current key was written */
     struct shown shown;
+    struct restore_slots slots;
     struct buffer libraries; /* the name and the code of each: they are written last */
     struct majority majority;
     struct restore_trial trial;
