@@ -86,7 +86,11 @@ Data (on node1 unless -n names another node):
 
 All data (from node1 unless -n names another node; of the whole cluster, since all have it):
   backup FILE|-       into a file, verified; packed if its name ends in .zst; - is stdout
-  restore FILE|-      write a backup's keys over what the cluster holds; asks first, unless --yes
+    --all-shards        of all shards, not only of the node's own; also for export
+  restore FILE…|-     write a backup's keys over what the cluster holds; asks first, unless --yes.
+                      Each key goes to its shard. Of several files, the newest has each slot
+    --shard NAME        write only the keys of this shard
+    --partial           go on although no file has some of the slots
   export [FILE|-]     as JSON lines, for other programs; for Redis if the name ends in .rdb
     --for VERSION       leave out what this earlier version cannot import, and say what that is
   import [FILE|-]     write the keys of JSON lines
@@ -167,8 +171,8 @@ Environment:
   KV_CERT_KEY       the private key of KV_CERT, if it is in another file
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
   KV_BINARY         the program simple-kv, for up, export, import, move and reshard (default: the
-                    build of the source tree, else the installed program). backup and restore also
-                    work without it
+                    build of the source tree, else the installed program). backup and restore of
+                    one cluster also work without it
   REDIS_PASSWORD    for an ADDRESS: the password, if the address has none
   REDIS_CA          for rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for rediss://…: like KV_CERT
@@ -1238,10 +1242,10 @@ part() { # FILE: reads it from PARTS
     . "$ROOT/$PARTS/$1"
 }
 
-cmd_backup() { part backup.sh && backup "$@"; }
-cmd_restore() { part backup.sh && restore "$@"; }
-cmd_export() { part backup.sh && export_keys "$@"; }
-cmd_import() { part backup.sh && import_keys "$@"; }
+cmd_backup() { part backup.sh && part shards.sh && save_shards backup "$@"; }
+cmd_restore() { part backup.sh && part shards.sh && restore_shards "$@"; }
+cmd_export() { part backup.sh && part shards.sh && save_shards export_keys "$@"; }
+cmd_import() { part backup.sh && part shards.sh && import_shards "$@"; }
 cmd_move() { part backup.sh && part move.sh && move "$@"; }
 cmd_reshard() { part backup.sh && part reshard.sh && reshard "$@"; }
 cmd_test() { part test.sh && test_cluster "$@"; }

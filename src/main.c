@@ -10,6 +10,7 @@
 #include "kv/transfer/fetch.h"
 #include "kv/transfer/move.h"
 #include "kv/transfer/reshard.h"
+#include "kv/transfer/route.h"
 #include "kv/transfer/sync_answer.h"
 #include "kv/transfer/unpack.h"
 #include "kv/transfer/verify.h"
@@ -54,6 +55,8 @@ int main(int argc, char **argv)
         return sync_answer_save(stdin, stdout, argv[1], argv[2]);
     if (argc > 1 && strcmp(argv[1], "--move") == 0)
         return move_run(argv + 2);
+    if (argc > 1 && strcmp(argv[1], "--route") == 0)
+        return route_run(argv + 2);
     struct options options;
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(&options, argc, argv, environ, error, sizeof error) != 0) {
@@ -80,8 +83,9 @@ int main(int argc, char **argv)
         return fetch_run(options.fetch, stdin, stdout, stderr);
     if (options.reshard[0] != '\0')
         return reshard_run(options.reshard, stdin, stdout, stderr);
-    if (options.move) {
-        fputs("simple-kv: --move must be the first argument\n", stderr);
+    if (options.move || options.route) {
+        fprintf(stderr, "simple-kv: --%s must be the first argument\n",
+                options.move ? "move" : "route");
         return 2;
     }
     if (options.healthcheck)

@@ -100,7 +100,7 @@ struct options {
     uint32_t backup_keep; /* at least 1 */
     char check[OPTIONS_TEXT_MAX]; /* path to verify; "" = no --check */
     char fetch[OPTIONS_TEXT_MAX]; /* the address; "" = no --fetch */
-    bool move; /* which has its own arguments */
+    bool move, route; /* which have their own arguments */
     char reshard[OPTIONS_TEXT_MAX]; /* the step; "" = no --reshard */
     bool repair_tail; /* only with check */
     uint32_t min_acks; /* at most OPTIONS_PEERS_MAX */

@@ -66,6 +66,17 @@ int new_backup_begin(struct new_backup *b, uint64_t origin, uint64_t created_ms)
     return put_mark(b, MARK_VECTOR);
 }
 
+int new_backup_copy(struct new_backup *b, const struct record *rec)
+{
+    uint8_t *at = buffer_reserve(&b->buffer, record_bytes(rec));
+    if (at == NULL)
+        return -ENOMEM;
+    record_encode(rec, at);
+    buffer_added(&b->buffer, record_bytes(rec));
+    b->records++;
+    return buffer_size(&b->buffer) < WRITE_BYTES ? 0 : write_buffer(b);
+}
+
 int new_backup_add(struct new_backup *b, const struct record *given)
 {
     struct record rec = *given;
@@ -82,13 +93,7 @@ int new_backup_add(struct new_backup *b, const struct record *given)
         rec.part = position_of_push(POSITION_RIGHT, b->items, hash_key(rec.value), position);
     else if (rec.kind == RECORD_ITEM)
         rec.part = position_of_push(POSITION_RIGHT, rec.stamp, rec.origin, position);
-    uint8_t *at = buffer_reserve(&b->buffer, record_bytes(&rec));
-    if (at == NULL)
-        return -ENOMEM;
-    record_encode(&rec, at);
-    buffer_added(&b->buffer, record_bytes(&rec));
-    b->records++;
-    return buffer_size(&b->buffer) < WRITE_BYTES ? 0 : write_buffer(b);
+    return new_backup_copy(b, &rec);
 }
 
 int new_backup_add_collection(struct new_backup *b, const struct record *key)

@@ -35,6 +35,9 @@ int new_backup_add_collection(struct new_backup *b, const struct record *key);
 /* Adds a string or a part, with the next stamp. An item goes to the right end of its list. */
 int new_backup_add(struct new_backup *b, const struct record *given);
 
+/* Adds a record of another backup as it is. */
+int new_backup_copy(struct new_backup *b, const struct record *rec);
+
 /* Adds the end mark, without which no program accepts the backup, and flushes the file. */
 int new_backup_end(struct new_backup *b);
 
