@@ -219,6 +219,7 @@ finish_file() {
 # QUIT ends the connection if the node refuses the backup; otherwise the node ignores it.
 pull() { # FILTER…: a backup of the chosen node goes through this command to stdout or PART
     [[ $FILE != *.zst ]] || require_zstd
+    [[ -z ${ALL_SHARDS-} ]] || { pull_all_shards "$@"; return; }
     choose_current_node
     request COUNT # also where writes are refused
     [[ -z $STALE ]] || say "kv-cli.sh: warning: $NODE does not reach a majority of the nodes, so it may lack their" \
@@ -364,6 +365,7 @@ describe_overwrites() { # to a person; scripts take any message for a failure
 }
 
 check_first() { # [ASKS]: ends the script unless SOURCE can be restored; says what it would overwrite
+    [[ -z ${ROUTES-} ]] || return 0 # push_to_shards checks each shard
     local ASKS=${1-} size
     size=$(stat -c %s "$SOURCE")
     if ((${#TRIAL[@]} > 0)) && ! try_restore < <(meter "$size" <"$SOURCE"); then
@@ -415,6 +417,7 @@ await_majority() {
 
 push() { # SOURCE, to the chosen node
     local size
+    [[ -z ${ROUTES-} ]] || { push_to_shards "$FILE" "$SOURCE"; return; }
     size=$(stat -c %s "$SOURCE")
     { echo RESTORE && meter "$size" <"$SOURCE"; } | converse >"$WORK/reply" 2>"$WORK/push.err"
     REASON=$(head -c 1000 "$WORK/reply" | tr -d '\0' | head -n 1)
@@ -443,11 +446,12 @@ restore() {
 
 # A node's container has another localhost, and none of this machine's files. So a new one is started from its image.
 # Without a log driver, Docker keeps no copy of the data.
-run_in_container() { # --fetch, --move or --reshard, and its arguments
+run_in_container() { # --fetch, --move, --route or --reshard, and its arguments
     local name image word ca=${REDIS_CA:-/etc/ssl/certs/ca-certificates.crt}
     local -a words=() files=(REDIS_CA REDIS_CERT REDIS_CERT_KEY)
     local -a options=(--rm --init --read-only --network host --log-driver none -e REDIS_PASSWORD -e KV_TIMEOUT)
-    [[ $1 != --move ]] || files+=(KV_PASSWORD_FILE KV_CA KV_CERT KV_CERT_KEY)
+    [[ $1 != --move && $1 != --route ]] || files+=(KV_PASSWORD_FILE KV_CA KV_CERT KV_CERT_KEY)
+    [[ $1 != --route ]] || options+=(--user 0 -v "$WORK:$WORK" -e "TMPDIR=$WORK")
     [[ $1 == --fetch ]] || options+=(-i -e KV_USER)
     for name in "${files[@]}"; do
         [[ ${!name:-none} == none ]] || options+=(--user 0) # the file may be private
@@ -524,7 +528,7 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
 import_keys() {
     parse_file import "$@"
     require_program import
-    require_restore
+    [[ -n ${ROUTES-} ]] || require_restore
     if is_address "$FILE"; then
         import_redis
     else
