@@ -331,7 +331,7 @@ def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, r
     for node in shards.nodes:
         node.stop()
     wipe(a)
-    fails(shards.cli("restore", "--yes", backups[a]), SERVER, "other slots", "nothing was written")
+    fails(shards.cli("restore", "--yes", backups[a]), UNFINISHED, "slots 5461-8191", "nothing was written")
     a.stop()
     for node, backup in backups.items():
         wipe(node, backup)
