@@ -30,6 +30,8 @@ class Shards:
         for shard in self.shards.values():
             wait_leader(shard.wait_linked())
         self.wait_ready()
+        if "binary" not in options:
+            self.wait_stored()
 
     @staticmethod
     def _prepare(kv, shard, size, options):
@@ -49,6 +51,11 @@ class Shards:
 
     def wait_ready(self):
         eventually(lambda: all(node.info()["leader_port_ready"] == "1" for node in self.nodes), 30, "all nodes serve")
+        eventually(lambda: all(node.info().get("shards_awaited", "-") == "-" for node in self.nodes), 30,
+                   "no shard waits for another")
+
+    def wait_stored(self):
+        eventually(lambda: all(node.number("shards_epoch") for node in self.nodes), 30, "all nodes store the map")
 
 
 def give_map(node, text, logged=NEW_FILES):

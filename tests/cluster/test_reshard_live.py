@@ -252,11 +252,11 @@ def test_a_probe_shows_a_planned_map_only_when_it_is_in_force(shards):
             return int(answer.readlines()[1].split()[0])
 
     with shards.stopped_at("give") as tool:
-        eventually(lambda: list(map(version, shards.nodes)) == [1, 1, 1], 15, "all have stored the old map")
+        eventually(lambda: list(map(version, shards.nodes)) == [2, 2, 2], 15, "all have stored the old map")
         kill(tool)
     with shards.stopped_at("take") as tool:
         kill(tool)
-    eventually(lambda: list(map(version, shards.nodes)) == [3, 3, 3], 15, "all learn of the hand-over")
+    eventually(lambda: list(map(version, shards.nodes)) == [4, 4, 4], 15, "all learn of the hand-over")
 
 
 # --- refusals -------------------------------------------------------------------------------------------------------
@@ -312,17 +312,21 @@ def wipe(node, backup=None):
 
 def test_a_shard_of_another_installation_takes_no_slots(shards):
     a, b, c = shards.nodes
+    for node in shards.nodes:
+        node.stop().options["shards"].write_text(
+            shards.text({"a": "0-16383"} if node is a else {"b": "0-16383", "c": "-"}))
+    for node in shards.nodes:
+        wipe(node)
+    shards.wait_stored()
     shards.run("a", f"SET {STAYS} 1")
-    give_map(a, shards.text({"a": "0-16383"}))
-    for node in b, c:
-        give_map(node, shards.text({"b": "0-16383", "c": "-"}))
+    fails(shards.reshard(), UNFINISHED, "do not agree", "empty data directories")
     shards.must(slots={"b": "-", "c": "0-16383"})
     done = shards.reshard()
     assert shards.run("a", f"GET {STAYS}") == b"1"
     fails(done, UNFINISHED, "another installation")
 
 
-@pytest.mark.parametrize("remedy", ["file", "finish"])
+@pytest.mark.parametrize("remedy", ["file", "restore"])
 def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, remedy):
     a = shards["a"][0]
     shards.run("a", f"SET {FROM_A} 1", f"SET {STAYS} 1")
@@ -331,19 +335,18 @@ def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, r
     for node in shards.nodes:
         node.stop()
     wipe(a)
-    fails(shards.cli("restore", "--yes", backups[a]), UNFINISHED, "slots 5461-8191", "nothing was written")
+    fails(shards.cli("restore", "--yes", backups[a]), UNFINISHED, "waits for shard b")
     a.stop()
+    printed = kv.run("--check", str(backups[a])).stdout.split("\nshards")[1].split("damage")[0]
     for node, backup in backups.items():
-        wipe(node, backup)
-    assert b"TRYAGAIN the backup" in shards.run("a", f"GET {FROM_A}")
-    assert b"clients get TRYAGAIN" in shards.cli("status").stdout
-    if remedy == "finish":
-        shards.must("finish", slots=OLD)
-    else:
-        printed = kv.run("--check", str(backups[a])).stdout.split("\nshards")[1].split("damage")[0]
-        for node in shards.nodes:
-            give_map(node, printed)
-    assert shards.run("a" if remedy == "finish" else "c", f"GET {FROM_A}") == shards.run("a", f"GET {STAYS}") == b"1"
+        if remedy == "file":
+            node.options["shards"].write_text(printed)
+        wipe(node, backup if remedy == "file" else None)
+    shards.wait_stored()
+    if remedy == "restore":
+        fails(shards.cli("restore", "--yes", backups[a]), UNFINISHED, "slots 5461-8191", "nothing was written")
+        assert shards.cli("restore", "--yes", *backups.values()).returncode == 0
+    assert shards.run("c" if remedy == "file" else "a", f"GET {FROM_A}") == shards.run("a", f"GET {STAYS}") == b"1"
 
 
 def test_backups_of_0_4_0_from_before_and_after_a_move_bring_no_deleted_key_back(kv, meddler):

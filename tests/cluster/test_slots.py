@@ -5,8 +5,9 @@ import urllib.request
 import pytest
 
 from clitest import Cli
-from kvtest import SLOWNESS, eventually, free_ports
+from kvtest import BINARY, SLOWNESS, eventually, free_ports
 from leadertest import connect, leader_port, start_cluster, wait_leader
+from released import released_program
 from resp import RedisServer, Resp, encode, words_of
 from securitytest import PASSWORD, Authority, Client, SafeLab, password_of, user_line
 from shardtest import Shards, give_map, leader_address, slot_of
@@ -136,8 +137,18 @@ def test_users_see_only_their_keys_of_a_slot(tmp_path):
             assert client.ask("CLUSTER", "GETKEYSINSLOT", slot_of("foo"), 1).raw.startswith(b"-NOPERM")
 
 
+def shards_that_follow_their_files(kv, **options):
+    """No map is stored while a shard runs an older version."""
+    shards = Shards(kv, HALVES, binary=released_program(), **options)
+    a = shards["a"][0].stop()
+    a.binary = BINARY
+    a.start().wait_ready()
+    shards.wait_ready()
+    return shards
+
+
 def test_a_new_map_sends_waiting_clients_on_and_shows_until_all_nodes_have_it(kv):
-    shards = Shards(kv, HALVES)
+    shards = shards_that_follow_their_files(kv)
     a, b = shards.nodes
     a.stop().options["http_port"] = free_ports(1)[0]
     a.start().wait_ready()
@@ -170,7 +181,7 @@ def test_a_new_map_sends_waiting_clients_on_and_shows_until_all_nodes_have_it(kv
 
 
 def test_a_new_map_waits_for_the_end_of_a_script(kv):
-    shards = Shards(kv, HALVES, script_timeout="10ms")
+    shards = shards_that_follow_their_files(kv, script_timeout="10ms")
     a = shards["a"][0]
     with connect(a) as client:
         client.send(encode(["EVAL", "while true do redis.call('GET', KEYS[1]) end", 1, OF_A]))

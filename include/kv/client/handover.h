@@ -1,16 +1,13 @@
 /* A shard's part in moving slots while clients run. docs/internals/resharding.md has the protocol.
  *
  * One cluster record has three parts, as in shard_text.h: the map in force, the role of each slot, and perhaps the planned
- * next map. From this record and the file, the node makes clients.shards. */
+ * next map. From this record and the file, the node makes clients.shards. A shard without the record serves only
+ * with the consent of the others (shard_consent.h), and then stores the slots of its file. */
 #ifndef KV_CLIENT_HANDOVER_H
 #define KV_CLIENT_HANDOVER_H
 
 #include "kv/base/moment.h"
-#include "kv/client/shard_map.h"
-
-#define HANDOVER_MISFIT                                                                            \
-    "the backup of this shard has other slots than the file of --shards; give all nodes the "      \
-    "slots that simple-kv --check BACKUP prints"
+#include "kv/client/shard_consent.h"
 
 struct clients;
 
@@ -20,14 +17,24 @@ struct handover {
     uint64_t seen; /* cluster_records_changes(), when clients.shards was made */
     bool is_outdated; /* the node could not make it again */
     struct shard_version planned; /* epoch 0 = no map is planned */
-    struct shard_version committed; /* of the stored map, or else the backup's; for probes */
+    struct shard_version committed; /* of the stored map; for probes */
     uint64_t unlogged; /* stamp of the record, if this node has written it without a log */
     bool plan_counts; /* a probe has found the planned map in force */
     bool is_behind; /* a probe has found other slots in a later map, which was not planned here */
-    bool misfits_backup; /* the shard has started from a backup with other slots than the file */
+    uint64_t led; /* election.began, once this leader has the writes of all earlier ones */
     uint64_t evicted; /* counters.evicted, when the next map was planned */
     /* Until then, CLUSTER and expected slots wait, or all slots if no map is stored. 0 = they do not. */
     uint64_t hold_mono_ms;
+
+    /* While no map is stored. */
+    bool is_upgraded; /* the shard has served by its file with an older version, and goes on so */
+    uint64_t agreed_slots; /* the digest to which all other shards have consented */
+    bool may_store; /* the last probes allow storing the file's slots */
+    struct shard_consent wait; /* CONSENT_GIVEN = the shard does not wait */
+    char wait_text[SHARD_CONSENT_TEXT_BYTES];
+    uint64_t log_mono_ms; /* when the log gets wait_text; 0 = not set, UINT64_MAX = it has it */
+    bool asks_again; /* the hold is that of handover_ask_again() */
+    uint64_t next_ask_mono_ms;
 };
 
 /* Lets a map of --shards take effect. The first one must come before the first session, and no script may be paused.
@@ -40,9 +47,9 @@ void handover_refresh(struct clients *clients, struct moment now);
 /* Call it before the first probe. A wiped shard can have an old file, so its requests wait briefly for the answers. */
 void handover_await_probes(struct clients *clients, struct moment now);
 
-/* False if the keys of a backup were placed by other slots than those of the file, and no later map is known.
- * backup_map: the value of CLUSTER_RECORD_BACKUP_MAP, or empty. */
-bool handover_fits_backup(const struct clients *clients, struct bytes backup_map);
+/* For a request that finds the shard waiting. The awaited shard may have just come up, so this holds requests for new probes.
+ * After a hold in vain, requests fail at once for a while. */
+void handover_ask_again(struct clients *clients, struct moment now);
 
 /* Call it after a probe has changed the version of a node in clients.shards. */
 void handover_judge_probes(struct clients *clients);
@@ -50,12 +57,21 @@ void handover_judge_probes(struct clients *clients);
 /* Returns why this node cannot trust its map, or NULL. */
 const char *handover_doubt(const struct handover *h);
 
+static inline bool handover_waits(const struct handover *h)
+{
+    return h->wait.obstacle != CONSENT_GIVEN;
+}
+
+/* For the answer to a probe. */
+enum shard_stance handover_stance(const struct clients *clients);
+
 /* For a node with shards. Call the first before election_seal(). */
 void handover_turn(struct clients *clients, struct moment now);
 void handover_tick(struct clients *clients);
 
 enum handover_step {
     HANDOVER_TOUCH, /* changes nothing, but its reply waits for all earlier steps */
+    HANDOVER_FIRST, /* stores the slots of the file */
     HANDOVER_ADOPT, /* puts a map in force, and calls off a plan for another one */
     HANDOVER_PLAN, /* notes the next map */
     HANDOVER_COMPLETE, /* puts the planned map in force */

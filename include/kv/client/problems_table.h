@@ -200,8 +200,14 @@
       "same file for `--shards`. A node reads it within 10 seconds, or logs why it cannot.")       \
     X(SHARD_FILE, ERRORS, BOTH, "", "Clients get TRYAGAIN, because {detail}",                      \
       "clients get TRYAGAIN, because {detail}",                                                    \
-      "A wiped or restored shard needs a file of `--shards` with the right slots. To move the"     \
-      " restored keys to other slots, run `./kv-cli.sh reshard finish`.")                          \
+      "A new or wiped shard serves once all shards of its file have confirmed the slots. "         \
+      "`CLUSTER NODES` on a shard that serves shows the slots in force.")                          \
+    X(SHARD_SLOTS, WARNING, BOTH, "", "The slots in the file of --shards do not count",            \
+      "the file of --shards differs from the stored slots, which stay in force; to move slots, "   \
+      "run ./kv-cli.sh reshard FILE",                                                              \
+      "The shard keeps the slots that it has stored. To put those of the file in force, run "      \
+      "`./kv-cli.sh reshard FILE`. If the file is outdated, write the slots of `CLUSTER NODES` "   \
+      "into it. A shard that has slots must keep its name.")                                       \
     X(SHARD_DOWN, ERRORS, PAGE, "", "No node of shard {detail} serves clients", "",                \
       "The keys of the other shards are not affected. Start its nodes, and check that this node"   \
       " can reach their addresses in the file of `--shards`.")

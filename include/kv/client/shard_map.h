@@ -22,10 +22,19 @@ enum shard_health {
     SHARD_NODE_LEADS
 };
 
-/* Tells the maps apart that --reshard stores in the shards. */
+/* What a node says about the slots of its shard. Probes contain these numbers. */
+enum shard_stance {
+    STANCE_OLD, /* nothing: it runs 0.3.0 or 0.4.0 */
+    STANCE_UNSURE, /* it does not lead, or its map is not committed */
+    STANCE_PLANS, /* a hand-over is planned */
+    STANCE_MIXED, /* a member runs an older version, so the shard stores no map by itself */
+    STANCE_READY
+};
+
+/* Tells the maps apart that the shards store. */
 struct shard_version {
     uint64_t epoch; /* rises with each stored map; 0 = the map is that of the file */
-    uint64_t token; /* random, and secret until the map is in force; 0 = it is not stored */
+    uint64_t token; /* of a planned map: random, and secret until it is in force; 0 = not stored */
     uint64_t slots; /* a digest of their owners */
 };
 
@@ -48,6 +57,8 @@ struct shard_node {
     uint64_t digest; /* of its own map; 0 = it has none. Only if it answers */
     uint64_t run; /* shard_run_of() its origin. Only if it answers */
     struct shard_version version; /* of its map, when it has last answered */
+    enum shard_stance stance; /* only if it answers */
+    uint64_t slots; /* version.slots of the map that it runs, stored or not; not with STANCE_OLD */
     /* For the server's probes. */
     char ip[SHARD_IP_BYTES]; /* at which it has last answered; "" = look the host up */
     bool is_probed; /* a probe is on its way */

@@ -1,6 +1,6 @@
 /* Probes: find out which nodes of the shards work, and which map they have.
  *
- * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with two lines, and closes
+ * A probe connects to a leader port and sends PROBE_MAGIC. The node there answers by itself, with three lines, and closes
  * the connection. Neither side sends a secret, so a probe needs no password and no TLS. docs/internals/wire.md has the lines. */
 #ifndef KV_SERVER_PROBE_H
 #define KV_SERVER_PROBE_H

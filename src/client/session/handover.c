@@ -10,6 +10,12 @@
 #include "kv/data/replica.h"
 #include "kv/leader/election.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/versions.h"
+
+#define ASK_AGAIN_MS 1000u
+
+/* Shards that start together wait for each other briefly. That is not worth a warning. */
+#define WAIT_UNLOGGED_MS 2000u
 
 /* The parts of the record. The epoch of a missing map is 0. */
 struct slots_record {
@@ -36,6 +42,7 @@ static struct slots_record *read_slots_record(const struct replica *r)
 static void end_hold(struct clients *clients)
 {
     clients->handover.hold_mono_ms = 0;
+    clients->handover.asks_again = false;
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (s->is_paused)
@@ -44,26 +51,15 @@ static void end_hold(struct clients *clients)
     }
 }
 
-/* Returns the latest version that this node has, or that a probe has found. A stored map beats that of any backup. */
+/* Returns the latest version that this node has, or that a probe has found. 0.4.0 also shows that of a backup, without a token. */
 static struct shard_version newest_version(const struct shard_map *map)
 {
     struct shard_version newest = map->version;
     for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
-        bool is_stored = n->version.token != 0;
-        if (is_stored == (newest.token != 0) ? n->version.epoch > newest.epoch : is_stored)
+        if (n->version.token != 0 && n->version.epoch > newest.epoch)
             newest = n->version;
     }
     return newest;
-}
-
-bool handover_fits_backup(const struct clients *clients, struct bytes backup_map)
-{
-    const struct shard_map *map = clients->shards;
-    struct shard_version then;
-    if (map == NULL || map->node_count == 0 || !shard_text_take_version(&backup_map, &then))
-        return true;
-    struct shard_version newest = newest_version(map);
-    return newest.token != 0 || newest.epoch > then.epoch || then.slots == map->version.slots;
 }
 
 static bool awaits_first_probes(const struct shard_map *map)
@@ -81,6 +77,53 @@ void handover_await_probes(struct clients *clients, struct moment now)
         clients->handover.hold_mono_ms = now.mono_ms + clients->replica->config.leader_timeout_ms;
 }
 
+void handover_ask_again(struct clients *clients, struct moment now)
+{
+    struct handover *h = &clients->handover;
+    if (h->hold_mono_ms != 0 || now.mono_ms < h->next_ask_mono_ms)
+        return;
+    h->asks_again = true;
+    h->hold_mono_ms = now.mono_ms + ASK_AGAIN_MS;
+    h->next_ask_mono_ms = h->hold_mono_ms + ASK_AGAIN_MS;
+}
+
+/* A member whose format is not known yet proves nothing: all nodes of a wiped shard begin so. */
+static bool has_run_older_version(const struct mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        if (m->forgotten_ms == 0 && m->format != 0 && m->format < RECORD_FORMAT)
+            return true;
+    }
+    return mesh->replica->has_old_journal;
+}
+
+/* Consent lasts, because no slot can move without storing a map here. */
+static void judge_file(struct clients *clients)
+{
+    struct handover *h = &clients->handover;
+    const struct shard_map *map = clients->shards;
+    struct shard_consent wait = {.obstacle = CONSENT_GIVEN};
+    h->may_store = false;
+    if (map->version.epoch == 0 && map->node_count > 0) {
+        wait = shard_consent_of(map);
+        h->may_store = wait.may_store && !h->is_behind;
+        h->is_upgraded = h->is_upgraded || has_run_older_version(clients->mesh);
+        if (wait.obstacle == CONSENT_GIVEN)
+            h->agreed_slots = map->version.slots;
+        if (h->is_upgraded || h->agreed_slots == map->version.slots)
+            wait.obstacle = CONSENT_GIVEN;
+    }
+    if (wait.obstacle != CONSENT_GIVEN)
+        shard_consent_describe(map, wait, h->wait_text);
+    else if (h->log_mono_ms == UINT64_MAX && handover_waits(h))
+        notice_add(&clients->replica->notices, NOTICE_INFO,
+                   "this shard no longer waits for other shards");
+    if (wait.obstacle != h->wait.obstacle || wait.shard != h->wait.shard)
+        h->log_mono_ms = 0;
+    h->wait = wait;
+}
+
 void handover_judge_probes(struct clients *clients)
 {
     struct handover *h = &clients->handover;
@@ -90,9 +133,9 @@ void handover_judge_probes(struct clients *clients)
     for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++)
         h->plan_counts |= h->planned.epoch != 0 && shard_version_is_same(n->version, h->planned);
     h->is_behind = newest.slots != map->version.slots && !shard_version_is_same(newest, h->planned);
-    h->misfits_backup = !handover_fits_backup(
-        clients, cluster_records_get(clients->replica->store, CLUSTER_RECORD_BACKUP_MAP));
-    if (h->hold_mono_ms != 0 && h->planned.epoch == 0 && !awaits_first_probes(map))
+    judge_file(clients);
+    if (h->hold_mono_ms != 0 && h->planned.epoch == 0 &&
+        (h->asks_again ? !handover_waits(h) : !awaits_first_probes(map)))
         end_hold(clients);
 }
 
@@ -100,12 +143,23 @@ const char *handover_doubt(const struct handover *h)
 {
     if (h->is_outdated)
         return "this node cannot use the stored map: memory is short, or --shards lists too much";
-    if (h->misfits_backup)
-        return HANDOVER_MISFIT ", or move the keys with kv-cli.sh reshard finish";
+    if (handover_waits(h))
+        return h->wait_text;
     if (h->is_behind)
         return "this shard has missed a move of slots; give all nodes the newest map, and run "
                "kv-cli.sh reshard with it";
     return NULL;
+}
+
+enum shard_stance handover_stance(const struct clients *clients)
+{
+    const struct handover *h = &clients->handover;
+    if (h->led == 0 || h->led != clients->mesh->election.began || h->is_outdated ||
+        !shard_version_is_same(h->committed, clients->shards->version))
+        return STANCE_UNSURE;
+    if (h->planned.epoch != 0)
+        return STANCE_PLANS;
+    return versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0) ? STANCE_READY : STANCE_MIXED;
 }
 
 /* The file has the addresses, and the record has the slots. Without a file, the only shard has all slots. */
@@ -159,8 +213,8 @@ void handover_refresh(struct clients *clients, struct moment now)
     } else {
         if (h->file_is_new && map->version.slots != h->file->version.slots)
             notice_add(&r->notices, NOTICE_WARN,
-                       "the slots in the file of --shards do not count, because reshard has stored "
-                       "others; to move slots, run kv-cli.sh reshard");
+                       "the slots in the file of --shards do not count, because this shard has "
+                       "stored others; to move slots, run kv-cli.sh reshard");
         h->seen = changes;
         h->file_is_new = false;
         h->planned = rec->planned.version;
@@ -219,9 +273,26 @@ static const char *plan_map(const struct clients *clients, struct slots_record *
     return NULL;
 }
 
+/* Shards without slots are left out, so that they are gone once the files lack them. All shards that store the same slots get the
+ * same version. */
+static void take_file(const struct shard_map *file, struct shard_map *first)
+{
+    for (uint32_t i = 0; i < file->shard_count; i++) {
+        if (file->shards[i].slot_count > 0)
+            shard_map_add(first, file, i);
+    }
+    CHECK(shard_map_copy_slots(first, file));
+    first->version.epoch = 1;
+    first->version.token = first->version.slots | 1;
+}
+
 static const char *take_step(const struct clients *clients, struct slots_record *rec,
                              enum handover_step step, struct bytes map)
 {
+    if (step == HANDOVER_FIRST) {
+        take_file(clients->shards, &rec->current);
+        return NULL;
+    }
     if (step == HANDOVER_TOUCH || step == HANDOVER_SWEPT) {
         for (uint32_t slot = 0; step == HANDOVER_SWEPT && slot < SHARD_SLOTS; slot++)
             rec->roles[slot] = rec->roles[slot] == SLOT_STALE ? SLOT_GONE : rec->roles[slot];
@@ -271,6 +342,32 @@ const char *handover_write(struct clients *clients, struct moment now, enum hand
 
 /* --- by itself -------------------------------------------------------------------------------- */
 
+static void log_wait(struct clients *clients, struct moment now)
+{
+    struct handover *h = &clients->handover;
+    if (h->log_mono_ms == 0)
+        h->log_mono_ms = now.mono_ms + WAIT_UNLOGGED_MS;
+    if (now.mono_ms < h->log_mono_ms)
+        return;
+    h->log_mono_ms = UINT64_MAX;
+    notice_add(&clients->replica->notices, NOTICE_WARN, "clients get TRYAGAIN, because %s",
+               h->wait_text);
+}
+
+static bool may_store_file(const struct clients *clients)
+{
+    const struct shard_map *map = clients->shards;
+    /* A wiped node can lead alone until its peers dial it, and they have the real record. */
+    if (clients->replica->log.term == 0 && map->shards[map->own].node_count > 1)
+        return false;
+    /* A tool that has read the epoch 0 relies on it. */
+    list_for_each (item, &clients->sessions) {
+        if (container_of(item, struct session, all)->moves_keys)
+            return false;
+    }
+    return !clients->handover.is_outdated && versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0);
+}
+
 void handover_turn(struct clients *clients, struct moment now)
 {
     struct handover *h = &clients->handover;
@@ -282,12 +379,19 @@ void handover_turn(struct clients *clients, struct moment now)
         (r->log.term != 0 && oplog_has_tail(&r->log) && !r->log.is_open))
         return;
     handover_refresh(clients, now);
-    if (!h->plan_counts || !election_may_run(clients->mesh, now) || r->outbox.blocked ||
-        clients->mesh->election.hides_tail || clients->mesh->clock_disagrees)
+    if (handover_waits(h) && !r->joining)
+        log_wait(clients, now);
+    const struct election *e = &clients->mesh->election;
+    if (!election_may_run(clients->mesh, now) || e->hides_tail)
+        return;
+    h->led = e->began;
+    bool stores = h->may_store && may_store_file(clients);
+    h->may_store = false; /* until the next probe */
+    if (!(stores || h->plan_counts) || r->outbox.blocked || clients->mesh->clock_disagrees)
         return;
     replica_begin(r);
     replica_use_log(r);
-    handover_write(clients, now, HANDOVER_COMPLETE, bytes_of(NULL, 0));
+    handover_write(clients, now, stores ? HANDOVER_FIRST : HANDOVER_COMPLETE, bytes_of(NULL, 0));
     replica_commit(r);
 }
 
@@ -299,9 +403,5 @@ void handover_tick(struct clients *clients)
     if (!replica_take_store(r) || (h->unlogged != 0 && !replica_is_durable(r, h->unlogged)))
         return;
     struct bytes text = cluster_records_get(r->store, CLUSTER_RECORD_MAP);
-    if (shard_text_take_version(&text, &h->committed))
-        return;
-    text = cluster_records_get(r->store, CLUSTER_RECORD_BACKUP_MAP);
     shard_text_take_version(&text, &h->committed);
-    h->committed.token = 0;
 }

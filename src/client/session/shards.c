@@ -38,10 +38,15 @@ bool shards_delay(const struct command_call *call)
     struct session *s = call->session;
     if (clients->script_session == NULL)
         handover_refresh(clients, call->now);
-    if (clients->handover.hold_mono_ms == 0 || !s->is_sharded || call->served != NULL)
+    bool waits = handover_waits(&clients->handover);
+    if ((clients->handover.hold_mono_ms == 0 && !waits) || !s->is_sharded || call->served != NULL)
         return false;
     const struct shard_map *map = clients->shards;
     uint32_t slot = add_slots(call, NO_SLOT);
+    if (waits && slot < SHARD_SLOTS)
+        handover_ask_again(clients, call->now);
+    if (clients->handover.hold_mono_ms == 0)
+        return false;
     /* If ioredis gets the old map after a MOVED, it closes its connection to a new shard, and repeats what was on the way. */
     s->is_paused = slot < SHARD_SLOTS ? map->roles[slot] == SLOT_EXPECTED || map->version.epoch == 0
                                       : command_word_is(call, 0, "cluster");
@@ -63,8 +68,9 @@ static const char *doubt_about(const struct clients *clients, uint32_t slot)
 static bool allow_slot(struct command_call *call, uint32_t slot)
 {
     const struct shard_map *map = call->clients->shards;
-    const char *doubt =
-        slot < SHARD_SLOTS && !call->in_exec ? doubt_about(call->clients, slot) : NULL;
+    /* A script that declares no keys has passed no check. */
+    bool checks = !call->in_exec || (call->in_script && map->version.epoch == 0);
+    const char *doubt = slot < SHARD_SLOTS && checks ? doubt_about(call->clients, slot) : NULL;
     if (doubt != NULL) {
         reply_coded_error(call->reply, "TRYAGAIN", "%s", doubt);
         return false;

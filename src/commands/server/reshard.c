@@ -39,10 +39,6 @@ static void open_all_slots(struct command_call *call)
     buffer_init(&text, call->replica->allocator);
     if (versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
         buffer_append_text(&text, "live:yes\n");
-    struct bytes backup_map = cluster_records_get(call->replica->store, CLUSTER_RECORD_BACKUP_MAP);
-    if (backup_map.size > 0)
-        buffer_printf(&text, "backup_map:%s\n",
-                      handover_doubt(&call->clients->handover) == NULL ? "fits" : "differs");
     buffer_printf(
         &text, "shard:%s\nepoch:%" PRIu64 "\nmay_lead:%" PRIu32 "\npolicy:%s\nwith_slots:",
         map->shards[map->own].name, map->version.epoch, count_possible_leaders(call->clients->mesh),

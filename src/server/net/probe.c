@@ -57,10 +57,21 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
     if (map == NULL)
         return bytes_text("local 0 0 0\n");
     snprintf(text, PROBE_ANSWER_BYTES,
-             "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n%" PRIu64 " %" PRIu64 " %" PRIu64 " \n",
+             "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n%" PRIu64 " %" PRIu64 " %" PRIu64
+             " \n%u %" PRIu64 " \n",
              own_state(l, s), map->digest, hash_of_shard(map, map->own),
-             shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots);
+             shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots,
+             (unsigned)handover_stance(&l->node->clients), map->version.slots);
     return bytes_text(text);
+}
+
+static void take_stance(struct shard_node *n, struct bytes text)
+{
+    uint64_t stance = 0;
+    n->stance = text.size == 0 ? STANCE_OLD : STANCE_UNSURE;
+    if (bytes_parse_u64(bytes_take_until(&text, ' '), &stance) && stance <= STANCE_READY &&
+        bytes_parse_u64(bytes_take_until(&text, ' '), &n->slots))
+        n->stance = (enum shard_stance)stance;
 }
 
 bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text)
@@ -78,6 +89,7 @@ bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct
         n->health = bytes_equal(state, bytes_text("serves")) ? SHARD_NODE_SERVES : SHARD_NODE_WAITS;
     if (n->health != SHARD_NODE_WRONG)
         shard_text_take_version(&text, &n->version);
+    take_stance(n, text);
     return true;
 }
 
@@ -228,10 +240,12 @@ static void check_deadline(struct probe *p, uint64_t mono_ms)
     p->deadline_mono_ms = 0;
 }
 
-/* True if requests wait here for the end of a hand-over, which this node may know. */
+/* True if requests wait here for an answer that this node may have. */
 static bool is_awaited_node(const struct loop *l, const struct shard_node *n)
 {
-    return l->node->clients.handover.hold_mono_ms != 0 && n->health == SHARD_NODE_LEADS;
+    const struct handover *h = &l->node->clients.handover;
+    return h->hold_mono_ms != 0 &&
+           (n->health == SHARD_NODE_LEADS || (h->asks_again && n->shard == h->wait.shard));
 }
 
 void probes_tick(struct loop *l)

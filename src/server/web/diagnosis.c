@@ -107,9 +107,12 @@ static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
         if (i != map->own && shard_is_down(map, i))
             report(g, PROBLEM_SHARD_DOWN, &d);
     }
-    d.detail = handover_doubt(&g->loop->node->clients.handover);
-    if (d.detail != NULL)
+    const struct node *own = g->loop->node;
+    d.detail = handover_doubt(&own->clients.handover);
+    if (d.detail != NULL && !own->replica.loading && !own->replica.joining)
         report(g, PROBLEM_SHARD_FILE, &d);
+    if (map->version.slots != own->clients.handover.file->version.slots)
+        report(g, PROBLEM_SHARD_SLOTS, &d);
 }
 
 /* --- this node ------------------------------------------------------------------------------ */

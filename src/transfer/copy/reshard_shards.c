@@ -223,7 +223,8 @@ int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
         return reshard_complain(
             r, STATUS_FAILED,
             "the shards do not agree on their slots; give all nodes a file with "
-            "the present slots, in which a new shard has -");
+            "the present slots, in which a new shard has -. If a new shard has stored other "
+            "slots, start it with empty data directories");
     if (tokens_differ)
         reshard_next_version(r);
     return 0;

@@ -1,0 +1,59 @@
+/* Compares the answers of the other shards with the file. */
+#include "kv/client/shard_consent.h"
+
+#include <stdio.h>
+
+/* Without a stored map, an older version shows only a digest that includes the addresses. */
+static bool has_same_slots(const struct shard_map *map, const struct shard_node *n)
+{
+    if (n->stance != STANCE_OLD)
+        return n->slots == map->version.slots;
+    return n->version.token != 0 ? n->version.slots == map->version.slots
+                                 : n->digest == map->digest;
+}
+
+/* Only a leader speaks for its shard: any other node can be wiped, or behind. */
+static struct shard_consent consent_of_one(const struct shard_map *map, uint32_t shard)
+{
+    const struct shard_node *nodes = &map->nodes[map->shards[shard].first_node];
+    struct shard_consent one = {.obstacle = CONSENT_SILENT, .shard = shard};
+    for (const struct shard_node *n = nodes; n < nodes + map->shards[shard].node_count; n++) {
+        if (n->health != SHARD_NODE_LEADS || n->stance == STANCE_UNSURE)
+            continue;
+        if (!has_same_slots(map, n) || n->stance == STANCE_PLANS)
+            return (struct shard_consent){.obstacle = has_same_slots(map, n) ? CONSENT_PLANS
+                                                                             : CONSENT_DIFFERS,
+                                          .shard = shard};
+        one.obstacle = CONSENT_GIVEN;
+        one.may_store = n->stance == STANCE_READY || n->version.token != 0;
+    }
+    return one;
+}
+
+struct shard_consent shard_consent_of(const struct shard_map *map)
+{
+    struct shard_consent all = {.obstacle = CONSENT_GIVEN, .may_store = true};
+    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+        if (shard == map->own)
+            continue;
+        struct shard_consent one = consent_of_one(map, shard);
+        all.may_store = all.may_store && one.may_store;
+        if (one.obstacle > all.obstacle)
+            all = one;
+    }
+    return all;
+}
+
+void shard_consent_describe(const struct shard_map *map, struct shard_consent consent,
+                            char text[SHARD_CONSENT_TEXT_BYTES])
+{
+    static const char *const REASONS[] = {
+        [CONSENT_SILENT] = "no leader of it answers; start its nodes, or correct its addresses in "
+                           "the file of --shards",
+        [CONSENT_PLANS] = "it has an unfinished move of slots; run kv-cli.sh reshard again",
+        [CONSENT_DIFFERS] = "it has another map, so this shard may have missed a move; give all "
+                            "nodes a file with the slots in force, or run kv-cli.sh reshard"};
+    snprintf(text, SHARD_CONSENT_TEXT_BYTES,
+             "this shard has no stored map, and waits for shard %s: %s",
+             map->shards[consent.shard].name, REASONS[consent.obstacle]);
+}
