@@ -22,6 +22,7 @@
 #include "kv/peer/expiry.h"
 #include "kv/peer/join.h"
 #include "kv/peer/link.h"
+#include "kv/peer/restored.h"
 #include "kv/peer/tombstone_gc.h"
 #include "kv/script/scripts.h"
 
@@ -209,8 +210,10 @@ void node_turn(struct node *n, struct moment now)
         follow_settings(n); /* appendfsync holds for the entries that have come after it */
     election_follow(&n->mesh, now);
     catch_up(&n->mesh, now);
-    if (n->replica.joining)
+    if (n->replica.joining) {
         join_step(&n->mesh, now);
+        restored_serve(&n->mesh);
+    }
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
     closing_turn(&n->clients);
@@ -374,6 +377,7 @@ uint64_t node_tick(struct node *n, struct moment now)
     else if (n->sweep_mono_ms != 0 && n->sweep_mono_ms <= now.mono_ms)
         sweep(n, now);
     join_step(&n->mesh, now);
+    restored_serve(&n->mesh);
     if (n->storage != NULL)
         storage_tick(n->storage, now);
     return next_due(n);

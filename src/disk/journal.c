@@ -4,6 +4,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/data/restore_entry.h"
 #include "kv/data/shift.h"
 
 #include <errno.h>
@@ -411,8 +412,8 @@ int storage_write(struct storage *s, struct moment now)
 /* --- what is due --------------------------------------------------------------------------- */
 
 /* True if a mark is needed without new records: the vector has come to cover records on the disk,
- * tombstones were dropped, a shift became due or obsolete, or the last records were synced. Without
- * this mark, damage to synced records would look like a torn tail. */
+ * tombstones were dropped, a shift became due or obsolete, a restore has a new state, or the last records were synced.
+ * Without this mark, damage to synced records would look like a torn tail. */
 static bool mark_is_due(const struct storage *s, struct moment now)
 {
     const struct replica *replica = s->replica;
@@ -434,7 +435,7 @@ static bool mark_is_due(const struct storage *s, struct moment now)
     for (uint32_t i = 0; i < replica->vector.count; i++) {
         const struct vector_entry *e = &replica->vector.entries[i];
         uint64_t marked = vector_get(&s->marked, e->origin);
-        if (marked < s->outbox->unlisted_stamp && e->stamp > marked)
+        if ((marked < s->outbox->unlisted_stamp || restore_is_entry(e)) && e->stamp > marked)
             return true;
     }
     return false;

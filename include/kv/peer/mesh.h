@@ -58,6 +58,7 @@ struct mesh {
     uint64_t join_log_mono_ms; /* when the log last said what the node waits for */
     uint64_t members_noted; /* the generations of `members` that replica.members_text contains */
     uint64_t earlier_name_hash; /* of this node's name in its last run; 0 = unknown */
+    uint32_t earlier_partition; /* where restored.h has last found an earlier write */
     struct wiped wiped;
     struct expect expect;
     uint64_t notes_generation; /* rises if these two have news for replica.members_text */

@@ -4,6 +4,7 @@
 #include "../members/rdb_once.h"
 #include "kv/base/check.h"
 #include "kv/peer/clocks.h"
+#include "kv/peer/restored.h"
 #include "kv/peer/versions.h"
 #include "strangers.h"
 
@@ -321,6 +322,9 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     enum refusal code = handshake_judge(l, &h, now, reason);
     if (l->state == LINK_CLOSED)
         return; /* this node's clock has jumped ahead: all links end */
+    bool is_unaware = handshake_format(&h) < RESTORED_FORMAT && (h.flags & HELLO_IS_NEW) == 0;
+    if (code == 0)
+        code = restored_judge_hello(l, h.name, is_unaware, reason);
     if (code == 0)
         code = wiped_judge_hello(l->mesh, h.known_names, reason);
     if (code == 0 && !handshake_admit(l, now, &h)) {

@@ -6,6 +6,7 @@
 #include "fragments.h"
 #include "kv/base/check.h"
 #include "kv/data/replica_log.h"
+#include "kv/peer/restored.h"
 
 #include <inttypes.h>
 
@@ -118,7 +119,8 @@ void link_on_delta_begin(struct link *l, struct moment now, struct frame_reader 
     if (!delta_expected(l, now, false))
         return;
     uint16_t flags = frame_read_u16(payload);
-    if (!link_read_vector(l, payload, &d->vector) || !link_vector_fits(l, now, &d->vector))
+    if (!link_read_vector(l, payload, &d->vector) || !link_vector_fits(l, now, &d->vector) ||
+        !restored_allows_delta(l, now, &d->vector))
         return;
     if (rdb_once_delta_begins(l, &d->vector) != 0) {
         link_fail(l, LINK_VECTOR_FULL);

@@ -5,6 +5,7 @@
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
 #include "kv/data/cluster_records.h"
+#include "kv/peer/restored.h"
 
 #define DIGEST_BYTES 8u
 
@@ -109,7 +110,6 @@ static void begin_scan(struct link *l, const struct request *r, bool behind)
 void link_on_delta_request(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct request r;
-    (void)now;
     if (l->delta_out.active) {
         link_fail(l, "it asked for a delta while it was getting one");
         return;
@@ -118,6 +118,8 @@ void link_on_delta_request(struct link *l, struct moment now, struct frame_reade
         payload->failed = true; /* if the link has already failed, it keeps its reason */
         return;
     }
+    if (!restored_allows_delta(l, now, &l->delta_out.wanted))
+        return;
     if (l->replica->refilling) {
         /* This node may have records that were deleted elsewhere. A receiver that must be refilled,
          * too, would take the delta for a complete comparison. */

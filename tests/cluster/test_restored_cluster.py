@@ -1,0 +1,118 @@
+"""Nodes start from a backup or a dump, and a node of the earlier cluster returns. Neither side may be lost."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from kvtest import BINARY, Cluster, eventually
+from leadertest import ask, prepare_nodes, wait_voters
+from olddata import backup_of
+from released import released_program
+
+REFUSAL = "node3 has writes from before the others were restored.*start it empty.*start the others empty"
+IN_USE = "the restored data is in use"
+MISTAKES = {"FLUSHALL": "NOT_FOUND", "DEL order": "NOT_FOUND", "SET order wrong": "wrong"}
+
+
+def cluster_after(kv, mistake, **options):
+    """Returns the nodes, and a backup from before the mistake. No node has the tombstone of a DEL any more."""
+    nodes = prepare_nodes(kv, max_clock_drift="500ms")
+    nodes[2].binary = options.get("third", BINARY)
+    cluster = Cluster([node.start() for node in nodes]).wait_linked()
+    wait_voters(nodes)
+    assert ask(nodes[0], "SET", "order", "paid") == b"OK"
+    cluster.wait_everywhere("order", "paid")
+    backup = backup_of(nodes[0])
+    ask(nodes[0], *mistake.split())
+    cluster.wait_everywhere("order", MISTAKES[mistake])
+    if mistake.startswith("DEL"):
+        eventually(lambda: all(node.number("tombstones_dropped") for node in nodes), 60, "the tombstone is dropped")
+    for node in nodes:
+        node.options["max_clock_drift"] = None
+    return cluster, backup
+
+
+def wipe(node, backup=None, name="all.backup"):
+    if node.running:
+        node.stop()
+    shutil.rmtree(node.options["data_dir"])
+    node.options["data_dir"].mkdir()
+    if backup and name == "dump.rdb":
+        backup = subprocess.run([BINARY, "--export-rdb"], input=backup, capture_output=True, check=True).stdout
+    if backup:
+        (node.options["data_dir"] / name).write_bytes(backup)
+    return node
+
+
+def restore_two(cluster, backup, name="all.backup", second=None):
+    for node in reversed(cluster.nodes):
+        node.stop()
+    first, second = wipe(cluster[0], backup, name), wipe(cluster[1], second, name)
+    first.start(), second.start()
+    wait_voters([first.wait_ready(), second.wait_ready()])
+    eventually(lambda: IN_USE in first.log() + second.log(), 20, IN_USE)
+
+
+def assert_apart(cluster, mistake):
+    for node in cluster:
+        node.wait_ready().wait_log(REFUSAL, 30)
+    assert [node.cmd("GET", "order") for node in cluster] == ["paid", "paid", MISTAKES[mistake]]
+    assert cluster[2].number("peers_linked") == 0
+    eventually(lambda: "has writes from before" in str(cluster[2].info()), 30, "the status names the problem")
+
+
+@pytest.mark.parametrize("mistake, name", [(mistake, name) for mistake in MISTAKES for name in ("b", "dump.rdb")])
+def test_a_returning_node_stays_apart_until_it_is_emptied(kv, mistake, name):
+    cluster, backup = cluster_after(kv, mistake)
+    restore_two(cluster, backup, name, second=backup if mistake == "FLUSHALL" else None)
+    cluster[2].start()
+    assert_apart(cluster, mistake)
+    wipe(cluster[2]).start()
+    cluster.wait_linked().wait_everywhere("order", "paid")
+
+
+def test_the_restored_nodes_remember_and_can_be_emptied_instead(kv):
+    cluster, backup = cluster_after(kv, "SET order wrong")
+    restore_two(cluster, backup)
+    for node in cluster[0], cluster[1]:
+        node.stop()
+    for node in cluster:
+        node.start()
+    assert_apart(cluster, "SET order wrong")
+    for node in [wipe(cluster[0]), wipe(cluster[1])]:
+        node.start()
+    cluster.wait_linked().wait_everywhere("order", "wrong")
+
+
+def test_a_second_restore_from_the_same_backup_is_safe_too(kv):
+    cluster, backup = cluster_after(kv, "FLUSHALL")
+    restore_two(cluster, backup)
+    wipe(cluster[2]).start()
+    cluster.wait_linked()[0].cmd("FLUSHALL")
+    cluster.wait_everywhere("order", "NOT_FOUND")
+    for node in cluster:
+        node.stop().log_path.write_text("")
+        node.start()
+    restore_two(cluster, backup)
+    cluster[2].start()
+    assert_apart(cluster, "FLUSHALL")
+
+
+def test_the_restored_nodes_refuse_a_node_of_the_last_release(kv):
+    cluster, backup = cluster_after(kv, "FLUSHALL", third=released_program())
+    restore_two(cluster, backup)
+    cluster[2].start()
+    assert_apart(cluster, "FLUSHALL")
+
+
+@pytest.mark.parametrize("mistake, name, others_run", [("FLUSHALL", "dump.rdb", True), ("DEL order", "b", True),
+                                                       ("DEL order", "b", False)])
+def test_one_wiped_node_with_an_old_file_joins_and_brings_no_key_back(kv, mistake, name, others_run):
+    cluster, backup = cluster_after(kv, mistake)
+    others = [] if others_run else [node.stop() for node in cluster.nodes[1:]]
+    wipe(cluster[0], backup, name).start().wait_ready()
+    for node in others:
+        node.start()
+    cluster.wait_linked().wait_everywhere("order", "NOT_FOUND")
+    cluster[0].wait_log("was in use before the start from a backup or dump, so its writes and deletes count")
