@@ -4,8 +4,6 @@
 
 #include "kv/disk/storage.h"
 
-#define STORAGE_MEMBERS_NAME "members"
-
 /* files.c */
 /* Closes *f and sets it to NULL. *f may be NULL already. */
 void storage_close_file(struct storage *s, struct disk_file **f);
@@ -28,8 +26,8 @@ struct storage_file *recovery_file(const struct storage *s, uint32_t index);
 int recovery_list(struct storage *s);
 /* True if the node starts from this backup, which still has its own name. */
 bool recovery_is_backup(const struct storage_file *f);
-/* Gives this backup, if there is one, the name of a snapshot. Returns 0, or an error that prevents
- * the start. */
+/* Gives this backup, if there is one, the name of a snapshot, and notes the restore in the vector. Returns 0, or an error
+ * that prevents the start. */
 int recovery_keep_backup(struct storage *s);
 /* True if the name is that of an unfinished snapshot, list of members or file of set_aside.h. */
 bool recovery_is_unfinished(const char *name);

@@ -589,7 +589,7 @@ static void on_conversion(struct progress *progress)
 static bool open_data_directory(struct server *s)
 {
     struct progress progress = {.log = &s->loop.log, .on_begin = on_conversion, .owner = s};
-    bool opened = persistence_open(&s->persistence, &s->loop, &progress);
+    bool opened = persistence_open(&s->persistence, &s->loop, s->credentials.shards, &progress);
     http_close_early(&s->http);
     progress_close(&progress);
     return opened;

@@ -423,10 +423,13 @@ def test_only_a_key_of_the_leader_port_keeps_a_backup_from_starting_its_cluster(
     for node in cluster:
         node.stop()
     (cluster[2].options["data_dir"] / "all.backup").write_bytes(backup_of(source))
+    if has_key:
+        assert "but the node has data" in kv.run(*cluster[2].arguments()).stderr
+        return
     for node in cluster:
         node.start()
-    eventually(lambda: all(node.number("keys") == (1 if has_key else 100) for node in cluster), 30, "the keys are back")
-    assert ("not loaded" in cluster[2].log()) == has_key
+    eventually(lambda: all(node.number("keys") == 100 for node in cluster), 30, "the keys are back")
+    assert "not loaded" not in cluster[2].log()
 
 
 @pytest.mark.parametrize("how", GIVEN)
@@ -462,6 +465,8 @@ def test_a_backup_beside_data_is_named_and_left_alone(kv, tmp_path, how):
     node.stop()
     given(tmp_path / "data" / "all.backup", data)[how]()
     before = (tmp_path / "data" / "all.backup").read_bytes()
+    assert "all.backup was put into the data directory" in kv.run(*node.arguments()).stderr
+    (tmp_path / "data" / ".arrivals").unlink()  # as after an upgrade
     ready(node.start())
     assert node.number("keys") == 0
     node.wait_log("the backup all.backup in the data directory is not loaded, because the node has data")

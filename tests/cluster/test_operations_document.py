@@ -12,7 +12,8 @@ LITERAL = r'"(?:[^"\\\n]|\\.)*"'
 RUN = re.compile(rf"{LITERAL}(?:\s*(?:PRI\w+|[A-Z_]+)?\s*{LITERAL})*")
 SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c",
            "src/server/files/persistence.c", "src/server/files/backups.c", "src/server/files/rdb_saver.c",
-           "src/transfer/load/initial_backup.c", "src/server/files/file_disk.c", "src/server/files/directory.c"]
+           "src/transfer/load/initial_[bc]*.c", "src/server/files/file_disk.c", "src/server/files/directory.c",
+           "src/server/files/replace_data.c"]
 
 
 def steps():

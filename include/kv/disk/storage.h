@@ -64,6 +64,8 @@
 
 #define STORAGE_REASON_BYTES 384u
 
+#define STORAGE_MEMBERS_NAME "members"
+
 struct replica;
 
 struct storage_config {

@@ -3,8 +3,8 @@
  *
  * The storage starts from a plain backup that is alone with files of other kinds. So this unpacks a
  * backup that was packed with zstd, copies one to which there is only a link, and removes the empty
- * journal of a node that has never had any data. If the node has data, the backup is not used, and
- * the log says so.
+ * journal of a node that has never had any data. If the node has data, a new dump.rdb replaces it, or the
+ * start fails: see kv/server/arrivals.h. Files that were there before are not used, and the log says so.
  *
  * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. So
  * do append-only files. */
@@ -17,9 +17,11 @@
 /* Temporary name of the readied backup. */
 #define INITIAL_BACKUP_NAME ".unpacking"
 
+struct shard_map;
+
 /* Blocks until the backup is ready: must be called before the event loop runs. Returns false after
- * logging why the node cannot start. No data is lost then. */
-bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log,
-                            struct progress *progress);
+ * logging why the node cannot start. No data is lost then. map: of --shards, or NULL. */
+bool initial_backup_prepare(struct file_disk *d, const struct options *o,
+                            const struct shard_map *map, struct progress *progress);
 
 #endif

@@ -2,6 +2,7 @@
 #include "kv/server/own_dump.h"
 
 #include "file_disk_internal.h"
+#include "kv/server/arrivals.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -89,9 +90,13 @@ int own_dump_publish(struct own_dump *d, const char *name)
     int error =
         read_checksum(d->directory, OWN_DUMP_UNFINISHED, &checksum) ? make_way(d, name) : -EIO;
     if (error == 0)
+        error = arrivals_note_save(d->directory, OWN_DUMP_UNFINISHED, false);
+    if (error == 0)
         error = directory_outcome(renameat(d->directory, OWN_DUMP_UNFINISHED, d->directory, name));
     if (error == 0)
         error = write_note(d->directory, checksum);
+    if (error == 0)
+        error = arrivals_note_save(d->directory, name, true);
     if (error != 0)
         return error;
     error = directory_outcome(fsync(d->directory));

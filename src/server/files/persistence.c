@@ -2,6 +2,7 @@
 #include "persistence.h"
 
 #include "kv/base/check.h"
+#include "kv/server/arrivals.h"
 #include "kv/transfer/initial_backup.h"
 
 #include <errno.h>
@@ -11,7 +12,8 @@
 
 #define MIB (1024.0 * 1024.0)
 
-bool persistence_open(struct persistence *p, struct loop *l, struct progress *progress)
+bool persistence_open(struct persistence *p, struct loop *l, const struct shard_map *map,
+                      struct progress *progress)
 {
     p->loop = l;
     char reason[FILE_DISK_REASON_BYTES];
@@ -21,8 +23,7 @@ bool persistence_open(struct persistence *p, struct loop *l, struct progress *pr
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
-    if (error == 0 &&
-        !initial_backup_prepare(&p->disk, p->loop->options, &p->loop->log, progress)) {
+    if (error == 0 && !initial_backup_prepare(&p->disk, p->loop->options, map, progress)) {
         file_disk_close(&p->disk);
         error = -EINVAL;
     }
@@ -125,6 +126,8 @@ bool persistence_load(struct persistence *p)
         loop_log_notices(p->loop); /* must come before the summary */
         tell_result(p, loop_now(p->loop));
         warn_of_memory(p);
+        if (!p->disk.unclaimed) /* an error does not count: a node also starts on a full disk */
+            (void)arrivals_note_start(p->disk.directory, p->loop->options->dump_name);
     }
     return true;
 }

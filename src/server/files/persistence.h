@@ -30,8 +30,9 @@ struct persistence {
     uint64_t told_bytes; /* bytes read at told_mono_ms */
 };
 
-/* Opens and locks the directory, and unpacks a backup in it. Logs errors; then returns false. */
-bool persistence_open(struct persistence *p, struct loop *l, struct progress *progress);
+/* Opens and locks the directory, and unpacks a backup in it. map: of --shards, or NULL. Logs errors; then returns false. */
+bool persistence_open(struct persistence *p, struct loop *l, const struct shard_map *map,
+                      struct progress *progress);
 
 /* For a start that has already failed: logs it if the node lacks permissions for the data directory, too. */
 void persistence_log_denial(const struct loop *l);

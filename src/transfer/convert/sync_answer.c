@@ -3,6 +3,7 @@
 
 #include "../formats/flat_file.h"
 
+#include "kv/server/arrivals.h"
 #include "kv/server/own_dump.h"
 #include "kv/transfer/export_rdb.h"
 
@@ -87,6 +88,8 @@ int sync_answer_run(FILE *in, FILE *out, const char *directory)
     if (reason == NULL && clash[0] != '\0') /* the answer has no room for a warning */
         reason = clash;
     int status = reason == NULL ? answer_dump(out, dump) : answer_error(out, reason);
+    if (status == 0)
+        arrivals_note_served(directory, fileno(dump));
     fclose(dump);
     return status;
 }

@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* O_NOFOLLOW */
 #include "kv/transfer/initial_backup.h"
 
+#include "initial_choice.h"
 #include "initial_dump.h"
 
 #include "../formats/segment_file.h"
@@ -9,7 +10,9 @@
 #include "kv/disk/other_files.h"
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
+#include "kv/server/arrivals.h"
 #include "kv/server/own_dump.h"
+#include "kv/server/replace_data.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -30,6 +33,10 @@ struct finding {
     struct progress *progress;
     struct file_disk *disk;
     const struct options *options;
+    const struct shard_map *map; /* NULL = there are no shards */
+    struct arrivals arrivals;
+    char arrived[NAME_BYTES]; /* name of a backup that has come since the node stopped; "" = none */
+    bool replaces; /* the dump replaces the node's data */
     struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
     uint32_t backups;
     char backup[NAME_BYTES]; /* name of the last one */
@@ -211,6 +218,9 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         f->of_redis = is_of_redis(&segment);
         f->dumps += f->of_redis;
         f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
+        if (!f->of_redis && arrivals_has_backup_come(&f->arrivals, name, &segment.reader.header,
+                                                     f->options->backup_dir))
+            snprintf(f->arrived, sizeof f->arrived, "%s", name);
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
@@ -360,6 +370,19 @@ static int initial_backup_tell(struct log *log, int error, const char *name, con
     return error;
 }
 
+/* An error is left to the next reader of the file. */
+static bool fits_shard(const struct finding *f, const char *path, const char *name)
+{
+    int error;
+    FILE *file = f->map == NULL ? NULL : initial_backup_open_file(f->disk, path, &error);
+    if (file == NULL)
+        return true;
+    progress_step(f->progress, "checking the slots", file);
+    bool fits = initial_choice_fits_shard(file, name, f->map, f->disk->allocator, f->progress->log);
+    fclose(file);
+    return fits;
+}
+
 /* Removes nothing before all files of Redis have been read. The result gets the name of a snapshot at once: after a crash,
  * another backup beside them would stop the start. */
 static int adopt_converted(struct finding *f, const char *name, struct log *log)
@@ -367,11 +390,17 @@ static int adopt_converted(struct finding *f, const char *name, struct log *log)
     struct file_disk *d = f->disk;
     char snapshot[DISK_NAME_BYTES];
     storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
-    int error = remove_blank_data(f);
+    bool fits = fits_shard(f, INITIAL_BACKUP_NAME, name);
+    int error = !fits ? -EINVAL : f->replaces ? 0 : remove_blank_data(f);
+    if (error == 0 && !f->replaces)
+        error = arrivals_note_start(d->directory, f->options->dump_name);
     if (error == 0)
-        error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, snapshot);
+        error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME,
+                                   f->replaces ? REPLACE_DATA_PENDING : snapshot);
     if (error != 0)
         unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
+    if (!fits || (error == 0 && !replace_data_finish(d, name, log)))
+        return -EINVAL;
     return initial_backup_tell(log, error > 0 ? -EEXIST : error, name, "make room for", NULL);
 }
 
@@ -406,6 +435,8 @@ static int use_backup(struct finding *f, struct log *log)
                                    "there are others; leave only the one to start from");
     if (f->backups == 1 && f->of_redis && data_is_blank(f))
         return use_dump(f, log);
+    if (f->backups == 1 && data_is_blank(f) && !fits_shard(f, f->backup, f->backup))
+        return -EINVAL;
     int kept = f->backups > 1 ? 1 : remove_blank_data(f);
     if (kept > 0)
         log_write(
@@ -485,8 +516,28 @@ static int use_aof(struct finding *f, struct log *log)
     return adopt_converted(f, f->aof.name, log);
 }
 
+/* Returns the name of a backup or of append-only files that have come since the node stopped, or NULL. */
+static const char *other_arrival(const struct finding *f)
+{
+    bool has_aof = arrivals_has_come(&f->arrivals, f->aof.name);
+    for (size_t i = 0; i < aof_list_count(&f->aof); i++)
+        has_aof = has_aof || arrivals_has_come(&f->arrivals, aof_list_path(&f->aof, i));
+    if (has_aof && f->options->append_only != OPTIONS_APPEND_NO)
+        return f->aof.name;
+    return f->arrived[0] != 0 ? f->arrived : NULL;
+}
+
 static int use_files(struct finding *f, struct log *log)
 {
+    const char *dump = f->options->dump_name, *other = other_arrival(f);
+    enum arrival arrival =
+        arrivals_judge_dump(&f->arrivals, dump, own_dump_is(f->disk->directory, dump));
+    if ((other != NULL || arrival != ARRIVAL_NONE) && !data_is_blank(f)) {
+        f->replaces = initial_choice_may_replace(f->disk, f->options, other != NULL ? other : dump,
+                                                 other == NULL && arrival == ARRIVAL_CERTAIN, log);
+        snprintf(f->backup, sizeof f->backup, "%s", dump);
+        return f->replaces ? use_dump(f, log) : -EINVAL;
+    }
     if (f->aof.name[0] == 0 && f->other_aof[0] == 0)
         return use_backup(f, log);
     bool blank = data_is_blank(f);
@@ -528,10 +579,14 @@ static void tell_others(const struct finding *f, struct log *log)
             names + i * NAME_BYTES);
 }
 
-bool initial_backup_prepare(struct file_disk *d, const struct options *o, struct log *log,
-                            struct progress *progress)
+bool initial_backup_prepare(struct file_disk *d, const struct options *o,
+                            const struct shard_map *map, struct progress *progress)
 {
-    struct finding f = {.disk = d, .options = o, .progress = progress};
+    struct log *log = progress->log;
+    struct finding f = {.disk = d, .options = o, .map = map, .progress = progress};
+    if (!replace_data_finish(d, o->dump_name, log))
+        return false;
+    arrivals_read(&f.arrivals, d);
     buffer_init(&f.data, d->allocator);
     buffer_init(&f.others, d->allocator);
     aof_list_find(&f.aof, d->directory, o, d->allocator);

@@ -1,0 +1,76 @@
+/* Finds out whether an operator has put a file into a data directory that is in use. All functions block.
+ *
+ * Each start and each save writes ARRIVALS_NOTE. It has a hash, the inode and the time of the dump, and the inode and the time
+ * of the lock file. The lock file never changes, unless the directory is copied: then times and inodes prove nothing. If there
+ * is no note, as after an upgrade from 0.4.0, no file counts as new. */
+#ifndef KV_SERVER_ARRIVALS_H
+#define KV_SERVER_ARRIVALS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define ARRIVALS_NOTE   ".arrivals"
+#define ARRIVALS_SERVED ".dump-served"
+
+struct file_disk;
+struct segment_header;
+
+enum arrival {
+    ARRIVAL_NONE, /* the node has written the dump, or has seen it at its last start */
+    ARRIVAL_IN_DOUBT, /* an unknown dump may have come while the node ran, or a known one was written again */
+    ARRIVAL_CERTAIN /* an unknown dump has come while the node was stopped */
+};
+
+struct arrivals_file {
+    uint64_t inode, written_ns;
+};
+
+struct arrivals_dump {
+    uint64_t hash; /* 0 = none */
+    struct arrivals_file file;
+    uint64_t is_saved; /* by the run that wrote the note */
+};
+
+/* The bytes of ARRIVALS_NOTE. */
+struct arrivals_note {
+    struct arrivals_file lock;
+    uint64_t started_ns; /* the latest time of a start */
+    struct arrivals_dump dump, next; /* next: the dump that a save is about to rename */
+};
+
+struct arrivals {
+    int directory; /* borrowed */
+    struct arrivals_note note;
+    bool has_note;
+    bool is_in_place; /* the directory was not copied since the note */
+    bool is_untouched; /* nor were its files moved, or given to another owner */
+    uint64_t written_ns, origin; /* of the last segment of the journal */
+    bool has_stopped; /* the last run has ended with a clean stop */
+};
+
+/* Call it before the start changes any file. */
+void arrivals_read(struct arrivals *a, struct file_disk *d);
+
+/* is_own: own_dump_is() says so. */
+enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, bool is_own);
+
+/* True if the file has certainly come while the node was stopped. */
+bool arrivals_has_come(const struct arrivals *a, const char *path);
+
+/* The same for a backup, unless a job or the node has stored it there. backup_dir: the option. */
+bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
+                              const struct segment_header *header, const char *backup_dir);
+
+/* True if the directory remembers other nodes. */
+bool arrivals_has_members(int directory);
+
+/* Notes the present files as known. Like the next function, it returns 0 or an error. */
+int arrivals_note_start(int directory, const char *dump_name);
+
+/* Notes a dump that the node has saved. Call it before the file gets its final name, and again afterwards. */
+int arrivals_note_save(int directory, const char *name, bool is_final);
+
+/* Notes the dump that a client has fetched, because its job may store it in the data directory. dump: a descriptor. */
+void arrivals_note_served(const char *directory, int dump);
+
+#endif

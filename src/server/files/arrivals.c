@@ -1,0 +1,249 @@
+/* Compares the files of the data directory with the note, and with the time of the last write to the journal. */
+#include "kv/server/arrivals.h"
+
+#include "file_disk_internal.h"
+#include "kv/base/hash.h"
+#include "kv/disk/segment.h"
+#include "kv/disk/storage.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+/* A dump begins with its time, and ends with its checksum, unless Redis has "rdbchecksum no". */
+#define HASHED_END_BYTES 4096
+
+/* A mark with two empty vectors. */
+#define STOP_MARK_BYTES 52
+
+static uint64_t ns_of(struct timespec t)
+{
+    return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
+}
+
+static struct arrivals_file arrivals_file_of(const struct stat *status)
+{
+    return (struct arrivals_file){status->st_ino, ns_of(status->st_mtim)};
+}
+
+/* Returns false unless the file has at least `size` bytes. */
+static bool read_beginning(int directory, const char *name, void *at, size_t size,
+                           struct stat *status)
+{
+    int fd = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_read = fstat(fd, status) == 0 && read(fd, at, size) == (ssize_t)size;
+    close(fd);
+    return is_read;
+}
+
+/* A note is smaller than a sector, so a crash leaves the old one or the new one. */
+static int write_in_place(int directory, const char *name, const void *at, size_t size)
+{
+    int fd = openat(directory, name, O_WRONLY | O_CREAT | O_CLOEXEC, DIRECTORY_FILE_MODE);
+    if (fd < 0)
+        return -errno;
+    int error = write(fd, at, size) < 0 ? -errno : directory_outcome(fdatasync(fd));
+    close(fd);
+    return error;
+}
+
+/* Returns 0 if the file is empty, or cannot be read. */
+static uint64_t hash_dump(int fd, struct stat *status)
+{
+    uint8_t ends[2 * HASHED_END_BYTES];
+    if (fstat(fd, status) != 0 || status->st_size == 0)
+        return 0;
+    off_t size = status->st_size < HASHED_END_BYTES ? status->st_size : HASHED_END_BYTES;
+    if (pread(fd, ends, (size_t)size, 0) != size ||
+        pread(fd, ends + size, (size_t)size, status->st_size - size) != size)
+        return 0;
+    return hash_mix((uint64_t)status->st_size, hash_key(bytes_of(ends, 2 * (size_t)size))) | 1;
+}
+
+static struct arrivals_dump look_at_dump(int directory, const char *name, struct stat *status)
+{
+    int fd = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    struct arrivals_dump dump = {.hash = fd < 0 ? 0 : hash_dump(fd, status)};
+    if (dump.hash != 0)
+        dump.file = arrivals_file_of(status);
+    if (fd >= 0)
+        close(fd);
+    return dump;
+}
+
+/* --- judging ------------------------------------------------------------------------------- */
+
+static bool ends_with_stop(int directory, const char *name, off_t size)
+{
+    uint8_t bytes[STOP_MARK_BYTES];
+    struct segment_entry e;
+    int fd = openat(directory, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_read = pread(fd, bytes, sizeof bytes, size - STOP_MARK_BYTES) == STOP_MARK_BYTES;
+    close(fd);
+    return is_read && segment_entry_decode(&e, bytes_of(bytes, sizeof bytes)) > 0 &&
+           e.kind == ENTRY_MARK && e.mark.type == MARK_STOP;
+}
+
+static void find_last_write(struct arrivals *a, struct file_disk *d)
+{
+    struct buffer names;
+    uint64_t last = 0;
+    buffer_init(&names, d->allocator);
+    (void)d->disk.list(&d->disk, &names); /* the storage reports an error */
+    for (size_t at = 0; at < buffer_size(&names); at += DISK_NAME_BYTES) {
+        const char *name = (const char *)buffer_bytes(&names).data + at;
+        uint8_t bytes[SEGMENT_HEADER_BYTES];
+        struct segment_header header;
+        struct stat status;
+        if (!storage_is_data_name(name) ||
+            !read_beginning(a->directory, name, bytes, sizeof bytes, &status) ||
+            segment_header_decode(&header, bytes_of(bytes, sizeof bytes)) <= 0 ||
+            header.kind != SEGMENT_JOURNAL || header.number < last)
+            continue;
+        last = header.number;
+        a->written_ns = ns_of(status.st_mtim);
+        a->origin = header.origin;
+        a->has_stopped = ends_with_stop(a->directory, name, status.st_size);
+        a->is_untouched = a->is_in_place && ns_of(status.st_ctim) == a->written_ns;
+    }
+    buffer_close(&names);
+}
+
+void arrivals_read(struct arrivals *a, struct file_disk *d)
+{
+    const int directory = d->directory;
+    struct stat status;
+    *a = (struct arrivals){.directory = directory};
+    a->has_note = read_beginning(directory, ARRIVALS_NOTE, &a->note, sizeof a->note, &status);
+    a->is_in_place = a->has_note && fstatat(directory, FILE_DISK_LOCK, &status, 0) == 0 &&
+                     status.st_ino == a->note.lock.inode &&
+                     ns_of(status.st_mtim) == a->note.lock.written_ns;
+    find_last_write(a, d);
+}
+
+/* A copy can keep its mtime. Only the ctime says when it has come, unless something has changed that of all files. */
+static bool came_after_last_write(const struct arrivals *a, const struct stat *status)
+{
+    return a->is_in_place && a->written_ns != 0 &&
+           ns_of(a->is_untouched ? status->st_ctim : status->st_mtim) >= a->written_ns;
+}
+
+/* If the node has saved the dump after its last write, it has the same keys, and nothing is to be restored. */
+static bool was_put_back(const struct arrivals *a, const struct arrivals_dump *noted,
+                         struct arrivals_file found)
+{
+    if (!a->is_in_place || (noted->is_saved != 0 && noted->file.written_ns > a->written_ns))
+        return false;
+    return found.written_ns != noted->file.written_ns ||
+           (a->is_untouched && found.inode != noted->file.inode);
+}
+
+enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, bool is_own)
+{
+    struct stat status, served;
+    uint64_t served_hash;
+    struct arrivals_dump found = look_at_dump(a->directory, name, &status);
+    if (!a->has_note || found.hash == 0 || found.hash == a->note.next.hash)
+        return ARRIVAL_NONE;
+    if (found.hash == a->note.dump.hash)
+        return was_put_back(a, &a->note.dump, found.file) ? ARRIVAL_IN_DOUBT : ARRIVAL_NONE;
+    if (is_own) /* 0.4.0 has run here since the note */
+        return ARRIVAL_NONE;
+    bool is_late = came_after_last_write(a, &status);
+    if (read_beginning(a->directory, ARRIVALS_SERVED, &served_hash, sizeof served_hash, &served) &&
+        served_hash == found.hash &&
+        (!is_late || (!a->has_stopped && ns_of(served.st_mtim) >= a->written_ns)))
+        return ARRIVAL_NONE;
+    return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
+}
+
+/* The time of the start counts, too, because the clock may have been behind in the last run. */
+bool arrivals_has_come(const struct arrivals *a, const char *path)
+{
+    struct stat status;
+    return a->is_untouched && fstatat(a->directory, path, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+           came_after_last_write(a, &status) && ns_of(status.st_ctim) > a->note.started_ns;
+}
+
+/* After a kill, a backup that the last run has made can be newer than the journal. */
+bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
+                              const struct segment_header *header, const char *backup_dir)
+{
+    struct stat own, other;
+    bool is_backup_dir = stat(backup_dir, &other) == 0 && fstat(a->directory, &own) == 0 &&
+                         own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+    bool is_current = header->created_ms >= a->written_ns / 1000000;
+    bool is_stored =
+        !a->has_stopped && header->origin == a->origin && (is_backup_dir || is_current);
+    return !is_stored && arrivals_has_come(a, name);
+}
+
+/* Members come first in the file, and only their lines have a blank before any "=": see members_file.c. */
+bool arrivals_has_members(int directory)
+{
+    char line[ROSTER_NAME_BYTES + 2] = "";
+    int fd = openat(directory, STORAGE_MEMBERS_NAME, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return errno != ENOENT;
+    bool has_any = read(fd, line, sizeof line - 1) < 0 || line[strcspn(line, " =")] == ' ';
+    close(fd);
+    return has_any;
+}
+
+/* --- noting -------------------------------------------------------------------------------- */
+
+static struct arrivals_note read_note(int directory)
+{
+    struct arrivals_note note;
+    struct stat status;
+    return read_beginning(directory, ARRIVALS_NOTE, &note, sizeof note, &status)
+               ? note
+               : (struct arrivals_note){0};
+}
+
+/* A missing dump stays in the note, because an operator may put it back. */
+int arrivals_note_start(int directory, const char *dump_name)
+{
+    struct stat status;
+    struct timespec now;
+    struct arrivals_note note = read_note(directory);
+    struct arrivals_dump found = look_at_dump(directory, dump_name, &status);
+    if (found.hash != 0)
+        note.dump = found;
+    note.next = (struct arrivals_dump){0};
+    if (fstatat(directory, FILE_DISK_LOCK, &status, 0) == 0)
+        note.lock = arrivals_file_of(&status);
+    if (clock_gettime(CLOCK_REALTIME, &now) == 0 && ns_of(now) > note.started_ns)
+        note.started_ns = ns_of(now);
+    return write_in_place(directory, ARRIVALS_NOTE, &note, sizeof note);
+}
+
+int arrivals_note_save(int directory, const char *name, bool is_final)
+{
+    struct stat status;
+    struct arrivals_note note = read_note(directory);
+    struct arrivals_dump found = look_at_dump(directory, name, &status);
+    found.is_saved = true;
+    note.dump = is_final ? found : note.dump;
+    note.next = is_final ? (struct arrivals_dump){0} : found;
+    return write_in_place(directory, ARRIVALS_NOTE, &note, sizeof note);
+}
+
+/* If this fails, the next start only asks the operator needlessly. */
+void arrivals_note_served(const char *directory, int dump)
+{
+    struct stat status;
+    uint64_t hash = hash_dump(dump, &status);
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    (void)write_in_place(fd, ARRIVALS_SERVED, &hash, sizeof hash);
+    close(fd);
+}

@@ -1,0 +1,211 @@
+"""An operator puts a dump or a backup into a data directory that is in use, or into that of a shard."""
+
+import os
+import shutil
+import subprocess
+from itertools import count
+
+import pytest
+
+from disktest import Faults
+from kvtest import BINARY, Cluster, eventually
+from leadertest import prepare_nodes
+from olddata import backup_of
+from released import released_program
+from resp import Resp, encode
+from shardtest import Shards, slot_of
+
+
+def converted(option, data):
+    return subprocess.run([BINARY, option], input=data, capture_output=True, check=True).stdout
+
+
+def dump_with(value, key="order"):
+    return converted("--export-rdb", converted("--import", f'{{"key":"{key}","value":"{value}"}}\n'.encode()))
+
+
+def used_node(kv, **options):
+    """The node has saved "order" as "saved", and has changed it to "newer" since."""
+    node = kv.node(**{"data_dir": kv.directory / "data", "save": "", **options})
+    assert [node.cmd(line) for line in ("SET order saved", "SAVE", "SET order newer")] == ["OK"] * 3
+    return node, node.options["data_dir"]
+
+
+def order_after_start(node):
+    return node.start().wait_ready().cmd("GET", "order")
+
+
+def refusal(kv, node):
+    def files():
+        return {path.name: path.read_bytes() for path in node.options["data_dir"].iterdir() if path.name != "lock"}
+    before, done = files(), kv.run(*node.arguments())
+    assert done.returncode == 1 and files() == before, done.stderr
+    return done.stderr
+
+
+def last_write(path):
+    return max(path.glob("journal-*"), key=lambda file: (file.read_bytes()[:8] != bytes(8), file)).stat().st_mtime_ns
+
+
+def set_order_after(node, file, value):
+    """The times of files advance in ticks of some milliseconds."""
+    eventually(lambda: node.cmd("SET", "order", value) and last_write(file.parent) > file.stat().st_ctime_ns, 30,
+               "the journal is newer")
+
+
+def remove_data_files(path):
+    for file in [*path.glob("journal-*"), *path.glob("snapshot-*")]:
+        file.unlink()
+
+
+def test_a_lone_node_loads_the_dump_once_and_the_operator_can_go_back(kv):
+    node, path = used_node(kv)
+    saved = (path / "dump.rdb").read_bytes()
+    node.cmd("SAVE")
+    node.stop()
+    (path / "dump.rdb").write_bytes(saved)
+    assert order_after_start(node) == "saved"
+    node.wait_log(f"The earlier files are in {path}/replaced-1. To go back")
+    node.cmd("SET", "order", "after")
+    node.kill()
+    assert order_after_start(node) == "after"
+    node.stop()
+    remove_data_files(path)
+    for file in (path / "replaced-1").iterdir():
+        shutil.move(file, path)
+    assert order_after_start(node) == "newer"
+
+
+def test_a_damaged_dump_changes_nothing(kv):
+    node, path = used_node(kv)
+    node.stop()
+    (path / "dump.rdb").write_bytes(dump_with("restored")[:-12])
+    assert "cannot start from dump.rdb" in refusal(kv, node)
+
+
+def test_a_kill_at_any_step_loses_neither_side(kv):
+    faults = Faults(kv.directory / "faults")
+    for number in count(1):
+        node, path = used_node(kv, data_dir=kv.directory / f"data{number}")
+        node.stop()
+        earlier = {file.name: file.read_bytes() for file in path.glob("[js]*-*")}
+        (path / "dump.rdb").write_bytes(dump_with("restored"))
+        node.env = faults.killing("renameat", number, "before")
+        try:
+            node.start().kill()
+            assert number > 4
+            return  # a node listens only after the last step
+        except RuntimeError:
+            node.env = {}
+        assert order_after_start(node) == "restored"
+        assert {file.name: file.read_bytes() for file in path.glob("replaced-*/*")} == earlier
+        node.stop()
+
+
+@pytest.mark.parametrize("how", ["its own dump", "while it runs", "in a copy", "backup", "append-only file"])
+def test_in_doubt_a_lone_node_stops_and_both_choices_work(kv, how):
+    node, path = used_node(kv)
+    name, content = "dump.rdb", (path / "dump.rdb").read_bytes() if how == "its own dump" else dump_with("saved")
+    if how == "backup":
+        name, content = "all.backup", converted("--import", content)
+    if how == "append-only file":
+        name, content = "appendonly.aof", encode(["SET", "order", "saved"])
+    if how == "while it runs":
+        (path / name).write_bytes(content)
+        set_order_after(node, path / name, "newer")
+    node.stop()
+    if how == "in a copy":
+        path = node.options["data_dir"] = shutil.copytree(path, kv.directory / "copy")
+    if how != "while it runs":
+        (path / "dump.rdb").unlink()
+        (path / name).write_bytes(content)
+    assert f"move {name} elsewhere. To restore its keys, move the files journal-*" in refusal(kv, node)
+    other = shutil.copytree(path, kv.directory / "other")
+    (path / name).unlink()
+    assert order_after_start(node) == "newer"
+    remove_data_files(other)
+    node.stop().options["data_dir"] = other
+    assert order_after_start(node) == "saved"
+
+
+def test_a_member_of_a_cluster_stops_even_without_its_peers_option(kv):
+    cluster = Cluster([node.start() for node in prepare_nodes(kv, 2)]).wait_linked()
+    cluster[0].cmd("SET", "order", "newer")
+    eventually((cluster[0].options["data_dir"] / "members").exists, 30, "the members are noted")
+    node = cluster[0].stop()
+    (node.options["data_dir"] / "dump.rdb").write_bytes(dump_with("restored"))
+    for node.options["peers"] in node.options["peers"], None:
+        assert "move it elsewhere, start the node, and use ./kv-cli.sh restore" in refusal(kv, node)
+
+
+@pytest.mark.parametrize("command", ["cp -r data copy", "cp -a data copy", "mkdir copy; cp data/* copy",
+                                     "mkdir copy; mv data/* data/.[a-z]* copy", "chmod -R g+w data; mv data copy",
+                                     "cp -r data old; cp -r old/. data; mv data copy"])
+def test_a_directory_that_was_copied_starts_as_it_was(kv, command):
+    node, path = used_node(kv)
+    (path / "all.backup").write_bytes(backup_of(node))
+    set_order_after(node, path / "all.backup", "newer")
+    node.stop()
+    subprocess.run(command, shell=True, cwd=kv.directory, check=True)
+    node.options["data_dir"] = kv.directory / "copy"
+    assert order_after_start(node) == order_after_start(node.stop()) == "newer"
+
+
+def test_the_files_that_jobs_store_in_the_directory_are_not_loaded(kv):
+    node, path = used_node(kv)
+    with Resp(node.host, node.port) as conn:
+        conn.send(encode(["SYNC"]))
+        (path / "dump.rdb").write_bytes(conn.rest().lstrip(b"\n").split(b"\r\n", 1)[1])
+    set_order_after(node, path / "dump.rdb", "newest")
+    assert order_after_start(node.stop()) == "newest"
+    written, backup = last_write(path), backup_of(node)
+    node.kill()
+    if last_write(path) == written:  # otherwise the backup of a job would have been there before the last write
+        (path / "all.backup").write_bytes(backup)
+    shutil.copy(path / "dump.rdb", path / "dump.rdb.bak")
+    assert order_after_start(node) == "newest"
+
+
+def test_a_save_that_is_killed_after_its_rename_leaves_a_known_dump(kv):
+    node, path = used_node(kv)
+    faults, inode = Faults(kv.directory / "faults"), (path / "dump.rdb").stat().st_ino
+    node.stop().env = faults.environment()
+    node.start().wait_ready()
+    faults.set("openat:dump-checksum hang")
+    node.cmd("BGSAVE")
+    eventually(lambda: (path / "dump.rdb").stat().st_ino != inode, 30, "the new dump has its name")
+    node.cmd("SET", "order", "newest")
+    node.kill()
+    node.env = {}
+    assert order_after_start(node) == "newest"
+
+
+@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+def test_an_upgrade_starts_as_before(kv, version):
+    path = kv.directory / "data"
+    path.mkdir()
+    (path / "dump.rdb").write_bytes(dump_with("first"))
+    node = kv.node(data_dir=path, binary=released_program(version))
+    assert node.cmd("SAVE") == node.cmd("SET", "order", "newer") == "OK"
+    node.stop().binary = BINARY
+    os.utime(path / "dump.rdb")
+    assert order_after_start(node) == order_after_start(node.stop()) == "newer"
+
+
+def test_a_shard_starts_only_from_a_file_with_its_slots(kv):
+    own, foreign = (next(key for key in map(str, count()) if (slot_of(key) < 8192) == low) for low in (True, False))
+    shards = Shards(kv, {"a": "0-8191", "b": "8192-16383"})
+    node, path = shards["a"][0], shards["a"][0].options["data_dir"]
+    assert node.cmd("SET", own, "v") == shards["b"][0].cmd("SET", foreign, "v") == "OK"
+    files = [("all.backup", backup_of(shards["b"][0]), False), ("dump.rdb", dump_with("v", foreign), False),
+             ("all.backup", backup_of(node), True), ("dump.rdb", dump_with("v", own), True)]
+    for name, content, fits in files:
+        if node.running:
+            node.stop()
+        shutil.rmtree(path)
+        path.mkdir()
+        (path / name).write_bytes(content)
+        if fits:
+            assert node.start().wait_ready().cmd("GET", own) == "v"
+        else:
+            assert "other slots than this shard; move it elsewhere, start the node, and use" in refusal(kv, node)
