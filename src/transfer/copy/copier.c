@@ -3,11 +3,15 @@
 #include "info_text.h"
 
 #include "kv/options/escape.h"
+#include "kv/rdb/functions.h"
 #include "kv/rdb/write.h"
 
 #include <inttypes.h>
+#include <time.h>
 
-/* Requests that are sent before their replies are read must fit into the sockets, or both sides wait. */
+#define SCAN_COUNT "1000"
+
+/* Requests that are sent before their replies are read must fit into a pipe, or both sides wait. */
 #define WINDOW_KEYS        512u
 #define WINDOW_NAMES_BYTES (16u << 10)
 
@@ -24,11 +28,12 @@ static void show(char shown[COPIER_SHOWN_BYTES], struct bytes name)
     escape_text(shown, COPIER_SHOWN_BYTES, (const char *)name.data, name.size, ESCAPE_TEXT);
 }
 
-static struct upstream_reply copier_read_about(struct remote *r, const struct key *key)
+static struct upstream_reply copier_read_about(struct copier *c, struct remote *r,
+                                               const struct key *key)
 {
     char shown[COPIER_SHOWN_BYTES];
     struct upstream_reply a = remote_read_any(r);
-    if (a.kind == '-') {
+    if (a.kind == '-' && c->target != NULL) {
         show(shown, key->name);
         remote_fail(r, STATUS_SERVER, "it refused the key \"%s\" of database %" PRIu64 ": %.*s%s",
                     shown, r->database, (int)a.text.size, a.text.data,
@@ -36,6 +41,7 @@ static struct upstream_reply copier_read_about(struct remote *r, const struct ke
                         ? ". Its fields expire, which needs Redis 7.4, Valkey 9 or simple-kv 0.4.0"
                         : "");
     }
+    remote_check(r, a);
     return a;
 }
 
@@ -73,70 +79,117 @@ static bool may_be_stream(struct bytes payload)
     return type == STREAM_1 || type == STREAM_2 || type == STREAM_3 || type >= STREAM_4;
 }
 
-/* Reads the source's replies about a key, and queues the request to the target. base_ms: what its expiry counts from. */
-static void pass_on(struct copier *c, struct key *key, uint64_t base_ms)
+static void restore_at_target(struct copier *c, struct key *key, uint64_t expires_ms,
+                              struct bytes payload)
 {
     uint8_t digits[BYTES_DIGITS_MAX];
-    int64_t expiry = key->exists ? copier_read_about(c->source, key).number : NO_SUCH_KEY;
-    struct upstream_reply value =
-        key->exists ? copier_read_about(c->source, key) : (struct upstream_reply){0};
-    if (c->source->status != 0)
-        return;
-    if (expiry == NO_SUCH_KEY || value.number < 0) {
-        remote_ask(c->target, "DEL", 1, &key->name);
-        c->deleted++;
-        return;
-    }
-    size_t size = bytes_print_u64(expiry < 0 ? 0 : base_ms + (uint64_t)expiry, digits);
     struct buffer rewritten;
     buffer_init(&rewritten, c->target->info.allocator);
-    key->has_deadlines = value.text.size > 0 && value.text.data[0] == RDB_DEADLINES_OF_REDIS;
+    key->has_deadlines = payload.size > 0 && payload.data[0] == RDB_DEADLINES_OF_REDIS;
     bool rewrites = key->has_deadlines && c->to_valkey;
-    if (rewrites && !rdb_payload_for_valkey(value.text, &rewritten))
+    if (rewrites && !rdb_payload_for_valkey(payload, &rewritten))
         remote_fail(c->source, STATUS_FAILED,
                     "its answer to DUMP is damaged, or this program is out of memory");
     remote_ask(c->target, "RESTORE", 5,
-               (struct bytes[]){key->name, bytes_of(digits, size),
-                                rewrites ? buffer_bytes(&rewritten) : value.text,
+               (struct bytes[]){key->name, bytes_of(digits, bytes_print_u64(expires_ms, digits)),
+                                rewrites ? buffer_bytes(&rewritten) : payload,
                                 bytes_text("REPLACE"), bytes_text("ABSTTL")});
     buffer_close(&rewritten);
-    c->copied++;
-    if (c->streams != NULL && may_be_stream(value.text) && key_names_add(c->streams, key->name) < 0)
+    if (c->streams != NULL && may_be_stream(payload) && key_names_add(c->streams, key->name) < 0)
         remote_fail(c->source, STATUS_FAILED, "this program is out of memory");
+}
+
+/* Reads the source's replies about a key, and passes it on. base_ms: what its expiry counts from. */
+static void pass_on(struct copier *c, struct key *key, uint64_t base_ms)
+{
+    int64_t expiry = key->exists ? copier_read_about(c, c->source, key).number : NO_SUCH_KEY;
+    struct upstream_reply value =
+        key->exists ? copier_read_about(c, c->source, key) : (struct upstream_reply){0};
+    uint64_t expires_ms = expiry < 0 ? 0 : base_ms + (uint64_t)expiry;
+    if (c->source->status != 0)
+        return;
+    if (expiry != NO_SUCH_KEY && value.number >= 0) {
+        expires_ms = expires_ms < INT64_MAX ? expires_ms : INT64_MAX;
+        if (c->target != NULL)
+            restore_at_target(c, key, expires_ms, value.text);
+        else
+            c->take(c, key->name, expires_ms, value.text);
+        c->copied++;
+    } else if (c->target != NULL) {
+        remote_ask(c->target, "DEL", 1, &key->name);
+        c->deleted++;
+    }
+}
+
+/* A user who may only read lacks the right to TIME. */
+static uint64_t copier_now_ms(struct copier *c)
+{
+    struct timespec now;
+    if (c->target != NULL)
+        return remote_time_ms(c->source);
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 static void copy_batch(struct copier *c, struct key *keys, size_t count)
 {
-    uint64_t base_ms = c->has_expiretime ? 0 : remote_time_ms(c->source);
+    uint64_t base_ms = c->has_expiretime ? 0 : copier_now_ms(c);
     for (size_t i = 0; i < count; i++) {
         if (!keys[i].exists)
             continue;
         remote_ask(c->source, c->has_expiretime ? "PEXPIRETIME" : "PTTL", 1, &keys[i].name);
         remote_ask(c->source, "DUMP", 1, &keys[i].name);
     }
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count && c->source->status == 0; i++) {
         pass_on(c, &keys[i], base_ms);
-    if (c->source->status != 0) { /* the caller may still need the target */
-        buffer_truncate(&c->target->io.requests, 0);
-        return;
+        c->has_failed_key = c->source->status != 0;
+        if (c->has_failed_key)
+            show(c->failed_key, keys[i].name);
     }
-    for (size_t i = 0; i < count; i++)
-        copier_read_about(c->target, &keys[i]);
+    if (c->target != NULL && c->source->status != 0) /* the caller may still need the target */
+        buffer_truncate(&c->target->io.requests, 0);
+    for (size_t i = 0; i < count && c->target != NULL && c->source->status == 0; i++)
+        copier_read_about(c, c->target, &keys[i]);
 }
 
 void copier_copy_some(struct copier *c, const struct key_name **at)
 {
     struct key keys[WINDOW_KEYS];
     size_t count = 0;
-    for (size_t bytes = 0; *at != NULL && count < WINDOW_KEYS && bytes < WINDOW_NAMES_BYTES;
-         bytes += keys[count++].name.size)
-        keys[count] = (struct key){.name = key_names_next(at)};
+    for (size_t bytes = 0; *at != NULL && count < WINDOW_KEYS; count++) {
+        const struct key_name *next = *at;
+        keys[count] = (struct key){.name = key_names_next(&next)};
+        bytes += keys[count].name.size;
+        if (count > 0 && bytes > WINDOW_NAMES_BYTES)
+            break;
+        *at = next;
+    }
     copier_measure(c, keys, count);
     /* Redis evicts only when a command begins. So a value above the limit does no harm if no request follows its DUMP. */
-    for (size_t first = 0, end = 0; first < count && c->target->status == 0; first = end) {
+    for (size_t first = 0, end = 0; first < count && (c->target == NULL || c->target->status == 0);
+         first = end) {
         uint64_t bytes = keys[end++].bytes;
         while (end < count && bytes + keys[end].bytes <= c->room_bytes)
             bytes += keys[end++].bytes;
         copy_batch(c, keys + first, end - first);
     }
+}
+
+void copier_scan(struct copier *c, uint64_t *cursor)
+{
+    uint8_t digits[BYTES_DIGITS_MAX];
+    remote_ask(c->source, "SCAN", 3,
+               (struct bytes[]){bytes_of(digits, bytes_print_u64(*cursor, digits)),
+                                bytes_text("COUNT"), bytes_text(SCAN_COUNT)});
+    remote_read(c->source, '*');
+    if (!bytes_parse_u64(remote_read(c->source, '$').text, cursor))
+        remote_fail(c->source, STATUS_SERVER, "its answer to SCAN has no cursor");
+}
+
+struct upstream_reply copier_dump_libraries(struct copier *c)
+{
+    struct upstream_reply a = remote_try(c->source, "FUNCTION DUMP");
+    c->has_libraries |= remote_number(c->source, "number_of_libraries") > 0 ||
+                        (a.kind == '$' && a.number > RDB_NO_LIBRARIES_BYTES);
+    return a;
 }

@@ -4,13 +4,10 @@
 
 #include "kv/base/check.h"
 
-#include "kv/rdb/functions.h"
-
 #include <inttypes.h>
 #include <poll.h>
 
 #define CLOCK_DIFFERENCE_MS_MAX 5000u
-#define SCAN_COUNT              "1000"
 #define COPIES_WAIT_MS          10000
 #define REST_STEP_MS            5
 
@@ -64,7 +61,7 @@ static void look_at_source(struct mirror *m)
     uint64_t swaps = m->from_redis ? info_text_count(info, "cmdstat_swapdb") : 0;
     m->is_void |= swaps != m->swaps;
     m->swaps = swaps;
-    m->has_libraries |= info_text_number(info, "number_of_libraries") > 0;
+    m->copier.has_libraries |= info_text_number(info, "number_of_libraries") > 0;
     m->copier.room_bytes = info_text_reply_room(info);
     m->databases[0] = true; /* a proxy may list no databases */
     for (m->source_keys = 0; info_text_take_database(&info, &database, &keys);
@@ -121,6 +118,7 @@ void mirror_begin(struct mirror *m)
                         .target = &m->target,
                         .has_expiretime = remote_try(&m->source, "PEXPIRETIME key").kind == ':',
                         .to_valkey = is_valkey(&m->target),
+                        .has_libraries = m->copier.has_libraries,
                         .deleted = m->copier.deleted,
                         .streams = m->from_redis ? &m->streams : NULL};
     check_clocks(m);
@@ -145,12 +143,11 @@ static void copy_names(struct mirror *m, uint32_t database, const struct key_nam
 /* A shard keeps the libraries that it has. */
 static void copy_libraries(struct mirror *m)
 {
-    struct upstream_reply a = remote_try(&m->source, "FUNCTION DUMP");
-    m->has_libraries |= a.kind == '$' && a.number > RDB_NO_LIBRARIES_BYTES;
-    if (m->has_libraries && a.kind == '-')
+    struct upstream_reply a = copier_dump_libraries(&m->copier);
+    if (m->copier.has_libraries && a.kind == '-')
         remote_fail(&m->source, STATUS_SERVER, "it has functions, but refused FUNCTION DUMP: %.*s",
                     (int)a.text.size, a.text.data);
-    if (!m->has_libraries || a.kind != '$')
+    if (!m->copier.has_libraries || a.kind != '$')
         return;
     remote_ask(&m->target, "FUNCTION RESTORE", 2,
                (struct bytes[]){a.text, bytes_text(m->wants == NULL ? "FLUSH" : "REPLACE")});
@@ -162,7 +159,6 @@ static void copy_libraries(struct mirror *m)
 
 bool mirror_copy_some(struct mirror *m)
 {
-    uint8_t digits[BYTES_DIGITS_MAX];
     struct key_names page = {0};
     while (m->scanned_database < STORE_DATABASES && !m->databases[m->scanned_database])
         m->scanned_database++;
@@ -171,12 +167,7 @@ bool mirror_copy_some(struct mirror *m)
     if (m->scanned_database == 0 && m->cursor == 0)
         copy_libraries(m);
     remote_select(&m->source, m->scanned_database);
-    remote_ask(&m->source, "SCAN", 3,
-               (struct bytes[]){bytes_of(digits, bytes_print_u64(m->cursor, digits)),
-                                bytes_text("COUNT"), bytes_text(SCAN_COUNT)});
-    remote_read(&m->source, '*');
-    if (!bytes_parse_u64(remote_read(&m->source, '$').text, &m->cursor))
-        remote_fail(&m->source, STATUS_SERVER, "its answer to SCAN has no cursor");
+    copier_scan(&m->copier, &m->cursor);
     read_names(m, &m->source, &page);
     copy_names(m, m->scanned_database, &page);
     key_names_clear(&page);

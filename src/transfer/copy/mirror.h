@@ -42,7 +42,7 @@ struct mirror {
     bool databases[STORE_DATABASES]; /* that have had keys, so the target can have some */
     uint32_t scanned_database;
     uint64_t cursor, swaps;
-    bool tracks, has_libraries;
+    bool tracks;
 };
 
 /* Turns on tracking. Fails if the source forbids it, or if the clocks differ. Changes nothing at the target. */

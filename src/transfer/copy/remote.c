@@ -27,12 +27,10 @@ void remote_log_in(struct remote *r)
 {
     if (r->status != 0 || !upstream_ask_login(&r->io, &r->address))
         return;
-    struct upstream_reply a = remote_read_any(r);
+    remote_check(r, remote_read_any(r));
     /* A server that does not know AUTH repeats the password. */
-    struct bytes unknown = bytes_text("ERR unknown command");
-    if (a.text.size > unknown.size && memcmp(a.text.data, unknown.data, unknown.size) == 0)
-        a.text = bytes_text("ERR unknown command 'AUTH'");
-    remote_check(r, a);
+    if (strstr(r->io.reason, "unknown command") != NULL)
+        upstream_fail(&r->io, REMOTE_REFUSAL "ERR unknown command 'AUTH'");
 }
 
 void remote_close(struct remote *r)
@@ -97,7 +95,7 @@ struct upstream_reply remote_read_any(struct remote *r)
 void remote_check(struct remote *r, struct upstream_reply reply)
 {
     if (reply.kind == '-')
-        remote_fail(r, STATUS_SERVER, "it answered: %.*s", (int)reply.text.size, reply.text.data);
+        remote_fail(r, STATUS_SERVER, REMOTE_REFUSAL "%.*s", (int)reply.text.size, reply.text.data);
 }
 
 struct upstream_reply remote_read(struct remote *r, uint8_t kind)

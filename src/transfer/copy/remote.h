@@ -7,6 +7,9 @@
 
 #include "upstream.h"
 
+/* The reason of a failure begins like this if the text of an error reply follows. */
+#define REMOTE_REFUSAL "it answered: "
+
 struct remote {
     struct upstream io;
     struct upstream_address address;
