@@ -25,6 +25,8 @@ void remote_connect(struct remote *r)
 
 void remote_log_in(struct remote *r)
 {
+    if (r->status == 0 && upstream_keep_alive(&r->io) != 0)
+        r->status = STATUS_FAILED;
     if (r->status != 0 || !upstream_ask_login(&r->io, &r->address))
         return;
     remote_check(r, remote_read_any(r));

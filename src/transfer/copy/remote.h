@@ -26,7 +26,7 @@ void remote_init(struct remote *r, const char *name, struct allocator *allocator
 
 void remote_connect(struct remote *r);
 
-/* Sends AUTH if the address has a login. */
+/* Sends AUTH if the address has a login. From then on, no idle timeout ends the connection, and `r` must not be moved. */
 void remote_log_in(struct remote *r);
 
 /* Also takes a remote that is zeroed or closed. */

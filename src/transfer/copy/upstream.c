@@ -10,6 +10,9 @@
 #define READ_BYTES     65536u
 #define LINE_BYTES_MAX 65536u
 
+/* A connection idles for at most two of these. The shortest timeout of Redis is a second. */
+#define KEEPER_TICK_NS 250000000u
+
 int upstream_fail(struct upstream *c, const char *format, ...)
 {
     va_list arguments;
@@ -17,6 +20,54 @@ int upstream_fail(struct upstream *c, const char *format, ...)
     vsnprintf(c->reason, sizeof c->reason, format, arguments);
     va_end(arguments);
     return -1;
+}
+
+/* --- the keeper ------------------------------------------------------------------------------- */
+
+/* It is a thread, because a tool also waits for its user, for other programs, and for other servers. */
+static void keep(void *context)
+{
+    struct upstream *c = context;
+    struct pollfd room = {.events = POLLOUT};
+    uv_mutex_lock(&c->keeper.lock);
+    room.fd = (int)BIO_get_fd(c->out, NULL);
+    for (; c->keeper.runs; uv_cond_timedwait(&c->keeper.stop, &c->keeper.lock, KEEPER_TICK_NS)) {
+        /* OpenSSL would insist on repeating a write that finds no room. The next read reports a failure. */
+        if (!c->keeper.has_sent && !c->keeper.is_cut && poll(&room, 1, 0) == 1 &&
+            room.revents == POLLOUT)
+            BIO_write(c->out, "\r\n", 2);
+        c->keeper.has_sent = false;
+    }
+    uv_mutex_unlock(&c->keeper.lock);
+}
+
+int upstream_keep_alive(struct upstream *c)
+{
+    c->keeper.runs = c->keeper.has_sent = true;
+    if (uv_mutex_init(&c->keeper.lock) == 0 && uv_cond_init(&c->keeper.stop) == 0 &&
+        uv_thread_create(&c->keeper.thread, keep, c) == 0)
+        return 0;
+    c->keeper.runs = false;
+    return upstream_fail(c, "this program cannot start a thread");
+}
+
+static void hold_keeper(struct upstream *c, bool holds)
+{
+    if (c->keeper.runs)
+        (holds ? uv_mutex_lock : uv_mutex_unlock)(&c->keeper.lock);
+}
+
+static void stop_keeper(struct upstream *c)
+{
+    if (!c->keeper.runs)
+        return;
+    uv_mutex_lock(&c->keeper.lock);
+    c->keeper.runs = false;
+    uv_cond_signal(&c->keeper.stop);
+    uv_mutex_unlock(&c->keeper.lock);
+    uv_thread_join(&c->keeper.thread);
+    uv_cond_destroy(&c->keeper.stop);
+    uv_mutex_destroy(&c->keeper.lock);
 }
 
 /* --- bytes ------------------------------------------------------------------------------------ */
@@ -52,11 +103,14 @@ bool upstream_receive(struct upstream *c)
 {
     size_t size;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
+    hold_keeper(c, true);
     for (; room != NULL && BIO_read_ex(c->in, room, READ_BYTES, &size) == 1;
          room = buffer_reserve(&c->replies, READ_BYTES))
         buffer_added(&c->replies, size);
     ERR_clear_error();
-    return room != NULL && BIO_should_retry(c->in);
+    bool is_open = room != NULL && BIO_should_retry(c->in);
+    hold_keeper(c, false);
+    return is_open;
 }
 
 static int await(struct upstream *c, BIO *bio, short events)
@@ -84,9 +138,10 @@ static int await_retry(struct upstream *c, BIO *bio)
     return await(c, bio, BIO_should_read(bio) ? POLLIN : POLLOUT);
 }
 
-int upstream_send(struct upstream *c)
+static int send_requests(struct upstream *c)
 {
     size_t sent;
+    c->keeper.has_sent |= buffer_size(&c->requests) > 0;
     struct bytes rest = buffer_bytes(&c->requests);
     while (c->out != NULL && rest.size > 0) {
         if (BIO_write_ex(c->out, rest.data, rest.size, &sent) == 1)
@@ -96,17 +151,18 @@ int upstream_send(struct upstream *c)
     }
     ERR_clear_error();
     buffer_truncate(&c->requests, 0);
+    c->keeper.is_cut |= rest.size > 0;
     return rest.size == 0 && !buffer_failed(&c->requests) ? 0 : -1;
 }
 
-int upstream_read_more(struct upstream *c)
+static int send_and_read(struct upstream *c)
 {
     size_t size;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
     if (room == NULL || buffer_failed(&c->requests))
         return upstream_fail(c, "out of memory");
-    upstream_send(
-        c); /* a server that refuses the connection has said why, and the read gets that */
+    /* A server that refuses the connection has said why, and the read gets that. */
+    send_requests(c);
     /* The pipe of upstream_attach() blocks. */
     if (c->in != c->out && await(c, c->in, POLLIN) != 0)
         return -1;
@@ -116,6 +172,26 @@ int upstream_read_more(struct upstream *c)
     }
     buffer_added(&c->replies, size);
     return 0;
+}
+
+static int read_more(struct upstream *c)
+{
+    hold_keeper(c, true);
+    int outcome = send_and_read(c);
+    hold_keeper(c, false);
+    return outcome;
+}
+
+int upstream_send(struct upstream *c)
+{
+    stop_keeper(c);
+    return send_requests(c);
+}
+
+int upstream_read_more(struct upstream *c)
+{
+    stop_keeper(c);
+    return send_and_read(c);
 }
 
 /* Puts TLS before the socket. */
@@ -173,9 +249,10 @@ int upstream_attach(struct upstream *c, FILE *replies, FILE *requests)
 
 void upstream_close(struct upstream *c)
 {
+    stop_keeper(c);
     if (c->out != c->in) { /* its owner waits until the server hangs up */
         upstream_ask(c, 1, (struct bytes[]){bytes_text("QUIT")});
-        upstream_send(c);
+        send_requests(c);
         BIO_free(c->out);
     }
     BIO_free_all(c->in);
@@ -222,7 +299,7 @@ static int read_line(struct upstream *c, struct bytes *line)
         }
         if (end != NULL || input.size > LINE_BYTES_MAX)
             return upstream_fail(c, UPSTREAM_NOT_PROTOCOL);
-        if (upstream_read_more(c) != 0)
+        if (read_more(c) != 0)
             return -1;
     }
 }
@@ -255,7 +332,7 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
         return 0;
     size_t start = c->parsed, size = (size_t)reply->number;
     while (buffer_size(&c->replies) - start < size + 2) {
-        if (upstream_read_more(c) != 0)
+        if (read_more(c) != 0)
             return -1;
     }
     reply->text = bytes_of(buffer_bytes(&c->replies).data + start, size);

@@ -8,6 +8,7 @@
 
 #include <openssl/ssl.h>
 #include <stdio.h>
+#include <uv.h>
 
 #define UPSTREAM_TEXT_BYTES     1024u
 #define UPSTREAM_PASSWORD_BYTES 2048
@@ -40,6 +41,13 @@ struct upstream {
     double timeout_s; /* for an answer while `is_known` is false */
     bool
         is_known; /* set by the caller: the server is a Redis, and may be silent for UPSTREAM_SILENCE_S */
+    struct {
+        bool runs, has_sent;
+        bool is_cut; /* a request was sent in part, and no byte may follow */
+        uv_mutex_t lock; /* for the BIOs and the fields above */
+        uv_cond_t stop;
+        uv_thread_t thread;
+    } keeper; /* see upstream_keep_alive() */
     char reason[2 * UPSTREAM_TEXT_BYTES];
 };
 
@@ -71,6 +79,10 @@ const char *upstream_advice(const char *reason);
 /* Connects, and verifies the server's certificate. Does not log in. */
 int upstream_connect(struct upstream *c, const struct upstream_address *a);
 
+/* From now on, a thread sends empty lines while the connection idles, so that no idle timeout of the server or of a proxy
+ * closes it. They get no reply, and need no rights. c must keep its address until upstream_close(). */
+int upstream_keep_alive(struct upstream *c);
+
 /* Uses a connection that another program has made. requests: NULL = discard them. */
 int upstream_attach(struct upstream *c, FILE *replies, FILE *requests);
 
@@ -88,7 +100,8 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply);
 /* For another protocol than that of Redis: sends `requests`, and reads a line with its end. */
 int upstream_read_first_line(struct upstream *c, struct bytes *line);
 
-/* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`. */
+/* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`.
+ * Both end upstream_keep_alive(), because an empty line would damage the stream. */
 int upstream_send(struct upstream *c);
 int upstream_read_more(struct upstream *c);
 
