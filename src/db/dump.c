@@ -1,4 +1,5 @@
 /* Turns one key into the format of Redis, and back. */
+#include "difference.h"
 #include "elements_inside.h"
 #include "key_record.h"
 #include "kv/client/events.h"
@@ -82,6 +83,7 @@ struct restoring {
     uint64_t bytes; /* that the value takes in memory */
     bool has_content; /* other than fields that are due */
     bool begun; /* something was written */
+    struct difference difference;
 };
 
 /* Turns the deadline of a field into that of this node. Returns false if the field is due. */
@@ -99,6 +101,7 @@ static int restore_check(void *context, struct record *rec)
     struct restoring *r = context;
     struct command_call *call = r->call;
     uint64_t most = RESTORED_BYTES_MAX + RESTORED_BYTES_PER_PAYLOAD_BYTE * r->payload.size;
+    difference_add(&r->difference, rec);
     if (!restore_deadline(call, rec))
         return 0;
     r->has_content = true;
@@ -163,6 +166,24 @@ static bool restore_pass(struct restoring *r, int (*take)(void *context, struct 
     return error == 0;
 }
 
+static bool restore_key(struct restoring *r, bool replaces)
+{
+    struct command_call *call = r->call;
+    if (!restore_pass(r, restore_check))
+        return false;
+    /* A value that has already expired only removes the one that it replaces. */
+    if (!r->has_content || (r->expires_ms != 0 && r->expires_ms <= call->now.wall_ms))
+        return !replaces || db_delete(call, r->name) >= 0;
+    if (!db_admits_memory(call, r->name, r->bytes, r->expires_ms))
+        return false;
+    int outcome = difference_write(&r->difference);
+    difference_close(&r->difference); /* its memory is free for the second pass */
+    if (outcome < 0 || (outcome == 0 && !restore_pass(r, restore_write)))
+        return false;
+    command_notify(call, EVENT_GENERIC, "restore", r->name);
+    return true;
+}
+
 bool db_restore(struct command_call *call, struct bytes name, struct bytes payload,
                 uint64_t expires_ms, bool replaces)
 {
@@ -171,13 +192,8 @@ bool db_restore(struct command_call *call, struct bytes name, struct bytes paylo
         reply_error(call->reply, "DUMP payload version or checksum are wrong");
         return false;
     }
-    if (!restore_pass(&r, restore_check))
-        return false;
-    /* A value that has already expired only removes the one that it replaces. */
-    if (!r.has_content || (expires_ms != 0 && expires_ms <= call->now.wall_ms))
-        return !replaces || db_delete(call, name) >= 0;
-    if (!db_admits_memory(call, name, r.bytes, expires_ms) || !restore_pass(&r, restore_write))
-        return false;
-    command_notify(call, EVENT_GENERIC, "restore", name);
-    return true;
+    difference_init(&r.difference, call, name, expires_ms);
+    bool done = restore_key(&r, replaces);
+    difference_close(&r.difference);
+    return done;
 }

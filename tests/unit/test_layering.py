@@ -25,7 +25,7 @@ SYMBOLS_OF = {  # … but for these files
     "base/decimal": {"strtod", "strtol"},
     "client/session/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"},
     "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},
-    "db/stream_group": {"qsort"}, "rdb/write_groups": {"qsort"},
+    "db/stream_group": {"qsort"}, "db/difference": {"qsort", "bsearch"}, "rdb/write_groups": {"qsort"},
     "commands/key/sort": {"qsort", "__errno_location"},
     "commands/shared/floats": {"strtod", "strtold", "__errno_location"},
     "commands/zset/sorted_set_algebra": {"qsort"}, "commands/geo/geo_search": {"qsort"}, "commands/geo/geo": {"llrint"},
