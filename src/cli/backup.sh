@@ -453,6 +453,7 @@ run_in_container() { # --fetch, --move, --route or --reshard, and its arguments
     [[ $1 != --move && $1 != --route ]] || files+=(KV_PASSWORD_FILE KV_CA KV_CERT KV_CERT_KEY)
     [[ $1 != --route ]] || options+=(--user 0 -v "$WORK:$WORK" -e "TMPDIR=$WORK")
     [[ $1 == --fetch ]] || options+=(-i -e KV_USER)
+    [[ -z ${KV_SKIP_UNSUPPORTED-} ]] || options+=(-e KV_SKIP_UNSUPPORTED)
     for name in "${files[@]}"; do
         [[ ${!name:-none} == none ]] || options+=(--user 0) # the file may be private
     done
@@ -505,7 +506,7 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
     local -a fetch=("${PROGRAM[@]}")
     [[ -z $CONTAINER ]] || fetch=(run_in_container)
     FILE=${FILE/:\/\/*@/://} SOURCE=$WORK/dump.rdb
-    REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
+    KV_SKIP_UNSUPPORTED=$SKIP REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
         show_progress "$FILE" >"$WORK/fetch.err"
     status=$? REASON=$(tail -n 1 "$WORK/fetch.err") REASON=${REASON#simple-kv: }
     case $status:$REASON in
@@ -513,7 +514,10 @@ import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PA
         2:--fetch*) misused "the address is not valid, or the program simple-kv is older than this script" ;;
         2:*) misused "$REASON" ;;
         1:'cannot write'*) cannot_copy "$FILE" "; nothing was written" ;;
-        [34]:*) die "$status" "$REASON; nothing was written" ;;
+        [34]:*)
+            head -n -1 "$WORK/fetch.err" | sed -n 's/^simple-kv: /kv-cli.sh: /p' >&2 # the other obstacles
+            die "$status" "$REASON; nothing was written"
+            ;;
         *) die "$EXIT_CONNECT" "the copy of $FILE was not complete: $(<"$WORK/fetch.err"); nothing was written" ;;
     esac
     [[ -z ${REDIS_PASSWORD-} && $address != *://?*:@* ]] || mind_protection

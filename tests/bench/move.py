@@ -1,13 +1,18 @@
 #!/usr/bin/python3
-"""Measures the pause of a live move from Redis into three nodes, at 5,000 writes a second.
+"""Measures the pause of a live move at 5,000 writes a second: from Redis into three nodes, back, and between shards.
 
-usage: tests/bench/move.py PROGRAM
+Prints each pause, and the CPU time within it: of the source, the tool and the target. Cases are words of CASES.
+
+usage: tests/bench/move.py PROGRAM [CASE…]
 """
 
 from __future__ import annotations
 
+import base64
+import bisect
 import contextlib
 import itertools
+import json
 import random
 import re
 import subprocess
@@ -15,22 +20,42 @@ import sys
 import tempfile
 import threading
 import time
+import uuid
+from collections.abc import Callable
+from pathlib import Path
 
 import redis
 
-REDIS_PORT, PORTS = 10000, [10001, 10002, 10003]
+REDIS_PORT, PORTS, SHARD_PORTS = 10000, [10001, 10002, 10003], [10004, 10005, 10006]
+LEADER = 10  # above the local port
 WRITES_PER_S, BATCH = 5000, 50
-FILL = "for i = 1, ARGV[1] do redis.call(unpack(ARGV, 2)) end"
-QUEUE, STREAM = ["RPUSH", "queue", "j" * 100], ["XADD", "stream", "*", "job", "j" * 100]
-CASES: list[tuple[str, int, list[str]]] = [
-    ("small keys", 10**6, []), ("items of a queue", 10**5, QUEUE), ("items of a queue", 10**6, QUEUE),
-    ("entries of a stream", 10**5, STREAM), ("entries of a stream", 10**6, STREAM)]
+SWITCH = "--switch", "--max-pause", "30"
 
 
-def start(stack: contextlib.ExitStack, *command: object) -> None:
+def job(number: int, size: int) -> str:
+    """Like a job of Celery: a third differs from job to job."""
+    body = base64.b64encode(random.Random(number).randbytes(size // 5)).decode()
+    return json.dumps({"id": str(uuid.UUID(int=hash(body) ** 2)), "body": body}).ljust(size, "h")
+
+
+# Each case adds the element with a number to the key, or takes it.
+Change = Callable[[int], list]
+CASES: dict[str, tuple[int, Change, Change]] = {
+    "keys": (10**6, lambda n: ["SET", f"key:{n}", n], lambda n: ["DEL", f"key:{n}"]),
+    "queue": (10**5, lambda n: ["LPUSH", "jobs", job(n, 100)], lambda n: ["RPOP", "jobs"]),
+    "queue-1k": (10**5, lambda n: ["LPUSH", "jobs", job(n, 1000)], lambda n: ["RPOP", "jobs"]),
+    "long-queue": (10**6, lambda n: ["LPUSH", "jobs", job(n, 100)], lambda n: ["RPOP", "jobs"]),
+    "zset": (10**5, lambda n: ["ZADD", "jobs", n, job(n, 100)], lambda n: ["ZPOPMIN", "jobs"]),
+    "hash": (10**5, lambda n: ["HSET", "jobs", n, job(n, 100)], lambda n: ["HDEL", "jobs", n]),
+    "stream": (10**5, lambda n: ["XADD", "jobs", f"{n + 1}-0", "job", job(n, 100)],
+               lambda n: ["XDEL", "jobs", f"{n + 1}-0"])}
+
+
+def start(stack: contextlib.ExitStack, *command: object) -> int:
     process = stack.enter_context(subprocess.Popen([str(word) for word in command], stdout=subprocess.DEVNULL,
                                                    stderr=subprocess.DEVNULL))
     stack.callback(process.kill)
+    return process.pid
 
 
 def wait_open(port: int) -> None:
@@ -42,46 +67,104 @@ def wait_open(port: int) -> None:
     sys.exit(f"nothing answers at port {port}")
 
 
-def unpause_after(move: subprocess.Popen[str]) -> None:
-    """Without --retire, the last writes would wait until the pause runs out."""
-    move.wait()
-    with contextlib.suppress(redis.ConnectionError):
-        redis.Redis(port=REDIS_PORT).client_unpause()
+def cpu_s(pid: int) -> float:
+    return time.clock_gettime(~pid << 3 | 2)  # as clock_getcpuclockid() makes it
 
 
-def write_during(move: subprocess.Popen[str], addition: list[str]) -> None:
-    client, begun = redis.Redis(port=REDIS_PORT), time.monotonic()
-    for batch in itertools.takewhile(lambda _: move.poll() is None, itertools.count()):
-        time.sleep(max(0, begun + batch * BATCH / WRITES_PER_S - time.monotonic()))
-        pipeline = client.pipeline(transaction=False)
-        for _ in range(BATCH):
-            pipeline.set(f"key:{random.randrange(10**6)}", batch)
-        pipeline.execute_command(*addition or ["PING"]).execute(raise_on_error=False)
+class Bench:
+    def __init__(self, program: str, case: str, directory: str, stack: contextlib.ExitStack) -> None:
+        self.program, self.directory, self.stack = program, directory, stack
+        self.count, self.add, self.take = CASES[case]
+        self.taken, self.redirected_at = itertools.count(), 0.0
 
+    def cluster(self, ports: list[int], *options: object) -> list[int]:
+        peers = ",".join(f"127.0.0.1:{port}" for port in ports)
+        return [start(self.stack, self.program, "--port", port, "--leader-port", port + LEADER, "--name", port,
+                      "--bootstrap-expect", 3, "--data-dir", f"{self.directory}/{port}", "--peers", peers, *options)
+                for port in ports]
 
-def measure(program: str, count: int, addition: list[str]) -> str:
-    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-        start(stack, "redis-server", "--port", REDIS_PORT, "--bind", "127.0.0.1", "--save", "", "--dir", directory,
-              "--enable-debug-command", "local")
-        for port in PORTS:
-            start(stack, program, "--port", port, "--leader-port", port + 10, "--name", port, "--bootstrap-expect", 3,
-                  "--data-dir", f"{directory}/{port}", "--peers", ",".join(f"127.0.0.1:{peer}" for peer in PORTS))
-        for port in REDIS_PORT, PORTS[0] + 10, *PORTS:
+    def fill(self, port: int) -> None:
+        pipeline = redis.Redis(port=port).pipeline(transaction=False)
+        for first in range(0, self.count, 1000):
+            for number in range(first, first + 1000):
+                pipeline.execute_command(*self.add(number))
+            pipeline.execute()
+
+    def write(self, tool: subprocess.Popen[str], port: int) -> None:
+        pipeline, begun = redis.Redis(port=port).pipeline(transaction=False), time.monotonic()
+        for batch in itertools.takewhile(lambda _: tool.poll() is None, itertools.count()):
+            time.sleep(max(0, begun + batch * BATCH / WRITES_PER_S - time.monotonic()))
+            for _ in range(BATCH - 2):
+                pipeline.set(f"key:{random.randrange(10**4)}", batch)
+            number = next(self.taken)
+            pipeline.execute_command(*self.add(self.count + number)).execute_command(*self.take(number))
+            with contextlib.suppress(redis.RedisError):
+                if re.search(r":\d+$", str(pipeline.execute(raise_on_error=False)[-1])):  # MOVED
+                    self.redirected_at = self.redirected_at or time.monotonic()
+
+    def pause(self, port: int, source: list[int], target: list[int], *arguments: str, typed: str = "") -> str:
+        """Runs the tool while a client writes to `port`."""
+        samples: list[list[float]] = []
+
+        def sample() -> None:
+            with contextlib.suppress(OSError):
+                while tool.returncode is None:
+                    used = [sum(map(cpu_s, pids)) for pids in (source, [tool.pid], target)]
+                    samples.append([time.monotonic(), *used])
+                    time.sleep(0.005)
+
+        with subprocess.Popen([self.program, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True) as tool:
+            assert tool.stdin and tool.stdout
+            with tool.stdin:
+                tool.stdin.write(typed)
+            threading.Thread(target=sample).start()
+            writer = threading.Thread(target=self.write, args=(tool, port))
+            writer.start()
+            lines = [(time.monotonic(), line) for line in tool.stdout]
+        if port == REDIS_PORT:  # without --retire, the last writes would wait until the pause runs out
+            redis.Redis(port=port).client_unpause()
+        writer.join()
+        for end, line in lines:
+            if found := re.search(r"(Switched in|writes waited) (\d+) ms", line):
+                length = int(found[2]) / 1000
+                end = self.redirected_at or end  # reshard reports its pause later
+                first, last = (samples[max(0, bisect.bisect(samples, [at]) - 1)] for at in (end - length, end))
+                return f"{length:.2f} s (CPU {' + '.join(f'{b - a:.2f}' for a, b in zip(first[1:], last[1:]))})"
+        return "".join(line for _, line in lines)
+
+    def in_and_back(self) -> str:
+        server = [start(self.stack, "redis-server", "--port", REDIS_PORT, "--bind", "127.0.0.1", "--save", "",
+                        "--dir", self.directory)]
+        nodes, url, node = self.cluster(PORTS), f"redis://127.0.0.1:{REDIS_PORT}", f"127.0.0.1:{PORTS[0]}"
+        for port in REDIS_PORT, PORTS[0] + LEADER, *PORTS:
             wait_open(port)
-        fill = ["EVAL", FILL, 0, count, *addition] if addition else ["DEBUG", "POPULATE", count]
-        redis.Redis(port=REDIS_PORT).execute_command(*fill)
-        with subprocess.Popen([program, "--move", f"redis://127.0.0.1:{REDIS_PORT}", f"127.0.0.1:{PORTS[0]}",
-                               "--switch", "--max-pause", "20"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True) as move:
-            threading.Thread(target=unpause_after, args=(move,)).start()
-            write_during(move, addition)
-            output = move.communicate()[0]
-    pause = re.search(r"Switched in (\d+ ms)", output)
-    return pause[1] if pause else output
+        self.fill(REDIS_PORT)
+        inward = self.pause(REDIS_PORT, server, nodes, "--move", url, node, *SWITCH)
+        return f"{inward} | " + self.pause(PORTS[0], nodes, server, "--move", node, url, "--flush", *SWITCH)
+
+    def between_shards(self) -> str:
+        path = Path(self.directory, "shards.conf")
+        a, b = (" ".join(f"127.0.0.1:{port + LEADER}" for port in ports) for ports in (PORTS, SHARD_PORTS))
+        path.write_text(f"a 0-16383 {a}\nb - {b}\n")
+        source, target = (self.cluster(ports, "--shards", path, "--shard", name, "--cluster", name)
+                          for name, ports in (("a", PORTS), ("b", SHARD_PORTS)))
+        for port in PORTS + SHARD_PORTS:
+            wait_open(port + LEADER)
+        self.fill(PORTS[0])
+        return self.pause(PORTS[0] + LEADER, source, target, "--reshard", "live:30", typed=f"a - {a}\nb 0-16383 {b}\n")
+
+
+def measure(program: str, case: str, way: Callable[[Bench], str]) -> str:
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+        result = way(Bench(program, case, directory, stack))
+    return result
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(CASES):
         sys.exit(__doc__)
-    for name, size, command in CASES:
-        print(f"| {size:,} {name} | {measure(sys.argv[1], size, command)} |", flush=True)
+    print("| case | from Redis | to Redis | between shards |")
+    for name in sys.argv[2:] or CASES:
+        cells = [measure(sys.argv[1], name, way) for way in (Bench.in_and_back, Bench.between_shards)]
+        print(f"| {name} | {' | '.join(cells)} |", flush=True)
