@@ -7,9 +7,8 @@
 #include "kv/rdb/write.h"
 
 #include <inttypes.h>
-#include <time.h>
 
-#define SCAN_COUNT "1000"
+#define SCAN_COUNT 1000u
 
 /* Requests that are sent before their replies are read must fit into a pipe, or both sides wait. */
 #define WINDOW_KEYS        512u
@@ -45,15 +44,6 @@ static struct upstream_reply copier_read_about(struct copier *c, struct remote *
     return a;
 }
 
-static void note_large(struct copier_large_keys *large, const struct key *key)
-{
-    large->count++;
-    if (key->bytes > large->largest_bytes) {
-        large->largest_bytes = key->bytes;
-        show(large->largest, key->name);
-    }
-}
-
 /* By default, Redis would estimate the size of a collection from five elements. */
 static void copier_measure(struct copier *c, struct key *keys, size_t count)
 {
@@ -66,8 +56,13 @@ static void copier_measure(struct copier *c, struct key *keys, size_t count)
         if (keys[i].exists)
             keys[i].bytes =
                 a.kind == ':' ? (uint64_t)a.number : c->room_bytes / INFO_TEXT_UNKNOWN_VALUES;
-        if (a.kind == ':' && keys[i].bytes >= COPIER_LARGE_BYTES)
-            note_large(&c->large, &keys[i]);
+        if (a.kind != ':' || keys[i].bytes < COPIER_LARGE_BYTES)
+            continue;
+        c->large.count++;
+        if (keys[i].bytes > c->large.largest_bytes) {
+            c->large.largest_bytes = keys[i].bytes;
+            show(c->large.largest, keys[i].name);
+        }
     }
 }
 
@@ -108,32 +103,25 @@ static void pass_on(struct copier *c, struct key *key, uint64_t base_ms)
     uint64_t expires_ms = expiry < 0 ? 0 : base_ms + (uint64_t)expiry;
     if (c->source->status != 0)
         return;
-    if (expiry != NO_SUCH_KEY && value.number >= 0) {
-        expires_ms = expires_ms < INT64_MAX ? expires_ms : INT64_MAX;
-        if (c->target != NULL)
-            restore_at_target(c, key, expires_ms, value.text);
-        else
-            c->take(c, key->name, expires_ms, value.text);
-        c->copied++;
-    } else if (c->target != NULL) {
+    bool exists = expiry != NO_SUCH_KEY && value.number >= 0;
+    expires_ms = expires_ms < INT64_MAX ? expires_ms : INT64_MAX;
+    ++*(exists ? &c->copied : &c->deleted);
+    if (exists && c->target == NULL)
+        c->take(c, key->name, expires_ms, value.text);
+    else if (exists)
+        restore_at_target(c, key, expires_ms, value.text);
+    else if (c->target != NULL)
         remote_ask(c->target, "DEL", 1, &key->name);
-        c->deleted++;
-    }
-}
-
-/* A user who may only read lacks the right to TIME. */
-static uint64_t copier_now_ms(struct copier *c)
-{
-    struct timespec now;
-    if (c->target != NULL)
-        return remote_time_ms(c->source);
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 static void copy_batch(struct copier *c, struct key *keys, size_t count)
 {
-    uint64_t base_ms = c->has_expiretime ? 0 : copier_now_ms(c);
+    uv_timeval64_t now;
+    uv_gettimeofday(&now); /* without a target, the user may only read, and has no right to TIME */
+    uint64_t own_ms = (uint64_t)(now.tv_sec * 1000 + now.tv_usec / 1000);
+    uint64_t base_ms = c->has_expiretime   ? 0
+                       : c->target != NULL ? remote_time_ms(c->source)
+                                           : own_ms;
     for (size_t i = 0; i < count; i++) {
         if (!keys[i].exists)
             continue;
@@ -177,10 +165,9 @@ void copier_copy_some(struct copier *c, const struct key_name **at)
 
 void copier_scan(struct copier *c, uint64_t *cursor)
 {
-    uint8_t digits[BYTES_DIGITS_MAX];
-    remote_ask(c->source, "SCAN", 3,
-               (struct bytes[]){bytes_of(digits, bytes_print_u64(*cursor, digits)),
-                                bytes_text("COUNT"), bytes_text(SCAN_COUNT)});
+    char request[64];
+    snprintf(request, sizeof request, "SCAN %" PRIu64 " COUNT %u", *cursor, SCAN_COUNT);
+    remote_ask(c->source, request, 0, NULL);
     remote_read(c->source, '*');
     if (!bytes_parse_u64(remote_read(c->source, '$').text, cursor))
         remote_fail(c->source, STATUS_SERVER, "its answer to SCAN has no cursor");

@@ -23,8 +23,7 @@ struct copier {
     uint64_t room_bytes; /* see info_text_reply_room() */
     bool has_expiretime; /* PEXPIRETIME is exact, but Redis has it only from version 7 */
     bool to_valkey, has_libraries;
-    struct key_names
-        *streams; /* gets the names of the streams that are copied; NULL = nothing does */
+    struct key_names *streams; /* gets the names of the copied streams; may be NULL */
     uint64_t copied, deleted; /* requests to the target: RESTORE and DEL */
     struct copier_large_keys large; /* the caller may reset it */
     bool has_failed_key;

@@ -15,7 +15,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -60,10 +59,8 @@ static void put_header(struct fetch *f, unsigned version)
     if (f->begun)
         return;
     f->begun = true;
-    if (version >= VALKEY_VERSION_MIN)
-        snprintf(header, sizeof header, "VALKEY%03u", version);
-    else
-        snprintf(header, sizeof header, "REDIS%04u", version);
+    snprintf(header, sizeof header, version >= VALKEY_VERSION_MIN ? "VALKEY%03u" : "REDIS%04u",
+             version);
     put(f, bytes_of(header, 9));
 }
 
@@ -193,8 +190,7 @@ static void copy_functions(struct fetch *f)
         fputs("This user may not run FUNCTION DUMP. If the source has functions, they are left "
               "out.\n",
               f->messages);
-    if (f->steps.status != 0)
-        f->dump = NULL;
+    f->dump = f->steps.status == 0 ? f->dump : NULL; /* an obstacle leaves the output empty */
     if (a.kind == '$' && a.number > FOOTER_BYTES && open_payload(f, &a.text))
         put(f, a.text);
 }
@@ -202,8 +198,8 @@ static void copy_functions(struct fetch *f)
 /* Only warns, because the keys that were read are worth having. */
 static void tell_losses(struct fetch *f)
 {
-    uint64_t before = remote_number(&f->redis, "evicted_keys"),
-             database = f->redis.address.database;
+    uint64_t before = remote_number(&f->redis, "evicted_keys");
+    uint64_t database = f->redis.address.database;
     remote_query(&f->redis, "INFO");
     uint64_t after = remote_number(&f->redis, "evicted_keys"), others = count_keys(f, false);
     f->total = count_keys(f, true); /* shows if keys were added or deleted during the copy */
@@ -262,7 +258,7 @@ static void object_to_failure(struct fetch *f)
         reason += strncmp(reason, "ERR ", 4) == 0 ? 4 : 0;
         const char *end = strstr(reason, ", with args");
         steps_object(&f->steps, STATUS_SERVER, NULL, "%s answered: %.*s%s%s", r->address.url,
-                     end != NULL ? (int)(end - reason) : INT_MAX, reason, hint, place);
+                     end != NULL ? (int)(end - reason) : -1, reason, hint, place);
     } else if (r->io.is_known) {
         steps_object(&f->steps, STATUS_CONNECT, NULL, "the copy of %s was not complete: %s%s",
                      r->address.url, reason, place);

@@ -104,23 +104,18 @@ static void start_tracking(struct mirror *m)
         m->source.io.beside = m->target.io.beside = &m->tracker.io;
 }
 
-static bool is_valkey(struct remote *r)
-{
-    return info_text_field(remote_try(r, "INFO server").text, "valkey_version").size > 0;
-}
-
 void mirror_begin(struct mirror *m)
 {
     if (!m->tracks)
         start_tracking(m);
-    m->copier =
-        (struct copier){.source = &m->source,
-                        .target = &m->target,
-                        .has_expiretime = remote_try(&m->source, "PEXPIRETIME key").kind == ':',
-                        .to_valkey = is_valkey(&m->target),
-                        .has_libraries = m->copier.has_libraries,
-                        .deleted = m->copier.deleted,
-                        .streams = m->from_redis ? &m->streams : NULL};
+    struct copier *c = &m->copier;
+    c->source = &m->source;
+    c->target = &m->target;
+    c->streams = m->from_redis ? &m->streams : NULL;
+    c->has_expiretime = remote_try(&m->source, "PEXPIRETIME key").kind == ':';
+    c->to_valkey =
+        info_text_field(remote_try(&m->target, "INFO server").text, "valkey_version").size > 0;
+    c->copied = 0;
     check_clocks(m);
     collect_invalidations(m);
     key_names_clear(&m->changed);

@@ -2,16 +2,14 @@
 
 #include "info_text.h"
 
-#include "kv/base/check.h"
-
 #include <inttypes.h>
 #include <stdarg.h>
 
-#define WORDS_MAX 12u
-
 void remote_init(struct remote *r, const char *name, struct allocator *allocator)
 {
-    *r = (struct remote){.name = name, .io.timeout_s = upstream_timeout_s()};
+    *r = (struct remote){
+        .name = name,
+        .io = {.timeout_s = upstream_timeout_s(), .keeper.lock = PTHREAD_MUTEX_INITIALIZER}};
     buffer_init(&r->io.requests, allocator);
     buffer_init(&r->io.replies, allocator);
     buffer_init(&r->info, allocator);
@@ -25,10 +23,13 @@ void remote_connect(struct remote *r)
 
 void remote_log_in(struct remote *r)
 {
+    struct bytes login[] = {bytes_text(r->address.user),
+                            bytes_text(r->address.password != NULL ? r->address.password : "")};
     if (r->status == 0 && upstream_keep_alive(&r->io) != 0)
         r->status = STATUS_FAILED;
-    if (r->status != 0 || !upstream_ask_login(&r->io, &r->address))
+    if (r->status != 0 || login[0].size + login[1].size == 0)
         return;
+    remote_ask(r, "AUTH", login[0].size > 0 ? 2 : 1, login[0].size > 0 ? login : login + 1);
     remote_check(r, remote_read_any(r));
     /* A server that does not know AUTH repeats the password. */
     if (strstr(r->io.reason, "unknown command") != NULL)
@@ -61,19 +62,27 @@ void remote_fail(struct remote *r, int status, const char *format, ...)
 
 /* --- pipelines -------------------------------------------------------------------------------- */
 
+static void put_word(struct buffer *out, struct bytes word)
+{
+    buffer_append_text(out, "$");
+    buffer_append_u64(out, word.size);
+    buffer_append_text(out, "\r\n");
+    buffer_append(out, word);
+    buffer_append_text(out, "\r\n");
+}
+
 void remote_ask(struct remote *r, const char *text, size_t count, const struct bytes *words)
 {
-    struct bytes all[WORDS_MAX];
-    size_t used = 0;
-    for (; *text != '\0'; text += strspn(text, " ")) {
-        CHECK(used + count < WORDS_MAX);
-        all[used] = bytes_of(text, strcspn(text, " "));
-        text += all[used++].size;
-    }
+    size_t all = count;
+    if (r->status != 0)
+        return;
+    for (struct bytes rest = bytes_text(text); bytes_take_word(&rest).size > 0;)
+        all++;
+    buffer_printf(&r->io.requests, "*%zu\r\n", all);
+    for (struct bytes rest = bytes_text(text); all > count; all--)
+        put_word(&r->io.requests, bytes_take_word(&rest));
     for (size_t i = 0; i < count; i++)
-        all[used++] = words[i];
-    if (r->status == 0)
-        upstream_ask(&r->io, used, all);
+        put_word(&r->io.requests, words[i]);
 }
 
 static struct upstream_reply read_reply_or_push(struct remote *r)

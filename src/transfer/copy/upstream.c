@@ -1,11 +1,10 @@
-/* OpenSSL looks up the host, tries its addresses, and encrypts. This file waits, and reads the protocol. */
+/* OpenSSL looks up the host, tries its addresses, and encrypts. This file waits, and reads replies. */
 #include "upstream.h"
 
 #include <errno.h>
 #include <openssl/err.h>
 #include <poll.h>
 #include <stdarg.h>
-#include <time.h>
 
 #define READ_BYTES     65536u
 #define LINE_BYTES_MAX 65536u
@@ -28,9 +27,8 @@ int upstream_fail(struct upstream *c, const char *format, ...)
 static void keep(void *context)
 {
     struct upstream *c = context;
-    struct pollfd room = {.events = POLLOUT};
     uv_mutex_lock(&c->keeper.lock);
-    room.fd = (int)BIO_get_fd(c->out, NULL);
+    struct pollfd room = {.fd = (int)BIO_get_fd(c->out, NULL), .events = POLLOUT};
     for (; c->keeper.runs; uv_cond_timedwait(&c->keeper.stop, &c->keeper.lock, KEEPER_TICK_NS)) {
         /* OpenSSL would insist on repeating a write that finds no room. The next read reports a failure. */
         if (!c->keeper.has_sent && !c->keeper.is_cut && poll(&room, 1, 0) == 1 &&
@@ -44,17 +42,10 @@ static void keep(void *context)
 int upstream_keep_alive(struct upstream *c)
 {
     c->keeper.runs = c->keeper.has_sent = true;
-    if (uv_mutex_init(&c->keeper.lock) == 0 && uv_cond_init(&c->keeper.stop) == 0 &&
-        uv_thread_create(&c->keeper.thread, keep, c) == 0)
+    if (uv_cond_init(&c->keeper.stop) == 0 && uv_thread_create(&c->keeper.thread, keep, c) == 0)
         return 0;
     c->keeper.runs = false;
     return upstream_fail(c, "this program cannot start a thread");
-}
-
-static void hold_keeper(struct upstream *c, bool holds)
-{
-    if (c->keeper.runs)
-        (holds ? uv_mutex_lock : uv_mutex_unlock)(&c->keeper.lock);
 }
 
 static void stop_keeper(struct upstream *c)
@@ -67,7 +58,6 @@ static void stop_keeper(struct upstream *c)
     uv_mutex_unlock(&c->keeper.lock);
     uv_thread_join(&c->keeper.thread);
     uv_cond_destroy(&c->keeper.stop);
-    uv_mutex_destroy(&c->keeper.lock);
 }
 
 /* --- bytes ------------------------------------------------------------------------------------ */
@@ -94,22 +84,20 @@ static int fail_in_openssl(struct upstream *c)
 
 uint64_t upstream_clock_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return uv_hrtime() / 1000000;
 }
 
 bool upstream_receive(struct upstream *c)
 {
     size_t size;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
-    hold_keeper(c, true);
+    uv_mutex_lock(&c->keeper.lock);
     for (; room != NULL && BIO_read_ex(c->in, room, READ_BYTES, &size) == 1;
          room = buffer_reserve(&c->replies, READ_BYTES))
         buffer_added(&c->replies, size);
     ERR_clear_error();
     bool is_open = room != NULL && BIO_should_retry(c->in);
-    hold_keeper(c, false);
+    uv_mutex_unlock(&c->keeper.lock);
     return is_open;
 }
 
@@ -155,30 +143,20 @@ static int send_requests(struct upstream *c)
     return rest.size == 0 && !buffer_failed(&c->requests) ? 0 : -1;
 }
 
-static int send_and_read(struct upstream *c)
+static int read_more(struct upstream *c)
 {
-    size_t size;
+    size_t size = 0;
     uint8_t *room = buffer_reserve(&c->replies, READ_BYTES);
     if (room == NULL || buffer_failed(&c->requests))
         return upstream_fail(c, "out of memory");
-    /* A server that refuses the connection has said why, and the read gets that. */
-    send_requests(c);
+    uv_mutex_lock(&c->keeper.lock);
+    send_requests(c); /* if the server has refused the connection, the read gets its reason */
     /* The pipe of upstream_attach() blocks. */
-    if (c->in != c->out && await(c, c->in, POLLIN) != 0)
-        return -1;
-    while (BIO_read_ex(c->in, room, READ_BYTES, &size) != 1) {
-        if (await_retry(c, c->in) != 0)
-            return -1;
-    }
-    buffer_added(&c->replies, size);
-    return 0;
-}
-
-static int read_more(struct upstream *c)
-{
-    hold_keeper(c, true);
-    int outcome = send_and_read(c);
-    hold_keeper(c, false);
+    int outcome = c->in != c->out ? await(c, c->in, POLLIN) : 0;
+    while (outcome == 0 && BIO_read_ex(c->in, room, READ_BYTES, &size) != 1)
+        outcome = await_retry(c, c->in);
+    uv_mutex_unlock(&c->keeper.lock);
+    buffer_added(&c->replies, outcome == 0 ? size : 0);
     return outcome;
 }
 
@@ -191,7 +169,7 @@ int upstream_send(struct upstream *c)
 int upstream_read_more(struct upstream *c)
 {
     stop_keeper(c);
-    return send_and_read(c);
+    return read_more(c);
 }
 
 /* Puts TLS before the socket. */
@@ -251,7 +229,7 @@ void upstream_close(struct upstream *c)
 {
     stop_keeper(c);
     if (c->out != c->in) { /* its owner waits until the server hangs up */
-        upstream_ask(c, 1, (struct bytes[]){bytes_text("QUIT")});
+        buffer_append_text(&c->requests, "*1\r\n$4\r\nQUIT\r\n");
         send_requests(c);
         BIO_free(c->out);
     }
@@ -260,41 +238,14 @@ void upstream_close(struct upstream *c)
 
 /* --- the protocol ----------------------------------------------------------------------------- */
 
-static void put_size(struct buffer *out, const char *kind, size_t size)
-{
-    buffer_append_text(out, kind);
-    buffer_append_u64(out, size);
-    buffer_append_text(out, "\r\n");
-}
-
-void upstream_ask(struct upstream *c, size_t count, const struct bytes *words)
-{
-    put_size(&c->requests, "*", count);
-    for (size_t i = 0; i < count; i++) {
-        put_size(&c->requests, "$", words[i].size);
-        buffer_append(&c->requests, words[i]);
-        buffer_append_text(&c->requests, "\r\n");
-    }
-}
-
-bool upstream_ask_login(struct upstream *c, const struct upstream_address *a)
-{
-    struct bytes user = bytes_text(a->user), password = bytes_text(a->password);
-    if (user.size + password.size == 0)
-        return false;
-    upstream_ask(c, user.size == 0 ? 2 : 3,
-                 (struct bytes[]){bytes_text("AUTH"), user.size == 0 ? password : user, password});
-    return true;
-}
-
-static int read_line(struct upstream *c, struct bytes *line)
+int upstream_read_first_line(struct upstream *c, struct bytes *line)
 {
     for (;;) {
         struct bytes input = buffer_bytes(&c->replies);
         const uint8_t *end = input.size == 0 ? NULL : memchr(input.data, '\n', input.size);
         if (end != NULL && end - input.data >= 2) {
             c->parsed = (size_t)(end - input.data) + 1;
-            *line = bytes_of(input.data, c->parsed - 2);
+            *line = bytes_of(input.data, c->parsed);
             return 0;
         }
         if (end != NULL || input.size > LINE_BYTES_MAX)
@@ -304,21 +255,14 @@ static int read_line(struct upstream *c, struct bytes *line)
     }
 }
 
-int upstream_read_first_line(struct upstream *c, struct bytes *line)
-{
-    if (read_line(c, line) != 0)
-        return -1;
-    line->size = c->parsed;
-    return 0;
-}
-
 int upstream_read(struct upstream *c, struct upstream_reply *reply)
 {
     struct bytes line = bytes_text("?");
     buffer_consume(&c->replies, c->parsed);
     c->parsed = 0;
-    if (read_line(c, &line) != 0)
+    if (upstream_read_first_line(c, &line) != 0)
         return -1;
+    line.size -= 2;
     if (bytes_equal(line, bytes_text("_")))
         line = bytes_text("$-1");
     bool is_verbatim = line.data[0] == '=';

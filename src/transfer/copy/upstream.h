@@ -31,7 +31,7 @@ struct upstream_address {
     const char *key; /* of the certificate; can be the same file */
 };
 
-/* Begins zeroed, but for the two buffers, which the caller initializes and closes. */
+/* See remote_init(). */
 struct upstream {
     BIO *in, *out; /* owned, and the same for a socket. out: NULL = requests are discarded */
     struct buffer requests, replies;
@@ -39,8 +39,7 @@ struct upstream {
     struct upstream *beside;
     size_t parsed; /* bytes of `replies` that belong to the last reply */
     double timeout_s; /* for an answer while `is_known` is false */
-    bool
-        is_known; /* set by the caller: the server is a Redis, and may be silent for UPSTREAM_SILENCE_S */
+    bool is_known; /* set by the caller: it is a Redis, and may be silent for UPSTREAM_SILENCE_S */
     struct {
         bool runs, has_sent;
         bool is_cut; /* a request was sent in part, and no byte may follow */
@@ -88,16 +87,10 @@ int upstream_attach(struct upstream *c, FILE *replies, FILE *requests);
 
 void upstream_close(struct upstream *c);
 
-/* Queues a request. The words are copied. */
-void upstream_ask(struct upstream *c, size_t count, const struct bytes *words);
-
-/* Queues AUTH. False if the address has no login. */
-bool upstream_ask_login(struct upstream *c, const struct upstream_address *a);
-
 /* Sends the queued requests if it must wait, and reads one reply; of an array, only its size. */
 int upstream_read(struct upstream *c, struct upstream_reply *reply);
 
-/* For another protocol than that of Redis: sends `requests`, and reads a line with its end. */
+/* Also for another protocol than that of Redis: sends `requests`, and reads a line with its end. */
 int upstream_read_first_line(struct upstream *c, struct bytes *line);
 
 /* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`.
