@@ -2,7 +2,7 @@
 # `kv-cli.sh move`: moves a running Redis into the cluster, or back. The program does the work (simple-kv --move), in two
 # runs. The user's command runs between them, on this machine, also if the program runs in a container.
 #
-# Sourced by kv-cli.sh, after backup.sh.
+# Sourced by kv-cli.sh, after transfer.sh.
 # shellcheck disable=SC2153,SC2034
 
 parse_move() { # ARGUMENT…: sets SIDES, OPTIONS, THEN, NODE and FILE

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # `kv-cli.sh reshard`: moves keys to the shards that own them in a new map. The program does the work (simple-kv --reshard).
 #
-# Sourced by kv-cli.sh, after backup.sh.
+# Sourced by kv-cli.sh, after transfer.sh.
 # shellcheck disable=SC2153
 
 reshard() {

@@ -2,7 +2,7 @@
 # What `backup`, `restore`, `export` and `import` do if there are shards, or several files. The program does the work
 # (simple-kv --route).
 #
-# Sourced by kv-cli.sh, after backup.sh, whose pull() and push() come back here if ALL_SHARDS or ROUTES is set.
+# Sourced by kv-cli.sh, after backup.sh or restore.sh. Their pull() and push() come back here if ALL_SHARDS or ROUTES is set.
 # shellcheck disable=SC2153,SC2034
 
 ALL_SHARDS='' ROUTES='' ROUTE_OPTIONS=()

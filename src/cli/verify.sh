@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Verifies a backup on a machine without the program simple-kv.
 #
-# Sourced by kv-cli.sh, after backup.sh.
+# Sourced by kv-cli.sh, after backup.sh or restore.sh.
 # shellcheck disable=SC2153,SC2034
 
 readonly END_BYTES=2097236 # the longest mark

@@ -4,6 +4,7 @@
 #include "unit.h"
 
 #include "../../src/commands/server/backup.h"
+#include "../../src/commands/server/restore.h"
 #include "kv/base/check.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
@@ -16,7 +17,7 @@
 /* Keys that the session's restore has written. */
 static uint64_t restored(const struct session *s)
 {
-    return container_of(s->job, struct backup, job)->written;
+    return container_of(s->job, struct restore, job)->written;
 }
 
 /* A node without peers, and the one client of it. */

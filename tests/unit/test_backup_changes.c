@@ -3,7 +3,7 @@
 #include "stored.h"
 #include "unit.h"
 
-#include "../../src/commands/server/backup.h"
+#include "../../src/commands/server/restore.h"
 #include "kv/client/job.h"
 #include "kv/client/session.h"
 #include "kv/transfer/exchange.h"

@@ -8,6 +8,7 @@
 #include "kv/client/shard_view.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
+#include "kv/disk/dump.h"
 
 #include <errno.h>
 

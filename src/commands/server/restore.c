@@ -1,0 +1,617 @@
+/* RESTORE over a client's connection. */
+#include "restore.h"
+
+#include "kv/base/check.h"
+#include "kv/client/clients.h"
+#include "kv/commands/table.h"
+#include "kv/data/libraries.h"
+#include "kv/data/replica.h"
+#include "kv/peer/versions.h"
+#include "kv/script/functions.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* A line between RESTORE and the backup, not an argument: older nodes refuse it, and do not run the backup as commands. */
+#define TRIAL_LINE "CHECK\n"
+
+static struct restore *restore_of_job(const struct job *j)
+{
+    return container_of(j, struct restore, job);
+}
+
+static void restore_close_job(struct job *j, struct session *s)
+{
+    struct restore *b = restore_of_job(j);
+    shown_close(&b->shown);
+    restore_slots_close(&b->slots, b->clients);
+    byte_queue_close(&b->kept);
+    flatten_close(&b->flatten);
+    buffer_close(&b->libraries);
+    barrier_close(&b->majority.barrier);
+    trial_close(&b->trial);
+    s->clients->replica->eviction.watchers -= b->first_write != 0;
+    allocator_free(s->clients->replica->allocator, b);
+}
+
+static struct restore *restore_begin_job(struct session *s, const struct job_kind *kind)
+{
+    struct restore *b = allocator_zalloc(s->clients->replica->allocator, sizeof *b);
+    if (b == NULL)
+        return NULL;
+    b->clients = s->clients;
+    shown_init(&b->shown, s->clients->replica->allocator);
+    byte_queue_init(&b->kept, s->clients->replica->allocator);
+    flatten_init(&b->flatten, s->clients->replica->allocator);
+    buffer_init(&b->libraries, s->clients->replica->allocator);
+    barrier_init(&b->majority.barrier, s->clients->mesh);
+    trial_init(&b->trial, s->clients->replica);
+    job_begin(s, &b->job, kind);
+    return b;
+}
+
+__attribute__((format(printf, 2, 0))) static void
+add_to_reason_v(struct restore *b, const char *format, va_list arguments)
+{
+    size_t used = strlen(b->reason);
+    vsnprintf(b->reason + used, sizeof b->reason - used, format, arguments);
+}
+
+__attribute__((format(printf, 2, 3))) static void add_to_reason(struct restore *b,
+                                                                const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    add_to_reason_v(b, format, arguments);
+    va_end(arguments);
+}
+
+__attribute__((format(printf, 2, 3))) static void fail(struct restore *b, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    add_to_reason_v(b, format, arguments);
+    va_end(arguments);
+    b->state = RESTORE_FAILED;
+}
+
+/* After fail(). */
+static void name_key(struct restore *b, struct bytes key, uint8_t database)
+{
+    char text[RESTORE_KEY_TEXT_BYTES];
+    add_to_reason(b, "; stopped at the key %s", restore_key_text(key, database, text));
+}
+
+/* A trial goes on after an obstacle. */
+static void object(struct restore *b, const char *text)
+{
+    if (b->is_trial)
+        trial_object(&b->trial, text);
+    else if (b->state != RESTORE_FAILED)
+        fail(b, "%s", text);
+}
+
+static void check_node(struct restore *b)
+{
+    char reason[NODE_REASON_BYTES], why[CLOSING_REASON_BYTES];
+    struct closing_record c = closing_read(b->clients);
+    if (clients_state(b->clients) != NODE_UP)
+        object(b, clients_state_reason(b->clients, reason));
+    if (restore_slots_refusal(b->clients) != NULL)
+        object(b, restore_slots_refusal(b->clients));
+    if (c.is_closed) {
+        char text[CLOSING_REASON_BYTES + 128];
+        (void)snprintf(text, sizeof text,
+                       "this cluster is closed: %s. Finish the move, or run ./kv-cli.sh move "
+                       "--cancel FROM TO",
+                       closing_reason(&c, why));
+        object(b, text);
+    }
+}
+
+/* Returns false while it waits. */
+static bool majority_has_answered(struct restore *b, struct moment now)
+{
+    char text[MAJORITY_TEXT_BYTES];
+    b->majority.is_check = b->first_write == 0;
+    enum barrier_outcome outcome = majority_step(&b->majority, now);
+    if (outcome == BARRIER_WAITS)
+        return false;
+    check_node(b);
+    if (outcome == BARRIER_FAILED)
+        object(b, majority_explain(&b->majority, text));
+    return true;
+}
+
+/* This also brings the last writes of the peers. So the keys get later stamps, even if a peer's clock is ahead. */
+static void await_majority(struct restore *b, struct moment now)
+{
+    if (b->state != RESTORE_AWAITING)
+        majority_begin(&b->majority, b->job.session, now);
+    b->state = RESTORE_AWAITING;
+    if (majority_has_answered(b, now) && b->state != RESTORE_FAILED)
+        b->state = RESTORE_READING;
+}
+
+static size_t restore_read_header(struct restore *b, struct moment now, struct bytes from)
+{
+    const struct bytes line = bytes_text(TRIAL_LINE);
+    if (!b->is_trial && from.size >= line.size && memcmp(from.data, line.data, line.size) == 0) {
+        b->is_trial = true;
+        await_majority(b, now);
+        return line.size;
+    }
+    int size = segment_header_decode(&b->reader.header, from);
+    if (size == -EPROTONOSUPPORT)
+        fail(b, "the backup is of another format version than %u", SEGMENT_VERSION);
+    else if (size < 0 || (size > 0 && b->reader.header.kind == SEGMENT_JOURNAL))
+        fail(b, "this is not a backup, or its beginning is damaged");
+    if (b->state == RESTORE_FAILED || size == 0)
+        return 0;
+    b->reader.offset = (uint64_t)size;
+    if (!b->is_trial)
+        await_majority(b, now);
+    return (size_t)size;
+}
+
+/* Writes a value with a new stamp. Whatever the key held before ends with the first one. */
+static int write_value(struct restore *b, struct replica *r, struct moment now, struct record *rec)
+{
+    if (rec->kind == RECORD_KEY || rec->kind == RECORD_CLUSTER)
+        return replica_write(r, now, rec);
+    struct record beginning = {.key = rec->key,
+                               .expires_ms = b->shown.expires_ms,
+                               .database = rec->database,
+                               .tombstone = true};
+    int error = b->begun ? 0 : replica_write(r, now, &beginning);
+    return error == 0 ? replica_write_copy(r, now, rec) : error;
+}
+
+static void try_shown(struct restore *b, struct moment now, struct record rec)
+{
+    bool is_first = rec.kind != RECORD_CLUSTER && !b->begun;
+    char reason[NODE_REASON_BYTES];
+    struct replica *scratch;
+    if (!versions_allow(b->clients->mesh, record_format(&rec), reason, sizeof reason))
+        trial_object_once(&b->trial, TRIAL_FORMAT, reason);
+    if (is_first)
+        trial_note_key(&b->trial, now, &rec, b->reader.header.created_ms);
+    if (trial_take(&b->trial, now, &rec, is_first, &scratch) != 0 ||
+        (scratch != NULL && write_value(b, scratch, now, &rec) != 0))
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    else if (scratch != NULL)
+        trial_measure(&b->trial);
+    b->written += is_first;
+    b->begun = b->begun || is_first;
+}
+
+/* A client's write makes a cache evict below its limit. That must not hit the keys of the restore. */
+static int write_for_good(struct restore *b, struct moment now, struct record *rec)
+{
+    struct replica *r = b->clients->replica;
+    uint64_t owed_bytes = r->eviction.owed_bytes;
+    int error = write_value(b, r, now, rec);
+    r->eviction.owed_bytes = owed_bytes;
+    if (error == 0 && b->first_write == 0) {
+        b->first_write = rec->stamp;
+        if (r->eviction.watchers++ == 0)
+            r->eviction.newest_lost = 0;
+    }
+    b->has_written_to[rec->database] |= rec->kind != RECORD_CLUSTER;
+    return error;
+}
+
+static void write_shown(struct restore *b, struct moment now, struct record rec)
+{
+    struct clients *clients = b->clients;
+    bool is_of_key = rec.kind != RECORD_CLUSTER;
+    char reason[NODE_REASON_BYTES];
+    if (b->is_trial) {
+        try_shown(b, now, rec);
+    } else if (clients_state(clients) != NODE_UP) {
+        fail(b, "%s; ended at offset %" PRIu64 " of the backup",
+             clients_state_reason(clients, reason), b->reader.offset);
+    } else if (closing_read(clients).is_closed) {
+        fail(b, "a move has closed this cluster; ended at offset %" PRIu64 " of the backup",
+             b->reader.offset);
+    } else if (restore_slots_refusal(clients) != NULL) {
+        fail(b, "%s", restore_slots_refusal(clients));
+    } else if (rec.database >= clients->replica->config.databases) {
+        fail(b, "the backup has keys in database %u, which this node does not have (--databases)",
+             (unsigned)rec.database);
+    } else if (!versions_allow(clients->mesh, record_format(&rec), reason, sizeof reason)) {
+        fail(b, "%s", reason);
+    } else if (!replica_fits_memory(clients->replica, &rec)) {
+        fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
+             clients->replica->config.max_memory_bytes, b->reader.offset);
+    } else {
+        int error = write_for_good(b, now, &rec);
+        if (error != 0) {
+            fail(b, "%s at offset %" PRIu64,
+                 error == -ENOMEM ? "out of memory" : "the disk takes no writes", b->reader.offset);
+            return;
+        }
+        b->job.written = rec.stamp;
+        b->written += is_of_key && !b->begun;
+        b->begun = b->begun || is_of_key;
+    }
+}
+
+static void write_record(struct restore *b, struct moment now, const struct record *read)
+{
+    struct record rec = {.key = read->key, .part = read->part, .database = read->database};
+    int shown = shown_next(&b->shown, read, now.wall_ms, &rec.value);
+    if (shown < 0)
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    if (shown <= 0)
+        return;
+    if (record_kinds[read->kind].is_element || record_kinds[read->kind].apply != NULL)
+        rec.kind = read->kind;
+    rec.expires_ms = rec.kind == RECORD_KEY ? b->shown.expires_ms : b->shown.deadline_ms;
+    /* Items are pushed again, so that whatever is pushed later comes before or after them. */
+    if (rec.kind == RECORD_ITEM)
+        rec.part = bytes_of(NULL, POSITION_RIGHT);
+    write_shown(b, now, rec);
+}
+
+/* next: as for shown_take_counter(). False if the restore has failed. */
+static bool write_counter(struct restore *b, struct moment now, const struct record *next)
+{
+    struct record field;
+    if (!shown_take_counter(&b->shown, next, &field) ||
+        !shown_is_visible(&b->shown, &field, now.wall_ms))
+        return true;
+    write_shown(b, now, field);
+    if (b->state == RESTORE_FAILED)
+        name_key(b, field.key, field.database);
+    return b->state != RESTORE_FAILED;
+}
+
+static void keep_library(struct restore *b, const struct record *read)
+{
+    uint64_t limit = b->clients->replica->config.max_memory_bytes;
+    library_list_add(&b->libraries, library_name(read));
+    library_list_add(&b->libraries, read->value);
+    if (buffer_failed(&b->libraries) || (limit != 0 && buffer_size(&b->libraries) > limit))
+        fail(b, "no memory for the libraries (--max-memory) at offset %" PRIu64, b->reader.offset);
+}
+
+/* Only all libraries together show whether one of the cluster stays with the same function. */
+static void write_libraries(struct restore *b, struct moment now)
+{
+    struct command_call call = {.clients = b->clients,
+                                .replica = b->clients->replica,
+                                .session = b->job.session,
+                                .now = now};
+    struct bytes list = buffer_bytes(&b->libraries);
+    char text[RESTORE_REASON_BYTES], part[sizeof LIBRARY_PREFIX + LIBRARY_NAME_BYTES_MAX];
+    struct buffer clashes;
+    buffer_init(&clashes, call.replica->allocator);
+    if (!functions_find_clashes(&call, list, &clashes))
+        fail(b, "out of memory for the libraries");
+    for (struct bytes lines = buffer_bytes(&clashes); lines.size > 0;) {
+        struct bytes line = bytes_take_until(&lines, '\n');
+        (void)snprintf(text, sizeof text, "%.*s", (int)line.size, (const char *)line.data);
+        object(b, text);
+    }
+    buffer_close(&clashes);
+    while (list.size > 0 && b->state != RESTORE_FAILED) {
+        struct bytes name = library_list_take(&list);
+        size_t size = (size_t)snprintf(part, sizeof part, LIBRARY_PREFIX);
+        memcpy(part + size, name.data, name.size);
+        write_shown(b, now,
+                    (struct record){.key = bytes_text(""),
+                                    .kind = RECORD_CLUSTER,
+                                    .part = bytes_of(part, size + name.size),
+                                    .value = library_list_take(&list)});
+    }
+}
+
+static void take_record(struct restore *b, struct moment now, const struct record *read)
+{
+    if (!write_counter(b, now, read))
+        return;
+    int step = shown_follow(&b->shown, read);
+    b->begun = b->begun && step != SHOWN_NEW_KEY;
+    if (step < 0 || restore_slots_follow(&b->slots, b->clients, read, step == SHOWN_NEW_KEY) != 0)
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    else if (library_is_live(read))
+        keep_library(b, read);
+    else if (shown_is_visible(&b->shown, read, now.wall_ms) &&
+             restore_slots_admit(&b->slots, b->clients, read))
+        write_record(b, now, read);
+    if (b->state == RESTORE_FAILED && read->kind != RECORD_CLUSTER)
+        name_key(b, read->key, read->database);
+}
+
+/* The first pass over a backup that may have changes. */
+static void keep_entry(struct restore *b, const struct segment_entry *entry, struct bytes encoded)
+{
+    uint64_t limit = b->clients->replica->config.max_memory_bytes;
+    if (entry->kind == ENTRY_RECORD && !entry->record.tombstone &&
+        entry->record.database >= b->databases)
+        b->databases = entry->record.database + 1u;
+    if (limit != 0 && b->reader.offset > limit && !b->is_too_large) {
+        char text[RESTORE_REASON_BYTES];
+        (void)snprintf(text, sizeof text,
+                       "the backup is larger than %" PRIu64
+                       " bytes (--max-memory), and RESTORE must keep it in memory; convert it with "
+                       "simple-kv --export, and use ./kv-cli.sh import",
+                       limit);
+        object(b, text);
+        b->is_too_large = true;
+    }
+    if (b->is_too_large) {
+        b->trial.databases = b->databases;
+        if (b->is_trial && b->reader.complete)
+            b->state = RESTORE_COMPLETE;
+    } else if (flatten_survey(&b->flatten, entry) != 0 ||
+               byte_queue_append(&b->kept, encoded) != 0) {
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    } else if (b->reader.complete) {
+        b->reader =
+            (struct segment_reader){.header = b->reader.header, .offset = SEGMENT_HEADER_BYTES};
+        b->state = RESTORE_UNCHANGED_KEYS;
+    }
+}
+
+static void refuse_value(struct restore *b, const struct record *rec, uint64_t offset)
+{
+    char text[RESTORE_REASON_BYTES], key[RESTORE_KEY_TEXT_BYTES];
+    (void)snprintf(text, sizeof text,
+                   "a value at offset %" PRIu64 " is longer than %" PRIu64
+                   " bytes (--max-value); stopped at the key %s",
+                   offset, b->clients->replica->config.max_value_bytes,
+                   restore_key_text(rec->key, rec->database, key));
+    if (b->is_trial)
+        trial_object_once(&b->trial, TRIAL_VALUE, text);
+    else
+        fail(b, "%s", text);
+}
+
+/* Refuses a value over --max-value before the session buffers all of it: as soon as its key has arrived. */
+static bool fits_limits(struct restore *b, struct bytes from)
+{
+    int64_t claims = segment_entry_claims(from);
+    uint64_t value_max = b->clients->replica->config.max_value_bytes;
+    uint64_t overhead = RECORD_BYTES_MAX - RECORD_VALUE_BYTES_MAX + RECORD_PART_HEAD +
+                        RECORD_SHARE_BYTES + RECORD_PART_BYTES_MAX;
+    uint64_t mark_max = 128 + 2 * 16u * (uint64_t)VECTOR_ORIGINS_MAX;
+    uint64_t limit = value_max + overhead > mark_max ? value_max + overhead : mark_max;
+    if (claims <= 0 || (uint64_t)claims <= limit)
+        return true;
+    struct record head;
+    if (!record_read_key(&head, from))
+        return false;
+    refuse_value(b, &head, b->reader.offset);
+    b->skipped_bytes = b->is_trial ? (uint64_t)claims : 0;
+    return false;
+}
+
+/* The second pass reads what was kept, and checks the positions in its marks. So a trial with a gap cannot have one. */
+static size_t skip_value(struct restore *b, struct bytes from)
+{
+    size_t size = from.size < b->skipped_bytes ? from.size : (size_t)b->skipped_bytes;
+    b->is_too_large = b->reader.header.may_have_changes;
+    b->skipped_bytes -= size;
+    b->reader.offset += size;
+    b->reader.records += b->skipped_bytes == 0;
+    return size;
+}
+
+/* Returns the entry's size; 0 if the entry is incomplete, or the restore has failed. */
+static size_t take_entry(struct restore *b, struct moment now, struct bytes from)
+{
+    struct segment_entry entry = {.kind = ENTRY_RECORD};
+    uint64_t value_max = b->clients->replica->config.max_value_bytes;
+    if (b->skipped_bytes > 0 || !fits_limits(b, from))
+        return b->skipped_bytes > 0 ? skip_value(b, from) : 0;
+    int64_t size = segment_reader_next(&b->reader, from, false, &entry);
+    if (size == 0)
+        return 0;
+    if (size > 0 && entry.kind == ENTRY_RECORD && entry.record.value.size > value_max)
+        refuse_value(b, &entry.record, b->reader.offset - (uint64_t)size);
+    if (b->state == RESTORE_FAILED)
+        return 0;
+    if (size < 0 && entry.kind == ENTRY_MARK) {
+        fail(b, "the backup is damaged: something is missing before offset %" PRIu64,
+             b->reader.offset);
+    } else if (size < 0) {
+        fail(b, "the backup is damaged at offset %" PRIu64, b->reader.offset);
+    } else if (b->reader.header.may_have_changes) {
+        keep_entry(b, &entry, bytes_of(from.data, (size_t)size));
+    } else if (b->reader.complete) {
+        b->state = RESTORE_COMPLETE;
+    } else if (entry.kind == ENTRY_RECORD) {
+        b->turn_records--;
+        take_record(b, now, &entry.record);
+    }
+    return b->state == RESTORE_FAILED ? 0 : (size_t)size;
+}
+
+static bool has_turn_left(const struct restore *b)
+{
+    return b->turn_records > 0 && b->turn_bytes > 0;
+}
+
+static void count_bytes(struct restore *b, size_t size)
+{
+    b->turn_bytes -= size < b->turn_bytes ? size : b->turn_bytes;
+}
+
+/* Reads complete entries until the turn's limits, the end of the backup, or an error. */
+static size_t read_entries(struct restore *b, struct moment now, struct bytes from)
+{
+    size_t taken = 0, size = 1;
+    while (b->state == RESTORE_READING && has_turn_left(b) && size > 0) {
+        struct bytes rest = bytes_after(from, taken);
+        size = b->reader.offset > 0 ? take_entry(b, now, rest) : restore_read_header(b, now, rest);
+        taken += size;
+        count_bytes(b, size);
+    }
+    return taken;
+}
+
+static void write_kept_entry(struct restore *b, struct moment now)
+{
+    struct segment_entry entry;
+    int64_t size = segment_reader_next(&b->reader, byte_queue_front(&b->kept), true, &entry);
+    CHECK(size > 0); /* the first pass has verified the entry */
+    int step =
+        entry.kind == ENTRY_RECORD ? flatten_filter(&b->flatten, &entry.record) : FLATTEN_NONE;
+    if (step < 0)
+        fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    else if (step == FLATTEN_RECORD)
+        take_record(b, now, &entry.record);
+    else if (b->reader.complete)
+        b->state = RESTORE_CHANGED_KEYS;
+    b->turn_records -= entry.kind == ENTRY_RECORD;
+    count_bytes(b, (size_t)size);
+    byte_queue_consume(&b->kept, (size_t)size);
+}
+
+static void write_changed_record(struct restore *b, struct moment now)
+{
+    struct record rec;
+    enum flatten_step step = flatten_next(&b->flatten, &rec);
+    b->turn_records--;
+    if (step == FLATTEN_END)
+        b->state = RESTORE_COMPLETE;
+    if (step != FLATTEN_RECORD)
+        return;
+    take_record(b, now, &rec);
+    count_bytes(b, record_bytes(&rec));
+}
+
+static bool is_past_end_mark(const struct restore *b)
+{
+    return b->state == RESTORE_UNCHANGED_KEYS || b->state == RESTORE_CHANGED_KEYS ||
+           b->state == RESTORE_CONFIRMING;
+}
+
+/* The wait has brought the flushes and evictions of the peers. */
+static void check_keys(struct restore *b)
+{
+    const struct replica *r = b->clients->replica;
+    for (unsigned i = 0; i <= UINT8_MAX; i++) {
+        if (b->has_written_to[i] && store_flushed(r->store, (uint8_t)i) > b->first_write)
+            object(b, "a FLUSHALL or FLUSHDB has deleted keys of the backup; restore it again");
+    }
+    if (r->eviction.newest_lost >= b->first_write)
+        object(b, "a node has evicted keys of the backup; raise --max-memory on all nodes, and "
+                  "restore it again");
+}
+
+static void finish_writing(struct restore *b, struct moment now)
+{
+    if (!write_counter(b, now, NULL))
+        return;
+    write_libraries(b, now);
+    char text[RESTORE_SLOTS_TEXT_BYTES];
+    if (restore_slots_explain(&b->slots, text))
+        object(b, text);
+    if (b->state == RESTORE_FAILED)
+        return;
+    b->state = b->first_write != 0 ? RESTORE_CONFIRMING : RESTORE_DONE;
+    majority_begin(&b->majority, b->job.session, now);
+}
+
+static void confirm_keys(struct restore *b, struct moment now)
+{
+    if (!majority_has_answered(b, now))
+        return;
+    check_keys(b);
+    if (b->state != RESTORE_FAILED)
+        b->state = RESTORE_DONE;
+}
+
+static void finish_trial(struct restore *b)
+{
+    if (b->state == RESTORE_FAILED)
+        trial_object(&b->trial, b->reason);
+    trial_finish(&b->trial);
+}
+
+static size_t restore_read(struct job *j, struct session *s, struct moment now, struct bytes from)
+{
+    struct restore *b = restore_of_job(j);
+    size_t taken = read_entries(b, now, from);
+    if (b->state == RESTORE_READING && has_turn_left(b) && s->input_ended)
+        fail(b, "the backup is cut off after %" PRIu64 " bytes",
+             b->reader.offset + (from.size - taken));
+    while (b->state == RESTORE_UNCHANGED_KEYS && has_turn_left(b))
+        write_kept_entry(b, now);
+    while (b->state == RESTORE_CHANGED_KEYS && has_turn_left(b))
+        write_changed_record(b, now);
+    if (b->state == RESTORE_COMPLETE)
+        finish_writing(b, now);
+    if (b->state == RESTORE_CONFIRMING)
+        confirm_keys(b, now);
+    j->done = b->state == RESTORE_DONE || b->state == RESTORE_FAILED;
+    /* false = continue in the next turn */
+    j->reads = has_turn_left(b) && b->state != RESTORE_AWAITING && b->state != RESTORE_CONFIRMING;
+    if (j->done && b->is_trial)
+        finish_trial(b);
+    if (j->done)
+        job_answer(s, now);
+    s->closing = s->closing || j->done;
+    return is_past_end_mark(b) ? from.size : taken; /* bytes after the end mark do not count */
+}
+
+static void begin_turn(struct job *j, struct session *s, struct moment now)
+{
+    struct restore *b = restore_of_job(j);
+    b->turn_records = RESTORE_TURN_RECORDS;
+    b->turn_bytes = RESTORE_TURN_BYTES;
+    if (b->state == RESTORE_AWAITING)
+        await_majority(b, now);
+    j->reads = b->state != RESTORE_AWAITING;
+    if (is_past_end_mark(b) || b->state == RESTORE_FAILED)
+        restore_read(j, s, now, bytes_of(NULL, 0));
+}
+
+static void restore_shift(struct job *j, const struct stamp_shift *shift)
+{
+    struct restore *b = restore_of_job(j);
+    struct vector_entry *awaited = &b->majority.barrier.goal.record;
+    b->first_write = stamp_shifted(shift, b->first_write);
+    awaited->stamp = stamp_shifted(shift, awaited->stamp);
+}
+
+static void restore_answer(const struct job *j, struct reply *reply)
+{
+    const struct restore *b = restore_of_job(j);
+    char text[48];
+    snprintf(text, sizeof text, "OK %" PRIu64 " keys", b->written);
+    if (b->is_trial)
+        trial_answer(&b->trial, b->written, reply);
+    else if (b->state == RESTORE_DONE)
+        reply_status(reply, text);
+    else
+        reply_error(reply, "%s; %" PRIu64 " keys were written", b->reason, b->written);
+}
+
+/* Replies only if the job cannot start. A started job replies itself. */
+static void cmd_restore_backup(struct command_call *call)
+{
+    static const struct job_kind KIND = {.step = begin_turn,
+                                         .read = restore_read,
+                                         .answer = restore_answer,
+                                         .shift = restore_shift,
+                                         .close = restore_close_job};
+    struct restore *b = restore_begin_job(call->session, &KIND);
+    if (b != NULL) {
+        begin_turn(&b->job, call->session, call->now);
+        return;
+    }
+    reply_error(call->reply, "out of memory");
+    call->quit = true;
+}
+
+const struct command command_restore_backup = {
+    "RESTORE",  cmd_restore_backup,
+    "server",   ACCESS_ADMIN,
+    .arity = 1, .flags = WRITE | ADMIN | ALL_KEYS | NO_MULTI | NO_SCRIPT | TAKES_OVER,
+    .usage = ""};
