@@ -157,6 +157,30 @@ def test_the_memory_that_keys_need_is_known_before(kv, value):
         assert cli_of(node).out("import", stdin=text).startswith(b"OK")
 
 
+def test_the_memory_of_restored_keys_does_not_depend_on_how_they_arrive(kv):
+    data = converted(lines(*({"key": f"k{i}", "set": [f"m{i}" for i in range(100)]} for i in range(50))))
+    used = []
+    for piece in len(data), 500:
+        node = kv.node()
+        with node.connect() as conn, node.connect() as other:
+            conn.send(b"RESTORE\n")
+            for at in range(0, len(data), piece):
+                conn.send(data[at:at + piece])
+                assert other.cmd("PING") == "+PONG"  # ends the turn
+            assert conn.line() == b"OK 50 keys"
+        used.append(node.number("used_memory_dataset"))
+    assert used[1] < used[0] * 1.03
+
+
+def test_a_collection_that_replaces_a_long_string_must_fit(kv):
+    node = kv.node(max_memory="100KiB")
+    assert node.cmd("SET", "k", "v" * 1000) == "OK"
+    text = lines({"key": "k", "hash": {f"f{i}": "v" * 200 for i in range(500)}})
+    with node.connect() as conn:
+        conn.send(b"RESTORE\nCHECK\n" + converted(text))
+        assert any(b"needs about" in conn.line() for _ in range(int(conn.line())))
+
+
 def test_a_function_stays_in_one_library(kv):
     node = kv.node()
     cli = cli_of(node)

@@ -41,6 +41,7 @@ struct clock {
     uint64_t leaps; /* how often the clock was set ahead; the mesh reconnects each time */
     bool agreed; /* at the last tick, a peer's clock agreed with this one */
     bool doubted; /* at the last tick, this clock was ahead of one that may be right */
+    bool continues; /* set for one write: see clock_stamp() */
     struct stamp_shift due; /* stamps ahead of time; if by = 0, none up to `after` are */
     /* If the clock jumped ahead while peers disagreed with it: the last stamp before, and how far
      * it jumped. 0 = it did not. */
@@ -64,7 +65,8 @@ int64_t clock_tolerance_ms(const struct clock *c);
 /* Returns the time for this node's stamps, in Unix ms: the wall clock plus the lead. */
 uint64_t clock_stamp_ms(struct clock *c, struct moment now);
 
-/* Returns the next stamp of this node. */
+/* Returns the next stamp of this node. If the clock `continues`, the stamp follows right after the last one, unless that
+ * is CLOCK_STEP_MS old. The parts of a key take less memory if their stamps are close. */
 uint64_t clock_stamp(struct clock *c, struct moment now);
 
 /* Returns the Unix ms up to which expired records turn into tombstones: 0 while peers (has_peers)

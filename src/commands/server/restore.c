@@ -166,7 +166,11 @@ static int write_value(struct restore *b, struct replica *r, struct moment now, 
                                .database = rec->database,
                                .tombstone = true};
     int error = b->begun ? 0 : replica_write(r, now, &beginning);
-    return error == 0 ? replica_write_copy(r, now, rec) : error;
+    /* Otherwise the size of the key would depend on when its parts arrive, and no trial could know it. */
+    r->clock.continues = true;
+    error = error == 0 ? replica_write_copy(r, now, rec) : error;
+    r->clock.continues = false;
+    return error;
 }
 
 static void try_shown(struct restore *b, struct moment now, struct record rec)
@@ -182,7 +186,7 @@ static void try_shown(struct restore *b, struct moment now, struct record rec)
         (scratch != NULL && write_value(b, scratch, now, &rec) != 0))
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
     else if (scratch != NULL)
-        trial_measure(&b->trial);
+        trial_measure(&b->trial, &rec);
     b->written += is_first;
     b->begun = b->begun || is_first;
 }

@@ -11,6 +11,10 @@
 /* The scratch replica begins anew with the first key after so many bytes. */
 #define SCRATCH_BYTES (1u << 20)
 
+/* If the node makes or gets another stamp between two parts, their key needs a few bytes more. So the trial adds this part
+ * of the memory of collections. */
+#define MARGIN_PART 128u
+
 /* A key can have any bytes. */
 const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTORE_KEY_TEXT_BYTES])
 {
@@ -96,15 +100,20 @@ static uint64_t trial_used_bytes(const struct restore_trial *t)
 {
     uint64_t keys = store_live_count(t->replica->store);
     uint64_t tables = store_chunks_estimate(keys + t->added_keys) - store_chunks_estimate(keys);
-    uint64_t all = eviction_counted_bytes(t->replica) + t->added_bytes + tables;
+    uint64_t all =
+        eviction_counted_bytes(t->replica) + t->added_bytes + tables + t->parts_bytes / MARGIN_PART;
     return all > t->freed_bytes ? all - t->freed_bytes : 0;
 }
 
-static void trial_check_memory(struct restore_trial *t, const struct record *rec)
+/* A record that is no larger than the entry of its key fits into a full node. After the first part, that entry is bare. */
+static void trial_check_memory(struct restore_trial *t, const struct record *rec, bool is_first)
 {
     uint64_t used = trial_used_bytes(t);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
-    if (!replica_would_fit(t->replica, used, rec) && used + wanted > t->needed_bytes)
+    bool may_replace = is_first || wanted <= store_entry_bytes(rec->key.size, 0, false);
+    bool fits = may_replace ? replica_would_fit(t->replica, used, rec)
+                            : used + wanted <= t->replica->config.max_memory_bytes;
+    if (!fits && used + wanted > t->needed_bytes)
         t->needed_bytes = used + wanted;
 }
 
@@ -121,7 +130,7 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
                     !bytes_equal(old.value, rec->value);
     if (limit == 0)
         return 0;
-    trial_check_memory(t, rec);
+    trial_check_memory(t, rec, is_first);
     if (is_first && store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
         t->freed_bytes += store_key_entry_bytes(s, &old);
     else
@@ -134,14 +143,17 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
     }
     if (t->scratch == NULL && trial_make_scratch(t, now) != 0)
         return -ENOMEM;
+    /* On a busy node, the writes of clients come between the parts. */
+    stamp_observe(&t->scratch->clock.stamps, t->replica->clock.stamps.last);
     *into = t->scratch;
     return 0;
 }
 
-void trial_measure(struct restore_trial *t)
+void trial_measure(struct restore_trial *t, const struct record *rec)
 {
     uint64_t bytes = store_entries_bytes(t->scratch->store);
     t->added_bytes += bytes - t->scratch_bytes; /* also if it is less */
+    t->parts_bytes += rec->kind != RECORD_KEY ? bytes - t->scratch_bytes : 0;
     t->scratch_bytes = bytes;
 }
 

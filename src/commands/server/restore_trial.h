@@ -24,6 +24,7 @@ struct restore_trial {
     struct replica *scratch; /* owned; NULL = none yet */
     uint64_t scratch_bytes; /* of its entries, after the last record */
     uint64_t added_bytes, freed_bytes, added_keys;
+    uint64_t parts_bytes; /* those of added_bytes that collections take */
     uint64_t needed_bytes; /* the greatest memory that did not fit; 0 = all fits */
 };
 
@@ -41,7 +42,7 @@ void trial_object_once(struct restore_trial *t, enum trial_limit kind, const cha
  * Returns  0 or -ENOMEM. */
 int trial_take(struct restore_trial *t, struct moment now, const struct record *rec, bool is_first,
                struct replica **into);
-void trial_measure(struct restore_trial *t);
+void trial_measure(struct restore_trial *t, const struct record *rec);
 
 /* Notes what the key of a record would overwrite. made_ms: when the backup was made. */
 void trial_note_key(struct restore_trial *t, struct moment now, const struct record *rec,

@@ -90,7 +90,10 @@ uint64_t clock_stamp_ms(struct clock *c, struct moment now)
 
 uint64_t clock_stamp(struct clock *c, struct moment now)
 {
-    return stamp_next(&c->stamps, clock_stamp_ms(c, now), now.fraction_us);
+    uint64_t wall_ms = clock_stamp_ms(c, now);
+    if (c->continues && wall_ms < stamp_wall_ms(c->stamps.last) + CLOCK_STEP_MS)
+        return stamp_next(&c->stamps, 0, c->stamps.fraction_us);
+    return stamp_next(&c->stamps, wall_ms, now.fraction_us);
 }
 
 void clock_restored(struct clock *c, uint64_t greatest, const struct stamp_shift *due)
