@@ -518,6 +518,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
     if (n == NULL)
         return NULL;
     disable_commands(&s->loop, &n->clients.commands);
+    settings_tell_option_limit(&n->mesh.settings, o->max_memory_bytes);
     for (size_t i = 0; i < OPTIONS_TUNED_MAX && o->tuned[i].name != NULL; i++)
         tuning_start_with(&n->clients, o->tuned[i].name, o->tuned[i].value);
     store_allocate_keys_from(n->replica.store, &s->heap.allocator);

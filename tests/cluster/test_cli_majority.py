@@ -88,7 +88,21 @@ def test_a_peer_that_evicts_the_keys_is_an_error(kv):
     node = kv.node()
     peer = kv.node(peers=node.address, max_memory="1MiB", max_memory_policy="allkeys-lru")
     eventually(lambda: node.number("peers_linked") == peer.number("peers_linked") == 1, 15, "they are linked")
-    fails(cli_of(node)("import", stdin=keys(3000, 1000)), SERVER, "a node has evicted keys of the backup")
+    with node.connect(timeout_s=60 * SLOWNESS) as conn:  # without the check
+        conn.send(b"RESTORE\n" + converted(keys(3000, 1000)))
+        assert b"a node has evicted keys of the backup" in conn.line()
+
+
+def test_the_lower_limit_of_a_peer_is_known_before(kv):
+    node = kv.node()
+    peer = kv.node("small", peers=node.address, max_memory="1MiB", max_memory_policy="allkeys-lru")
+    assert peer.cmd("SET", "k0", "v") == "OK"
+    eventually(lambda: node.cmd("GET", "k0") == "v", 15, "they are linked")
+    text = keys(3000, 1000)
+    fails(cli_of(node)("import", stdin=text), SERVER, "the memory of small is full at 1048576", "nothing was written")
+    assert peer.cmd("CONFIG", "SET", "maxmemory", "10mb") == "OK"
+    eventually(lambda: node.number("maxmemory") > 0, 15, "the limit has arrived")
+    assert cli_of(node).out("import", stdin=text) == b"OK 3000 keys\n"
 
 
 def test_a_peer_with_a_full_disk_does_not_count(small_disk, kv):

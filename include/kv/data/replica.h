@@ -262,9 +262,6 @@ int replica_drop(struct replica *r, const struct record *tombstone);
 /* True if --max-memory allows the record: it fits, or is no larger than the one it replaces. */
 bool replica_fits_memory(const struct replica *r, const struct record *rec);
 
-/* The same, if the data took so many bytes. The node must have a limit. */
-bool replica_would_fit(const struct replica *r, uint64_t used_bytes, const struct record *rec);
-
 /* Like replica_fits_memory(), but also true if eviction can make room for it after the request. */
 bool replica_admits_memory(const struct replica *r, const struct record *rec);
 

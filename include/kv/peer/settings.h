@@ -74,10 +74,14 @@ struct settings {
     uint32_t node; /* this one, as in its notes */
     bool limit_is_trusted; /* the node may evict all that exceeds its maxmemory: client/evict.h */
     uint64_t limit_bytes; /* its maxmemory; UINT64_MAX = none; 0 = no CONFIG SET has concerned it */
+    uint64_t option_limit_bytes; /* its --max-memory; 0 = none */
 };
 
 /* Tells the peers this node's maxmemory. bytes: 0 = it has none. */
 void settings_tell_limit(struct settings *s, uint64_t bytes);
+
+/* Tells the peers this node's --max-memory, which holds until settings_tell_limit(). */
+void settings_tell_option_limit(struct settings *s, uint64_t bytes);
 
 /* Keeps the node's option. Call it before each change of the value. value: the present one; only the first call counts. */
 void settings_keep_option(struct settings *s, enum setting_id id, const char *value);

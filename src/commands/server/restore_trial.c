@@ -1,6 +1,8 @@
 #include "restore_trial.h"
 
 #include "kv/data/libraries.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -31,9 +33,24 @@ const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTO
     return text;
 }
 
-void trial_init(struct restore_trial *t, struct replica *r)
+/* Each node gets all keys. */
+static void trial_take_lowest_limit(struct restore_trial *t, const struct mesh *mesh)
 {
-    *t = (struct restore_trial){.replica = r};
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        uint64_t bytes = l->limit_bytes != 0 ? l->limit_bytes : l->option_limit_bytes;
+        if (bytes == 0 || bytes >= t->limit_bytes || l->member == NULL)
+            continue;
+        t->limit_bytes = bytes;
+        (void)snprintf(t->limited_peer, sizeof t->limited_peer, "%s", l->member->name);
+    }
+}
+
+void trial_init(struct restore_trial *t, struct replica *r, const struct mesh *mesh)
+{
+    uint64_t own = r->config.max_memory_bytes;
+    *t = (struct restore_trial){.replica = r, .limit_bytes = own != 0 ? own : UINT64_MAX};
+    trial_take_lowest_limit(t, mesh);
     buffer_init(&t->obstacles, r->allocator);
 }
 
@@ -105,15 +122,20 @@ static uint64_t trial_used_bytes(const struct restore_trial *t)
     return all > t->freed_bytes ? all - t->freed_bytes : 0;
 }
 
-/* A record that is no larger than the entry of its key fits into a full node. After the first part, that entry is bare. */
+/* As in replica_fits_memory(), a record also fits if it is no larger than the entry of its key. After the first part, that
+ * entry is bare. */
 static void trial_check_memory(struct restore_trial *t, const struct record *rec, bool is_first)
 {
     uint64_t used = trial_used_bytes(t);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
-    bool may_replace = is_first || wanted <= store_entry_bytes(rec->key.size, 0, false);
-    bool fits = may_replace ? replica_would_fit(t->replica, used, rec)
-                            : used + wanted <= t->replica->config.max_memory_bytes;
-    if (!fits && used + wanted > t->needed_bytes)
+    struct record old;
+    if (used + wanted <= t->limit_bytes)
+        return;
+    if (store_find_in(t->replica->store, rec->database, rec->key, &old) &&
+        wanted <= store_entry_bytes(old.key.size, is_first ? old.value.size : 0,
+                                    is_first && old.expires_ms != 0))
+        return;
+    if (used + wanted > t->needed_bytes)
         t->needed_bytes = used + wanted;
 }
 
@@ -121,14 +143,13 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
                struct replica **into)
 {
     struct store *s = t->replica->store;
-    uint64_t limit = t->replica->config.max_memory_bytes;
     struct record old;
     *into = NULL;
     if (rec->database >= t->databases)
         t->databases = rec->database + 1u;
     t->libraries += record_is_library(rec) && libraries_find(s, library_name(rec), &old) &&
                     !bytes_equal(old.value, rec->value);
-    if (limit == 0)
+    if (t->limit_bytes == UINT64_MAX)
         return 0;
     trial_check_memory(t, rec, is_first);
     if (is_first && store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
@@ -137,7 +158,8 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
         t->added_keys += is_first;
     if (is_first && t->scratch_bytes > SCRATCH_BYTES)
         trial_drop_scratch(t);
-    if (t->scratch_bytes > limit + SCRATCH_BYTES) { /* one key does not fit; a guess will do */
+    if (t->scratch_bytes >
+        t->limit_bytes + SCRATCH_BYTES) { /* one key does not fit; a guess will do */
         t->added_bytes += rec->part.size + rec->value.size;
         return 0;
     }
@@ -170,9 +192,10 @@ void trial_finish(struct restore_trial *t)
     if (t->needed_bytes != 0)
         buffer_printf(&t->obstacles,
                       "obstacle:with these keys, the node needs about %" PRIu64
-                      " bytes, but its memory is full at %" PRIu64
+                      " bytes, but %s%s is full at %" PRIu64
                       " (--max-memory); raise the limit on all nodes, or delete keys\n",
-                      t->needed_bytes, config->max_memory_bytes);
+                      t->needed_bytes, t->limited_peer[0] != '\0' ? "the memory of " : "its memory",
+                      t->limited_peer, t->limit_bytes);
 }
 
 void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *reply)

@@ -20,7 +20,10 @@ struct restore_trial {
     uint64_t libraries; /* that would be replaced */
     char example[RESTORE_KEY_TEXT_BYTES]; /* of an overwritten key */
 
-    /* Only with --max-memory. The size of a collection depends on its pages, so each key is built and measured. */
+    uint64_t limit_bytes; /* the lowest --max-memory of all nodes; UINT64_MAX = none */
+    char limited_peer[ROSTER_NAME_BYTES + 1]; /* that has this limit; "" = this node */
+
+    /* Only with a limit. The size of a collection depends on its pages, so each key is built and measured. */
     struct replica *scratch; /* owned; NULL = none yet */
     uint64_t scratch_bytes; /* of its entries, after the last record */
     uint64_t added_bytes, freed_bytes, added_keys;
@@ -28,7 +31,10 @@ struct restore_trial {
     uint64_t needed_bytes; /* the greatest memory that did not fit; 0 = all fits */
 };
 
-void trial_init(struct restore_trial *t, struct replica *r);
+struct mesh;
+
+/* mesh: only read now, for the limits of the linked peers. */
+void trial_init(struct restore_trial *t, struct replica *r, const struct mesh *mesh);
 void trial_close(struct restore_trial *t);
 
 /* Notes an obstacle: one line. */

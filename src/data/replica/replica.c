@@ -217,14 +217,11 @@ int replica_merge(struct replica *r, const struct record *rec, bool covered)
 
 bool replica_fits_memory(const struct replica *r, const struct record *rec)
 {
-    return r->config.max_memory_bytes == 0 || replica_would_fit(r, eviction_counted_bytes(r), rec);
-}
-
-bool replica_would_fit(const struct replica *r, uint64_t used_bytes, const struct record *rec)
-{
     struct record old;
+    if (r->config.max_memory_bytes == 0)
+        return true;
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
-    if (used_bytes + wanted <= r->config.max_memory_bytes)
+    if (eviction_counted_bytes(r) + wanted <= r->config.max_memory_bytes)
         return true;
     if (!store_find_in(r->store, rec->database, rec->key, &old))
         return false;

@@ -12,8 +12,9 @@
 #define NOTE_SUFFIX     "/option"
 #define NOTE_TEXT_BYTES 48u /* also enough for the name */
 
-/* So does the news of settings_tell_limit(). */
-#define OWN_LIMIT "maxmemory/own"
+/* So does the news of settings_tell_limit() and settings_tell_option_limit(). */
+#define OWN_LIMIT    "maxmemory/own"
+#define OPTION_LIMIT "maxmemory/start"
 
 static const char *const NAMES[SETTING_IDS] = {
     [SETTING_EVENTS] = "notify-keyspace-events",
@@ -52,6 +53,12 @@ void settings_tell_limit(struct settings *s, uint64_t bytes)
     uint64_t limit = bytes != 0 ? bytes : UINT64_MAX;
     s->generation += limit != s->limit_bytes;
     s->limit_bytes = limit;
+}
+
+void settings_tell_option_limit(struct settings *s, uint64_t bytes)
+{
+    s->generation += bytes != s->option_limit_bytes;
+    s->option_limit_bytes = bytes;
 }
 
 /* --- notes about options --------------------------------------------------------------------- */
@@ -244,6 +251,9 @@ void link_send_settings(struct link *l)
     snprintf(text, sizeof text, "%" PRIu64, s->limit_bytes);
     if (s->limit_bytes != 0)
         send_setting(l, OWN_LIMIT, 1, text);
+    snprintf(text, sizeof text, "%" PRIu64, s->option_limit_bytes);
+    if (s->option_limit_bytes != 0)
+        send_setting(l, OPTION_LIMIT, 1, text);
     for (uint32_t id = 0; id < SETTING_IDS; id++) {
         const struct shared_setting *one = &s->all[id];
         for (uint32_t i = 0; i < one->note_count; i++)
@@ -259,6 +269,9 @@ void link_on_setting(struct link *l, struct moment now, struct frame_reader *pay
     struct bytes name = frame_read_text(payload), text = frame_read_text(payload);
     (void)now;
     if (bytes_equal(name, bytes_text(OWN_LIMIT)) && !bytes_parse_u64(text, &l->limit_bytes))
+        payload->failed = true;
+    if (bytes_equal(name, bytes_text(OPTION_LIMIT)) &&
+        !bytes_parse_u64(text, &l->option_limit_bytes))
         payload->failed = true;
     payload->failed = payload->failed || payload->rest.size > 0 ||
                       !settings_merge(&l->mesh->settings, name, stamp, text, false);
