@@ -53,7 +53,7 @@ pkg_check_modules(LUA REQUIRED lua5.1 lua5.1-cjson lua5.1-bitop)
 configure_file(src/version.h.in ${CMAKE_BINARY_DIR}/generated/version.h)
 
 # These folders do not serve the commands on keys, so they are optimized less.
-set(cold_folders "^src/(options|transfer/(convert|copy)|commands/server|server/(discover|web))$")
+set(cold_folders "^src/(options|transfer/(convert|copy|reshard)|commands/server|server/(discover|web))$")
 
 # Replaces a list of sources by one generated file for each folder, which includes them. The compiler then reads
 # the headers only once. So two files of a folder must not define the same name, even if it is static.

@@ -1,5 +1,5 @@
 /* Moves slots while clients use them: one hand-over for each pair of shards. docs/internals/resharding.md has the protocol. */
-#include "mirror.h"
+#include "../copy/mirror.h"
 #include "reshard_state.h"
 
 #include <inttypes.h>

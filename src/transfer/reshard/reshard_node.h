@@ -2,7 +2,7 @@
 #ifndef KV_TRANSFER_COPY_RESHARD_NODE_H
 #define KV_TRANSFER_COPY_RESHARD_NODE_H
 
-#include "remote.h"
+#include "../copy/remote.h"
 
 #include "kv/client/shard_map.h"
 

@@ -2,8 +2,8 @@
 #ifndef KV_TRANSFER_COPY_RESHARD_STATE_H
 #define KV_TRANSFER_COPY_RESHARD_STATE_H
 
+#include "../copy/steps.h"
 #include "reshard_node.h"
-#include "steps.h"
 
 #include "kv/data/eviction.h"
 

@@ -5,7 +5,7 @@
  *
  *     0       1                  9        17       33
  *     | state | hash of the DUMP | expiry | unused | the name of the old shard … */
-#include "key_names.h"
+#include "../copy/key_names.h"
 #include "reshard_state.h"
 
 #include "kv/base/hash.h"

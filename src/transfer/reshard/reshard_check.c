@@ -1,5 +1,5 @@
 /* Finds the reasons for which the hand-overs from `current` to `map` could not finish, or would lose keys. */
-#include "key_names.h"
+#include "../copy/key_names.h"
 #include "reshard_state.h"
 
 #include <inttypes.h>
