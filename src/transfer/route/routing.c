@@ -1,0 +1,69 @@
+/* Finds the shards, and connects to their leader ports. */
+#include "routing.h"
+
+#include <errno.h>
+
+static void open_address(struct routing *r, struct remote *n, const char *name, const char *address)
+{
+    remote_close(n);
+    remote_init(n, name, &r->allocator);
+    if (upstream_parse_node_address(&n->io, address, &n->address, r->password) != 0)
+        n->status = STATUS_USAGE;
+    remote_connect(n);
+    remote_log_in(n);
+}
+
+static bool ask_for_map(struct remote *n, struct shard_map *map)
+{
+    remote_query(n, "RESHARD MAP");
+    struct bytes text = buffer_bytes(&n->info);
+    if (!shard_text_take_map(&text, map))
+        remote_fail(n, STATUS_SERVER, "its answer to RESHARD MAP is no map");
+    return n->status == 0;
+}
+
+bool routing_read_map(struct routing *r)
+{
+    struct remote *n = &r->entrance_node;
+    open_address(r, n, r->entrance, r->entrance);
+    ask_for_map(n, &r->map);
+    remote_query(n, "INFO cluster");
+    r->map.own = (uint8_t)shard_map_index(&r->map, remote_field(n, "shard"));
+    return steps_take_failure(&r->steps, n, NULL);
+}
+
+struct remote *routing_open_shard(struct routing *r, uint32_t shard)
+{
+    const struct shard s = r->map.shards[shard];
+    struct remote *n = &r->leaders[shard];
+    char address[ADDRESS_TEXT_BYTES], reason[sizeof n->io.reason] = "";
+    snprintf(r->labels[shard], sizeof r->labels[shard], "shard %s", s.name);
+    for (uint32_t i = s.first_node; i < s.first_node + s.node_count; i++) {
+        address_text(r->map.nodes[i].host, r->map.nodes[i].port, address);
+        open_address(r, n, r->labels[shard], address);
+        remote_query(n, "INFO cluster");
+        if (!remote_field_is(n, "shard", s.name) || !remote_field_is(n, "cluster_enabled", "1"))
+            remote_fail(n, STATUS_USAGE, "it is no leader port of this shard");
+        remote_try(n, "EXISTS -"); /* waits while a shard that has just started asks the others */
+        if (n->status == 0)
+            return n;
+        /* An answer says more than a dead node. */
+        if (reason[0] == '\0' || n->status != STATUS_CONNECT)
+            snprintf(reason, sizeof reason, "%s: %.1500s", address, n->io.reason);
+    }
+    upstream_fail(&n->io, "%s", reason);
+    return n;
+}
+
+void routing_object_to_error(struct routing *r, const char *who, int error)
+{
+    if (error != 0)
+        steps_object(&r->steps, STATUS_FAILED, who, "%s",
+                     error == -EBADMSG ? "the backup is cut off or damaged" : strerror(-error));
+}
+
+void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS])
+{
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        r->is_concerned[r->map.owners[slot]] |= slots[slot] != 0;
+}
