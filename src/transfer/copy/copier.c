@@ -8,8 +8,6 @@
 
 #include <inttypes.h>
 
-#define SCAN_COUNT 1000u
-
 /* Requests that are sent before their replies are read must fit into a pipe, or both sides wait. */
 #define WINDOW_KEYS        512u
 #define WINDOW_NAMES_BYTES (16u << 10)
@@ -161,16 +159,6 @@ void copier_copy_some(struct copier *c, const struct key_name **at)
             bytes += keys[end++].bytes;
         copy_batch(c, keys + first, end - first);
     }
-}
-
-void copier_scan(struct copier *c, uint64_t *cursor)
-{
-    char request[64];
-    snprintf(request, sizeof request, "SCAN %" PRIu64 " COUNT %u", *cursor, SCAN_COUNT);
-    remote_ask(c->source, request, 0, NULL);
-    remote_read(c->source, '*');
-    if (!bytes_parse_u64(remote_read(c->source, '$').text, cursor))
-        remote_fail(c->source, STATUS_SERVER, "its answer to SCAN has no cursor");
 }
 
 struct upstream_reply copier_dump_libraries(struct copier *c)

@@ -30,9 +30,6 @@ struct copier {
     char failed_key[COPIER_SHOWN_BYTES]; /* escaped: the key at which the source has failed */
 };
 
-/* Takes a step of SCAN, and advances the cursor. The caller reads the array of names. */
-void copier_scan(struct copier *c, uint64_t *cursor);
-
 /* Returns the source's reply to FUNCTION DUMP, which can be an error. Sets has_libraries if it has shown functions, there
  * or in its `info`. The copy lacks them if that is set, and the reply is an error. */
 struct upstream_reply copier_dump_libraries(struct copier *c);

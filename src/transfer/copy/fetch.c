@@ -112,8 +112,7 @@ static void copy_database(struct fetch *f, uint64_t database)
     if (database != r->database && remote_run(r, "SELECT %" PRIu64, database))
         r->database = database;
     do {
-        copier_scan(&f->copier, &cursor);
-        for (int64_t left = remote_read(r, '*').number; left > 0 && r->status == 0; left--) {
+        for (int64_t left = remote_scan(r, "SCAN", &cursor); left > 0 && r->status == 0; left--) {
             struct bytes name = remote_read(r, '$').text;
             int fresh = key_names_add(&seen, name);
             if (fresh < 0 || (fresh > 0 && key_names_add(&page, name) < 0))
@@ -289,7 +288,6 @@ int fetch_run(const char *source, FILE *in, FILE *out, FILE *messages)
         steps_object(&f.steps, STATUS_USAGE, NULL, "%s", r->io.reason);
     } else {
         remote_connect(r);
-        remote_log_in(r);
     }
     if (f.steps.status == 0)
         copy_server(&f);

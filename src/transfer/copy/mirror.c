@@ -7,9 +7,8 @@
 #include <inttypes.h>
 #include <poll.h>
 
-#define CLOCK_DIFFERENCE_MS_MAX 5000u
-#define COPIES_WAIT_MS          10000
-#define REST_STEP_MS            5
+#define COPIES_WAIT_MS 10000
+#define REST_STEP_MS   5
 
 struct remote *mirror_failure(struct mirror *m)
 {
@@ -29,13 +28,10 @@ static void add_name(struct mirror *m, struct key_names *set, struct bytes name)
         remote_fail(&m->source, STATUS_FAILED, "this program is out of memory");
 }
 
-/* Reads an array of names. False if it is null. */
-static bool read_names(struct mirror *m, struct remote *from, struct key_names *set)
+static void read_names(struct mirror *m, struct remote *from, int64_t count, struct key_names *set)
 {
-    int64_t count = remote_read(from, 0).number;
     for (int64_t i = 0; i < count && from->status == 0; i++)
         add_name(m, set, remote_read(from, '$').text);
-    return count >= 0;
 }
 
 static void read_invalidation(struct remote *tracker, int64_t items)
@@ -43,8 +39,9 @@ static void read_invalidation(struct remote *tracker, int64_t items)
     struct mirror *m = container_of(tracker, struct mirror, tracker);
     if (items != 2 || !bytes_equal(remote_read(tracker, '$').text, bytes_text("invalidate")))
         remote_fail(tracker, STATUS_SERVER, "it has sent a message that is no invalidation");
-    else if (!read_names(m, tracker, &m->changed))
-        m->is_void = true;
+    int64_t count = remote_read(tracker, 0).number;
+    m->is_void |= count < 0; /* null stands for all keys */
+    read_names(m, tracker, count, &m->changed);
 }
 
 /* The reply follows the invalidations of all writes before this call. A pipelined PING could overtake them. */
@@ -78,14 +75,11 @@ static void look_at_source(struct mirror *m)
 
 static void check_clocks(struct mirror *m)
 {
-    uint64_t before_ms = remote_time_ms(&m->source), own_ms = remote_time_ms(&m->target);
-    uint64_t after_ms = remote_time_ms(&m->source);
-    if (m->source.status == 0 && (own_ms + CLOCK_DIFFERENCE_MS_MAX < before_ms ||
-                                  own_ms > after_ms + CLOCK_DIFFERENCE_MS_MAX))
+    if (remote_clocks_differ(&m->source, &m->target))
         remote_fail(&m->target, STATUS_FAILED,
                     "its clock and that of %s differ by more than %u s, so keys could expire "
                     "early; set the clocks",
-                    m->source.address.url, CLOCK_DIFFERENCE_MS_MAX / 1000);
+                    m->source.address.url, REMOTE_CLOCK_DIFFERENCE_S);
 }
 
 static void start_tracking(struct mirror *m)
@@ -162,8 +156,7 @@ bool mirror_copy_some(struct mirror *m)
     if (m->scanned_database == 0 && m->cursor == 0)
         copy_libraries(m);
     remote_select(&m->source, m->scanned_database);
-    copier_scan(&m->copier, &m->cursor);
-    read_names(m, &m->source, &page);
+    read_names(m, &m->source, remote_scan(&m->source, "SCAN", &m->cursor), &page);
     copy_names(m, m->scanned_database, &page);
     key_names_clear(&page);
     m->scanned_database += m->cursor == 0;

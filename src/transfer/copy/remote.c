@@ -2,8 +2,12 @@
 
 #include "info_text.h"
 
+#include "kv/client/shard_text.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
+
+#define SCAN_COUNT 1000u
 
 void remote_init(struct remote *r, const char *name, struct allocator *allocator)
 {
@@ -17,14 +21,10 @@ void remote_init(struct remote *r, const char *name, struct allocator *allocator
 
 void remote_connect(struct remote *r)
 {
-    if (r->status == 0 && upstream_connect(&r->io, &r->address) != 0)
-        r->status = STATUS_CONNECT;
-}
-
-void remote_log_in(struct remote *r)
-{
     struct bytes login[] = {bytes_text(r->address.user),
                             bytes_text(r->address.password != NULL ? r->address.password : "")};
+    if (r->status == 0 && upstream_connect(&r->io, &r->address) != 0)
+        r->status = STATUS_CONNECT;
     if (r->status == 0 && upstream_keep_alive(&r->io) != 0)
         r->status = STATUS_FAILED;
     if (r->status != 0 || login[0].size + login[1].size == 0)
@@ -210,4 +210,34 @@ uint64_t remote_time_ms(struct remote *r)
         !bytes_parse_u64(remote_read(r, '$').text, &microseconds))
         remote_fail(r, STATUS_SERVER, "its answer to TIME is not that of simple-kv or Redis");
     return seconds * 1000 + microseconds / 1000;
+}
+
+/* A slow answer cannot look like a difference, because one clock is read before and after the other. */
+bool remote_clocks_differ(struct remote *a, struct remote *b)
+{
+    uint64_t before_ms = remote_time_ms(a), other_ms = remote_time_ms(b);
+    uint64_t after_ms = remote_time_ms(a), most_ms = REMOTE_CLOCK_DIFFERENCE_S * UINT64_C(1000);
+    return a->status == 0 && b->status == 0 &&
+           (other_ms + most_ms < before_ms || other_ms > after_ms + most_ms);
+}
+
+int64_t remote_scan(struct remote *r, const char *command, uint64_t *cursor)
+{
+    char text[UPSTREAM_TEXT_BYTES];
+    snprintf(text, sizeof text, "%s %" PRIu64 " COUNT %u", command, *cursor, SCAN_COUNT);
+    *cursor = 0;
+    remote_ask(r, text, 0, NULL);
+    remote_read(r, '*');
+    if (!bytes_parse_u64(remote_read(r, '$').text, cursor))
+        remote_fail(r, STATUS_SERVER, "its answer to SCAN has no cursor");
+    return remote_read(r, '*').number;
+}
+
+bool remote_read_map(struct remote *node, struct shard_map *map)
+{
+    remote_ask(node, "RESHARD MAP", 0, NULL);
+    struct bytes text = remote_read(node, '$').text;
+    if (!shard_text_take_map(&text, map))
+        remote_fail(node, STATUS_SERVER, "its answer to RESHARD MAP is no map");
+    return node->status == 0;
 }

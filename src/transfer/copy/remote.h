@@ -7,8 +7,13 @@
 
 #include "upstream.h"
 
+#include "kv/client/shard_map.h"
+
 /* The reason of a failure begins like this if the text of an error reply follows. */
 #define REMOTE_REFUSAL "it answered: "
+
+/* On a server whose clock is further ahead, copies would expire early. */
+#define REMOTE_CLOCK_DIFFERENCE_S 5u
 
 struct remote {
     struct upstream io;
@@ -24,10 +29,8 @@ struct remote {
 /* Prepares a connection. The caller then sets `address`, and closes the remote, also after a failure. */
 void remote_init(struct remote *r, const char *name, struct allocator *allocator);
 
+/* Also sends AUTH if the address has a login. From then on, no idle timeout ends the connection, and `r` must not be moved. */
 void remote_connect(struct remote *r);
-
-/* Sends AUTH if the address has a login. From then on, no idle timeout ends the connection, and `r` must not be moved. */
-void remote_log_in(struct remote *r);
 
 /* Also takes a remote that is zeroed or closed. */
 void remote_close(struct remote *r);
@@ -71,5 +74,14 @@ void remote_select(struct remote *r, uint64_t database);
 
 /* Returns the server's time, in Unix milliseconds. */
 uint64_t remote_time_ms(struct remote *r);
+
+/* True if they differ by more than REMOTE_CLOCK_DIFFERENCE_S. False after a failure. */
+bool remote_clocks_differ(struct remote *a, struct remote *b);
+
+/* Sends "SCAN" or "HSCAN key", and advances the cursor; 0 = the end, or a failure. Returns how many items the caller must read. */
+int64_t remote_scan(struct remote *r, const char *command, uint64_t *cursor);
+
+/* Reads the map that a node has in force. False after a failure. */
+bool remote_read_map(struct remote *node, struct shard_map *map);
 
 #endif

@@ -74,18 +74,12 @@ static void lift_earlier_fence(struct move *m)
 /* Returns the next cursor. */
 static uint64_t delete_some(struct move *m, uint64_t cursor)
 {
-    uint8_t digits[BYTES_DIGITS_MAX];
-    remote_ask(m->redis, "SCAN", 3,
-               (struct bytes[]){bytes_of(digits, bytes_print_u64(cursor, digits)),
-                                bytes_text("COUNT"), bytes_text("1000")});
-    remote_read(m->redis, '*');
-    bool goes_on = bytes_parse_u64(remote_read(m->redis, '$').text, &cursor);
-    int64_t count = remote_read(m->redis, '*').number;
+    int64_t count = remote_scan(m->redis, "SCAN", &cursor);
     for (int64_t i = 0; i < count && m->redis->status == 0; i++)
         remote_ask(m->redis, "DEL", 1, (struct bytes[]){remote_read(m->redis, '$').text});
     for (int64_t i = 0; i < count && m->redis->status == 0; i++, m->known_writes.deletes++)
         remote_read(m->redis, ':');
-    return goes_on ? cursor : 0;
+    return cursor;
 }
 
 /* Many operators turn off FLUSHALL. */

@@ -18,7 +18,6 @@ void move_connect_like(struct move *m, struct remote *r, const struct remote *li
     remote_init(r, is_node ? m->request.node_text : m->request.redis.url, &m->allocator);
     r->address = is_node ? m->request.node : m->request.redis;
     remote_connect(r);
-    remote_log_in(r);
     if (is_node && r->status == 0) {
         remote_query(r, "TRANSFER STATUS");
         if (strstr(r->io.reason, "unknown command") != NULL)

@@ -117,7 +117,6 @@ static void connect_to_replica(struct move *m, struct remote *r, struct bytes ad
     memcpy(r->address.url, url, sizeof url);
     memcpy(r->address.user, m->request.redis.user, sizeof r->address.user);
     remote_connect(r);
-    remote_log_in(r);
 }
 
 /* Behind NAT, another Redis can have the address that the primary lists. */

@@ -12,9 +12,8 @@ void reshard_node_open(struct remote *n, const struct shard_map *map,
     snprintf(url, sizeof url, "redis%s://%s", ca != NULL && ca[0] != '\0' ? "s" : "", address);
     if (upstream_parse_address(&n->io, url, &n->address) != 0)
         n->status = STATUS_USAGE;
-    remote_connect(n);
-    if (user != NULL && n->address.password[0] != '\0')
+    if (n->status == 0 && user != NULL && n->address.password[0] != '\0')
         snprintf(n->address.user, sizeof n->address.user, "%s", user);
-    remote_log_in(n);
+    remote_connect(n);
     remote_query(n, "RESHARD");
 }

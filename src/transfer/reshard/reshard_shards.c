@@ -9,8 +9,7 @@
 #include <openssl/rand.h>
 #include <stdarg.h>
 
-#define MESSAGE_BYTES           4096u
-#define CLOCK_DIFFERENCE_MS_MAX 5000u
+#define MESSAGE_BYTES 4096u
 
 int reshard_complain(const struct reshard *r, int status, const char *format, ...)
 {
@@ -58,18 +57,6 @@ bool reshard_map_is_in_force(const struct reshard *r)
     return memcmp(r->current.owners, r->map.owners, SHARD_SLOTS) == 0;
 }
 
-int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor)
-{
-    char text[UPSTREAM_TEXT_BYTES];
-    snprintf(text, sizeof text, "%s %" PRIu64 " COUNT 1000", command, *cursor);
-    *cursor = 0;
-    remote_ask(n, text, 0, NULL);
-    remote_read(n, '*');
-    if (!bytes_parse_u64(remote_read(n, '$').text, cursor))
-        remote_fail(n, STATUS_SERVER, "its answer to SCAN is not that of simple-kv");
-    return remote_read(n, '*').number;
-}
-
 /* --- connecting ------------------------------------------------------------------------------- */
 
 /* If two names stood for one cluster, each key would be its own equal copy, and be deleted. */
@@ -96,20 +83,6 @@ static void check_leader(struct reshard *r, struct remote *n)
     r->backup_differs |= remote_field_is(n, "backup_map", "differs");
 }
 
-/* On a shard whose clock is far ahead, copies would expire early. A slow answer cannot look like that. */
-static void check_clock(struct reshard *r, struct remote *first, struct remote *n)
-{
-    uint64_t before_ms = remote_time_ms(first), own_ms = remote_time_ms(n);
-    uint64_t after_ms = remote_time_ms(first);
-    if (first->status == 0 && n->status == 0 &&
-        (own_ms + CLOCK_DIFFERENCE_MS_MAX < before_ms ||
-         own_ms > after_ms + CLOCK_DIFFERENCE_MS_MAX))
-        steps_object(&r->steps, STATUS_FAILED, NULL,
-                     "the clocks of the shards %s and %s differ by more than %u s, so keys could "
-                     "expire early; set the clocks",
-                     first->name, n->name, CLOCK_DIFFERENCE_MS_MAX / 1000);
-}
-
 void reshard_connect(struct reshard *r)
 {
     struct remote *first = r->leaders;
@@ -123,7 +96,11 @@ void reshard_connect(struct reshard *r)
         }
         check_leader(r, n);
         first = first->status == 0 ? first : n;
-        check_clock(r, first, n);
+        if (remote_clocks_differ(first, n))
+            steps_object(&r->steps, STATUS_FAILED, NULL,
+                         "the clocks of the shards %s and %s differ by more than %u s, so keys "
+                         "could expire early; set the clocks",
+                         first->name, n->name, REMOTE_CLOCK_DIFFERENCE_S);
         reshard_note_failure(r, n);
     }
 }
@@ -188,16 +165,6 @@ int reshard_sweep(struct reshard *r, uint32_t shard)
     return reshard_tell_failure(r, n);
 }
 
-/* Sets r->scratch. False after a failure. */
-static bool read_map_of(struct reshard *r, struct remote *n)
-{
-    remote_ask(n, "RESHARD MAP", 0, NULL);
-    struct bytes text = remote_read(n, '$').text;
-    if (!shard_text_take_map(&text, &r->scratch))
-        remote_fail(n, STATUS_SERVER, "its answer to RESHARD MAP is no map");
-    return n->status == 0;
-}
-
 int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
 {
     bool is_first = true, fits = true, slots_differ = false, tokens_differ = false;
@@ -206,7 +173,7 @@ int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
         if (r->leaders[i].status != 0)
             continue;
-        if (!read_map_of(r, &r->leaders[i]))
+        if (!remote_read_map(&r->leaders[i], &r->scratch))
             return reshard_tell_failure(r, &r->leaders[i]);
         if (is_first || one->epoch > newest->epoch) {
             *holder = i;
@@ -237,7 +204,7 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
     struct remote *n = &r->leaders[shard];
     bool lost[SHARD_SLOTS], loses = false;
     uint64_t cursor = 0, keys = 0;
-    if (!read_map_of(r, n))
+    if (!remote_read_map(n, &r->scratch))
         return reshard_tell_failure(r, n);
     uint32_t own = shard_map_index(&r->scratch, bytes_text(n->name));
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
@@ -248,7 +215,7 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
     if (!loses || remote_try(n, "EXISTS " RESHARD_NOTES).number == 1)
         return 0;
     do {
-        for (int64_t left = reshard_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--)
+        for (int64_t left = remote_scan(n, "SCAN", &cursor); left > 0 && n->status == 0; left--)
             keys += lost[shard_slot_of(remote_read(n, '$').text)];
     } while (cursor != 0);
     if (n->status != 0 || keys == 0)

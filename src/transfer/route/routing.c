@@ -10,23 +10,13 @@ static void open_address(struct routing *r, struct remote *n, const char *name, 
     if (upstream_parse_node_address(&n->io, address, &n->address, r->password) != 0)
         n->status = STATUS_USAGE;
     remote_connect(n);
-    remote_log_in(n);
-}
-
-static bool ask_for_map(struct remote *n, struct shard_map *map)
-{
-    remote_query(n, "RESHARD MAP");
-    struct bytes text = buffer_bytes(&n->info);
-    if (!shard_text_take_map(&text, map))
-        remote_fail(n, STATUS_SERVER, "its answer to RESHARD MAP is no map");
-    return n->status == 0;
 }
 
 bool routing_read_map(struct routing *r)
 {
     struct remote *n = &r->entrance_node;
     open_address(r, n, r->entrance, r->entrance);
-    ask_for_map(n, &r->map);
+    remote_read_map(n, &r->map);
     remote_query(n, "INFO cluster");
     r->map.own = (uint8_t)shard_map_index(&r->map, remote_field(n, "shard"));
     return steps_take_failure(&r->steps, n, NULL);

@@ -3,7 +3,6 @@
 #define KV_TRANSFER_ROUTE_ROUTING_H
 
 #include "../copy/steps.h"
-#include "kv/client/shard_text.h"
 #include "pour.h"
 
 struct routing {

@@ -61,7 +61,7 @@ static void try_shards(struct routing *r)
         if (!remote_field_is(n, "live", "yes"))
             remote_fail(n, STATUS_FAILED,
                         "a node runs 0.3.0, or has not shown its version; upgrade it or forget it");
-        if (ask_for_map(n, &r->scratch) && r->scratch.version.slots != r->map.version.slots)
+        if (remote_read_map(n, &r->scratch) && r->scratch.version.slots != r->map.version.slots)
             remote_fail(n, STATUS_FAILED,
                         "it has other slots than %s knows; give all nodes the same map, or finish "
                         "the reshard",
