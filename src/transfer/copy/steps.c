@@ -23,7 +23,7 @@ static void add_line(char lines[STEPS_TEXT_BYTES], const char *who, const char *
         memcpy(lines + used, shown, size + 2);
 }
 
-void steps_object(struct steps *s, int status, const char *who, const char *format, ...)
+int steps_object(struct steps *s, int status, const char *who, const char *format, ...)
 {
     char text[LINE_BYTES];
     va_list arguments;
@@ -32,6 +32,7 @@ void steps_object(struct steps *s, int status, const char *who, const char *form
     va_end(arguments);
     add_line(s->obstacles, who, text);
     s->status = s->status != 0 ? s->status : status;
+    return status;
 }
 
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice)

@@ -34,9 +34,10 @@ struct deletion {
     bool is_outdated; /* they are known to be an older copy of the replacements */
 };
 
-/* Notes an obstacle, unless the same one is noted. who: the server, shard or file that it is about; NULL = none. */
-__attribute__((format(printf, 4, 5))) void steps_object(struct steps *s, int status,
-                                                        const char *who, const char *format, ...);
+/* Notes an obstacle, unless the same one is noted. who: the server, shard or file that it is about; NULL = none.
+ * Returns `status`. */
+__attribute__((format(printf, 4, 5))) int steps_object(struct steps *s, int status, const char *who,
+                                                       const char *format, ...);
 
 /* Notes the failure of a remote, if it has one. advice: NULL = none. Returns true if the remote can still be asked. */
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice);

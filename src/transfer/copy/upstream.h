@@ -72,8 +72,9 @@ int upstream_read_password(struct upstream *c, char password[UPSTREAM_PASSWORD_B
 int upstream_parse_node_address(struct upstream *c, const char *text, struct upstream_address *a,
                                 char password[UPSTREAM_PASSWORD_BYTES]);
 
-/* Returns what a user can do if a Redis cannot be reached or read for this reason; NULL if nothing is known. */
+/* Return what a user can do if a Redis, or a node, cannot be reached or read for this reason; NULL if nothing is known. */
 const char *upstream_advice(const char *reason);
+const char *upstream_node_advice(const char *reason);
 
 /* Connects, and verifies the server's certificate. Does not log in. */
 int upstream_connect(struct upstream *c, const struct upstream_address *a);

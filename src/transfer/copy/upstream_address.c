@@ -126,6 +126,14 @@ int upstream_parse_node_address(struct upstream *c, const char *text, struct ups
     return 0;
 }
 
+/* A row has words of a reason, and their advice. The last one is all NULL. */
+static const char *find_advice(const char *const (*row)[2], const char *reason)
+{
+    while ((*row)[0] != NULL && strstr(reason, (*row)[0]) == NULL)
+        row++;
+    return (*row)[1];
+}
+
 const char *upstream_advice(const char *reason)
 {
     static const char OTHER_SCHEME[] = "redis:// is without TLS, rediss:// with TLS";
@@ -143,10 +151,18 @@ const char *upstream_advice(const char *reason)
         {"connection ended", OTHER_SCHEME},
         {"wrong version", OTHER_SCHEME},
         {"no connection", OTHER_SCHEME},
-        {UPSTREAM_NOT_PROTOCOL, OTHER_SCHEME}};
-    for (size_t i = 0; i < sizeof ADVICE / sizeof *ADVICE; i++) {
-        if (strstr(reason, ADVICE[i][0]) != NULL)
-            return ADVICE[i][1];
-    }
-    return NULL;
+        {UPSTREAM_NOT_PROTOCOL, OTHER_SCHEME},
+        {NULL, NULL}};
+    return find_advice(ADVICE, reason);
+}
+
+const char *upstream_node_advice(const char *reason)
+{
+    static const char *const ADVICE[][2] = {
+        {"NOAUTH", "KV_PASSWORD_FILE names the file with the password"},
+        {"NOPERM", "KV_USER must name a user with all rights"},
+        {"certificate required", "KV_CERT names the certificate, and KV_CERT_KEY its key"},
+        {"certificate is not valid", "KV_CA names the authority that has signed it"},
+        {NULL, NULL}};
+    return find_advice(ADVICE, reason);
 }

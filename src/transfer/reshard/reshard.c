@@ -17,17 +17,18 @@ static int read_new_map(struct reshard *r, FILE *in)
     char error[SHARDS_FILE_ERROR_BYTES];
     uint8_t *text = buffer_reserve(&r->page, MAP_BYTES_MAX);
     if (text == NULL)
-        return reshard_complain(r, STATUS_FAILED, "out of memory");
+        return steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory");
     size_t size = fread(text, 1, MAP_BYTES_MAX, in);
     if (ferror(in) || size == MAP_BYTES_MAX)
-        return reshard_complain(r, STATUS_USAGE, "cannot read the map, or it has more than 1 MiB");
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "cannot read the map, or it has more than 1 MiB");
     if (!shards_file_read(&r->map, bytes_of(text, size), NULL, error))
-        return reshard_complain(r, STATUS_USAGE, "the map is not valid: %s", error);
+        return steps_object(&r->steps, STATUS_USAGE, NULL, "the map is not valid: %s", error);
     return 0;
 }
 
 /* Lets the variables of kv-cli.sh stand in for those of upstream.h that are not set. So one advice is right for both. */
-static int adopt_variables(const struct reshard *r)
+static int adopt_variables(struct reshard *r)
 {
     static const char *const NAMES[][2] = {
         {"KV_CA", "REDIS_CA"}, {"KV_CERT", "REDIS_CERT"}, {"KV_CERT_KEY", "REDIS_CERT_KEY"}};
@@ -39,7 +40,7 @@ static int adopt_variables(const struct reshard *r)
     struct upstream problem;
     char password[UPSTREAM_PASSWORD_BYTES] = "";
     if (getenv("REDIS_PASSWORD") == NULL && upstream_read_password(&problem, password) != 0)
-        return reshard_complain(r, STATUS_USAGE, "%s", problem.reason);
+        return steps_object(&r->steps, STATUS_USAGE, NULL, "%s", problem.reason);
     setenv("REDIS_PASSWORD", password, 0);
     return 0;
 }
@@ -52,14 +53,15 @@ static int read_step(struct reshard *r, const char *step)
     while (r->step < RESHARD_DROP_STRAYS && !bytes_equal(name, bytes_text(STEPS[r->step])))
         r->step++;
     if (!bytes_equal(name, bytes_text(STEPS[r->step])))
-        return reshard_complain(
-            r, STATUS_USAGE, "--reshard takes live, even, copy, finish, keep-new or drop-strays");
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "--reshard takes live, even, copy, finish, keep-new or drop-strays");
     /* The applications usually stand still during `finish`. */
     const char *usual = r->step < RESHARD_COPY ? "1" : "10";
     char *end = NULL;
     double seconds = strtod(step[name.size] == ':' ? step + name.size + 1 : usual, &end);
     if (*end != '\0' || !(seconds >= 0.01 && seconds <= 3600))
-        return reshard_complain(r, STATUS_USAGE, "--max-pause takes seconds, from 0.01 to 3600");
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "--max-pause takes seconds, from 0.01 to 3600");
     r->max_pause_ms = (uint64_t)(seconds * 1000);
     return 0;
 }
@@ -101,9 +103,8 @@ static int check_all(struct reshard *r)
     if (status == 0 && has_all)
         reshard_check_strays(r);
     for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++)
-        reshard_note_failure(r, &r->leaders[i]);
-    int refused = steps_go_ahead(&r->steps, r->messages);
-    return refused != 0 ? refused : status;
+        reshard_take_failure(r, &r->leaders[i]);
+    return steps_go_ahead(&r->steps, r->messages);
 }
 
 /* With a stored map, no file can change the slots of a node of 0.4.0, and all nodes know the addresses of a new shard. */
@@ -122,7 +123,7 @@ static int move_and_confirm(struct reshard *r)
     status = status != 0 ? status : reshard_live(r);
     for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++) {
         steps_confirm(&r->leaders[i]);
-        status = reshard_tell_failure(r, &r->leaders[i]);
+        status = reshard_take_failure(r, &r->leaders[i]);
     }
     return status;
 }
@@ -133,9 +134,11 @@ static int run_step(struct reshard *r)
     status = status != 0 ? status : store_map(r);
     if (status == 0 && r->step != RESHARD_COPY)
         status = move_and_confirm(r);
+    steps_go_ahead(&r->steps,
+                   r->messages); /* many obstacles could leave no room for the last line */
     if (status != 0)
-        return reshard_complain(
-            r, status, "stopped%s; no key is lost, and the command can run again",
+        return steps_object(
+            &r->steps, status, NULL, "stopped%s; no key is lost, and the command can run again",
             status == STATUS_CONNECT && r->run != 0
                 ? " (has a leader changed, a disk failed or filled up, or another reshard begun?)"
                 : "");
@@ -147,8 +150,8 @@ static int run_step(struct reshard *r)
     else if (r->step >= RESHARD_FINISH)
         fputs("Every key is on its shard. Start the applications.\n", r->out);
     if (fflush(r->out) != 0 && r->step == RESHARD_EVEN)
-        return reshard_complain(r, STATUS_FAILED,
-                                "cannot print the new map; run the command again");
+        return steps_object(&r->steps, STATUS_FAILED, NULL,
+                            "cannot print the new map; run the command again");
     if (r->step < RESHARD_COPY)
         fputs("Every key is on its shard. Write the new map into the file of every node.\n",
               r->messages);
@@ -171,6 +174,7 @@ int reshard_run(const char *step, FILE *in, FILE *out, FILE *messages)
     status = status != 0 ? status : read_new_map(r, in);
     status = status != 0 ? status : adopt_variables(r);
     status = status != 0 ? status : run_step(r);
+    steps_go_ahead(&r->steps, messages);
     for (uint32_t i = 0; i < SHARDS_MAX; i++)
         remote_close(&r->leaders[i]);
     buffer_close(&r->page);

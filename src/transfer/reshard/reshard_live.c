@@ -56,9 +56,9 @@ static void copy_slots_once(struct slot_move *move)
 {
     struct reshard *r = move->r;
     struct mirror *m = &move->mirror;
-    reshard_node_open(&m->source, &r->map, r->entrances[move->from], &r->allocator);
-    reshard_node_open(&m->tracker, &r->map, r->entrances[move->from], &r->allocator);
-    reshard_node_open(&m->target, &r->map, r->entrances[move->to], &r->allocator);
+    reshard_open(r, &m->source, move->from);
+    reshard_open(r, &m->tracker, move->from);
+    reshard_open(r, &m->target, move->to);
     m->wants = key_moves;
     m->context = move;
     mirror_begin(m);
@@ -130,14 +130,14 @@ static int explain_long_pause(const struct slot_move *move)
 {
     const struct mirror *m = &move->mirror;
     if (m->copier.large.count > 0)
-        reshard_complain(move->r, 0,
-                         "a key that changes is copied whole, and \"%s\" has %" PRIu64 " KiB",
-                         m->copier.large.largest, m->copier.large.largest_bytes >> 10);
-    return reshard_complain(move->r, STATUS_FAILED,
-                            "the writes of shard %s could wait for more than %" PRIu64
-                            " ms: the last round took %" PRIu64 " ms for %" PRIu64
-                            " keys. Raise --max-pause, or wait until clients write less",
-                            m->source.name, move->r->max_pause_ms, m->round_ms, m->round_keys);
+        steps_object(&move->r->steps, STATUS_FAILED, NULL,
+                     "a key that changes is copied whole, and \"%s\" has %" PRIu64 " KiB",
+                     m->copier.large.largest, m->copier.large.largest_bytes >> 10);
+    return steps_object(&move->r->steps, STATUS_FAILED, NULL,
+                        "the writes of shard %s could wait for more than %" PRIu64
+                        " ms: the last round took %" PRIu64 " ms for %" PRIu64
+                        " keys. Raise --max-pause, or wait until clients write less",
+                        m->source.name, move->r->max_pause_ms, m->round_ms, m->round_keys);
 }
 
 /* The target comes first, because clients wait there. */
@@ -178,15 +178,16 @@ static int hand_over(struct reshard *r, uint32_t first)
     for (uint32_t i = 0; i < PAUSES_MAX && !given && catch_up_with_writes(&move); i++)
         given = pause_and_give(&move);
     if (mirror_failure(m) != NULL)
-        status = reshard_tell_failure(r, mirror_failure(m));
+        status = reshard_take_failure(r, mirror_failure(m));
     else if (!given && !m->is_void)
         status = explain_long_pause(&move);
     mirror_close(m);
     if (given)
         return complete_hand_over(&move);
     if (status == 0)
-        reshard_complain(r, 0, "shard %s was flushed, or could not name all changed keys",
-                         r->map.shards[move.from].name);
+        fprintf(r->messages,
+                "simple-kv: shard %s was flushed, or could not name all changed keys\n",
+                r->map.shards[move.from].name);
     int called_off = status == STATUS_CONNECT ? status : reshard_take_over(r);
     return status != 0 ? status : called_off;
 }

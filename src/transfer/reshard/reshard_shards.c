@@ -3,53 +3,23 @@
 
 #include "kv/base/check.h"
 #include "kv/client/shard_text.h"
-#include "kv/options/escape.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
-#include <stdarg.h>
+#include <stdlib.h>
 
-#define MESSAGE_BYTES 4096u
-
-int reshard_complain(const struct reshard *r, int status, const char *format, ...)
+int reshard_take_failure(struct reshard *r, const struct remote *n)
 {
-    char text[MESSAGE_BYTES], shown[MESSAGE_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    escape_text(shown, sizeof shown, text, strlen(text), ESCAPE_TEXT);
-    fprintf(r->messages, "simple-kv: %s\n", shown);
-    return status;
-}
-
-static const char *advice_for(const char *reason)
-{
-    static const char *const ADVICE[][2] = {
-        {"NOAUTH", " (KV_PASSWORD_FILE names the file with the password)"},
-        {"NOPERM", " (KV_USER must name a user with all rights)"},
-        {"certificate required", " (KV_CERT names the certificate, and KV_CERT_KEY its key)"},
-        {"certificate is not valid", " (KV_CA names the authority that has signed it)"},
-        {"cluster support disabled",
-         " (the map must list leader ports, and each node needs --shards and --shard)"}};
-    for (size_t i = 0; i < sizeof ADVICE / sizeof *ADVICE; i++) {
-        if (strstr(reason, ADVICE[i][0]) != NULL)
-            return ADVICE[i][1];
-    }
-    return "";
-}
-
-void reshard_note_failure(struct reshard *r, const struct remote *n)
-{
-    if (n->status != 0)
-        steps_object(&r->steps, n->status, NULL, "shard %s at %s: %s%s", n->name, n->address.url,
-                     n->io.reason, advice_for(n->io.reason));
-}
-
-int reshard_tell_failure(struct reshard *r, const struct remote *n)
-{
-    reshard_note_failure(r, n);
-    return n->status == 0 ? 0 : steps_go_ahead(&r->steps, r->messages);
+    if (n->status == 0)
+        return 0;
+    const char *advice = upstream_node_advice(n->io.reason);
+    if (strstr(n->io.reason, "cluster support disabled") != NULL)
+        advice = "the map must list leader ports, and each node needs --shards and --shard";
+    if (advice == NULL)
+        return steps_object(&r->steps, n->status, NULL, "shard %s at %s: %s", n->name,
+                            n->address.url, n->io.reason);
+    return steps_object(&r->steps, n->status, NULL, "shard %s at %s: %s (%s)", n->name,
+                        n->address.url, n->io.reason, advice);
 }
 
 bool reshard_map_is_in_force(const struct reshard *r)
@@ -58,6 +28,22 @@ bool reshard_map_is_in_force(const struct reshard *r)
 }
 
 /* --- connecting ------------------------------------------------------------------------------- */
+
+void reshard_open(struct reshard *r, struct remote *n, uint32_t shard)
+{
+    const struct shard_node *listed = r->entrances[shard];
+    const char *ca = getenv("REDIS_CA"), *user = getenv("KV_USER");
+    char address[ADDRESS_TEXT_BYTES], url[UPSTREAM_TEXT_BYTES];
+    remote_init(n, r->map.shards[shard].name, &r->allocator);
+    address_text(listed->host, listed->port, address);
+    snprintf(url, sizeof url, "redis%s://%s", ca != NULL && ca[0] != '\0' ? "s" : "", address);
+    if (upstream_parse_address(&n->io, url, &n->address) != 0)
+        n->status = STATUS_USAGE;
+    if (n->status == 0 && user != NULL && n->address.password[0] != '\0')
+        snprintf(n->address.user, sizeof n->address.user, "%s", user);
+    remote_connect(n);
+    remote_query(n, "RESHARD");
+}
 
 /* If two names stood for one cluster, each key would be its own equal copy, and be deleted. */
 static void check_leader(struct reshard *r, struct remote *n)
@@ -92,7 +78,7 @@ void reshard_connect(struct reshard *r)
         for (uint32_t i = 0; i == 0 || (i < s->node_count && n->status != 0); i++) {
             remote_close(n);
             r->entrances[shard] = &r->map.nodes[s->first_node + i];
-            reshard_node_open(n, &r->map, r->entrances[shard], &r->allocator);
+            reshard_open(r, n, shard);
         }
         check_leader(r, n);
         first = first->status == 0 ? first : n;
@@ -101,7 +87,7 @@ void reshard_connect(struct reshard *r)
                          "the clocks of the shards %s and %s differ by more than %u s, so keys "
                          "could expire early; set the clocks",
                          first->name, n->name, REMOTE_CLOCK_DIFFERENCE_S);
-        reshard_note_failure(r, n);
+        reshard_take_failure(r, n);
     }
 }
 
@@ -134,10 +120,10 @@ int reshard_send_map(struct reshard *r, uint32_t shard, const char *step)
     buffer_truncate(&r->page, 0);
     shard_text_add_map(&r->page, &r->scratch);
     if (buffer_failed(&r->page))
-        return reshard_complain(r, STATUS_FAILED, "out of memory");
+        return steps_object(&r->steps, STATUS_FAILED, NULL, "out of memory");
     remote_ask(n, step, 1, (struct bytes[]){buffer_bytes(&r->page)});
     remote_read(n, '+');
-    return reshard_tell_failure(r, n);
+    return reshard_take_failure(r, n);
 }
 
 int reshard_spread_map(struct reshard *r, const char *step)
@@ -162,7 +148,7 @@ int reshard_sweep(struct reshard *r, uint32_t shard)
         r->swept += (uint64_t)remote_read(n, ':').number;
         r->strays[shard] += (uint64_t)remote_read(n, ':').number;
     } while (cursor != 0);
-    return reshard_tell_failure(r, n);
+    return reshard_take_failure(r, n);
 }
 
 int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
@@ -174,7 +160,7 @@ int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
         if (r->leaders[i].status != 0)
             continue;
         if (!remote_read_map(&r->leaders[i], &r->scratch))
-            return reshard_tell_failure(r, &r->leaders[i]);
+            return reshard_take_failure(r, &r->leaders[i]);
         if (is_first || one->epoch > newest->epoch) {
             *holder = i;
             fits = shard_map_copy_slots(&r->current, &r->scratch) && fits;
@@ -185,10 +171,11 @@ int reshard_read_newest_map(struct reshard *r, uint32_t *holder)
         }
     }
     if (!fits)
-        return reshard_complain(r, STATUS_USAGE, "the map lacks a shard that has slots now");
+        return steps_object(&r->steps, STATUS_USAGE, NULL,
+                            "the map lacks a shard that has slots now");
     if (slots_differ)
-        return reshard_complain(
-            r, STATUS_FAILED,
+        return steps_object(
+            &r->steps, STATUS_FAILED, NULL,
             "the shards do not agree on their slots; give all nodes a file with "
             "the present slots, in which a new shard has -. If a new shard has stored other "
             "slots, start it with empty data directories");
@@ -205,7 +192,7 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
     bool lost[SHARD_SLOTS], loses = false;
     uint64_t cursor = 0, keys = 0;
     if (!remote_read_map(n, &r->scratch))
-        return reshard_tell_failure(r, n);
+        return reshard_take_failure(r, n);
     uint32_t own = shard_map_index(&r->scratch, bytes_text(n->name));
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
         lost[slot] = r->scratch.owners[slot] == own && r->current.owners[slot] != shard;
@@ -219,15 +206,14 @@ static int check_keeps_slots(struct reshard *r, uint32_t shard, uint32_t holder)
             keys += lost[shard_slot_of(remote_read(n, '$').text)];
     } while (cursor != 0);
     if (n->status != 0 || keys == 0)
-        return reshard_tell_failure(r, n);
+        return reshard_take_failure(r, n);
     const char *other = r->map.shards[holder].name;
-    return reshard_complain(
-        r, STATUS_FAILED,
-        "shard %s has a later map, which takes %" PRIu64 " keys from shard %s. "
-        "If a new shard has served in another installation, start it with empty "
-        "data directories. If not, run reshard finish with the map that CLUSTER "
-        "NODES shows on shard %s",
-        other, keys, n->name, other);
+    return steps_object(&r->steps, STATUS_FAILED, NULL,
+                        "shard %s has a later map, which takes %" PRIu64 " keys from shard %s. "
+                        "If a new shard has served in another installation, start it with empty "
+                        "data directories. If not, run reshard finish with the map that CLUSTER "
+                        "NODES shows on shard %s",
+                        other, keys, n->name, other);
 }
 
 /* The maps are read only after the last RUN. Each reply then proves that this run has had all shards at one moment. So no
@@ -237,7 +223,7 @@ int reshard_take_over(struct reshard *r)
     r->run = draw_token();
     for (struct remote *n = r->leaders; n < r->leaders + r->map.shard_count; n++) {
         if (!remote_run(n, "RESHARD RUN %" PRIu64, r->run))
-            return reshard_tell_failure(r, n);
+            return reshard_take_failure(r, n);
     }
     uint32_t holder = 0;
     int status = reshard_read_newest_map(r, &holder);

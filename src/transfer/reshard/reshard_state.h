@@ -1,9 +1,8 @@
-/* What the files of --reshard share. A function that returns an exit status has printed the reason. */
+/* What the files of --reshard share. A function that returns an exit status has noted the reason in `steps`. */
 #ifndef KV_TRANSFER_COPY_RESHARD_STATE_H
 #define KV_TRANSFER_COPY_RESHARD_STATE_H
 
 #include "../copy/steps.h"
-#include "reshard_node.h"
 
 #include "kv/data/eviction.h"
 
@@ -41,13 +40,12 @@ struct reshard {
 
 /* --- reshard_shards.c --- */
 
-/* Prints a line, which can hold texts of a node or of the map. Returns `status`. */
-__attribute__((format(printf, 3, 4))) int reshard_complain(const struct reshard *r, int status,
-                                                           const char *format, ...);
+/* Notes the failure of a connection, if there is one. Returns its status. */
+int reshard_take_failure(struct reshard *r, const struct remote *n);
 
-/* Notes the failure of a connection in `steps`, if there is one. The second function prints it at once. */
-void reshard_note_failure(struct reshard *r, const struct remote *n);
-int reshard_tell_failure(struct reshard *r, const struct remote *n);
+/* Connects to the entrance of a shard, logs in, and sends RESHARD. The remote gets the name of the shard. Reads KV_USER,
+ * REDIS_PASSWORD, REDIS_CA (if set, with TLS), REDIS_CERT and KV_TIMEOUT. The caller closes it, also after a failure. */
+void reshard_open(struct reshard *r, struct remote *n, uint32_t shard);
 
 /* Opens `leaders`, and notes the obstacles in `steps`. */
 void reshard_connect(struct reshard *r);

@@ -330,7 +330,7 @@ int reshard_settle_strays(struct reshard *r)
         fprintf(r->out, "keys deleted on their old shard: %" PRIu64 "\n", p.deleted);
     fflush(r->out);
     for (uint32_t i = 0; i < r->map.shard_count; i++)
-        reshard_note_failure(r, &r->leaders[i]);
+        reshard_take_failure(r, &r->leaders[i]);
     if (p.found[FATE_CONFLICT] > 0 && r->step <= RESHARD_FINISH)
         steps_object(&r->steps, STATUS_FAILED, NULL,
                      "some keys differ. Correct the owners' values if needed, and run reshard "
@@ -346,7 +346,7 @@ int reshard_settle_strays(struct reshard *r)
                      "clients are writing to keys on the wrong shard; stop them");
     for (uint32_t i = 0; r->steps.status == 0 && i < r->map.shard_count; i++) {
         remote_run(&r->leaders[i], "DEL " RESHARD_NOTES);
-        reshard_note_failure(r, &r->leaders[i]);
+        reshard_take_failure(r, &r->leaders[i]);
     }
-    return steps_go_ahead(&r->steps, r->messages);
+    return r->steps.status;
 }

@@ -19,7 +19,7 @@ bool routing_read_map(struct routing *r)
     remote_read_map(n, &r->map);
     remote_query(n, "INFO cluster");
     r->map.own = (uint8_t)shard_map_index(&r->map, remote_field(n, "shard"));
-    return steps_take_failure(&r->steps, n, NULL);
+    return steps_take_failure(&r->steps, n, upstream_node_advice(n->io.reason));
 }
 
 struct remote *routing_open_shard(struct routing *r, uint32_t shard)
