@@ -5,6 +5,7 @@ import shutil
 import signal
 import socket
 import threading
+import time
 from contextlib import contextmanager
 
 import pytest
@@ -29,7 +30,7 @@ STEPS = {"store": "ADOPT ADOPT", "plan": "PLAN PLAN", "copy": "RESTORE", "pause"
 
 
 class Live(Shards):
-    """Three shards that run the map OLD. Only a tool of stopped_at() connects through the meddler."""
+    """Three shards that run the map OLD. Only a tool with meddled_map() connects through the meddler."""
 
     def __init__(self, kv, meddler, size=None, **options):
         super().__init__(kv, OLD, size, **options)
@@ -46,6 +47,16 @@ class Live(Shards):
         assert done.returncode == 0, done
         return done
 
+    def meddled_map(self, change):
+        """Returns the path of the map NEW, with addresses at which the requests pass `change`."""
+        text, path = self.text(NEW), self.directory / "meddled.map"
+        for node, port in zip(self.nodes, free_ports(len(self.nodes))):
+            self.meddler.listen(port, leader_port(node))
+            text = text.replace(leader_address(node), f"127.0.0.1:{port}")
+        path.write_text(text)
+        self.meddler.change = change
+        return path
+
     @contextmanager
     def stopped_at(self, step, words=PATIENT, before_pause=lambda: None):
         """Yields a tool whose request is held back. Afterwards, it arrives if the tool lives, and the tool ends."""
@@ -61,13 +72,7 @@ class Live(Shards):
                     raise OSError
             return pieces[-1]
 
-        text, path = self.text(NEW), self.directory / "meddled.map"
-        for node, port in zip(self.nodes, free_ports(len(self.nodes))):
-            self.meddler.listen(port, leader_port(node))
-            text = text.replace(leader_address(node), f"127.0.0.1:{port}")
-        path.write_text(text)
-        self.meddler.change = hold
-        with self.cli.start("reshard", *words, path) as tool:
+        with self.cli.start("reshard", *words, self.meddled_map(hold)) as tool:
             try:
                 eventually(lambda: reached.is_set() or tool.poll() is not None, 60, f"the tool reaches {step}")
                 assert reached.is_set(), tool.stderr.read()
@@ -418,3 +423,19 @@ def test_with_a_node_of_0_3_0_every_step_refuses(kv, meddler):
     for words in [], ["copy"], ["finish"]:
         fails(shards.reshard(*words), UNFINISHED, "shard a runs 0.3.0", "shard c runs 0.3.0", "upgrade first")
     assert shards.run("a", f"GET {FROM_A}") == b"1" and shards["c"][0].number("keys") == 0
+
+
+def test_long_rounds_that_do_not_shrink_show_progress_and_end_soon(shards):
+    delays_s = [0, 1, 11, 11]  # a PING begins the first copy, and each round
+
+    def delay(pieces):
+        if delays_s and b"\nPING\r" in pieces[-1]:
+            time.sleep(delays_s.pop(0))
+        return pieces[-1]
+
+    shards.run("a", f"SET {FROM_A} kept")
+    with shards.cli.start("reshard", shards.meddled_map(delay)) as tool:
+        messages = tool.communicate(timeout=180)[1].decode()
+    assert tool.returncode == UNFINISHED and "Raise --max-pause" in messages, messages
+    assert "keys copied so far; the last round of changes took" in messages
+    assert shards.run("a", f"SET {FROM_A} still") in ("OK", b"OK")

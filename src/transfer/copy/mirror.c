@@ -126,6 +126,8 @@ static void copy_names(struct mirror *m, uint32_t database, const struct key_nam
         remote_select(&m->target, database);
         copier_copy_some(&m->copier, &at);
         remote_take_pushes(&m->tracker);
+        if (m->on_progress != NULL)
+            m->on_progress(m);
     }
 }
 

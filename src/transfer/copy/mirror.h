@@ -17,7 +17,7 @@
 
 #include "kv/data/store.h"
 
-/* The caller zeroes it, opens the three remotes, and sets the four fields after them. Between calls, it may send its own
+/* The caller zeroes it, opens the three remotes, and sets the five fields after them. Between calls, it may send its own
  * requests on all remotes. */
 struct mirror {
     struct remote source; /* `info` has its INFO from the beginning of the last round */
@@ -30,6 +30,7 @@ struct mirror {
     /* A round waits until so many peers or replicas of the target have its keys. Otherwise they could fall behind
      * unseen, and the switch would have to wait for them. */
     uint64_t target_copies;
+    void (*on_progress)(struct mirror *m); /* after each few keys; may be NULL */
 
     /* The source was flushed, has swapped databases, or could not name all changes. The caller deletes the target's
      * copies, and calls mirror_begin() again. */

@@ -2,10 +2,11 @@
 #include "../copy/mirror.h"
 #include "reshard_state.h"
 
-#include <inttypes.h>
-#include <time.h>
+#include "kv/base/check.h"
 
-#define PROGRESS_S 10
+#include <inttypes.h>
+
+#define PROGRESS_MS 10000u
 
 /* The pause begins after a round that was this short, or no shorter than the one before. */
 #define SHORT_ROUND_MS 20u
@@ -14,7 +15,10 @@
 #define SLOW_ROUNDS_MAX 20u
 #define PAUSES_MAX      3u
 
-/* … and a move after so many flushes of a source. */
+/* If the writers outrun the copier, each round is longer than the last. So two such rounds are enough if they take this long. */
+#define SLOW_ROUNDS_MS 20000u
+
+/* A move gives up after so many flushes of a source. */
 #define RESTARTS_MAX 5u
 
 /* If this program dies after GIVE, the probes of the other shards need a moment to learn of it. */
@@ -27,7 +31,7 @@ struct slot_move {
     bool moves[SHARD_SLOTS];
     uint32_t slot_count;
     struct mirror mirror;
-    uint64_t paused_at_ms;
+    uint64_t paused_at_ms, progress_at_ms;
 };
 
 static bool key_moves(const void *context, struct bytes key)
@@ -52,6 +56,19 @@ static void await_disk(struct remote *target)
     remote_read(target, ':');
 }
 
+static void tell_progress(struct mirror *m)
+{
+    struct slot_move *move = container_of(m, struct slot_move, mirror);
+    if (upstream_clock_ms() < move->progress_at_ms + PROGRESS_MS)
+        return;
+    fprintf(move->r->messages, "%s -> %s: %" PRIu64 " keys copied so far", m->source.name,
+            m->target.name, m->copier.copied);
+    if (m->round_ms > 0)
+        fprintf(move->r->messages, "; the last round of changes took %" PRIu64 " ms", m->round_ms);
+    fputc('\n', move->r->messages);
+    move->progress_at_ms = upstream_clock_ms();
+}
+
 static void copy_slots_once(struct slot_move *move)
 {
     struct reshard *r = move->r;
@@ -61,6 +78,7 @@ static void copy_slots_once(struct slot_move *move)
     reshard_open(r, &m->target, move->to);
     m->wants = key_moves;
     m->context = move;
+    m->on_progress = tell_progress;
     mirror_begin(m);
     /* JOIN is a write. So all writes from before the tracking are committed when the scan begins. */
     remote_run(&m->tracker, "RESHARD JOIN %" PRIu64, r->run);
@@ -68,14 +86,9 @@ static void copy_slots_once(struct slot_move *move)
     remote_run(&m->target, "RESHARD JOIN %" PRIu64, r->run);
     /* Until a node has the plan, its local port accepts writes to these slots. */
     remote_run(&m->source, "TRANSFER AWAIT");
-    time_t progress_at = time(NULL) + PROGRESS_S;
-    while (mirror_copy_some(m)) {
-        if (time(NULL) < progress_at)
-            continue;
-        fprintf(r->messages, "%s -> %s: %" PRIu64 " keys copied so far\n", m->source.name,
-                m->target.name, m->copier.copied);
-        progress_at = time(NULL) + PROGRESS_S;
-    }
+    move->progress_at_ms = upstream_clock_ms();
+    while (mirror_copy_some(m))
+        tell_progress(m);
     await_disk(&m->target);
 }
 
@@ -83,14 +96,20 @@ static void copy_slots_once(struct slot_move *move)
 static bool catch_up_with_writes(struct slot_move *move)
 {
     struct mirror *m = &move->mirror;
-    uint64_t shortest_ms = UINT64_MAX;
+    uint64_t shortest_ms = UINT64_MAX, slow_ms = 0;
     for (uint32_t slow = 0; slow < SLOW_ROUNDS_MAX && mirror_is_intact(m);) {
         mirror_round(m);
         bool shrinks = m->round_ms < shortest_ms;
         if (m->round_ms <= move->r->max_pause_ms / 2 && (m->round_ms <= SHORT_ROUND_MS || !shrinks))
             return mirror_is_intact(m);
-        slow += !shrinks;
-        shortest_ms = shrinks ? m->round_ms : shortest_ms;
+        tell_progress(m);
+        if (shrinks) {
+            shortest_ms = m->round_ms;
+            continue;
+        }
+        slow_ms += m->round_ms;
+        if (++slow >= 2 && slow_ms >= SLOW_ROUNDS_MS)
+            break;
     }
     return false;
 }
