@@ -122,8 +122,6 @@ class Bench:
             writer = threading.Thread(target=self.write, args=(tool, port))
             writer.start()
             lines = [(time.monotonic(), line) for line in tool.stdout]
-        if port == REDIS_PORT:  # without --retire, the last writes would wait until the pause runs out
-            redis.Redis(port=port).client_unpause()
         writer.join()
         for end, line in lines:
             if found := re.search(r"(Switched in|writes waited) (\d+) ms", line):
