@@ -69,6 +69,9 @@ int reshard_spread_map(struct reshard *r, const char *step);
 /* Deletes the stale copies on a shard, and counts its strays. */
 int reshard_sweep(struct reshard *r, uint32_t shard);
 
+/* remote_scan(), with the message of earlier versions. */
+int64_t reshard_scan(struct remote *n, const char *command, uint64_t *cursor);
+
 /* --- reshard_check.c: these functions only note obstacles --- */
 
 /* Checks the shards that give or get slots, and sets `policies`. Replaces the `info` of the leaders. */
