@@ -238,7 +238,7 @@ void upstream_close(struct upstream *c)
 
 /* --- the protocol ----------------------------------------------------------------------------- */
 
-int upstream_read_first_line(struct upstream *c, struct bytes *line)
+static int read_first_line(struct upstream *c, struct bytes *line)
 {
     for (;;) {
         struct bytes input = buffer_bytes(&c->replies);
@@ -260,7 +260,7 @@ int upstream_read(struct upstream *c, struct upstream_reply *reply)
     struct bytes line = bytes_text("?");
     buffer_consume(&c->replies, c->parsed);
     c->parsed = 0;
-    if (upstream_read_first_line(c, &line) != 0)
+    if (read_first_line(c, &line) != 0)
         return -1;
     line.size -= 2;
     if (bytes_equal(line, bytes_text("_")))

@@ -91,9 +91,6 @@ void upstream_close(struct upstream *c);
 /* Sends the queued requests if it must wait, and reads one reply; of an array, only its size. */
 int upstream_read(struct upstream *c, struct upstream_reply *reply);
 
-/* Also for another protocol than that of Redis: sends `requests`, and reads a line with its end. */
-int upstream_read_first_line(struct upstream *c, struct bytes *line);
-
 /* For a stream of bytes. The first sends `requests`. The second does that, too, and waits until it can add to `replies`.
  * Both end upstream_keep_alive(), because an empty line would damage the stream. */
 int upstream_send(struct upstream *c);

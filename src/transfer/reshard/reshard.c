@@ -134,8 +134,8 @@ static int run_step(struct reshard *r)
     status = status != 0 ? status : store_map(r);
     if (status == 0 && r->step != RESHARD_COPY)
         status = move_and_confirm(r);
-    steps_go_ahead(&r->steps,
-                   r->messages); /* many obstacles could leave no room for the last line */
+    /* Many obstacles could leave no room for the last line. */
+    steps_go_ahead(&r->steps, r->messages);
     if (status != 0)
         return steps_object(
             &r->steps, status, NULL, "stopped%s; no key is lost, and the command can run again",

@@ -15,7 +15,8 @@
 #define SLOW_ROUNDS_MAX 20u
 #define PAUSES_MAX      3u
 
-/* If the writers outrun the copier, each round is longer than the last. So two such rounds are enough if they take this long. */
+/* If the writers outrun the copier, each round is longer than the last. So a hand-over also gives up when two
+ * or more rounds that did not shrink have taken this long. */
 #define SLOW_ROUNDS_MS 20000u
 
 /* A move gives up after so many flushes of a source. */

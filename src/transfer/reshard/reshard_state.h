@@ -1,6 +1,6 @@
 /* What the files of --reshard share. A function that returns an exit status has noted the reason in `steps`. */
-#ifndef KV_TRANSFER_COPY_RESHARD_STATE_H
-#define KV_TRANSFER_COPY_RESHARD_STATE_H
+#ifndef KV_TRANSFER_RESHARD_RESHARD_STATE_H
+#define KV_TRANSFER_RESHARD_RESHARD_STATE_H
 
 #include "../copy/steps.h"
 
