@@ -164,8 +164,7 @@ bool storage_is_own_name(const char *name)
            set_aside_is_name(name, SET_ASIDE_DONE);
 }
 
-/* True for NAME.NUMBER.kept: a dump that a save has replaced. */
-static bool is_kept_dump(const char *name)
+bool storage_is_kept_name(const char *name)
 {
     if (!ends_with(name, ".kept"))
         return false;
@@ -182,7 +181,7 @@ bool storage_may_be_backup(const char *name)
         if (ends_with(name, endings[i]))
             return false;
     }
-    return !storage_is_own_name(name) && !is_kept_dump(name);
+    return !storage_is_own_name(name) && !storage_is_kept_name(name);
 }
 
 static int take_name(struct storage *s, const char *name)
@@ -201,7 +200,7 @@ static int take_name(struct storage *s, const char *name)
 /* Files in a directory without data. Names are borrowed; NULL = none. */
 struct given {
     uint32_t others, backups; /* others: those that may have keys in another form */
-    const char *other, *backup; /* the last one */
+    const char *other, *backup, *kept; /* the last one */
     struct segment_header header; /* of this backup */
     const char *unreadable;
     int error; /* of the unreadable file */
@@ -230,11 +229,8 @@ static int files_look_at(struct storage *s, const char *name, struct given *g)
     uint8_t at[OTHER_FILE_BEGINNING_BYTES];
     if (storage_is_own_name(name))
         return 0;
-    if (is_kept_dump(name)) {
-        notice_add(&s->replica->notices, NOTICE_WARN,
-                   "disk: %s is not loaded, because a later save has replaced it; if you need its "
-                   "keys, use ./kv-cli.sh import",
-                   name);
+    if (storage_is_kept_name(name)) {
+        g->kept = name;
         return 0;
     }
     int64_t size = files_read_beginning(s, name, at);
@@ -325,6 +321,11 @@ static int find_backup(struct storage *s, const struct buffer *names)
     int error = 0;
     for (size_t at = 0; error == 0 && at < buffer_size(names); at += DISK_NAME_BYTES)
         error = files_look_at(s, (const char *)buffer_bytes(names).data + at, &g);
+    if (g.kept != NULL && g.backups == 0)
+        notice_add(&s->replica->notices, NOTICE_WARN,
+                   "disk: %s is not loaded, because a later save has replaced it, or a node has "
+                   "started from it before; if you need its keys, use ./kv-cli.sh restore",
+                   g.kept);
     if (error != 0 || (g.backups == 0 && g.others == 0 && g.error == 0))
         return error;
     if (g.backups == 1)

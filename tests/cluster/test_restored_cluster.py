@@ -116,3 +116,23 @@ def test_one_wiped_node_with_an_old_file_joins_and_brings_no_key_back(kv, mistak
         node.start()
     cluster.wait_linked().wait_everywhere("order", "NOT_FOUND")
     cluster[0].wait_log("was in use before the start from a backup or dump, so its writes and deletes count")
+
+
+@pytest.mark.parametrize("name", ["b", "b.zst", "dump.rdb"])
+def test_a_file_that_loses_against_an_old_node_is_kept_and_reported(kv, name):
+    cluster, backup = cluster_after(kv, "FLUSHALL")
+    if name == "b.zst":
+        backup = subprocess.run(["zstd", "-q"], input=backup, capture_output=True, check=True).stdout
+    wipe(cluster[1])
+    node = wipe(cluster[0], backup, name)
+    given, kept = (node.options["data_dir"] / name).read_bytes(), node.options["data_dir"] / f"{name}.1.kept"
+    node.start(), cluster[1].start()
+    cluster.wait_linked().wait_everywhere("order", "NOT_FOUND")
+    node.wait_ready().wait_log("its writes and deletes count")
+    assert node.cmd("SAVE") == "OK"
+    for _ in "before a restart", "and after it":
+        assert f"run ./kv-cli.sh restore {kept};" in str(node.info()) and kept.read_bytes() == given
+        node.stop().start().wait_ready()
+    assert "kv-cli.sh restore" not in str([other.info() for other in cluster.nodes[1:]])
+    kept.unlink()
+    assert "kv-cli.sh restore" not in str(node.info())

@@ -100,6 +100,13 @@
       "Clients had changed data before this node brought its dump, which could have undone "       \
       "their writes. The file in {path} is unchanged. To write its keys over the data of the "     \
       "cluster, use `./kv-cli.sh import`. A restart of this node clears this message.")            \
+    X(MERGED, WARNING, BOTH, "a-node-returns-after-a-restore", "Restored keys may be missing",     \
+      "this node has started from a file, but a peer had newer writes and deletes, which count. "  \
+      "To get the file's keys back, run ./kv-cli.sh restore {path}/{detail}; otherwise remove "    \
+      "the file",                                                                                  \
+      "This node has started from the file {path}/{detail}, but a peer had newer writes and "      \
+      "deletes, which count. To write the file's keys over them, run `./kv-cli.sh restore` with "  \
+      "that file. Then, or if you have only replaced a disk, remove the file.")                    \
     X(WRONG_PORT, WARNING, BOTH, "two-nodes-took-the-same-item",                                   \
       "Two nodes took the same item from a queue, or a group missed an entry", "",                 \
       "A job may have run twice, or not at all. Connect all clients of the queue to the leader "   \

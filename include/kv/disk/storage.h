@@ -288,8 +288,11 @@ bool storage_is_data_name(const char *name);
 bool storage_is_own_name(const char *name);
 
 /* True if a file with this name could be a backup that an operator has put into the data directory.
- * False for all files of the storage, hidden files, unfinished copies, and dumps that a save has kept. */
+ * False for all files of the storage, hidden files, unfinished copies, and kept files. */
 bool storage_may_be_backup(const char *name);
+
+/* True for NAME.NUMBER.kept: a dump that a save has replaced, or a backup from which a node has started. */
+bool storage_is_kept_name(const char *name);
 
 /* Returns the storage, or NULL if out of memory. The node is then loading until storage_recover()
  * returns 0. r, d: borrowed. config: copied. */

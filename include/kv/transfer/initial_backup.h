@@ -6,6 +6,8 @@
  * journal of a node that has never had any data. If the node has data, a new dump.rdb replaces it, or the
  * start fails: see kv/server/arrivals.h. Files that were there before are not used, and the log says so.
  *
+ * The backup stays under another name: see kv/server/given_file.h.
+ *
  * A dump.rdb of Redis counts as a backup. It is converted to the first snapshot, and stays where it is. So
  * do append-only files. */
 #ifndef KV_TRANSFER_INITIAL_BACKUP_H

@@ -3,6 +3,7 @@
 
 #include "file_disk_internal.h"
 #include "kv/server/arrivals.h"
+#include "kv/server/given_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -43,21 +44,6 @@ int own_dump_create(struct own_dump *d, const char *directory)
     return d->file == NULL ? -ENOMEM : 0;
 }
 
-/* With a hard link, the name is never missing. But not every file system or owner allows one. */
-static int keep_other(struct own_dump *d, const char *name)
-{
-    struct stat status;
-    unsigned number = 0;
-    do
-        snprintf(d->kept, sizeof d->kept, "%s.%u.kept", name, ++number);
-    while (fstatat(d->directory, d->kept, &status, AT_SYMLINK_NOFOLLOW) == 0);
-    if (errno != ENOENT)
-        return -errno;
-    if (linkat(d->directory, name, d->directory, d->kept, 0) == 0)
-        return 0;
-    return directory_outcome(renameat(d->directory, name, d->directory, d->kept));
-}
-
 /* The new file gets the permissions of the old one, so that the backup job can still read it. */
 static int make_way(struct own_dump *d, const char *name)
 {
@@ -67,7 +53,7 @@ static int make_way(struct own_dump *d, const char *name)
     if (S_ISDIR(status.st_mode))
         return -EISDIR;
     fchmod(fileno(d->file), (status.st_mode & 0666) | S_IRUSR);
-    return own_dump_is(d->directory, name) ? 0 : keep_other(d, name);
+    return own_dump_is(d->directory, name) ? 0 : given_file_keep(d->directory, name, true, d->kept);
 }
 
 /* After a crash before the note, the next save only keeps one dump too many. */

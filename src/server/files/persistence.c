@@ -2,7 +2,9 @@
 #include "persistence.h"
 
 #include "kv/base/check.h"
+#include "kv/data/restore_entry.h"
 #include "kv/server/arrivals.h"
+#include "kv/server/given_file.h"
 #include "kv/transfer/initial_backup.h"
 
 #include <errno.h>
@@ -126,6 +128,8 @@ bool persistence_load(struct persistence *p)
         loop_log_notices(p->loop); /* must come before the summary */
         tell_result(p, loop_now(p->loop));
         warn_of_memory(p);
+        given_file_note_loaded(p->disk.directory, &p->loop->node->replica.vector,
+                               restore_origin(p->storage->recovery.begun.wall_ms));
         if (!p->disk.unclaimed) /* an error does not count: a node also starts on a full disk */
             (void)arrivals_note_start(p->disk.directory, p->loop->options->dump_name);
     }

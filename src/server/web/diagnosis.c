@@ -7,6 +7,7 @@
 #include "kv/commands/leader_port.h"
 #include "kv/leader/election.h"
 #include "kv/leader/regions.h"
+#include "kv/server/given_file.h"
 #include "kv/server/view.h"
 
 #include <stdlib.h>
@@ -229,11 +230,15 @@ static void check_limits(struct diagnosis *g, const struct node *n)
 
 static void check_data(struct diagnosis *g, const struct replica *r)
 {
+    char name[GIVEN_FILE_NAME_BYTES];
+    struct problem_details d = {.path = g->loop->options->data_dir, .detail = name};
     if (r->counters.divergence_repaired > 0)
         report(g, PROBLEM_REPAIRED,
                &(struct problem_details){.n = r->counters.divergence_repaired});
     if (r->lacks_own_dump)
-        report(g, PROBLEM_DUMP, &(struct problem_details){.path = g->loop->options->data_dir});
+        report(g, PROBLEM_DUMP, &d);
+    else if (given_file_is_merged(d.path, &r->vector, name))
+        report(g, PROBLEM_MERGED, &d);
     if (wrong_port_is_recent(r))
         report(g, PROBLEM_WRONG_PORT, &(struct problem_details){.n = r->counters.wrong_port_uses});
 }

@@ -11,6 +11,7 @@
 #include "kv/disk/storage.h"
 #include "kv/rdb/read_file.h"
 #include "kv/server/arrivals.h"
+#include "kv/server/given_file.h"
 #include "kv/server/own_dump.h"
 #include "kv/server/replace_data.h"
 
@@ -224,6 +225,8 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
+    } else if (backup && !is_of_redis(&segment) && storage_is_kept_name(name)) {
+        /* The node has kept it, so it needs no warning at each start. */
     } else if (backup || other_file_may_have_keys(name, buffer_bytes(&segment.in))) {
         char padded[NAME_BYTES] = "";
         snprintf(padded, sizeof padded, "%s", name);
@@ -330,7 +333,7 @@ static int initial_backup_copy(struct segment_file *from, int to)
 static int make_plain(const struct finding *f, const char **what)
 {
     struct segment_file from;
-    char name[DISK_NAME_BYTES];
+    char name[DISK_NAME_BYTES], kept[GIVEN_FILE_NAME_BYTES];
     struct file_disk *d = f->disk;
     int error;
     FILE *file = initial_backup_open_file(d, f->backup, &error);
@@ -351,8 +354,10 @@ static int make_plain(const struct finding *f, const char **what)
     /* The storage knows only shorter names. */
     snprintf(name, sizeof name, "%.*s", (int)sizeof name - 1, f->backup);
     if (error == 0)
+        error = given_file_keep(d->directory, f->backup, true, kept);
+    if (error == 0)
         error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, name);
-    if (error == 0 && strcmp(name, f->backup) != 0)
+    if (error == 0 && strcmp(name, f->backup) != 0 && type_of(d, f->backup) != 0)
         error = d->disk.remove_now(&d->disk, f->backup);
     if (error != 0)
         unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
@@ -392,6 +397,8 @@ static int adopt_converted(struct finding *f, const char *name, struct log *log)
     storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
     bool fits = fits_shard(f, INITIAL_BACKUP_NAME, name);
     int error = !fits ? -EINVAL : f->replaces ? 0 : remove_blank_data(f);
+    if (error == 0)
+        given_file_note(d->directory, name);
     if (error == 0 && !f->replaces)
         error = arrivals_note_start(d->directory, f->options->dump_name);
     if (error == 0)
@@ -425,6 +432,7 @@ static int use_dump(struct finding *f, struct log *log)
 static int use_backup(struct finding *f, struct log *log)
 {
     const char *what = NULL;
+    char link[GIVEN_FILE_NAME_BYTES];
     bool data = buffer_size(&f->data) > 0;
     if (f->backups == 0)
         return data ? 0
@@ -444,8 +452,11 @@ static int use_backup(struct finding *f, struct log *log)
             "the backup %s in the data directory is not loaded, because %s; to write its keys "
             "over the data of the node, use ./kv-cli.sh restore; otherwise move it elsewhere",
             f->backup, f->backups > 1 ? "there are others, too" : "the node has data already");
-    if (kept != 0 || f->plain)
+    if (kept != 0)
         return kept > 0 ? 0 : initial_backup_tell(log, kept, f->backup, "make room for", NULL);
+    given_file_note(f->disk->directory, f->backup);
+    if (f->plain && given_file_keep(f->disk->directory, f->backup, false, link) == 0)
+        return 0;
     int error = make_plain(f, &what);
     initial_backup_tell(log, error, f->backup, "unpack", what);
     if (error == 0 && f->packed)

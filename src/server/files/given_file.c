@@ -1,0 +1,117 @@
+/* Knows the file by its inode and time, because a save renames a dump. */
+#include "kv/server/given_file.h"
+
+#include "file_disk_internal.h"
+#include "kv/data/rdb_origin.h"
+#include "kv/data/restore_entry.h"
+#include "kv/disk/storage.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The bytes of GIVEN_FILE_NOTE. */
+struct given_note {
+    uint64_t inode;
+    int64_t written_s;
+    struct given_entries {
+        uint64_t origin; /* 0 = not loaded yet */
+        struct vector_entry dump; /* 0 = the file is a backup */
+    } entries;
+};
+
+/* A start that fails again and again makes only one link. */
+int given_file_keep(int directory, const char *name, bool may_rename, char *kept)
+{
+    struct stat file, other;
+    if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+        return -errno;
+    for (unsigned number = 1;; number++) {
+        snprintf(kept, GIVEN_FILE_NAME_BYTES, "%.230s.%u.kept", name, number);
+        if (fstatat(directory, kept, &other, AT_SYMLINK_NOFOLLOW) != 0)
+            break;
+        if (other.st_ino == file.st_ino)
+            return 0;
+    }
+    if (errno != ENOENT)
+        return -errno;
+    if (linkat(directory, name, directory, kept, 0) == 0)
+        return 0;
+    return may_rename ? directory_outcome(renameat(directory, name, directory, kept)) : -errno;
+}
+
+static void write_given_note(int directory, const void *at, size_t size, off_t offset)
+{
+    int flags = O_WRONLY | O_CLOEXEC | (offset == 0 ? O_CREAT : 0);
+    int fd = openat(directory, GIVEN_FILE_NOTE, flags, DIRECTORY_FILE_MODE);
+    if (fd < 0)
+        return;
+    if (pwrite(fd, at, size, offset) > 0)
+        fdatasync(fd);
+    close(fd);
+}
+
+void given_file_note(int directory, const char *name)
+{
+    struct stat status;
+    if (fstatat(directory, name, &status, 0) != 0)
+        return;
+    struct given_note note = {.inode = status.st_ino, .written_s = status.st_mtime};
+    write_given_note(directory, &note, sizeof note, 0);
+}
+
+void given_file_note_loaded(int directory, const struct vector *vector, uint64_t origin)
+{
+    struct given_entries entries = {.origin = origin};
+    if (vector_get(vector, origin) == RESTORE_UNKNOWN)
+        return;
+    struct vector_entry last = vector->entries[vector->count - 1];
+    if (rdb_is_dump(last.origin, last.stamp) && last.stamp == rdb_records_stamp(last.stamp))
+        entries.dump = last;
+    write_given_note(directory, &entries, sizeof entries, offsetof(struct given_note, entries));
+}
+
+static bool has_merged(const struct given_entries *e, const struct vector *vector)
+{
+    return vector_get(vector, e->origin) == RESTORE_MERGED &&
+           vector_get(vector, e->dump.origin) <= e->dump.stamp + RDB_IN_USE;
+}
+
+static bool find_given(DIR *files, const struct given_note *note, char *name)
+{
+    struct stat status;
+    for (const struct dirent *file; (file = readdir(files)) != NULL;) {
+        if (storage_is_own_name(file->d_name) ||
+            fstatat(dirfd(files), file->d_name, &status, 0) != 0 || status.st_ino != note->inode ||
+            status.st_mtime != note->written_s)
+            continue;
+        snprintf(name, GIVEN_FILE_NAME_BYTES, "%s", file->d_name);
+        return true;
+    }
+    return false;
+}
+
+/* Most vectors have no merged entry. A status then costs no system call. */
+bool given_file_is_merged(const char *path, const struct vector *vector, char *name)
+{
+    struct given_note note;
+    bool has_any = false;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        const struct vector_entry *e = &vector->entries[i];
+        has_any = has_any || (restore_is_entry(e) && e->stamp == RESTORE_MERGED);
+    }
+    DIR *files = has_any ? opendir(path) : NULL;
+    if (files == NULL)
+        return false;
+    int fd = openat(dirfd(files), GIVEN_FILE_NOTE, O_RDONLY | O_CLOEXEC);
+    bool is_merged = fd >= 0 && read(fd, &note, sizeof note) == sizeof note &&
+                     has_merged(&note.entries, vector) && find_given(files, &note, name);
+    if (fd >= 0)
+        close(fd);
+    closedir(files);
+    return is_merged;
+}
