@@ -99,9 +99,10 @@ def test_a_second_restore_from_the_same_backup_is_safe_too(kv):
     assert_apart(cluster, "FLUSHALL")
 
 
-def test_the_restored_nodes_refuse_a_node_of_the_last_release(kv):
+@pytest.mark.parametrize("name", ["b", "dump.rdb"])
+def test_the_restored_nodes_refuse_a_node_of_the_last_release(kv, name):
     cluster, backup = cluster_after(kv, "FLUSHALL", third=released_program())
-    restore_two(cluster, backup)
+    restore_two(cluster, backup, name)
     cluster[2].start()
     assert_apart(cluster, "FLUSHALL")
 

@@ -140,7 +140,17 @@ static enum refusal judge_restores(struct link *l, const struct vector *theirs, 
     return REFUSED_NOT;
 }
 
-/* This node cannot see the peer's records, so it assumes earlier writes. */
+static bool has_earlier_run(const struct link *l, uint64_t restored_ms)
+{
+    for (uint32_t i = 0; i < l->vector.count; i++) {
+        if (is_earlier_write(&l->replica->vector, l->vector.entries[i], restored_ms))
+            return true;
+    }
+    return false;
+}
+
+/* This node cannot see the peer's records, so it assumes earlier writes. A dump names no runs, so a peer that has run
+ * before the restore may be related, too. */
 static enum refusal judge_for_unaware(struct link *l, struct bytes name, bool is_related,
                                       char *reason)
 {
@@ -149,7 +159,8 @@ static enum refusal judge_for_unaware(struct link *l, struct bytes name, bool is
     for (uint32_t at = r->vector.count; (e = next_restore(&r->vector, &at)) != NULL;) {
         if (vector_get(&l->vector, e->origin) != RESTORE_UNKNOWN)
             continue;
-        if (e->stamp == RESTORE_IN_USE && is_related)
+        if (e->stamp == RESTORE_IN_USE &&
+            (is_related || has_earlier_run(l, e->origin & RESTORE_TIME_MASK)))
             return restored_refusal(name, reason);
         if (e->stamp == RESTORE_FRESH)
             note_merged(r, e->origin, name);
