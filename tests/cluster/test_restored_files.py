@@ -76,6 +76,52 @@ def test_a_lone_node_loads_the_dump_once_and_the_operator_can_go_back(kv):
     assert order_after_start(node) == "newer"
 
 
+def reserves_blocks(directory):
+    (directory / "probe").touch()
+    return subprocess.run(["fallocate", "-n", "-l", "1M", directory / "probe"], capture_output=True).returncode == 0
+
+
+@pytest.mark.parametrize("command, order", [("cp ../d dump.rdb", "saved"), ("mv ../d dump.rdb", "saved"),
+                                            ("rm dump.rdb; cp -p ../d dump.rdb", "saved"),
+                                            ("touch dump.rdb", "newer"), ("touch -m dump.rdb", "newer")])
+def test_the_last_saved_dump_is_loaded_if_it_is_put_back_but_not_if_it_is_touched(kv, command, order):
+    if not reserves_blocks(kv.directory):
+        pytest.skip("the file system cannot reserve blocks")
+    node, path = used_node(kv)
+    shutil.copy2(path / "dump.rdb", kv.directory / "d")
+    set_order_after(node, path / "dump.rdb", "newer")
+    node.stop()
+    subprocess.run(command, shell=True, cwd=path, check=True)
+    assert order_after_start(node) == order
+    node.cmd("SET", "order", "after")
+    node.stop()
+    os.utime(path / "dump.rdb")
+    assert order_after_start(node) == "after"
+    node.stop()
+    (path / "dump.rdb").write_bytes((path / "dump.rdb").read_bytes())
+    assert order_after_start(node) == "saved"
+
+
+def test_the_dump_of_the_first_start_never_undoes_writes(kv):
+    path = kv.directory / "data"
+    path.mkdir()
+    (kv.directory / "seed").write_bytes(dump_with("first"))
+    shutil.copy(kv.directory / "seed", path / "dump.rdb")
+    node = kv.node(data_dir=path)
+    for command in "touch dump.rdb", "cp ../seed dump.rdb", "cp ../seed new; mv new dump.rdb":
+        node.wait_ready().cmd("SET", "order", "newer")
+        node.stop()
+        subprocess.run(command, shell=True, cwd=path, check=True)
+        assert order_after_start(node) == "newer"
+    node.wait_log("dump.rdb in the data directory is not loaded, because the node has data")
+    assert node.cmd("SAVE") == "OK"
+    node.stop()
+    shutil.copy(kv.directory / "seed", path / "dump.rdb")
+    assert "move dump.rdb elsewhere. To restore its keys" in refusal(kv, node)
+    node.options["appendonly"] = "yes"
+    assert order_after_start(node) == "newer"
+
+
 def test_a_damaged_dump_changes_nothing(kv):
     node, path = used_node(kv)
     node.stop()
@@ -102,10 +148,10 @@ def test_a_kill_at_any_step_loses_neither_side(kv):
         node.stop()
 
 
-@pytest.mark.parametrize("how", ["its own dump", "while it runs", "in a copy", "backup", "append-only file"])
+@pytest.mark.parametrize("how", ["while it runs", "in a copy", "backup", "append-only file"])
 def test_in_doubt_a_lone_node_stops_and_both_choices_work(kv, how):
     node, path = used_node(kv)
-    name, content = "dump.rdb", (path / "dump.rdb").read_bytes() if how == "its own dump" else dump_with("saved")
+    name, content = "dump.rdb", dump_with("saved")
     if how == "backup":
         name, content = "all.backup", converted("--import", content)
     if how == "append-only file":

@@ -2,7 +2,10 @@
  *
  * Each start and each save writes ARRIVALS_NOTE. It has a hash, the inode and the time of the dump, and the inode and the time
  * of the lock file. The lock file never changes, unless the directory is copied: then times and inodes prove nothing. If there
- * is no note, as after an upgrade from 0.4.0, no file counts as new. */
+ * is no note, as after an upgrade from 0.4.0, no file counts as new.
+ *
+ * Times and inodes do not tell `touch` from `cp` of the same bytes. So a save reserves blocks after the end of its dump. They
+ * survive `touch`, and no copy has them. */
 #ifndef KV_SERVER_ARRIVALS_H
 #define KV_SERVER_ARRIVALS_H
 
@@ -17,8 +20,9 @@ struct segment_header;
 
 enum arrival {
     ARRIVAL_NONE, /* the node has written the dump, or has seen it at its last start */
-    ARRIVAL_IN_DOUBT, /* an unknown dump may have come while the node ran, or a known one was written again */
-    ARRIVAL_CERTAIN /* an unknown dump has come while the node was stopped */
+    ARRIVAL_AGAIN, /* a dump that the node has started with has replaced one that it has saved since */
+    ARRIVAL_IN_DOUBT, /* a dump may have come while the node ran, or may only have been touched */
+    ARRIVAL_CERTAIN /* an unknown dump, or a copy of the last saved one, has come while the node was stopped */
 };
 
 struct arrivals_file {
@@ -28,6 +32,7 @@ struct arrivals_file {
 struct arrivals_dump {
     uint64_t hash; /* 0 = none */
     struct arrivals_file file;
+    uint64_t spare_bytes; /* reserved after its end; 0 = too few to tell */
     uint64_t is_saved; /* by the run that wrote the note */
 };
 
@@ -35,6 +40,8 @@ struct arrivals_dump {
 struct arrivals_note {
     struct arrivals_file lock;
     uint64_t started_ns; /* the latest time of a start */
+    uint64_t
+        given_hash; /* of the last dump that a start has found, and that was not the node's own */
     struct arrivals_dump dump, next; /* next: the dump that a save is about to rename */
 };
 
@@ -65,7 +72,10 @@ bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
 bool arrivals_has_members(int directory);
 
 /* Notes the present files as known. Like the next function, it returns 0 or an error. */
-int arrivals_note_start(int directory, const char *dump_name);
+int arrivals_note_start(int directory, const char *dump_name, bool is_own);
+
+/* Reserves the blocks after the end of a complete dump, if the file system can. dump: a descriptor. */
+void arrivals_mark_saved(int dump);
 
 /* Notes a dump that the node has saved. Call it before the file gets its final name, and again afterwards. */
 int arrivals_note_save(int directory, const char *name, bool is_final);

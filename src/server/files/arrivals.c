@@ -1,4 +1,5 @@
 /* Compares the files of the data directory with the note, and with the time of the last write to the journal. */
+#define _GNU_SOURCE /* fallocate */
 #include "kv/server/arrivals.h"
 
 #include "file_disk_internal.h"
@@ -18,6 +19,8 @@
 
 /* A mark with two empty vectors. */
 #define STOP_MARK_BYTES 52
+
+#define SPARE_BYTES (256 << 10)
 
 static uint64_t ns_of(struct timespec t)
 {
@@ -71,9 +74,18 @@ static struct arrivals_dump look_at_dump(int directory, const char *name, struct
     struct arrivals_dump dump = {.hash = fd < 0 ? 0 : hash_dump(fd, status)};
     if (dump.hash != 0)
         dump.file = arrivals_file_of(status);
+    if (dump.hash != 0 && status->st_blocks * S_BLKSIZE >= status->st_size + SPARE_BYTES)
+        dump.spare_bytes = (uint64_t)(status->st_blocks * S_BLKSIZE - status->st_size);
     if (fd >= 0)
         close(fd);
     return dump;
+}
+
+static bool was_served(int directory, uint64_t hash, struct stat *status)
+{
+    uint64_t served;
+    return read_beginning(directory, ARRIVALS_SERVED, &served, sizeof served, status) &&
+           served == hash;
 }
 
 /* --- judging ------------------------------------------------------------------------------- */
@@ -135,30 +147,38 @@ static bool came_after_last_write(const struct arrivals *a, const struct stat *s
            ns_of(a->is_untouched ? status->st_ctim : status->st_mtim) >= a->written_ns;
 }
 
-/* If the node has saved the dump after its last write, it has the same keys, and nothing is to be restored. */
-static bool was_put_back(const struct arrivals *a, const struct arrivals_dump *noted,
-                         struct arrivals_file found)
+/* For the node's own last dump. If the node has saved it after its last write, nothing is to be restored. */
+static enum arrival judge_own_dump(const struct arrivals *a, const struct arrivals_dump *found,
+                                   bool is_late)
 {
+    const struct arrivals_dump *noted = &a->note.dump;
     if (!a->is_in_place || (noted->is_saved != 0 && noted->file.written_ns > a->written_ns))
-        return false;
-    return found.written_ns != noted->file.written_ns ||
-           (a->is_untouched && found.inode != noted->file.inode);
+        return ARRIVAL_NONE;
+    bool is_copy = found->file.inode != noted->file.inode ||
+                   (noted->spare_bytes != 0 && found->spare_bytes == 0);
+    if (found->file.written_ns == noted->file.written_ns && !(is_copy && a->is_untouched))
+        return ARRIVAL_NONE;
+    if (is_copy)
+        return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
+    bool is_only_touched = noted->spare_bytes != 0 && found->spare_bytes == noted->spare_bytes;
+    return is_only_touched ? ARRIVAL_NONE : ARRIVAL_IN_DOUBT;
 }
 
+/* Tools copy the dump of a first start again and again. That must neither stop the node nor undo its writes. */
 enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, bool is_own)
 {
     struct stat status, served;
-    uint64_t served_hash;
     struct arrivals_dump found = look_at_dump(a->directory, name, &status);
     if (!a->has_note || found.hash == 0 || found.hash == a->note.next.hash)
         return ARRIVAL_NONE;
-    if (found.hash == a->note.dump.hash)
-        return was_put_back(a, &a->note.dump, found.file) ? ARRIVAL_IN_DOUBT : ARRIVAL_NONE;
+    bool is_late = came_after_last_write(a, &status), is_last = found.hash == a->note.dump.hash;
+    if (found.hash == a->note.given_hash && !is_own)
+        return is_last ? ARRIVAL_NONE : ARRIVAL_AGAIN;
+    if (is_last)
+        return judge_own_dump(a, &found, is_late);
     if (is_own) /* 0.4.0 has run here since the note */
         return ARRIVAL_NONE;
-    bool is_late = came_after_last_write(a, &status);
-    if (read_beginning(a->directory, ARRIVALS_SERVED, &served_hash, sizeof served_hash, &served) &&
-        served_hash == found.hash &&
+    if (was_served(a->directory, found.hash, &served) &&
         (!is_late || (!a->has_stopped && ns_of(served.st_mtim) >= a->written_ns)))
         return ARRIVAL_NONE;
     return is_late ? ARRIVAL_CERTAIN : ARRIVAL_IN_DOUBT;
@@ -209,7 +229,7 @@ static struct arrivals_note read_note(int directory)
 }
 
 /* A missing dump stays in the note, because an operator may put it back. */
-int arrivals_note_start(int directory, const char *dump_name)
+int arrivals_note_start(int directory, const char *dump_name, bool is_own)
 {
     struct stat status;
     struct timespec now;
@@ -217,12 +237,20 @@ int arrivals_note_start(int directory, const char *dump_name)
     struct arrivals_dump found = look_at_dump(directory, dump_name, &status);
     if (found.hash != 0)
         note.dump = found;
+    if (found.hash != 0 && found.hash != note.next.hash && !is_own &&
+        !was_served(directory, found.hash, &status))
+        note.given_hash = found.hash;
     note.next = (struct arrivals_dump){0};
     if (fstatat(directory, FILE_DISK_LOCK, &status, 0) == 0)
         note.lock = arrivals_file_of(&status);
     if (clock_gettime(CLOCK_REALTIME, &now) == 0 && ns_of(now) > note.started_ns)
         note.started_ns = ns_of(now);
     return write_in_place(directory, ARRIVALS_NOTE, &note, sizeof note);
+}
+
+void arrivals_mark_saved(int dump)
+{
+    (void)fallocate(dump, FALLOC_FL_KEEP_SIZE, lseek(dump, 0, SEEK_END), SPARE_BYTES);
 }
 
 int arrivals_note_save(int directory, const char *name, bool is_final)

@@ -71,7 +71,10 @@ static int write_note(int directory, uint64_t checksum)
 int own_dump_publish(struct own_dump *d, const char *name)
 {
     uint64_t checksum;
-    if (fflush(d->file) != 0 || fdatasync(fileno(d->file)) != 0)
+    if (fflush(d->file) != 0)
+        return -errno;
+    arrivals_mark_saved(fileno(d->file));
+    if (fdatasync(fileno(d->file)) != 0)
         return -errno;
     int error =
         read_checksum(d->directory, OWN_DUMP_UNFINISHED, &checksum) ? make_way(d, name) : -EIO;

@@ -5,6 +5,7 @@
 #include "kv/data/restore_entry.h"
 #include "kv/server/arrivals.h"
 #include "kv/server/given_file.h"
+#include "kv/server/own_dump.h"
 #include "kv/transfer/initial_backup.h"
 
 #include <errno.h>
@@ -130,8 +131,10 @@ bool persistence_load(struct persistence *p)
         warn_of_memory(p);
         given_file_note_loaded(p->disk.directory, &p->loop->node->replica.vector,
                                restore_origin(p->storage->recovery.begun.wall_ms));
+        const char *dump = p->loop->options->dump_name;
         if (!p->disk.unclaimed) /* an error does not count: a node also starts on a full disk */
-            (void)arrivals_note_start(p->disk.directory, p->loop->options->dump_name);
+            (void)arrivals_note_start(p->disk.directory, dump,
+                                      own_dump_is(p->disk.directory, dump));
     }
     return true;
 }

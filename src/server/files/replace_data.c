@@ -65,14 +65,30 @@ static int keep_data_files(struct file_disk *d, const char *dump_name, struct lo
     return error != 0 ? error : name_kept_directory(d, dump_name, log);
 }
 
+/* The node's own dump stays its own, so that an operator can put it back once more. Other notes are of the earlier data. */
+static void update_notes(const struct file_disk *d, const char *dump_name)
+{
+    unlinkat(d->directory, ARRIVALS_SERVED, 0);
+    if (!own_dump_is(d->directory, dump_name)) {
+        unlinkat(d->directory, OWN_DUMP_NOTE, 0);
+        return;
+    }
+    int fd = openat(d->directory, dump_name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    arrivals_mark_saved(fd);
+    fdatasync(fd);
+    close(fd);
+}
+
 bool replace_data_finish(struct file_disk *d, const char *dump_name, struct log *log)
 {
     char snapshot[DISK_NAME_BYTES];
     if (faccessat(d->directory, REPLACE_DATA_PENDING, F_OK, 0) != 0)
         return true;
     storage_file_name(STORAGE_SNAPSHOT, 1, snapshot);
-    unlinkat(d->directory, OWN_DUMP_NOTE, 0); /* that dump is of the earlier data */
-    int error = arrivals_note_start(d->directory, dump_name);
+    update_notes(d, dump_name);
+    int error = arrivals_note_start(d->directory, dump_name, own_dump_is(d->directory, dump_name));
     if (error == 0)
         error = keep_data_files(d, dump_name, log);
     if (error == 0)

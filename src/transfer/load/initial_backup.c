@@ -400,7 +400,7 @@ static int adopt_converted(struct finding *f, const char *name, struct log *log)
     if (error == 0)
         given_file_note(d->directory, name);
     if (error == 0 && !f->replaces)
-        error = arrivals_note_start(d->directory, f->options->dump_name);
+        error = arrivals_note_start(d->directory, f->options->dump_name, false);
     if (error == 0)
         error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME,
                                    f->replaces ? REPLACE_DATA_PENDING : snapshot);
@@ -543,10 +543,13 @@ static int use_files(struct finding *f, struct log *log)
     const char *dump = f->options->dump_name, *other = other_arrival(f);
     enum arrival arrival =
         arrivals_judge_dump(&f->arrivals, dump, own_dump_is(f->disk->directory, dump));
+    if (arrival == ARRIVAL_AGAIN && f->options->append_only == OPTIONS_APPEND_YES)
+        arrival = ARRIVAL_NONE; /* Redis would not load it again, either */
     if ((other != NULL || arrival != ARRIVAL_NONE) && !data_is_blank(f)) {
         f->replaces = initial_choice_may_replace(f->disk, f->options, other != NULL ? other : dump,
                                                  other == NULL && arrival == ARRIVAL_CERTAIN, log);
         snprintf(f->backup, sizeof f->backup, "%s", dump);
+        f->has_named_dump = true;
         return f->replaces ? use_dump(f, log) : -EINVAL;
     }
     if (f->aof.name[0] == 0 && f->other_aof[0] == 0)
