@@ -100,8 +100,8 @@ def test_the_lower_limit_of_a_peer_is_known_before(kv):
     eventually(lambda: node.cmd("GET", "k0") == "v", 15, "they are linked")
     text = keys(3000, 1000)
     fails(cli_of(node)("import", stdin=text), SERVER, "the memory of small is full at 1048576", "nothing was written")
-    assert peer.cmd("CONFIG", "SET", "maxmemory", "10mb") == "OK"
-    eventually(lambda: node.number("maxmemory") > 0, 15, "the limit has arrived")
+    assert peer.cmd("CONFIG", "SET", "maxmemory", "10mb") == peer.cmd("SET", "k0", "later") == "OK"
+    eventually(lambda: node.cmd("GET", "k0") == "later", 15, "the limit has arrived")
     assert cli_of(node).out("import", stdin=text) == b"OK 3000 keys\n"
 
 
@@ -184,6 +184,15 @@ def test_the_memory_of_restored_keys_does_not_depend_on_how_they_arrive(kv):
             assert conn.line() == b"OK 50 keys"
         used.append(node.number("used_memory_dataset"))
     assert used[1] < used[0] * 1.03
+
+
+def test_an_overwritten_collection_makes_room_at_once(kv):
+    node = kv.node(max_memory="3MiB")
+    cli_of(node).out("import", stdin=lines({"key": "k", "list": ["v" * 100] * 25000}))
+    data = converted(lines({"key": "k", "value": "v"}, {"key": "new", "value": "v" * 1000000}))
+    with node.connect() as conn:
+        conn.send(b"RESTORE\n" + data)
+        assert conn.line() == b"OK 2 keys"
 
 
 def test_a_collection_that_replaces_a_long_string_must_fit(kv):

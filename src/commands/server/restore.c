@@ -207,6 +207,16 @@ static int write_for_good(struct restore *b, struct moment now, struct record *r
     return error;
 }
 
+/* The pages of overwritten collections are freed in the background, and a restore can be faster than that. */
+static bool make_room_for(struct replica *r, const struct record *rec)
+{
+    uint64_t limit = r->config.max_memory_bytes;
+    uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
+    while (limit != 0 && eviction_counted_bytes(r) + wanted > limit && restore_free_some(r))
+        continue;
+    return replica_fits_memory(r, rec);
+}
+
 static void write_shown(struct restore *b, struct moment now, struct record rec)
 {
     struct clients *clients = b->clients;
@@ -227,7 +237,7 @@ static void write_shown(struct restore *b, struct moment now, struct record rec)
              (unsigned)rec.database);
     } else if (!versions_allow(clients->mesh, record_format(&rec), reason, sizeof reason)) {
         fail(b, "%s", reason);
-    } else if (!replica_fits_memory(clients->replica, &rec)) {
+    } else if (!make_room_for(clients->replica, &rec)) {
         fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
              clients->replica->config.max_memory_bytes, b->reader.offset);
     } else {

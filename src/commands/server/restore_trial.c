@@ -17,6 +17,8 @@
  * of the memory of collections. */
 #define MARGIN_PART 128u
 
+#define FREE_STEP_PAGES 64u
+
 /* A key can have any bytes. */
 const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTORE_KEY_TEXT_BYTES])
 {
@@ -100,6 +102,13 @@ void trial_note_key(struct restore_trial *t, struct moment now, const struct rec
 
 /* --- memory ---------------------------------------------------------------------------------- */
 
+bool restore_free_some(struct replica *r)
+{
+    uint64_t before = store_memory_bytes(r->store);
+    return !r->log.must_close && store_has_removed(r->store) &&
+           (store_free_removed(r->store, FREE_STEP_PAGES) || store_memory_bytes(r->store) < before);
+}
+
 static int trial_make_scratch(struct restore_trial *t, struct moment now)
 {
     struct node_config config = t->replica->config;
@@ -129,6 +138,8 @@ static void trial_check_memory(struct restore_trial *t, const struct record *rec
     uint64_t used = trial_used_bytes(t);
     uint64_t wanted = store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0);
     struct record old;
+    while (used + wanted > t->limit_bytes && restore_free_some(t->replica))
+        used = trial_used_bytes(t);
     if (used + wanted <= t->limit_bytes)
         return;
     if (store_find_in(t->replica->store, rec->database, rec->key, &old) &&

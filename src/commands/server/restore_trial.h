@@ -60,6 +60,9 @@ void trial_finish(struct restore_trial *t);
 /* keys: of the backup. */
 void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *reply);
 
+/* Frees some of the data that is deleted or overwritten, but still counts for --max-memory. False if there is none. */
+bool restore_free_some(struct replica *r);
+
 /* Writes `"KEY" in database N` for a terminal, and returns `text`. */
 const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTORE_KEY_TEXT_BYTES]);
 
