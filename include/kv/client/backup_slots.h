@@ -26,7 +26,11 @@ struct backup_slots {
 /* Takes each record of a backup, in the order of the file. `are_named` and `named` are final after the last one. */
 void backup_slots_note(struct backup_slots *s, const struct record *rec);
 
-/* True for a record of a key that a hand-over has hidden from clients. Only backups of 0.4.0 have such copies. */
+/* True for a record in a backup of 0.4.0 whose slot the shard has given away, or still expects. */
+bool backup_slots_disown(const struct backup_slots *s, const struct record *rec);
+
+/* True if this record is also a hidden copy of a hand-over. A key that came after those were deleted is none: it is a
+ * stray, and may be the only copy. */
 bool backup_slots_hide(const struct backup_slots *s, const struct record *rec);
 
 /* True if the backup names exactly the slots of this shard. */

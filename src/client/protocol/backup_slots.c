@@ -6,10 +6,15 @@
 
 #include <stdio.h>
 
-bool backup_slots_hide(const struct backup_slots *s, const struct record *rec)
+bool backup_slots_disown(const struct backup_slots *s, const struct record *rec)
 {
     return !s->are_stated && s->map.shard_count > 0 && rec->kind != RECORD_CLUSTER &&
            rec->database == 0 && s->map.roles[shard_slot_of(rec->key)] >= SLOT_EXPECTED;
+}
+
+bool backup_slots_hide(const struct backup_slots *s, const struct record *rec)
+{
+    return backup_slots_disown(s, rec) && s->map.roles[shard_slot_of(rec->key)] != SLOT_GONE;
 }
 
 static void infer_slots_from_key(struct backup_slots *s, struct bytes key)
@@ -32,7 +37,7 @@ void backup_slots_note(struct backup_slots *s, const struct record *rec)
             s->map.shard_count = 0;
     } else if (!s->are_stated && s->map.shard_count > 0 && rec->kind != RECORD_CLUSTER &&
                rec->kind != RECORD_EXPIRY && !rec->tombstone && rec->database == 0 &&
-               !backup_slots_hide(s, rec)) {
+               !backup_slots_disown(s, rec)) {
         infer_slots_from_key(s, rec->key);
     }
 }

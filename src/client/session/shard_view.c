@@ -28,9 +28,12 @@ static bool view_name_slots(struct dump_view *v, struct record *rec, struct buff
     return handover_doubt(&clients->handover) == NULL;
 }
 
+/* A key in a slot whose copies are deleted has come later, and may be the only copy. */
 static bool view_hides(const struct dump_view *v, const struct record *rec)
 {
-    return !rec->flush && shards_hide(v->clients, rec->database, rec->key);
+    const struct clients *clients = v->clients;
+    return !rec->flush && shards_hide(clients, rec->database, rec->key) &&
+           clients->shards->roles[shard_slot_of(rec->key)] != SLOT_GONE;
 }
 
 static bool view_holds(struct dump_view *v, bool is_last)

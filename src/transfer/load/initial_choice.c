@@ -25,7 +25,7 @@ static bool is_foreign_key(const struct backup_slots *slots, const struct record
 {
     return rec->kind != RECORD_CLUSTER && rec->kind != RECORD_EXPIRY && !rec->tombstone &&
            rec->database == 0 && map->owners[shard_slot_of(rec->key)] != map->own &&
-           !backup_slots_hide(slots, rec);
+           !backup_slots_disown(slots, rec);
 }
 
 bool initial_choice_fits_shard(FILE *backup, const char *name, const struct shard_map *map,

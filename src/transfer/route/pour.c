@@ -49,12 +49,30 @@ int pour_survey(struct source *s, struct allocator *allocator)
     }
     if (strays > 0 && more == 0)
         fprintf(stderr,
-                "%s: leaving out %" PRIu64
-                " keys of other shards' slots, which the leader port did not show\n",
+                "%s: leaving out %" PRIu64 " keys of other shards' slots, which the leader port "
+                                           "did not show. They may be the only copies. "
+                "On a running shard, kv-cli.sh reshard finish moves them to their owners. From a "
+                "file, simple-kv --export <FILE prints all keys, "
+                "for kv-cli.sh import; see \"Keys on the wrong shard\" in docs/guide/sharding.md\n",
                 s->name, strays);
     s->created_ms = f.file.reader.header.created_ms;
     flat_file_close(&f);
     return more;
+}
+
+const struct source *pour_find_rival(const struct source *s, const struct source *all, size_t count,
+                                     const uint8_t wanted[SHARD_SLOTS])
+{
+    if (s->slots.are_named || s->slots.map.shard_count == 0)
+        return NULL;
+    for (const struct source *t = all; t < all + count; t++) {
+        for (uint32_t slot = 0; slot < SHARD_SLOTS && t != s; slot++) {
+            bool has = t->slots.are_named ? t->slots.named[slot] != 0 : t->keys[slot] > 0;
+            if (has && wanted[slot] != 0 && s->keys[slot] > 0)
+                return t;
+        }
+    }
+    return NULL;
 }
 
 int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,

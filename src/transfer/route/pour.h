@@ -26,6 +26,11 @@ struct sink {
 /* Verifies a source, which is zeroed but for its name and file. Warns of keys outside the slots that it names. */
 int pour_survey(struct source *s, struct allocator *allocator);
 
+/* A backup of 0.4.0 with keys of several shards does not show which of them are strays. So its age cannot decide between
+ * it and another source. Returns a source of `all` that has a wanted slot in which such a backup `s` has keys, or NULL. */
+const struct source *pour_find_rival(const struct source *s, const struct source *all, size_t count,
+                                     const uint8_t wanted[SHARD_SLOTS]);
+
 /* Begins a backup that names these slots. out: borrowed, or NULL. Call pour_end() also after an error. */
 int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
                struct allocator *allocator);

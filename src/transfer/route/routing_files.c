@@ -73,10 +73,22 @@ static void check_superseded(struct routing *r, const struct source *s)
             older, newer);
 }
 
+static void check_rivals(struct routing *r, const struct source *s)
+{
+    const struct source *rival = pour_find_rival(s, r->sources, r->source_count, r->wanted);
+    if (rival != NULL)
+        steps_object(&r->steps, STATUS_FAILED, s->name,
+                     "it has keys of several shards, and does not say which are its own; %s has "
+                     "some of these slots, too. Restore this file alone first, and then the file "
+                     "of each shard with --shard NAME",
+                     rival->name);
+}
+
 /* Only the local port of a shard has other databases. They return to the shard that has the slots of their backup. */
 static void aim_source(struct routing *r, struct source *s)
 {
     check_superseded(r, s);
+    check_rivals(r, s);
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         s->gives[slot] &= r->wanted[slot];
     routing_concern_owners(r, s->gives);
