@@ -7,6 +7,12 @@
 #include <errno.h>
 #include <inttypes.h>
 
+static const char STRAYS_ADVICE[] =
+    ", which the leader port did not show. They may be the only copies. On a running shard, "
+    "kv-cli.sh reshard finish moves them to their owners. From a file, simple-kv --export <FILE "
+    "prints all keys, for kv-cli.sh import; see \"Keys on the wrong shard\" in "
+    "docs/guide/sharding.md\n";
+
 static int open_source(struct flat_file *f, const struct source *s, struct allocator *allocator)
 {
     rewind(s->file);
@@ -48,13 +54,8 @@ int pour_survey(struct source *s, struct allocator *allocator)
         strays += s->gives[slot] == 0 ? s->keys[slot] : 0;
     }
     if (strays > 0 && more == 0)
-        fprintf(stderr,
-                "%s: leaving out %" PRIu64 " keys of other shards' slots, which the leader port "
-                                           "did not show. They may be the only copies. "
-                "On a running shard, kv-cli.sh reshard finish moves them to their owners. From a "
-                "file, simple-kv --export <FILE prints all keys, "
-                "for kv-cli.sh import; see \"Keys on the wrong shard\" in docs/guide/sharding.md\n",
-                s->name, strays);
+        fprintf(stderr, "%s: leaving out %" PRIu64 " keys of other shards' slots%s", s->name,
+                strays, STRAYS_ADVICE);
     s->created_ms = f.file.reader.header.created_ms;
     flat_file_close(&f);
     return more;
