@@ -25,4 +25,10 @@ void evict_set_policy(struct clients *clients, struct moment now, enum eviction_
 /* Adopts the policy that settings_choose() gives, if one was ever set. Call it when the settings may have changed. */
 void evict_configure(struct clients *clients);
 
+struct mesh;
+
+/* Returns the lowest maxmemory of this node and its linked peers; UINT64_MAX = none. Each node has all keys, so it applies
+ * to all. *peer: out, borrowed; the name of the peer that has it, or "" for this node. */
+uint64_t evict_lowest_limit(const struct mesh *mesh, const char **peer);
+
 #endif

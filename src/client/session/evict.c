@@ -71,6 +71,21 @@ static bool has_level_peer(const struct mesh *mesh, struct moment now)
     return false;
 }
 
+uint64_t evict_lowest_limit(const struct mesh *mesh, const char **peer)
+{
+    uint64_t own = mesh->replica->config.max_memory_bytes, lowest = own != 0 ? own : UINT64_MAX;
+    *peer = "";
+    list_for_each (item, &mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        uint64_t bytes = l->limit_bytes != 0 ? l->limit_bytes : l->option_limit_bytes;
+        if (bytes == 0 || bytes >= lowest || l->member == NULL)
+            continue;
+        lowest = bytes;
+        *peer = l->member->name;
+    }
+    return lowest;
+}
+
 /* True if CONFIG SET can have left no peer with a higher limit. */
 static bool has_highest_limit(const struct mesh *mesh)
 {

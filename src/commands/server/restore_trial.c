@@ -1,8 +1,7 @@
 #include "restore_trial.h"
 
+#include "kv/client/evict.h"
 #include "kv/data/libraries.h"
-#include "kv/peer/link.h"
-#include "kv/peer/mesh.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -35,24 +34,11 @@ const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTO
     return text;
 }
 
-/* Each node gets all keys. */
-static void trial_take_lowest_limit(struct restore_trial *t, const struct mesh *mesh)
-{
-    list_for_each (item, &mesh->links) {
-        const struct link *l = container_of(item, struct link, all);
-        uint64_t bytes = l->limit_bytes != 0 ? l->limit_bytes : l->option_limit_bytes;
-        if (bytes == 0 || bytes >= t->limit_bytes || l->member == NULL)
-            continue;
-        t->limit_bytes = bytes;
-        (void)snprintf(t->limited_peer, sizeof t->limited_peer, "%s", l->member->name);
-    }
-}
-
 void trial_init(struct restore_trial *t, struct replica *r, const struct mesh *mesh)
 {
-    uint64_t own = r->config.max_memory_bytes;
-    *t = (struct restore_trial){.replica = r, .limit_bytes = own != 0 ? own : UINT64_MAX};
-    trial_take_lowest_limit(t, mesh);
+    const char *peer;
+    *t = (struct restore_trial){.replica = r, .limit_bytes = evict_lowest_limit(mesh, &peer)};
+    (void)snprintf(t->limited_peer, sizeof t->limited_peer, "%s", peer);
     buffer_init(&t->obstacles, r->allocator);
 }
 

@@ -6,6 +6,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/evict.h"
 #include "kv/client/job.h"
 #include "kv/client/shard_map.h"
 #include "kv/commands/table.h"
@@ -15,6 +16,8 @@
 #include "kv/peer/barrier.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
+
+#include <inttypes.h>
 
 #define TRANSFER_TEXT_BYTES_MAX 1024u
 
@@ -480,6 +483,10 @@ static void cmd_transfer_status(struct command_call *call)
     buffer_printf(
         &text, "policy:%s\n",
         eviction_policy_name(eviction_is_on(config) ? config->eviction_policy : EVICTION_NONE));
+    const char *peer;
+    uint64_t limit = evict_lowest_limit(call->clients->mesh, &peer);
+    buffer_printf(&text, "data_bytes:%" PRIu64 "\nlowest_maxmemory:%" PRIu64 "\nlowest_node:%s\n",
+                  eviction_counted_bytes(call->replica), limit, *peer ? peer : config->name);
     command_reply_text(call, &text);
 }
 
