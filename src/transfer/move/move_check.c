@@ -1,13 +1,24 @@
 /* Finds each reason for which a move could not finish, before it changes anything. */
 #include "../copy/info_text.h"
+#include "late_writes.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
 #include <inttypes.h>
+#include <poll.h>
 
-/* The target needs at least so much of the memory that the keys take at the source: see docs/guide/performance.md. */
-#define IN_MEMORY_PERCENT   75u
-#define BACK_MEMORY_PERCENT 50u
+/* The memory that the keys take at the target, in percent of that at the source: see docs/guide/performance.md. */
+#define IN_LEAST_PERCENT   75u
+#define IN_MOST_PERCENT    200u
+#define BACK_LEAST_PERCENT 50u
+#define BACK_MOST_PERCENT  133u
+
+/* The target's writes are counted in so many short steps, because a save resets its counter. */
+#define WATCH_STEPS   20u
+#define WATCH_STEP_MS 60
+
+/* More changes of a cluster than health checks make during the watch. Redis must have none, or the copy would stop. */
+#define BUSY_CHANGES 10u
 
 /* Returns false if the server is no single Redis. Further checks would then only confuse. */
 static bool check_kind(struct move *m)
@@ -52,7 +63,7 @@ static void check_nodes(struct move *m)
                      m->request.is_inward ? "import" : "export --all-shards dump.rdb");
 }
 
-static void check_room(struct move *m, const struct move_contents *source)
+static void check_databases(struct move *m, const struct move_contents *source)
 {
     struct remote *target = &m->mirror.target;
     uint64_t last = source->last_database;
@@ -61,17 +72,66 @@ static void check_room(struct move *m, const struct move_contents *source)
                      "it refuses database %" PRIu64 ". Raise its setting \"databases\"", last);
     else
         remote_select(target, last);
+}
+
+/* deletes: the target would lose its own data for the attempt, so the keys must fit even by the highest estimate. */
+static void check_room(struct move *m, const struct move_contents *source, bool deletes)
+{
+    struct remote *target = &m->mirror.target;
+    bool in = m->request.is_inward;
     remote_query(target, "INFO memory");
     /* A cluster does not evict while it is closed. */
-    bool evicts =
-        !m->request.is_inward && !remote_field_is(target, "maxmemory_policy", "noeviction");
-    uint64_t percent = m->request.is_inward ? IN_MEMORY_PERCENT : BACK_MEMORY_PERCENT;
+    bool evicts = !in && !remote_field_is(target, "maxmemory_policy", "noeviction");
     uint64_t limit = remote_number(target, "maxmemory");
-    if (limit != 0 && limit < source->bytes / 100 * (evicts ? 100 : percent))
+    uint64_t empty = in ? 0 : remote_number(target, "used_memory_startup");
+    uint64_t least = in ? IN_LEAST_PERCENT : evicts ? 100 : BACK_LEAST_PERCENT;
+    least = empty + source->bytes / 100 * least;
+    uint64_t most = empty + source->bytes / 100 * (in ? IN_MOST_PERCENT : BACK_MOST_PERCENT);
+    move_read_record(m);
+    struct bytes owner = in ? remote_field(m->node, "lowest_node") : bytes_text("Redis");
+    if (in && owner.size > 0)
+        limit = remote_number(m->node, "lowest_maxmemory");
+    else if (in) /* before 0.5.0, a node tells only its own limit */
+        owner = bytes_text("this node");
+    if (limit != 0 && limit < least)
         steps_object(&m->steps, STATUS_FAILED, target->name,
-                     "the keys take about %" PRIu64 " KiB, so it would %s some. Raise its "
-                     "maxmemory, which is %" PRIu64 " KiB",
-                     source->bytes >> 10, evicts ? "evict" : "refuse", limit >> 10);
+                     "it needs at least %" PRIu64 " KiB for the keys, so it would %s some. Raise "
+                     "the maxmemory of %.*s, which is %" PRIu64 " KiB",
+                     least >> 10, evicts ? "evict" : "refuse", (int)owner.size, owner.data,
+                     limit >> 10);
+    else if (limit != 0 && limit < most && deletes)
+        steps_object(&m->steps, STATUS_FAILED, target->name,
+                     "it may need up to %" PRIu64 " KiB for the keys, and could fail after its own "
+                     "data is gone. Raise the maxmemory of %.*s, which is %" PRIu64
+                     " KiB, or delete that data yourself",
+                     most >> 10, (int)owner.size, owner.data, limit >> 10);
+}
+
+static uint64_t count_unsaved(struct remote *r)
+{
+    return info_text_number(remote_try(r, "INFO persistence").text, LATE_WRITES_FIELD);
+}
+
+/* A side that clients write to has the newest data. The cluster's counter includes the writes on other nodes. */
+static void check_writers(struct move *m, bool has_keys)
+{
+    struct remote *target = &m->mirror.target;
+    bool in = m->request.is_inward;
+    uint64_t before = count_unsaved(target), changes = 0, enough = in ? BUSY_CHANGES : 1;
+    move_read_record(m);
+    if (in ? !has_keys || !move_state_is(m, "open")
+           : (!has_keys && before == 0) || fence_run(target) != 0)
+        return;
+    for (unsigned i = 0; i < WATCH_STEPS && changes < enough; i++) {
+        poll(NULL, 0, WATCH_STEP_MS);
+        uint64_t now = count_unsaved(target);
+        changes += now > before ? now - before : 0;
+        before = now;
+    }
+    if (changes >= enough)
+        steps_object(&m->steps, STATUS_FAILED, target->name,
+                     "clients are writing to it, and the move would delete their writes. Are FROM "
+                     "and TO swapped? If not, find them with CLIENT LIST, and stop them first");
 }
 
 /* The lines are "db0:keys=1,expires=0,avg_ttl=0,subexpiry=0". */
@@ -142,7 +202,14 @@ static void check_copy(struct move *m)
 {
     struct remote probe;
     struct move_contents source = move_contents_of(&m->mirror.source);
-    check_room(m, &source);
+    bool replaces = move_would_replace(m);
+    bool deletes = replaces && move_contents_of(&m->mirror.target).keys > 0;
+    check_databases(m, &source);
+    check_room(m, &source, deletes);
+    if (deletes && m->request.is_inward)
+        move_check_values(m);
+    if (replaces)
+        check_writers(m, deletes);
     move_connect_like(m, &probe, m->redis);
     if (remote_try(&probe, "MULTI").kind == '+')
         check_commands(m, &probe, &source);
@@ -165,8 +232,6 @@ int move_check(struct move *m)
         check_nodes(m);
     if (has_both && !m->request.retires)
         check_copy(m);
-    else if (m->request.is_inward && m->steps.status == 0)
-        steps_confirm(m->node); /* the run that has switched may have failed to */
     move_take_failure(m, m->node);
     move_take_failure(m, m->redis);
     return steps_go_ahead(&m->steps, stderr);

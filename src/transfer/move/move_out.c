@@ -103,6 +103,7 @@ static void out_begin(struct move *m)
     shut_out_other_runs(m->redis);
     if (!m->has_begun && !move_judge(m)) /* another run may have switched meanwhile */
         remote_fail(m->node, STATUS_FAILED, "the state has changed since the check");
+    m->steps.deletions[0] = '\0'; /* the check has announced them */
     m->unfenced = move_read_note(m).unfenced;
     /* The node refuses the new fence if the earlier run has switched. */
     if (mirror_failure(&m->mirror) == NULL && move_state_is(m, "fenced") && close_cluster(m))

@@ -123,8 +123,32 @@ static const char *way_to_delete(struct move *m, bool is_back)
                : NULL;
 }
 
+bool move_would_replace(struct move *m)
+{
+    return find_rule(m, read_signs(m))->action == REPLACE;
+}
+
+/* A node that was away may have missed a switch or a --cancel. The wait for a majority also fetches the newest record. */
+static bool has_current_record(struct move *m)
+{
+    struct remote probe;
+    move_connect_like(m, &probe, m->node);
+    bool is_current = steps_confirm(&probe);
+    move_take_failure(m, &probe);
+    remote_close(&probe);
+    if (!is_current)
+        steps_object(&m->steps, STATUS_FAILED, m->node->name,
+                     "without a majority, it may have missed a step of the move%s",
+                     m->request.cancels ? ". If the whole cluster is gone for good, stop this node "
+                                          "too: --cancel then opens only Redis"
+                                        : "");
+    return is_current;
+}
+
 bool move_judge(struct move *m)
 {
+    if (m->node->status == 0 && !has_current_record(m))
+        return false;
     struct move_contents cluster = move_contents_of(m->node), redis = move_contents_of(m->redis);
     unsigned signs = read_signs(m);
     const struct rule *r = find_rule(m, signs);

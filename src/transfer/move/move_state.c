@@ -105,6 +105,19 @@ static void check_other_writers(struct move *m)
                     "CLIENT LIST, and send it to the cluster until the switch");
 }
 
+/* A closed node takes all keys from its peers, and evicts them after the switch. An absent node keeps its limit. */
+static void check_lowest_limit(struct move *m)
+{
+    uint64_t limit = remote_number(m->node, "lowest_maxmemory");
+    if (remote_field(m->node, "absent_nodes").size == 0 || limit < m->limit_bytes)
+        m->limit_bytes = limit;
+    if (m->has_begun && remote_number(m->node, "data_bytes") > m->limit_bytes)
+        remote_fail(m->node, STATUS_FAILED,
+                    "the keys do not fit into a node with a maxmemory of %" PRIu64
+                    " KiB. Raise it on all nodes",
+                    m->limit_bytes >> 10);
+}
+
 bool move_check_sides(struct move *m)
 {
     if (m->has_begun && !m->request.is_inward)
@@ -120,6 +133,8 @@ bool move_check_sides(struct move *m)
         (!move_state_is(m, "filling") || remote_number(m->node, "run") != m->run))
         remote_fail(m->node, STATUS_FAILED,
                     "this run was cancelled, or another run has replaced it");
+    if (m->request.is_inward)
+        check_lowest_limit(m);
     return mirror_is_intact(&m->mirror);
 }
 
@@ -189,6 +204,8 @@ static const char *advice_for(const struct move *m, const struct remote *r)
         return "a move needs a user with all rights";
     if (r->name != m->request.node_text)
         return upstream_advice(reason);
+    if (strstr(reason, "proto-max-bulk-len") != NULL)
+        return "raise --max-value on all nodes";
     if (strstr(reason, "MISCONF") != NULL)
         return "./kv-cli.sh status shows which disks fail";
     bool is_login = strstr(reason, "NOAUTH") != NULL || strstr(reason, "WRONGPASS") != NULL;

@@ -35,6 +35,7 @@ struct move {
     struct buffer redis_info; /* its INFO at the last check */
     struct write_calls known_writes; /* of a Redis that is the target, without the copier's */
     uint64_t seal; /* for the note */
+    uint64_t limit_bytes; /* the lowest maxmemory of the nodes; 0 = unknown */
     char replicas_named[MOVE_ADDRESSES_BYTES], replicas_fenced[MOVE_NOTED_ADDRESSES_BYTES];
     bool has_sentinels;
     bool shows_progress; /* in a line of the terminal that is not finished */
@@ -72,7 +73,7 @@ void move_find_sentinels(struct move *m);
 /* Returns a number that changes when Redis restarts. info: its INFO. */
 uint64_t move_process_of(const struct buffer *info);
 
-/* Fails if Redis may have failed over since the last call, if a target has evicted keys or has other writers, or if
+/* Fails if Redis may have failed over since the last call, if a target has too little memory or other writers, or if
  * another run has shut out this one. Returns true if the mirror is intact. */
 bool move_check_sides(struct move *m);
 
