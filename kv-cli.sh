@@ -88,8 +88,8 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
   backup FILE|-       into a file, verified; packed if its name ends in .zst; - is stdout
     --all-shards        of all shards, not only of the node's own; also for export
   restore FILE…|-     write a backup's keys over what the cluster holds; asks first, unless --yes.
-                      Each key goes to its shard. Of several files, the newest has each slot
-    --shard NAME        write only the keys of this shard
+                      Each key goes to its shard. Of several files, the newest data counts
+    --shard NAME        write only the keys of this shard; may be repeated
     --partial           go on although no file has some of the slots
   export [FILE|-]     as JSON lines, for other programs; for Redis if the name ends in .rdb
     --for VERSION       leave out what this earlier version cannot import, and say what that is

@@ -38,10 +38,15 @@ int pour_survey(struct source *s, struct allocator *allocator)
 {
     struct flat_file f;
     struct record rec;
+    struct segment_entry first;
     uint64_t counted = 0, strays = 0;
+    age_init(&s->age, allocator);
     int more = open_source(&f, s, allocator);
+    if (more == 0 && (more = flat_file_survey(&f, &first)) > 0)
+        more = first.kind == ENTRY_MARK ? age_note_mark(&s->age, &first.mark) : -EBADMSG;
     while (more >= 0 && (more = flat_file_next(&f, &rec)) > 0) {
         backup_slots_note(&s->slots, &rec);
+        more = age_note_record(&s->age, &rec);
         if (library_is_live(&rec))
             memset(s->gives, 1, SHARD_SLOTS);
         else if (is_value_of_key(s, &rec) && rec.database != 0)
@@ -56,6 +61,7 @@ int pour_survey(struct source *s, struct allocator *allocator)
     if (strays > 0 && more == 0)
         fprintf(stderr, "%s: leaving out %" PRIu64 " keys of other shards' slots%s", s->name,
                 strays, STRAYS_ADVICE);
+    s->strays = strays;
     s->created_ms = f.file.reader.header.created_ms;
     flat_file_close(&f);
     return more;
@@ -74,6 +80,13 @@ const struct source *pour_find_rival(const struct source *s, const struct source
         }
     }
     return NULL;
+}
+
+void pour_close(struct source *s)
+{
+    age_close(&s->age);
+    if (s->file != NULL)
+        fclose(s->file);
 }
 
 int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,
@@ -130,18 +143,35 @@ int pour(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink 
     return more;
 }
 
-/* Of the libraries with one name, the last one counts. */
+/* Of the libraries with one name, the newest one counts. rec: points into the sink's libraries. */
+static bool is_newest_library(const struct sink *k, const struct record *rec)
+{
+    struct record other;
+    bool differs = false;
+    for (struct bytes rest = buffer_bytes(&k->libraries); rest.size > 0;) {
+        rest = bytes_after(rest, (size_t)record_read(&other, rest));
+        if (!bytes_equal(other.part, rec->part))
+            continue;
+        int order = record_compare(&other, rec);
+        if (order > 0 || (order == 0 && other.part.data > rec->part.data))
+            return false;
+        differs |= !bytes_equal(other.value, rec->value);
+    }
+    if (differs && !k->is_quiet)
+        fprintf(
+            stderr,
+            "there are several versions of the library %.*s; taking the one that was loaded last\n",
+            (int)library_name(rec).size, library_name(rec).data);
+    return true;
+}
+
 int pour_end(struct sink *k, int error)
 {
-    struct record rec, later;
+    struct record rec;
     error = error == 0 && buffer_failed(&k->libraries) ? -ENOMEM : error;
     for (struct bytes rest = buffer_bytes(&k->libraries); error == 0 && rest.size > 0;) {
-        bool is_last = true;
         rest = bytes_after(rest, (size_t)record_read(&rec, rest));
-        for (struct bytes after = rest; is_last && after.size > 0;
-             is_last = !bytes_equal(later.part, rec.part))
-            after = bytes_after(after, (size_t)record_read(&later, after));
-        error = is_last ? new_backup_copy(&k->made, &rec) : 0;
+        error = is_newest_library(k, &rec) ? new_backup_copy(&k->made, &rec) : 0;
     }
     error = error != 0 ? error : new_backup_end(&k->made);
     new_backup_close(&k->made);

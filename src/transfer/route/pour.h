@@ -3,24 +3,29 @@
 #define KV_TRANSFER_ROUTE_POUR_H
 
 #include "../formats/new_backup.h"
-#include "kv/client/backup_slots.h"
+#include "ages.h"
 
 struct source {
     const char *name; /* borrowed, for messages */
     FILE *file; /* can seek */
     /* Set by pour_survey(): */
     uint64_t created_ms;
+    struct age age;
     struct backup_slots slots;
+    uint64_t strays; /* keys outside the slots that it names */
     uint64_t keys[SHARD_SLOTS]; /* of database 0 */
     uint8_t gives
         [SHARD_SLOTS]; /* 1 = the file has something for the slot. The caller clears those that it must not give */
     uint8_t database; /* one other than 0 that has keys, or 0 */
     struct sink *home; /* set by the caller: gets the other databases; NULL = none does */
+    uint64_t current_stamp; /* set by the caller: until when its data was current */
+    bool is_superseded; /* set by the caller: it gives nothing */
 };
 
 struct sink {
     struct new_backup made;
     struct buffer libraries; /* encoded records, which come last */
+    bool is_quiet; /* about libraries with the same name */
 };
 
 /* Verifies a source, which is zeroed but for its name and file. Warns of keys outside the slots that it names. */
@@ -30,6 +35,9 @@ int pour_survey(struct source *s, struct allocator *allocator);
  * it and another source. Returns a source of `all` that has a wanted slot in which such a backup `s` has keys, or NULL. */
 const struct source *pour_find_rival(const struct source *s, const struct source *all, size_t count,
                                      const uint8_t wanted[SHARD_SLOTS]);
+
+/* Also closes the file, if there is one. */
+void pour_close(struct source *s);
 
 /* Begins a backup that names these slots. out: borrowed, or NULL. Call pour_end() also after an error. */
 int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint64_t created_ms,

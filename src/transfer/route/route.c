@@ -17,7 +17,7 @@ int route_run(char **arguments)
               stderr);
         return STATUS_USAGE;
     }
-    struct routing *r = calloc(1, sizeof *r + count / 2 * sizeof *r->sources);
+    struct routing *r = calloc(1, sizeof *r + (count / 2 + 1) * sizeof *r->sources);
     if (r == NULL) {
         fputs("simple-kv: out of memory\n", stderr);
         return STATUS_FAILED;
@@ -29,10 +29,8 @@ int route_run(char **arguments)
     remote_close(&r->entrance_node);
     for (uint32_t i = 0; i < SHARDS_MAX; i++)
         remote_close(&r->leaders[i]);
-    for (size_t i = 0; i < r->source_count; i++) {
-        if (r->sources[i].file != NULL)
-            fclose(r->sources[i].file);
-    }
+    for (size_t i = 0; i < r->source_count; i++)
+        pour_close(&r->sources[i]);
     free(r);
     return status;
 }

@@ -15,10 +15,10 @@ struct routing {
     struct sink sinks[SHARDS_MAX];
     bool is_concerned[SHARDS_MAX];
     uint8_t wanted[SHARD_SLOTS], missing[SHARD_SLOTS];
-    const char *only; /* --shard */
+    char **options; /* of the restore, up to "--" */
     bool is_partial, skips, only_tries;
     size_t source_count;
-    struct source sources[]; /* the oldest first */
+    struct source sources[]; /* the oldest data first */
 };
 
 /* Connects to the entrance, and sets `map`. False after a failure. */
@@ -36,8 +36,9 @@ void routing_concern_owners(struct routing *r, const uint8_t slots[SHARD_SLOTS])
 /* Decides which slots each source gives. Sets `wanted` and `is_concerned`. */
 void routing_choose_files(struct routing *r);
 
-/* The two tasks return the exit status. words: the options and files. */
+/* The tasks return the exit status. words: the options and files. */
 int routing_back_up(struct routing *r);
+int routing_print_old_header(struct routing *r);
 int routing_restore(struct routing *r, char **words);
 
 #endif

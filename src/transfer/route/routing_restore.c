@@ -35,6 +35,7 @@ static void pour_all(struct routing *r, const char *mode)
             streams[i] =
                 fopencookie(&r->leaders[i], "w", (cookie_io_functions_t){.write = send_to_shard});
         }
+        r->sinks[i].is_quiet = r->entrance != NULL && mode[0] == '\0'; /* the trial has said it */
         int begun = pour_begin(&r->sinks[i], streams[i], r->wanted, created_ms, &r->allocator);
         error = begun != 0 || (r->is_concerned[i] && streams[i] == NULL) ? -ENOMEM : error;
     }
@@ -53,10 +54,13 @@ static void pour_all(struct routing *r, const char *mode)
 /* The shards go through their keys without writing them, and name what they would refuse or overwrite. */
 static void try_shards(struct routing *r)
 {
+    bool is_empty[SHARDS_MAX] = {0};
     for (uint32_t i = 0; i < r->map.shard_count; i++) {
         struct remote *n = r->is_concerned[i] ? routing_open_shard(r, i) : NULL;
         if (n == NULL)
             continue;
+        remote_query(n, "INFO keyspace");
+        is_empty[i] = n->status == 0 && remote_field(n, "db0").size == 0;
         remote_query(n, "RESHARD");
         if (!remote_field_is(n, "live", "yes"))
             remote_fail(n, STATUS_FAILED,
@@ -77,6 +81,12 @@ static void try_shards(struct routing *r)
                     "%s: keys that are overwritten: %" PRIu64
                     "; written after the backup was made: %" PRIu64 "\n",
                     n->name, overwritten, info_text_number(lines, "newer_keys"));
+        if (is_empty[n - r->leaders] && n->status == 0 && r->sources->slots.are_named &&
+            info_text_number(lines, "keys") == 0)
+            fprintf(stderr,
+                    "%s: warning: it is empty, and the backup has no keys for it. If it has lost "
+                    "its data, restore an older backup\n",
+                    n->name);
         while (lines.size > 0) {
             struct bytes line = bytes_take_until(&lines, '\n');
             if (bytes_equal(bytes_take_until(&line, ':'), bytes_text("obstacle")))
@@ -119,11 +129,11 @@ static void write_shards(struct routing *r)
 
 int routing_restore(struct routing *r, char **words)
 {
+    r->options = words;
     for (; *words != NULL && strcmp(*words, "--") != 0; words++) {
         r->is_partial |= strcmp(*words, "--partial") == 0;
         r->only_tries |= strcmp(*words, "--try") == 0;
         r->skips |= strcmp(*words, "--skip-unsupported") == 0;
-        r->only = strncmp(*words, "--shard=", 8) == 0 ? *words + 8 : r->only;
     }
     for (words += *words != NULL; words[0] != NULL && words[1] != NULL; words += 2) {
         struct source *s = &r->sources[r->source_count++];
