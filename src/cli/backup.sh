@@ -5,6 +5,7 @@
 # shellcheck disable=SC2153,SC2034
 
 STALE='' EMPTY='' # see choose_current_node
+LOSS='' # see pull_all_shards
 
 is_current() { [[ ${INFO[state]} != joining ]] && reaches_majority; } # the node whose fields are in INFO
 
@@ -45,7 +46,9 @@ has_keys() { # PATH of a backup or an export. Without the program, the size must
 keep_old_file() { # renames FILE if PART is clearly a worse copy
     local why n=1
     [[ -s $FILE ]] || return 0
-    if [[ -n $EMPTY ]] && has_keys "$FILE"; then
+    if [[ -n $LOSS ]]; then
+        why=$LOSS
+    elif [[ -n $EMPTY ]] && has_keys "$FILE"; then
         why="$NODE has no keys"
     elif (($(stat -c %s "$PART") < $(stat -c %s "$FILE") / 10)); then
         why='the new file has less than a tenth of the size of the old one'

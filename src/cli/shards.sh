@@ -49,14 +49,18 @@ require_router() { # WHAT needs it
     can_route || die 1 "$1 needs the program simple-kv 0.5.0 or later, but ${PROGRAM[*]} is older"
 }
 
-route() { # ARGUMENT…
+route() { # ARGUMENT…; only a backup reads stdin
     local -a run=("${PROGRAM[@]}")
     [[ -z $CONTAINER ]] || run=(run_in_container)
     KV_PASSWORD_FILE=${KV_PASSWORD_FILE-} KV_USER=${KV_USER-} KV_CA=${KV_CA-} KV_CERT=${KV_CERT-} \
-        KV_CERT_KEY=${KV_CERT_KEY-} "${run[@]}" --route "$@" </dev/null
+        KV_CERT_KEY=${KV_CERT_KEY-} "${run[@]}" --route "$@" < <([[ $1 != backup ]] || print_old_file)
 }
 
 # --- backup and export ----------------------------------------------------------------------------
+
+print_old_file() { # as a plain backup
+    [[ $FILE == - || ! -s $FILE ]] || { program --unpack <"$FILE" || program --import <"$FILE"; } 2>/dev/null
+}
 
 pull_all_shards() { # FILTER…: as for pull()
     local -a statuses
@@ -71,6 +75,7 @@ pull_all_shards() { # FILTER…: as for pull()
     [[ ${statuses[*]} != *141* || $FILE != - ]] || exit 141
     [[ ${statuses[*]} == '0 0 0 0' ]] || pull_failed 1 "$(tail -n 1 "$WORK/task.err")"
     cat "$WORK/route.err" "$WORK/task.err" >&2
+    ! grep -q 'but the old file has' "$WORK/route.err" || LOSS='a shard has lost almost all its keys'
 }
 
 save_shards() { # backup or export_keys, and its arguments
@@ -144,9 +149,10 @@ unpack_files() { # sets PAIRS to the name and the plain backup of each of FILES
 }
 
 confirm_shards() {
-    local answer whose='their shards hold'
+    local answer option whose=''
     [[ -z $YES ]] || return 0
-    [[ ! ${ROUTE_OPTIONS[*]} =~ --shard=([^ ]+) ]] || whose="shard ${BASH_REMATCH[1]} holds"
+    for option in "${ROUTE_OPTIONS[@]}"; do [[ $option != --shard=* ]] || whose+="${whose:+ and }shard ${option#*=}"; done
+    [[ $whose == *' and '* || -z $whose ]] && whose="${whose:-their shards} hold" || whose+=' holds'
     [[ " ${FILES[*]} " != *' - '* && $FILE != - && -t 0 ]] ||
         misused "restore writes the keys of ${FILES[*]} over what $whose now; --yes says that it may"
     route restore "${ADDR[$NODE]}" --try "${ROUTE_OPTIONS[@]}" ${SKIP:+"$SKIP"} -- "${PAIRS[@]}" || exit

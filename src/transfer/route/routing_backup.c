@@ -3,6 +3,7 @@
 #include "routing.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <unistd.h>
 
 /* How often a backup asks the shards for slots that were moving. */
@@ -23,6 +24,20 @@ static int download(struct remote *n, struct source *s, struct allocator *alloca
     return fflush(s->file) != 0 ? -errno : pour_survey(s, allocator);
 }
 
+/* The file that this backup replaces may have the only copy of a shard's keys. kv-cli.sh looks for this message. */
+static void tell_loss(const struct source *s, const struct source *before)
+{
+    uint64_t had = 0, has = 0;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+        had += s->gives[slot] * before->keys[slot];
+        has += s->gives[slot] * s->keys[slot];
+    }
+    if (has * 10 < had)
+        fprintf(stderr,
+                "%s has %" PRIu64 " keys, but the old file has %" PRIu64 " in these slots\n",
+                s->name, has, had);
+}
+
 /* Adds the missing slots that the shard has. If slots move meanwhile, its backup is cut off, and they stay missing. */
 static void back_up_shard(struct routing *r, struct remote *n, struct source *s)
 {
@@ -38,15 +53,26 @@ static void back_up_shard(struct routing *r, struct remote *n, struct source *s)
         s->gives[slot] &= r->missing[slot];
         r->missing[slot] ^= s->gives[slot];
     }
+    if (error == 0 && s->strays > 0)
+        steps_object(&r->steps, STATUS_FAILED, n->name,
+                     "the file would lack %" PRIu64 " keys that are on the wrong shard. First run "
+                     "kv-cli.sh reshard finish with the map that is in force, or back up each "
+                     "shard by itself",
+                     s->strays);
+    if (error == 0)
+        tell_loss(s, &r->sources[0]);
     if (error == 0 && r->steps.status == 0)
         routing_object_to_error(r, "cannot write",
                                 pour(s, (uint8_t[SHARD_SLOTS]){0}, r->sinks, &r->allocator));
-    if (s->file != NULL)
-        fclose(s->file);
+    pour_close(s);
 }
 
 int routing_back_up(struct routing *r)
 {
+    struct source *before = &r->sources[r->source_count++];
+    *before = (struct source){.name = "the old file", .file = isatty(STDIN_FILENO) ? NULL : stdin};
+    if (before->file != NULL)
+        pour_survey(before, &r->allocator); /* of a damaged file, the intact part counts */
     memset(r->missing, 1, SHARD_SLOTS);
     if (!routing_read_map(r))
         return steps_go_ahead(&r->steps, stderr);
@@ -67,7 +93,7 @@ int routing_back_up(struct routing *r)
             if (r->is_concerned[i] &&
                 steps_take_failure(&r->steps, routing_open_shard(r, i), NULL) &&
                 r->steps.status == 0)
-                back_up_shard(r, &r->leaders[i], r->sources);
+                back_up_shard(r, &r->leaders[i], &r->sources[1]);
         }
     }
     int error = pour_end(r->sinks, -r->steps.status);
