@@ -139,16 +139,25 @@ await_majority() {
         "and they are lost if $NODE loses its data (./kv-cli.sh status shows which nodes are up)"
 }
 
+# A node before 0.5.0 refuses the header of a newer format, also if no record needs that format.
+choose_header() { # for SOURCE, into WORK
+    ((${#TRIAL[@]} == 0 && ${#PROGRAM[@]} > 0)) && program --route old-header <"$SOURCE" >"$WORK/header" 2>/dev/null && return
+    head -c 64 "$SOURCE" >"$WORK/header"
+}
+
 push() { # SOURCE, to the chosen node
     local size
     [[ -z ${ROUTES-} ]] || { push_to_shards "$FILE" "$SOURCE"; return; }
     size=$(stat -c %s "$SOURCE")
-    { echo RESTORE && meter "$size" <"$SOURCE"; } | converse >"$WORK/reply" 2>"$WORK/push.err"
+    choose_header
+    { echo RESTORE && cat "$WORK/header" && tail -c +65 "$SOURCE" | meter "$size"; } |
+        converse >"$WORK/reply" 2>"$WORK/push.err"
     REASON=$(head -c 1000 "$WORK/reply" | tr -d '\0' | head -n 1)
     if [[ $REASON == OK* ]]; then
         ((${#TRIAL[@]} > 0)) || await_majority
         printf '%s\n' "$REASON"
     elif [[ -n $REASON ]]; then
+        [[ $REASON != *'another format version'* ]] || REASON+='. The data needs a newer release: upgrade the nodes first'
         complain "$NODE" "$EXIT_SERVER"
     else
         find_fault "$WORK/push.err"

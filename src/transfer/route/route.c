@@ -11,8 +11,10 @@ int route_run(char **arguments)
     while (arguments[count] != NULL)
         count++;
     bool backs_up = count == 2 && strcmp(arguments[0], "backup") == 0;
-    if (!backs_up && (count < 5 || strcmp(arguments[0], "restore") != 0)) {
-        fputs("simple-kv: --route takes backup HOST:PORT, or restore HOST:PORT [OPTION…] -- NAME "
+    bool lowers = count == 1 && strcmp(arguments[0], "old-header") == 0;
+    if (!backs_up && !lowers && (count < 5 || strcmp(arguments[0], "restore") != 0)) {
+        fputs("simple-kv: --route takes backup HOST:PORT, old-header, or restore HOST:PORT "
+              "[OPTION…] -- NAME "
               "PATH…\n",
               stderr);
         return STATUS_USAGE;
@@ -23,9 +25,11 @@ int route_run(char **arguments)
         return STATUS_FAILED;
     }
     r->allocator = allocator_of_c_library();
-    r->entrance = !backs_up && strcmp(arguments[1], "-") == 0 ? NULL : arguments[1];
+    r->entrance = !backs_up && !lowers && strcmp(arguments[1], "-") == 0 ? NULL : arguments[1];
     signal(SIGPIPE, SIG_IGN);
-    int status = backs_up ? routing_back_up(r) : routing_restore(r, arguments + 2);
+    int status = backs_up ? routing_back_up(r)
+                 : lowers ? routing_print_old_header(r)
+                          : routing_restore(r, arguments + 2);
     remote_close(&r->entrance_node);
     for (uint32_t i = 0; i < SHARDS_MAX; i++)
         remote_close(&r->leaders[i]);
