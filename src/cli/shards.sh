@@ -91,7 +91,12 @@ save_shards() { # backup or export_keys, and its arguments
         if [[ -n $SHARD ]]; then require_router --all-shards; else ALL_SHARDS=''; fi
     fi
     "$1" "${rest[@]}" || return
-    [[ -z $ALL_SHARDS ]] || return 0
+    if [[ -n $ALL_SHARDS ]]; then
+        ! grep -q 'on the wrong shard' "$WORK/route.err" ||
+            die 1 "the file has all other keys. To get the rest, run ./kv-cli.sh reshard finish with the map that is in" \
+                "force, and then this command again"
+        return 0
+    fi
     find_shard
     [[ -z $SHARD || $SHARD_COUNT == 1 ]] ||
         say "This is only shard $SHARD, one of $SHARD_COUNT. For all keys, use $command --all-shards."

@@ -78,7 +78,7 @@ def test_a_backup_of_all_shards_names_the_way_to_its_strays(kv):
     shards = with_strays(kv, "a", LOST, OF_B[2])
     shards.ask("DEL", OF_B[2])
     upgrade(shards)
-    fails(shards.cli("backup", "--all-shards", kv.directory / "all"), REFUSED, "lack 2 keys", "reshard finish")
+    fails(shards.cli("backup", "--all-shards", kv.directory / "all"), REFUSED, "lacks 2 keys", "reshard finish")
     shards.must("reshard", "finish", kv.directory / "new.map")
     assert shards.ask("GET", LOST) == b"stray"
 

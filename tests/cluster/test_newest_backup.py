@@ -143,11 +143,12 @@ def test_a_backup_of_all_shards_takes_the_newest_library(kv):
     assert b"library" not in shards.must("backup", "--all-shards", kv.directory / "all").stderr
 
 
-def test_a_backup_of_all_shards_fails_if_it_would_lack_strays(kv):
+def test_a_backup_of_all_shards_saves_the_rest_and_fails_if_it_lacks_strays(kv):
     shards = Installation(kv, HALVES)
     assert shards["a"][0].cmd("SET", OF_B[0], "stray") == "OK"
+    shards.ask("SET", OF_B[1], "owned")
     fails(shards.cli("backup", "--all-shards", kv.directory / "all"), REFUSED, "shard a: ", "reshard finish")
-    assert not list(kv.directory.glob("all*"))
+    assert shards.must("restore", "--yes", kv.directory / "all").stdout == b"OK 1 keys\n"
     shards.must("reshard", "finish", shards["a"][0].options["shards"])
     backup = shards.back_up("all", "--all-shards")
     shards.flush()

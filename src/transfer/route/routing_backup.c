@@ -53,12 +53,10 @@ static void back_up_shard(struct routing *r, struct remote *n, struct source *s)
         s->gives[slot] &= r->missing[slot];
         r->missing[slot] ^= s->gives[slot];
     }
+    /* One key through the local port must not stop all backups. kv-cli.sh looks for this message, and fails at its end. */
     if (error == 0 && s->strays > 0)
-        steps_object(&r->steps, STATUS_FAILED, n->name,
-                     "the file would lack %" PRIu64 " keys that are on the wrong shard. First run "
-                     "kv-cli.sh reshard finish with the map that is in force, or back up each "
-                     "shard by itself",
-                     s->strays);
+        fprintf(stderr, "%s: the file lacks %" PRIu64 " keys that are on the wrong shard\n",
+                n->name, s->strays);
     if (error == 0)
         tell_loss(s, &r->sources[0]);
     if (error == 0 && r->steps.status == 0)
