@@ -346,6 +346,7 @@ static void tick(struct node *n, struct moment now)
     mesh_note_members(&n->mesh);
     if (n->clients.shards != NULL)
         handover_tick(&n->clients);
+    (void)handover_lacks_file(&n->clients); /* for the status */
     sweep(n, now);
 }
 

@@ -158,9 +158,10 @@ static inline bool keys_are_in_reach(struct command_call *call)
 {
     const struct session *s = call->session;
     bool has_shards = call->clients->shards != NULL;
-    if ((has_shards | s->database_refused) == 0)
+    if ((has_shards | s->database_refused | s->of_leader_port) == 0)
         return true;
-    return database_is_selected(call) && (!has_shards || shards_allow(call));
+    return database_is_selected(call) && (!s->of_leader_port || shards_allow_without_file(call)) &&
+           (!has_shards || shards_allow(call));
 }
 
 /* RESP2 and the line protocol have no mark that tells messages from replies. So their subscribers

@@ -95,7 +95,9 @@ static int write_header(struct storage *s, uint64_t number, uint64_t position, u
                                .position = position,
                                .created_ms = wall_ms,
                                .origin = s->replica->origin,
-                               .share_run = s->replica->share_run};
+                               .share_run = s->replica->share_run,
+                               .is_unsharded =
+                                   !s->replica->config.is_shard || s->replica->was_unsharded};
     segment_header_encode(&h, header);
     return storage_write_all(s, s->next, 0, bytes_of(header, sizeof header));
 }

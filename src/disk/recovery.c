@@ -131,6 +131,8 @@ static int take_header(struct storage *s, const struct storage_file *f)
         recovery_file(s, r->index)->origin = r->header.origin;
     if (journal)
         s->replica->last_origin = r->header.origin;
+    if (journal && r->pass == RECOVERY_LOAD)
+        s->replica->was_unsharded = r->header.is_unsharded;
     if (journal && r->header.version < SEGMENT_VERSION)
         s->replica->has_old_journal = true;
     if (!journal && r->pass == RECOVERY_LOAD)

@@ -476,6 +476,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .published_host = o->leader_publish.host,
         .published_port = published_port(o, leader_port != 0 ? leader_port : port),
         .publishes_to_all = o->publishes_to_all,
+        .is_shard = o->shards_file[0] != '\0',
         .leader_timeout_ms = o->leader_timeout_ms,
         .leader_priority = o->leader_priority,
         .region = o->region,

@@ -2,7 +2,8 @@
  *
  * One cluster record has three parts, as in shard_text.h: the map in force, the role of each slot, and perhaps the planned
  * next map. From this record and the file, the node makes clients.shards. A shard without the record serves only
- * with the consent of the others (shard_consent.h), and then stores the slots of its file. */
+ * with the consent of the others (shard_consent.h), and then stores the slots of its file. But a cluster that has served its
+ * data without --shards has all slots. */
 #ifndef KV_CLIENT_HANDOVER_H
 #define KV_CLIENT_HANDOVER_H
 
@@ -28,6 +29,9 @@ struct handover {
 
     /* While no map is stored. */
     bool is_upgraded; /* the shard has served by its file with an older version, and goes on so */
+    bool is_whole; /* the shard has data from a time without --shards, so it has all slots */
+    bool is_sampled, seems_whole; /* the keys from an older version suggest this */
+    bool has_rival; /* another shard has served slots, so this one cannot have all */
     uint64_t agreed_slots; /* the digest to which all other shards have consented */
     bool may_store; /* the last probes allow storing the file's slots */
     struct shard_consent wait; /* CONSENT_GIVEN = the shard does not wait */
@@ -35,6 +39,11 @@ struct handover {
     uint64_t log_mono_ms; /* when the log gets wait_text; 0 = not set, UINT64_MAX = it has it */
     bool asks_again; /* the hold is that of handover_ask_again() */
     uint64_t next_ask_mono_ms;
+
+    /* Without --shards: what the stored map gives to other shards. */
+    uint64_t foreign_seen; /* like `seen` */
+    bool has_foreign;
+    uint8_t foreign[SHARD_SLOTS / 8]; /* a bit for each slot */
 };
 
 /* Lets a map of --shards take effect. The first one must come before the first session, and no script may be paused.
@@ -64,6 +73,15 @@ static inline bool handover_waits(const struct handover *h)
 
 /* For the answer to a probe. */
 enum shard_stance handover_stance(const struct clients *clients);
+enum shard_past handover_past(const struct clients *clients);
+
+/* True if the node runs without --shards, although its cluster has stored a map that gives slots to other shards.
+ * Updates handover.foreign. */
+bool handover_lacks_file(struct clients *clients);
+
+#define HANDOVER_LACKS_FILE                                                                        \
+    "this node runs without --shards, but other shards have slots of its cluster; restart it "     \
+    "with --shards and --shard"
 
 /* For a node with shards. Call the first before election_seal(). */
 void handover_turn(struct clients *clients, struct moment now);

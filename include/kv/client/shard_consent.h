@@ -24,6 +24,12 @@ struct shard_consent {
 
 struct shard_consent shard_consent_of(const struct shard_map *map);
 
+/* True if a node of this shard runs without --shards, or knows that the shard has done so. */
+bool shard_consent_finds_whole(const struct shard_map *map);
+
+/* True if another shard may have served the slots that the file gives it. map: made from the file alone. */
+bool shard_consent_finds_rival(const struct shard_map *map, const struct shard_map *file);
+
 /* Says which shard is awaited, and what to do. There must be an obstacle. */
 void shard_consent_describe(const struct shard_map *map, struct shard_consent consent,
                             char text[SHARD_CONSENT_TEXT_BYTES]);

@@ -31,6 +31,13 @@ enum shard_stance {
     STANCE_READY
 };
 
+/* What a shard without a stored map has served. Probes contain these numbers. */
+enum shard_past {
+    PAST_NONE,
+    PAST_WHOLE, /* all slots: it has data from a time without --shards */
+    PAST_FILE /* the slots of its file */
+};
+
 /* Tells the maps apart that the shards store. */
 struct shard_version {
     uint64_t epoch; /* rises with each stored map; 0 = the map is that of the file */
@@ -59,6 +66,7 @@ struct shard_node {
     struct shard_version version; /* of its map, when it has last answered */
     enum shard_stance stance; /* only if it answers */
     uint64_t slots; /* version.slots of the map that it runs, stored or not; not with STANCE_OLD */
+    enum shard_past past; /* only if it answers */
     /* For the server's probes. */
     char ip[SHARD_IP_BYTES]; /* at which it has last answered; "" = look the host up */
     bool is_probed; /* a probe is on its way */
@@ -77,6 +85,7 @@ struct shard_map {
     struct shard_version version;
     uint8_t roles[SHARD_SLOTS]; /* enum slot_role */
     bool has_role[SLOT_ROLES];
+    bool is_whole; /* no map is stored, and this shard keeps all slots, whatever the file says */
     uint8_t own; /* the shard of this node */
     uint32_t shard_count;
     uint32_t node_count; /* 0 = there is no file: the members of the cluster are the only shard */

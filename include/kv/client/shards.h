@@ -21,7 +21,10 @@ void shards_redirect(const struct clients *clients, struct reply *reply, uint16_
  * For any session of a node with shards: the local port must only not write where a live move would lose it. */
 bool shards_allow(struct command_call *call);
 
-/* The same for all commands of a transaction together. */
+/* For any session of the leader port. If handover_lacks_file(), refuses the keys of other shards with an error. */
+bool shards_allow_without_file(struct command_call *call);
+
+/* The same as shards_allow() for all commands of a transaction together. */
 bool shards_allow_all(struct command_call *exec, const struct transaction *t);
 
 /* For commands that would use another database than 0. If the session is sharded, replies that `what` is not allowed, and

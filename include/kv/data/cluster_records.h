@@ -21,6 +21,9 @@
 #define CLUSTER_RECORD_MAP        "shards"
 #define CLUSTER_RECORD_BACKUP_MAP "backup-map"
 
+/* The name of this shard in that map, for a node that runs without --shard. 0.4.0 does not write it. */
+#define CLUSTER_RECORD_SHARD "shard"
+
 /* Only in backups, and never in a store: see client/backup_slots.h. */
 #define CLUSTER_RECORD_BACKUP_SLOTS "backup-slots"
 

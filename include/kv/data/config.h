@@ -52,6 +52,7 @@ struct node_config {
     uint16_t leader_port; /* 0 = none: this node only votes */
     const char *published_host; /* --leader-publish */
     uint16_t published_port; /* 0 = it is not set */
+    bool is_shard; /* it runs with --shards */
     bool publishes_to_all; /* clients in the container network get the published addresses, too */
     uint64_t leader_timeout_ms;
     uint16_t leader_priority; /* the greater one is preferred */

@@ -6,6 +6,9 @@
 /* Without a stored map, an older version shows only a digest that includes the addresses. */
 static bool has_same_slots(const struct shard_map *map, const struct shard_node *n)
 {
+    /* A new shard has served nothing, so its file does not matter. */
+    if (map->is_whole && n->stance == STANCE_READY && n->past == PAST_NONE && n->version.token == 0)
+        return true;
     if (n->stance != STANCE_OLD)
         return n->slots == map->version.slots;
     return n->version.token != 0 ? n->version.slots == map->version.slots
@@ -42,6 +45,27 @@ struct shard_consent shard_consent_of(const struct shard_map *map)
             all = one;
     }
     return all;
+}
+
+bool shard_consent_finds_whole(const struct shard_map *map)
+{
+    for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
+        if (n->shard == map->own && shard_node_answers(n) &&
+            (n->health == SHARD_NODE_WRONG ? n->digest == 0 : n->past == PAST_WHOLE))
+            return true;
+    }
+    return false;
+}
+
+bool shard_consent_finds_rival(const struct shard_map *map, const struct shard_map *file)
+{
+    for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
+        if (n->shard != map->own && n->health > SHARD_NODE_UNKNOWN &&
+            file->shards[n->shard].slot_count > 0 &&
+            (n->stance == STANCE_OLD || n->past == PAST_FILE))
+            return true;
+    }
+    return false;
 }
 
 void shard_consent_describe(const struct shard_map *map, struct shard_consent consent,

@@ -17,6 +17,8 @@
 /* Shards that start together wait for each other briefly. That is not worth a warning. */
 #define WAIT_UNLOGGED_MS 2000u
 
+#define PAST_SAMPLE_RECORDS 4096u
+
 /* The parts of the record. The epoch of a missing map is 0. */
 struct slots_record {
     struct shard_map current, planned;
@@ -111,7 +113,7 @@ static void judge_file(struct clients *clients)
         h->is_upgraded = h->is_upgraded || has_run_older_version(clients->mesh);
         if (wait.obstacle == CONSENT_GIVEN)
             h->agreed_slots = map->version.slots;
-        if (h->is_upgraded || h->agreed_slots == map->version.slots)
+        if (map->is_whole || h->is_upgraded || h->agreed_slots == map->version.slots)
             wait.obstacle = CONSENT_GIVEN;
     }
     if (wait.obstacle != CONSENT_GIVEN)
@@ -162,12 +164,27 @@ enum shard_stance handover_stance(const struct clients *clients)
     return versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0) ? STANCE_READY : STANCE_MIXED;
 }
 
+enum shard_past handover_past(const struct clients *clients)
+{
+    const struct handover *h = &clients->handover;
+    if (clients->shards->version.epoch != 0)
+        return PAST_NONE;
+    if (clients->shards->is_whole)
+        return PAST_WHOLE;
+    return h->is_upgraded || h->agreed_slots != 0 ? PAST_FILE : PAST_NONE;
+}
+
 /* The file has the addresses, and the record has the slots. Without a file, the only shard has all slots. */
-static bool combine_maps(struct shard_map *map, const struct shard_map *file,
+static bool combine_maps(struct shard_map *map, const struct handover *h,
                          const struct slots_record *rec)
 {
-    *map = *file;
-    if (rec->current.version.epoch == 0 || file->node_count == 0)
+    *map = *h->file;
+    if (rec->current.version.epoch == 0 && h->is_whole) {
+        map->is_whole = true;
+        memset(map->owners, map->own, sizeof map->owners);
+        shard_map_seal(map);
+    }
+    if (rec->current.version.epoch == 0 || map->node_count == 0)
         return true;
     memcpy(map->roles, rec->roles, sizeof map->roles);
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
@@ -207,14 +224,15 @@ void handover_refresh(struct clients *clients, struct moment now)
         return;
     struct slots_record *rec = read_slots_record(r);
     struct shard_map *map = allocator_alloc(r->allocator, sizeof *map);
-    h->is_outdated = rec == NULL || map == NULL || !combine_maps(map, h->file, rec);
+    h->is_outdated = rec == NULL || map == NULL || !combine_maps(map, h, rec);
     if (h->is_outdated) {
         allocator_free(r->allocator, map);
     } else {
         if (h->file_is_new && map->version.slots != h->file->version.slots)
             notice_add(&r->notices, NOTICE_WARN,
                        "the slots in the file of --shards do not count, because this shard has "
-                       "stored others; to move slots, run kv-cli.sh reshard");
+                       "%s; to move slots, run kv-cli.sh reshard",
+                       map->is_whole ? "data of all slots" : "stored others");
         h->seen = changes;
         h->file_is_new = false;
         h->planned = rec->planned.version;
@@ -234,6 +252,39 @@ void handover_use_file(struct clients *clients, struct shard_map *file, struct m
     if (clients->shards == NULL) /* there must be a map, even if the memory runs out now */
         clients->shards = file;
     handover_refresh(clients, now);
+}
+
+/* 0.4.0 has not stored the name of the shard. If one shard has all slots, it is then taken for this one. */
+static void note_foreign_slots(struct handover *h, const struct shard_map *stored,
+                               struct bytes name)
+{
+    uint32_t own = shard_map_index(stored, name);
+    if (name.size == 0 && shard_map_range_end(stored, 0) == SHARD_SLOTS)
+        own = stored->owners[0];
+    h->has_foreign = own == stored->shard_count || stored->shards[own].slot_count < SHARD_SLOTS;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
+        if (stored->owners[slot] == own)
+            h->foreign[slot / 8] &= (uint8_t) ~(1u << slot % 8);
+    }
+}
+
+bool handover_lacks_file(struct clients *clients)
+{
+    struct handover *h = &clients->handover;
+    struct replica *r = clients->replica;
+    uint64_t changes = *cluster_records_changes(r->store);
+    if (changes == h->foreign_seen || (h->file != NULL && h->file->node_count > 0))
+        return h->has_foreign;
+    h->has_foreign = cluster_records_get(r->store, CLUSTER_RECORD_MAP).size > 0;
+    struct slots_record *rec = h->has_foreign ? read_slots_record(r) : NULL;
+    memset(h->foreign, UINT8_MAX, sizeof h->foreign);
+    if (rec != NULL)
+        note_foreign_slots(h, &rec->current, cluster_records_get(r->store, CLUSTER_RECORD_SHARD));
+    /* If the record cannot be read, all slots count as foreign until the next try. */
+    if (rec != NULL || !h->has_foreign)
+        h->foreign_seen = changes;
+    allocator_free(r->allocator, rec);
+    return h->has_foreign;
 }
 
 /* --- steps ------------------------------------------------------------------------------------ */
@@ -326,13 +377,20 @@ static bool write_slots_record(struct replica *r, struct moment now, const struc
     return written;
 }
 
+static bool write_own_name(const struct clients *clients, struct moment now)
+{
+    struct bytes name = bytes_text(clients->shards->shards[clients->shards->own].name);
+    return bytes_equal(name, cluster_records_get(clients->replica->store, CLUSTER_RECORD_SHARD)) ||
+           cluster_records_write(clients->replica, now, CLUSTER_RECORD_SHARD, name) == 0;
+}
+
 const char *handover_write(struct clients *clients, struct moment now, enum handover_step step,
                            struct bytes map)
 {
     struct replica *r = clients->replica;
     struct slots_record *rec = clients->handover.is_outdated ? NULL : read_slots_record(r);
     const char *refusal = rec == NULL ? "out of memory" : take_step(clients, rec, step, map);
-    if (refusal == NULL && !write_slots_record(r, now, rec))
+    if (refusal == NULL && !(write_own_name(clients, now) && write_slots_record(r, now, rec)))
         refusal = "out of memory, or the disk takes no writes";
     allocator_free(r->allocator, rec);
     clients->handover.unlogged = r->request.logged ? 0 : r->last_write;
@@ -368,6 +426,61 @@ static bool may_store_file(const struct clients *clients)
     return !clients->handover.is_outdated && versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0);
 }
 
+/* True if the foreign slots have at least half of their share of a sample of the keys. Strays are fewer. */
+static bool has_keys_of_all_slots(struct store *store, const struct shard_map *map)
+{
+    struct store_cursor cursor;
+    struct record rec;
+    uint32_t work = 0, keys = 0, foreign = 0;
+    store_pass_begin(&cursor, store, STORE_KEYS, 0, STORE_PARTITIONS);
+    while (store_pass_next(&cursor, &work, PAST_SAMPLE_RECORDS, &rec)) {
+        if (rec.tombstone || rec.flush || rec.database != 0)
+            continue;
+        keys++;
+        foreign += map->owners[shard_slot_of(rec.key)] != map->own;
+    }
+    store_cursor_close(&cursor);
+    return foreign > 0 &&
+           2 * foreign * SHARD_SLOTS >= keys * (SHARD_SLOTS - map->shards[map->own].slot_count);
+}
+
+/* A wiped shard, or one from a backup, has only run with --shards. A cluster without keys is as good as a new one. */
+static void judge_past(struct clients *clients)
+{
+    struct handover *h = &clients->handover;
+    struct replica *r = clients->replica;
+    const struct shard_map *map = clients->shards;
+    if (h->committed.epoch != 0)
+        r->was_unsharded = h->is_whole = false;
+    if (map->version.epoch != 0 || map->node_count == 0 || h->is_outdated)
+        return;
+    h->has_rival = h->has_rival || shard_consent_finds_rival(map, h->file);
+    r->was_unsharded = !h->has_rival && (r->was_unsharded || shard_consent_finds_whole(map));
+    if (r->joining)
+        return;
+    /* The journal of an older version does not tell. Its keys count only if all other shards are new. */
+    if (!h->is_sampled)
+        h->seems_whole = r->has_old_journal && has_keys_of_all_slots(r->store, map);
+    h->is_sampled = true;
+    if (h->has_rival || r->was_unsharded || newest_version(map).epoch != 0)
+        h->seems_whole = false;
+    r->was_unsharded = (r->was_unsharded || (h->seems_whole && h->may_store)) &&
+                       (h->is_whole || !store_is_empty(r->store));
+    h->file_is_new = h->is_whole != r->was_unsharded;
+    h->is_whole = r->was_unsharded;
+}
+
+/* Meanwhile, the shard neither consents nor stores. Another one of its nodes may know more. */
+static bool past_is_open(const struct clients *clients)
+{
+    const struct shard_map *map = clients->shards;
+    for (uint32_t i = 0; map->version.epoch == 0 && i < map->node_count; i++) {
+        if (map->nodes[i].shard == map->own && map->nodes[i].health == SHARD_NODE_UNKNOWN)
+            return true;
+    }
+    return map->version.epoch == 0 && clients->handover.seems_whole;
+}
+
 void handover_turn(struct clients *clients, struct moment now)
 {
     struct handover *h = &clients->handover;
@@ -379,10 +492,12 @@ void handover_turn(struct clients *clients, struct moment now)
         (r->log.term != 0 && oplog_has_tail(&r->log) && !r->log.is_open))
         return;
     handover_refresh(clients, now);
+    judge_past(clients);
+    handover_refresh(clients, now);
     if (handover_waits(h) && !r->joining)
         log_wait(clients, now);
     const struct election *e = &clients->mesh->election;
-    if (!election_may_run(clients->mesh, now) || e->hides_tail)
+    if (!election_may_run(clients->mesh, now) || e->hides_tail || past_is_open(clients))
         return;
     h->led = e->began;
     bool stores = h->may_store && may_store_file(clients);

@@ -129,6 +129,21 @@ bool shards_allow(struct command_call *call)
            (!call->session->is_sharded || allow_slot(call, add_slots(call, NO_SLOT)));
 }
 
+bool shards_allow_without_file(struct command_call *call)
+{
+    if (!handover_lacks_file(call->clients) || call->database != 0)
+        return true;
+    struct keys keys = keys_of_call(call);
+    for (size_t at; (at = keys_next(&keys)) != 0;) {
+        uint32_t slot = shard_slot_of(call->words[at]);
+        if ((call->clients->handover.foreign[slot / 8] & 1u << slot % 8) != 0) {
+            reply_coded_error(call->reply, "TRYAGAIN", "%s", HANDOVER_LACKS_FILE);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool shards_allow_all(struct command_call *exec, const struct transaction *t)
 {
     struct bytes queue = buffer_bytes(&t->queue);

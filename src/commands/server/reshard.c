@@ -47,6 +47,11 @@ static void open_all_slots(struct command_call *call)
         if (map->shards[shard].slot_count > 0)
             buffer_printf(&text, "%s ", map->shards[shard].name);
     }
+    buffer_append_text(&text, "\nmisfits:");
+    for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++) {
+        if (n->shard == map->own && n->health == SHARD_NODE_WRONG)
+            buffer_printf(&text, " %s:%u", n->host, (unsigned)n->port);
+    }
     buffer_append_text(&text, "\nfills_caches:yes\n");
     if (buffer_failed(&text))
         reply_error(call->reply, "out of memory");

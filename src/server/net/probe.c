@@ -54,24 +54,27 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
 {
     const struct shard_map *map = l->node->clients.shards;
     const struct shard_version *v = &l->node->clients.handover.committed;
-    if (map == NULL)
+    if (map == NULL || map->node_count == 0)
         return bytes_text("local 0 0 0\n");
     snprintf(text, PROBE_ANSWER_BYTES,
              "%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n%" PRIu64 " %" PRIu64 " %" PRIu64
-             " \n%u %" PRIu64 " \n",
+             " \n%u %" PRIu64 " %u \n",
              own_state(l, s), map->digest, hash_of_shard(map, map->own),
              shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots,
-             (unsigned)handover_stance(&l->node->clients), map->version.slots);
+             (unsigned)handover_stance(&l->node->clients), map->version.slots,
+             (unsigned)handover_past(&l->node->clients));
     return bytes_text(text);
 }
 
 static void take_stance(struct shard_node *n, struct bytes text)
 {
-    uint64_t stance = 0;
+    uint64_t stance = 0, past = 0;
     n->stance = text.size == 0 ? STANCE_OLD : STANCE_UNSURE;
     if (bytes_parse_u64(bytes_take_until(&text, ' '), &stance) && stance <= STANCE_READY &&
         bytes_parse_u64(bytes_take_until(&text, ' '), &n->slots))
         n->stance = (enum shard_stance)stance;
+    bool has_past = bytes_parse_u64(bytes_take_until(&text, ' '), &past) && past <= PAST_FILE;
+    n->past = has_past ? (enum shard_past)past : PAST_NONE;
 }
 
 bool probe_take_answer(const struct shard_map *map, struct shard_node *n, struct bytes text)

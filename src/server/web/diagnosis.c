@@ -295,6 +295,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_node(&g, &g.view.nodes[i]);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
+    if (n->clients.handover.has_foreign)
+        report(&g, PROBLEM_SHARD_FILE, &(struct problem_details){.detail = HANDOVER_LACKS_FILE});
     check_regions(&g, &n->mesh);
     check_seat(&g, &n->mesh);
     check_expect(&g, &n->mesh);

@@ -65,6 +65,12 @@ static void check_leader(struct reshard *r, struct remote *n)
                     "a node of shard %s runs 0.3.0, or has not shown its version; upgrade first, "
                     "or forget that node",
                     n->name);
+    struct bytes misfits = remote_field(n, "misfits");
+    if (misfits.size > 0)
+        remote_fail(n, STATUS_FAILED,
+                    "these are no leader ports of it:%.*s; restart their nodes with --shards and "
+                    "--shard %s, or correct the file",
+                    (int)misfits.size, misfits.data, n->name);
     while (others.size > 0) {
         struct bytes name = bytes_take_until(&others, ' ');
         if (shard_map_index(&r->map, name) == r->map.shard_count)
