@@ -138,6 +138,9 @@ def test_the_next_run_opens_the_replicas_that_a_killed_run_has_fenced(world, nod
     if fails_over:
         tell(replica, "REPLICAOF NO ONE")
         eventually(lambda: "connected_slaves:0" in tell(primary, "INFO replication"), 30, "the replica has left")
+    if then == "rerun" and fails_over:
+        world.move(*sides).ends(1).says("may be the primary now")
+        then = "--cancel"
     if then == "rerun":
         world.move(*sides).follows()
     else:

@@ -45,6 +45,13 @@ uint64_t info_text_count(struct bytes info, const char *field)
     return first_number(info_text_field(info, field));
 }
 
+uint64_t info_text_pair(struct bytes pairs, const char *name)
+{
+    while (pairs.size > 0 && !bytes_equal(before(pairs, '='), bytes_text(name)))
+        bytes_take_until(&pairs, ',');
+    return first_number(pairs);
+}
+
 bool info_text_has_mode(struct bytes info, const char *mode)
 {
     return info_text_is(info, "redis_mode", mode) || info_text_is(info, "server_mode", mode) ||

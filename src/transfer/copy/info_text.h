@@ -12,6 +12,9 @@ bool info_text_is(struct bytes info, const char *field, const char *value);
 /* Returns the first number of a field such as "cmdstat_get:calls=12,usec=30"; 0 if there is none. */
 uint64_t info_text_count(struct bytes info, const char *field);
 
+/* Returns a number of a value such as "keys=12,expires=3"; 0 if there is none. */
+uint64_t info_text_pair(struct bytes pairs, const char *name);
+
 /* mode: "standalone", "cluster" or "sentinel". */
 bool info_text_has_mode(struct bytes info, const char *mode);
 

@@ -178,8 +178,10 @@ void mirror_round(struct mirror *m)
         if (m->databases[database])
             copy_names(m, database, &names);
     }
+    uint64_t copied_ms = upstream_clock_ms();
     if (m->target_copies > 0 && mirror_is_intact(m))
         remote_try(&m->target, "WAIT %" PRIu64 " %d", m->target_copies, COPIES_WAIT_MS);
+    m->copies_ms = upstream_clock_ms() - copied_ms;
     m->round_keys = key_names_count(&names);
     key_names_clear(&names);
     m->round_ms = upstream_clock_ms() - begun_ms;

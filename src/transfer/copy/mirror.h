@@ -37,6 +37,7 @@ struct mirror {
     bool is_void;
     uint64_t source_keys; /* in all, also those that are not wanted */
     uint64_t round_keys, round_ms; /* of the last round; copier.large names its large keys */
+    uint64_t copies_ms; /* the part of round_ms in which it has waited for target_copies */
     struct copier copier;
 
     struct key_names changed, streams;

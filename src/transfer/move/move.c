@@ -4,6 +4,8 @@
 #include "move_ways.h"
 #include "redis_replicas.h"
 
+#include "kv/peer/members.h"
+
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <poll.h>
@@ -29,6 +31,7 @@ struct follower {
     uint64_t evicted_before; /* by the source */
     bool told_full, told_evictions, told_large;
     uint64_t earliest_ms; /* for the switch */
+    uint64_t record_ms; /* that the cluster would take to record the switch */
     bool is_asked; /* to switch */
     char typed[16]; /* the current line of standard input, without blanks */
     size_t typed_size;
@@ -92,7 +95,9 @@ static bool read_request(struct follower *f)
         f->is_asked = bytes_equal_ignoring_case(line, bytes_text("switch"));
         if (bytes_equal_ignoring_case(line, bytes_text("skip"))) {
             f->move->request.skips_replicas = true;
-            move_say(f->move, "The replicas get neither the password nor the fence.");
+            move_say(f->move, f->move->request.is_inward
+                                  ? "The replicas get neither the password nor the fence."
+                                  : "The switch does not wait for replicas that do not answer.");
         }
         f->typed_size = 0;
         if (!f->is_asked)
@@ -101,45 +106,85 @@ static bool read_request(struct follower *f)
     return true;
 }
 
-/* A round takes the changes that arrived during the round before. So rounds get shorter, down to the real pause. */
-static bool pause_would_fit(struct move *m)
+/* No round waits for a replica that has stopped answering. */
+static bool prepare_round(struct move *m)
 {
+    bool is_intact = move_check_sides(m);
+    if (!m->request.is_inward)
+        m->mirror.target_copies -= redis_replicas_silent(m, NULL);
+    return is_intact;
+}
+
+/* Within the pause, the way in writes the record twice. Each write waits a while for a node that is stuck. */
+static void rehearse_record(struct follower *f)
+{
+    uint64_t begun_ms = upstream_clock_ms();
+    if (f->move->request.is_inward)
+        move_write_note(f->move, 0);
+    f->record_ms = 2 * (upstream_clock_ms() - begun_ms);
+}
+
+/* A round takes the changes that arrived during the round before. So rounds get shorter, down to the real pause. */
+static bool pause_would_fit(struct follower *f)
+{
+    struct move *m = f->move;
     struct mirror *mirror = &m->mirror;
     for (unsigned attempts = 0; attempts < ATTEMPTS;) {
         uint64_t before_ms = mirror->round_ms;
         mirror_last_round(mirror);
-        if (!move_check_sides(m))
+        if (!prepare_round(m))
             return false;
         if (mirror->round_ms < before_ms * 3 / 4)
             continue;
-        if (mirror->round_ms <= m->request.max_pause_ms || m->needs_stopped_writers)
+        rehearse_record(f);
+        if (mirror->round_ms + f->record_ms <= m->request.max_pause_ms || m->needs_stopped_writers)
             return true;
         attempts++;
     }
     return false;
 }
 
+static void explain_long_pause(struct follower *f)
+{
+    struct move *m = f->move;
+    uint64_t pause_ms = m->mirror.round_ms + f->record_ms;
+    const char *advice = "wait until the keys are shorter or the writes are fewer";
+    if (2 * (m->mirror.copies_ms + f->record_ms) > pause_ms)
+        advice = m->request.is_inward
+                     ? "repair the node that is slow to confirm writes (./kv-cli.sh status)"
+                     : "wait until the replicas of Redis have caught up";
+    name_large_keys(f);
+    move_say(
+        m,
+        "Not switched: the writes would wait %.2f s, but --max-pause allows %g s. Raise it, or %s.",
+        (double)pause_ms / 1000, (double)m->request.max_pause_ms / 1000, advice);
+}
+
 static void try_switch(struct follower *f)
 {
     struct move *m = f->move;
-    bool fits = pause_would_fit(m);
-    uint64_t begun_ms = upstream_clock_ms();
-    const char *obstacle = fits ? f->way->switch_over(m) : NULL;
+    char silent[ADDRESS_TEXT_BYTES];
+    bool fits = pause_would_fit(f);
+    bool lacks_replica =
+        !m->request.is_inward && !m->request.skips_replicas && redis_replicas_silent(m, silent) > 0;
+    m->stopped_ms = upstream_clock_ms();
+    const char *obstacle = fits && !lacks_replica ? f->way->switch_over(m) : NULL;
     if (m->is_switched)
         move_say(m, "Switched in %" PRIu64 " ms: %s has the data (keys: %" PRIu64 ").",
-                 upstream_clock_ms() - begun_ms,
+                 upstream_clock_ms() - m->stopped_ms,
                  m->request.is_inward ? "simple-kv" : m->redis->name, m->mirror.source_keys);
     if (m->is_switched || !mirror_is_intact(&m->mirror))
         return;
-    if (fits) {
-        move_say(m, "Not switched: %s.", obstacle);
-    } else {
-        name_large_keys(f);
+    if (lacks_replica)
         move_say(m,
-                 "Not switched: the writes would wait %.2f s, but --max-pause allows %g s. Raise "
-                 "it, or wait until the keys are shorter or the writes are fewer.",
-                 (double)m->mirror.round_ms / 1000, (double)m->request.max_pause_ms / 1000);
-    }
+                 "Not switched: the replica %s of Redis does not answer, so it may lack the copy. "
+                 "Repair it, or "
+                 "switch without it: type \"skip\", or add --skip-replicas.",
+                 silent);
+    else if (fits)
+        move_say(m, "Not switched: %s.", obstacle);
+    else
+        explain_long_pause(f);
     f->is_asked = false;
     prompt(f);
 }
@@ -151,8 +196,10 @@ static void follow(struct follower *f)
     for (bool is_first = true; !m->is_switched && mirror_is_intact(mirror); is_first = false) {
         mirror_round(mirror);
         mind_memory(f);
-        if (!move_check_sides(m))
+        if (!prepare_round(m))
             return;
+        if (m->request.is_inward && redis_replicas_remember(m))
+            move_write_note(m, 0);
         if (!f->told_large)
             name_large_keys(f);
         if (is_first && !f->is_asked)
@@ -178,7 +225,7 @@ static void copy_all(struct follower *f)
     if (!m->has_begun)
         f->evicted_before = remote_number(&mirror->source, "evicted_keys");
     mind_memory(f);
-    if (move_check_sides(m))
+    if (prepare_round(m))
         f->way->begin(m);
     f->is_asked = (f->is_asked || m->request.switches) && !m->needs_stopped_writers;
     m->progress_ms = upstream_clock_ms();
@@ -271,7 +318,9 @@ static int run_task(struct move *m)
     move_take_failure(m, failed);
     steps_go_ahead(&m->steps, stderr);
     if (m->has_begun)
-        fputs(MOVE_NOT_COMPLETE, stderr);
+        fputs(m->may_have_failed_over ? "The move is not complete. To give up, add --cancel.\n"
+                                      : MOVE_NOT_COMPLETE,
+              stderr);
     return failed->status;
 }
 

@@ -50,6 +50,7 @@ static void in_begin(struct move *m)
         remote_try(m->redis, "CLIENT UNPAUSE");
     m->needs_stopped_writers =
         !fence_read(m->redis, &m->unfenced) || !fence_write(m->redis, m->unfenced);
+    redis_replicas_remember(m);
     move_write_note(m, 0);
     tell_how_redis_closes(m);
 }
@@ -104,7 +105,8 @@ static void reopen_redis(struct move *m)
 static bool stop_writes_and_switch(struct move *m)
 {
     uint64_t pause_ms = m->request.max_pause_ms + PAUSE_SPARE_MS;
-    uint64_t end_ms = upstream_clock_ms() + pause_ms;
+    m->stopped_ms = upstream_clock_ms();
+    uint64_t end_ms = m->stopped_ms + pause_ms;
     bool pauses = !m->has_sentinels &&
                   remote_try(m->redis, "CLIENT PAUSE %" PRIu64 " WRITE", pause_ms).kind == '+';
     uint64_t paused_changes = count_changes(m);

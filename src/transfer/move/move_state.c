@@ -41,10 +41,10 @@ bool move_state_is(const struct move *m, const char *state)
     return remote_field_is(m->node, "state", state);
 }
 
-struct move_note move_read_note(const struct move *m)
+struct move_note move_parse_note(struct bytes record)
 {
     struct move_note note = {.unfenced.lag = FENCE_DEFAULT_LAG_S};
-    struct bytes text = remote_field(m->node, "note");
+    struct bytes text = info_text_field(record, "note");
     uint64_t *fields[] = {&note.unfenced.replicas,
                           &note.unfenced.lag,
                           &note.process,
@@ -54,8 +54,15 @@ struct move_note move_read_note(const struct move *m)
                           NULL};
     for (uint64_t **field = fields; *field != NULL; field++)
         bytes_parse_u64(bytes_take_until(&text, ';'), *field);
-    snprintf(note.replicas, sizeof note.replicas, "%.*s", (int)text.size, text.data);
+    struct bytes fenced = bytes_take_until(&text, ';');
+    snprintf(note.replicas, sizeof note.replicas, "%.*s", (int)fenced.size, fenced.data);
+    snprintf(note.seen, sizeof note.seen, "%.*s", (int)text.size, text.data);
     return note;
+}
+
+struct move_note move_read_note(const struct move *m)
+{
+    return move_parse_note(buffer_bytes(&m->node->info));
 }
 
 void move_find_sentinels(struct move *m)
@@ -71,9 +78,11 @@ uint64_t move_process_of(const struct buffer *info)
 void move_write_note(struct move *m, uint64_t changes)
 {
     remote_run(m->node,
-               "TRANSFER NOTE %" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%d;%s",
+               "TRANSFER NOTE %" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64 ";%" PRIu64
+               ";%d;%s;%.*s",
                m->unfenced.replicas, m->unfenced.lag, move_process_of(&m->redis_info), changes,
-               m->seal, m->request.skips_replicas, m->replicas_fenced);
+               m->seal, m->request.skips_replicas, m->replicas_fenced,
+               (int)(MOVE_NOTED_ADDRESSES_BYTES - strlen(m->replicas_fenced)), m->replicas_seen);
 }
 
 /* After a failover, the old primary can keep our connection, and even its role. But it has lost a replica. */
@@ -82,9 +91,13 @@ static void check_redis(struct move *m)
     struct remote *r = m->redis;
     struct bytes before = buffer_bytes(&m->redis_info);
     remote_query(r, "INFO");
-    if (remote_field_is(r, "role", "slave") || remote_field_is(r, "role", "replica"))
+    bool is_replica = remote_field_is(r, "role", "slave") || remote_field_is(r, "role", "replica");
+    bool has_fewer = r->status == 0 && remote_number(r, "connected_slaves") <
+                                           info_text_number(before, "connected_slaves");
+    m->may_have_failed_over |= is_replica || has_fewer;
+    if (is_replica)
         remote_fail(r, STATUS_FAILED, "it has failed over. Use the address of the primary");
-    if (remote_number(r, "connected_slaves") < info_text_number(before, "connected_slaves"))
+    if (has_fewer)
         remote_fail(r, STATUS_FAILED,
                     "it has lost a replica, so it may have failed over. Check which server is the "
                     "primary");

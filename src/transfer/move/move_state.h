@@ -19,6 +19,7 @@ struct move_note {
     uint64_t changes, seal; /* at the switch; see late_writes.h */
     uint64_t skips_replicas;
     char replicas[MOVE_NOTED_ADDRESSES_BYTES]; /* that may have the fence */
+    char seen[MOVE_NOTED_ADDRESSES_BYTES]; /* replicas that Redis has listed; never contacted */
 };
 
 struct move {
@@ -29,7 +30,8 @@ struct move {
     struct remote *node, *redis; /* the mirror's source and target, in the order of the request */
     uint64_t run; /* names this run, in the cluster's record and in the fence */
     bool has_begun; /* the target was changed */
-    bool is_switched;
+    bool is_switched, may_have_failed_over;
+    uint64_t stopped_ms; /* when the source's writes were stopped */
     bool needs_stopped_writers; /* the source cannot be fenced */
     struct fence unfenced; /* the settings of Redis before the move */
     struct buffer redis_info; /* its INFO at the last check */
@@ -37,6 +39,7 @@ struct move {
     uint64_t seal; /* for the note */
     uint64_t limit_bytes; /* the lowest maxmemory of the nodes; 0 = unknown */
     char replicas_named[MOVE_ADDRESSES_BYTES], replicas_fenced[MOVE_NOTED_ADDRESSES_BYTES];
+    char replicas_seen[MOVE_NOTED_ADDRESSES_BYTES];
     bool has_sentinels;
     bool shows_progress; /* in a line of the terminal that is not finished */
     uint64_t progress_ms; /* when it was last shown */
@@ -62,6 +65,9 @@ void move_connect_like(struct move *m, struct remote *r, const struct remote *li
 /* Reads the cluster's record into m->node->info. */
 void move_read_record(struct move *m);
 bool move_state_is(const struct move *m, const char *state);
+
+/* record: a reply of TRANSFER STATUS. */
+struct move_note move_parse_note(struct bytes record);
 
 /* Of the record that was read last. Without a note, returns the default settings of Redis. */
 struct move_note move_read_note(const struct move *m);

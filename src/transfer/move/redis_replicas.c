@@ -7,6 +7,9 @@
 #include <ctype.h>
 #include <inttypes.h>
 
+/* A replica reports to its primary every second. */
+#define SILENT_S 5u
+
 /* A visit of some replicas, and of their own replicas. */
 struct walk {
     void (*visit)(struct move *m, struct remote *r, const struct walk *w);
@@ -64,20 +67,79 @@ static bool add_address(char *list, size_t room, const char *address)
 }
 
 /* A line has "ip=10.0.0.2,port=6379,state=online". Without a port, it is a tool such as redis-cli --rdb. */
+static bool read_address(struct bytes line, char address[ADDRESS_TEXT_BYTES])
+{
+    uint64_t port = 0;
+    bytes_take_until(&line, '=');
+    struct bytes host = bytes_take_until(&line, ',');
+    bytes_take_until(&line, '=');
+    if (!bytes_parse_u64(bytes_take_until(&line, ','), &port) || port == 0)
+        return false;
+    print_address(host, port, address);
+    return true;
+}
+
 static void find_replicas(struct move *m, struct bytes info, char list[MOVE_ADDRESSES_BYTES])
 {
-    for (uint64_t i = 0, port = 0; i < info_text_number(info, "connected_slaves"); i++) {
+    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++) {
         char address[ADDRESS_TEXT_BYTES];
-        struct bytes line = listed_replica(info, i);
-        bytes_take_until(&line, '=');
-        struct bytes host = bytes_take_until(&line, ',');
-        bytes_take_until(&line, '=');
-        if (!bytes_parse_u64(bytes_take_until(&line, ','), &port) || port == 0)
+        if (!read_address(listed_replica(info, i), address))
             continue;
-        print_address(host, port, address);
         if (add_address(m->replicas_named, MOVE_ADDRESSES_BYTES, address))
             move_say(m, "Redis has a replica at %s.", address);
         add_address(list, MOVE_ADDRESSES_BYTES, address);
+    }
+}
+
+uint64_t redis_replicas_silent(const struct move *m, char *address)
+{
+    struct bytes info = buffer_bytes(&m->redis_info);
+    char own[ADDRESS_TEXT_BYTES];
+    uint64_t count = 0;
+    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++) {
+        struct bytes line = listed_replica(info, i);
+        count += info_text_pair(line, "lag") >= SILENT_S &&
+                 read_address(line, address != NULL ? address : own);
+    }
+    return count;
+}
+
+/* Returns true if the list has grown. */
+static bool add_listed(struct bytes info, char list[MOVE_NOTED_ADDRESSES_BYTES])
+{
+    char address[ADDRESS_TEXT_BYTES];
+    bool has_grown = false;
+    for (uint64_t i = 0; i < info_text_number(info, "connected_slaves"); i++)
+        has_grown |= read_address(listed_replica(info, i), address) &&
+                     add_address(list, MOVE_NOTED_ADDRESSES_BYTES, address);
+    return has_grown;
+}
+
+bool redis_replicas_remember(struct move *m)
+{
+    return add_listed(buffer_bytes(&m->redis_info), m->replicas_seen);
+}
+
+/* It does not ask the replica for its role: the user may have declined to send the password, or may still do so. */
+static void object_to_lost_replicas(struct move *m)
+{
+    char listed[MOVE_NOTED_ADDRESSES_BYTES] = "";
+    remote_query(m->redis, "INFO");
+    add_listed(buffer_bytes(&m->redis->info), listed);
+    move_read_record(m);
+    struct move_note note = move_read_note(m);
+    if (!move_state_is(m, "filling") || m->redis->status != 0 ||
+        (note.process != move_process_of(&m->redis->info) &&
+         !remote_field_is(m->node, "other", m->redis->name)))
+        return;
+    for (char *at = note.seen, *end; (end = strchr(at, ',')) != NULL; at = end + 1) {
+        *end = '\0';
+        if (!has_address(listed, at))
+            steps_object(&m->steps, STATUS_FAILED, m->redis->name,
+                         "its replica %s has left since the last run, and may be the primary now. "
+                         "If it is, move from there, with --flush. If not, add --cancel, and then "
+                         "start the move again",
+                         at);
     }
 }
 
@@ -193,6 +255,7 @@ static void lift_replica(struct move *m, struct remote *r, const struct walk *w)
 
 void redis_replicas_check(struct move *m)
 {
+    object_to_lost_replicas(m);
     if (!redis_replicas_list(m) || !m->request.switches || !m->has_sentinels)
         return;
     struct walk w = {check_replica, .primary = remote_try(m->redis, "INFO replication").text};

@@ -16,10 +16,17 @@
 /* Counts the replicas in an INFO that have loaded the data. Only these can prove whose replicas they are. */
 uint64_t redis_replicas_in_sync(struct bytes info);
 
+/* Counts the replicas that had stopped answering at the last check. address: gets that of one of them; may be NULL. */
+uint64_t redis_replicas_silent(const struct move *m, char *address);
+
+/* Adds the replicas of the last check to m->replicas_seen. Returns true if the note lacks one. */
+bool redis_replicas_remember(struct move *m);
+
 /* Names the addresses that the user has not seen, and says how to decline. Returns false if there are none. */
 bool redis_replicas_list(struct move *m);
 
-/* Lists the replicas. If the user will not be asked, notes in m->steps which ones would prevent the switch. */
+/* Lists the replicas. If the user will not be asked, notes in m->steps which ones would prevent the switch.
+ * Also objects if a replica has left since an interrupted run. */
 void redis_replicas_check(struct move *m);
 
 /* Returns false, after a warning, if a replica cannot be fenced. */
