@@ -93,11 +93,13 @@ find_address() { # sets ADDRESS to what the applications need
 }
 
 move() {
-    local status=0
+    local status=0 check=''
     parse_move "$@"
+    [[ -z $THEN || " ${OPTIONS[*]} " != *' --cancel '* ]] || misused "move takes no --then with --cancel"
+    [[ " ${OPTIONS[*]} " != *' --retire '* ]] || check=--check # THEN runs only if the move has switched
     require_program move
     [[ -z $CONTAINER ]] || PROGRAM=(run_in_container)
-    if [[ " ${OPTIONS[*]} " == *' --cancel '* || " ${OPTIONS[*]} " == *' --retire '* ]]; then
+    if [[ " ${OPTIONS[*]} " == *' --cancel '* || (-n $check && -z $THEN) ]]; then
         move_program
         return
     fi
@@ -106,10 +108,10 @@ move() {
         move_program --check --skip-replicas >/dev/null # names the other obstacles
         exit "$EXIT_USAGE"
     fi
-    [[ -z ${REDIS_PASSWORD-} ]] || ! is_address "${SIDES[0]}" || mind_protection
+    [[ -z ${REDIS_PASSWORD-} || -n $check ]] || ! is_address "${SIDES[0]}" || mind_protection
     ADDRESS=Redis
     ! is_address "${SIDES[0]}" || find_address
-    move_program || return
+    move_program ${check:+"$check"} || return
     exit_on INT 'say "Interrupted after the switch. Redirect the applications, and add --retire."; exit 130'
     if [[ -z $THEN ]]; then
         echo "Redirect the applications now, to $ADDRESS"

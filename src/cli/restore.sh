@@ -195,11 +195,13 @@ show_progress() { # ADDRESS: of the messages on stdin; prints the other messages
 }
 
 import_redis() { # at FILE, whose password hide_password() has moved to REDIS_PASSWORD
-    local address=$FILE status counted came keys=keys
+    local address=$FILE status counted came keys=keys record=''
     local -a fetch=("${PROGRAM[@]}")
     [[ -z $CONTAINER ]] || fetch=(run_in_container)
     FILE=${FILE/:\/\/*@/://} SOURCE=$WORK/dump.rdb
-    KV_SKIP_UNSUPPORTED=$SKIP REDIS_PASSWORD=${REDIS_PASSWORD-} "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
+    ! ask "$NODE" 'TRANSFER STATUS' 'INFO keyspace' || printf -v record '%s\n' "${ANSWER[@]}"
+    KV_MOVE_RECORD=$record KV_SKIP_UNSUPPORTED=$SKIP REDIS_PASSWORD=${REDIS_PASSWORD-} \
+        "${fetch[@]}" --fetch "$address" 2>&1 >"$SOURCE" |
         show_progress "$FILE" >"$WORK/fetch.err"
     status=$? REASON=$(tail -n 1 "$WORK/fetch.err") REASON=${REASON#simple-kv: }
     case $status:$REASON in

@@ -98,6 +98,7 @@ run_in_container() { # --fetch, --move, --route or --reshard, and its arguments
     [[ $1 != --route ]] || options+=(--user 0 -v "$WORK:$WORK" -e "TMPDIR=$WORK")
     [[ $1 == --fetch ]] || options+=(-i -e KV_USER)
     [[ -z ${KV_SKIP_UNSUPPORTED-} ]] || options+=(-e KV_SKIP_UNSUPPORTED)
+    [[ -z ${KV_MOVE_RECORD-} ]] || options+=(-e KV_MOVE_RECORD)
     for name in "${files[@]}"; do
         [[ ${!name:-none} == none ]] || options+=(--user 0) # the file may be private
     done

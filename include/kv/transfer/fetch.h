@@ -6,6 +6,7 @@
 
 /* Connects, logs in, and writes the dump to `out`. Reads REDIS_PASSWORD, REDIS_CA, REDIS_CERT and KV_TIMEOUT.
  * If the server has functions and refuses to dump them, the copy fails, unless KV_SKIP_UNSUPPORTED is set.
+ * KV_MOVE_RECORD has the target's replies to TRANSFER STATUS and INFO keyspace. A Redis that has moved there is refused.
  *
  * source    redis://[USER:@]HOST[:PORT][/DATABASE], or rediss://… for TLS. Without a database, all are copied.
  *           The kv-cli.sh of 0.2.0 connects by itself, and passes the replies to `in` of two processes. Their source is

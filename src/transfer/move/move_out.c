@@ -194,7 +194,10 @@ static void save_copy(struct move *m)
     else if (appends ? remote_field_is(r, "aof_last_write_status", "err")
                      : !saves || remote_field_is(r, "rdb_last_bgsave_status", "err"))
         remote_fail(r, STATUS_FAILED,
-                    "it cannot save the data; see its log. Keep the cluster until --retire works");
+                    "it cannot save the data, so it may refuse writes. Remove the cause that its "
+                    "log names, and add --retire; keep "
+                    "the cluster until that works. Or add --cancel, and send the applications back "
+                    "to the cluster, which lacks the writes since the switch");
 }
 
 /* The nodes disconnect their clients, and stay closed after a restart. */

@@ -4,9 +4,9 @@
  * needs to know no type. */
 #include "kv/transfer/fetch.h"
 
-#include "copier.h"
-#include "info_text.h"
-#include "steps.h"
+#include "../copy/copier.h"
+#include "../copy/info_text.h"
+#include "move_mark.h"
 
 #include "kv/base/check.h"
 #include "kv/rdb/crc64.h"
@@ -19,8 +19,12 @@
 #include <stdlib.h>
 
 #define FOOTER_BYTES       10u
+#define HISTORY_BYTES      41u /* master_replid */
 #define VALKEY_VERSION_MIN 80u
 #define OLDEST_VERSION     9u
+
+/* Running writers may add so many keys that the copy lacks, or a tenth of all keys. */
+#define FEW_KEYS 1000u
 
 struct fetch {
     struct remote redis; /* `info` has its INFO from before the copy */
@@ -32,6 +36,7 @@ struct fetch {
     bool is_piped; /* by the script of 0.2.0, which knows a failure by the words of its reason */
     bool begun; /* the dump has its header */
     uint64_t database_written, total, crc;
+    uint64_t flushes; /* before the copy; see count_flushes() */
 };
 
 /* --- the dump --------------------------------------------------------------------------------- */
@@ -142,6 +147,59 @@ static uint64_t count_keys(const struct fetch *f, bool wanted)
     return sum;
 }
 
+/* Of the wanted keys, counts those that do not expire. */
+static uint64_t count_lasting_keys(const struct fetch *f)
+{
+    uint64_t database, keys, sum = 0;
+    char field[32];
+    for (struct bytes info = buffer_bytes(&f->redis.info);
+         info_text_take_database(&info, &database, &keys);) {
+        snprintf(field, sizeof field, "db%" PRIu64, database);
+        uint64_t expiring = info_text_pair(remote_field(&f->redis, field), "expires");
+        sum += is_wanted(f, database) && keys > expiring ? keys - expiring : 0;
+    }
+    return sum;
+}
+
+/* Includes SWAPDB. If only one database is wanted, a FLUSHDB may be that of another one. */
+static uint64_t count_flushes(struct fetch *f)
+{
+    struct bytes calls = remote_try(&f->redis, "INFO commandstats").text;
+    return info_text_count(calls, "cmdstat_swapdb") + info_text_count(calls, "cmdstat_flushall") +
+           (f->redis.address.has_database ? 0 : info_text_count(calls, "cmdstat_flushdb"));
+}
+
+/* The user may lack the right to CONFIG, so the process counts as well as the fence. */
+static bool has_moved_into_target(struct remote *r)
+{
+    const char *text = getenv("KV_MOVE_RECORD");
+    struct bytes record = bytes_text(text != NULL ? text : ""), rest = record;
+    uint64_t database, keys;
+    if (!info_text_is(record, "state", "switched") ||
+        !info_text_take_database(&rest, &database, &keys))
+        return false;
+    uint64_t run = remote_field(r, "min_slaves_good_slaves").size > 0 ? fence_run(r) : 0;
+    return move_parse_note(record).process == move_process_of(&r->info) ||
+           (run != 0 && run == info_text_number(record, "run"));
+}
+
+static void object_to_moves(struct fetch *f)
+{
+    struct remote *r = &f->redis;
+    struct upstream_reply mark = remote_try(r, "DUMP " MOVE_MARK);
+    if (mark.kind == '$' && mark.number > 0)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has only the incomplete copy of a move to it. Finish that move. If the "
+                     "cluster of that "
+                     "move has lost its data, send Redis DEL " MOVE_MARK
+                     ", and run the import again");
+    else if (has_moved_into_target(r))
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has moved into this cluster, so its data is stale, and would undo the "
+                     "writes since then. "
+                     "If you want that, first end the move: ./kv-cli.sh move --cancel FROM TO");
+}
+
 /* Returns false if this is the wrong server, so that no other obstacle matters. */
 static bool look_at_server(struct fetch *f)
 {
@@ -165,6 +223,8 @@ static bool look_at_server(struct fetch *f)
             &f->steps, STATUS_SERVER, f->is_piped ? NULL : heading,
             "it is a replica whose link to its primary is down, so it may lack writes. Copy from "
             "the primary; if that is lost, run REPLICAOF NO ONE on the replica first");
+    object_to_moves(f);
+    f->flushes = count_flushes(f);
     f->copier.room_bytes = info_text_reply_room(info);
     f->copier.has_expiretime = remote_try(&f->redis, "PEXPIRETIME key").kind == ':';
     f->total = count_keys(f, true);
@@ -192,6 +252,25 @@ static void copy_functions(struct fetch *f)
     f->dump = f->steps.status == 0 ? f->dump : NULL; /* an obstacle leaves the output empty */
     if (a.kind == '$' && a.number > FOOTER_BYTES && open_payload(f, &a.text))
         put(f, a.text);
+}
+
+/* A replica that has changed its primary without a new sync has the old history as its second one. */
+static void check_completeness(struct fetch *f, struct bytes history)
+{
+    struct remote *r = &f->redis;
+    uint64_t lasting = count_lasting_keys(f), copied = f->copier.copied;
+    bool has_synced = remote_field(r, "master_host").size > 0 &&
+                      !bytes_equal(remote_field(r, "master_replid"), history) &&
+                      !bytes_equal(remote_field(r, "master_replid2"), history);
+    if (has_synced || count_flushes(f) > f->flushes)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "a flush, SWAPDB or new sync has replaced its keys during the copy. Run the "
+                     "import again");
+    else if (lasting > copied + FEW_KEYS && lasting - copied > lasting / 10)
+        steps_object(&f->steps, STATUS_SERVER, r->address.url,
+                     "it has %" PRIu64 " keys, but the copy has only %" PRIu64
+                     ". Stop the programs that write to it, and run the import again",
+                     f->total, copied);
 }
 
 /* Only warns, because the keys that were read are worth having. */
@@ -223,6 +302,9 @@ static void copy_server(struct fetch *f)
     uint64_t database, keys, first = f->redis.address.database;
     if (!look_at_server(f))
         return;
+    char history[HISTORY_BYTES];
+    struct bytes id = remote_field(&f->redis, "master_replid");
+    snprintf(history, sizeof history, "%.*s", (int)id.size, id.data);
     copy_functions(f);
     copy_database(f, first); /* in any case: a proxy may list no databases */
     for (struct bytes info = buffer_bytes(&f->redis.info);
@@ -232,6 +314,8 @@ static void copy_server(struct fetch *f)
     }
     if (f->steps.status == 0)
         tell_losses(f);
+    if (f->steps.status == 0)
+        check_completeness(f, bytes_text(history));
     if (f->steps.status == 0 && f->redis.status == 0)
         put_end(f);
 }
