@@ -32,7 +32,7 @@ side_by_side=(-n $((cores < 5 ? 2 * cores : 10)) --dist loadfile)
 long_seconds=${KV_LONG_SECONDS:-3600}
 unit_silence_s=600 # ends a unit test that hangs
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
-many_starts=(tests/cluster/test_cli.py tests/cluster/test_cli_*.py tests/cluster/test_crash*.py)
+many_starts=(tests/cluster/cli/test_cli.py tests/cluster/cli/test_cli_*.py tests/cluster/disk/test_crash*.py)
 # What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
 unit_packages=(clang libclang-rt-14-dev libcmocka-dev lld nettle-dev python3 valgrind)
 build_targets=() # options of `cmake --build`; none = build everything
@@ -364,7 +364,7 @@ run_cluster_sanitized() {
         -k "not (test_memory_limit.py or (memory and (slow_peer or test_heap.py)))"
     # A few tests with I/O threads. test_io_threads.py is among those above.
     KV_TEST_IO_THREADS=2 pytest_counted "cluster threads" -n 2 \
-        tests/cluster/test_one_turn.py tests/cluster/test_shutdown.py
+        tests/cluster/clients/test_one_turn.py tests/cluster/server/test_shutdown.py
 }
 
 # Everything with I/O threads, in ThreadSanitizer.
@@ -473,13 +473,13 @@ install_all() {
     wait "$installing" || return 1
     if wanted cluster || wanted races || wanted docker || wanted bench; then
         say "the clients for Node.js"
-        "$python" tests/cluster/nodepackages.py
+        "$python" tests/cluster/harness/nodepackages.py
     fi
 }
 
 build_released() {
     wanted cluster || wanted races || return 0
-    check "build released" nice -n 5 "$python" tests/cluster/released.py
+    check "build released" nice -n 5 "$python" tests/cluster/harness/released.py
 }
 
 run_lanes() {

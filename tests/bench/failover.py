@@ -14,7 +14,7 @@ import redis
 
 from store import CORES, DEADLINE_S, Failed, until
 
-sys.path.append(str(Path(__file__).parents[1] / "cluster"))
+sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
 
 import netns  # noqa: E402
 

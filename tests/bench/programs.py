@@ -16,7 +16,7 @@ from pathlib import Path
 from batches import Commands, connected, pack
 from store import DEADLINE_S, Failed, Row, Store, cpu_us, find
 
-sys.path.append(str(Path(__file__).parents[1] / "cluster"))
+sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
 
 import nodepackages  # noqa: E402
 

@@ -19,7 +19,7 @@ import redis
 
 from store import CORES, DEADLINE_S, Row, Setup, until
 
-sys.path.append(str(Path(__file__).parents[1] / "cluster"))
+sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
 
 import wan  # noqa: E402
 

@@ -1,17 +1,22 @@
-"""pytest wiring of the harness in kvtest.py."""
+"""pytest wiring of the harness in harness/kvtest.py. All tests import the modules of harness/ by their plain names."""
 
 import os
 import random
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
-import netns
-import nodepackages
-from costs import Costs
-from kvtest import BINARY, Lab
-from seeds import one_seed
-from sourcetree import Tree
+sys.path.insert(0, str(Path(__file__).resolve().with_name("harness")))
+sys.path += map(str, Path(__file__).resolve().parent.glob("*/"))  # some test files import others
+
+import netns  # noqa: E402
+import nodepackages  # noqa: E402
+from costs import Costs  # noqa: E402
+from kvtest import BINARY, Lab  # noqa: E402
+from seeds import one_seed  # noqa: E402
+from sourcetree import Tree  # noqa: E402
 
 LOG_LINES_SHOWN = 80
 

@@ -20,7 +20,7 @@ import sys
 import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster"))  # for nodepackages
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "cluster" / "harness"))  # for nodepackages and resp
 
 import compose_cluster as kv  # noqa: E402
 

@@ -1,5 +1,5 @@
 /* Sample calls: at least one for each command and subcommand. test_samples.c runs the checks that every command needs
- * on them, and tests/cluster/test_passwords.py reads their classes. */
+ * on them, and tests/cluster/security/test_passwords.py reads their classes. */
 #ifndef SAMPLES_H
 #define SAMPLES_H
 

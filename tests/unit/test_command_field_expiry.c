@@ -1,4 +1,4 @@
-/* What depends on the clock. tests/cluster/test_field_expiry.py compares the rest with Redis. */
+/* What depends on the clock. tests/cluster/commands/test_field_expiry.py compares the rest with Redis. */
 #include "client.h"
 
 CLIENT_TEST(field_times_count_from_now_and_round_up)

@@ -1,4 +1,5 @@
-/* PFADD, PFCOUNT and PFMERGE: what they write. tests/cluster/test_hyperloglog.py compares their replies with Redis. */
+/* PFADD, PFCOUNT and PFMERGE: what they write. tests/cluster/commands/test_hyperloglog.py
+ * compares their replies with Redis. */
 #include "client.h"
 #include "peer.h"
 

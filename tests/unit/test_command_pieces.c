@@ -1,4 +1,4 @@
-/* Commands on strings with pieces, when an allocation fails. tests/cluster/test_pieces.py has the rest. */
+/* Commands on strings with pieces, when an allocation fails. tests/cluster/commands/test_pieces.py has the rest. */
 #include "samples.h"
 
 #define REPLY_MAX 256u

@@ -1,4 +1,4 @@
-/* Functions, when memory is short. tests/cluster/test_functions.py compares their replies with Redis. */
+/* Functions, when memory is short. tests/cluster/commands/test_functions.py compares their replies with Redis. */
 #include "client.h"
 
 #define CODE "#!lua name=a\\nredis.register_function('f', function() return 7 end)"

@@ -1,5 +1,5 @@
 /* Lua scripts: what they write, how long ones pause, and what happens when memory runs out. The
- * replies are compared with those of Redis in tests/cluster/test_scripts.py. */
+ * replies are compared with those of Redis in tests/cluster/commands/test_scripts.py. */
 #include "client.h"
 
 #include "kv/script/scripts.h"

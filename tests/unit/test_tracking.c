@@ -1,4 +1,5 @@
-/* Client-side caching: which messages come, and when. tests/cluster/test_tracking.py compares the modes with Redis. */
+/* Client-side caching: which messages come, and when. tests/cluster/commands/test_tracking.py
+ * compares the modes with Redis. */
 #include "client.h"
 #include "visitor.h"
 

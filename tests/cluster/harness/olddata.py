@@ -2,7 +2,7 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/olddata.py tests/cluster/data/format7
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/harness/olddata.py tests/cluster/data/format7
 
 These directories have other contents:
 
@@ -29,7 +29,7 @@ from kvtest import Lab, eventually
 from relay import Pair
 from resp import Resp
 
-DATA = Path(__file__).parent / "data"
+DATA = Path(__file__).resolve().parents[1] / "data"
 IN_2100_MS = 4102444800000
 LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))

@@ -1,6 +1,7 @@
 """A node without keys starts from the append-only files of Redis or Valkey, and has what that server would have.
 
-To write data/aof/redis-6.2.aof again: test_append_only.py SERVER-PROGRAM FILE"""
+To write data/aof/redis-6.2.aof again, run in tests/cluster:
+PYTHONPATH=harness python3 migration/test_append_only.py SERVER-PROGRAM FILE"""
 
 import os
 import pathlib
@@ -17,7 +18,7 @@ from redisdumps import LATER, contents, fill
 from resp import RedisServer, Resp
 from test_redis_dump import data_of, directory_with, dump_of, values_of
 
-OLD_FILE = pathlib.Path(__file__).parent / "data/aof/redis-6.2.aof"
+OLD_FILE = pathlib.Path(__file__).resolve().parents[1] / "data/aof/redis-6.2.aof"
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
 
 # Most of these reach the file in another form.

@@ -12,6 +12,7 @@ from kvtest import BINARY, REPOSITORY
 from released import LAST, unpack_release
 
 HERE = Path(__file__).resolve()
+TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault. Empty this list after a release.
 OUTDATED = {
     "test_cli_backup.py::test_only_commands_on_files_need_the_program",  # backup and restore fail without the program
@@ -19,6 +20,11 @@ OUTDATED = {
     "test_cli.py::test_status_shows_a_lost_leader_and_forget_brings_one_back",  # forget warns of a forgotten node
     "test_cli_majority.py::test_import_waits_for_a_majority_and_warns_without_one",  # import exits with 0 without one
 }
+
+
+def find(folder, name):
+    """The file of this name, in whichever subfolder a version keeps it. The path need not exist."""
+    return next(folder.rglob(name), folder / name)
 
 
 def read_tests(path):
@@ -33,15 +39,15 @@ def read_tests(path):
 
 
 def has_same_helpers(released):
-    return read_tests(released)[1] <= read_tests(HERE.with_name(released.name))[1]
+    return read_tests(released)[1] <= read_tests(find(TODAY, released.name))[1]
 
 
 def changed_tests(folder):
     """Yields the released tests that were changed or removed since, or whose helpers were."""
-    harness = [folder / "clitest.py", folder / "sourcetree.py"]
+    harness = [find(folder, "clitest.py"), find(folder, "sourcetree.py")]
     reuses = not os.environ.get("KV_LONG") and all(map(has_same_helpers, harness))
-    for path in [folder / "test_cli.py", *sorted(set(folder.glob("test_cli_*.py")) - {folder / HERE.name})]:
-        today = read_tests(HERE.with_name(path.name))[0] if reuses and has_same_helpers(path) else {}
+    for path in [find(folder, "test_cli.py"), *sorted(set(folder.rglob("test_cli_*.py")) - {find(folder, HERE.name)})]:
+        today = read_tests(find(TODAY, path.name))[0] if reuses and has_same_helpers(path) else {}
         yield from (f"{path.name}::{name}" for name, code in read_tests(path)[0].items() if today.get(name) != code)
 
 
@@ -57,6 +63,6 @@ def test_the_tests_of_the_last_release_pass(tmp_path):
     tests = [test for test in tests if test not in OUTDATED]
     if tests:
         command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", tmp_path / "t", *tests]
-        done = subprocess.run(command, cwd=folder, env={**os.environ, "KV_BINARY": os.path.abspath(BINARY)},
-                              capture_output=True, text=True)
+        done = subprocess.run(command, cwd=find(folder, "test_cli.py").parent, capture_output=True, text=True,
+                              env={**os.environ, "KV_BINARY": os.path.abspath(BINARY)})
         assert done.returncode == 0, done.stdout + done.stderr

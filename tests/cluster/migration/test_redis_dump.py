@@ -14,7 +14,7 @@ from redisdumps import LATER, contents, fill
 from resp import RedisServer, Resp
 from test_page import page_of
 
-DUMPS = pathlib.Path(__file__).parent / "data/rdb"
+DUMPS = pathlib.Path(__file__).resolve().parents[1] / "data/rdb"
 LACKS = {"redis-6.2": [], "valkey-9.1": [],
          "redis-8.8": ['an array: key "array"', 'a module (vectorset): key "vectors"']}
 

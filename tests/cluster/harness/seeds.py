@@ -5,6 +5,7 @@ tests/run.sh sets KV_FIRST_SEED, from which the seeds of all tests follow. Witho
 
 import os
 import random
+import re
 
 
 def some_seeds(count, variable="KV_SEED"):
@@ -12,6 +13,7 @@ def some_seeds(count, variable="KV_SEED"):
     if os.environ.get(variable):
         return [int(os.environ[variable])]
     first, test = os.environ.get("KV_FIRST_SEED"), os.environ.get("PYTEST_CURRENT_TEST")
+    test = test and re.sub(r"^tests/cluster/\w+/", "tests/cluster/", test)  # a file keeps its seeds in any folder
     rng = random.Random(f"{first} {test}") if first else random.SystemRandom()
     return [rng.randrange(1 << 32) for _ in range(count)]
 

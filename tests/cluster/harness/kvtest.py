@@ -29,7 +29,7 @@ import time
 from contextlib import nullcontext
 from pathlib import Path
 
-REPOSITORY = Path(__file__).resolve().parents[2]
+REPOSITORY = Path(__file__).resolve().parents[3]
 BINARY = os.environ.get("KV_BINARY") or str(REPOSITORY / "build" / "simple-kv")
 SANITIZED = os.environ.get("KV_SANITIZED") == "1"
 PLAIN_BINARY = (os.environ.get("KV_PLAIN_BINARY") or

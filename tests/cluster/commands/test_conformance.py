@@ -910,7 +910,7 @@ def test_randomkey_gives_keys_that_are_there(kv):
 def test_the_document_lists_every_command(kv):
     node = kv.node()
     assert commandtable.of_node(node) == commandtable.read(DOCUMENT), \
-        "the page is out of date: run tests/cluster/commandtable.py with the path of the program"
+        "the page is out of date: run tests/cluster/harness/commandtable.py with the path of the program"
 
 
 def test_the_document_names_every_command_that_is_missing(kv, redis):

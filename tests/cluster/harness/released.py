@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-REPOSITORY = Path(__file__).resolve().parents[2]
+REPOSITORY = Path(__file__).resolve().parents[3]
 # The versions with which this one replicates.
 COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020"}
 LAST = "0.4.0"

@@ -39,7 +39,8 @@ def release(tmp_path):
 
 
 def values_of_the_tests(tree):
-    program = "import json, test_chart; print(json.dumps(test_chart.MANY_VALUES))"
+    program = ("import json, sys; sys.path += ['harness', 'helm']; "  # up to 0.4.0, the tests had no folders
+               "import test_chart; print(json.dumps(test_chart.MANY_VALUES))")
     return json.loads(subprocess.check_output([sys.executable, "-c", program], cwd=tree / "tests/cluster"))
 
 

@@ -1,6 +1,6 @@
 """The tables of commands in docs/reference/commands.md, from a running node. This command writes them:
 
-    /usr/bin/python3 tests/cluster/commandtable.py build/simple-kv
+    /usr/bin/python3 tests/cluster/harness/commandtable.py build/simple-kv
 """
 
 import re
