@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().with_name("harness")))
-sys.path += map(str, Path(__file__).resolve().parent.glob("*/"))  # some test files import others
 
 import netns  # noqa: E402
 import nodepackages  # noqa: E402

@@ -12,35 +12,11 @@ import time
 import pytest
 
 from backupfile import Damaged, File
+from backuptest import KEYS, backup_of, fill, ready, restore
 from kvtest import BINARY, SANITIZED, Stopwatch, always, eventually, free_ports
 from leadertest import connect, start_cluster
 
 P99_MS = 60 if SANITIZED else 20  # of a client beside a backup; more where it is more without one
-KEYS = 20000
-
-
-def ready(node):
-    eventually(lambda: node.cmd("PING") == "+PONG", 20, f"{node.name} has loaded its data")
-    return node
-
-
-def backup_of(node):
-    with node.connect(timeout_s=60) as conn:
-        conn.send(b"BACKUP\n")
-        return conn.rest()
-
-
-def restore(node, data, timeout_s=60):
-    """The one line that answers it."""
-    with node.connect(timeout_s=timeout_s) as conn:
-        try:
-            conn.send(b"RESTORE\n" + data)
-            conn.half_close()
-        except ConnectionError:
-            pass  # it has refused before all was sent, and says why
-        reply = conn.line().decode()
-        assert conn.rest() == b"", "the answer is one line, and the connection ends"
-        return reply
 
 
 def imported(data):
@@ -61,10 +37,6 @@ def entries(data):
             value, key, flags = struct.unpack_from("<IHB", data, at + 4)
             at += (36 if flags & 2 else 28) + key + value
     return found
-
-
-def fill(node, keys=KEYS, value="value"):
-    node.write_many(((f"key{i}", f"{value}{i}") for i in range(keys)))
 
 
 class Load(threading.Thread):

@@ -12,8 +12,8 @@ import redis
 import xxhash
 
 from backupfile import File
+from backuptest import backup_of, fill, ready, restore
 from kvtest import BINARY, eventually
-from test_backup import backup_of, fill, ready, restore
 
 KEYS, PLACES, ITEMS, AMOUNT = 20000, 20, 10, 1000
 SCRIPT = "redis.call('HINCRBY', KEYS[1], 'n', -ARGV[1]) return redis.call('HINCRBY', KEYS[2], 'n', ARGV[1])"

@@ -5,11 +5,11 @@ import threading
 
 import pytest
 
+from clientprograms import HAProxy
 from disktest import fill
 from kvtest import REPOSITORY, Closed, Cluster, eventually, free_ports
 from leadertest import leader_port, wait_leader
 from securitytest import Client
-from test_clients import HAProxy
 
 CONFIGURATION = (REPOSITORY / "docker/haproxy/haproxy.cfg").read_text()
 CLIENTS = 8

@@ -9,8 +9,8 @@ import pytest
 from clitest import Cli
 from kvtest import MIB, Cluster, eventually
 from leadertest import ask, connect, followers, start_cluster, wait_leader
+from processes import accepted_socket
 from resp import Resp
-from test_clients import accepted_socket
 
 SETTINGS = {"appendfsync": "always", "lua-time-limit": "9000", "client-query-buffer-limit": "3000000",
             "latency-monitor-threshold": "7", "loglevel": "verbose", "maxclients": "500", "maxmemory": "90000000",

@@ -9,12 +9,12 @@ import pytest
 
 from kvtest import BINARY, Cluster, eventually
 from leadertest import followers, leader_port, start_cluster
+from likeredis import convert, directory_with
+from movetest import AT_ONCE, World
 from rediscommands import Some, changed, command
 from released import released_program
 from resp import RedisServer, Resp, conda_server, encode
 from seeds import one_seed
-from test_live_move import AT_ONCE, World
-from test_redis_dump import convert, directory_with
 
 LATER = 4102444800000  # the year 2100
 NAMES = "hexpire hpexpire hexpireat hpexpireat httl hpttl hexpiretime hpexpiretime hpersist hgetex hsetex".split()

@@ -12,10 +12,10 @@ import pytest
 from clitest import Cli
 from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, followers, start_cluster, wait_leader
+from likeredis import directory_with
+from movetest import AT_ONCE, World, url
 from released import released_program
 from resp import RedisServer, Resp, conda_server, encode
-from test_live_move import AT_ONCE, World, url
-from test_redis_dump import directory_with
 
 
 def library(name, body="return 1", function=None, flags=""):

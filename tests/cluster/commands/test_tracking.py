@@ -6,10 +6,10 @@ import re
 
 import pytest
 
+from clientprograms import CLIENTS, run
 from leadertest import connect, leader_port, start_cluster, wait_leader
 from resp import RedisServer, Resp, encode
 from seeds import one_seed
-from test_clients import CLIENTS, run
 
 MODES = ["", "NOLOOP", "OPTIN", "OPTOUT", "OPTIN NOLOOP", "BCAST", "BCAST NOLOOP", "BCAST PREFIX a PREFIX b"]
 READS = ["GET a1", "GET b1", "MGET a1 a3 c", "EXISTS a2 c", "TTL b1", "HGET h f", "HGETALL h", "GET h", "STRLEN c",

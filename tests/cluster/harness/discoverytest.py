@@ -5,11 +5,14 @@
     Consul      Consul, and its `prefix`
 """
 
+import os
 import random
 import signal
 import socket
 import subprocess
 import threading
+
+import pytest
 
 from kvtest import SLOWNESS, eventually, free_ports
 
@@ -154,3 +157,14 @@ class Consul(DnsServer):
                                f"-name={service}", f"-id={node.name}", "-address=127.0.0.1", f"-port={node.port}"],
                               capture_output=True, text=True, check=False, timeout=10 * SLOWNESS)
         assert done.returncode == 0, done
+
+
+def with_hosts(directory, *lines):
+    """A command before a node's own, which gives it its own hosts file and no DNS server."""
+    if os.geteuid() != 0:
+        pytest.skip("needs root, to give the node a hosts file of its own")
+    (directory / "hosts").write_text("".join(line + "\n" for line in ("127.0.0.1 localhost", *lines)))
+    (directory / "resolv.conf").write_text("nameserver 127.0.0.1\noptions attempts:1 timeout:1\n")
+    mounts = (f"mount --bind {directory}/hosts /etc/hosts && "
+              f"mount --bind {directory}/resolv.conf /etc/resolv.conf && exec \"$@\"")
+    return ["unshare", "-m", "sh", "-c", mounts, "sh"]

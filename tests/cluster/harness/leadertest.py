@@ -94,3 +94,19 @@ def faults_of(net, nodes):
                      lambda node: net.undo_deafen(hosts[node], *others(node))),
             "mute": (lambda node: [net.deafen(other, hosts[node]) for other in others(node)],
                      lambda node: [net.undo_deafen(other, hosts[node]) for other in others(node)])}
+
+
+# Within MULTI, a script cannot pause. So it keeps the event loop in one turn for ARGV[1] seconds.
+SPIN = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
+          local runs, stop = redis.call('INCR', 'runs'), now() + ARGV[1]
+          repeat until now() > stop
+          return runs"""
+
+
+def queue_slow(conn, seconds):
+    conn.value("MULTI")
+    conn.value("EVAL", SPIN, 0, seconds)
+
+
+def changes(cluster):
+    return [node.number("leader_changes") for node in cluster]

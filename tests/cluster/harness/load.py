@@ -91,3 +91,28 @@ class Probe(_Threads):
                 self.slowest_s = max(self.slowest_s, time.monotonic() - begin)
                 self.asked += 1
                 self.ended.wait(0.002)
+
+
+class Impatient(threading.Thread):
+    """Asks the node in a tight loop from before it starts, until it gives an answer."""
+
+    def __init__(self, node, *words):
+        super().__init__(daemon=True)
+        self.node, self.words = node, words
+        self.answer, self.refusals = None, 0
+        self.start()
+
+    def run(self):
+        while self.answer is None:
+            try:
+                with self.node.connect() as conn:
+                    while (answer := conn.cmd(*self.words)).startswith("ERROR LOADING"):
+                        self.refusals += 1
+                    self.answer = answer
+            except OSError:
+                pass  # it does not listen yet
+
+    def wait(self):
+        self.join(60)
+        assert not self.is_alive(), f"{self.node.name} gives no answer"
+        return self.answer

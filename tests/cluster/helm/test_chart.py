@@ -8,59 +8,18 @@ import signal
 import pytest
 import yaml
 
-import netns
 from chart import (CHART, DOCUMENT, MANIFEST, Pods, Refused, files_of, needs_helm, objects_in, render, secret,
                    variables_of)
+from chartvalues import MANY_VALUES, PROMETHEUS, SCHEDULING
 from kvtest import MIB, REPOSITORY, eventually
 from securitytest import PASSWORD, Authority, password_of, user_line
 
 pytestmark = needs_helm
 
-PROMETHEUS = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
-SCHEDULING = {
-    "nodeSelector": {"disk": "fast"},
-    "tolerations": [{"key": "dedicated", "operator": "Exists"}],
-    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
-        {"weight": 1, "preference": {"matchExpressions": [{"key": "new", "operator": "Exists"}]}}]}},
-    "priorityClassName": "high",
-}
-# For the release "cache". Its secrets "login" and "certificate" are the user's.
-MANY_VALUES = {
-    "image": {"repository": "registry.example:5000/simple-kv", "tag": "0.3.0", "pullPolicy": "Always",
-              "pullSecrets": ["registry"]},
-    "storage": {"size": "2Gi", "className": "fast"},
-    "resources": {"requests": {"cpu": 0.5}, "limits": {"memory": "1Gi"}},
-    "existingSecret": "login",
-    "users": [user_line("bob", "read").strip()],
-    "tls": {"existingSecret": "certificate", "clientCertificates": True},
-    "options": {"max-memory-policy": "allkeys-lru", "tracking-table-max-keys": 2000000, "backup-dir": "/backups/kv"},
-    "extraVolumes": [{"name": "backups", "emptyDir": {}}],
-    "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
-    "spread": {"topologyKeys": ["kubernetes.io/hostname", "topology.kubernetes.io/zone"],
-               "whenUnsatisfiable": "DoNotSchedule"},
-    "podLabels": {"team": "shop"},
-    "podAnnotations": {"note": "a: b # c"},
-    "networkPolicy": {"enabled": True, "clients": [{"podSelector": {"matchLabels": {"app": "web"}}}],
-                      "monitoring": [PROMETHEUS]},
-    "serviceMonitor": {"enabled": True, "password": password_of("metrics"), "labels": {"release": "prometheus"}},
-    **SCHEDULING,
-}
-
 
 @pytest.fixture(scope="module")
 def many():
     return render(MANY_VALUES, release="cache")
-
-
-@pytest.fixture
-def network():
-    """A test names it before kv, whose nodes end first."""
-    reason = netns.why_not()
-    if reason:
-        pytest.skip(reason)
-    made = netns.Network(["client", "a", "b", "c", "d", "e"])
-    yield made
-    made.close()
 
 
 def test_the_manifest_is_the_output_of_the_chart_with_default_values():

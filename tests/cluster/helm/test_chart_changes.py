@@ -9,14 +9,12 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-import test_chart
 from chart import Pod, Pods, Refused, Release, needs_helm, render
 from kvtest import KvError, eventually
 from released import released_program, unpack_release
 from securitytest import PASSWORD
 
 pytestmark = needs_helm
-network = test_chart.network
 
 NAMES = [f"simple-kv-{number}" for number in range(5)]
 

@@ -10,11 +10,11 @@ from contextlib import ExitStack
 import pytest
 
 from chart import CHART, DOCUMENT, MANIFEST, Refused, files_of, helm, needs_helm, pod_of, readiness_of, variables_of
+from chartvalues import MANY_VALUES
 from discoverytest import Service
 from kvtest import eventually, free_ports
 from released import unpack_release
 from securitytest import PASSWORD
-from test_chart import MANY_VALUES
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
 READY_TIMEOUT_S = 180

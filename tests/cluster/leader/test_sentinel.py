@@ -1,43 +1,19 @@
 """Clients that know Redis Sentinel find the leader, and follow it. The programs are tests/clients/sentinel*."""
 
 import os
-import select
 import subprocess
 from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from kvtest import REPOSITORY, SLOWNESS, eventually
+from kvtest import REPOSITORY, eventually
 from leadertest import connect, leader_port, start_cluster, wait_leader
 from resp import Resp
+from sentineltest import PATIENT, Counter, address
 
 PROGRAMS = {"sentinel.py": "/usr/bin/python3", "sentinel.rb": "ruby", "sentinel-ioredis.js": "node",
             "sentinel-redis.js": "node"}
 PASSWORD = "a-password-for-the-sentinels-0123456789"
-# On a busy machine, no node is suspected by mistake. After a kill, the next leader waits a quarter of this time.
-PATIENT = {"leader_timeout": "10s"}
-
-
-def address(node):
-    return f"{node.host}:{leader_port(node)}"
-
-
-class Counter:
-    """One of the programs. It increments a key that has its name."""
-
-    def __init__(self, name, process):
-        self.name, self.process, self.last = name, process, 0
-
-    def count(self):
-        """Returns the address that the program uses."""
-        self.process.stdin.write(f"{self.name}\n".encode())
-        assert select.select([self.process.stdout], [], [], 30 * SLOWNESS)[0], f"{self.name} gets no reply"
-        line = self.process.stdout.readline().decode()
-        assert line, f"{self.name} has exited"
-        number, used = line.split()
-        assert int(number) > self.last, f"{self.name} has lost an increment"
-        self.last = int(number)
-        return used
 
 
 @contextmanager

@@ -5,26 +5,11 @@ import os
 import pytest
 
 from kvtest import eventually
-from leadertest import connect, followers, start_cluster, wait_leader
+from leadertest import SPIN, changes, connect, followers, queue_slow, start_cluster, wait_leader
 from resp import Resp, encode
 from securitytest import SafeLab
 
 LONG = pytest.mark.skipif(not os.environ.get("KV_LONG"), reason="takes long: tests/run.sh --long")
-
-# Within MULTI, a script cannot pause. So it keeps the event loop in one turn for ARGV[1] seconds.
-SPIN = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
-          local runs, stop = redis.call('INCR', 'runs'), now() + ARGV[1]
-          repeat until now() > stop
-          return runs"""
-
-
-def queue_slow(conn, seconds):
-    conn.value("MULTI")
-    conn.value("EVAL", SPIN, 0, seconds)
-
-
-def changes(cluster):
-    return [node.number("leader_changes") for node in cluster]
 
 
 def test_a_slow_request_is_answered_also_with_tls_between_the_nodes(tmp_path):

@@ -6,7 +6,7 @@ import subprocess
 from kvtest import REPOSITORY, eventually
 from leadertest import connect, followers, leader_port, start_cluster, wait_leader
 from securitytest import SafeLab, password_of, user_line
-from test_sentinel import PATIENT, Counter, address
+from sentineltest import PATIENT, Counter, address
 
 
 def subscriber(node, *words, protocol=2):

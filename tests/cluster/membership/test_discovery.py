@@ -11,8 +11,8 @@ import pytest
 
 from discoverytest import PASSWORD, USER, Consul, Dns, EmptyDns, Etcd
 from kvtest import eventually, free_ports, pause
+from load import Impatient
 from securitytest import Authority
-from test_joining import Impatient
 
 
 @pytest.fixture(scope="module")

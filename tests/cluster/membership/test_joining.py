@@ -3,40 +3,15 @@
 import itertools
 import shutil
 import socket
-import threading
 import time
 
 import pytest
 
 from kvtest import SANITIZED, Cluster, eventually, free_ports
+from load import Impatient
 
 ROUNDS = 4 if SANITIZED else 20
 OTHER_KEYS = 5_000  # written while the node is down, each round
-
-
-class Impatient(threading.Thread):
-    """Asks the node in a tight loop from before it starts, until it gives an answer."""
-
-    def __init__(self, node, *words):
-        super().__init__(daemon=True)
-        self.node, self.words = node, words
-        self.answer, self.refusals = None, 0
-        self.start()
-
-    def run(self):
-        while self.answer is None:
-            try:
-                with self.node.connect() as conn:
-                    while (answer := conn.cmd(*self.words)).startswith("ERROR LOADING"):
-                        self.refusals += 1
-                    self.answer = answer
-            except OSError:
-                pass  # it does not listen yet
-
-    def wait(self):
-        self.join(60)
-        assert not self.is_alive(), f"{self.node.name} gives no answer"
-        return self.answer
 
 
 def on_disk(kv, tmp_path, count=3, **options):

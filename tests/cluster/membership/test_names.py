@@ -4,8 +4,8 @@ import os
 
 import pytest
 
+from discoverytest import with_hosts
 from kvtest import eventually, free_ports
-from test_bad_peers import with_hosts
 
 HOST = "production-eu-central-1-shop-sessions-and-carts-simple-kv-node-"
 

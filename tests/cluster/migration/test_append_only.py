@@ -14,9 +14,9 @@ from contextlib import closing
 import pytest
 
 from kvtest import REPOSITORY, eventually, free_ports
+from likeredis import commands, data_of, directory_with, dump_of, values_of
 from redisdumps import LATER, contents, fill
 from resp import RedisServer, Resp
-from test_redis_dump import data_of, directory_with, dump_of, values_of
 
 OLD_FILE = pathlib.Path(__file__).resolve().parents[1] / "data/aof/redis-6.2.aof"
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
@@ -51,11 +51,6 @@ def write_files(path, *options, program="redis-server", read=lambda conn: None):
         for words in HISTORY:
             assert not conn.ask(*words).is_error, words
         return read(conn)
-
-
-def commands(*lines):
-    return b"".join(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
-                    for words in (line.encode().split(b" ") for line in lines))
 
 
 def all_files(path):

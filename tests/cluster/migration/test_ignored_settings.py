@@ -6,7 +6,7 @@ import pytest
 
 from clitest import Cli
 from kvtest import REPOSITORY, free_ports
-from test_page import page_of
+from webtest import page_of
 
 
 def assert_shown(node, text):

@@ -9,10 +9,10 @@ import pytest
 from clitest import CONNECT, SERVER, USAGE, Cli, fails
 from kvtest import BINARY, Clock, always, eventually, free_ports
 from leadertest import ask, followers, leader_port, start_cluster
+from movedkeys import connect, contents, fill, pipeline, run
 from movetest import AT_ONCE, Application, Balancer, World, tell, url
 from resp import conda_server
 from securitytest import PASSWORD, Authority, Meddler, SafeLab
-from test_moving import connect, contents, fill, pipeline, run
 
 FENCE = "min-replicas-to-write 999"
 

@@ -9,10 +9,11 @@ from contextlib import ExitStack, closing
 import pytest
 
 from clitest import Cli
-from kvtest import BINARY, SLOWNESS, Cluster, clean_environment, eventually, free_ports
+from kvtest import BINARY, Cluster, eventually, free_ports
+from likeredis import convert, data_of, directory_with, dump_of, values_of
 from redisdumps import LATER, contents, fill
 from resp import RedisServer, Resp
-from test_page import page_of
+from webtest import page_of
 
 DUMPS = pathlib.Path(__file__).resolve().parents[1] / "data/rdb"
 LACKS = {"redis-6.2": [], "valkey-9.1": [],
@@ -33,27 +34,8 @@ def redis(tmp_path_factory):
         server.close()
 
 
-def convert(dump, *options):
-    done = subprocess.run([BINARY, "--import", *options], input=dump, capture_output=True,
-                          env=clean_environment(), timeout=20 * SLOWNESS)
-    assert done.returncode in (0, 1) and b"Sanitizer" not in done.stderr, done.stderr
-    return done.returncode, done.stdout, done.stderr.decode()
-
-
-def directory_with(path, files):
-    for name, content in files.items():
-        (path / name).parent.mkdir(parents=True, exist_ok=True)
-        (path / name).write_bytes(content)
-    return path
-
-
 def files_of(path):
     return {file.name: file.read_bytes() for file in path.iterdir() if file.is_file() and file.name != "lock"}
-
-
-def data_of(node):
-    with Resp(node.host, node.port) as conn:
-        return contents(conn)
 
 
 def refusal(kv, path, *options):
@@ -164,27 +146,8 @@ def test_import_refuses_an_append_only_file_with_the_ways_that_work():
     assert "redis-cli SAVE" in convert(b"*1\r\n$8\r\nFLUSHALL\r\n")[2]
 
 
-def dump_of(keys, **facts):
-    """keys: {name: a string, or a list of them}; all are short."""
-    def text(word):
-        return bytes([len(word)]) + word.encode()
-    parts = [b"\xfa" + text(name.replace("_", "-")) + text(value) for name, value in facts.items()]
-    for name, value in keys.items():
-        if isinstance(value, str):
-            parts.append(b"\x00" + text(name) + text(value))
-        else:
-            parts.append(b"\x01" + text(name) + bytes([len(value)]) + b"".join(map(text, value)))
-    return b"REDIS0009" + b"".join(parts) + b"\xff" + bytes(8)
-
-
 def prepare_from(kv, tmp_path, name, dump, **options):
     return kv.prepare(name, data_dir=directory_with(tmp_path / f"{name}.data", {"dump.rdb": dump}), **options)
-
-
-def values_of(node):
-    with Resp(node.host, node.port) as conn:
-        return {key.decode(): conn.value("GET", key) if conn.value("TYPE", key) == b"string"
-                else conn.value("LRANGE", key, "0", "-1") for key in conn.value("KEYS", "*")}
 
 
 def test_the_dumps_of_a_master_and_its_replica_come_once(kv, tmp_path):

@@ -5,15 +5,9 @@ import subprocess
 import pytest
 
 from kvtest import eventually, free_ports
+from likeredis import like_redis
 from resp import Resp
 from securitytest import PASSWORD, Authority, Client, replace_text
-
-
-def like_redis(kv, *words):
-    """A node with exactly these arguments, and a port."""
-    node = kv.prepare()
-    node.arguments = lambda: [*map(str, words), *([] if "--tls-port" in words else ["--port", str(node.port)])]
-    return node.start().wait_ready()
 
 
 def logged_in(port, password):

@@ -13,12 +13,10 @@ import pytest
 from disktest import Faults
 from kvtest import MIB, Cluster, eventually, free_ports
 from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_voters
+from likeredis import commands, directory_with, dump_of, like_redis
+from processes import children
 from redisdumps import contents, fill
 from resp import RedisServer, Resp, encode
-from test_append_only import commands
-from test_redis_dump import directory_with, dump_of
-from test_redis_settings import like_redis
-from test_sync import children
 
 
 def loaded(dump, read=lambda conn: conn.value("GET", "k")):

@@ -1,7 +1,6 @@
 """redis-cli --rdb gets a dump of one moment, on both ports."""
 
 import os
-import pathlib
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -10,6 +9,7 @@ from itertools import takewhile
 
 from kvtest import MIB, SLOWNESS, eventually
 from leadertest import followers, leader_port, start_cluster
+from processes import children
 from redisdumps import contents, fill
 from resp import RedisServer, Resp, encode
 
@@ -26,17 +26,6 @@ def loaded(port, path, read=contents):
     assert done.returncode == 0, done.stderr
     with closing(RedisServer(path)) as server, server.connect() as conn:
         return read(conn)
-
-
-def children(node):
-    """Also those that have ended, and that the node has not waited for."""
-    found = []
-    for status in pathlib.Path("/proc").glob("[0-9]*/status"):
-        try:
-            found += [int(status.parent.name)] if b"\nPPid:\t%d\n" % node.process.pid in status.read_bytes() else []
-        except OSError:
-            continue
-    return found
 
 
 def test_redis_loads_the_dump_of_either_port(kv, tmp_path):

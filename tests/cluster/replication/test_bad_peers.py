@@ -1,10 +1,10 @@
 """Peers that speak garbage, stop in the middle, are strangers, or do not exist."""
 
-import os
 import socket
 
 import pytest
 
+from discoverytest import with_hosts
 from kvtest import MIB, SANITIZED, Closed, eventually, free_ports
 
 PREFIX = b"\x00KVP"
@@ -135,17 +135,6 @@ def test_a_peer_that_does_not_resolve_is_logged_once_and_tried_again(kv):
     eventually(lambda: node.number("peers_linked") == 1, 10, "the other peer is linked")
     lines = [line for line in node.log_lines() if UNRESOLVABLE in line and "listening" not in line]
     assert len(lines) == 1, lines
-
-
-def with_hosts(directory, *lines):
-    """A command before a node's own, which gives it its own hosts file and no DNS server."""
-    if os.geteuid() != 0:
-        pytest.skip("needs root, to give the node a hosts file of its own")
-    (directory / "hosts").write_text("".join(line + "\n" for line in ("127.0.0.1 localhost", *lines)))
-    (directory / "resolv.conf").write_text("nameserver 127.0.0.1\noptions attempts:1 timeout:1\n")
-    mounts = (f"mount --bind {directory}/hosts /etc/hosts && "
-              f"mount --bind {directory}/resolv.conf /etc/resolv.conf && exec \"$@\"")
-    return ["unshare", "-m", "sh", "-c", mounts, "sh"]
 
 
 def test_an_address_that_drops_packets_does_not_hide_the_other_one(kv, tmp_path):

@@ -10,11 +10,10 @@ import redis
 import wan
 from clitest import Cli
 from kvtest import Cluster, eventually, free_ports
-from leadertest import connect, followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
+from leadertest import (changes, connect, followers, leader_port, prepare_nodes, queue_slow, start_cluster, wait_leader,
+                        wait_voters)
 from securitytest import SafeLab
-from test_http import Web
-from test_page import page_of, shows
-from test_slow_requests import changes, queue_slow
+from webtest import Web, page_of, shows
 
 DEFAULT_COMPRESSION = {"KV_LINK_COMPRESSION": ""}
 SESSION = '{"user": 7, "roles": ["customer"], "cart": []}' * 10

@@ -15,13 +15,12 @@ from types import SimpleNamespace
 import pytest
 import redis
 
+from clientprograms import HAPROXY_DEFAULTS, HAProxy, run
 from documentpeer import HELLO, MAGIC, Peer, frame
 from kvtest import BINARY, SLOWNESS, Conn, eventually, free_ports
 from load import Load
 from resp import encode
-from securitytest import (PASSWORD, Authority, Client, Meddler, SafeLab, password_of, replace_text,
-                          user_line)
-from test_clients import HAPROXY_DEFAULTS, HAProxy, run
+from securitytest import PASSWORD, Authority, Client, Meddler, SafeLab, password_of, replace_text, user_line
 
 FAR = "127.0.0.2"
 HANDSHAKES = 150

@@ -1,7 +1,6 @@
 """HTTP for operators: health checks, metrics, and who may see them."""
 
 import base64
-import http.client
 import re
 import select
 import socket
@@ -10,37 +9,12 @@ import time
 
 import pytest
 
+from disktest import fill
 from kvtest import BINARY, eventually, free_ports
 from leadertest import wait_leader
 from resp import Resp, encode
 from securitytest import PASSWORD, SafeLab, password_of, user_line
-from disktest import fill
-
-
-class Web:
-    """The HTTP side of a node."""
-
-    def __init__(self, node, host="127.0.0.1"):
-        self.host, self.port = host, node.options["http_port"]
-
-    def ask(self, path, method="GET", login=None, source=None, **headers):
-        """Returns the status and the text."""
-        connection = http.client.HTTPConnection(self.host, self.port, 15, source and (source, 0))
-        if login:
-            headers["Authorization"] = "Basic " + base64.b64encode(":".join(login).encode()).decode()
-        try:
-            connection.request(method, path, headers=headers)
-            response = connection.getresponse()
-            return response.status, response.read().decode()
-        finally:
-            connection.close()
-
-    def metrics(self):
-        """{'simplekv_commands_total{command="get",outcome="ok"}': 3.0}"""
-        status, text = self.ask("/metrics")
-        assert status == 200
-        return {name: float(value) for name, value in
-                (line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))}
+from webtest import Web
 
 
 def start(lab, name=None, **options):

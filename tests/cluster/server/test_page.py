@@ -1,6 +1,5 @@
 """The status page: what it says, and how it works in a real browser."""
 
-import html
 import os
 import re
 import signal
@@ -13,15 +12,9 @@ from disktest import fill
 from kvtest import REPOSITORY, SLOWNESS, Clock, Cluster, eventually, free_ports
 from resp import Resp, encode
 from securitytest import Authority
+from webtest import page_of, shows
 
 HOSTILE = "<script>alert('\"')</script>"  # a valid name of a node, and of a client
-
-
-def page_of(node):
-    """Its text, without the tags."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}/", timeout=15) as response:
-        main = re.search("<main>.*</main>", response.read().decode(), re.S).group()
-    return html.unescape(re.sub("<[^>]*>", " ", main))
 
 
 MARKS = {"M-7 0l5 5 9-10": "check", "M0-9V3M0 6v3": "alarm", "M-6-6 6 6M6-6-6 6": "cross"}
@@ -37,10 +30,6 @@ def marks_of(node):
 
 def draws(node, wanted):
     eventually(lambda: marks_of(node) == wanted, 10, f"the page draws {wanted}")
-
-
-def shows(node, text):
-    eventually(lambda: text in page_of(node), 10, f"the page shows: {text}")
 
 
 def start(kv, *names):

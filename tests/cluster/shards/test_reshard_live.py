@@ -15,11 +15,11 @@ from disktest import Faults
 from kvtest import BINARY, eventually, free_ports
 from leadertest import LONG, connect, leader_port, wait_leader
 from released import released_program
+from reshardtest import FROM_A, FROM_B, NEW, OLD, STAYS, UNFINISHED, fill_with_all_types
 from resp import Resp, encode
 from securitytest import Meddler
 from shardhistories import ShardHistories
 from shardtest import Shards, give_map, leader_address, slot_of
-from test_reshard import FROM_A, FROM_B, NEW, OLD, STAYS, UNFINISHED, fill_with_all_types
 
 WITHOUT_C = {name: OLD[name] for name in "ab"}
 PATIENT = ("--max-pause", "60")

@@ -1,0 +1,42 @@
+"""What the kernel knows of a node's process: its sockets and its children."""
+
+import ctypes
+import os
+import pathlib
+import socket
+import stat
+
+PIDFD_GETFD = 438  # the number of this system call
+
+
+def accepted_socket(node, conn):
+    """A copy of the node's end of this connection."""
+    process = os.pidfd_open(node.process.pid)
+    try:
+        for name in os.listdir(f"/proc/{node.process.pid}/fd"):
+            fd = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, process, int(name), 0)
+            assert fd >= 0, os.strerror(ctypes.get_errno())
+            if not stat.S_ISSOCK(os.fstat(fd).st_mode):
+                os.close(fd)
+                continue
+            end = socket.socket(fileno=fd)
+            try:
+                if end.getpeername() == conn.sock.getsockname():
+                    return end
+            except OSError:
+                pass  # it listens
+            end.close()
+    finally:
+        os.close(process)
+    raise AssertionError("the node has no such connection")
+
+
+def children(node):
+    """Also those that have ended, and that the node has not waited for."""
+    found = []
+    for status in pathlib.Path("/proc").glob("[0-9]*/status"):
+        try:
+            found += [int(status.parent.name)] if b"\nPPid:\t%d\n" % node.process.pid in status.read_bytes() else []
+        except OSError:
+            continue
+    return found

@@ -1,0 +1,46 @@
+"""The HTTP port of a node, and its status page."""
+
+import base64
+import html
+import http.client
+import re
+import urllib.request
+
+from kvtest import eventually
+
+
+class Web:
+    """The HTTP side of a node."""
+
+    def __init__(self, node, host="127.0.0.1"):
+        self.host, self.port = host, node.options["http_port"]
+
+    def ask(self, path, method="GET", login=None, source=None, **headers):
+        """Returns the status and the text."""
+        connection = http.client.HTTPConnection(self.host, self.port, 15, source and (source, 0))
+        if login:
+            headers["Authorization"] = "Basic " + base64.b64encode(":".join(login).encode()).decode()
+        try:
+            connection.request(method, path, headers=headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        finally:
+            connection.close()
+
+    def metrics(self):
+        """{'simplekv_commands_total{command="get",outcome="ok"}': 3.0}"""
+        status, text = self.ask("/metrics")
+        assert status == 200
+        return {name: float(value) for name, value in
+                (line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))}
+
+
+def page_of(node):
+    """Its text, without the tags."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.options['http_port']}/", timeout=15) as response:
+        main = re.search("<main>.*</main>", response.read().decode(), re.S).group()
+    return html.unescape(re.sub("<[^>]*>", " ", main))
+
+
+def shows(node, text):
+    eventually(lambda: text in page_of(node), 10, f"the page shows: {text}")
