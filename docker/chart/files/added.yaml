@@ -1,5 +1,6 @@
 # The values that the chart has gained since 0.3.0, with their defaults. `helm upgrade --reuse-values` replaces values.yaml
 # with the one of the old chart, so templates/_upgrades.tpl takes the missing values from here. A test compares both files.
+# For the same reason, the schema must not require a new value.
 readiness: ""
 service:
   ipFamilies: []

@@ -1,6 +1,5 @@
-/* All that can be wrong with a node. Its state, its status page, `kv-cli.sh status` and the table in operations.md come
- * from these rows. To add a problem, add a row, report it in server/web/diagnosis.c, and run
- * tests/unit/test_problem_table.py as a program.
+/* All that can be wrong with a node. Its state, its status page and `kv-cli.sh status` come from these rows.
+ * To add a problem, add a row, and report it in server/web/diagnosis.c.
  *
  * X(id, level, places, section of the runbook or "", title, line, advice): see struct problem. A text can have the
  * fields of struct problem_details as {marks}. It must not name a key: users of the class `monitor` see it. */

@@ -5,7 +5,7 @@ KV_SEED                replays one story: the number that a failure shows
 KV_CONFORMANCE_ROUNDS  how many stories of each kind (default 8)
 
 What cannot be equal, such as times, is compared as far as it can be: rediscommands.py. What is not equal
-on purpose is in the tables of docs/internals/compatibility.md, and each row is tested here.
+on purpose is in the tables of docs/reference/differences.md, and each row is tested here.
 """
 
 import codecs
@@ -32,7 +32,7 @@ from resp import Resp, encode, encode_inline, redis_7_2, words_of
 from seeds import one_seed, some_seeds
 
 DOCUMENT = (REPOSITORY / "docs" / "reference" / "commands.md").read_text()
-DIFFERENCES = (REPOSITORY / "docs" / "internals" / "compatibility.md").read_text()
+DIFFERENCES = (REPOSITORY / "docs" / "reference" / "differences.md").read_text()
 ROUNDS = int(os.environ.get("KV_CONFORMANCE_ROUNDS", "8"))
 VALUE_BYTES_MAX = 512 << 20
 KINDS = [(protocol, pipelined) for protocol in (2, 3) for pipelined in (False, True)]

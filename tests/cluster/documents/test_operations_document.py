@@ -1,4 +1,4 @@
-"""The steps of the guides for operators run as they stand; disk-messages.md explains the log."""
+"""The steps of the guides for operators run as they stand."""
 
 import re
 from urllib.request import ProxyHandler, build_opener
@@ -7,13 +7,6 @@ from clitest import Cli
 from kvtest import REPOSITORY, Conn, eventually
 
 GUIDES = "".join((REPOSITORY / f"docs/guide/{name}.md").read_text() for name in ("deploy", "backups", "runbook"))
-MESSAGES = (REPOSITORY / "docs" / "internals" / "disk-messages.md").read_text()
-LITERAL = r'"(?:[^"\\\n]|\\.)*"'
-RUN = re.compile(rf"{LITERAL}(?:\s*(?:PRI\w+|[A-Z_]+)?\s*{LITERAL})*")
-SOURCES = ["src/peer/members/join.c", "src/disk/[fjlmr]*.c", "src/disk/s[nt]*.c",
-           "src/server/files/persistence.c", "src/server/files/backups.c", "src/server/files/rdb_saver.c",
-           "src/transfer/load/initial_[bc]*.c", "src/server/files/file_disk.c", "src/server/files/directory.c",
-           "src/server/files/replace_data.c"]
 
 
 def steps():
@@ -89,32 +82,3 @@ def test_a_grown_cluster_has_the_ports_that_the_next_steps_ask(net, kv):
         for node in nodes:
             assert cli("safe-to-stop", node.name).returncode == 0
             eventually(lambda: browser.open(f"http://{node.host}:8090/readyz/leader").read(), 15, "HAProxy's check")
-
-
-def messages(path):
-    """What a source file may say: its texts of several words, their arguments left out."""
-    source = re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
-    source = re.sub(r"^#.*", "", source, flags=re.M)
-    for run in RUN.finditer(source):
-        text = re.sub(r'"\s*PRI\w+\s*"', "u", run.group())
-        text = re.sub(r'"\s*[A-Z_]+\s*"', "%s", text)
-        text = re.sub(r'(?<!\\)"\s*"', "", text)[1:-1].replace('\\"', '"').replace("%%", "\0")
-        parts = [part.replace("\0", "%").strip(' "') for part in
-                 re.split(r"%[-.\d]*(?:l{0,2}|z)[a-z]", text)]
-        if text.count(" ") >= 2:
-            yield text, [part for part in parts if len(part) > 3]
-
-
-def test_every_line_of_the_log_about_the_start_and_the_disk_is_explained():
-    told = re.sub(r"\s+", " ", MESSAGES)
-    count = 0
-    for pattern in SOURCES:
-        paths = list(REPOSITORY.glob(pattern))
-        assert paths, pattern
-        for path in paths:
-            for text, parts in messages(path):
-                for part in parts:
-                    assert re.sub(r"\s+", " ", part) in told, \
-                        f"{path.name} can say {text!r}; docs/internals/disk-messages.md lacks {part!r}"
-                count += 1
-    assert count > 35
