@@ -145,6 +145,13 @@ static inline void session_addresses(const struct session *s, char *theirs, char
     }
 }
 
+/* Adds the session to clients.ready, so that the server handles it in this turn or the next. */
+static inline void session_wake(struct session *s)
+{
+    if (list_is_empty(&s->ready))
+        list_push_back(s->is_guest ? &s->clients->guests_ready : &s->clients->ready, &s->ready);
+}
+
 /* Returns the counts of a call. The command must be known. NULL if its subcommand is not. Inline: every
  * command runs this. */
 static inline struct call_statistics *statistics_of(const struct command_call *call)

@@ -156,9 +156,6 @@ void session_release(struct session *s, struct moment now);
  * client gets an error with `reason` instead, and the connection ends. */
 void session_refuse_output(struct session *s, const char *reason);
 
-/* Adds the session to clients.ready, so that the server handles it in this turn or the next. */
-void session_wake(struct session *s);
-
 /* Returns the bytes that only this client still needs of a value that was overwritten meanwhile. */
 size_t session_overwritten_bytes(const struct session *s);
 

@@ -3,12 +3,6 @@
 
 #include "kv/client/job.h"
 
-void session_wake(struct session *s)
-{
-    if (list_is_empty(&s->ready))
-        list_push_back(s->is_guest ? &s->clients->guests_ready : &s->clients->ready, &s->ready);
-}
-
 void session_note_failure(struct session *s)
 {
     if (buffer_failed(&s->in) || buffer_failed(&s->out) || buffer_failed(&s->pending_text) ||
