@@ -227,7 +227,7 @@ void node_turn(struct node *n, struct moment now)
     pubsub_turn(&n->clients, now);
     save_round_turn(&n->clients, now);
     if (n->clients.shards != NULL)
-        handover_turn(&n->clients, now);
+        migration_turn(&n->clients, now);
     if (!list_is_empty(&n->mesh.tunnels_changed))
         guests_read(&n->clients, now);
     if (awaited_has_ready(&n->clients.awaited))
@@ -345,8 +345,8 @@ static void tick(struct node *n, struct moment now)
         follow_settings(n);
     mesh_note_members(&n->mesh);
     if (n->clients.shards != NULL)
-        handover_tick(&n->clients);
-    (void)handover_lacks_file(&n->clients); /* for the status */
+        migration_tick(&n->clients);
+    (void)migration_lacks_file(&n->clients); /* for the status */
     sweep(n, now);
 }
 

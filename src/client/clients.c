@@ -248,8 +248,8 @@ void clients_close(struct clients *clients)
     buffer_close(&clients->inline_scratch);
     buffer_close(&clients->reader.words);
     users_close(&clients->users);
-    if (clients->handover.file != clients->shards)
-        allocator_free(clients->replica->allocator, clients->handover.file);
+    if (clients->migration.file != clients->shards)
+        allocator_free(clients->replica->allocator, clients->migration.file);
     allocator_free(clients->replica->allocator, clients->shards);
     slowlog_free(clients->slowlog);
 }

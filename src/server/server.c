@@ -626,7 +626,7 @@ static int run_loop(struct server *s)
         exit(1); /* handles of the event loop still use the node, so it cannot be freed */
     aside_open(&s->loop, s->argv);
     credentials_begin(&s->credentials);
-    handover_await_probes(&s->loop.node->clients, loop_now(&s->loop));
+    migration_await_probes(&s->loop.node->clients, loop_now(&s->loop));
     if (s->loop.options->has_one_port && leader_port != 0)
         port = leader_port; /* INFO and the log name the port that is open */
     host_begin(&s->host, &s->loop, port);

@@ -2,7 +2,7 @@
 #include "client.h"
 
 #include "kv/base/check.h"
-#include "kv/client/handover.h"
+#include "kv/client/migration.h"
 #include "kv/peer/messages.h"
 #include "kv/server/shards_file.h"
 
@@ -27,7 +27,7 @@ static void start_shards(struct pair *p)
             shards_file_read(map, bytes_text("a 0-16383 a:1\nb - b:1"), i == 0 ? "a" : "b", error));
         p->nodes[i].peers = 0;
         pair_start(p, i);
-        handover_use_file(clients_at(p, i), map, p->now);
+        migration_use_file(clients_at(p, i), map, p->now);
     }
     pair_command(p, 1, "SUBSCRIBE news");
 }

@@ -8,9 +8,9 @@
 #include "kv/client/bus.h"
 #include "kv/client/closing.h"
 #include "kv/client/command.h"
-#include "kv/client/handover.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/host.h"
+#include "kv/client/migration.h"
 #include "kv/client/pause.h"
 #include "kv/client/rdb_saves.h"
 #include "kv/client/resp.h"
@@ -94,7 +94,7 @@ struct clients {
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
     struct buffer scratch; /* the quoted words of a line, without quotes */
-    struct handover handover;
+    struct migration migration;
     struct rdb_saves rdb_saves;
     struct save_round save_round;
     char event_channel[TOPIC_NAME_BYTES_MAX]; /* of the event that is being sent */

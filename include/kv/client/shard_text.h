@@ -1,4 +1,4 @@
-/* Maps of the shards as text, for RESHARD and for the cluster record of handover.h. Each word ends with a space.
+/* Maps of the shards as text, for RESHARD and for the cluster record of migration.h. Each word ends with a space.
  *
  *     7 9184467 5512 \n             epoch, token, digest of the slots
  *     a a1 6379 a2 6379 \n          for each shard: its name, and the host and port of each node

@@ -21,7 +21,7 @@ void shards_redirect(const struct clients *clients, struct reply *reply, uint16_
  * For any session of a node with shards: the local port must only not write where a live move would lose it. */
 bool shards_allow(struct command_call *call);
 
-/* For any session of the leader port. If handover_lacks_file(), refuses the keys of other shards with an error. */
+/* For any session of the leader port. If migration_lacks_file(), refuses the keys of other shards with an error. */
 bool shards_allow_without_file(struct command_call *call);
 
 /* The same as shards_allow() for all commands of a transaction together. */

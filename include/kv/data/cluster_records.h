@@ -16,7 +16,7 @@
 /* For versions_allow(). */
 #define CLUSTER_RECORDS_FORMAT 6u
 
-/* The stored map of a shard (client/handover.h), and its name in a backup. There it only says by which map the keys were
+/* The stored map of a shard (client/migration.h), and its name in a backup. There it only says by which map the keys were
  * placed: a copy of an installation must not send its clients to the addresses of the original. */
 #define CLUSTER_RECORD_MAP        "shards"
 #define CLUSTER_RECORD_BACKUP_MAP "backup-map"

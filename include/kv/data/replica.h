@@ -80,7 +80,7 @@ struct replica {
     uint64_t origin; /* of this run; all its writes get it */
     uint64_t last_origin; /* of the run that has written the last file of its disk; 0 = none */
     bool has_old_journal; /* an older version has run on its data directory */
-    bool was_unsharded; /* its data has been served without --shards: client/handover.h */
+    bool was_unsharded; /* its data has been served without --shards: client/migration.h */
     /* Names this node's shares of counters. It follows from the run that began them, and from the name of the
      * node, because somebody may copy a data directory to another one. */
     uint64_t share, share_run;

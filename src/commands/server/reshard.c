@@ -61,14 +61,15 @@ static void open_all_slots(struct command_call *call)
 }
 
 /* Replies only with an error. */
-static bool record_step(struct command_call *call, enum handover_step step)
+static bool record_step(struct command_call *call, enum migration_step step)
 {
     char reason[RESHARD_REASON_BYTES];
     const char *refusal = reason;
     if (!gate_state_allows(call, COMMAND_WRITE))
         return false;
     if (versions_allow(call->clients->mesh, CLUSTER_RECORDS_FORMAT, reason, sizeof reason))
-        refusal = handover_write(call->clients, call->now, step, call->words[call->word_count - 1]);
+        refusal =
+            migration_write(call->clients, call->now, step, call->words[call->word_count - 1]);
     if (refusal != NULL)
         reply_error(call->reply, "%s", refusal);
     return refusal == NULL;
@@ -101,7 +102,7 @@ static void shut_out_other_tools(const struct command_call *call)
 static void cmd_reshard_run(struct command_call *call)
 {
     uint64_t run = 0;
-    if (!read_step_number(call, 1, UINT64_MAX, &run) || !record_step(call, HANDOVER_TOUCH))
+    if (!read_step_number(call, 1, UINT64_MAX, &run) || !record_step(call, MIGRATION_TOUCH))
         return;
     shut_out_other_tools(call);
     call->session->reshard_run = run;
@@ -111,7 +112,7 @@ static void cmd_reshard_run(struct command_call *call)
 static void cmd_reshard_join(struct command_call *call)
 {
     uint64_t run = 0;
-    if (!read_step_number(call, 1, UINT64_MAX, &run) || !record_step(call, HANDOVER_TOUCH))
+    if (!read_step_number(call, 1, UINT64_MAX, &run) || !record_step(call, MIGRATION_TOUCH))
         return;
     list_for_each (item, &call->clients->sessions) {
         const struct session *s = container_of(item, struct session, all);
@@ -132,7 +133,7 @@ static void cmd_reshard_map(struct command_call *call)
     struct buffer text;
     buffer_init(&text, call->replica->allocator);
     shard_text_add_map(&text, call->clients->shards);
-    if (buffer_failed(&text) || call->clients->handover.is_outdated)
+    if (buffer_failed(&text) || call->clients->migration.is_outdated)
         reply_error(call->reply, "out of memory");
     else
         reply_value(call->reply, buffer_bytes(&text));
@@ -143,14 +144,14 @@ static void cmd_reshard_adopt(struct command_call *call)
 {
     if (call->clients->shards->version.epoch == 0) /* until now, `reshard copy` has needed no run */
         shut_out_other_tools(call);
-    if (record_step(call, HANDOVER_ADOPT))
+    if (record_step(call, MIGRATION_ADOPT))
         reply_ok(call->reply);
 }
 
 static void cmd_reshard_plan(struct command_call *call)
 {
-    call->clients->handover.evicted = call->replica->counters.evicted;
-    if (record_step(call, HANDOVER_PLAN))
+    call->clients->migration.evicted = call->replica->counters.evicted;
+    if (record_step(call, MIGRATION_PLAN))
         reply_ok(call->reply);
 }
 
@@ -176,13 +177,13 @@ static void cmd_reshard_hold(struct command_call *call)
     bool fits = call->word_count == 4
                     ? command_word_is(call, 3, eviction_policy_name(policy))
                     : policy == EVICTION_NONE &&
-                          call->replica->counters.evicted == call->clients->handover.evicted;
+                          call->replica->counters.evicted == call->clients->migration.evicted;
     if (call->clients->shards->has_role[SLOT_EXPECTED] && !fits) {
         reply_error(call->reply, "this shard may have evicted copies; it must keep its "
                                  "maxmemory-policy during the whole move");
         return;
     }
-    call->clients->handover.hold_mono_ms = call->now.mono_ms + ms;
+    call->clients->migration.hold_mono_ms = call->now.mono_ms + ms;
     reply_ok(call->reply);
 }
 
@@ -191,7 +192,7 @@ static void cmd_reshard_give(struct command_call *call)
 {
     if (!pause_is_held_by(call->session, call->now))
         reply_number(call->reply, 0);
-    else if (record_step(call, HANDOVER_COMPLETE))
+    else if (record_step(call, MIGRATION_COMPLETE))
         reply_number(call->reply, 1);
     pause_release(call->session);
 }
@@ -228,7 +229,7 @@ static int64_t find_stale_keys(struct command_call *call, uint64_t *cursor, stru
 static int64_t delete_stale_keys(struct command_call *call, const struct buffer *names)
 {
     int64_t deleted = 0;
-    if (buffer_failed(names) || call->clients->handover.is_outdated) {
+    if (buffer_failed(names) || call->clients->migration.is_outdated) {
         reply_error(call->reply, "out of memory");
         return -1;
     }
@@ -254,7 +255,7 @@ static void cmd_reshard_sweep(struct command_call *call)
     int64_t strays = find_stale_keys(call, &cursor, &names);
     int64_t deleted = delete_stale_keys(call, &names);
     buffer_close(&names);
-    if (deleted < 0 || (cursor == 0 && !record_step(call, HANDOVER_SWEPT)))
+    if (deleted < 0 || (cursor == 0 && !record_step(call, MIGRATION_SWEPT)))
         return;
     reply_list(call->reply, 3);
     reply_number(call->reply, (int64_t)cursor);

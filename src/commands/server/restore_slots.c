@@ -25,7 +25,7 @@ const char *restore_slots_refusal(const struct clients *clients)
         return NULL;
     if (clients->shards->has_role[SLOT_LEAVING] || clients->shards->has_role[SLOT_EXPECTED])
         return "slots are moving; wait for kv-cli.sh reshard, or run it again";
-    return handover_doubt(&clients->handover);
+    return migration_doubt(&clients->migration);
 }
 
 int restore_slots_follow(struct restore_slots *s, const struct clients *clients,

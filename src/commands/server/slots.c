@@ -503,9 +503,9 @@ void slots_tell(const struct facts *f)
         fact_text(f, "shard", "%s", map->shards[map->own].name);
         fact_text(f, "shards_map", "%016" PRIx64, map->digest);
         fact_info(f, "shards_epoch", map->version.epoch);
-        const struct handover *h = &f->clients->handover;
+        const struct migration *m = &f->clients->migration;
         fact_text(f, "shards_awaited", "%s",
-                  handover_waits(h) ? map->shards[h->wait.shard].name : "-");
+                  migration_waits(m) ? map->shards[m->wait.shard].name : "-");
     }
     fact_number(f, "shards_down", down, "shards_down", "Shards of which no node serves clients");
     fact_number(f, "shards_messages_bytes", f->clients->bus.bytes, "shards_messages_bytes",

@@ -5,7 +5,7 @@
 #include "bus_links.h"
 #include "conn.h"
 #include "kv/base/check.h"
-#include "kv/client/handover.h"
+#include "kv/client/migration.h"
 #include "kv/server/shards_file.h"
 
 #include <arpa/inet.h>
@@ -438,7 +438,7 @@ static void apply_shards(struct credentials *c)
     struct clients *clients = &c->loop->node->clients;
     if (c->shards == NULL || clients->script_session != NULL)
         return;
-    handover_use_file(clients, c->shards, loop_now(c->loop));
+    migration_use_file(clients, c->shards, loop_now(c->loop));
     c->shards = NULL;
 }
 

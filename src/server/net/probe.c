@@ -53,7 +53,7 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
                           char text[PROBE_ANSWER_BYTES])
 {
     const struct shard_map *map = l->node->clients.shards;
-    const struct shard_version *v = &l->node->clients.handover.committed;
+    const struct shard_version *v = &l->node->clients.migration.committed;
     if (map == NULL || map->node_count == 0)
         return bytes_text("local 0 0 0\n");
     snprintf(text, PROBE_ANSWER_BYTES,
@@ -61,8 +61,8 @@ struct bytes probe_answer(const struct loop *l, const struct session *s,
              " \n%u %" PRIu64 " %u \n",
              own_state(l, s), map->digest, hash_of_shard(map, map->own),
              shard_run_of(l->node->replica.origin), v->epoch, v->token, v->slots,
-             (unsigned)handover_stance(&l->node->clients), map->version.slots,
-             (unsigned)handover_past(&l->node->clients));
+             (unsigned)migration_stance(&l->node->clients), map->version.slots,
+             (unsigned)migration_past(&l->node->clients));
     return bytes_text(text);
 }
 
@@ -128,7 +128,7 @@ static void probe_end(struct probe *p)
     struct shard_node *n = shard_map_find(map, p->host, p->port);
     if (n != NULL)
         note_result(p, map, n);
-    handover_judge_probes(&p->loop->node->clients);
+    migration_judge_probes(&p->loop->node->clients);
     list_remove(&p->all);
     uv_freeaddrinfo(p->found);
     allocator_free(&p->loop->allocator, p);
@@ -246,9 +246,9 @@ static void check_deadline(struct probe *p, uint64_t mono_ms)
 /* True if requests wait here for an answer that this node may have. */
 static bool is_awaited_node(const struct loop *l, const struct shard_node *n)
 {
-    const struct handover *h = &l->node->clients.handover;
-    return h->hold_mono_ms != 0 &&
-           (n->health == SHARD_NODE_LEADS || (h->asks_again && n->shard == h->wait.shard));
+    const struct migration *m = &l->node->clients.migration;
+    return m->hold_mono_ms != 0 &&
+           (n->health == SHARD_NODE_LEADS || (m->asks_again && n->shard == m->wait.shard));
 }
 
 void probes_tick(struct loop *l)

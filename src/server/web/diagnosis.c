@@ -109,10 +109,10 @@ static void check_shard_map(struct diagnosis *g, const struct shard_map *map)
             report(g, PROBLEM_SHARD_DOWN, &d);
     }
     const struct node *own = g->loop->node;
-    d.detail = handover_doubt(&own->clients.handover);
+    d.detail = migration_doubt(&own->clients.migration);
     if (d.detail != NULL && !own->replica.loading && !own->replica.joining)
         report(g, PROBLEM_SHARD_FILE, &d);
-    if (map->version.slots != own->clients.handover.file->version.slots)
+    if (map->version.slots != own->clients.migration.file->version.slots)
         report(g, PROBLEM_SHARD_SLOTS, &d);
 }
 
@@ -295,8 +295,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_node(&g, &g.view.nodes[i]);
     if (n->clients.shards != NULL)
         check_shard_map(&g, n->clients.shards);
-    if (n->clients.handover.has_foreign)
-        report(&g, PROBLEM_SHARD_FILE, &(struct problem_details){.detail = HANDOVER_LACKS_FILE});
+    if (n->clients.migration.has_foreign)
+        report(&g, PROBLEM_SHARD_FILE, &(struct problem_details){.detail = MIGRATION_LACKS_FILE});
     check_regions(&g, &n->mesh);
     check_seat(&g, &n->mesh);
     check_expect(&g, &n->mesh);

@@ -37,15 +37,15 @@ bool shards_delay(const struct command_call *call)
     struct clients *clients = call->clients;
     struct session *s = call->session;
     if (clients->script_session == NULL)
-        handover_refresh(clients, call->now);
-    bool waits = handover_waits(&clients->handover);
-    if ((clients->handover.hold_mono_ms == 0 && !waits) || !s->is_sharded || call->served != NULL)
+        migration_refresh(clients, call->now);
+    bool waits = migration_waits(&clients->migration);
+    if ((clients->migration.hold_mono_ms == 0 && !waits) || !s->is_sharded || call->served != NULL)
         return false;
     const struct shard_map *map = clients->shards;
     uint32_t slot = add_slots(call, NO_SLOT);
     if (waits && slot < SHARD_SLOTS)
-        handover_ask_again(clients, call->now);
-    if (clients->handover.hold_mono_ms == 0)
+        migration_ask_again(clients, call->now);
+    if (clients->migration.hold_mono_ms == 0)
         return false;
     /* If ioredis gets the old map after a MOVED, it closes its connection to a new shard, and repeats what was on the way. */
     s->is_paused = slot < SHARD_SLOTS ? map->roles[slot] == SLOT_EXPECTED || map->version.epoch == 0
@@ -58,7 +58,7 @@ static const char *doubt_about(const struct clients *clients, uint32_t slot)
 {
     const struct shard_map *map = clients->shards;
     /* Also for foreign slots: MOVED could lead in a circle. */
-    const char *doubt = handover_doubt(&clients->handover);
+    const char *doubt = migration_doubt(&clients->migration);
     if (doubt == NULL && map->roles[slot] == SLOT_EXPECTED && shard_is_down(map, map->owners[slot]))
         return "the slot is moving, and its old shard does not answer";
     return doubt;
@@ -131,13 +131,13 @@ bool shards_allow(struct command_call *call)
 
 bool shards_allow_without_file(struct command_call *call)
 {
-    if (!handover_lacks_file(call->clients) || call->database != 0)
+    if (!migration_lacks_file(call->clients) || call->database != 0)
         return true;
     struct keys keys = keys_of_call(call);
     for (size_t at; (at = keys_next(&keys)) != 0;) {
         uint32_t slot = shard_slot_of(call->words[at]);
-        if ((call->clients->handover.foreign[slot / 8] & 1u << slot % 8) != 0) {
-            reply_coded_error(call->reply, "TRYAGAIN", "%s", HANDOVER_LACKS_FILE);
+        if ((call->clients->migration.foreign[slot / 8] & 1u << slot % 8) != 0) {
+            reply_coded_error(call->reply, "TRYAGAIN", "%s", MIGRATION_LACKS_FILE);
             return false;
         }
     }

@@ -25,7 +25,7 @@ static bool view_name_slots(struct dump_view *v, struct record *rec, struct buff
     v->all_slots = clients->shards->version.slots;
     v->own_slots = list_own_slots(clients->shards, slots);
     *rec = backup_slots_record(slots, text);
-    return handover_doubt(&clients->handover) == NULL;
+    return migration_doubt(&clients->migration) == NULL;
 }
 
 /* A key in a slot whose copies are deleted has come later, and may be the only copy. */
@@ -45,7 +45,7 @@ static bool view_holds(struct dump_view *v, bool is_last)
     uint8_t slots[SHARD_SLOTS];
     /* The map follows the record with a delay, in which the keys of lost slots can go. */
     bool lags = is_last && shard_text_take_version(&text, &stored) &&
-                stored.slots != map->version.slots && handover_doubt(&clients->handover) == NULL;
+                stored.slots != map->version.slots && migration_doubt(&clients->migration) == NULL;
     if (lags ||
         (map->version.slots != v->all_slots && list_own_slots(map, slots) != v->own_slots)) {
         notice_add(&clients->replica->notices, NOTICE_WARN,

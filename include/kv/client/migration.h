@@ -4,15 +4,15 @@
  * next map. From this record and the file, the node makes clients.shards. A shard without the record serves only
  * with the consent of the others (shard_consent.h), and then stores the slots of its file. But a cluster that has served its
  * data without --shards has all slots. */
-#ifndef KV_CLIENT_HANDOVER_H
-#define KV_CLIENT_HANDOVER_H
+#ifndef KV_CLIENT_MIGRATION_H
+#define KV_CLIENT_MIGRATION_H
 
 #include "kv/base/moment.h"
 #include "kv/client/shard_consent.h"
 
 struct clients;
 
-struct handover {
+struct migration {
     struct shard_map *file; /* owned; can be clients.shards itself; NULL = there are no shards */
     bool file_is_new;
     uint64_t seen; /* cluster_records_changes(), when clients.shards was made */
@@ -37,7 +37,7 @@ struct handover {
     struct shard_consent wait; /* CONSENT_GIVEN = the shard does not wait */
     char wait_text[SHARD_CONSENT_TEXT_BYTES];
     uint64_t log_mono_ms; /* when the log gets wait_text; 0 = not set, UINT64_MAX = it has it */
-    bool asks_again; /* the hold is that of handover_ask_again() */
+    bool asks_again; /* the hold is that of migration_ask_again() */
     uint64_t next_ask_mono_ms;
 
     /* Without --shards: what the stored map gives to other shards. */
@@ -48,57 +48,57 @@ struct handover {
 
 /* Lets a map of --shards take effect. The first one must come before the first session, and no script may be paused.
  * file: taken; from the node's allocator. */
-void handover_use_file(struct clients *clients, struct shard_map *file, struct moment now);
+void migration_use_file(struct clients *clients, struct shard_map *file, struct moment now);
 
 /* Makes clients.shards again if the record has changed. No script may be paused. */
-void handover_refresh(struct clients *clients, struct moment now);
+void migration_refresh(struct clients *clients, struct moment now);
 
 /* Call it before the first probe. A wiped shard can have an old file, so its requests wait briefly for the answers. */
-void handover_await_probes(struct clients *clients, struct moment now);
+void migration_await_probes(struct clients *clients, struct moment now);
 
 /* For a request that finds the shard waiting. The awaited shard may have just come up, so this holds requests for new probes.
  * After a hold in vain, requests fail at once for a while. */
-void handover_ask_again(struct clients *clients, struct moment now);
+void migration_ask_again(struct clients *clients, struct moment now);
 
 /* Call it after a probe has changed the version of a node in clients.shards. */
-void handover_judge_probes(struct clients *clients);
+void migration_judge_probes(struct clients *clients);
 
 /* Returns why this node cannot trust its map, or NULL. */
-const char *handover_doubt(const struct handover *h);
+const char *migration_doubt(const struct migration *m);
 
-static inline bool handover_waits(const struct handover *h)
+static inline bool migration_waits(const struct migration *m)
 {
-    return h->wait.obstacle != CONSENT_GIVEN;
+    return m->wait.obstacle != CONSENT_GIVEN;
 }
 
 /* For the answer to a probe. */
-enum shard_stance handover_stance(const struct clients *clients);
-enum shard_past handover_past(const struct clients *clients);
+enum shard_stance migration_stance(const struct clients *clients);
+enum shard_past migration_past(const struct clients *clients);
 
 /* True if the node runs without --shards, although its cluster has stored a map that gives slots to other shards.
- * Updates handover.foreign. */
-bool handover_lacks_file(struct clients *clients);
+ * Updates migration.foreign. */
+bool migration_lacks_file(struct clients *clients);
 
-#define HANDOVER_LACKS_FILE                                                                        \
+#define MIGRATION_LACKS_FILE                                                                       \
     "this node runs without --shards, but other shards have slots of its cluster; restart it "     \
     "with --shards and --shard"
 
 /* For a node with shards. Call the first before election_seal(). */
-void handover_turn(struct clients *clients, struct moment now);
-void handover_tick(struct clients *clients);
+void migration_turn(struct clients *clients, struct moment now);
+void migration_tick(struct clients *clients);
 
-enum handover_step {
-    HANDOVER_TOUCH, /* changes nothing, but its reply waits for all earlier steps */
-    HANDOVER_FIRST, /* stores the slots of the file */
-    HANDOVER_ADOPT, /* puts a map in force, and calls off a plan for another one */
-    HANDOVER_PLAN, /* notes the next map */
-    HANDOVER_COMPLETE, /* puts the planned map in force */
-    HANDOVER_SWEPT /* notes that no stale copies are left */
+enum migration_step {
+    MIGRATION_TOUCH, /* changes nothing, but its reply waits for all earlier steps */
+    MIGRATION_FIRST, /* stores the slots of the file */
+    MIGRATION_ADOPT, /* puts a map in force, and calls off a plan for another one */
+    MIGRATION_PLAN, /* notes the next map */
+    MIGRATION_COMPLETE, /* puts the planned map in force */
+    MIGRATION_SWEPT /* notes that no stale copies are left */
 };
 
-/* Writes the record, within a request of the leader port. map: the text for HANDOVER_ADOPT and HANDOVER_PLAN.
+/* Writes the record, within a request of the leader port. map: the text for MIGRATION_ADOPT and MIGRATION_PLAN.
  * Returns NULL, or why nothing has changed. */
-const char *handover_write(struct clients *clients, struct moment now, enum handover_step step,
-                           struct bytes map);
+const char *migration_write(struct clients *clients, struct moment now, enum migration_step step,
+                            struct bytes map);
 
 #endif

@@ -1,5 +1,5 @@
 /* Reads and changes the cluster record with the slots. */
-#include "kv/client/handover.h"
+#include "kv/client/migration.h"
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
@@ -43,8 +43,8 @@ static struct slots_record *read_slots_record(const struct replica *r)
 
 static void end_hold(struct clients *clients)
 {
-    clients->handover.hold_mono_ms = 0;
-    clients->handover.asks_again = false;
+    clients->migration.hold_mono_ms = 0;
+    clients->migration.asks_again = false;
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
         if (s->is_paused)
@@ -73,28 +73,28 @@ static bool awaits_first_probes(const struct shard_map *map)
     return false;
 }
 
-void handover_await_probes(struct clients *clients, struct moment now)
+void migration_await_probes(struct clients *clients, struct moment now)
 {
     if (clients->shards != NULL && awaits_first_probes(clients->shards))
-        clients->handover.hold_mono_ms = now.mono_ms + clients->replica->config.leader_timeout_ms;
+        clients->migration.hold_mono_ms = now.mono_ms + clients->replica->config.leader_timeout_ms;
 }
 
-void handover_ask_again(struct clients *clients, struct moment now)
+void migration_ask_again(struct clients *clients, struct moment now)
 {
-    struct handover *h = &clients->handover;
-    if (h->hold_mono_ms != 0 || now.mono_ms < h->next_ask_mono_ms)
+    struct migration *m = &clients->migration;
+    if (m->hold_mono_ms != 0 || now.mono_ms < m->next_ask_mono_ms)
         return;
-    h->asks_again = true;
-    h->hold_mono_ms = now.mono_ms + ASK_AGAIN_MS;
-    h->next_ask_mono_ms = h->hold_mono_ms + ASK_AGAIN_MS;
+    m->asks_again = true;
+    m->hold_mono_ms = now.mono_ms + ASK_AGAIN_MS;
+    m->next_ask_mono_ms = m->hold_mono_ms + ASK_AGAIN_MS;
 }
 
 /* A member whose format is not known yet proves nothing: all nodes of a wiped shard begin so. */
 static bool has_run_older_version(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        const struct member *m = mesh->members.list[i];
-        if (m->forgotten_ms == 0 && m->format != 0 && m->format < RECORD_FORMAT)
+        const struct member *peer = mesh->members.list[i];
+        if (peer->forgotten_ms == 0 && peer->format != 0 && peer->format < RECORD_FORMAT)
             return true;
     }
     return mesh->replica->has_old_journal;
@@ -103,83 +103,83 @@ static bool has_run_older_version(const struct mesh *mesh)
 /* Consent lasts, because no slot can move without storing a map here. */
 static void judge_file(struct clients *clients)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     const struct shard_map *map = clients->shards;
     struct shard_consent wait = {.obstacle = CONSENT_GIVEN};
-    h->may_store = false;
+    m->may_store = false;
     if (map->version.epoch == 0 && map->node_count > 0) {
         wait = shard_consent_of(map);
-        h->may_store = wait.may_store && !h->is_behind;
-        h->is_upgraded = h->is_upgraded || has_run_older_version(clients->mesh);
+        m->may_store = wait.may_store && !m->is_behind;
+        m->is_upgraded = m->is_upgraded || has_run_older_version(clients->mesh);
         if (wait.obstacle == CONSENT_GIVEN)
-            h->agreed_slots = map->version.slots;
-        if (map->is_whole || h->is_upgraded || h->agreed_slots == map->version.slots)
+            m->agreed_slots = map->version.slots;
+        if (map->is_whole || m->is_upgraded || m->agreed_slots == map->version.slots)
             wait.obstacle = CONSENT_GIVEN;
     }
     if (wait.obstacle != CONSENT_GIVEN)
-        shard_consent_describe(map, wait, h->wait_text);
-    else if (h->log_mono_ms == UINT64_MAX && handover_waits(h))
+        shard_consent_describe(map, wait, m->wait_text);
+    else if (m->log_mono_ms == UINT64_MAX && migration_waits(m))
         notice_add(&clients->replica->notices, NOTICE_INFO,
                    "this shard no longer waits for other shards");
-    if (wait.obstacle != h->wait.obstacle || wait.shard != h->wait.shard)
-        h->log_mono_ms = 0;
-    h->wait = wait;
+    if (wait.obstacle != m->wait.obstacle || wait.shard != m->wait.shard)
+        m->log_mono_ms = 0;
+    m->wait = wait;
 }
 
-void handover_judge_probes(struct clients *clients)
+void migration_judge_probes(struct clients *clients)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     const struct shard_map *map = clients->shards;
     struct shard_version newest = newest_version(map);
-    h->plan_counts = false;
+    m->plan_counts = false;
     for (const struct shard_node *n = map->nodes; n < map->nodes + map->node_count; n++)
-        h->plan_counts |= h->planned.epoch != 0 && shard_version_is_same(n->version, h->planned);
-    h->is_behind = newest.slots != map->version.slots && !shard_version_is_same(newest, h->planned);
+        m->plan_counts |= m->planned.epoch != 0 && shard_version_is_same(n->version, m->planned);
+    m->is_behind = newest.slots != map->version.slots && !shard_version_is_same(newest, m->planned);
     judge_file(clients);
-    if (h->hold_mono_ms != 0 && h->planned.epoch == 0 &&
-        (h->asks_again ? !handover_waits(h) : !awaits_first_probes(map)))
+    if (m->hold_mono_ms != 0 && m->planned.epoch == 0 &&
+        (m->asks_again ? !migration_waits(m) : !awaits_first_probes(map)))
         end_hold(clients);
 }
 
-const char *handover_doubt(const struct handover *h)
+const char *migration_doubt(const struct migration *m)
 {
-    if (h->is_outdated)
+    if (m->is_outdated)
         return "this node cannot use the stored map: memory is short, or --shards lists too much";
-    if (handover_waits(h))
-        return h->wait_text;
-    if (h->is_behind)
+    if (migration_waits(m))
+        return m->wait_text;
+    if (m->is_behind)
         return "this shard has missed a move of slots; give all nodes the newest map, and run "
                "kv-cli.sh reshard with it";
     return NULL;
 }
 
-enum shard_stance handover_stance(const struct clients *clients)
+enum shard_stance migration_stance(const struct clients *clients)
 {
-    const struct handover *h = &clients->handover;
-    if (h->led == 0 || h->led != clients->mesh->election.began || h->is_outdated ||
-        !shard_version_is_same(h->committed, clients->shards->version))
+    const struct migration *m = &clients->migration;
+    if (m->led == 0 || m->led != clients->mesh->election.began || m->is_outdated ||
+        !shard_version_is_same(m->committed, clients->shards->version))
         return STANCE_UNSURE;
-    if (h->planned.epoch != 0)
+    if (m->planned.epoch != 0)
         return STANCE_PLANS;
     return versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0) ? STANCE_READY : STANCE_MIXED;
 }
 
-enum shard_past handover_past(const struct clients *clients)
+enum shard_past migration_past(const struct clients *clients)
 {
-    const struct handover *h = &clients->handover;
+    const struct migration *m = &clients->migration;
     if (clients->shards->version.epoch != 0)
         return PAST_NONE;
     if (clients->shards->is_whole)
         return PAST_WHOLE;
-    return h->is_upgraded || h->agreed_slots != 0 ? PAST_FILE : PAST_NONE;
+    return m->is_upgraded || m->agreed_slots != 0 ? PAST_FILE : PAST_NONE;
 }
 
 /* The file has the addresses, and the record has the slots. Without a file, the only shard has all slots. */
-static bool combine_maps(struct shard_map *map, const struct handover *h,
+static bool combine_maps(struct shard_map *map, const struct migration *m,
                          const struct slots_record *rec)
 {
-    *map = *h->file;
-    if (rec->current.version.epoch == 0 && h->is_whole) {
+    *map = *m->file;
+    if (rec->current.version.epoch == 0 && m->is_whole) {
         map->is_whole = true;
         memset(map->owners, map->own, sizeof map->owners);
         shard_map_seal(map);
@@ -202,7 +202,7 @@ static void put_map_in_force(struct clients *clients, struct shard_map *map, str
     for (uint32_t slot = 0; slot < SHARD_SLOTS && !loses; slot++)
         loses = old->owners[slot] == old->own && map->owners[slot] != map->own;
     shard_map_inherit(map, old);
-    if (old != clients->handover.file)
+    if (old != clients->migration.file)
         allocator_free(clients->replica->allocator, old);
     clients->shards = map;
     if (!loses)
@@ -215,76 +215,76 @@ static void put_map_in_force(struct clients *clients, struct shard_map *map, str
     }
 }
 
-void handover_refresh(struct clients *clients, struct moment now)
+void migration_refresh(struct clients *clients, struct moment now)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     struct replica *r = clients->replica;
     uint64_t changes = *cluster_records_changes(r->store);
-    if (changes == h->seen && !h->file_is_new)
+    if (changes == m->seen && !m->file_is_new)
         return;
     struct slots_record *rec = read_slots_record(r);
     struct shard_map *map = allocator_alloc(r->allocator, sizeof *map);
-    h->is_outdated = rec == NULL || map == NULL || !combine_maps(map, h, rec);
-    if (h->is_outdated) {
+    m->is_outdated = rec == NULL || map == NULL || !combine_maps(map, m, rec);
+    if (m->is_outdated) {
         allocator_free(r->allocator, map);
     } else {
-        if (h->file_is_new && map->version.slots != h->file->version.slots)
+        if (m->file_is_new && map->version.slots != m->file->version.slots)
             notice_add(&r->notices, NOTICE_WARN,
                        "the slots in the file of --shards do not count, because this shard has "
                        "%s; to move slots, run kv-cli.sh reshard",
                        map->is_whole ? "data of all slots" : "stored others");
-        h->seen = changes;
-        h->file_is_new = false;
-        h->planned = rec->planned.version;
+        m->seen = changes;
+        m->file_is_new = false;
+        m->planned = rec->planned.version;
         put_map_in_force(clients, map, now);
-        handover_judge_probes(clients);
+        migration_judge_probes(clients);
     }
     allocator_free(r->allocator, rec);
 }
 
-void handover_use_file(struct clients *clients, struct shard_map *file, struct moment now)
+void migration_use_file(struct clients *clients, struct shard_map *file, struct moment now)
 {
-    struct handover *h = &clients->handover;
-    if (h->file != clients->shards)
-        allocator_free(clients->replica->allocator, h->file);
-    h->file = file;
-    h->file_is_new = true;
+    struct migration *m = &clients->migration;
+    if (m->file != clients->shards)
+        allocator_free(clients->replica->allocator, m->file);
+    m->file = file;
+    m->file_is_new = true;
     if (clients->shards == NULL) /* there must be a map, even if the memory runs out now */
         clients->shards = file;
-    handover_refresh(clients, now);
+    migration_refresh(clients, now);
 }
 
 /* 0.4.0 has not stored the name of the shard. If one shard has all slots, it is then taken for this one. */
-static void note_foreign_slots(struct handover *h, const struct shard_map *stored,
+static void note_foreign_slots(struct migration *m, const struct shard_map *stored,
                                struct bytes name)
 {
     uint32_t own = shard_map_index(stored, name);
     if (name.size == 0 && shard_map_range_end(stored, 0) == SHARD_SLOTS)
         own = stored->owners[0];
-    h->has_foreign = own == stored->shard_count || stored->shards[own].slot_count < SHARD_SLOTS;
+    m->has_foreign = own == stored->shard_count || stored->shards[own].slot_count < SHARD_SLOTS;
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
         if (stored->owners[slot] == own)
-            h->foreign[slot / 8] &= (uint8_t) ~(1u << slot % 8);
+            m->foreign[slot / 8] &= (uint8_t) ~(1u << slot % 8);
     }
 }
 
-bool handover_lacks_file(struct clients *clients)
+bool migration_lacks_file(struct clients *clients)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     struct replica *r = clients->replica;
     uint64_t changes = *cluster_records_changes(r->store);
-    if (changes == h->foreign_seen || (h->file != NULL && h->file->node_count > 0))
-        return h->has_foreign;
-    h->has_foreign = cluster_records_get(r->store, CLUSTER_RECORD_MAP).size > 0;
-    struct slots_record *rec = h->has_foreign ? read_slots_record(r) : NULL;
-    memset(h->foreign, UINT8_MAX, sizeof h->foreign);
+    if (changes == m->foreign_seen || (m->file != NULL && m->file->node_count > 0))
+        return m->has_foreign;
+    m->has_foreign = cluster_records_get(r->store, CLUSTER_RECORD_MAP).size > 0;
+    struct slots_record *rec = m->has_foreign ? read_slots_record(r) : NULL;
+    memset(m->foreign, UINT8_MAX, sizeof m->foreign);
     if (rec != NULL)
-        note_foreign_slots(h, &rec->current, cluster_records_get(r->store, CLUSTER_RECORD_SHARD));
+        note_foreign_slots(m, &rec->current, cluster_records_get(r->store, CLUSTER_RECORD_SHARD));
     /* If the record cannot be read, all slots count as foreign until the next try. */
-    if (rec != NULL || !h->has_foreign)
-        h->foreign_seen = changes;
+    if (rec != NULL || !m->has_foreign)
+        m->foreign_seen = changes;
     allocator_free(r->allocator, rec);
-    return h->has_foreign;
+    return m->has_foreign;
 }
 
 /* --- steps ------------------------------------------------------------------------------------ */
@@ -297,7 +297,7 @@ static uint32_t own_index(const struct clients *clients, const struct shard_map 
 /* Puts rec->planned in force. Keys become stale only if they have gone to their new shard as planned. */
 static void enact_map(const struct clients *clients, struct slots_record *rec)
 {
-    bool as_planned = shard_version_is_same(rec->planned.version, clients->handover.planned);
+    bool as_planned = shard_version_is_same(rec->planned.version, clients->migration.planned);
     uint32_t own = own_index(clients, &rec->planned);
     rec->current = rec->planned;
     rec->planned.version.epoch = 0;
@@ -313,7 +313,7 @@ static void enact_map(const struct clients *clients, struct slots_record *rec)
 static const char *plan_map(const struct clients *clients, struct slots_record *rec)
 {
     uint32_t own = own_index(clients, &rec->current), next = own_index(clients, &rec->planned);
-    if (rec->current.version.epoch == 0 || clients->handover.planned.epoch != 0 ||
+    if (rec->current.version.epoch == 0 || clients->migration.planned.epoch != 0 ||
         clients->shards->has_role[SLOT_STALE])
         return "a plan needs RESHARD ADOPT and RESHARD SWEEP first";
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
@@ -338,24 +338,24 @@ static void take_file(const struct shard_map *file, struct shard_map *first)
 }
 
 static const char *take_step(const struct clients *clients, struct slots_record *rec,
-                             enum handover_step step, struct bytes map)
+                             enum migration_step step, struct bytes map)
 {
-    if (step == HANDOVER_FIRST) {
+    if (step == MIGRATION_FIRST) {
         take_file(clients->shards, &rec->current);
         return NULL;
     }
-    if (step == HANDOVER_TOUCH || step == HANDOVER_SWEPT) {
-        for (uint32_t slot = 0; step == HANDOVER_SWEPT && slot < SHARD_SLOTS; slot++)
+    if (step == MIGRATION_TOUCH || step == MIGRATION_SWEPT) {
+        for (uint32_t slot = 0; step == MIGRATION_SWEPT && slot < SHARD_SLOTS; slot++)
             rec->roles[slot] = rec->roles[slot] == SLOT_STALE ? SLOT_GONE : rec->roles[slot];
         return NULL;
     }
-    if (step != HANDOVER_COMPLETE && !shard_text_take_map(&map, &rec->planned))
+    if (step != MIGRATION_COMPLETE && !shard_text_take_map(&map, &rec->planned))
         return "expected a map as RESHARD MAP returns it";
     if (rec->planned.version.epoch <= rec->current.version.epoch &&
-        (step != HANDOVER_ADOPT ||
+        (step != MIGRATION_ADOPT ||
          !shard_version_is_same(rec->planned.version, rec->current.version)))
         return "expected a map with a later epoch";
-    if (step == HANDOVER_PLAN)
+    if (step == MIGRATION_PLAN)
         return plan_map(clients, rec);
     enact_map(clients, rec);
     return NULL;
@@ -384,17 +384,17 @@ static bool write_own_name(const struct clients *clients, struct moment now)
            cluster_records_write(clients->replica, now, CLUSTER_RECORD_SHARD, name) == 0;
 }
 
-const char *handover_write(struct clients *clients, struct moment now, enum handover_step step,
-                           struct bytes map)
+const char *migration_write(struct clients *clients, struct moment now, enum migration_step step,
+                            struct bytes map)
 {
     struct replica *r = clients->replica;
-    struct slots_record *rec = clients->handover.is_outdated ? NULL : read_slots_record(r);
+    struct slots_record *rec = clients->migration.is_outdated ? NULL : read_slots_record(r);
     const char *refusal = rec == NULL ? "out of memory" : take_step(clients, rec, step, map);
     if (refusal == NULL && !(write_own_name(clients, now) && write_slots_record(r, now, rec)))
         refusal = "out of memory, or the disk takes no writes";
     allocator_free(r->allocator, rec);
-    clients->handover.unlogged = r->request.logged ? 0 : r->last_write;
-    handover_refresh(clients, now);
+    clients->migration.unlogged = r->request.logged ? 0 : r->last_write;
+    migration_refresh(clients, now);
     return refusal;
 }
 
@@ -402,14 +402,14 @@ const char *handover_write(struct clients *clients, struct moment now, enum hand
 
 static void log_wait(struct clients *clients, struct moment now)
 {
-    struct handover *h = &clients->handover;
-    if (h->log_mono_ms == 0)
-        h->log_mono_ms = now.mono_ms + WAIT_UNLOGGED_MS;
-    if (now.mono_ms < h->log_mono_ms)
+    struct migration *m = &clients->migration;
+    if (m->log_mono_ms == 0)
+        m->log_mono_ms = now.mono_ms + WAIT_UNLOGGED_MS;
+    if (now.mono_ms < m->log_mono_ms)
         return;
-    h->log_mono_ms = UINT64_MAX;
+    m->log_mono_ms = UINT64_MAX;
     notice_add(&clients->replica->notices, NOTICE_WARN, "clients get TRYAGAIN, because %s",
-               h->wait_text);
+               m->wait_text);
 }
 
 static bool may_store_file(const struct clients *clients)
@@ -423,7 +423,7 @@ static bool may_store_file(const struct clients *clients)
         if (container_of(item, struct session, all)->moves_keys)
             return false;
     }
-    return !clients->handover.is_outdated && versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0);
+    return !clients->migration.is_outdated && versions_allow(clients->mesh, RECORD_FORMAT, NULL, 0);
 }
 
 /* True if the foreign slots have at least half of their share of a sample of the keys. Strays are fewer. */
@@ -447,27 +447,27 @@ static bool has_keys_of_all_slots(struct store *store, const struct shard_map *m
 /* A wiped shard, or one from a backup, has only run with --shards. A cluster without keys is as good as a new one. */
 static void judge_past(struct clients *clients)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     struct replica *r = clients->replica;
     const struct shard_map *map = clients->shards;
-    if (h->committed.epoch != 0)
-        r->was_unsharded = h->is_whole = false;
-    if (map->version.epoch != 0 || map->node_count == 0 || h->is_outdated)
+    if (m->committed.epoch != 0)
+        r->was_unsharded = m->is_whole = false;
+    if (map->version.epoch != 0 || map->node_count == 0 || m->is_outdated)
         return;
-    h->has_rival = h->has_rival || shard_consent_finds_rival(map, h->file);
-    r->was_unsharded = !h->has_rival && (r->was_unsharded || shard_consent_finds_whole(map));
+    m->has_rival = m->has_rival || shard_consent_finds_rival(map, m->file);
+    r->was_unsharded = !m->has_rival && (r->was_unsharded || shard_consent_finds_whole(map));
     if (r->joining)
         return;
     /* The journal of an older version does not tell. Its keys count only if all other shards are new. */
-    if (!h->is_sampled)
-        h->seems_whole = r->has_old_journal && has_keys_of_all_slots(r->store, map);
-    h->is_sampled = true;
-    if (h->has_rival || r->was_unsharded || newest_version(map).epoch != 0)
-        h->seems_whole = false;
-    r->was_unsharded = (r->was_unsharded || (h->seems_whole && h->may_store)) &&
-                       (h->is_whole || !store_is_empty(r->store));
-    h->file_is_new = h->is_whole != r->was_unsharded;
-    h->is_whole = r->was_unsharded;
+    if (!m->is_sampled)
+        m->seems_whole = r->has_old_journal && has_keys_of_all_slots(r->store, map);
+    m->is_sampled = true;
+    if (m->has_rival || r->was_unsharded || newest_version(map).epoch != 0)
+        m->seems_whole = false;
+    r->was_unsharded = (r->was_unsharded || (m->seems_whole && m->may_store)) &&
+                       (m->is_whole || !store_is_empty(r->store));
+    m->file_is_new = m->is_whole != r->was_unsharded;
+    m->is_whole = r->was_unsharded;
 }
 
 /* Meanwhile, the shard neither consents nor stores. Another one of its nodes may know more. */
@@ -478,45 +478,45 @@ static bool past_is_open(const struct clients *clients)
         if (map->nodes[i].shard == map->own && map->nodes[i].health == SHARD_NODE_UNKNOWN)
             return true;
     }
-    return map->version.epoch == 0 && clients->handover.seems_whole;
+    return map->version.epoch == 0 && clients->migration.seems_whole;
 }
 
-void handover_turn(struct clients *clients, struct moment now)
+void migration_turn(struct clients *clients, struct moment now)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     struct replica *r = clients->replica;
-    if (h->hold_mono_ms != 0 && now.mono_ms >= h->hold_mono_ms)
+    if (m->hold_mono_ms != 0 && now.mono_ms >= m->hold_mono_ms)
         end_hold(clients);
     /* A tail that the leader has taken back nearly always returns. Clients need not see the map go back and forth. */
     if (r->loading || replica_is_paused(r) || clients->script_session != NULL ||
         (r->log.term != 0 && oplog_has_tail(&r->log) && !r->log.is_open))
         return;
-    handover_refresh(clients, now);
+    migration_refresh(clients, now);
     judge_past(clients);
-    handover_refresh(clients, now);
-    if (handover_waits(h) && !r->joining)
+    migration_refresh(clients, now);
+    if (migration_waits(m) && !r->joining)
         log_wait(clients, now);
     const struct election *e = &clients->mesh->election;
     if (!election_may_run(clients->mesh, now) || e->hides_tail || past_is_open(clients))
         return;
-    h->led = e->began;
-    bool stores = h->may_store && may_store_file(clients);
-    h->may_store = false; /* until the next probe */
-    if (!(stores || h->plan_counts) || r->outbox.blocked || clients->mesh->clock_disagrees)
+    m->led = e->began;
+    bool stores = m->may_store && may_store_file(clients);
+    m->may_store = false; /* until the next probe */
+    if (!(stores || m->plan_counts) || r->outbox.blocked || clients->mesh->clock_disagrees)
         return;
     replica_begin(r);
     replica_use_log(r);
-    handover_write(clients, now, stores ? HANDOVER_FIRST : HANDOVER_COMPLETE, bytes_of(NULL, 0));
+    migration_write(clients, now, stores ? MIGRATION_FIRST : MIGRATION_COMPLETE, bytes_of(NULL, 0));
     replica_commit(r);
 }
 
 /* Other shards act on the answer to a probe. So it must show nothing that a failure could take back. */
-void handover_tick(struct clients *clients)
+void migration_tick(struct clients *clients)
 {
-    struct handover *h = &clients->handover;
+    struct migration *m = &clients->migration;
     struct replica *r = clients->replica;
-    if (!replica_take_store(r) || (h->unlogged != 0 && !replica_is_durable(r, h->unlogged)))
+    if (!replica_take_store(r) || (m->unlogged != 0 && !replica_is_durable(r, m->unlogged)))
         return;
     struct bytes text = cluster_records_get(r->store, CLUSTER_RECORD_MAP);
-    shard_text_take_version(&text, &h->committed);
+    shard_text_take_version(&text, &m->committed);
 }
