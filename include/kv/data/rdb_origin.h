@@ -16,7 +16,7 @@
  *     +------------+------------------------------+------+
  *
  * Records have the state 0. The entry of a dump in a vector has any state, and so covers them. Thus a vector lists the
- * dumps that have come into the cluster: see kv/peer/rdb_once.h. */
+ * dumps that have come into the cluster: see peer/members/rdb_once.h. */
 #ifndef KV_DATA_RDB_ORIGIN_H
 #define KV_DATA_RDB_ORIGIN_H
 

@@ -88,7 +88,7 @@ struct record {
     bool flush; /* the tombstone of all keys of the database; its key is empty */
     bool drop; /* the node has dropped this tombstone: see replica_drop() */
     bool
-        evicted; /* the key goes whole: see peer/fragments.h. Only in the tombstone of a key, with a `since` */
+        evicted; /* the key goes whole: see peer/sync/fragments.h. Only in the tombstone of a key, with a `since` */
     /* Of a living part: its sender has nothing older of the key. The store does not keep this. */
     bool first;
 };
