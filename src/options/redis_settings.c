@@ -2,7 +2,6 @@
 #include "redis_settings.h"
 
 #include "kv/base/bytes.h"
-#include "kv/base/check.h"
 #include "kv/base/notice.h"
 #include "kv/options/value.h"
 #include "redis_bind.h"
@@ -109,16 +108,15 @@ static int take_seconds(struct redis_translation *t, const struct redis_setting 
 static void take_tuned(struct redis_translation *t, const struct redis_setting *s,
                        const char *values)
 {
-    struct options_tuned *tuned = t->o->tuned;
+    const struct setting_row *row = &SETTING_ROWS[s->setting];
+    char why[OPTIONS_TEXT_MAX] = "expected a whole number";
     int64_t number = 0;
-    size_t i = 0;
-    while (i < OPTIONS_TUNED_MAX && tuned[i].name != NULL && tuned[i].name != s->names)
-        i++;
-    CHECK(i < OPTIONS_TUNED_MAX);
-    if (bytes_parse_i64(bytes_text(values), &number))
-        tuned[i] = (struct options_tuned){s->names, number};
+    if (row->kind == SETTING_KIND_WORD)
+        snprintf(why, sizeof why, "expected one of %s", row->words);
+    if (setting_parse(row, bytes_text(values), &number))
+        t->o->tuned[s->setting] = (struct options_tuned){true, number};
     else
-        redis_ignore(t, s->names, "expected a whole number");
+        redis_ignore(t, row->name, why);
 }
 
 static int keep_value(struct redis_translation *t, struct redis_kept *kept, const char *value)

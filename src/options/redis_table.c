@@ -1,26 +1,16 @@
-/* The table of translations. It has the names of Redis 6.2 to 8.8 and Valkey 9.1. */
+/* The table of translations. It has the names of Redis 6.2 to 8.8 and Valkey 9.1. Those that CONFIG knows have their
+ * rows in data/settings_table.h. */
 #include "redis_table.h"
 
 #include <strings.h>
 
-#define BECOMES(names_, kind_, id, values_)                                                        \
-    {                                                                                              \
-        .names = (names_), .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_)  \
-    }
+#define BECOMES(kind_, id, values_)                                                                \
+    .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_)
 /* The same for a number of which less does no harm. */
-#define AT_MOST(names_, kind_, id, values_)                                                        \
-    {                                                                                              \
-        .names = (names_), .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_), \
-        .may_be_lower = true                                                                       \
-    }
-#define KEPT(names_, slot_, values_)                                                               \
-    {                                                                                              \
-        .names = (names_), .kind = REDIS_KEPT, .slot = REDIS_SLOT_##slot_, .values = (values_)     \
-    }
-#define SPECIAL(names_, kind_)                                                                     \
-    {                                                                                              \
-        .names = (names_), .kind = REDIS_##kind_                                                   \
-    }
+#define AT_MOST(kind_, id, values_)                                                                \
+    .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_), .may_be_lower = true
+#define KEPT(slot_, values_) .kind = REDIS_KEPT, .slot = REDIS_SLOT_##slot_, .values = (values_)
+#define SPECIAL(kind_)       .kind = REDIS_##kind_
 #define LACKING(names_, harmless, instead)                                                         \
     {                                                                                              \
         .names = (names_), .kind = REDIS_LACKING, .values = (harmless), .text = (instead)          \
@@ -35,58 +25,45 @@
         .names = (names_), .kind = REDIS_NO_EFFECT, .values = (usual), .text = (why)               \
     }
 
+#define CONF_DIRECT                                .kind = REDIS_TUNED
+#define CONF_TRANSLATED(how)                       how
+#define CONF_ROW(id, name, kind, place, conf, ...) {name, .setting = SETTING_##id, CONF_##conf},
+#define CONF_FIXED_ROW(name, conf, ...)            {name, conf},
+
+static const struct redis_setting REDIS_SETTINGS[SETTING_IDS] = {SETTINGS(CONF_ROW)};
+
 static const struct redis_setting REDIS_TABLE[] = {
-    BECOMES("maxmemory", SIZE, MAX_MEMORY, NULL),
-    BECOMES("maxmemory-policy", SAME, MAX_MEMORY_POLICY, NULL),
-    AT_MOST("maxclients", SAME, MAX_CLIENTS, NULL),
-    BECOMES("databases", SAME, DATABASES, NULL),
-    AT_MOST("tracking-table-max-keys", SAME, TRACKED_KEYS, NULL),
-    AT_MOST("io-threads", SAME, IO_THREADS, "1=0"),
-    BECOMES("notify-keyspace-events", SAME, EVENTS, NULL),
-    AT_MOST("busy-reply-threshold lua-time-limit", SAME, SCRIPT_TIMEOUT, "0=1d"),
-    AT_MOST("proto-max-bulk-len", SIZE, MAX_VALUE, NULL),
-    AT_MOST("client-query-buffer-limit", SIZE, MAX_QUERY, NULL),
-    AT_MOST("shutdown-timeout", SECONDS, SHUTDOWN_TIMEOUT, NULL),
-    BECOMES("loglevel", SAME, LOG_LEVEL, "verbose=info|notice=info|warning=warn|nothing=error"),
-    BECOMES("log-format", SAME, LOG_FORMAT, "legacy=text|logfmt=text"),
+    FIXED_SETTINGS(CONF_FIXED_ROW)
 
-    KEPT("port", PORT, NULL),
-    KEPT("unixsocket", SOCKET, NULL),
-    KEPT("unixsocketperm", SOCKET_MODE, NULL),
-    KEPT("protected-mode", PROTECTED, "yes|no"),
-    KEPT("cluster-enabled", CLUSTER, "yes|no"),
-    KEPT("cluster-announce-ip", ANNOUNCE_IP, NULL),
-    KEPT("cluster-announce-hostname", ANNOUNCE_HOSTNAME, NULL),
-    KEPT("cluster-announce-port", ANNOUNCE_PORT, NULL),
-    KEPT("cluster-announce-tls-port", ANNOUNCE_TLS_PORT, NULL),
-    KEPT("cluster-announce-client-ipv4", CLIENT_IPV4, NULL),
-    KEPT("cluster-announce-client-ipv6", CLIENT_IPV6, NULL),
-    KEPT("cluster-announce-client-port", CLIENT_PORT, NULL),
-    KEPT("cluster-announce-client-tls-port", CLIENT_TLS_PORT, NULL),
-    KEPT("cluster-preferred-endpoint-type", ENDPOINT_TYPE, "ip|hostname|unknown-endpoint"),
-    KEPT("dir", DIR, NULL),
-    KEPT("appendonly", APPENDONLY, "yes|no"),
-    KEPT("appendfsync", FSYNC, "always|everysec|no"),
-    KEPT("dbfilename", DUMP_NAME, NULL),
-    KEPT("appenddirname", APPEND_DIR, NULL),
-    KEPT("appendfilename", APPEND_NAME, NULL),
-    KEPT("tls-port", TLS_PORT, NULL),
-    KEPT("tls-cert-file", TLS_CERT, NULL),
-    KEPT("tls-key-file", TLS_KEY, NULL),
-    KEPT("tls-ca-cert-file", TLS_CA, NULL),
-    KEPT("tls-auth-clients", TLS_CLIENTS, "yes|no|optional"),
+    /* CONFIG GET does not show the others, except as features that the node lacks. */
+    {"io-threads", AT_MOST(SAME, IO_THREADS, "1=0")},
+    {"shutdown-timeout", AT_MOST(SECONDS, SHUTDOWN_TIMEOUT, NULL)},
+    {"log-format", BECOMES(SAME, LOG_FORMAT, "legacy=text|logfmt=text")},
 
-    SPECIAL("timeout", TUNED),
-    SPECIAL("tcp-keepalive", TUNED),
-    SPECIAL("slowlog-log-slower-than", TUNED),
-    SPECIAL("slowlog-max-len", TUNED),
-    SPECIAL("latency-monitor-threshold", TUNED),
-    SPECIAL("save", SAVE),
-    SPECIAL("bind", BIND),
-    SPECIAL("requirepass", PASSWORD),
-    SPECIAL("user", USER),
-    SPECIAL("rename-command", RENAME),
-    SPECIAL("include", INCLUDE),
+    {"unixsocket", KEPT(SOCKET, NULL)},
+    {"unixsocketperm", KEPT(SOCKET_MODE, NULL)},
+    {"protected-mode", KEPT(PROTECTED, "yes|no")},
+    {"cluster-announce-ip", KEPT(ANNOUNCE_IP, NULL)},
+    {"cluster-announce-hostname", KEPT(ANNOUNCE_HOSTNAME, NULL)},
+    {"cluster-announce-port", KEPT(ANNOUNCE_PORT, NULL)},
+    {"cluster-announce-tls-port", KEPT(ANNOUNCE_TLS_PORT, NULL)},
+    {"cluster-announce-client-ipv4", KEPT(CLIENT_IPV4, NULL)},
+    {"cluster-announce-client-ipv6", KEPT(CLIENT_IPV6, NULL)},
+    {"cluster-announce-client-port", KEPT(CLIENT_PORT, NULL)},
+    {"cluster-announce-client-tls-port", KEPT(CLIENT_TLS_PORT, NULL)},
+    {"cluster-preferred-endpoint-type", KEPT(ENDPOINT_TYPE, "ip|hostname|unknown-endpoint")},
+    {"appenddirname", KEPT(APPEND_DIR, NULL)},
+    {"appendfilename", KEPT(APPEND_NAME, NULL)},
+    {"tls-port", KEPT(TLS_PORT, NULL)},
+    {"tls-cert-file", KEPT(TLS_CERT, NULL)},
+    {"tls-key-file", KEPT(TLS_KEY, NULL)},
+    {"tls-ca-cert-file", KEPT(TLS_CA, NULL)},
+    {"tls-auth-clients", KEPT(TLS_CLIENTS, "yes|no|optional")},
+
+    {"bind", SPECIAL(BIND)},
+    {"user", SPECIAL(USER)},
+    {"rename-command", SPECIAL(RENAME)},
+    {"include", SPECIAL(INCLUDE)},
 
     LACKING("replicaof slaveof", "no one",
             "every node takes writes; join nodes with --peers, and "
@@ -194,6 +171,9 @@ static const struct redis_setting REDIS_TABLE[] = {
 
 const struct redis_setting *redis_table_find(const char *name, size_t name_bytes)
 {
+    const enum setting_id id = setting_find(bytes_of(name, name_bytes));
+    if (id != SETTING_IDS)
+        return &REDIS_SETTINGS[id];
     for (size_t i = 0; i < sizeof REDIS_TABLE / sizeof REDIS_TABLE[0]; i++) {
         for (const char *at = REDIS_TABLE[i].names; *at != '\0'; at += *at == ' ') {
             const size_t bytes = strcspn(at, " ");

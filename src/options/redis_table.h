@@ -11,7 +11,7 @@ enum redis_kind {
     REDIS_SIZE, /* `option` gets the value, which has the units of Redis */
     REDIS_SECONDS, /* `option` gets the value, which is in seconds */
     REDIS_KEPT, /* depends on other settings, so it is kept in `slot` until all are read */
-    REDIS_TUNED, /* goes into options.tuned. Its row has only one name */
+    REDIS_TUNED, /* goes into options.tuned[setting] */
     REDIS_SAVE,
     REDIS_BIND,
     REDIS_PASSWORD,
@@ -54,6 +54,7 @@ struct redis_setting {
     enum redis_kind kind;
     enum option_id option;
     enum redis_slot slot;
+    enum setting_id setting;
     /* Separated by '|', in lower case. REDIS_SAME: pairs theirs=ours. REDIS_KEPT: the valid ones;
      * NULL = any. */
     const char *values;

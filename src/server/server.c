@@ -501,7 +501,6 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .keys_limit = o->keys_limit,
         .tracked_keys_max = o->tracked_keys_max,
         .max_clients = o->max_clients,
-        .keepalive_s = NODE_KEEPALIVE_S,
         .verbosity = VERBOSITIES[o->log_level],
         .max_reply_grows = o->max_reply_bytes == OPTIONS_NO_NUMBER,
         .max_reply_bytes =
@@ -520,8 +519,10 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         return NULL;
     disable_commands(&s->loop, &n->clients.commands);
     settings_tell_option_limit(&n->mesh.settings, o->max_memory_bytes);
-    for (size_t i = 0; i < OPTIONS_TUNED_MAX && o->tuned[i].name != NULL; i++)
-        tuning_start_with(&n->clients, o->tuned[i].name, o->tuned[i].value);
+    for (enum setting_id id = 0; id < SETTING_IDS; id++) {
+        if (o->tuned[id].is_given)
+            tuning_start_with(&n->clients, id, o->tuned[id].value);
+    }
     store_allocate_keys_from(n->replica.store, &s->heap.allocator);
     for (size_t i = 0; i < o->peer_count; i++) {
         if (o->peers[i].port != 0) /* otherwise discover.c looks up where the peers are */

@@ -78,8 +78,8 @@ CLIENT_TEST(command_config_set_does_all_or_nothing)
                 FAILED("slowlog-log-slower-than") "argument must be between -1 and "
                                                   "9223372036854775807 inclusive");
     assert_resp(p, "CONFIG SET slowlog-max-len 5 x", "-ERR syntax error");
-    assert_int_equal(log->length_max, SLOWLOG_LENGTH);
-    assert_int_equal(log->threshold_us, SLOWLOG_THRESHOLD_US);
+    assert_int_equal(log->length_max, 128);
+    assert_int_equal(log->threshold_us, 10000);
 }
 
 /* Tools switch saving and the append-only file off before they begin. */

@@ -52,11 +52,6 @@ void statistics_visit(const struct clients *clients,
 /* Timing a GET would make it noticeably slower. So a command is timed only if it may be slow
  * (COMMAND_SLOW, many words, large words), or if the threshold is very low. */
 
-/* Redis' defaults of slowlog-log-slower-than and slowlog-max-len. */
-#define SLOWLOG_THRESHOLD_US 10000
-#define SLOWLOG_LENGTH       128u
-#define SLOWLOG_LENGTH_MAX   10000u
-
 /* Below this threshold, every command is timed. */
 #define SLOWLOG_ALWAYS_US 1000
 
@@ -105,7 +100,7 @@ struct latency {
 struct slowlog {
     struct allocator *allocator; /* borrowed */
     int64_t threshold_us; /* < 0 = log nothing */
-    uint64_t length_max; /* 0..SLOWLOG_LENGTH_MAX */
+    uint64_t length_max;
     uint64_t latency_threshold_ms; /* 0 = keep no latencies */
     struct list commands; /* struct slow_command */
     uint64_t length;

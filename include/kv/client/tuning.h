@@ -1,4 +1,4 @@
-/* The settings that CONFIG SET can also change on one node: those of settings.h from SETTING_FIRST_TUNED on.
+/* The settings that CONFIG SET can also change on one node: the rows of data/settings_table.h without is_always_shared.
  *
  * The leader port is one Redis, so a change there holds for all nodes, as settings.h says. A change on
  * the local port holds for this node, until it stops or the next change for all nodes arrives. */
@@ -22,8 +22,11 @@ bool tuning_check(const struct command_call *call, enum setting_id id, struct by
 /* value: has passed tuning_check(). */
 void tuning_set(struct command_call *call, enum setting_id id, struct bytes value);
 
-/* Sets a number of the redis.conf, or the nearest one that is valid. name: as in settings_name(). */
-void tuning_start_with(struct clients *clients, const char *name, int64_t number);
+/* Gives its default to each setting that has no option, unless the node's config has set it. */
+void tuning_use_defaults(struct clients *clients);
+
+/* Sets a number of the redis.conf, or the nearest one that is valid. */
+void tuning_start_with(struct clients *clients, enum setting_id id, int64_t number);
 
 /* Applies the settings that have arrived from peers or from the disk. */
 void tuning_follow(struct clients *clients);

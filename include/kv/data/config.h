@@ -33,9 +33,6 @@ enum verbosity {
     VERBOSITY_NOTHING
 };
 
-/* The default of tcp-keepalive. */
-#define NODE_KEEPALIVE_S 300u
-
 /* Time between two ticks of the node. */
 #define NODE_TICK_MS 100u
 

@@ -3,6 +3,7 @@
 #define KV_OPTIONS_OPTIONS_H
 
 #include "kv/data/config.h"
+#include "kv/data/settings_table.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,9 +25,8 @@
 #define OPTIONS_ERROR_BYTES    1024 /* for the error line of options_parse() */
 
 /* A number among the settings of Redis that has no option. The node starts as if CONFIG SET had set it. */
-#define OPTIONS_TUNED_MAX 5
 struct options_tuned {
-    const char *name; /* static; NULL = unused */
+    bool is_given;
     int64_t value;
 };
 
@@ -93,7 +93,7 @@ struct options {
     char append_dir[OPTIONS_TEXT_MAX], append_name[OPTIONS_TEXT_MAX];
     char dump_name[OPTIONS_TEXT_MAX]; /* Redis' dbfilename */
     char save_rules[OPTIONS_TEXT_MAX]; /* Redis' save: pairs of seconds and changes */
-    struct options_tuned tuned[OPTIONS_TUNED_MAX];
+    struct options_tuned tuned[SETTING_IDS];
     bool writes_dump; /* the settings are those of a Redis, whose operator expects this file */
     char backup_dir[OPTIONS_TEXT_MAX]; /* "" = no periodic backups */
     uint64_t backup_interval_ms; /* at least 1000 */

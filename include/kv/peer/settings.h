@@ -10,37 +10,19 @@
  *     =maxmemory/option 117853094215680000 815 4711 0       name, stamp, struct option_note
  *     =maxmemory 117853094215680000 104857600               name, stamp, text
  *
- * To add a setting, add it to the enum, and its name to settings.c. Nodes ignore names that they do not know. */
+ * data/settings_table.h lists the settings. Nodes ignore names that they do not know. */
 #ifndef KV_PEER_SETTINGS_H
 #define KV_PEER_SETTINGS_H
 
 #include "kv/base/buffer.h"
 #include "kv/base/notice.h"
-
-enum setting_id {
-    SETTING_EVENTS,
-    SETTING_EVICTION,
-    /* The others can also be set for one node: client/tuning.h. */
-    SETTING_FSYNC,
-    SETTING_SCRIPT_TIMEOUT,
-    SETTING_MAX_QUERY,
-    SETTING_LATENCY,
-    SETTING_LOG_LEVEL,
-    SETTING_MAX_CLIENTS,
-    SETTING_MAX_MEMORY,
-    SETTING_MAX_VALUE,
-    SETTING_SAVE,
-    SETTING_SLOWER_THAN,
-    SETTING_SLOWLOG_LENGTH,
-    SETTING_KEEPALIVE,
-    SETTING_IDLE_TIMEOUT,
-    SETTING_TRACKED_KEYS,
-    SETTING_IDS
-};
-#define SETTING_FIRST_TUNED SETTING_FSYNC
+#include "kv/data/settings_table.h"
 
 /* Returns the name in Redis. */
-const char *settings_name(enum setting_id id);
+static inline const char *settings_name(enum setting_id id)
+{
+    return SETTING_ROWS[id].name;
+}
 
 /* Maximum bytes of a name, and of a text. A text is printable ASCII. */
 #define SETTING_TEXT_BYTES 255u

@@ -19,8 +19,6 @@ struct slowlog *slowlog_new(struct allocator *allocator)
     if (log == NULL)
         return NULL;
     log->allocator = allocator;
-    log->threshold_us = SLOWLOG_THRESHOLD_US;
-    log->length_max = SLOWLOG_LENGTH;
     list_init(&log->commands);
     return log;
 }

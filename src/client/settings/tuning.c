@@ -1,6 +1,7 @@
 /* Reads, checks and applies the settings that change while the node runs. */
 #include "kv/client/tuning.h"
 
+#include "kv/base/check.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
@@ -8,75 +9,42 @@
 
 #include <inttypes.h>
 
-#define TUNING_FORMAT 6u /* older nodes ignore these settings */
-#define TUNING_MIB    (INT64_C(1) << 20)
 #define TUNING_DAY_MS 86400000
 
 _Static_assert(RDB_SAVES_RULES_BYTES <= TUNING_TEXT_BYTES, "peers get the rules of `save`");
 
-/* The values of a setting. Only `save` is not a number. */
-struct tuning_range {
-    int64_t least, most;
-    int64_t usual; /* without an option */
-    const char *words; /* names for the numbers from 0 on, separated by ", "; NULL = digits */
-    bool is_size; /* accepts units: kb, mb, gb */
-    bool is_of_0_3; /* programs for 0.3.0 set it, so it is not refused during an upgrade */
-};
-
-static const struct tuning_range TUNING_RANGES[SETTING_IDS] = {
-    [SETTING_FSYNC] = {.most = STORAGE_SYNC_NO,
-                       .usual = STORAGE_SYNC_EVERYSEC,
-                       .words = "always, everysec, no"},
-    [SETTING_SCRIPT_TIMEOUT] = {.most = INT64_MAX, .usual = 5000},
-    [SETTING_MAX_QUERY] = {.least = TUNING_MIB,
-                           .most = TUNING_MIB << 20,
-                           .usual = 1024 * TUNING_MIB,
-                           .is_size = true},
-    [SETTING_LATENCY] = {.most = INT64_MAX, .is_of_0_3 = true},
-    [SETTING_LOG_LEVEL] = {.most = VERBOSITY_NOTHING,
-                           .usual = VERBOSITY_NOTICE,
-                           .words = "debug, verbose, notice, warning, nothing"},
-    [SETTING_MAX_CLIENTS] = {.least = 1, .most = 1000000, .usual = 10000},
-    [SETTING_MAX_MEMORY] = {.most = INT64_MAX, .is_size = true, .is_of_0_3 = true},
-    [SETTING_MAX_VALUE] = {.least = TUNING_MIB,
-                           .most = 512 * TUNING_MIB,
-                           .usual = 16 * TUNING_MIB,
-                           .is_size = true},
-    [SETTING_SAVE] = {.is_of_0_3 = true},
-    [SETTING_SLOWER_THAN] = {.least = -1,
-                             .most = INT64_MAX,
-                             .usual = SLOWLOG_THRESHOLD_US,
-                             .is_of_0_3 = true},
-    [SETTING_SLOWLOG_LENGTH] = {.most = SLOWLOG_LENGTH_MAX,
-                                .usual = SLOWLOG_LENGTH,
-                                .is_of_0_3 = true},
-    [SETTING_KEEPALIVE] = {.most = INT16_MAX /* the limit of Linux */, .usual = NODE_KEEPALIVE_S},
-    [SETTING_IDLE_TIMEOUT] = {.most = INT32_MAX},
-    [SETTING_TRACKED_KEYS] = {.most = UINT32_MAX, .usual = 1000000, .is_of_0_3 = true},
-};
-
 /* --- where the numbers are ------------------------------------------------------------------- */
+
+struct tuning_place {
+    void *field; /* NULL = the setting has its own code */
+    size_t size;
+};
+
+#define PLACE_CONFIG(field)               &config->field, sizeof config->field
+#define PLACE_SLOWLOG(field)              &clients->slowlog->field, sizeof clients->slowlog->field
+#define PLACE_CODE                        NULL, 0
+#define PLACE(id, name, kind, place, ...) {PLACE_##place},
+
+static struct tuning_place tuning_place_of(const struct clients *clients, enum setting_id id)
+{
+    struct node_config *config = &clients->replica->config;
+    const struct tuning_place places[SETTING_IDS] = {SETTINGS(PLACE)};
+    CHECK(places[id].field == NULL || places[id].size == sizeof(uint32_t) ||
+          places[id].size == sizeof(int64_t));
+    return places[id];
+}
 
 static int64_t tuning_read(const struct clients *clients, enum setting_id id)
 {
-    const struct node_config *config = &clients->replica->config;
-    const struct storage *storage = clients->storage;
-    const int64_t numbers[SETTING_IDS] = {
-        [SETTING_FSYNC] = storage == NULL ? STORAGE_SYNC_NO : storage->config.sync,
-        [SETTING_SCRIPT_TIMEOUT] = (int64_t)config->script_timeout_ms,
-        [SETTING_MAX_QUERY] = (int64_t)config->max_query_bytes,
-        [SETTING_LATENCY] = (int64_t)clients->slowlog->latency_threshold_ms,
-        [SETTING_LOG_LEVEL] = config->verbosity,
-        [SETTING_MAX_CLIENTS] = config->max_clients,
-        [SETTING_MAX_MEMORY] = (int64_t)config->max_memory_bytes,
-        [SETTING_MAX_VALUE] = (int64_t)config->max_value_bytes,
-        [SETTING_SLOWER_THAN] = clients->slowlog->threshold_us,
-        [SETTING_SLOWLOG_LENGTH] = (int64_t)clients->slowlog->length_max,
-        [SETTING_KEEPALIVE] = config->keepalive_s,
-        [SETTING_IDLE_TIMEOUT] = config->idle_timeout_s,
-        [SETTING_TRACKED_KEYS] = (int64_t)config->tracked_keys_max,
-    };
-    return numbers[id];
+    struct tuning_place place = tuning_place_of(clients, id);
+    uint32_t narrow = 0;
+    int64_t wide = 0;
+    if (id == SETTING_FSYNC)
+        return clients->storage == NULL ? STORAGE_SYNC_NO : clients->storage->config.sync;
+    if (place.field != NULL)
+        memcpy(place.size == sizeof narrow ? (void *)&narrow : (void *)&wide, place.field,
+               place.size);
+    return place.size == sizeof narrow ? narrow : wide;
 }
 
 /* Returns how many of the wanted clients the node can take. */
@@ -91,70 +59,27 @@ static uint32_t tuning_make_room(const struct clients *clients, uint32_t wanted)
 
 static void tuning_write(struct clients *clients, enum setting_id id, int64_t number)
 {
-    struct node_config *config = &clients->replica->config;
-    switch (id) {
-    case SETTING_FSYNC:
-        if (clients->storage != NULL)
-            storage_set_sync(clients->storage, (enum storage_sync)number);
-        break;
-    case SETTING_SCRIPT_TIMEOUT: /* without any limit, a script would never pause for the peers */
-        config->script_timeout_ms =
-            number == 0 || number > TUNING_DAY_MS ? TUNING_DAY_MS : (uint64_t)number;
-        break;
-    case SETTING_MAX_QUERY:
-        config->max_query_bytes = (uint64_t)number;
-        break;
-    case SETTING_LATENCY:
-        clients->slowlog->latency_threshold_ms = (uint64_t)number;
-        break;
-    case SETTING_LOG_LEVEL:
-        config->verbosity = (enum verbosity)number;
-        break;
-    case SETTING_MAX_CLIENTS:
-        config->max_clients = (uint32_t)number;
-        break;
-    case SETTING_MAX_MEMORY:
-        config->max_memory_bytes = (uint64_t)number;
-        break;
-    case SETTING_MAX_VALUE:
-        config->max_value_bytes = (uint64_t)number;
-        break;
-    case SETTING_SLOWER_THAN:
-        clients->slowlog->threshold_us = number;
-        break;
-    case SETTING_SLOWLOG_LENGTH:
-        clients->slowlog->length_max = (uint64_t)number;
-        break;
-    case SETTING_KEEPALIVE:
-        config->keepalive_s = (uint32_t)number;
-        break;
-    case SETTING_IDLE_TIMEOUT:
-        config->idle_timeout_s = (uint32_t)number;
-        break;
-    case SETTING_TRACKED_KEYS:
-        config->tracked_keys_max = (uint64_t)number;
-        break;
-    default:
-        break;
-    }
+    struct tuning_place place = tuning_place_of(clients, id);
+    if (id == SETTING_FSYNC && clients->storage != NULL)
+        storage_set_sync(clients->storage, (enum storage_sync)number);
+    /* Without any limit, a script would never pause for the peers. */
+    if (id == SETTING_SCRIPT_TIMEOUT && (number == 0 || number > TUNING_DAY_MS))
+        number = TUNING_DAY_MS;
+    uint32_t narrow = (uint32_t)number;
+    if (place.field != NULL)
+        memcpy(place.field, place.size == sizeof narrow ? (void *)&narrow : (void *)&number,
+               place.size);
 }
 
 /* --- values as text -------------------------------------------------------------------------- */
-
-static struct bytes tuning_word(const char *words, int64_t number)
-{
-    for (; number > 0; number--)
-        words += strcspn(words, ",") + 2;
-    return bytes_of(words, strcspn(words, ","));
-}
 
 const char *tuning_print(const struct clients *clients, enum setting_id id,
                          char text[TUNING_TEXT_BYTES])
 {
     if (id == SETTING_SAVE) {
         snprintf(text, TUNING_TEXT_BYTES, "%s", clients->rdb_saves.rules);
-    } else if (TUNING_RANGES[id].words != NULL) {
-        struct bytes word = tuning_word(TUNING_RANGES[id].words, tuning_read(clients, id));
+    } else if (SETTING_ROWS[id].kind == SETTING_KIND_WORD) {
+        struct bytes word = setting_word(&SETTING_ROWS[id], tuning_read(clients, id));
         snprintf(text, TUNING_TEXT_BYTES, "%.*s", (int)word.size, (const char *)word.data);
     } else {
         snprintf(text, TUNING_TEXT_BYTES, "%" PRId64, tuning_read(clients, id));
@@ -171,28 +96,24 @@ static bool tuning_refuse(char *reason, const char *text)
 /* The reasons are those of Redis. */
 static bool tuning_parse(enum setting_id id, struct bytes value, int64_t *number, char *reason)
 {
-    const struct tuning_range *range = &TUNING_RANGES[id];
-    uint64_t bytes = 0;
+    const struct setting_row *row = &SETTING_ROWS[id];
     *number = 0;
     if (id == SETTING_SAVE)
         return rdb_saves_are_rules(value) || tuning_refuse(reason, "Invalid save parameters");
-    if (range->words != NULL) {
-        while (*number <= range->most &&
-               !bytes_equal_ignoring_case(value, tuning_word(range->words, *number)))
-            ++*number;
+    if (row->kind == SETTING_KIND_WORD) {
         snprintf(reason, TUNING_REASON_BYTES, "argument(s) must be one of the following: %s",
-                 range->words);
-        return *number <= range->most;
+                 row->words);
+        return setting_parse(row, value, number);
     }
-    if (range->is_size && (!bytes_parse_size(value, &bytes) || bytes > INT64_MAX))
+    if (row->kind == SETTING_KIND_SIZE && !setting_parse(row, value, number))
         return tuning_refuse(reason, "argument must be a memory value");
-    *number = (int64_t)bytes;
-    if (!range->is_size && !command_parse_integer(value, number))
+    /* Unlike a redis.conf, a command may not have leading zeros. */
+    if (row->kind == SETTING_KIND_NUMBER && !command_parse_integer(value, number))
         return tuning_refuse(reason, "argument couldn't be parsed into an integer");
     snprintf(reason, TUNING_REASON_BYTES,
-             "argument must be between %" PRId64 " and %" PRId64 " inclusive", range->least,
-             range->most);
-    return *number >= range->least && *number <= range->most;
+             "argument must be between %" PRId64 " and %" PRId64 " inclusive", row->least,
+             row->most);
+    return *number >= row->least && *number <= row->most;
 }
 
 /* --- changes --------------------------------------------------------------------------------- */
@@ -228,8 +149,9 @@ bool tuning_check(const struct command_call *call, enum setting_id id, struct by
     if (bytes_equal(value, bytes_text(tuning_print(call->clients, id, text))))
         return true; /* also if only an option can set this value */
     return tuning_fits(call->clients, id, value, reason) &&
-           (!call->session->of_leader_port || TUNING_RANGES[id].is_of_0_3 ||
-            versions_allow(call->clients->mesh, TUNING_FORMAT, reason, TUNING_REASON_BYTES));
+           (!call->session->of_leader_port || SETTING_ROWS[id].format == 0 ||
+            versions_allow(call->clients->mesh, SETTING_ROWS[id].format, reason,
+                           TUNING_REASON_BYTES));
 }
 
 static void tuning_keep_option(struct clients *clients, enum setting_id id)
@@ -271,21 +193,23 @@ void tuning_set(struct command_call *call, enum setting_id id, struct bytes valu
                      tuning_print(call->clients, id, text));
 }
 
-void tuning_start_with(struct clients *clients, const char *name, int64_t number)
+void tuning_use_defaults(struct clients *clients)
 {
-    for (enum setting_id id = SETTING_FIRST_TUNED; id < SETTING_IDS; id++) {
-        const struct tuning_range *range = &TUNING_RANGES[id];
-        if (strcmp(name, settings_name(id)) != 0)
-            continue;
-        int64_t valid = number < range->least  ? range->least
-                        : number > range->most ? range->most
-                                               : number;
-        tuning_write(clients, id, valid);
-        if (valid != number)
-            notice_add(&clients->replica->notices, NOTICE_INFO,
-                       "Redis setting %s: the node uses %" PRId64 ", which is the limit", name,
-                       valid);
+    for (enum setting_id id = 0; id < SETTING_IDS; id++) {
+        if (SETTING_ROWS[id].is_direct && tuning_read(clients, id) == 0)
+            tuning_write(clients, id, SETTING_ROWS[id].usual);
     }
+}
+
+void tuning_start_with(struct clients *clients, enum setting_id id, int64_t number)
+{
+    const struct setting_row *row = &SETTING_ROWS[id];
+    int64_t valid = number < row->least ? row->least : number > row->most ? row->most : number;
+    tuning_write(clients, id, valid);
+    if (valid != number)
+        notice_add(&clients->replica->notices, NOTICE_INFO,
+                   "Redis setting %s: the node uses %" PRId64 ", which is the limit", row->name,
+                   valid);
 }
 
 static void tuning_adopt(struct clients *clients, enum setting_id id, const char *chosen)
@@ -293,7 +217,7 @@ static void tuning_adopt(struct clients *clients, enum setting_id id, const char
     struct replica *r = clients->replica;
     struct shared_setting *shared = &clients->mesh->settings.all[id];
     char before[TUNING_TEXT_BYTES], reason[TUNING_REASON_BYTES];
-    bool was_usual = tuning_read(clients, id) == TUNING_RANGES[id].usual;
+    bool was_usual = tuning_read(clients, id) == SETTING_ROWS[id].usual;
     tuning_print(clients, id, before);
     if (!tuning_apply(clients, id, bytes_text(chosen), reason)) {
         notice_add(&r->notices, NOTICE_WARN, "CONFIG SET %s \"%s\" has no effect on this node: %s",
@@ -310,8 +234,8 @@ static void tuning_adopt(struct clients *clients, enum setting_id id, const char
 void tuning_follow(struct clients *clients)
 {
     struct settings *settings = &clients->mesh->settings;
-    for (enum setting_id id = SETTING_FIRST_TUNED; id < SETTING_IDS; id++) {
-        if (settings->all[id].stamp == 0)
+    for (enum setting_id id = 0; id < SETTING_IDS; id++) {
+        if (settings->all[id].stamp == 0 || SETTING_ROWS[id].is_always_shared)
             continue;
         tuning_keep_option(clients, id);
         const char *chosen = settings_choose(settings, id, &clients->replica->notices);

@@ -1,4 +1,5 @@
-/* CONFIG: the node's settings under Redis' names. settings.h and tuning.h say where and how long a change holds. */
+/* CONFIG: the node's settings under Redis' names, from data/settings_table.h. peer/settings.h and tuning.h say
+ * where and how long a change holds. */
 #include "facts.h"
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
@@ -16,25 +17,20 @@
 #define VALUE_BYTES 4096u /* enough for a path */
 #define SET_FAILED  "CONFIG SET failed (possibly related to argument '%s') - "
 
+/* One name of a setting. */
 struct setting {
     const char *name;
     const char *text; /* fixed value; NULL = call read or read_text */
     int64_t (*read)(const struct clients *clients);
     const char *(*read_text)(const struct clients *clients);
-    enum setting_id tuned; /* for tuning.h; 0 = it is none of these */
-    bool of_events; /* notify-keyspace-events: letters, and a setting of the whole cluster */
-    bool of_policy; /* maxmemory-policy: a name, also for the whole cluster */
+    enum setting_id id; /* only if is_settable */
+    bool is_settable;
     bool is_password; /* CONFIG GET does not show its value */
 };
 
 static int64_t config_databases(const struct clients *clients)
 {
     return clients->replica->config.databases;
-}
-
-static const char *policy_name(const struct clients *clients)
-{
-    return eviction_policy_name(clients->replica->config.eviction_policy);
 }
 
 static int64_t port(const struct clients *clients)
@@ -73,42 +69,53 @@ const char *config_sync_name(const struct clients *clients)
     return clients->storage == NULL ? "no" : modes[clients->storage->config.sync];
 }
 
-static const struct setting settings[] = {
-    {.name = "appendfsync", .tuned = SETTING_FSYNC},
-    {.name = "appendonly", .read_text = append_only},
-    {.name = "busy-reply-threshold", .tuned = SETTING_SCRIPT_TIMEOUT},
-    {.name = "client-query-buffer-limit", .tuned = SETTING_MAX_QUERY},
-    {.name = "cluster-enabled", .read_text = cluster_enabled},
-    {.name = "daemonize", .text = "no"},
-    {.name = "databases", .read = config_databases},
-    {.name = "dbfilename", .read_text = dump_name},
-    {.name = "dir", .read_text = data_directory},
-    {.name = "latency-monitor-threshold", .tuned = SETTING_LATENCY},
-    {.name = "loglevel", .tuned = SETTING_LOG_LEVEL},
-    {.name = "lua-time-limit", .tuned = SETTING_SCRIPT_TIMEOUT},
-    {.name = "maxclients", .tuned = SETTING_MAX_CLIENTS},
-    {.name = "maxmemory", .tuned = SETTING_MAX_MEMORY},
-    {.name = "maxmemory-policy", .read_text = policy_name, .of_policy = true},
-    {.name = "notify-keyspace-events", .of_events = true},
-    {.name = "port", .read = port},
-    {.name = "proto-max-bulk-len", .tuned = SETTING_MAX_VALUE},
-    {.name = "replicaof", .text = ""},
-    {.name = "requirepass", .text = "", .is_password = true},
-    {.name = "save", .tuned = SETTING_SAVE},
-    {.name = "slowlog-log-slower-than", .tuned = SETTING_SLOWER_THAN},
-    {.name = "slowlog-max-len", .tuned = SETTING_SLOWLOG_LENGTH},
-    {.name = "tcp-keepalive", .tuned = SETTING_KEEPALIVE},
-    {.name = "timeout", .tuned = SETTING_IDLE_TIMEOUT},
-    {.name = "tracking-table-max-keys", .tuned = SETTING_TRACKED_KEYS},
+#define FIXED_ROW(name, conf, ...) {name, __VA_ARGS__},
+
+static const struct setting fixed_settings[] = {
+    FIXED_SETTINGS(FIXED_ROW)
+    /* The node lacks these features, but clients ask for them. */
+    {"daemonize", .text = "no"},
+    {"replicaof", .text = ""},
 };
-#define SETTING_COUNT (sizeof settings / sizeof settings[0])
+#define FIXED_COUNT       (sizeof fixed_settings / sizeof fixed_settings[0])
+#define SETTING_NAMES_MAX (FIXED_COUNT + (size_t)2 * SETTING_IDS)
+
+/* All names, in alphabetical order. */
+struct setting_list {
+    struct setting all[SETTING_NAMES_MAX];
+    size_t count;
+};
+
+static void insert_setting(struct setting_list *list, struct setting s)
+{
+    size_t at = list->count++;
+    for (; at > 0 && strcmp(list->all[at - 1].name, s.name) > 0; at--)
+        list->all[at] = list->all[at - 1];
+    list->all[at] = s;
+}
+
+static void list_settings(struct setting_list *list)
+{
+    list->count = 0;
+    for (size_t i = 0; i < FIXED_COUNT; i++)
+        insert_setting(list, fixed_settings[i]);
+    for (enum setting_id id = 0; id < SETTING_IDS; id++) {
+        const struct setting_row *row = &SETTING_ROWS[id];
+        insert_setting(list, (struct setting){row->name, .id = id, .is_settable = true});
+        if (row->alias != NULL)
+            insert_setting(list, (struct setting){row->alias, .id = id, .is_settable = true});
+    }
+}
 
 static void config_value_of(const struct clients *clients, const struct setting *s, char *text)
 {
-    if (s->of_events)
+    if (s->is_settable && s->id == SETTING_EVENTS)
         event_classes_print(events_setting(clients), text);
-    else if (s->tuned != 0)
-        tuning_print(clients, s->tuned, text);
+    else if (s->is_settable && s->id == SETTING_EVICTION)
+        snprintf(text, VALUE_BYTES, "%s",
+                 eviction_policy_name(clients->replica->config.eviction_policy));
+    else if (s->is_settable)
+        tuning_print(clients, s->id, text);
     else if (s->read != NULL)
         snprintf(text, VALUE_BYTES, "%" PRId64, s->read(clients));
     else
@@ -118,13 +125,14 @@ static void config_value_of(const struct clients *clients, const struct setting 
 /* --- GET ------------------------------------------------------------------------------------ */
 
 /* Finds the settings that match one of the patterns, in any case. False when out of memory. */
-static bool find_asked(const struct command_call *call, bool asked[SETTING_COUNT])
+static bool find_asked(const struct command_call *call, const struct setting_list *list,
+                       bool asked[SETTING_NAMES_MAX])
 {
     for (size_t i = 2; i < call->word_count; i++) {
         struct glob glob;
         bool read = glob_init(&glob, call->words[i], true, call->replica->allocator);
-        for (size_t s = 0; s < SETTING_COUNT && read; s++)
-            asked[s] = asked[s] || glob_matches(&glob, bytes_text(settings[s].name));
+        for (size_t s = 0; s < list->count && read; s++)
+            asked[s] = asked[s] || glob_matches(&glob, bytes_text(list->all[s].name));
         glob_close(&glob);
         if (!read)
             return false;
@@ -134,21 +142,23 @@ static bool find_asked(const struct command_call *call, bool asked[SETTING_COUNT
 
 static void cmd_config_get(struct command_call *call)
 {
-    bool asked[SETTING_COUNT] = {false};
+    struct setting_list list;
+    bool asked[SETTING_NAMES_MAX] = {false};
     char text[VALUE_BYTES];
     uint64_t count = 0;
-    if (!find_asked(call, asked)) {
+    list_settings(&list);
+    if (!find_asked(call, &list, asked)) {
         reply_error(call->reply, "out of memory");
         return;
     }
-    for (size_t i = 0; i < SETTING_COUNT; i++)
+    for (size_t i = 0; i < list.count; i++)
         count += asked[i];
     reply_map(call->reply, count);
-    for (size_t i = 0; i < SETTING_COUNT; i++) {
+    for (size_t i = 0; i < list.count; i++) {
         if (!asked[i])
             continue;
-        config_value_of(call->clients, &settings[i], text);
-        reply_value_text(call->reply, settings[i].name);
+        config_value_of(call->clients, &list.all[i], text);
+        reply_value_text(call->reply, list.all[i].name);
         reply_value_text(call->reply, text);
     }
 }
@@ -161,16 +171,11 @@ struct change {
     struct bytes text;
 };
 
-static bool is_settable(const struct setting *s)
+static const struct setting *find_setting(const struct setting_list *list, struct bytes name)
 {
-    return s->tuned != 0 || s->of_events || s->of_policy;
-}
-
-static const struct setting *find_setting(struct bytes name)
-{
-    for (size_t i = 0; i < SETTING_COUNT; i++) {
-        if (bytes_equal_ignoring_case(name, bytes_text(settings[i].name)))
-            return &settings[i];
+    for (size_t i = 0; i < list->count; i++) {
+        if (bytes_equal_ignoring_case(name, bytes_text(list->all[i].name)))
+            return &list->all[i];
     }
     return NULL;
 }
@@ -204,12 +209,12 @@ static bool parse_value(struct command_call *call, struct bytes word, struct cha
 {
     const struct setting *s = change->setting;
     char reason[TUNING_REASON_BYTES];
-    if (s->of_events)
+    if (s->id == SETTING_EVENTS)
         return parse_events(call, word, change);
-    if (s->of_policy)
+    if (s->id == SETTING_EVICTION)
         return parse_policy(call, word, change);
     change->text = word;
-    if (tuning_check(call, s->tuned, word, reason))
+    if (tuning_check(call, s->id, word, reason))
         return true;
     reply_error(call->reply, SET_FAILED "%s", s->name, reason);
     return false;
@@ -249,7 +254,7 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
             return false;
         }
     }
-    if (is_settable(s))
+    if (s->is_settable)
         return true;
     config_value_of(call->clients, s, text);
     bool is_hidden = s->is_password && call->clients->users.closed;
@@ -262,29 +267,31 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
 /* Checks all changes before it makes any. */
 static void cmd_config_set(struct command_call *call)
 {
-    struct change changes[SETTING_COUNT];
+    struct setting_list list;
+    struct change changes[SETTING_NAMES_MAX];
     size_t count = 0;
     if (call->word_count % 2 != 0) {
         reply_error_syntax(call->reply);
         return;
     }
+    list_settings(&list);
     for (size_t i = 2; i < call->word_count; i += 2) {
-        const struct setting *s = find_setting(call->words[i]);
+        const struct setting *s = find_setting(&list, call->words[i]);
         if (!may_be_set(call, s, i, changes, count))
             return;
-        if (!is_settable(s))
+        if (!s->is_settable)
             continue;
         changes[count].setting = s;
         if (!parse_value(call, call->words[i + 1], &changes[count++]))
             return;
     }
     for (size_t i = 0; i < count; i++) {
-        if (changes[i].setting->of_events)
+        if (changes[i].setting->id == SETTING_EVENTS)
             events_set(call->clients, call->now, (unsigned)changes[i].value);
-        else if (changes[i].setting->of_policy)
+        else if (changes[i].setting->id == SETTING_EVICTION)
             evict_set_policy(call->clients, call->now, (enum eviction_policy)changes[i].value);
         else
-            tuning_set(call, changes[i].setting->tuned, changes[i].text);
+            tuning_set(call, changes[i].setting->id, changes[i].text);
     }
     reply_ok(call->reply);
 }

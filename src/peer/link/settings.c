@@ -16,29 +16,10 @@
 #define OWN_LIMIT    "maxmemory/own"
 #define OPTION_LIMIT "maxmemory/start"
 
-static const char *const NAMES[SETTING_IDS] = {
-    [SETTING_EVENTS] = "notify-keyspace-events",
-    [SETTING_EVICTION] = "maxmemory-policy",
-    [SETTING_FSYNC] = "appendfsync",
-    [SETTING_SCRIPT_TIMEOUT] = "busy-reply-threshold",
-    [SETTING_MAX_QUERY] = "client-query-buffer-limit",
-    [SETTING_LATENCY] = "latency-monitor-threshold",
-    [SETTING_LOG_LEVEL] = "loglevel",
-    [SETTING_MAX_CLIENTS] = "maxclients",
-    [SETTING_MAX_MEMORY] = "maxmemory",
-    [SETTING_MAX_VALUE] = "proto-max-bulk-len",
-    [SETTING_SAVE] = "save",
-    [SETTING_SLOWER_THAN] = "slowlog-log-slower-than",
-    [SETTING_SLOWLOG_LENGTH] = "slowlog-max-len",
-    [SETTING_KEEPALIVE] = "tcp-keepalive",
-    [SETTING_IDLE_TIMEOUT] = "timeout",
-    [SETTING_TRACKED_KEYS] = "tracking-table-max-keys",
-};
-
-const char *settings_name(enum setting_id id)
-{
-    return NAMES[id];
-}
+#define NAME_FITS(id, name, ...)                                                                   \
+    _Static_assert(sizeof(name NOTE_SUFFIX) <= NOTE_TEXT_BYTES, "the name of the note is too "     \
+                                                                "long");
+SETTINGS(NAME_FITS)
 
 void settings_set(struct settings *s, enum setting_id id, uint64_t stamp, const char *text)
 {
@@ -65,7 +46,7 @@ void settings_tell_option_limit(struct settings *s, uint64_t bytes)
 
 static const char *note_name(enum setting_id id, char name[NOTE_TEXT_BYTES])
 {
-    snprintf(name, NOTE_TEXT_BYTES, "%s" NOTE_SUFFIX, NAMES[id]);
+    snprintf(name, NOTE_TEXT_BYTES, "%s" NOTE_SUFFIX, settings_name(id));
     return name;
 }
 
@@ -145,8 +126,8 @@ const char *settings_choose(struct settings *s, enum setting_id id, struct notic
         one->has_arrived = true;
         s->generation++;
         notice_add(notices, NOTICE_INFO,
-                   "%s is \"%s\", not \"%s\": the option has changed since CONFIG SET", NAMES[id],
-                   one->option, one->text);
+                   "%s is \"%s\", not \"%s\": the option has changed since CONFIG SET",
+                   settings_name(id), one->option, one->text);
     }
     one->own = own;
     one->own_stamp = one->stamp;
@@ -182,7 +163,7 @@ static bool settings_merge(struct settings *s, struct bytes name, uint64_t stamp
             note.node = is_own ? s->node : note.node;
             note_merge(s, one, stamp, note);
         }
-        if (!bytes_equal(name, bytes_text(NAMES[id])) || stamp < one->stamp ||
+        if (!bytes_equal(name, bytes_text(settings_name(id))) || stamp < one->stamp ||
             (stamp == one->stamp && bytes_compare(text, bytes_text(one->text)) <= 0))
             continue;
         one->stamp = stamp;
@@ -207,7 +188,7 @@ void settings_print(const struct settings *s, struct buffer *out)
         if (one->own_stamp == one->stamp)
             buffer_printf(out, "=%s %" PRIu64 " %s\n", note_name(id, name), one->stamp,
                           note_print(one->own, text));
-        buffer_printf(out, "=%s %" PRIu64 " %s\n", NAMES[id], one->stamp, one->text);
+        buffer_printf(out, "=%s %" PRIu64 " %s\n", settings_name(id), one->stamp, one->text);
     }
 }
 
@@ -259,7 +240,7 @@ void link_send_settings(struct link *l)
         for (uint32_t i = 0; i < one->note_count; i++)
             send_setting(l, note_name(id, name), one->notes_stamp, note_print(one->notes[i], text));
         if (one->stamp != 0)
-            send_setting(l, NAMES[id], one->stamp, one->text);
+            send_setting(l, settings_name(id), one->stamp, one->text);
     }
 }
 

@@ -38,7 +38,7 @@ static void add_overridden(const struct loop *l, char *text, size_t size)
 static void add_tuned(const struct settings *settings, char *text, size_t size)
 {
     char sentence[VARIABLES_TEXT_BYTES];
-    for (enum setting_id id = SETTING_FIRST_TUNED; id < SETTING_IDS; id++) {
+    for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         if (!settings->all[id].overrides_option)
             continue;
         snprintf(sentence, sizeof sentence,
