@@ -6,7 +6,8 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = ("docs", "include", "src", "tests")
 # Only names with a folder, or of C files: other endings also occur in examples.
-NAME = re.compile(r"(?<![\w/.*<…-])(?:[\w-]+/)*\w[\w-]*\.[ch]\b(?![(\w]|\.\w)|(?<![\w/.])(?:docs|src|tests)/[\w/-]+\.\w+")
+NAME = re.compile(r"(?<![\w/.*<…-])(?:[\w-]+/)*\w[\w-]*\.[ch]\b(?![(\w]|\.\w)"
+                  r"|(?<![\w/.])(?:docs|src|tests)/[\w/-]+\.\w+")
 FOREIGN = {"ares.h", "xxhash.h"}  # of libraries
 
 
