@@ -290,7 +290,7 @@ static int64_t hll_count_anew(struct hll *h)
 }
 
 /* Counting takes fifty times as long as the rest of PFCOUNT, so the node keeps its last results. It finds them by a
- * digest of the content. So no write, expiry or take-back has to remove one. */
+ * digest of the content. So no write, expiry or rollback has to remove one. */
 static bool hll_count_one(struct command_call *call, struct bytes name, int64_t *estimate)
 {
     struct hll h;

@@ -8,9 +8,9 @@
 
 /* --- the voters ------------------------------------------------------------------------------ */
 
-struct headcount candidate_count_others(const struct mesh *mesh, struct moment now)
+struct vote_count candidate_count_others(const struct mesh *mesh, struct moment now)
 {
-    struct headcount others = quorum_none(&mesh->election);
+    struct vote_count others = quorum_none(&mesh->election);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (candidate_reaches(m, now))
@@ -20,29 +20,29 @@ struct headcount candidate_count_others(const struct mesh *mesh, struct moment n
 }
 
 /* During a change, the set that is further from a majority counts. */
-static void note_reached(struct election *e, const struct headcount *t)
+static void note_reached(struct election *e, const struct vote_count *t)
 {
-    const uint32_t *sizes = e->census.sizes;
-    e->reached = e->nodes_reached = t->nodes - e->census.written_off.nodes;
-    if (e->census.rules != CENSUS_ROSTER)
+    const uint32_t *sizes = e->quorum.sizes;
+    e->reached = e->nodes_reached = t->nodes - e->quorum.force_removed.nodes;
+    if (e->quorum.rules != QUORUM_ROSTER)
         return;
     bool is_old_worse = t->sets[ROSTER_OLD].seats + sizes[ROSTER_NEW] / 2 <
                         t->sets[ROSTER_NEW].seats + sizes[ROSTER_OLD] / 2;
     enum roster_set set = is_old_worse ? ROSTER_OLD : ROSTER_NEW;
     e->voters = sizes[set];
-    e->reached = t->sets[set].seats - e->census.written_off.sets[set].seats;
+    e->reached = t->sets[set].seats - e->quorum.force_removed.sets[set].seats;
 }
 
-static enum election_hindrance find_hindrance(const struct election *e, struct headcount reached)
+static enum election_hindrance find_hindrance(const struct election *e, struct vote_count reached)
 {
     bool has_quorum = quorum_is_reached(e, &reached);
     if ((e->own.answer.flags & VOTE_KEEPS) == 0)
         return ELECTION_UNFIT;
     reached.nodes = UINT16_MAX;
     bool lacks_only_nodes =
-        e->census.rules == CENSUS_ROSTER
+        e->quorum.rules == QUORUM_ROSTER
             ? quorum_is_reached(e, &reached)
-            : e->census.rules == CENSUS_FOUNDING && e->census.expect != e->voters / 2 + 1;
+            : e->quorum.rules == QUORUM_FOUNDING && e->quorum.expect != e->voters / 2 + 1;
     if (!has_quorum && !lacks_only_nodes && e->reached <= e->voters / 2)
         return ELECTION_MINORITY;
     if (e->others_follow && e->leader == NULL)
@@ -68,8 +68,8 @@ static bool may_have_unknown_peers(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
     bool guesses =
-        e->census.rules == CENSUS_LEGACY ||
-        (e->census.rules == CENSUS_FOUNDING && mesh->replica->config.bootstrap_expect == 0);
+        e->quorum.rules == QUORUM_LEGACY ||
+        (e->quorum.rules == QUORUM_FOUNDING && mesh->replica->config.bootstrap_expect == 0);
     return guesses && mesh->replica->has_peers && e->voters <= 2 &&
            now.mono_ms - mesh->replica->started.mono_ms < 3 * DIAL_BACKOFF_CANDIDATE_MS;
 }
@@ -90,7 +90,7 @@ static bool makes_way(struct mesh *mesh, struct moment now, bool is_needless)
 void candidate_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct headcount reached = candidate_count_others(mesh, now);
+    struct vote_count reached = candidate_count_others(mesh, now);
     bool others_may_lead = false;
     e->others_follow = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
@@ -137,7 +137,7 @@ void candidate_give_up(struct mesh *mesh)
     e->commits_in_pairs = e->is_stalled = e->hides_tail = e->stands_in = false;
     e->successor = NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++)
-        mesh->members.list[i]->entrusted = 0;
+        mesh->members.list[i]->delegated = 0;
     e->stage = e->stage == ELECTION_YIELDS ? ELECTION_RUNS : e->stage;
     e->flags &= CANDIDATE_BIDS;
 }
@@ -258,11 +258,11 @@ static bool is_elected(struct mesh *mesh, struct moment now)
     }
     if (replica_follow_vector(r) != 0)
         return false;
-    quorum_take_census(mesh, now); /* the adopted log may have other voters */
+    quorum_refresh(mesh, now); /* the adopted log may have other voters */
     e->own.is_adopted = e->stands_in || replica_log_kept(r).promised == e->term ||
                         (e->decides_alone && r->outbox.blocked);
     e->own.confirmed = UINT64_MAX;
-    return (e->stands_in || !e->census.is_hearsay) &&
+    return (e->stands_in || !e->quorum.is_from_peer) &&
            quorum_value(mesh, now, confirmed_after_report) >= came;
 }
 
@@ -275,8 +275,8 @@ static void begin_to_lead(struct mesh *mesh, struct moment now)
     changes_first_roster(mesh, now, &roster);
     if (replica_lead(r, now, &roster) != 0)
         return;
-    e->solitude = ELECTION_IN_CLUSTER;
-    quorum_take_census(mesh, now);
+    e->mode = ELECTION_IN_CLUSTER;
+    quorum_refresh(mesh, now);
     e->unlogged = r->last_write;
     e->term_mono_ms = now.mono_ms;
     e->first = e->idle_until = e->own.needs = r->log.last;

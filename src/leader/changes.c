@@ -53,10 +53,10 @@ static void list_founders(const struct mesh *mesh, struct moment now, struct ros
 
 void changes_first_roster(const struct mesh *mesh, struct moment now, struct roster *roster)
 {
-    if (mesh->election.census.rules == CENSUS_FOUNDING)
+    if (mesh->election.quorum.rules == QUORUM_FOUNDING)
         list_founders(mesh, now, roster);
     else
-        *roster = mesh->election.census.voters.roster;
+        *roster = mesh->election.quorum.voters.roster;
 }
 
 /* Nodes of 0.3.0 send no profile, so they never count as caught up. */
@@ -65,7 +65,7 @@ static bool all_are_upgraded(const struct mesh *mesh)
     uint32_t upgraded = 0;
     for (uint32_t i = 0; i <= mesh->members.count; i++)
         upgraded += applicant_at(mesh, i).who != NULL;
-    return upgraded >= mesh->election.voters && upgraded >= mesh->election.census.expect;
+    return upgraded >= mesh->election.voters && upgraded >= mesh->election.quorum.expect;
 }
 
 /* --- rules 6 and 7: the next voters ----------------------------------------------------------- */
@@ -74,8 +74,8 @@ static bool stays_forgotten(const struct roster *roster, const struct applicant 
 {
     const struct roster_row *row = roster_find(roster, a->who->names[0]);
     return row != NULL && row->exit == ROSTER_FORGOTTEN &&
-           (row->run == a->run ||
-            ((a->flags & VOTE_SEASONED) == 0 && roster_size(roster, ROSTER_NEW) >= VOTERS_ENOUGH));
+           (row->run == a->run || ((a->flags & VOTE_MAY_REJOIN) == 0 &&
+                                   roster_size(roster, ROSTER_NEW) >= VOTERS_ENOUGH));
 }
 
 /* If the node with an earlier name answers, the other one is its copy. A forgotten node stays so in any case. */
@@ -112,7 +112,7 @@ static bool is_viable(const struct mesh *mesh, const struct roster *roster)
     return present > roster_size(roster, ROSTER_NEW) / 2;
 }
 
-/* An heir takes its seat with it. */
+/* Forgetting a replacement also removes the voter that it replaces. */
 static void forget(const struct mesh *mesh, struct moment now, struct roster *roster,
                    const char *name)
 {
@@ -123,16 +123,16 @@ static void forget(const struct mesh *mesh, struct moment now, struct roster *ro
         remove_earlier_names(mesh, now, roster, &m->sender->profile.identity);
 }
 
-static void remove_written_off(const struct mesh *mesh, struct roster *roster)
+static void apply_forced_removals(const struct mesh *mesh, struct roster *roster)
 {
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
-        if (row->votes[ROSTER_NEW] && write_offs_have(&mesh->write_offs, row->name))
+        if (row->votes[ROSTER_NEW] && forced_removals_have(&mesh->forced_removals, row->name))
             roster_remove(roster, row->name, ROSTER_FORGOTTEN, 0);
     }
 }
 
-/* The leader does not remove itself: it hands over first. */
+/* The leader does not remove itself: it transfers the leadership first. */
 static void remove_ordered(const struct mesh *mesh, struct moment now, struct roster *roster)
 {
     for (uint32_t i = 0; i <= mesh->members.count; i++) {
@@ -183,12 +183,12 @@ static bool choose_next(const struct mesh *mesh, struct moment now, struct roste
     }
     if (mesh->election.stage != ELECTION_RUNS)
         return false;
-    if (mesh->election.census.rules == CENSUS_LEGACY) {
+    if (mesh->election.quorum.rules == QUORUM_LEGACY) {
         list_founders(mesh, now, next);
         return all_are_upgraded(mesh);
     }
     admit_applicants(mesh, now, next);
-    remove_written_off(mesh, next);
+    apply_forced_removals(mesh, next);
     remove_ordered(mesh, now, next);
     drop_silent_voter(mesh, now, next);
     return !roster_is_equal(next, current) && is_viable(mesh, next);
@@ -219,7 +219,7 @@ void changes_step(struct mesh *mesh, struct moment now)
         return;
     e->idle_until = is_idle ? r->log.last : e->idle_until;
     e->due = true;
-    quorum_take_census(mesh, now);
+    quorum_refresh(mesh, now);
     requests_next_round(e, true);
     if (roster_is_joint(&next))
         log_voters(mesh);

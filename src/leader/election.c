@@ -20,12 +20,12 @@
 void election_begin(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    voter_take_vote_back(e);
+    voter_withdraw_vote(e);
     candidate_give_up(mesh);
     e->flags = 0;
     e->led_ms = 0;
     e->awake_mono_ms = now.mono_ms;
-    e->due = e->census.is_stale = true;
+    e->due = e->quorum.is_stale = true;
 }
 
 static void forgive(uint64_t *mono_ms, uint64_t still_ms, struct moment now)
@@ -61,7 +61,7 @@ static void note_leader(struct mesh *mesh, struct moment now, struct link *from)
     e->leader_link = e->began != 0 ? NULL : from;
     e->leader = e->began != 0 ? &e->self : from != NULL ? from->member : NULL;
     if (e->leader != NULL)
-        handover_note_reign(mesh, now);
+        leadership_transfer_note_leader(mesh, now);
     if (e->leader == was)
         return;
     e->changes += e->leader != NULL;
@@ -143,14 +143,14 @@ static void look_around(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
     if (is_alone(mesh))
-        e->solitude = ELECTION_ALONE;
-    e->census.is_stale = e->census.is_stale || e->members_noted != mesh->members.generation;
+        e->mode = ELECTION_ALONE;
+    e->quorum.is_stale = e->quorum.is_stale || e->members_noted != mesh->members.generation;
     e->members_noted = mesh->members.generation;
     if (!r->loading && !r->request.paused)
         (void)replica_note_state(r);
-    quorum_take_census(mesh, now);
+    quorum_refresh(mesh, now);
     e->own.answer.flags = voter_state(mesh, now);
-    health_count_backers(mesh, now);
+    health_count_voters(mesh, now);
     if (e->self.leader_port == 0)
         return;
     candidate_count_voters(mesh, now);
@@ -175,7 +175,7 @@ bool election_step(struct mesh *mesh, struct moment now)
         (void)replica_follow_vector(r);
     if (e->self.leader_port != 0 && !r->loading)
         candidate_step(mesh, now);
-    stand_in_stay_level(mesh);
+    stand_in_discard_refused(mesh);
     follow_leader(mesh, now);
     note_leader(mesh, now, from);
     orders_step(mesh, now);
@@ -229,7 +229,7 @@ void election_tick(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     char reason[ELECTION_TEXT_BYTES];
-    e->due = e->census.is_stale = true;
+    e->due = e->quorum.is_stale = true;
     election_hurry(mesh);
     beat(mesh, now);
     /* A slow client must not delay the next leader for long. A leader that keeps running has time for its tail. */
@@ -263,7 +263,7 @@ static bool tail_may_be_answered(const struct mesh *mesh)
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         const struct vote *v = m->sender != NULL ? &m->sender->vote : NULL;
-        if (m->entrusted > merged.stamp &&
+        if (m->delegated > merged.stamp &&
             (v == NULL || !v->is_pair || v->confirmed < mesh->election.stall_round ||
              v->answer.kept > merged.stamp || oplog_is_before(merged, v->answer.merged)))
             return true;
@@ -322,27 +322,27 @@ bool election_confirms(const struct mesh *mesh, struct election_claim *claim)
 /* --- one round trip --------------------------------------------------------------------------- */
 
 /* A claim includes the first entry of the term, unless it is beside a paused request. */
-bool election_may_entrust(const struct link *l, const struct election_claim *claim)
+bool election_may_delegate(const struct link *l, const struct election_claim *claim)
 {
     if (l == NULL)
         return false;
     const struct election *e = &l->mesh->election;
-    bool is_quorum = l->vote.is_pair && e->census.rules == CENSUS_ROSTER &&
+    bool is_quorum = l->vote.is_pair && e->quorum.rules == QUORUM_ROSTER &&
                      !changes_are_running(&l->replica->log);
     return is_quorum && l->vote.fit_mono_ms != 0 && e->stage == ELECTION_RUNS && !e->is_stalled &&
            !e->hides_tail && claim->written != 0 && claim->written <= e->own.answer.kept;
 }
 
-struct oplog_position election_entrust(struct link *l, const struct election_claim *claim)
+struct oplog_position election_delegate(struct link *l, const struct election_claim *claim)
 {
-    l->member->entrusted = stamp_greater(l->member->entrusted, claim->written);
+    l->member->delegated = stamp_greater(l->member->delegated, claim->written);
     return (struct oplog_position){l->mesh->election.term, claim->written};
 }
 
-bool election_has_entrusted_tail(const struct mesh *mesh)
+bool election_has_delegated_tail(const struct mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->members.count; i++) {
-        if (mesh->members.list[i]->entrusted > mesh->replica->log.merged.stamp)
+        if (mesh->members.list[i]->delegated > mesh->replica->log.merged.stamp)
             return true;
     }
     return false;
@@ -373,7 +373,7 @@ bool election_is_hopeless(const struct mesh *mesh, struct moment now, uint64_t w
             now.mono_ms - e->hindrance_mono_ms >= config->leader_timeout_ms / 2);
 }
 
-/* --- a node that stops, or hands over --------------------------------------------------------- */
+/* --- a node that stops, or transfers the leadership ------------------------------------------- */
 
 void election_resign(struct mesh *mesh, struct moment now)
 {

@@ -28,7 +28,7 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
     struct replica *r = mesh->replica;
     struct oplog_entry e;
     if (r->request.paused ||
-        (r->log.must_close && store_can_take_back(r->store) && !replica_take_store(r)))
+        (r->log.must_close && store_can_rollback(r->store) && !replica_take_store(r)))
         return;
     while (oplog_first(&r->log, &e) && !oplog_is_before(through, e.at)) {
         if ((!r->log.is_open && merge_entry(mesh, now, &e) != 0) ||

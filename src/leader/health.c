@@ -5,7 +5,7 @@
 
 static bool is_sound(unsigned flags)
 {
-    return (flags & (VOTE_KEEPS | VOTE_AILS)) == VOTE_KEEPS;
+    return (flags & (VOTE_KEEPS | VOTE_STALLED)) == VOTE_KEEPS;
 }
 
 /* A node without a leader port gets no votes, and has only heartbeats to go by. */
@@ -22,47 +22,47 @@ bool health_is_voter(const struct mesh *mesh, const struct member *m)
 {
     const struct election *e = &mesh->election;
     const struct vote *v = m == &e->self ? &e->own : m->sender != NULL ? &m->sender->vote : NULL;
-    if (e->census.rules == CENSUS_LEGACY)
+    if (e->quorum.rules == QUORUM_LEGACY)
         return member_counts(m) && (v == NULL || (v->answer.flags & VOTE_BLANK) == 0);
     if (v != NULL)
         return v->seats[ROSTER_NEW].is_own;
-    const struct roster_row *row = roster_find(&e->census.voters.roster, m->name);
+    const struct roster_row *row = roster_find(&e->quorum.voters.roster, m->name);
     return row != NULL && row->votes[ROSTER_NEW];
 }
 
-static bool is_backer(const struct mesh *mesh, const struct member *m, struct moment now)
+static bool is_healthy_voter(const struct mesh *mesh, const struct member *m, struct moment now)
 {
     return is_healthy(&mesh->election, m, now) && health_is_voter(mesh, m);
 }
 
-void health_count_backers(struct mesh *mesh, struct moment now)
+void health_count_voters(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    uint16_t was = e->backers;
+    uint16_t was = e->healthy_voters;
     bool has_changed = false;
-    e->backers = is_backer(mesh, &e->self, now);
+    e->healthy_voters = is_healthy_voter(mesh, &e->self, now);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (m->sender == NULL)
             continue;
-        bool backs = is_backer(mesh, m, now);
-        has_changed = has_changed || backs != m->sender->vote.is_backer;
-        m->sender->vote.is_backer = backs;
-        e->backers += backs;
+        bool counts = is_healthy_voter(mesh, m, now);
+        has_changed = has_changed || counts != m->sender->vote.is_healthy_voter;
+        m->sender->vote.is_healthy_voter = counts;
+        e->healthy_voters += counts;
     }
-    if (!has_changed && e->backers == was)
+    if (!has_changed && e->healthy_voters == was)
         return;
-    e->backers_mono_ms = now.mono_ms;
+    e->healthy_voters_mono_ms = now.mono_ms;
     requests_next_round(e, true);
 }
 
 /* The healthy nodes with a leader port. */
 struct candidates {
     uint32_t count;
-    uint32_t backers[1 + MEMBERS_MAX]; /* of each, without this node */
+    uint32_t healthy_voters[1 + MEMBERS_MAX]; /* of each, without this node */
 };
 
-/* Lists all but this node. An older node names no backers, so the lowest known number counts for it.
+/* Lists all but this node. An older node does not send healthy_voters, so the lowest known number counts for it.
  * others: the healthy voters that this node reaches, without itself. */
 static void list_candidates(const struct mesh *mesh, struct moment now, uint32_t others,
                             struct candidates *c)
@@ -74,52 +74,54 @@ static void list_candidates(const struct mesh *mesh, struct moment now, uint32_t
         if (m->leader_port == 0 || !is_healthy(&mesh->election, m, now))
             continue;
         uint32_t named =
-            election_hears(m->receiver, now) ? m->receiver->candidacy.request.backers : 0;
-        c->backers[c->count++] = named;
+            election_hears(m->receiver, now) ? m->receiver->candidacy.request.healthy_voters : 0;
+        c->healthy_voters[c->count++] = named;
         lowest = named < lowest ? named : lowest;
     }
     for (uint32_t i = 0; i < c->count; i++)
-        c->backers[i] = c->backers[i] == BACKERS_UNKNOWN ? lowest : c->backers[i];
+        c->healthy_voters[i] =
+            c->healthy_voters[i] == HEALTHY_VOTERS_UNKNOWN ? lowest : c->healthy_voters[i];
 }
 
-static uint32_t count_backed(const struct candidates *c, uint32_t backers)
+static uint32_t count_reaching(const struct candidates *c, uint32_t healthy_voters)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < c->count; i++)
-        count += c->backers[i] >= backers;
+        count += c->healthy_voters[i] >= healthy_voters;
     return count;
 }
 
-/* The failures can hit the best-linked candidates, and one must remain that can spare so many backers. If all can, the links
- * are no limit. needed: the backers of a quorum, without this node. */
+/* The failures can hit the best-linked candidates, and one must remain that can spare so many voters. If all can, the links
+ * are no limit. needed: the voters of a quorum, without this node. */
 static bool links_allow(const struct candidates *c, uint32_t needed, uint32_t failures)
 {
-    uint32_t backed = count_backed(c, needed + failures);
+    uint32_t backed = count_reaching(c, needed + failures);
     return backed > failures || backed == c->count;
 }
 
 struct health health_of(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
-    if (e->census.rules == CENSUS_FOUNDING)
+    if (e->quorum.rules == QUORUM_FOUNDING)
         return (struct health){.state = "none"};
-    if (e->census.is_hearsay || changes_are_running(&mesh->replica->log))
-        return (struct health){.state = "changing", .voters = e->census.sizes[ROSTER_NEW]};
-    uint32_t others = 0, own = is_backer(mesh, &e->self, now), needed = e->voters / 2 + 1;
+    if (e->quorum.is_from_peer || changes_are_running(&mesh->replica->log))
+        return (struct health){.state = "changing", .voters = e->quorum.sizes[ROSTER_NEW]};
+    uint32_t others = 0, own = is_healthy_voter(mesh, &e->self, now), needed = e->voters / 2 + 1;
     for (uint32_t i = 0; i < mesh->members.count; i++)
-        others += is_backer(mesh, mesh->members.list[i], now);
+        others += is_healthy_voter(mesh, mesh->members.list[i], now);
     struct candidates c;
     list_candidates(mesh, now, others, &c);
     /* If this node has just lost a voter, the candidates may be about to lose it, too. */
-    bool is_steady = others + own == e->backers &&
-                     now.mono_ms - e->backers_mono_ms >= mesh->replica->config.leader_timeout_ms;
-    bool others_can_lead = count_backed(&c, needed) > 0 && (others >= needed || is_steady);
-    struct health h = {.state = e->census.rules == CENSUS_LEGACY ? "upgrading" : "settled",
+    bool is_steady =
+        others + own == e->healthy_voters &&
+        now.mono_ms - e->healthy_voters_mono_ms >= mesh->replica->config.leader_timeout_ms;
+    bool others_can_lead = count_reaching(&c, needed) > 0 && (others >= needed || is_steady);
+    struct health h = {.state = e->quorum.rules == QUORUM_LEGACY ? "upgrading" : "settled",
                        .voters = e->voters,
                        .may_fail = others + own > needed ? others + own - needed : 0,
                        .is_safe_to_stop = e->leader != NULL && others_can_lead};
     if (e->self.leader_port != 0 && is_healthy(e, &e->self, now))
-        c.backers[c.count++] = others;
+        c.healthy_voters[c.count++] = others;
     while (h.may_fail > 0 && !links_allow(&c, needed - own, h.may_fail))
         h.may_fail--;
     return h;
@@ -127,7 +129,7 @@ struct health health_of(const struct mesh *mesh, struct moment now)
 
 void health_print_voters(const struct mesh *mesh, struct buffer *out)
 {
-    const struct census *c = &mesh->election.census;
+    const struct quorum_config *c = &mesh->election.quorum;
     const char *before = "";
     for (uint32_t i = 0; i < c->voters.roster.count; i++) {
         if (!c->voters.roster.rows[i].votes[ROSTER_NEW])
@@ -135,7 +137,7 @@ void health_print_voters(const struct mesh *mesh, struct buffer *out)
         buffer_printf(out, "%s%s", before, c->voters.roster.rows[i].name);
         before = ",";
     }
-    if (c->rules != CENSUS_LEGACY)
+    if (c->rules != QUORUM_LEGACY)
         return;
     buffer_append_text(out, mesh->replica->config.name);
     for (uint32_t i = 0; i < mesh->members.count; i++) {

@@ -39,7 +39,7 @@ static bool is_quicker(const struct vote *a, const struct vote *b)
 static bool is_outrun(const struct mesh *mesh, struct moment now, const struct vote *v,
                       uint64_t kept)
 {
-    struct headcount quicker = quorum_none(&mesh->election);
+    struct vote_count quicker = quorum_none(&mesh->election);
     quorum_count(&quicker, &mesh->election.own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *other = quorum_vote_of(mesh->members.list[i], now);
@@ -55,7 +55,7 @@ static void note_fitness(const struct replica *r, struct vote *v, struct moment 
     bool has_reached = v->goal != 0 && v->answer.kept >= v->goal;
     bool is_late = v->answer.kept < r->log.now.end.stamp &&
                    now.mono_ms - v->goal_mono_ms >= r->config.leader_timeout_ms;
-    if (is_late || (v->answer.flags & (VOTE_KEEPS | VOTE_AILS)) != VOTE_KEEPS)
+    if (is_late || (v->answer.flags & (VOTE_KEEPS | VOTE_STALLED)) != VOTE_KEEPS)
         v->fit_mono_ms = 0;
     else if (has_reached && v->fit_mono_ms == 0)
         v->fit_mono_ms = now.mono_ms;
@@ -81,7 +81,7 @@ static void look_at_voter(struct link *l, struct moment now)
     struct election *e = &l->mesh->election;
     struct vote *v = &l->vote;
     bool counts = quorum_vote_of(l->member, now) != NULL, had_caught_up = v->has_caught_up;
-    if (v->answer.number != 0 && e->census.rules == CENSUS_LEGACY)
+    if (v->answer.number != 0 && e->quorum.rules == QUORUM_LEGACY)
         vouch_for(l->mesh, v); /* a node that joins waits for this */
     note_fitness(l->replica, v, now);
     v->fit_mono_ms = counts ? v->fit_mono_ms : 0;
@@ -98,7 +98,7 @@ static void look_at_voter(struct link *l, struct moment now)
 /* Returns how many nodes have the first entry of the term, with this one. */
 static uint32_t look_at_voters(struct mesh *mesh, struct moment now)
 {
-    unsigned unsettled = mesh->election.census.rules == CENSUS_LEGACY ? VOTE_BLANK : 0;
+    unsigned unsettled = mesh->election.quorum.rules == QUORUM_LEGACY ? VOTE_BLANK : 0;
     uint32_t following = 1;
     mesh->election.commits_in_pairs = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
@@ -158,14 +158,14 @@ bool leader_step(struct mesh *mesh, struct moment now)
     if (kept != 0)
         follower_commit(mesh, now, (struct oplog_position){e->term, kept});
     bool has_begun = r->log.merged.term == e->term;
-    if (has_begun && !r->request.paused && e->census.rules == CENSUS_LEGACY)
+    if (has_begun && !r->request.paused && e->quorum.rules == QUORUM_LEGACY)
         (void)replica_become_intact(r);
     e->confirmed = leader_confirmed_round(mesh, now);
     bool is_settled = look_at_voters(mesh, now) >= e->nodes_reached && has_begun;
     note_stall(mesh, now);
     if (has_begun && !e->is_stalled && (e->reviews_voters || e->successor != NULL)) {
         changes_step(mesh, now);
-        handover_step(mesh, now);
+        leadership_transfer_step(mesh, now);
     }
     e->flags = (e->flags & CANDIDATE_ABLE) | CANDIDATE_LEADS |
                (e->stage != ELECTION_RUNS ? CANDIDATE_RESIGNS : 0) |

@@ -7,7 +7,7 @@
 
 bool orders_are_needed(const struct mesh *mesh)
 {
-    return mesh->election.census.rules == CENSUS_ROSTER && !mesh_is_own_voter(mesh);
+    return mesh->election.quorum.rules == QUORUM_ROSTER && !mesh_is_own_voter(mesh);
 }
 
 const struct operator_order *orders_of_node(const struct mesh *mesh, struct moment now, uint32_t i,
@@ -51,7 +51,7 @@ const char *orders_forget(struct mesh *mesh, struct moment now, const char *name
 {
     const struct election *e = &mesh->election;
     if (e->leader != NULL && strcmp(e->leader->name, name) == 0 &&
-        e->census.sizes[ROSTER_NEW] == 1 && roster_find(&e->census.voters.roster, name) != NULL)
+        e->quorum.sizes[ROSTER_NEW] == 1 && roster_find(&e->quorum.voters.roster, name) != NULL)
         return "the last voter cannot be forgotten";
     return begin_order(mesh, now, ORDER_FORGET, name, 0);
 }
@@ -71,7 +71,7 @@ const char *orders_failover(struct mesh *mesh, struct moment now, const struct m
     const struct election *e = &mesh->election;
     if (e->leader == NULL)
         return "there is no leader";
-    if (e->census.rules == CENSUS_LEGACY)
+    if (e->quorum.rules == QUORUM_LEGACY)
         return "the lead cannot move until all nodes run simple-kv 0.4.0: all members, all of "
                "--peers, and as many as --bootstrap-expect";
     if (to == e->leader)
@@ -111,14 +111,14 @@ static bool is_forgotten(const struct mesh *mesh, struct moment now, const char 
     const struct roster_row *row = roster_find(&r->log.committed.roster, name);
     const struct member *m = members_find(&mesh->members, bytes_text(name));
     if (row == NULL || row->exit != ROSTER_FORGOTTEN || changes_are_running(&r->log) ||
-        mesh->election.census.is_hearsay)
+        mesh->election.quorum.is_from_peer)
         return false;
     if (strcmp(name, r->config.name) == 0)
         return row->run == r->origin;
     return !election_hears_member(m, now) || row->run == m->origin;
 }
 
-/* An election that is only slow is no reason for a write-off. A node without a leader port does not count the voters. */
+/* An election that is only slow is no reason for a forced removal. A node without a leader port does not count the voters. */
 static bool lacks_quorum(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
@@ -131,15 +131,15 @@ static bool lacks_quorum(const struct mesh *mesh, struct moment now)
            now.mono_ms - e->hindrance_mono_ms >= timeout_ms / 2;
 }
 
-/* Rule 7 of docs/internals/voters.md. Returns false if the node may not be written off. */
-static bool write_off(struct mesh *mesh, struct moment now, const char *name)
+/* Rule 7 of docs/internals/voters.md. Returns false if the removal may not be forced. */
+static bool force_removal(struct mesh *mesh, struct moment now, const char *name)
 {
     if (!lacks_quorum(mesh, now) || strcmp(name, mesh->replica->config.name) == 0 ||
         election_hears_member(members_find(&mesh->members, bytes_text(name)), now))
         return false;
-    write_offs_add(&mesh->write_offs, name, now.wall_ms);
+    forced_removals_add(&mesh->forced_removals, name, now.wall_ms);
     mesh_note_members(mesh);
-    mesh->election.census.is_stale = true;
+    mesh->election.quorum.is_stale = true;
     notice_add(
         &mesh->replica->notices, NOTICE_WARN,
         "forgot %s without a quorum: an election no longer waits for it, so writes that only "
@@ -153,7 +153,7 @@ void orders_step(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     const struct operator_order *order = &e->order;
     if (order->kind == ORDER_FORGET &&
-        (is_forgotten(mesh, now, order->name) || write_off(mesh, now, order->name)))
+        (is_forgotten(mesh, now, order->name) || force_removal(mesh, now, order->name)))
         finish_order(e, ORDER_DONE);
     else if (order->kind == ORDER_FAILOVER && leader_term(e) > order->term)
         finish_order(e, strcmp(e->leader->name, order->name) == 0 ? ORDER_DONE : ORDER_FAILED);

@@ -5,19 +5,19 @@
 
 /* --- counting -------------------------------------------------------------------------------- */
 
-bool quorum_has_seat(const struct headcount *t, enum roster_set set, uint32_t row)
+bool quorum_has_seat(const struct vote_count *t, enum roster_set set, uint32_t row)
 {
     return (t->sets[set].rows[row / 8] & 1u << row % 8) != 0;
 }
 
 /* A node and its copy fill one seat. */
-static void fill_seat(struct headcount *t, enum roster_set set, uint32_t row)
+static void fill_seat(struct vote_count *t, enum roster_set set, uint32_t row)
 {
     t->sets[set].seats += !quorum_has_seat(t, set, row);
     t->sets[set].rows[row / 8] |= (uint8_t)(1u << row % 8);
 }
 
-void quorum_count(struct headcount *t, const struct vote *v)
+void quorum_count(struct vote_count *t, const struct vote *v)
 {
     t->nodes++;
     t->blank += (v->answer.flags & VOTE_BLANK) != 0 && v->needs == 0;
@@ -29,40 +29,41 @@ void quorum_count(struct headcount *t, const struct vote *v)
 }
 
 /* Rule 11. A quorum must share an intact node with every earlier majority, or have all nodes, or be new. */
-static bool is_legacy_quorum(uint32_t members, const struct headcount *t)
+static bool is_legacy_quorum(uint32_t members, const struct vote_count *t)
 {
     uint32_t majority = members / 2 + 1;
     return t->nodes >= majority && (t->nodes - t->blank > members - majority ||
                                     t->nodes >= members || t->blank >= majority);
 }
 
-/* Rule 3. An id has never lost anything, and a full house has all that is left. */
-static bool is_quorum_of_set(const struct census *c, const struct headcount *t, enum roster_set set)
+/* Rule 3. An id has never lost anything, and a unanimous quorum has all that is left. */
+static bool is_quorum_of_set(const struct quorum_config *c, const struct vote_count *t,
+                             enum roster_set set)
 {
-    bool is_full_house = t->sets[set].seats == c->sizes[set] && t->nodes >= c->expect;
-    return t->sets[set].ids > c->sizes[set] / 2 || is_full_house;
+    bool is_unanimous = t->sets[set].seats == c->sizes[set] && t->nodes >= c->expect;
+    return t->sets[set].ids > c->sizes[set] / 2 || is_unanimous;
 }
 
-bool quorum_is_reached(const struct election *e, const struct headcount *t)
+bool quorum_is_reached(const struct election *e, const struct vote_count *t)
 {
-    const struct census *c = &e->census;
-    if (c->rules == CENSUS_ROSTER)
+    const struct quorum_config *c = &e->quorum;
+    if (c->rules == QUORUM_ROSTER)
         return is_quorum_of_set(c, t, ROSTER_OLD) && is_quorum_of_set(c, t, ROSTER_NEW);
-    return c->rules == CENSUS_LEGACY ? is_legacy_quorum(e->voters, t) : t->nodes >= c->expect;
+    return c->rules == QUORUM_LEGACY ? is_legacy_quorum(e->voters, t) : t->nodes >= c->expect;
 }
 
-static bool is_pair_of_set(const struct census *c, const struct vote *a, const struct vote *b,
-                           enum roster_set set)
+static bool is_pair_of_set(const struct quorum_config *c, const struct vote *a,
+                           const struct vote *b, enum roster_set set)
 {
     return (uint32_t)(a->seats[set].is_own + b->seats[set].is_own) > c->sizes[set] / 2;
 }
 
 bool quorum_is_pair(const struct election *e, const struct vote *a, const struct vote *b)
 {
-    if (e->census.rules == CENSUS_LEGACY)
+    if (e->quorum.rules == QUORUM_LEGACY)
         return e->voters <= 3 && (b->answer.flags & VOTE_BLANK) == 0;
-    return is_pair_of_set(&e->census, a, b, ROSTER_OLD) &&
-           is_pair_of_set(&e->census, a, b, ROSTER_NEW);
+    return is_pair_of_set(&e->quorum, a, b, ROSTER_OLD) &&
+           is_pair_of_set(&e->quorum, a, b, ROSTER_NEW);
 }
 
 struct vote *quorum_vote_of(const struct member *m, struct moment now)
@@ -79,7 +80,7 @@ static uint64_t value_reached(const struct mesh *mesh, struct moment now,
 {
     const struct election *e = &mesh->election;
     const struct vote *sorted[MEMBERS_MAX];
-    struct headcount t = quorum_none(e);
+    struct vote_count t = quorum_none(e);
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = quorum_vote_of(mesh->members.list[i], now);
@@ -94,7 +95,7 @@ static uint64_t value_reached(const struct mesh *mesh, struct moment now,
     if (own != NULL) {
         value = own->answer.number == 0 ? 0 : value_of(own);
         quorum_count(&t, own);
-    } else if (quorum_is_reached(e, &t)) { /* written-off nodes alone keep nothing */
+    } else if (quorum_is_reached(e, &t)) { /* force-removed nodes alone keep nothing */
         return 0;
     }
     for (uint32_t i = 0; !quorum_is_reached(e, &t); i++) {
@@ -118,7 +119,7 @@ uint64_t quorum_value_of_others(const struct mesh *mesh, struct moment now,
     return value_reached(mesh, now, value_of, NULL);
 }
 
-/* --- the census ------------------------------------------------------------------------------ */
+/* --- the configuration ----------------------------------------------------------------------- */
 
 /* Rule 5: true if this candidate would adopt the uncommitted voters of the link's other end. A node that knows no voters
  * must not begin a cluster beside them either. */
@@ -132,11 +133,11 @@ static bool would_adopt_voters(const struct link *l, struct moment now)
     if (!oplog_knows_voters(log) && !log->is_legacy)
         return !mesh_is_own_voter(l->mesh);
     return oplog_is_before(log->now.end, at) &&
-           (l->vote.answer.flags & (VOTE_KEEPS | VOTE_AILS)) == VOTE_KEEPS &&
+           (l->vote.answer.flags & (VOTE_KEEPS | VOTE_STALLED)) == VOTE_KEEPS &&
            (l->mesh->election.term == 0 || l->vote.answer.number != 0);
 }
 
-static const struct profile *find_hearsay(const struct mesh *mesh, struct moment now)
+static const struct profile *find_newer_voters(const struct mesh *mesh, struct moment now)
 {
     const struct profile *newest = NULL;
     if (mesh->replica->log.term != 0)
@@ -150,22 +151,22 @@ static const struct profile *find_hearsay(const struct mesh *mesh, struct moment
     return newest;
 }
 
-static void choose_voters(struct mesh *mesh, const struct profile *hearsay)
+static void choose_voters(struct mesh *mesh, const struct profile *newer)
 {
-    struct census *c = &mesh->election.census;
+    struct quorum_config *c = &mesh->election.quorum;
     const struct oplog *log = &mesh->replica->log;
-    c->is_hearsay = hearsay != NULL;
-    if (hearsay != NULL) {
-        c->voters.at = hearsay->voters_at;
-        CHECK(roster_decode(&c->voters.roster, buffer_bytes(&hearsay->voters)));
+    c->is_from_peer = newer != NULL;
+    if (newer != NULL) {
+        c->voters.at = newer->voters_at;
+        CHECK(roster_decode(&c->voters.roster, buffer_bytes(&newer->voters)));
     } else if (mesh_is_own_voter(mesh)) {
         profile_own_voters(log, &c->voters);
     } else if (!oplog_is_same(c->voters.at, log->voters.at)) {
         c->voters = log->voters;
     }
-    c->rules = c->voters.roster.count > 0 ? CENSUS_ROSTER
-               : log->is_legacy           ? CENSUS_LEGACY
-                                          : CENSUS_FOUNDING;
+    c->rules = c->voters.roster.count > 0 ? QUORUM_ROSTER
+               : log->is_legacy           ? QUORUM_LEGACY
+                                          : QUORUM_FOUNDING;
     for (enum roster_set set = 0; set < ROSTER_SETS; set++)
         c->sizes[set] = roster_size(&c->voters.roster, set);
 }
@@ -181,53 +182,54 @@ static void find_seats(const struct roster *roster, const struct identity *who, 
     }
 }
 
-static bool has_written_off_voter(const struct mesh *mesh, const struct roster *roster)
+static bool has_force_removed_voter(const struct mesh *mesh, const struct roster *roster)
 {
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
         if ((row->votes[ROSTER_OLD] || row->votes[ROSTER_NEW]) &&
-            write_offs_have(&mesh->write_offs, row->name))
+            forced_removals_have(&mesh->forced_removals, row->name))
             return true;
     }
     return false;
 }
 
-/* Rule 7: a write-off lasts until its node is heard again, or until all such nodes are removed. The removal of the last one
- * can need a full house, whose N nodes include the others. Only the leader knows that no newer voters have them. */
-static void revoke_write_offs(struct mesh *mesh, struct moment now)
+/* Rule 7: a forced removal lasts until its node is heard again, or until all such nodes have left the roster. The change for
+ * the last one can need a unanimous quorum, whose N nodes include the others. Only the leader knows that no newer voters
+ * have them. */
+static void revoke_forced_removals(struct mesh *mesh, struct moment now)
 {
     const struct roster *committed = &mesh->replica->log.committed.roster;
-    write_offs_revoke(&mesh->write_offs, mesh->replica->config.name);
+    forced_removals_revoke(&mesh->forced_removals, mesh->replica->config.name);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (election_hears_member(m, now))
-            write_offs_revoke(&mesh->write_offs, m->name);
+            forced_removals_revoke(&mesh->forced_removals, m->name);
     }
     if (mesh->election.began == 0 || mesh->election.stands_in ||
-        has_written_off_voter(mesh, committed) ||
-        has_written_off_voter(mesh, &mesh->election.census.voters.roster))
+        has_force_removed_voter(mesh, committed) ||
+        has_force_removed_voter(mesh, &mesh->election.quorum.voters.roster))
         return;
     for (uint32_t i = 0; i < committed->count; i++) {
         if (committed->rows[i].exit != ROSTER_STAYS)
-            write_offs_revoke(&mesh->write_offs, committed->rows[i].name);
+            forced_removals_revoke(&mesh->forced_removals, committed->rows[i].name);
     }
 }
 
-static void count_write_offs(struct mesh *mesh, struct moment now)
+static void count_forced_removals(struct mesh *mesh, struct moment now)
 {
-    struct census *c = &mesh->election.census;
-    c->written_off = (struct headcount){0};
-    if (mesh->write_offs.count == 0)
+    struct quorum_config *c = &mesh->election.quorum;
+    c->force_removed = (struct vote_count){0};
+    if (mesh->forced_removals.count == 0)
         return;
-    revoke_write_offs(mesh, now);
+    revoke_forced_removals(mesh, now);
     for (uint32_t i = 0; i < c->voters.roster.count; i++) {
         const struct roster_row *row = &c->voters.roster.rows[i];
-        if (!write_offs_have(&mesh->write_offs, row->name))
+        if (!forced_removals_have(&mesh->forced_removals, row->name))
             continue;
-        c->written_off.nodes++;
+        c->force_removed.nodes++;
         for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
             if (row->votes[set])
-                fill_seat(&c->written_off, set, i);
+                fill_seat(&c->force_removed, set, i);
         }
     }
 }
@@ -238,8 +240,8 @@ static void note_own_expect(struct mesh *mesh)
     struct election *e = &mesh->election;
     uint32_t expect = mesh->replica->config.bootstrap_expect;
     uint32_t nodes = 1 + members_known_nodes(&mesh->members);
-    e->voters = e->census.rules == CENSUS_ROSTER ? e->census.sizes[ROSTER_NEW] : nodes;
-    if (e->census.rules == CENSUS_ROSTER)
+    e->voters = e->quorum.rules == QUORUM_ROSTER ? e->quorum.sizes[ROSTER_NEW] : nodes;
+    if (e->quorum.rules == QUORUM_ROSTER)
         nodes = 1 + members_listed_nodes(&mesh->members);
     expect_note_voters(mesh);
     expect = expect_lowered(mesh, expect != 0 ? expect : nodes / 2 + 1);
@@ -257,33 +259,33 @@ static void note_forgotten(struct mesh *mesh, struct moment now)
         mesh->election.forgotten_mono_ms = now.mono_ms;
 }
 
-static void recount(struct mesh *mesh, struct moment now, const struct profile *hearsay)
+static void recount(struct mesh *mesh, struct moment now, const struct profile *newer)
 {
     struct election *e = &mesh->election;
-    struct census *c = &e->census;
+    struct quorum_config *c = &e->quorum;
     c->is_stale = false;
     c->log_noted = mesh->replica->log.generation;
-    choose_voters(mesh, hearsay);
+    choose_voters(mesh, newer);
     find_seats(&c->voters.roster, &mesh->replica->log.identity, &e->own);
     list_for_each (item, &mesh->links) {
         struct link *l = container_of(item, struct link, all);
         if (l->role == LINK_SENDER)
             find_seats(&c->voters.roster, &l->profile.identity, &l->vote);
     }
-    count_write_offs(mesh, now);
+    count_forced_removals(mesh, now);
     note_own_expect(mesh);
     note_forgotten(mesh, now);
     e->reviews_voters = true;
 }
 
-void quorum_take_census(struct mesh *mesh, struct moment now)
+void quorum_refresh(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct census *c = &e->census;
-    const struct profile *hearsay = find_hearsay(mesh, now);
-    if (c->is_stale || c->log_noted != mesh->replica->log.generation || c->rules != CENSUS_ROSTER ||
-        c->is_hearsay || hearsay != NULL)
-        recount(mesh, now, hearsay);
+    struct quorum_config *c = &e->quorum;
+    const struct profile *newer = find_newer_voters(mesh, now);
+    if (c->is_stale || c->log_noted != mesh->replica->log.generation || c->rules != QUORUM_ROSTER ||
+        c->is_from_peer || newer != NULL)
+        recount(mesh, now, newer);
     c->expect = e->expect;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct link *l = mesh->members.list[i]->sender;
@@ -291,7 +293,7 @@ void quorum_take_census(struct mesh *mesh, struct moment now)
             (l->vote.answer.flags & VOTE_COUNTS) != 0)
             c->expect = l->profile.expect;
     }
-    struct headcount own = quorum_none(e);
+    struct vote_count own = quorum_none(e);
     quorum_count(&own, &e->own);
     e->decides_alone = e->self.leader_port != 0 && quorum_is_reached(e, &own);
 }

@@ -1,8 +1,8 @@
-/* Rule 9 of docs/internals/voters.md: the fittest node leads. A rank only decides who is elected, so no promise depends on it. */
+/* Rule 9 of docs/internals/voters.md: the best ranked node leads. A rank only decides who is elected, so no promise depends on it. */
 #include "kv/leader/voting.h"
 
-/* Each setback doubles a candidate's patience, up to so many times. Otherwise slow nodes would never finish an election. */
-#define PATIENCE_DOUBLINGS_MAX 4u
+/* Each failed election doubles a candidate's timeout, up to so many times. Otherwise slow nodes would never finish an election. */
+#define TIMEOUT_DOUBLINGS_MAX 4u
 
 uint32_t rank_of_member(const struct member *m, struct moment now)
 {
@@ -27,12 +27,13 @@ const struct member *rank_best_member(const struct mesh *mesh, struct moment now
 bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
-    if ((e->own.answer.flags & VOTE_AILS) == 0 || e->stage >= ELECTION_RESIGNS)
+    if ((e->own.answer.flags & VOTE_STALLED) == 0 || e->stage >= ELECTION_RESIGNS)
         return false;
-    struct headcount ahead = quorum_none(e);
+    struct vote_count ahead = quorum_none(e);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct vote *v = quorum_vote_of(mesh->members.list[i], now);
-        if (v != NULL && v->answer.kept > e->own.answer.kept && (v->answer.flags & VOTE_AILS) == 0)
+        if (v != NULL && v->answer.kept > e->own.answer.kept &&
+            (v->answer.flags & VOTE_STALLED) == 0)
             quorum_count(&ahead, v);
     }
     return quorum_is_reached(e, &ahead) && rank_best_member(mesh, now) != NULL;
@@ -58,18 +59,18 @@ static bool fetches_what_all_need(const struct mesh *mesh, struct moment now)
            (rival == NULL || (rank_of_member(rival, now) & RANK_CAUGHT_UP) == 0);
 }
 
-static void note_setback(struct mesh *mesh, struct moment now)
+static void note_failed_election(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     uint32_t doublings =
-        e->setbacks < PATIENCE_DOUBLINGS_MAX ? e->setbacks : PATIENCE_DOUBLINGS_MAX;
+        e->failed_elections < TIMEOUT_DOUBLINGS_MAX ? e->failed_elections : TIMEOUT_DOUBLINGS_MAX;
     if (e->leader != NULL)
-        e->setbacks = 0;
+        e->failed_elections = 0;
     if (e->leader != NULL || e->own.answer.number == 0 || fetches_what_all_need(mesh, now))
         e->progress_mono_ms = now.mono_ms;
     if (now.mono_ms - e->progress_mono_ms < mesh->replica->config.leader_timeout_ms << doublings)
         return;
-    e->setbacks += e->setbacks < RANK_SETBACKS_MAX;
+    e->failed_elections += e->failed_elections < RANK_FAILURES_MAX;
     e->progress_mono_ms = now.mono_ms;
 }
 
@@ -95,17 +96,17 @@ void rank_update(struct mesh *mesh, struct moment now)
     const struct node_config *config = &mesh->replica->config;
     uint32_t was = e->rank;
     /* A founder can hear of its seat before it hears that the candidate leads, and must not outrank it then. */
-    bool is_seated = e->own.seats[ROSTER_NEW].is_taken || e->census.rules == CENSUS_FOUNDING;
-    note_setback(mesh, now);
+    bool is_seated = e->own.seats[ROSTER_NEW].is_taken || e->quorum.rules == QUORUM_FOUNDING;
+    note_failed_election(mesh, now);
     note_reach(mesh, now);
     if (e->began != 0 || now.mono_ms - e->appointed_mono_ms >= config->leader_timeout_ms)
         e->appointed_mono_ms = 0;
     e->rank = (e->appointed_mono_ms != 0 ? RANK_APPOINTED : 0) |
-              ((e->own.answer.flags & VOTE_AILS) == 0 ? RANK_DISK_WORKS : 0) |
+              ((e->own.answer.flags & VOTE_STALLED) == 0 ? RANK_DISK_WORKS : 0) |
               (is_seated ? RANK_SEATED : 0) |
-              (RANK_SETBACKS_MAX - e->setbacks) << RANK_SETBACKS_SHIFT |
+              (RANK_FAILURES_MAX - e->failed_elections) << RANK_FAILURES_SHIFT |
               (lacks_committed_entries(mesh, now) ? 0 : RANK_CAUGHT_UP) | config->leader_priority;
-    e->rank = e->census.rules == CENSUS_LEGACY ? 0 : e->rank;
+    e->rank = e->quorum.rules == QUORUM_LEGACY ? 0 : e->rank;
     /* Under load, a follower falls behind and catches up all the time. That matters only once the leader is gone. */
     if (((was ^ e->rank) & (e->leader != NULL ? ~RANK_CAUGHT_UP : UINT32_MAX)) != 0)
         requests_next_round(e, true);

@@ -19,9 +19,9 @@ static void add_missing(char *text, const char **before, const char *name, const
 static void name_missing(const struct mesh *mesh, struct moment now, char *text)
 {
     const struct election *e = &mesh->election;
-    const struct roster *roster = &e->census.voters.roster;
+    const struct roster *roster = &e->quorum.voters.roster;
     const char *before = "; missing: ";
-    struct headcount reached = candidate_count_others(mesh, now);
+    struct vote_count reached = candidate_count_others(mesh, now);
     quorum_count(&reached, &e->own);
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
@@ -39,7 +39,7 @@ static void name_missing(const struct mesh *mesh, struct moment now, char *text)
 
 static void describe_minority(const struct election *e, char *text)
 {
-    if (e->census.rules == CENSUS_ROSTER && (!e->own.seats[ROSTER_OLD].is_taken ||
+    if (e->quorum.rules == QUORUM_ROSTER && (!e->own.seats[ROSTER_OLD].is_taken ||
                                              !e->own.seats[ROSTER_NEW].is_taken || e->reached == 0))
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a leader needs %u of the %u voters, and this node reaches %u", e->voters / 2 + 1,
@@ -60,16 +60,16 @@ static void describe_no_quorum(const struct election *e, char *text)
                  "a node has started without its data, after a power cut or under a new name, so "
                  "an absent one may have "
                  "the only copy of a write. Start it, or FORGET it if it is gone for good");
-    else if (e->census.rules == CENSUS_FOUNDING)
+    else if (e->quorum.rules == QUORUM_FOUNDING)
         snprintf(text, ELECTION_TEXT_BYTES,
                  "a new cluster begins with %u nodes (--bootstrap-expect), and has %u so far",
-                 e->census.expect, e->nodes_reached);
+                 e->quorum.expect, e->nodes_reached);
     else
         snprintf(
             text, ELECTION_TEXT_BYTES,
             "voters may have lost data, so the election waits for %u nodes, and has %u. If the "
             "cluster has shrunk, lower --bootstrap-expect to %u on all nodes",
-            e->census.expect, e->nodes_reached, e->nodes_reached);
+            e->quorum.expect, e->nodes_reached, e->nodes_reached);
 }
 
 /* Returns NULL if the node lacks a quorum. */
@@ -94,8 +94,9 @@ static const char *plain_reason(const struct mesh *mesh)
         return "this node cannot reach the leader that other nodes have; use one of them";
     if (e->hindrance != ELECTION_UNHINDERED && e->hindrance != ELECTION_UNFIT)
         return NULL;
-    return (e->own.answer.flags & VOTE_AILS) != 0 ? "this node cannot vote, because its disk hangs"
-                                                  : "the election is not over";
+    return (e->own.answer.flags & VOTE_STALLED) != 0
+               ? "this node cannot vote, because its disk hangs"
+               : "the election is not over";
 }
 
 void election_describe(const struct mesh *mesh, struct moment now, bool names,

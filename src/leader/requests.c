@@ -1,7 +1,7 @@
 /* The candidate's end of a link: sends requests, and notes the answers.
  *
  * CANDIDATE: round (8), term (8), merged (16), commits (8), wall clock (8), flags and reach (2), since 0.4.0: rank (4),
- *            since 0.5.0: backers (2)
+ *            since 0.5.0: healthy voters (2)
  * VOTE:      round (8), number (8), promised (8), kept (8), merged (16), flags (2),
  *            the first time with VOTE_REPORTS: the last leader's clock (8), the voter's vector */
 #include "kv/leader/voting.h"
@@ -19,7 +19,7 @@
 
 static bool admits(const struct link *l)
 {
-    return l->mesh->election.census.rules == CENSUS_LEGACY && l->vote.needs != 0 &&
+    return l->mesh->election.quorum.rules == QUORUM_LEGACY && l->vote.needs != 0 &&
            l->vote.answer.kept >= l->vote.needs;
 }
 
@@ -36,7 +36,8 @@ static struct vote_request request_for(const struct link *l)
                                  .flags = e->flags | personal,
                                  .rank = e->rank,
                                  .reach = e->reach,
-                                 .backers = (uint16_t)(e->backers - l->vote.is_backer)};
+                                 .healthy_voters =
+                                     (uint16_t)(e->healthy_voters - l->vote.is_healthy_voter)};
 }
 
 /* A follower that can commit by itself needs the news only ahead of replies and messages, or if its disk is slower than
@@ -46,7 +47,7 @@ static bool lacks_commit(const struct link *l)
     const struct oplog *log = &l->replica->log;
     const struct vote_request *told = &l->vote.told;
     bool holds_replies =
-        l->member->entrusted > stamp_greater(l->vote.answer.kept, told->merged.stamp);
+        l->member->delegated > stamp_greater(l->vote.answer.kept, told->merged.stamp);
     return log->term != 0 && l->vote.answer.number != 0 &&
            oplog_is_before(told->merged, log->merged) &&
            (told->commits < log->merged.stamp || holds_replies || tunnels_can_step(l) ||
@@ -85,7 +86,7 @@ static bool gathers_batch(const struct link *l)
     const struct vote *v = &l->vote;
     if (!v->is_spare || l->replica->waits_for_sync || e->round - e->hurried_round <= HURRIED_ROUNDS)
         return false;
-    bool is_awaited = v->told.flags != e->flags || l->member->entrusted > v->answer.kept;
+    bool is_awaited = v->told.flags != e->flags || l->member->delegated > v->answer.kept;
     return !is_awaited && !has_other_output(l) && entries_can_step(l) &&
            l->now.mono_ms - v->told_mono_ms < SPARE_BATCH_MS &&
            log->offset + log->sealed_bytes - l->entries.offset < SPARE_BATCH_BYTES;
@@ -125,8 +126,8 @@ static void ask(struct link *l)
     frame_put_u16(&l->out, (uint16_t)(q.flags | (unsigned)q.reach << CANDIDATE_REACH_SHIFT));
     if (l->member->format >= PROFILE_FORMAT)
         frame_put_u32(&l->out, q.rank);
-    if (l->member->format >= BACKERS_FORMAT)
-        frame_put_u16(&l->out, q.backers);
+    if (l->member->format >= HEALTHY_VOTERS_FORMAT)
+        frame_put_u16(&l->out, q.healthy_voters);
     frame_end(&l->out, begun, FRAME_CANDIDATE);
     l->vote.told = q;
     l->vote.told_mono_ms = l->now.mono_ms;
@@ -189,7 +190,7 @@ void link_on_vote(struct link *l, struct moment now, struct frame_reader *payloa
         read_report(l, now, payload);
     a.kept = is_of_term && a.kept <= l->replica->log.last ? a.kept : 0;
     a.flags &= is_of_term ? ~0u : ~(VOTE_PROMISES | VOTE_REPORTS);
-    bool confirms = is_of_term && (!e->stands_in || (a.flags & VOTE_LEVEL) != 0);
+    bool confirms = is_of_term && (!e->stands_in || (a.flags & VOTE_NOT_AHEAD) != 0);
     v->confirmed = confirms ? a.round : v->confirmed;
     v->arrival = a.round != v->answer.round ? ++e->answers : v->arrival;
     v->answer = a;

@@ -15,7 +15,7 @@ static bool changes_nothing(const struct oplog *log, const struct oplog_entry *e
 }
 
 /* The node has acknowledged no entry that its journal lacks, so entries that are only in memory do not matter. */
-bool stand_in_is_level(const struct replica *r, struct oplog_position merged)
+bool stand_in_is_not_ahead(const struct replica *r, struct oplog_position merged)
 {
     const struct oplog *log = &r->log;
     struct oplog_position end = r->outbox.open ? log->written.end : log->now.end;
@@ -34,7 +34,7 @@ bool stand_in_is_level(const struct replica *r, struct oplog_position merged)
 
 /* A disk that gets space again would store these entries, and they would look like acknowledged ones. A later leader sends
  * them again if they count. If out of memory, the next step tries again. */
-void stand_in_stay_level(struct mesh *mesh)
+void stand_in_discard_refused(struct mesh *mesh)
 {
     const struct election *e = &mesh->election;
     struct replica *r = mesh->replica;
@@ -49,18 +49,18 @@ bool stand_in_is_possible(const struct mesh *mesh, struct moment now)
 {
     const struct election *e = &mesh->election;
     const struct oplog *log = &mesh->replica->log;
-    if (log->term != 0 || e->census.rules != CENSUS_ROSTER || rank_best_member(mesh, now) != NULL)
+    if (log->term != 0 || e->quorum.rules != QUORUM_ROSTER || rank_best_member(mesh, now) != NULL)
         return false;
-    struct headcount level = quorum_none(e);
-    quorum_count(&level, &e->own);
+    struct vote_count not_ahead = quorum_none(e);
+    quorum_count(&not_ahead, &e->own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         if (election_hears(m->sender, now) && m->receiver != NULL &&
-            (m->sender->vote.answer.flags & VOTE_LEVEL) != 0)
-            quorum_count(&level, &m->sender->vote);
+            (m->sender->vote.answer.flags & VOTE_NOT_AHEAD) != 0)
+            quorum_count(&not_ahead, &m->sender->vote);
     }
-    return quorum_is_reached(e, &level) && stand_in_is_level(mesh->replica, log->merged) &&
-           roster_is_equal(&e->census.voters.roster, &log->committed.roster);
+    return quorum_is_reached(e, &not_ahead) && stand_in_is_not_ahead(mesh->replica, log->merged) &&
+           roster_is_equal(&e->quorum.voters.roster, &log->committed.roster);
 }
 
 void stand_in_begin(struct mesh *mesh, struct moment now)

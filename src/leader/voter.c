@@ -31,9 +31,9 @@ unsigned voter_state(const struct mesh *mesh, struct moment now)
     return (counts ? VOTE_COUNTS : 0) |
            (counts && (disk_keeps(r, now) || is_alone) ? VOTE_KEEPS : 0) |
            (r->log.is_intact ? 0 : VOTE_BLANK) |
-           (disk_hangs(r, now, 1) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_AILS : 0) |
+           (disk_hangs(r, now, 1) || mesh->election.stage >= ELECTION_RESIGNS ? VOTE_STALLED : 0) |
            (catch_up_is_under_way(mesh) ? VOTE_FETCHES : 0) |
-           (now.mono_ms - r->started.mono_ms >= ELECTION_SEASONED_MS ? VOTE_SEASONED : 0);
+           (now.mono_ms - r->started.mono_ms >= ELECTION_REJOIN_MS ? VOTE_MAY_REJOIN : 0);
 }
 
 /* --- rule 1: the choice ---------------------------------------------------------------------- */
@@ -91,7 +91,7 @@ static struct choice best_candidate(const struct mesh *mesh, struct moment now)
     return best;
 }
 
-void voter_take_vote_back(struct election *e)
+void voter_withdraw_vote(struct election *e)
 {
     if (e->chosen != NULL)
         follower_reset(e->chosen);
@@ -101,7 +101,7 @@ void voter_take_vote_back(struct election *e)
 
 static void give_vote(struct election *e, struct link *to)
 {
-    voter_take_vote_back(e);
+    voter_withdraw_vote(e);
     e->number++;
     e->chosen = to;
     e->own.answer.number = to == NULL ? e->number : 0;
@@ -130,7 +130,7 @@ struct link *voter_choose(struct mesh *mesh, struct moment now)
     struct election *e = &mesh->election;
     struct choice best = best_candidate(mesh, now);
     if (!may_vote_for(best.bid, e->own.answer.flags))
-        voter_take_vote_back(e);
+        voter_withdraw_vote(e);
     else if (best.link != e->chosen || (best.link == NULL && e->own.answer.number == 0))
         give_vote(e, best.link);
     if (e->chosen != NULL)
@@ -153,7 +153,7 @@ void link_on_candidate(struct link *l, struct moment now, struct frame_reader *p
     q.reach = (uint8_t)(q.flags >> CANDIDATE_REACH_SHIFT);
     q.flags &= (1u << CANDIDATE_REACH_SHIFT) - 1;
     q.rank = payload->rest.size > 0 ? frame_read_u32(payload) : 0;
-    q.backers = payload->rest.size > 0 ? frame_read_u16(payload) : BACKERS_UNKNOWN;
+    q.healthy_voters = payload->rest.size > 0 ? frame_read_u16(payload) : HEALTHY_VOTERS_UNKNOWN;
     bool leads = (q.flags & CANDIDATE_LEADS) != 0;
     payload->failed =
         payload->failed || q.round == 0 || ((leads || q.term != 0) && q.term <= OPLOG_TERM_MARK);
@@ -187,8 +187,8 @@ static bool is_level_with(const struct link *l)
     const struct vote_request *q = &l->candidacy.request;
     bool matters =
         (q->flags & CANDIDATE_READS) != 0 || (e->leader == NULL && bid_of(q->flags) == BID_UNABLE);
-    return matters && e->census.rules == CENSUS_ROSTER &&
-           (e->own.answer.flags & VOTE_COUNTS) != 0 && stand_in_is_level(l->replica, q->merged);
+    return matters && e->quorum.rules == QUORUM_ROSTER &&
+           (e->own.answer.flags & VOTE_COUNTS) != 0 && stand_in_is_not_ahead(l->replica, q->merged);
 }
 
 static struct vote_answer answer_for(struct link *l)
@@ -201,7 +201,7 @@ static struct vote_answer answer_for(struct link *l)
                             .merged = log->merged,
                             .flags = e->own.answer.flags};
     a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
-    a.flags |= is_level_with(l) ? VOTE_LEVEL : 0;
+    a.flags |= is_level_with(l) ? VOTE_NOT_AHEAD : 0;
     if (l != e->chosen)
         return a;
     a.number = e->number;

@@ -221,7 +221,7 @@ static void leave_election(struct link *l)
     struct election *e = &l->mesh->election;
     e->chosen = e->chosen == l ? NULL : e->chosen;
     e->leader_link = e->leader_link == l ? NULL : e->leader_link;
-    e->due = e->census.is_stale = true;
+    e->due = e->quorum.is_stale = true;
     buffer_close(&l->profile.voters);
     tunnels_cut_all(l);
     vector_close(&l->vote.vector);

@@ -5,7 +5,7 @@
 #include "kv/leader/health.h"
 
 #define ELECTION_MS 8000u
-#define HANDOVER_MS 12000u /* to notice a better leader, to wait for 5 timeouts, and to hand over */
+#define TRANSFER_MS 12000u /* to notice a better leader, to wait for 5 timeouts, and to transfer */
 #define LONG_MS     1000000u /* longer than a story */
 
 /* --- the steps ------------------------------------------------------------------------------- */
@@ -71,7 +71,7 @@ static bool watched_has_stepped_down(struct sim *s)
 static void expect_rest(struct sim *s)
 {
     s->leader->watched = limits_leader(s);
-    if (s->leader->watched == NULL || callers_await(s, watched_has_stepped_down, HANDOVER_MS))
+    if (s->leader->watched == NULL || callers_await(s, watched_has_stepped_down, TRANSFER_MS))
         sim_fail(s, 40, "the network stays as it is, and the lead does not come to rest");
 }
 
@@ -169,7 +169,7 @@ static void tell_one_disk_freed(struct sim *s, struct sim_node *leader)
         operator_restart(s, freed, MEMORY_KILL, 0);
         callers_pass(s, 100);
     }
-    expect_answers(s, "GET value", HANDOVER_MS);
+    expect_answers(s, "GET value", TRANSFER_MS);
     operator_mend(s);
     expect_answers(s, "SET value #", ELECTION_MS);
 }
@@ -182,14 +182,14 @@ static void tell_broken_link(struct sim *s, struct sim_node *leader)
     bool is_preferred = way_of(s) % 2 == 1;
     if (is_preferred) {
         prefer(s, leader);
-        expect_lead(s, leader, HANDOVER_MS);
+        expect_lead(s, leader, TRANSFER_MS);
     }
     break_link(s, leader, after(s, leader, 1 + leader_draw(s, 2)));
-    expect_answers(s, "SET value #", HANDOVER_MS);
+    expect_answers(s, "SET value #", TRANSFER_MS);
     expect_rest(s);
     network_heal(s);
     if (is_preferred)
-        expect_lead(s, leader, HANDOVER_MS);
+        expect_lead(s, leader, TRANSFER_MS);
 }
 
 /* Every node has a broken link, and some have two. */
@@ -200,7 +200,7 @@ static void tell_none_reaches_all(struct sim *s, struct sim_node *leader)
         if (i % 2 == 0 || leader_draw(s, 2) == 0)
             break_link(s, after(s, leader, i), after(s, leader, i + 1));
     }
-    callers_pass(s, 2 * (uint64_t)HANDOVER_MS);
+    callers_pass(s, 2 * (uint64_t)TRANSFER_MS);
     expect_rest(s);
 }
 
@@ -222,7 +222,7 @@ static void tell_followers_apart(struct sim *s, struct sim_node *leader)
     for (uint32_t i = 0; i < s->size; i++)
         expect_health(s, &s->nodes[i], i != leader->index, 0);
     network_heal(s);
-    callers_pass(s, HANDOVER_MS);
+    callers_pass(s, TRANSFER_MS);
     for (uint32_t i = 0; i < s->size; i++)
         expect_health(s, &s->nodes[i], true, 1);
 
@@ -241,7 +241,7 @@ static void tell_flapping(struct sim *s, struct sim_node *leader)
     struct sim_node *preferred = after(s, leader, 1);
     const struct election *seen = &leader->node->mesh.election;
     prefer(s, preferred);
-    expect_lead(s, preferred, HANDOVER_MS);
+    expect_lead(s, preferred, TRANSFER_MS);
     leader_hush(s);
     uint64_t before = seen->changes;
     for (uint32_t i = 0; i < 5; i++) {
@@ -256,7 +256,7 @@ static void tell_flapping(struct sim *s, struct sim_node *leader)
     if (seen->changes - before > 3)
         sim_fail(s, 40, "a preferred node that keeps failing has caused %u elections",
                  (unsigned)(seen->changes - before));
-    expect_lead(s, preferred, HANDOVER_MS);
+    expect_lead(s, preferred, TRANSFER_MS);
 }
 
 /* Place 6 has no story, because the list of regressions needs such a seed. */

@@ -61,8 +61,8 @@
     X(NO_COPY, "no copy left")                                                                     \
     /* The limits in docs/internals/voters.md. A node votes that has not noticed its loss. */      \
     X(OLD_IMAGE, "old image")                                                                      \
-    /* A leader counts a node as written off that still exists. */                                 \
-    X(WRITTEN_OFF, "forced FORGET")                                                                \
+    /* A leader counts a force-removed node that still exists. */                                  \
+    X(FORCED_REMOVAL, "forced FORGET")                                                             \
     /* Wiped or copied voters elect a leader, with N at most half of the nodes, or below all. */   \
     X(SMALL_EXPECT, "N at most half")                                                              \
     X(MOST_WIPED, "most voters wiped")                                                             \

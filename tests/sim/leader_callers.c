@@ -100,7 +100,7 @@ static void try_other_port(struct sim *s, struct sim_node *n)
         sim_fail(s, 30, "without a leader, the local port of %s takes no write", n->name);
 }
 
-/* A write-off can have ended the minority. */
+/* A forced removal can have ended the minority. */
 static uint64_t minority_since(struct sim *s, const struct sim_node *n)
 {
     if (s->leader->nodes[n->index].minority_ms != 0)

@@ -291,9 +291,9 @@ void voters_tell(struct sim *s);
 void voters_look(struct sim *s, const struct sim_node *n);
 /* True if the node votes with its present id. */
 bool voters_have(const struct sim *s, const struct sim_node *n);
-/* True if the node is a voter, or an heir that is no copy. */
+/* True if the node is a voter, or a replacement that is no copy. */
 bool voters_wait_for(const struct sim *s, const struct sim_node *n);
-/* True if a member has the name, or is its heir and no copy. */
+/* True if a member has the name, or replaces that voter and is no copy. */
 bool voters_has_claimant(const struct sim *s, const char *name);
 /* True if the voters are all nodes of the run. */
 bool voters_are_all(const struct sim *s);

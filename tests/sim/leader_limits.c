@@ -227,10 +227,11 @@ static void look_at_blanks(struct sim *s)
 }
 
 /* Counts the leader and the nodes that have elected it or follow it. Returns them as bits. */
-static uint32_t count_house(const struct sim *s, const struct sim_node *leader, struct headcount *t)
+static uint32_t count_supporters(const struct sim *s, const struct sim_node *leader,
+                                 struct vote_count *t)
 {
     const struct mesh *mesh = &leader->node->mesh;
-    uint32_t house = 1u << leader->index;
+    uint32_t supporters = 1u << leader->index;
     *t = quorum_none(&mesh->election);
     quorum_count(t, &mesh->election.own);
     for (uint32_t i = 0; i < mesh->members.count; i++) {
@@ -238,30 +239,30 @@ static uint32_t count_house(const struct sim *s, const struct sim_node *leader, 
         if (v == NULL || (!v->is_adopted && v->answer.kept == 0))
             continue;
         quorum_count(t, v);
-        house |= 1u << leader_index_of(mesh->members.list[i]->name);
+        supporters |= 1u << leader_index_of(mesh->members.list[i]->name);
     }
-    return house;
+    return supporters;
 }
 
-/* In a full house, a voter that is absent has a copy in its seat, or was written off. */
+/* In a unanimous quorum, a voter that is absent has a copy in its seat, or was removed by force. */
 static bool most_are_wiped(const struct sim *s, const struct roster *roster, enum roster_set set,
-                           uint32_t house)
+                           uint32_t supporters)
 {
     uint32_t wiped = 0;
     for (uint32_t i = 0; i < roster->count; i++) {
         uint32_t index = leader_index_of(roster->rows[i].name);
         wiped += roster->rows[i].votes[set] &&
-                 ((house & 1u << index) == 0 || !s->leader->nodes[index].has_voted);
+                 ((supporters & 1u << index) == 0 || !s->leader->nodes[index].has_voted);
     }
     return wiped * 2 > roster_size(roster, set);
 }
 
-static bool has_written_off_member(const struct sim *s, const struct mesh *mesh)
+static bool has_force_removed_member(const struct sim *s, const struct mesh *mesh)
 {
-    const struct roster *roster = &mesh->election.census.voters.roster;
+    const struct roster *roster = &mesh->election.quorum.voters.roster;
     for (uint32_t i = 0; i < roster->count; i++) {
         const char *name = roster->rows[i].name;
-        if (write_offs_have(&mesh->write_offs, name) && voters_has_claimant(s, name))
+        if (forced_removals_have(&mesh->forced_removals, name) && voters_has_claimant(s, name))
             return true;
     }
     return false;
@@ -272,22 +273,23 @@ static void note_limit(struct sim *s, const struct sim_node *n)
 {
     struct leader_run *l = s->leader;
     const struct mesh *mesh = &n->node->mesh;
-    const struct census *c = &mesh->election.census;
+    const struct quorum_config *c = &mesh->election.quorum;
     const struct roster *roster = &c->voters.roster;
-    if (c->rules != CENSUS_ROSTER || (l->committed.term == 0 && l->unlogged.term == 0))
+    if (c->rules != QUORUM_ROSTER || (l->committed.term == 0 && l->unlogged.term == 0))
         return;
     if (mesh_is_own_voter(mesh) && l->committed.term != 0)
         excuse(s, EXCUSE_SMALL_EXPECT);
-    struct headcount t;
-    uint32_t house = count_house(s, n, &t), nodes = leader_member_count(s);
-    if ((l->members & ~house) == 0 || t.nodes < c->expect)
+    struct vote_count t;
+    uint32_t supporters = count_supporters(s, n, &t), nodes = leader_member_count(s);
+    if ((l->members & ~supporters) == 0 || t.nodes < c->expect)
         return;
     for (enum roster_set set = 0; set < ROSTER_SETS; set++) {
         if (t.sets[set].ids * 2 > c->sizes[set] || t.sets[set].seats < c->sizes[set])
             continue;
-        if (has_written_off_member(s, mesh))
-            l->limit = EXCUSE_BIT(WRITTEN_OFF);
-        else if (c->expect < nodes + c->written_off.nodes && most_are_wiped(s, roster, set, house))
+        if (has_force_removed_member(s, mesh))
+            l->limit = EXCUSE_BIT(FORCED_REMOVAL);
+        else if (c->expect < nodes + c->force_removed.nodes &&
+                 most_are_wiped(s, roster, set, supporters))
             l->limit = c->expect * 2 <= nodes ? EXCUSE_BIT(SMALL_EXPECT) : EXCUSE_BIT(MOST_WIPED);
     }
 }

@@ -188,7 +188,7 @@ static void tell_there_and_back(struct sim *s, struct sim_node *leader)
 }
 
 /* Rule 3: only the leader knows that its last write is committed, and the next leader does not have it. */
-static void tell_heir(struct sim *s, struct sim_node *leader)
+static void tell_replacement(struct sim *s, struct sim_node *leader)
 {
     leader_block(s, leader, first_other(s, leader), true);
     callers_pass(s, 1 + leader_draw(s, 300));
@@ -236,7 +236,7 @@ static void tell_minority(struct sim *s, struct sim_node *leader)
     await_successor(s, 300);
 }
 
-/* Rule 5: the local port takes back a write that a WATCH has seen. The commit then merges it again. */
+/* Rule 5: the local port rolls back a write that a WATCH has seen. The commit then merges it again. */
 static void tell_watch(struct sim *s, struct sim_node *leader)
 {
     leader_hush(s);
@@ -400,7 +400,7 @@ static void tell_failure(struct sim *s, struct sim_node *leader)
     ways[leader_draw(s, sizeof ways / sizeof ways[0])](s, leader);
 }
 
-static void tell_handover(struct sim *s, struct sim_node *leader)
+static void tell_leadership_transfer(struct sim *s, struct sim_node *leader)
 {
     if (limits_allow_crash(s))
         operator_stop(s, leader, true);
@@ -430,11 +430,11 @@ static const struct leader_story STORIES[] = {
     {"minority", tell_minority, 5, 1000, 0},
     {"there and back", tell_there_and_back, 3, 4000, SKEW},
     {"figure 8", tell_figure_8, 3, 2000, 0},
-    {"heir", tell_heir, 5, 1000, 0},
+    {"heir", tell_replacement, 5, 1000, 0},
     {"blackout", tell_blackout, 3, 2000, DISKS},
     {"power cut", tell_blackout, 3, 2000, FAULT_BIT(DISK) | FAULT_BIT(POWER)},
     {"failure", tell_failure, 0, 0, DISKS | FAULT_BIT(CLOCK)},
-    {"handover", tell_handover, 0, 2000, DISKS},
+    {"handover", tell_leadership_transfer, 0, 2000, DISKS},
     {"away", tell_away, 3, 1000, FAULT_BIT(AWAY)},
     {"snapshot", tell_snapshot, 3, 2000, FAULT_BIT(DISK)},
     {"blank", tell_blank, 3, 1000, 0},
@@ -457,7 +457,7 @@ void leader_tell_story(struct sim *s)
     const struct leader_story *story = leader_story_of(&s->plan);
     bool calm = story != NULL || leader_draw(s, 4) != 0;
     story = story != NULL ? story : &STORIES[leader_draw(s, STORIES_COUNT)];
-    if ((calm || story->tell == tell_handover) && !operator_calm(s))
+    if ((calm || story->tell == tell_leadership_transfer) && !operator_calm(s))
         return;
     callers_pass(s, leader_draw(s, 500));
     struct sim_node *leader = limits_leader(s);

@@ -115,7 +115,7 @@ void voters_expect_right(struct sim *s, uint64_t ms)
 static void tell_state(struct sim *s, const struct sim_node *n)
 {
     const struct election *e = &n->node->mesh.election;
-    const struct roster *roster = &e->census.voters.roster;
+    const struct roster *roster = &e->quorum.voters.roster;
     char reason[ELECTION_TEXT_BYTES];
     struct buffer rows;
     buffer_init(&rows, &s->plain);
@@ -129,7 +129,7 @@ static void tell_state(struct sim *s, const struct sim_node *n)
     election_describe(&n->node->mesh, sim_now(s, n), true, reason);
     sim_tell(s, "state: %s=%x, flags %x, rank %x, %s%s; leader: %s", n->name,
              (uint8_t)n->node->replica.log.identity.id, e->own.answer.flags, e->rank,
-             e->census.is_hearsay ? "hearsay" : "voters", (const char *)buffer_bytes(&rows).data,
+             e->quorum.is_from_peer ? "hearsay" : "voters", (const char *)buffer_bytes(&rows).data,
              e->leader != NULL ? e->leader->name : reason);
     buffer_close(&rows);
 }
@@ -165,7 +165,7 @@ static bool may_fill_seat(const struct sim *s, uint32_t nodes, const char *name)
         const struct node *node = s->nodes[i].node;
         if ((nodes & 1u << i) != 0 &&
             (i == leader_index_of(name) || claims(s, i, name) ||
-             (node != NULL && write_offs_have(&node->mesh.write_offs, name))))
+             (node != NULL && forced_removals_have(&node->mesh.forced_removals, name))))
             return true;
     }
     return false;

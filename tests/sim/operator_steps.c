@@ -144,7 +144,7 @@ static bool is_orphan(const struct sim *s, const char *name)
     return !voters_has_claimant(s, name) || (is_forgotten && strcmp(n->name, name) != 0);
 }
 
-/* A copy of a copy can have had the names of two voters. It is the heir of only one. */
+/* A copy of a copy can have had the names of two voters. It replaces only one. */
 static bool has_other_seat(const struct sim *s, const struct roster *roster, const char *name)
 {
     uint32_t index = leader_index_of(name);
@@ -157,12 +157,12 @@ static bool has_other_seat(const struct sim *s, const struct roster *roster, con
 /* Returns such a name for which the node waits; NULL = there is none. */
 static const char *orphan_of(const struct sim *s, const struct mesh *mesh)
 {
-    const struct roster *roster = &mesh->election.census.voters.roster;
+    const struct roster *roster = &mesh->election.quorum.voters.roster;
     for (uint32_t i = 0; i < roster->count; i++) {
         const struct roster_row *row = &roster->rows[i];
         if ((row->votes[ROSTER_OLD] || row->votes[ROSTER_NEW]) &&
             (is_orphan(s, row->name) || has_other_seat(s, roster, row->name)) &&
-            !write_offs_have(&mesh->write_offs, row->name))
+            !forced_removals_have(&mesh->forced_removals, row->name))
             return row->name;
     }
     for (uint32_t i = 0; i < mesh->members.count; i++) {

@@ -134,7 +134,7 @@ static void tell_grow_and_shrink(struct sim *s, struct sim_node *leader)
 }
 
 /* Rule 7: most voters are gone for good. */
-static void tell_written_off(struct sim *s, struct sim_node *leader)
+static void tell_forced_removal(struct sim *s, struct sim_node *leader)
 {
     struct sim_node *gone[] = {after(s, leader, 1), after(s, leader, 2)};
     for (uint32_t i = 0; i < 2; i++)
@@ -225,7 +225,7 @@ static const struct operator_story STORIES[] = {
     {"replaced", tell_replaced, 4, 3, false},
     {"silent", tell_silent, 5, 5, false},
     {"grow and shrink", tell_grow_and_shrink, 5, 1, false},
-    {"written off", tell_written_off, 3, 3, false},
+    {"written off", tell_forced_removal, 3, 3, false},
     {"empty first", tell_empty_first, 3, 3, false},
     {"hung disk", tell_hung_disk, 3, 3, false},
     {"preferred", tell_preferred, 3, 3, false},

@@ -73,7 +73,7 @@ CLIENT_TEST(cluster_records_are_no_part_of_the_empty_key)
     assert_true(has(store_of(p, 0), "name", "value"));
 }
 
-CLIENT_TEST(cluster_records_are_kept_and_taken_back_with_their_span)
+CLIENT_TEST(cluster_records_are_kept_and_rolled_back_with_their_span)
 {
     struct pair *p = *state;
     pair_start(p, 0);
@@ -87,7 +87,7 @@ CLIENT_TEST(cluster_records_are_kept_and_taken_back_with_their_span)
     merge(s, 4, "b", "open");
     uint64_t changes = *cluster_records_changes(s);
     store_keep(s, 1);
-    assert_int_equal(store_take_back(s), 0);
+    assert_int_equal(store_rollback(s), 0);
     assert_true(has(s, "a", "kept") && has(s, "b", ""));
     assert_true(*cluster_records_changes(s) > changes && store_digest(s) == digest);
 }

@@ -1,8 +1,8 @@
-/* Rosters, identities and write-offs, by themselves. The simulator checks their rules. */
+/* Rosters, identities and forced removals, by themselves. The simulator checks their rules. */
 #include "unit.h"
 
 #include "kv/data/roster.h"
-#include "kv/peer/write_offs.h"
+#include "kv/peer/forced_removals.h"
 
 #include <stdio.h>
 
@@ -51,15 +51,15 @@ TEST(roster_keeps_the_seat_of_a_node_that_is_renamed_again_and_again)
     }
 }
 
-TEST(write_offs_of_a_node_that_was_away_do_not_undo_a_return)
+TEST(forced_removals_of_a_node_that_was_away_do_not_undo_a_return)
 {
-    struct write_offs all = {0};
-    write_offs_add(&all, "b", 1000);
-    struct write_off old = all.list[0];
-    assert_true(write_offs_have(&all, "b") && !write_offs_have(&all, "c"));
-    write_offs_revoke(&all, "b");
-    write_offs_merge(&all, old);
-    assert_false(write_offs_have(&all, "b"));
-    write_offs_add(&all, "b", 500); /* by a clock that is behind */
-    assert_true(write_offs_have(&all, "b"));
+    struct forced_removals all = {0};
+    forced_removals_add(&all, "b", 1000);
+    struct forced_removal old = all.list[0];
+    assert_true(forced_removals_have(&all, "b") && !forced_removals_have(&all, "c"));
+    forced_removals_revoke(&all, "b");
+    forced_removals_merge(&all, old);
+    assert_false(forced_removals_have(&all, "b"));
+    forced_removals_add(&all, "b", 500); /* by a clock that is behind */
+    assert_true(forced_removals_have(&all, "b"));
 }

@@ -66,7 +66,7 @@ static void assert_has_parts(struct cells *f, uint32_t count)
     assert_int_equal(found, count);
 }
 
-static void remove_most_and_take_back(struct cells *f)
+static void remove_most_and_roll_back(struct cells *f)
 {
     assert_has_parts(f, PARTS);
     store_open(f->store);
@@ -78,7 +78,7 @@ static void remove_most_and_take_back(struct cells *f)
         records_merge_all(f->store, &gone, 1);
     }
     assert_has_parts(f, PARTS / 5);
-    assert_int_equal(store_take_back(f->store), 0);
+    assert_int_equal(store_rollback(f->store), 0);
     assert_has_parts(f, PARTS);
 }
 
@@ -89,13 +89,13 @@ static void renew_store(struct cells *f)
     f->store = store_new(&f->allocator.allocator, 1);
 }
 
-TEST(store_cells_keep_their_records_when_pages_split_join_and_are_taken_back)
+TEST(store_cells_keep_their_records_when_pages_split_join_and_roll_back)
 {
     struct cells f;
     open_cells(&f, __func__);
     for (unsigned bits = 1; bits < 52; bits++, renew_store(&f)) {
         write_fields(&f, bits);
-        remove_most_and_take_back(&f);
+        remove_most_and_roll_back(&f);
     }
     store_free(f.store);
 }
@@ -159,6 +159,6 @@ TEST(store_cells_keep_their_stamps_when_pages_with_different_anchors_join)
                             .kind = RECORD_ITEM};
         records_merge_all(f.store, &f.records[i], 1);
     }
-    remove_most_and_take_back(&f);
+    remove_most_and_roll_back(&f);
     store_free(f.store);
 }

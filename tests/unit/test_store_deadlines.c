@@ -157,17 +157,17 @@ static void try_shift(struct fixture *f)
 
 static void change_store(struct fixture *f)
 {
-    bool takes_back = below(f, 4) == 0;
-    if (takes_back)
+    bool rolls_back = below(f, 4) == 0;
+    if (rolls_back)
         store_open(f->store);
     if (below(f, 16) == 0)
         uncover_deadlines(f);
-    if (!takes_back)
+    if (!rolls_back)
         failing_allocator_arm(&f->allocator, below(f, 20));
     for (uint64_t i = below(f, 40); i > 0; i--)
         merge_some_record(f);
-    if (takes_back)
-        assert_int_equal(store_take_back(f->store), 0);
+    if (rolls_back)
+        assert_int_equal(store_rollback(f->store), 0);
     else if (below(f, 8) == 0)
         try_shift(f);
     failing_allocator_disarm(&f->allocator);

@@ -97,7 +97,7 @@ TEST(store_keeps_the_members_of_a_small_sorted_set_once)
     close_fixture(&f);
 }
 
-/* Takes the write back once, and then lets each of its allocations fail. */
+/* Rolls the write back once, and then lets each of its allocations fail. */
 static void put_through_faults(struct fixture *f, uint8_t member, uint8_t score)
 {
     struct model before = f->model;
@@ -105,7 +105,7 @@ static void put_through_faults(struct fixture *f, uint8_t member, uint8_t score)
     store_open(f->store);
     put(f, member, score);
     check(f);
-    assert_int_equal(store_take_back(f->store), 0);
+    assert_int_equal(store_rollback(f->store), 0);
     f->model = before;
     assert_int_equal(check(f), ranks);
     int outcome = -ENOMEM;

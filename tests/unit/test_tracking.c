@@ -441,7 +441,7 @@ PAIR_TEST(3, tracking_of_the_local_port_hears_of_a_write_that_it_has_read_past)
     pair_cut(p, 0, 2);
     assert_asks(&writer, "SET k new\nGET k", "");
     assert_news(&all, "");
-    assert_asks(&local, "GET k", "_ "); /* takes the write back */
+    assert_asks(&local, "GET k", "_ "); /* rolls the write back */
     pair_heal(p, 0, 1);
     pair_run(p, 300);
     assert_news(&local, INVALIDATE("k"));
@@ -465,7 +465,8 @@ PAIR_TEST(3, tracking_redirects_between_tunnels_but_not_between_ports)
     assert_asks(&reader, "GET k", "_ ");
     pair_command(p, 2, "SET k 1");
     assert_news(&target, INVALIDATE("k"));
-    for (uint32_t node = 0; node < 2; node++) { /* the guest, and the session that is passed on */
+    for (uint32_t node = 0; node < 2;
+         node++) { /* the proxied session, and the session that is passed on */
         join(&local, p, node, LOCAL, NULL);
         assert_non_null(strstr(ask(&local, "CLIENT TRACKING ON REDIRECT 2"), "does not exist"));
         session_close(&local.session);

@@ -49,7 +49,7 @@ int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t databa
 void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch);
 
 /* Counts a change of the record's key. A flush counts for all keys of its database.
- * repeats: the record was open, and was taken back. So clients of the leader port have seen the change before. */
+ * repeats: the record was open, and was rolled back. So clients of the leader port have seen the change before. */
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats);
 
 /* Returns true if a change was counted since the watch began. *key: borrowed from the watch. */

@@ -65,7 +65,7 @@ struct clients {
     bool woken_waits; /* the gate has let one of them wait: see blocking_retry() */
     bool store_removes; /* store_is_removing(), asked once for a batch of commands */
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
-    struct list guests_ready; /* the same for guests; the node empties it */
+    struct list proxied_ready; /* the same for proxied sessions; the node empties it */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
     struct held_messages held;
@@ -137,7 +137,7 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 {
     const struct node_host *host = &s->clients->host;
     theirs[0] = ours[0] = 0;
-    if (s->is_guest) {
+    if (s->is_proxied) {
         snprintf(theirs, size, "%s", s->route->tunnel->client);
         snprintf(ours, size, "%s", s->route->tunnel->entrance);
     } else if (host->addresses != NULL) {
@@ -149,7 +149,7 @@ static inline void session_addresses(const struct session *s, char *theirs, char
 static inline void session_wake(struct session *s)
 {
     if (list_is_empty(&s->ready))
-        list_push_back(s->is_guest ? &s->clients->guests_ready : &s->clients->ready, &s->ready);
+        list_push_back(s->is_proxied ? &s->clients->proxied_ready : &s->clients->ready, &s->ready);
 }
 
 /* Returns the counts of a call. The command must be known. NULL if its subcommand is not. Inline: every

@@ -6,11 +6,11 @@
  *          +----------------------------------------> ROUTE_PASSED ---+--> ROUTE_ENDED
  *          +------ there is no leader: an error -------------------------->
  *
- * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *guest* stands for it: a
- * session without a socket (guests.h).
+ * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *proxied session*, which has
+ * no socket, stands for it (proxied.h).
  *
  * The leader holds back all that a session writes, whichever command, job or message has caused it, until the election
- * has confirmed it, or a guest's node can do that by itself. So no command has to know about the leader. */
+ * has confirmed it, or the node of a proxied client can do that by itself. So no command has to know about the leader. */
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 
@@ -33,7 +33,7 @@ struct route {
     enum route_state state;
     struct list all; /* in clients.routes */
     struct list waiting; /* in clients.routes_waiting: for the next step of the election */
-    struct tunnel *tunnel; /* of a session that is passed on, or of a guest; owned; NULL = none */
+    struct tunnel *tunnel; /* of a session that is passed on, or is proxied; owned; NULL = none */
     const struct member *passed_to; /* the leader at the other end of the tunnel */
     uint64_t cut_mono_ms; /* when sentinel.h has seen that the tunnel has ended; 0 = not yet */
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */

@@ -6,7 +6,7 @@
  * A change is only noted. The messages go out between requests (invalidations.h), like those for subscribers. So a message
  * never comes inside a reply, or before the reply to an earlier read.
  *
- * Taking back the leader's open writes needs no message. Clients of the local port never read such a write, and its commit
+ * Rolling back the leader's open writes needs no message. Clients of the local port never read such a write, and its commit
  * reports it again. A client of the leader port gets no reply that shows it before the commit, or loses its connection. */
 #ifndef KV_CLIENT_TRACKING_H
 #define KV_CLIENT_TRACKING_H

@@ -10,8 +10,8 @@
 
 #include "kv/client/clients.h"
 
-/* Marks the tunnel of a guest. out: the replies that go into the tunnel next; borrowed; NULL = none. */
-void sentinel_mark(struct session *guest, const struct buffer *out);
+/* Marks the tunnel of a proxied session. out: the replies that go into the tunnel next; borrowed; NULL = none. */
+void sentinel_mark(struct session *s, const struct buffer *out);
 
 /* If another node has become the leader, tells the clients that have subscribed to this news. */
 void sentinel_turn(struct clients *clients, struct moment now);

@@ -52,7 +52,7 @@ bool cluster_records_at(const struct store *s, size_t index, struct record *rec)
 /* Returns the value, borrowed in the same way. Empty if there is none. */
 struct bytes cluster_records_get(const struct store *s, const char *name);
 
-/* Returns the address of a number that grows whenever a cluster record changes, or a change is taken back. It is 0 before
+/* Returns the address of a number that grows whenever a cluster record changes, or a change is rolled back. It is 0 before
  * the first record, and valid for the store's life. */
 const uint64_t *cluster_records_changes(const struct store *s);
 

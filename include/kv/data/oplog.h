@@ -107,7 +107,7 @@ struct oplog {
     uint64_t term; /* 0 = this node does not lead */
     uint64_t last; /* stamp of its last write, or of its first entry */
     bool is_open; /* the store has the tail: one span for each entry */
-    bool must_close; /* the store could not take the tail back yet */
+    bool must_close; /* the store could not roll the tail back yet */
     bool fatal; /* the store never can, so the process must exit */
 
     uint64_t noted_term; /* while an entry is merged whose records are in the journal already */

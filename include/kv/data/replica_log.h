@@ -45,7 +45,7 @@ int replica_write_voters(struct replica *r, struct moment now, const struct rost
 /* Adds the requests that have run since the last call to the tail, as one entry. */
 int replica_seal(struct replica *r);
 
-/* Ends this node's term. Returns false if the store cannot take the tail back yet, or if log.fatal is set. */
+/* Ends this node's term. Returns false if the store cannot roll the tail back yet, or if log.fatal is set. */
 bool replica_resign(struct replica *r);
 
 /* --- every node --- */

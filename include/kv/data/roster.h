@@ -28,7 +28,7 @@ enum roster_set { ROSTER_OLD, ROSTER_NEW, ROSTER_SETS };
 enum roster_exit { ROSTER_STAYS, ROSTER_FORGOTTEN, ROSTER_RENAMED };
 
 struct roster_row {
-    uint64_t ids[ROSTER_SETS]; /* 0 = none: a founder counts only in a full house */
+    uint64_t ids[ROSTER_SETS]; /* 0 = none: a founder counts only in a unanimous quorum */
     uint64_t run; /* the origin of the run that was forgotten; 0 = unknown */
     enum roster_exit exit;
     bool votes[ROSTER_SETS];
@@ -53,7 +53,7 @@ bool roster_name_is_valid(struct bytes name);
 /* Returns the row with this name, or NULL. */
 const struct roster_row *roster_find(const struct roster *roster, const char *name);
 
-/* Returns the row of the voter that the node is, or whose heir it is; NULL = there is none. */
+/* Returns the row of the voter that the node is, or that it replaces; NULL = there is none. */
 const struct roster_row *roster_seat_of(const struct roster *roster, enum roster_set set,
                                         const struct identity *who);
 

@@ -78,12 +78,12 @@ void election_claim(struct mesh *mesh, struct election_claim *claim, bool is_bes
 bool election_confirms(const struct mesh *mesh, struct election_claim *claim);
 
 /* True if the node at the other end of the link can confirm the claim by itself, which saves its client a round trip.
- * The caller then gives it the replies with the condition that election_entrust() returns. l: may be NULL. */
-bool election_may_entrust(const struct link *l, const struct election_claim *claim);
-struct oplog_position election_entrust(struct link *l, const struct election_claim *claim);
+ * The caller then gives it the replies with the condition that election_delegate() returns. l: may be NULL. */
+bool election_may_delegate(const struct link *l, const struct election_claim *claim);
+struct oplog_position election_delegate(struct link *l, const struct election_claim *claim);
 
-/* True if an entrusted reply depends on an entry of the tail. */
-bool election_has_entrusted_tail(const struct mesh *mesh);
+/* True if a delegated reply depends on an entry of the tail. */
+bool election_has_delegated_tail(const struct mesh *mesh);
 
 /* Returns the link on which to pass a new client on to the leader, or NULL. */
 struct link *election_way_to_leader(const struct mesh *mesh, struct moment now);

@@ -15,7 +15,7 @@ struct health {
 
 struct health health_of(const struct mesh *mesh, struct moment now);
 
-/* True if the node votes, and is not only the heir of a voter. m: a member, or election.self. */
+/* True if the node votes, and is not only the replacement for a voter. m: a member, or election.self. */
 bool health_is_voter(const struct mesh *mesh, const struct member *m);
 
 /* Prints the names of the voters, with commas between them. During a change, these are the new voters. */

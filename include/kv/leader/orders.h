@@ -15,10 +15,10 @@ bool orders_are_needed(const struct mesh *mesh);
 
 /* These return NULL if the order runs, and otherwise why it is refused. */
 
-/* Removes a node from the voters. Without a quorum, writes it off if it is silent. name: valid. */
+/* Removes a node from the voters. Without a quorum, forces the removal of a silent node. name: valid. */
 const char *orders_forget(struct mesh *mesh, struct moment now, const char *name);
 
-/* Moves the lead. to: a member or election.self; NULL = the fittest node. timeout_ms: 0 = the default. */
+/* Transfers the leadership. to: a member or election.self; NULL = the best ranked node. timeout_ms: 0 = the default. */
 const char *orders_failover(struct mesh *mesh, struct moment now, const struct member *to,
                             uint64_t timeout_ms);
 

@@ -21,7 +21,7 @@ static inline bool election_hears_member(const struct member *m, struct moment n
 /* A node that has never had a peer leads without a log: its writes count at once. */
 static inline bool election_uses_log(const struct mesh *mesh)
 {
-    return mesh->election.solitude != ELECTION_ALONE;
+    return mesh->election.mode != ELECTION_ALONE;
 }
 
 static inline void election_enter_stage(struct election *e, struct moment now,
@@ -45,7 +45,7 @@ static inline uint64_t voter_kept(const struct replica *r, uint64_t term)
 }
 /* Chooses whom to vote for, and promises its term. Returns the link from the leader that this node hears, or NULL. */
 struct link *voter_choose(struct mesh *mesh, struct moment now);
-void voter_take_vote_back(struct election *e);
+void voter_withdraw_vote(struct election *e);
 /* Sends this node's log if the candidate needs it, and a VOTE if the answer to the last request has changed. */
 void voter_answer(struct link *l);
 /* False if it certainly has not. Inline, because every turn asks for every link. */
@@ -68,15 +68,15 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
 /* --- quorum.c --- */
 
 /* Finds the voters that count now, and the seat of each node. Call it whenever the log may have other voters. */
-void quorum_take_census(struct mesh *mesh, struct moment now);
+void quorum_refresh(struct mesh *mesh, struct moment now);
 /* Returns a count without nodes. */
-static inline struct headcount quorum_none(const struct election *e)
+static inline struct vote_count quorum_none(const struct election *e)
 {
-    return e->census.written_off;
+    return e->quorum.force_removed;
 }
-void quorum_count(struct headcount *t, const struct vote *v);
-bool quorum_has_seat(const struct headcount *t, enum roster_set set, uint32_t row);
-bool quorum_is_reached(const struct election *e, const struct headcount *t);
+void quorum_count(struct vote_count *t, const struct vote *v);
+bool quorum_has_seat(const struct vote_count *t, enum roster_set set, uint32_t row);
+bool quorum_is_reached(const struct election *e, const struct vote_count *t);
 /* True if the two nodes are a quorum, and neither can have lost anything. */
 bool quorum_is_pair(const struct election *e, const struct vote *a, const struct vote *b);
 /* Returns the member's vote for this node if it counts, or NULL. */
@@ -99,7 +99,7 @@ static inline bool candidate_reaches(const struct member *m, struct moment now)
             (m->sender->vote.confirmed != 0 && !m->sender->mesh->election.stands_in));
 }
 /* Counts the members that could vote for this node. */
-struct headcount candidate_count_others(const struct mesh *mesh, struct moment now);
+struct vote_count candidate_count_others(const struct mesh *mesh, struct moment now);
 /* Finds out whether this node could lead. */
 void candidate_count_voters(struct mesh *mesh, struct moment now);
 /* Takes a term, wins it, or gives it up. */
@@ -113,13 +113,13 @@ void candidate_step_down(struct mesh *mesh, struct moment now);
 /* Bits of a rank, in the order of their weight. */
 #define RANK_APPOINTED      (1u << 31) /* the leader wants it to lead next */
 #define RANK_DISK_WORKS     (1u << 30)
-#define RANK_SEATED         (1u << 29) /* it is a voter or an heir */
-#define RANK_SETBACKS_SHIFT 17u /* RANK_SETBACKS_MAX minus its setbacks */
-#define RANK_SETBACKS_MAX   0xfffu
+#define RANK_SEATED         (1u << 29) /* it is a voter or a replacement */
+#define RANK_FAILURES_SHIFT 17u /* RANK_FAILURES_MAX minus its failed elections */
+#define RANK_FAILURES_MAX   0xfffu
 #define RANK_CAUGHT_UP      (1u << 16)
 #define RANK_PRIORITY       0xffffu
 
-/* Sets this node's rank and its reach. A candidate without progress stands back. */
+/* Sets this node's rank and its reach. A candidate without progress lowers its rank. */
 void rank_update(struct mesh *mesh, struct moment now);
 /* Returns the rank of a member that could lead now, or 0. */
 uint32_t rank_of_member(const struct member *m, struct moment now);
@@ -131,7 +131,7 @@ bool rank_leader_is_stuck(const struct mesh *mesh, struct moment now);
 /* --- health.c --- */
 
 /* Counts the healthy voters that this node reaches, and announces a change. */
-void health_count_backers(struct mesh *mesh, struct moment now);
+void health_count_voters(struct mesh *mesh, struct moment now);
 
 /* --- changes.c --- */
 
@@ -146,12 +146,12 @@ static inline bool changes_are_running(const struct oplog *log)
 /* Lets the leader write the next voters entry, if one is due. */
 void changes_step(struct mesh *mesh, struct moment now);
 
-/* --- handover.c --- */
+/* --- leadership_transfer.c --- */
 
-/* Chooses whether another node should lead, and begins to hand over when that node is ready. */
-void handover_step(struct mesh *mesh, struct moment now);
+/* Chooses whether another node should lead, and begins the transfer when that node is ready. */
+void leadership_transfer_step(struct mesh *mesh, struct moment now);
 /* Notes whether a preferred node has lost the lead. Call it in each step that has a leader. */
-void handover_note_reign(struct mesh *mesh, struct moment now);
+void leadership_transfer_note_leader(struct mesh *mesh, struct moment now);
 
 /* --- orders.c --- */
 
@@ -171,9 +171,9 @@ uint64_t leader_confirmed_round(const struct mesh *mesh, struct moment now);
 /* --- stand_in.c --- */
 
 /* True if this node keeps no entry after the position that changes the data or the voters. */
-bool stand_in_is_level(const struct replica *r, struct oplog_position merged);
+bool stand_in_is_not_ahead(const struct replica *r, struct oplog_position merged);
 /* Discards the entries that a full disk has refused, unless a leader or a candidate that could write counts on them. */
-void stand_in_stay_level(struct mesh *mesh);
+void stand_in_discard_refused(struct mesh *mesh);
 /* True if this node could serve reads without a log, and hears no node that could do more. */
 bool stand_in_is_possible(const struct mesh *mesh, struct moment now);
 /* Call it when a quorum has reported. */

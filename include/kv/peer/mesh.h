@@ -62,8 +62,8 @@ struct mesh {
     struct wiped wiped;
     struct expect expect;
     uint64_t notes_generation; /* rises if these two have news for replica.members_text */
-    struct write_offs write_offs;
-    uint64_t write_offs_noted;
+    struct forced_removals forced_removals;
+    uint64_t forced_removals_noted;
     struct settings settings;
     uint64_t settings_noted; /* settings.generation that replica.members_text contains */
     struct expiry_sweep sweep;

@@ -4,13 +4,13 @@
 #define KV_PEER_PROFILE_H
 
 #include "kv/data/oplog.h"
-#include "kv/peer/write_offs.h"
+#include "kv/peer/forced_removals.h"
 
 /* The oldest format whose nodes keep the voters in the log. */
 #define PROFILE_FORMAT 6u
 
 #define PROFILE_BYTES_MAX                                                                          \
-    (58 + ROSTER_NAME_BYTES + IDENTITY_BYTES_MAX + 2 * ROSTER_BYTES_MAX + 16 * WRITE_OFFS_MAX)
+    (58 + ROSTER_NAME_BYTES + IDENTITY_BYTES_MAX + 2 * ROSTER_BYTES_MAX + 16 * FORCED_REMOVALS_MAX)
 
 struct link;
 struct mesh;
@@ -27,7 +27,7 @@ struct operator_order {
 
 struct profile {
     struct identity identity; /* no names = the other end has not sent its profile */
-    uint16_t expect; /* how many nodes a full house needs, by its options */
+    uint16_t expect; /* how many nodes a unanimous quorum needs, by its options */
     uint32_t timeout_ms; /* its --leader-timeout */
     struct operator_order order;
     struct oplog_position voters_at; /* of its newest voters, if these are not committed … */

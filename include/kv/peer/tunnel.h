@@ -9,7 +9,7 @@
  *
  * An end may send TUNNEL_WINDOW_BYTES more than the other one has taken. So a slow client delays no other.
  *
- * The leader can *entrust* replies to the other node before they are confirmed. That node holds them until their condition
+ * The leader can *delegate* replies to the other node before they are confirmed. That node holds them until their condition
  * is met, and closes the tunnel if it cannot be: "One round trip" in docs/internals/leader.md. */
 #ifndef KV_PEER_TUNNEL_H
 #define KV_PEER_TUNNEL_H
@@ -39,7 +39,7 @@ struct tunnel {
     struct buffer in; /* has arrived; the owner removes it with tunnel_take() */
     struct buffer out; /* to be sent; the owner appends, and calls tunnel_send() */
     struct oplog_position
-        condition; /* the owner sets it: `out` is entrusted, and depends on this entry */
+        condition; /* the owner sets it: `out` is delegated, and depends on this entry */
     struct buffer held; /* frames that wait for their condition, each after its size (4) */
     struct list holding; /* in link.tunnels.holding */
     size_t room; /* how much more the other end accepts */
@@ -83,6 +83,6 @@ void tunnel_note_change(struct tunnel *t);
 struct tunnel *tunnels_next_changed(struct mesh *mesh);
 
 /* True if a client of another node is still connected to this one. */
-bool tunnels_have_guests(const struct mesh *mesh);
+bool tunnels_have_proxied_sessions(const struct mesh *mesh);
 
 #endif

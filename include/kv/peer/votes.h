@@ -14,7 +14,7 @@
 #define CANDIDATE_ADMITS   8u /* rules of 0.3.0: the receiver has caught up, and is intact now */
 #define CANDIDATE_SETTLED  16u /* all nodes that it reaches have the first entry of its term */
 #define CANDIDATE_APPOINTS 32u /* it wants the receiver to lead next */
-#define CANDIDATE_STALLED  64u /* it can commit nothing, so entrusted replies must not leave */
+#define CANDIDATE_STALLED  64u /* it can commit nothing, so delegated replies must not leave */
 #define CANDIDATE_READS    128u /* it could only be a stand-in, or is one */
 #define CANDIDATE_BIDS     (CANDIDATE_ABLE | CANDIDATE_READS)
 
@@ -22,24 +22,24 @@
 #define CANDIDATE_REACH_SHIFT 8u
 _Static_assert(1 + MEMBERS_MAX <= UINT8_MAX, "a reach has 8 bits");
 
-/* CANDIDATE has the backers only between nodes of this format. */
-#define BACKERS_FORMAT  7u
-#define BACKERS_UNKNOWN UINT16_MAX
+/* CANDIDATE has healthy_voters only between nodes of this format. */
+#define HEALTHY_VOTERS_FORMAT  7u
+#define HEALTHY_VOTERS_UNKNOWN UINT16_MAX
 
 /* Flags of VOTE. */
-#define VOTE_COUNTS   1u /* the node has joined, and its clock is right */
-#define VOTE_KEEPS    2u /* … and its disk takes writes */
-#define VOTE_FOLLOWS  4u /* it hears another node that leads */
-#define VOTE_BLANK    8u /* rules of 0.3.0: it may have lost promises and entries */
-#define VOTE_PROMISES 16u /* it has promised the candidate's term with this vote */
-#define VOTE_REPORTS  32u /* … on its disk, and has sent its log */
-#define VOTE_AILS     64u /* its disk hangs, or it stops */
-#define VOTE_FETCHES  128u /* it needs a delta */
-#define VOTE_SEASONED 256u /* it has run for ELECTION_SEASONED_MS */
-#define VOTE_LEVEL    512u /* it keeps no change that the candidate has not merged */
+#define VOTE_COUNTS     1u /* the node has joined, and its clock is right */
+#define VOTE_KEEPS      2u /* … and its disk takes writes */
+#define VOTE_FOLLOWS    4u /* it hears another node that leads */
+#define VOTE_BLANK      8u /* rules of 0.3.0: it may have lost promises and entries */
+#define VOTE_PROMISES   16u /* it has promised the candidate's term with this vote */
+#define VOTE_REPORTS    32u /* … on its disk, and has sent its log */
+#define VOTE_STALLED    64u /* its disk hangs, or it stops */
+#define VOTE_FETCHES    128u /* it needs a delta */
+#define VOTE_MAY_REJOIN 256u /* it has run for ELECTION_REJOIN_MS */
+#define VOTE_NOT_AHEAD  512u /* it keeps no change that the candidate has not merged */
 
 /* A forgotten node that has started again votes after this time. A pod that is about to be deleted does not get so old. */
-#define ELECTION_SEASONED_MS 30000u
+#define ELECTION_REJOIN_MS 30000u
 
 /* What a CANDIDATE frame says. */
 struct vote_request {
@@ -52,7 +52,8 @@ struct vote_request {
     unsigned flags;
     uint32_t rank; /* the greater one is fitter to lead: leader/rank.c */
     uint8_t reach; /* the leader ports that it could serve, with its own; 0 = unknown */
-    uint16_t backers; /* the healthy voters that it reaches, with itself and without the receiver */
+    uint16_t
+        healthy_voters; /* the healthy voters that it reaches, with itself and without the receiver */
 };
 
 /* What a VOTE frame says, except for the report. */
@@ -90,7 +91,7 @@ struct candidacy {
 
 /* The voter for which a node counts in one set of the roster. */
 struct seat {
-    bool is_taken; /* false = the node is neither a voter nor an heir */
+    bool is_taken; /* false = the node is neither a voter nor a replacement */
     bool is_own; /* the voter has the node's id */
     uint8_t row;
 };
@@ -104,7 +105,7 @@ struct vote {
     bool is_near; /* it is among the quickest voters that a majority needs */
     bool is_spare; /* quicker voters commit the entries without it */
     bool is_pair; /* it makes a quorum with the leader */
-    bool is_backer; /* it counts in election.backers */
+    bool is_healthy_voter; /* it counts in election.healthy_voters */
     struct seat seats[ROSTER_SETS];
 
     /* with this number, and in this term */
@@ -124,34 +125,34 @@ struct vote {
 };
 
 /* Nodes that agree to something. */
-struct headcount {
+struct vote_count {
     uint32_t nodes;
     uint32_t blank; /* of them, for the rules of 0.3.0 */
     struct {
-        uint32_t ids, seats; /* voters that are there in person; also by an heir */
+        uint32_t ids, seats; /* voters that are there with their ids; with replacements, too */
         uint8_t rows[ROSTER_ROWS_MAX / 8]; /* a bit for each of these seats */
     } sets[ROSTER_SETS];
 };
 
-enum census_rules {
-    CENSUS_FOUNDING, /* no voters are known: enough nodes begin a cluster */
-    CENSUS_LEGACY, /* those of 0.3.0: all members vote */
-    CENSUS_ROSTER
+enum quorum_rules {
+    QUORUM_FOUNDING, /* no voters are known: enough nodes begin a cluster */
+    QUORUM_LEGACY, /* those of 0.3.0: all members vote */
+    QUORUM_ROSTER
 };
 
-/* What a quorum is now: leader/quorum.c. */
-struct census {
+/* The configuration that says what a quorum is now: leader/quorum.c. */
+struct quorum_config {
     bool is_stale;
-    uint64_t log_noted; /* oplog.generation when it was taken */
-    enum census_rules rules;
+    uint64_t log_noted; /* oplog.generation at the last refresh */
+    enum quorum_rules rules;
     uint32_t sizes[ROSTER_SETS];
-    uint32_t expect; /* nodes that a full house needs */
-    struct headcount written_off; /* every count begins with these */
-    bool is_hearsay; /* a peer has named the voters, and this node lacks their entry */
+    uint32_t expect; /* nodes that a unanimous quorum needs */
+    struct vote_count force_removed; /* every count begins with these */
+    bool is_from_peer; /* a peer has named the voters, and this node lacks their entry */
     struct oplog_voters voters;
 };
 
-enum election_solitude {
+enum election_mode {
     ELECTION_IN_CLUSTER,
     ELECTION_ALONE, /* this node has no peers: it is its own voter, and needs no log */
     ELECTION_GROWS /* it has met only nodes that know no voters, and begins a log as the only voter */
@@ -161,7 +162,7 @@ enum order_outcome { ORDER_RUNS, ORDER_DONE, ORDER_FAILED };
 
 enum election_stage {
     ELECTION_RUNS,
-    ELECTION_YIELDS, /* like the next one, but this leader only hands over, and keeps running */
+    ELECTION_YIELDS, /* like the next one, but for a leadership transfer: the node keeps running */
     ELECTION_RESIGNS, /* this leader stops: it runs no more commands, but still owes replies */
     ELECTION_RETIRED /* this node stops, and only votes */
 };
@@ -172,12 +173,12 @@ enum election_hindrance {
     ELECTION_UNFIT, /* this node may not vote */
     ELECTION_MINORITY,
     ELECTION_BLANK, /* it reaches a majority, but too many of these nodes have lost their data */
-    ELECTION_TOO_FEW, /* it reaches all voters, but fewer nodes than census.expect */
+    ELECTION_TOO_FEW, /* it reaches all voters, but fewer nodes than quorum.expect */
     ELECTION_CUT_OFF /* other nodes have a leader that this one does not hear */
 };
 
-/* The time of the last leader that this node has seen. */
-struct reign {
+/* The last leader that this node has seen. */
+struct last_leader {
     struct member *leader; /* NULL = this node, or none */
     uint32_t priority;
     uint64_t began_mono_ms;
@@ -189,7 +190,7 @@ struct election {
     struct link *leader_link; /* from the leader; NULL = there is none, or this node leads */
     uint64_t leaderless_mono_ms; /* since when there is no leader, or no hindrance */
     uint64_t changes; /* how often this node has seen a new leader */
-    struct reign reign;
+    struct last_leader last_leader;
     bool due; /* something has happened that election_step() must look at */
     uint64_t steps; /* how many there were */
     uint64_t members_noted; /* members.generation at the last step */
@@ -197,7 +198,7 @@ struct election {
     uint64_t synced; /* the same for the node's writes outside of the log */
     uint64_t awake_mono_ms; /* when the event loop last ran */
     uint64_t led_ms; /* the latest time by the clock of a leader that this node has heard of */
-    enum election_solitude solitude;
+    enum election_mode mode;
     uint16_t expect; /* for this node's profile, like the order */
     struct operator_order order; /* of a client of this node, while it runs */
     uint64_t order_until_mono_ms;
@@ -214,12 +215,14 @@ struct election {
     unsigned flags; /* for CANDIDATE */
     uint32_t rank; /* for CANDIDATE */
     uint8_t reach; /* for CANDIDATE */
-    uint16_t backers; /* the healthy voters that it reaches, with itself */
-    uint64_t backers_mono_ms; /* when they last changed */
-    uint32_t setbacks; /* how often it has stood back since it last saw a leader at work */
+    uint16_t healthy_voters; /* the healthy voters that it reaches, with itself */
+    uint64_t healthy_voters_mono_ms; /* when they last changed */
+    uint32_t
+        failed_elections; /* how often its candidacy has timed out since it last saw a leader at work */
     uint64_t progress_mono_ms; /* when its candidacy last made progress */
     uint64_t appointed_mono_ms; /* when the leader last wanted it to lead next; 0 = it does not */
-    uint32_t voters, reached; /* all voters; those that could vote for this node, or their heirs */
+    uint32_t voters,
+        reached; /* all voters; those that could vote for this node, or their replacements */
     uint32_t nodes_reached; /* voters or not, and with this node */
     bool others_follow; /* one of them hears a leader */
     bool decides_alone; /* this node is a quorum */
@@ -243,7 +246,7 @@ struct election {
     uint64_t unlogged; /* replica.last_write when the term began */
     uint64_t term_mono_ms; /* when that was */
     bool reviews_voters; /* they may have to change */
-    const struct member *successor; /* to which it hands over; NULL = none */
+    const struct member *successor; /* the target of a leadership transfer; NULL = none */
     bool commits_in_pairs; /* a voter makes a quorum with this node */
     bool is_stalled; /* too many disks take no writes, so nothing can be committed */
     uint64_t stall_round; /* the first one that has said so */
@@ -254,7 +257,7 @@ struct election {
     uint64_t stage_mono_ms; /* when the stage began */
     bool hands_over; /* it has led until it retired */
 
-    struct census census;
+    struct quorum_config quorum;
 };
 
 #endif

@@ -203,7 +203,7 @@ bool route_may_run(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct mesh *mesh = s->clients->mesh;
-    bool gone = s->is_guest && r->tunnel->link == NULL; /* it must not take an item with it */
+    bool gone = s->is_proxied && r->tunnel->link == NULL; /* it must not take an item with it */
     if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
         s->waits_for_leader = true;
         route_wait(r);
@@ -256,12 +256,12 @@ static void route_abandon(struct route *r)
 }
 
 /* If the requests may have published messages, these must reach their subscribers before the client can go on. */
-static bool may_entrust(const struct route *r, const struct route_batch *b)
+static bool may_delegate(const struct route *r, const struct route_batch *b)
 {
     const struct clients *clients = r->session->clients;
-    return r->session->is_guest && r->state == ROUTE_LED && !is_settled(b) &&
+    return r->session->is_proxied && r->state == ROUTE_LED && !is_settled(b) &&
            r->began == clients->mesh->election.began && b->claim.round > clients->held.round &&
-           election_may_entrust(r->tunnel->link, &b->claim);
+           election_may_delegate(r->tunnel->link, &b->claim);
 }
 
 /* Acts on a step of the election. */
@@ -272,7 +272,7 @@ static void route_settle(struct route *r, bool may_run)
     judge(&r->older, s->clients->mesh);
     judge(&r->newer, s->clients->mesh);
     const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
-    if (next->confirmed || resumes || may_entrust(r, next))
+    if (next->confirmed || resumes || may_delegate(r, next))
         session_wake(s);
     s->waits_for_leader = s->waits_for_leader && !resumes;
     if (is_settled(&r->older) && is_settled(&r->newer) && !s->waits_for_leader)
@@ -308,8 +308,8 @@ struct buffer *route_output(struct session *s)
         route_claim(r);
         route_hold(r);
     }
-    if (may_entrust(r, &r->older))
-        r->tunnel->condition = election_entrust(r->tunnel->link, &r->older.claim);
+    if (may_delegate(r, &r->older))
+        r->tunnel->condition = election_delegate(r->tunnel->link, &r->older.claim);
     else if (!r->older.confirmed)
         return none;
     s->unsent -= r->older.bytes;
@@ -339,7 +339,7 @@ static bool owes_replies(const struct clients *clients)
              (r->tunnel != NULL && r->tunnel->condition.term != 0)))
             return true;
     }
-    return buffer_size(&clients->held.messages) > 0 || election_has_entrusted_tail(clients->mesh);
+    return buffer_size(&clients->held.messages) > 0 || election_has_delegated_tail(clients->mesh);
 }
 
 static bool awaits_commit(const struct route_batch *b, const struct oplog *log)
@@ -377,7 +377,7 @@ bool routes_turn(struct clients *clients, struct moment now)
     bool hid_tail = e->hides_tail;
     if (!list_is_empty(&clients->routes)) {
         claim_ready(&clients->ready);
-        claim_ready(&clients->guests_ready);
+        claim_ready(&clients->proxied_ready);
     }
     held_messages_claim(clients);
     if (!election_step(mesh, now))

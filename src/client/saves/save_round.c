@@ -140,7 +140,7 @@ static void round_watch(struct clients *clients, struct moment now)
 {
     struct save_round *r = &clients->save_round;
     uint64_t passed_ms = now.mono_ms - r->begun_mono_ms;
-    if (awaits_peer(clients, 0, VOTE_AILS))
+    if (awaits_peer(clients, 0, VOTE_STALLED))
         r->working_mono_ms = now.mono_ms;
     if (clients->rdb_saves.ended < r->own_save)
         r->own_ms = passed_ms;
@@ -153,7 +153,7 @@ static void round_watch(struct clients *clients, struct moment now)
 static bool has_latecomer(const struct clients *clients)
 {
     const struct election *e = &clients->mesh->election;
-    return e->leader == &e->self && awaits_peer(clients, VOTE_COUNTS, VOTE_AILS | VOTE_FETCHES);
+    return e->leader == &e->self && awaits_peer(clients, VOTE_COUNTS, VOTE_STALLED | VOTE_FETCHES);
 }
 
 void save_round_turn(struct clients *clients, struct moment now)

@@ -149,7 +149,7 @@ static void cmd_forget(struct command_call *call)
     if (roster_name_is_valid(word))
         memcpy(name, word.data, word.size);
     bool is_node = m != NULL || strcmp(name, call->replica->config.name) == 0 ||
-                   roster_find(&mesh->election.census.voters.roster, name) != NULL;
+                   roster_find(&mesh->election.quorum.voters.roster, name) != NULL;
     /* A default name has the form of an address. */
     bool is_address = m == NULL && forget_address(&mesh->members, word);
     if (!is_node)

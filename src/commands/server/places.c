@@ -28,11 +28,11 @@ static bool is_loopback(const char *host)
 }
 
 /* Returns where a node is that has not said so, or that is on this machine. The address that the client has used is
- * best, but that of a guest belongs to another node. That one knows where this node is. */
+ * best, but that of a proxied session belongs to another node. That one knows where this node is. */
 static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
 {
     const char *known = m->host;
-    if (s->is_guest && known[0] == 0)
+    if (s->is_proxied && known[0] == 0)
         known = s->route->tunnel->link == NULL ? "" : s->route->tunnel->link->own_host;
     return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
 }
@@ -56,6 +56,6 @@ struct place place_of(const struct session *s, const struct member *m)
 
 const struct member *place_entrance(const struct session *s)
 {
-    const struct link *l = s->is_guest ? s->route->tunnel->link : NULL;
+    const struct link *l = s->is_proxied ? s->route->tunnel->link : NULL;
     return l != NULL ? l->member : &s->clients->mesh->election.self;
 }

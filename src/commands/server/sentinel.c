@@ -229,23 +229,23 @@ static void announce(struct session *s, struct moment now, const struct member *
     pubsub_tell(s, now, &m);
 }
 
-void sentinel_mark(struct session *guest, const struct buffer *out)
+void sentinel_mark(struct session *s, const struct buffer *out)
 {
     unsigned mark = 0;
     if (out == NULL || buffer_size(out) == 0)
         return;
     /* A message must not follow half a reply, or come before the confirmation of its subscription. */
-    bool is_complete = guest->job == NULL && buffer_size(&guest->pending_text) == 0 &&
-                       (out == &guest->out || buffer_size(&guest->out) == 0);
+    bool is_complete = s->job == NULL && buffer_size(&s->pending_text) == 0 &&
+                       (out == &s->out || buffer_size(&s->out) == 0);
     /* A client with a cache must learn at once that it gets no more invalidations. */
-    bool may_wait = !guest->closing && guest->tracker == NULL && !guest->is_target;
-    if (guest->subscriber != NULL && is_complete && may_wait) {
+    bool may_wait = !s->closing && s->tracker == NULL && !s->is_target;
+    if (s->subscriber != NULL && is_complete && may_wait) {
         for (unsigned i = 0; i < MARKED_COUNT; i++)
-            mark |= (unsigned)pubsub_has(guest, MARKED[i].kind, bytes_text(MARKED[i].name)) << i;
+            mark |= (unsigned)pubsub_has(s, MARKED[i].kind, bytes_text(MARKED[i].name)) << i;
     }
     if (mark != 0)
-        mark |= (unsigned)guest->form << MARKED_COUNT;
-    guest->route->tunnel->mark = (uint8_t)mark;
+        mark |= (unsigned)s->form << MARKED_COUNT;
+    s->route->tunnel->mark = (uint8_t)mark;
 }
 
 /* Tells a subscriber whose tunnel has ended. */

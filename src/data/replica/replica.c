@@ -46,7 +46,7 @@ int replica_init(struct replica *r, const struct node_config *config, struct all
 void replica_close(struct replica *r)
 {
     CHECK(list_is_empty(&r->walks));
-    while (r->log.must_close && store_can_take_back(r->store) && store_take_back(r->store) != 0)
+    while (r->log.must_close && store_can_rollback(r->store) && store_rollback(r->store) != 0)
         continue;
     if (r->store != NULL)
         store_free(r->store);
@@ -162,7 +162,7 @@ void replica_resume(struct replica *r)
 
 bool replica_take_back(struct replica *r)
 {
-    r->log.must_close = !store_can_take_back(r->store) || store_take_back(r->store) != 0;
+    r->log.must_close = !store_can_rollback(r->store) || store_rollback(r->store) != 0;
     r->log.is_open = r->log.must_close;
     return !r->log.is_open;
 }

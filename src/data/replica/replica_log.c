@@ -85,7 +85,7 @@ static bool has_state(const struct oplog *log)
 int replica_note_state(struct replica *r)
 {
     struct oplog *log = &r->log;
-    /* A voter is no longer the heir of its earlier names. */
+    /* Once a node votes, it no longer replaces the voters with its earlier names. */
     if (log->identity.name_count > 1 && roster_has_voter(&log->committed.roster, &log->identity)) {
         log->identity.name_count = 1;
         log->generation++;
@@ -196,7 +196,7 @@ int replica_seal(struct replica *r)
 bool replica_resign(struct replica *r)
 {
     struct oplog *log = &r->log;
-    log->fatal = log->is_open && !store_can_take_back(r->store);
+    log->fatal = log->is_open && !store_can_rollback(r->store);
     if (!replica_take_store(r))
         return false;
     buffer_truncate(&log->entries, log->sealed_bytes);

@@ -45,7 +45,7 @@ bool store_pass_next(struct store_cursor *c, uint32_t *work, uint32_t budget, st
 }
 
 /* A removal does not know whether it takes the last key of its database. So this search clears the bit. It reads the
- * entries as they are: those that a flush has ended come back if the flush is taken back. */
+ * entries as they are: those that a flush has ended come back if the flush is rolled back. */
 bool store_partition_may_have(struct store *s, uint32_t partition, uint8_t database)
 {
     struct partition *p = &s->partitions[partition];

@@ -1,4 +1,4 @@
-/* Notes what open merges change, so that store_undo.c can take it back. Private to the files of the store.
+/* Notes what open merges change, so that store_undo.c can roll it back. Private to the files of the store.
  *
  * While the store is open, nothing that was in it is freed or overwritten without such a step. */
 #ifndef KV_DATA_STORE_UNDO_H
@@ -15,7 +15,7 @@ enum undo_kind {
     UNDO_CELL, /* an anchor, and a cell as it was */
     UNDO_NO_CELL, /* an anchor, and the head and name of a cell that was not there */
     UNDO_TRIM_ADDED,
-    /* These own `what`, until they are kept or taken back. */
+    /* These own `what`, until they are kept or rolled back. */
     UNDO_REPLACED, /* an entry */
     UNDO_REMOVED, /* an entry */
     UNDO_CLEARED, /* a whole tree */
@@ -37,7 +37,7 @@ struct undo {
     bool lost; /* a step is missing, because memory has run out */
     uint64_t cleared_bytes; /* about the memory of the trees that steps own */
     struct buffer steps, bytes; /* oldest first */
-    struct tree_node *root; /* of the key that is being taken back */
+    struct tree_node *root; /* of the key that is being rolled back */
 };
 
 /* Returns false if out of memory. Then the caller still owns step.what. */

@@ -2,7 +2,7 @@
  *
  *     =self 1 HASH               of this node's name
  *     =familiar 1 HASH           of each familiar address
- *     =write-off VERSION HASH    see write_offs.h
+ *     =write-off VERSION HASH    see forced_removals.h
  *     =alone PAST 0              see wiped.h
  *     =forgotten COUNT HASH      see expect.h; with the hash of this node's name, because a copy has not seen them go
  *
@@ -13,11 +13,11 @@
 
 #include <inttypes.h>
 
-#define LINE_SELF      "=self"
-#define LINE_FAMILIAR  "=familiar"
-#define LINE_WRITE_OFF "=write-off"
-#define LINE_ALONE     "=alone"
-#define LINE_FORGOTTEN "=forgotten"
+#define LINE_SELF           "=self"
+#define LINE_FAMILIAR       "=familiar"
+#define LINE_FORCED_REMOVAL "=write-off"
+#define LINE_ALONE          "=alone"
+#define LINE_FORGOTTEN      "=forgotten"
 
 static uint64_t members_generations(const struct mesh *mesh)
 {
@@ -41,8 +41,8 @@ static void parse_hashes(struct mesh *mesh, struct bytes text)
             mesh->earlier_name_hash = hash;
         else if (bytes_equal(kind, bytes_text(LINE_FAMILIAR)))
             members_restore_familiar(&mesh->members, hash);
-        else if (bytes_equal(kind, bytes_text(LINE_WRITE_OFF)))
-            write_offs_merge(&mesh->write_offs, (struct write_off){hash, version});
+        else if (bytes_equal(kind, bytes_text(LINE_FORCED_REMOVAL)))
+            forced_removals_merge(&mesh->forced_removals, (struct forced_removal){hash, version});
         else if (bytes_equal(kind, bytes_text(LINE_ALONE)) && version <= WIPED_IS_REMEMBERED)
             mesh->wiped.past = (enum wiped_past)version;
         else if (bytes_equal(kind, bytes_text(LINE_FORGOTTEN)) && version <= ROSTER_ROWS_MAX &&
@@ -76,9 +76,9 @@ static void print_hashes(const struct mesh *mesh, struct buffer *out)
         print_hash(out, LINE_SELF, 1, own_name_hash(mesh));
     for (uint32_t i = 0; i < mesh->members.familiar_count; i++)
         print_hash(out, LINE_FAMILIAR, 1, mesh->members.familiar[i]);
-    for (uint32_t i = 0; i < mesh->write_offs.count; i++) {
-        const struct write_off *w = &mesh->write_offs.list[i];
-        print_hash(out, LINE_WRITE_OFF, w->version, w->name_hash);
+    for (uint32_t i = 0; i < mesh->forced_removals.count; i++) {
+        const struct forced_removal *w = &mesh->forced_removals.list[i];
+        print_hash(out, LINE_FORCED_REMOVAL, w->version, w->name_hash);
     }
     if (mesh->wiped.past != WIPED_IN_CLUSTER)
         print_hash(out, LINE_ALONE, mesh->wiped.past, 0);
@@ -92,7 +92,7 @@ void mesh_note_members(struct mesh *mesh)
     struct buffer text;
     wiped_note_past(mesh);
     bool is_urgent = mesh->settings_noted != mesh->settings.generation ||
-                     mesh->write_offs_noted != mesh->write_offs.generation;
+                     mesh->forced_removals_noted != mesh->forced_removals.generation;
     if (mesh->members_noted == members_generations(mesh) && !is_urgent)
         return;
     buffer_init(&text, r->allocator);
@@ -102,7 +102,7 @@ void mesh_note_members(struct mesh *mesh)
     if (!buffer_failed(&text)) {
         bool differs = !bytes_equal(buffer_bytes(&text), buffer_bytes(&r->members_text));
         mesh->settings_noted = mesh->settings.generation;
-        mesh->write_offs_noted = mesh->write_offs.generation;
+        mesh->forced_removals_noted = mesh->forced_removals.generation;
         mesh->members_noted = members_generations(mesh);
         r->members_generation += differs;
         r->members_urgent = r->members_urgent || (is_urgent && differs);

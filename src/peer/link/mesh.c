@@ -46,7 +46,7 @@ void mesh_close(struct mesh *mesh)
 struct address *mesh_add_peer(struct mesh *mesh, struct bytes host, uint16_t port)
 {
     mesh->replica->has_peers = true;
-    mesh->election.solitude = ELECTION_IN_CLUSTER;
+    mesh->election.mode = ELECTION_IN_CLUSTER;
     return members_add_address(&mesh->members, host, port, true);
 }
 

@@ -3,7 +3,7 @@
  * PROFILE: 1 if the rules of 0.3.0 hold (2), expect (2), --leader-timeout in ms (4), identity (text),
  *          the order: kind (2), term (8), name (text),
  *          the committed voters: position (16), roster (text), the newer voters in the same form,
- *          and for each write-off: name (8), version (8) */
+ *          and for each forced removal: name (8), version (8) */
 #include "kv/peer/wire.h"
 
 void profile_own_voters(const struct oplog *log, struct oplog_voters *voters)
@@ -39,7 +39,7 @@ static void put_profile(struct link *l)
 {
     const struct election *e = &l->mesh->election;
     const struct oplog *log = &l->replica->log;
-    const struct write_offs *write_offs = &l->mesh->write_offs;
+    const struct forced_removals *forced_removals = &l->mesh->forced_removals;
     uint8_t identity[IDENTITY_BYTES_MAX];
     size_t begun = frame_begin(&l->out);
     frame_put_u16(&l->out, oplog_is_legacy(log));
@@ -51,9 +51,9 @@ static void put_profile(struct link *l)
     frame_put_text(&l->out, bytes_text(e->order.name));
     put_voters(&l->out, &log->committed);
     put_newer_voters(l);
-    for (uint32_t i = 0; i < write_offs->count; i++) {
-        frame_put_u64(&l->out, write_offs->list[i].name_hash);
-        frame_put_u64(&l->out, write_offs->list[i].version);
+    for (uint32_t i = 0; i < forced_removals->count; i++) {
+        frame_put_u64(&l->out, forced_removals->list[i].name_hash);
+        frame_put_u64(&l->out, forced_removals->list[i].version);
     }
     frame_end(&l->out, begun, FRAME_PROFILE);
 }
@@ -63,7 +63,7 @@ void profile_send(struct link *l)
     const struct mesh *mesh = l->mesh;
     const struct oplog *log = &l->replica->log;
     uint64_t generation =
-        1 + log->generation + mesh->election.generation + mesh->write_offs.generation;
+        1 + log->generation + mesh->election.generation + mesh->forced_removals.generation;
     if (l->profile_told == generation || (l->state != LINK_HOLD && l->state != LINK_LIVE))
         return;
     l->profile_told = generation;
@@ -75,11 +75,11 @@ void profile_send(struct link *l)
 
 /* --- receiving ------------------------------------------------------------------------------- */
 
-static void leave_solitude(struct election *e, bool stays_own_voter)
+static void end_alone_mode(struct election *e, bool stays_own_voter)
 {
-    if (e->solitude == ELECTION_IN_CLUSTER)
+    if (e->mode == ELECTION_IN_CLUSTER)
         return;
-    e->solitude = stays_own_voter ? ELECTION_GROWS : ELECTION_IN_CLUSTER;
+    e->mode = stays_own_voter ? ELECTION_GROWS : ELECTION_IN_CLUSTER;
     e->generation += !stays_own_voter;
 }
 
@@ -88,7 +88,7 @@ void profile_meet_legacy(struct mesh *mesh)
     struct oplog *log = &mesh->replica->log;
     log->generation += !log->is_legacy;
     log->is_legacy = mesh->election.due = true;
-    leave_solitude(&mesh->election, false);
+    end_alone_mode(&mesh->election, false);
 }
 
 static struct operator_order read_order(struct frame_reader *payload)
@@ -112,12 +112,12 @@ static struct bytes read_voters(struct frame_reader *payload, struct oplog_posit
     return roster;
 }
 
-static void read_write_offs(struct mesh *mesh, struct frame_reader *payload)
+static void read_forced_removals(struct mesh *mesh, struct frame_reader *payload)
 {
     while (payload->rest.size >= 16) {
-        struct write_off w = {.name_hash = frame_read_u64(payload)};
+        struct forced_removal w = {.name_hash = frame_read_u64(payload)};
         w.version = frame_read_u64(payload);
-        write_offs_merge(&mesh->write_offs, w);
+        forced_removals_merge(&mesh->forced_removals, w);
     }
 }
 
@@ -144,13 +144,13 @@ void link_on_profile(struct link *l, struct moment now, struct frame_reader *pay
     buffer_append(&l->profile.voters, newer);
     if (buffer_failed(&l->profile.voters))
         link_fail(l, "out of memory");
-    read_write_offs(l->mesh, payload);
+    read_forced_removals(l->mesh, payload);
     if (oplog_learn_voters(log, committed_at, committed))
         log->is_unnoted = true;
     if (is_legacy)
         profile_meet_legacy(l->mesh);
     /* Of two nodes that are their own voters, the one with the greater id stays so. */
     struct oplog_position own = {0, log->identity.id};
-    leave_solitude(e, committed.size == 0 && oplog_is_before(p.voters_at, own));
-    e->due = e->census.is_stale = true;
+    end_alone_mode(e, committed.size == 0 && oplog_is_before(p.voters_at, own));
+    e->due = e->quorum.is_stale = true;
 }

@@ -15,13 +15,13 @@
 #include <stdio.h>
 
 /* TUNNEL_OPEN: number (8), the client's address (text), the address to which it has connected (text)
- * TUNNEL:      number (8), bytes taken (4), flags (2), with TUNNEL_ENTRUSTS: the condition (16) and the
+ * TUNNEL:      number (8), bytes taken (4), flags (2), with TUNNEL_DELEGATES: the condition (16) and the
  *              leader's wall clock (8); then the client's or the leader's bytes */
 
 /* Flags of TUNNEL. */
 #define TUNNEL_ENDS       1u /* no more bytes follow, but the sender still takes some */
 #define TUNNEL_CLOSES     2u /* the sender has forgotten the tunnel */
-#define TUNNEL_ENTRUSTS   4u
+#define TUNNEL_DELEGATES  4u
 #define TUNNEL_MARK_SHIFT 8u /* the upper byte is tunnel.mark */
 
 /* The other end is told when the owner has taken this much. */
@@ -146,7 +146,7 @@ struct tunnel *tunnels_next_changed(struct mesh *mesh)
     return t;
 }
 
-bool tunnels_have_guests(const struct mesh *mesh)
+bool tunnels_have_proxied_sessions(const struct mesh *mesh)
 {
     list_for_each (item, &mesh->links) {
         const struct link *l = container_of(item, struct link, all);
@@ -187,7 +187,7 @@ void tunnels_step(struct link *l)
     frame_put_u32(&l->out, (uint32_t)t->taken);
     frame_put_u16(&l->out, (uint16_t)((t->end_told ? TUNNEL_ENDS : 0) |
                                       (all && t->released ? TUNNEL_CLOSES : 0) |
-                                      (t->condition.term != 0 ? TUNNEL_ENTRUSTS : 0) |
+                                      (t->condition.term != 0 ? TUNNEL_DELEGATES : 0) |
                                       (all ? (unsigned)t->mark << TUNNEL_MARK_SHIFT : 0)));
     if (t->condition.term != 0) {
         frame_put_u64(&l->out, t->condition.term);
@@ -254,7 +254,7 @@ static struct tunnel_frame read_tunnel_frame(struct frame_reader *payload)
 {
     struct tunnel_frame f = {.taken = frame_read_u32(payload)};
     f.flags = frame_read_u16(payload);
-    if ((f.flags & TUNNEL_ENTRUSTS) != 0) {
+    if ((f.flags & TUNNEL_DELEGATES) != 0) {
         f.condition.term = frame_read_u64(payload);
         f.condition.stamp = frame_read_u64(payload);
         f.wall_ms = frame_read_u64(payload);
@@ -291,7 +291,7 @@ static bool tunnel_deliver(struct link *l, struct tunnel *t, const struct tunnel
     return true;
 }
 
-/* --- entrusted replies ------------------------------------------------------------------------ */
+/* --- delegated replies ------------------------------------------------------------------------ */
 
 /* The client's connection closes without the replies that are held. */
 static void tunnel_abort(struct link *l, struct tunnel *t)
@@ -356,7 +356,7 @@ static void tunnel_hold(struct link *l, struct tunnel *t, struct bytes frame)
     l->mesh->election.due = true;
 }
 
-/* An entrusted reply takes the place of a round: this node confirms the leader, and notes its clock. */
+/* A delegated reply takes the place of a round: this node confirms the leader, and notes its clock. */
 void link_on_tunnel(struct link *l, struct moment now, struct frame_reader *payload)
 {
     struct election *e = &l->mesh->election;

@@ -12,8 +12,7 @@ bool mesh_has_leader_ports(const struct mesh *mesh)
 
 bool mesh_is_own_voter(const struct mesh *mesh)
 {
-    return mesh->election.solitude != ELECTION_IN_CLUSTER &&
-           !oplog_knows_voters(&mesh->replica->log);
+    return mesh->election.mode != ELECTION_IN_CLUSTER && !oplog_knows_voters(&mesh->replica->log);
 }
 
 enum roster_exit mesh_exit_of(const struct mesh *mesh, const char *name)

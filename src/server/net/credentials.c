@@ -448,7 +448,7 @@ static void apply_bootstrap(struct credentials *c)
     if (c->bootstrap_expect == 0)
         return;
     n->replica.config.bootstrap_expect = c->bootstrap_expect;
-    n->mesh.election.census.is_stale = n->mesh.election.due = true;
+    n->mesh.election.quorum.is_stale = n->mesh.election.due = true;
     c->bootstrap_expect = 0;
 }
 

@@ -189,9 +189,9 @@ static void check_seat(struct diagnosis *g, const struct mesh *mesh)
     const struct election *e = &mesh->election;
     if (e->forgotten_mono_ms != 0)
         report(g, PROBLEM_FORGOTTEN, &(struct problem_details){0});
-    else if (e->self.leader_port != 0 && e->census.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
+    else if (e->self.leader_port != 0 && e->quorum.sizes[ROSTER_NEW] > 1 && e->expect == 1 &&
              !mesh->looks_up)
-        report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->census.sizes[ROSTER_NEW]});
+        report(g, PROBLEM_UNLISTED, &(struct problem_details){.n = e->quorum.sizes[ROSTER_NEW]});
 }
 
 static void check_expect(struct diagnosis *g, const struct mesh *mesh)

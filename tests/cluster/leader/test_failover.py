@@ -1,4 +1,4 @@
-"""The fittest node leads: FAILOVER, --leader-priority, and disks that hang."""
+"""The best ranked node leads: FAILOVER, --leader-priority, and disks that hang."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -205,10 +205,10 @@ def test_a_save_fails_and_names_the_follower_whose_disk_hangs(kv, tmp_path):
 
 def test_a_node_that_has_missed_a_save_saves_when_it_returns_even_to_another_leader(kv):
     nodes = start_cluster(kv, save="")
-    leader, (absent, heir) = wait_voters(nodes), followers(nodes)
+    leader, (absent, successor) = wait_voters(nodes), followers(nodes)
     absent.stop()
     assert ask(leader, "SET", "k", "v") == ask(leader, "SAVE") == b"OK"
-    assert leader.cmd("FAILOVER", "TO", heir.name, heir.port) == "OK"
+    assert leader.cmd("FAILOVER", "TO", successor.name, successor.port) == "OK"
     absent.start().wait_log("saved dump.rdb")
     assert loaded(absent.options["data_dir"] / "dump.rdb") == b"v"
     assert [node.number("rdb_saves") for node in nodes] == [1] * 3

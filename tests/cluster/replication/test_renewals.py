@@ -32,14 +32,14 @@ def test_a_node_without_clients_deletes_no_renewed_session_when_it_returns(kv, e
 
 def test_a_restarted_node_does_not_hide_the_next_life_of_an_expired_key(kv):
     nodes = start_cluster(kv, max_clock_drift="500ms")
-    leader, (heir, third) = wait_leader(nodes), followers(nodes)
+    leader, (successor, third) = wait_leader(nodes), followers(nodes)
     with connect(third) as conn:
         for line in "INCR n", "HSET h owner eve", "PEXPIRE n 300", "PEXPIRE h 300":
             conn.value(*line.split())
     nodes.wait_equal()
-    heir.stop().start().wait_ready()  # for some seconds, it does not sweep
+    successor.stop().start().wait_ready()  # for some seconds, it does not sweep
     eventually(lambda: leader.number("tombstones_dropped") == 2, 20, "the leader drops the expired keys")
     with connect(leader) as conn:
         assert [conn.value("INCR", "n"), conn.value("HSETNX", "h", "owner", "ann")] == [1, 1]
         assert conn.value("WAIT", 2, 0) == 2
-    assert [run(heir, "INCR n"), run(heir, "HSETNX h owner bob")] == [2, 0]
+    assert [run(successor, "INCR n"), run(successor, "HSETNX h owner bob")] == [2, 0]

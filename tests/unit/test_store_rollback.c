@@ -1,4 +1,4 @@
-/* A store that has taken merges back is like a twin that never saw them. */
+/* A store that has rolled merges back is like a twin that never saw them. */
 #include "failing_allocator.h"
 #include "records.h"
 #include "unit.h"
@@ -31,7 +31,7 @@ struct fixture {
     struct script script;
     char keys[KEYS][16];
     uint32_t key_count, names, deletes; /* of this round. One of so many records is that of a key */
-    uint64_t taken_back, while_trimming, while_purging, repeated, lost;
+    uint64_t rollbacks, while_trimming, while_purging, repeated, lost;
 };
 
 static int set_up(void **state)
@@ -323,17 +323,17 @@ static void settle(struct fixture *f)
 
 /* --- the test ------------------------------------------------------------------------------ */
 
-/* Returns false if the store could not take back. */
-static bool take_back(struct fixture *f)
+/* Returns false if the store could not roll back. */
+static bool roll_back(struct fixture *f)
 {
     int error;
-    if (!store_can_take_back(f->store)) {
+    if (!store_can_rollback(f->store)) {
         f->lost++;
         return false;
     }
     do {
         failing_allocator_arm(&f->allocator, below(f, 2) * (1 + below(f, 20)));
-        error = store_take_back(f->store);
+        error = store_rollback(f->store);
         failing_allocator_disarm(&f->allocator);
         f->repeated += error == -ENOMEM;
     } while (error == -ENOMEM);
@@ -341,7 +341,7 @@ static bool take_back(struct fixture *f)
 }
 
 /* Opens spans, and keeps the first ones while it opens more. The twin gets only these. */
-static bool open_and_take_back(struct fixture *f)
+static bool open_and_roll_back(struct fixture *f)
 {
     uint64_t spans = 1 + below(f, SPANS_MAX), kept = below(f, 2) * below(f, spans + 1), done = 0;
     struct script open = f->script;
@@ -365,11 +365,11 @@ static bool open_and_take_back(struct fixture *f)
     random_init(&f->script.random, random_next(&f->random));
     if (kept == spans)
         return true;
-    if (!take_back(f))
+    if (!roll_back(f))
         return false;
     struct counts after = counts_of(f->store);
     assert_memory_equal(&before, &after, sizeof after);
-    f->taken_back++;
+    f->rollbacks++;
     f->while_trimming += before.trimming;
     f->while_purging += before.removing && !before.trimming;
     return true;
@@ -385,7 +385,7 @@ static bool with_cursors(struct fixture *f)
         store_pass_begin(&cursors[i], f->store, STORE_RECORDS, PARTITION, PARTITION + 1);
         visit(&cursors[i], (uint32_t)below(f, buffer_size(&before) / 8 + 1), &seen[i]);
     }
-    bool done = open_and_take_back(f);
+    bool done = open_and_roll_back(f);
     struct buffer after = records_of(f, f->twin, PARTITION, PARTITION + 1);
     for (unsigned i = 0; i < CURSORS; i++) {
         visit(&cursors[i], UINT32_MAX, &seen[i]);
@@ -419,7 +419,7 @@ static void check_round(struct fixture *f)
         uint64_t steps = below(f, 10) == 0 ? below(f, 3000) : below(f, 100);
         run(f, &same, f->store, steps);
         run(f, &f->script, f->twin, steps);
-        alike = below(f, 3) == 0 ? with_cursors(f) : open_and_take_back(f);
+        alike = below(f, 3) == 0 ? with_cursors(f) : open_and_roll_back(f);
         if (alike && below(f, 4) == 0)
             assert_same_records(f);
         if (alike && below(f, 4) == 0)
@@ -431,20 +431,20 @@ static void check_round(struct fixture *f)
     store_free(f->twin);
 }
 
-FIXTURE_TEST(store_take_back_leaves_what_a_twin_has)
+FIXTURE_TEST(store_rollback_leaves_what_a_twin_has)
 {
     struct fixture *f = *state;
-    uint64_t seed = unit_seed("store_take_back");
+    uint64_t seed = unit_seed("store_rollback");
     for (uint64_t round = 0, rounds = unit_rounds(ROUNDS); round < rounds; round++) {
         random_init(&f->random, seed + round);
         check_round(f);
     }
-    print_message("taken back %lu times; in a trim %lu, in a purge %lu; repeated %lu, lost %lu\n",
-                  f->taken_back, f->while_trimming, f->while_purging, f->repeated, f->lost);
+    print_message("rolled back %lu times; in a trim %lu, in a purge %lu; repeated %lu, lost %lu\n",
+                  f->rollbacks, f->while_trimming, f->while_purging, f->repeated, f->lost);
 }
 
 /* The delete of a large key, and a flush with the first write after it, need no copy of the key. */
-FIXTURE_TEST(store_take_back_keeps_a_deleted_tree)
+FIXTURE_TEST(store_rollback_keeps_a_deleted_tree)
 {
     struct fixture *f = *state;
     struct store *s = store_new(&f->allocator.allocator, 1);
@@ -465,7 +465,7 @@ FIXTURE_TEST(store_take_back_keeps_a_deleted_tree)
         assert_int_equal(store_merge(s, &end, false), STORE_MERGED);
         assert_int_equal(store_merge(s, &part, false), STORE_MERGED);
         assert_int_equal(store_part_count(s), 1);
-        assert_int_equal(store_take_back(s), 0);
+        assert_int_equal(store_rollback(s), 0);
         assert_true(f->allocator.calls - calls < 20 && f->allocator.live_bytes - bytes < 4096);
         assert_true(store_digest(s) == digest && store_memory_bytes(s) == memory);
         assert_false(store_has_removed(s));
@@ -473,7 +473,7 @@ FIXTURE_TEST(store_take_back_keeps_a_deleted_tree)
     store_free(s);
 }
 
-FIXTURE_TEST(store_take_back_leaves_pinned_values_readable)
+FIXTURE_TEST(store_rollback_leaves_pinned_values_readable)
 {
     static uint8_t values[2][STORE_PIN_BYTES_MIN] = {{1}, {2}};
     struct fixture *f = *state;
@@ -490,7 +490,7 @@ FIXTURE_TEST(store_take_back_leaves_pinned_values_readable)
             store_open(s);
         }
         store_keep(s, keep ? 2 : 0);
-        assert_int_equal(store_take_back(s), 0);
+        assert_int_equal(store_rollback(s), 0);
         for (int i = 0; i < 2; i++) {
             assert_true(store_pin_is_overwritten(pins[i]) == (i != keep));
             assert_int_equal(got[i].value.data[0], 1 + i);
@@ -501,7 +501,7 @@ FIXTURE_TEST(store_take_back_leaves_pinned_values_readable)
 }
 
 /* The table of the partition is empty in between, and so begins again with one chunk. */
-FIXTURE_TEST(store_take_back_puts_keys_back_in_front_of_a_cursor)
+FIXTURE_TEST(store_rollback_puts_keys_back_in_front_of_a_cursor)
 {
     struct fixture *f = *state;
     struct record rec, flush = {.stamp = 2, .origin = 1, .tombstone = true, .flush = true};
@@ -521,7 +521,7 @@ FIXTURE_TEST(store_take_back_puts_keys_back_in_front_of_a_cursor)
         store_merge(s, &flush, false);
         for (uint32_t i = 0; i < KEYS; i++)
             assert_false(store_get(s, bytes_text(f->keys[i]), 1, &rec));
-        assert_true(take_back(f));
+        assert_true(roll_back(f));
         visit(&c, UINT32_MAX, &seen);
         for (size_t at = 0; at < buffer_size(&all); at += 8)
             assert_true(has(&seen, all.data + at));
@@ -531,7 +531,7 @@ FIXTURE_TEST(store_take_back_puts_keys_back_in_front_of_a_cursor)
     }
 }
 
-TEST(store_take_back_shows_a_database_again_that_a_partition_had_lost)
+TEST(store_rollback_shows_a_database_again_that_a_partition_had_lost)
 {
     struct failing_allocator allocator;
     struct record rec = {.key = bytes_text("k"), .stamp = 2, .origin = 1}, found;
@@ -552,7 +552,7 @@ TEST(store_take_back_shows_a_database_again_that_a_partition_had_lost)
     assert_int_equal(store_merge(s, &flush, false), STORE_MERGED);
     assert_false(store_find_in(s, 1, rec.key, &found));
     assert_false(store_partition_may_have(s, partition, 1));
-    assert_int_equal(store_take_back(s), 0);
+    assert_int_equal(store_rollback(s), 0);
     assert_true(store_partition_may_have(s, partition, 1));
     store_free(s);
 }

@@ -1,5 +1,5 @@
-/* Moves the lead from a healthy leader: for FAILOVER, to a node that reaches more leader ports, for --leader-priority,
- * and before the leader is forgotten.
+/* Leadership transfer from a healthy leader: for FAILOVER, to a node that reaches more leader ports, for
+ * --leader-priority, and before the leader is forgotten.
  *
  * The leader appoints a successor, which then announces the best rank. The leader runs no more commands, sends the replies
  * that it owes, and steps down. An ordinary election follows. */
@@ -9,7 +9,7 @@
 #define BETTER_TIMEOUTS 5u
 
 /* This wait doubles for a preferred node that keeps losing the lead, up to so many times. If the node leads for as long as
- * the longest wait, its lapses are forgiven. */
+ * the longest wait, its count of lost leads is reset. */
 #define WAIT_DOUBLINGS_MAX 6u
 
 static bool may_succeed(const struct member *m, struct moment now)
@@ -43,7 +43,7 @@ static const struct member *ordered_successor(const struct mesh *mesh, struct mo
 
 /* --- a better leader ------------------------------------------------------------------------- */
 
-/* The reach counts before the priority. Every node compares in this order, and hands over only to a greater merit. So the
+/* The reach counts before the priority. Every node compares in this order, and transfers only to a greater merit. So the
  * lead comes to rest unless the network changes. */
 static uint32_t merit(uint8_t reach, uint32_t rank)
 {
@@ -65,7 +65,7 @@ static bool no_link_is_known_broken(const struct mesh *mesh, struct moment now)
     return true;
 }
 
-/* A node of 0.4.0 names no reach, and hands over by the priority alone. Beside a broken link, that could close a circle. */
+/* A node of 0.4.0 names no reach, and chooses its successor by the priority alone. Beside a broken link, that could close a circle. */
 static uint8_t reach_of(const struct mesh *mesh, struct moment now, const struct member *m)
 {
     uint8_t reach = m->receiver->candidacy.request.reach;
@@ -99,12 +99,13 @@ static uint64_t wait_ms(const struct mesh *mesh, uint32_t doublings)
     return (BETTER_TIMEOUTS * mesh->replica->config.leader_timeout_ms) << doublings;
 }
 
-/* A single lapse can be a restart. Clients that are refused do not wait for a back-off. */
+/* A single lost lead can be a restart. Clients that are refused do not wait for a back-off. */
 static bool has_proved_better(const struct mesh *mesh, struct moment now, const struct member *m)
 {
     uint64_t since_ms = m->sender->vote.better_mono_ms;
-    bool backs_off = m->lapses > 1 && reach_of(mesh, now, m) == mesh->election.reach;
-    return since_ms != 0 && now.mono_ms - since_ms >= wait_ms(mesh, backs_off ? m->lapses - 1 : 0);
+    bool backs_off = m->lost_leads > 1 && reach_of(mesh, now, m) == mesh->election.reach;
+    return since_ms != 0 &&
+           now.mono_ms - since_ms >= wait_ms(mesh, backs_off ? m->lost_leads - 1 : 0);
 }
 
 static bool is_failover_ordered(const struct mesh *mesh, struct moment now)
@@ -116,28 +117,28 @@ static bool is_failover_ordered(const struct mesh *mesh, struct moment now)
     return false;
 }
 
-/* Every node counts the lapses, because any of them can lead next, and the preferred node forgets them in a crash. */
-void handover_note_reign(struct mesh *mesh, struct moment now)
+/* Every node counts the lost leads, because any of them can lead next, and the preferred node forgets them in a crash. */
+void leadership_transfer_note_leader(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
-    struct reign *last = &e->reign;
+    struct last_leader *last = &e->last_leader;
     const struct link *l = e->leader_link;
     struct member *leader = l != NULL ? l->member : NULL;
     uint32_t priority = l != NULL ? l->candidacy.request.rank & RANK_PRIORITY
                                   : mesh->replica->config.leader_priority;
     if (leader != last->leader) {
         if (last->leader != NULL && priority < last->priority &&
-            last->leader->lapses <= WAIT_DOUBLINGS_MAX && !is_failover_ordered(mesh, now))
-            last->leader->lapses++;
+            last->leader->lost_leads <= WAIT_DOUBLINGS_MAX && !is_failover_ordered(mesh, now))
+            last->leader->lost_leads++;
         last->leader = leader;
         last->began_mono_ms = now.mono_ms;
     }
     last->priority = priority;
     if (leader != NULL && now.mono_ms - last->began_mono_ms >= wait_ms(mesh, WAIT_DOUBLINGS_MAX))
-        leader->lapses = 0;
+        leader->lost_leads = 0;
 }
 
-/* --- the handover ---------------------------------------------------------------------------- */
+/* --- the transfer ---------------------------------------------------------------------------- */
 
 static const struct member *choose_successor(const struct mesh *mesh, struct moment now)
 {
@@ -159,7 +160,7 @@ static const struct member *choose_successor(const struct mesh *mesh, struct mom
     return best;
 }
 
-void handover_step(struct mesh *mesh, struct moment now)
+void leadership_transfer_step(struct mesh *mesh, struct moment now)
 {
     struct election *e = &mesh->election;
     const struct member *was = e->successor;

@@ -1,5 +1,5 @@
 /* Moves bytes between tunnels and sessions. */
-#include "kv/client/guests.h"
+#include "kv/client/proxied.h"
 
 #include "../session/session_internal.h"
 
@@ -7,26 +7,26 @@
 #include "kv/client/route.h"
 #include "kv/peer/tunnel.h"
 
-struct guest {
+struct proxied_session {
     struct session session;
     size_t sending_bytes; /* the part of session.unsent that is in the tunnel */
 };
 
-static struct guest *guest_of(struct session *s)
+static struct proxied_session *proxied_of(struct session *s)
 {
-    return container_of(s, struct guest, session);
+    return container_of(s, struct proxied_session, session);
 }
 
-static void guest_free(struct session *s)
+static void proxied_free(struct session *s)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     session_close(s);
-    allocator_free(allocator, guest_of(s));
+    allocator_free(allocator, proxied_of(s));
 }
 
 /* --- input ----------------------------------------------------------------------------------- */
 
-static void guest_refuse(struct clients *clients, struct tunnel *t, struct moment now)
+static void proxied_refuse(struct clients *clients, struct tunnel *t, struct moment now)
 {
     bool speaks_resp = buffer_size(&t->in) == 0 || buffer_bytes(&t->in).data[0] == '*';
     buffer_append(&t->out, clients_refuse_one_more(clients, now, speaks_resp));
@@ -34,26 +34,26 @@ static void guest_refuse(struct clients *clients, struct tunnel *t, struct momen
     tunnel_release(t);
 }
 
-/* Returns the new guest, or NULL after closing the tunnel. */
-static struct session *guest_welcome(struct clients *clients, struct tunnel *t, struct moment now)
+/* Returns the new session, or NULL after closing the tunnel. */
+static struct session *proxied_open(struct clients *clients, struct tunnel *t, struct moment now)
 {
     if (clients->session_count >= clients->replica->config.max_clients) {
-        guest_refuse(clients, t, now);
+        proxied_refuse(clients, t, now);
         return NULL;
     }
-    struct guest *g = clients->mesh->election.began == 0
-                          ? NULL
-                          : allocator_zalloc(clients->replica->allocator, sizeof *g);
+    struct proxied_session *g = clients->mesh->election.began == 0
+                                    ? NULL
+                                    : allocator_zalloc(clients->replica->allocator, sizeof *g);
     if (g == NULL) {
         tunnel_release(t);
         return NULL;
     }
     struct session *s = &g->session;
     session_init(s, clients);
-    s->is_guest = true;
+    s->is_proxied = true;
     s->opened_mono_ms = s->active_mono_ms = s->stranger_mono_ms = now.mono_ms;
     if (!route_begin(s)) {
-        guest_free(s);
+        proxied_free(s);
         tunnel_release(t);
         return NULL;
     }
@@ -64,15 +64,15 @@ static struct session *guest_welcome(struct clients *clients, struct tunnel *t, 
 }
 
 /* What follows the last command of a closing session is discarded, so that the client can go on to read. */
-static bool guest_can_read(const struct session *s)
+static bool proxied_can_read(const struct session *s)
 {
     return buffer_size(&s->route->tunnel->in) > 0 && (session_wants_input(s) || s->closing);
 }
 
-static void guest_read(struct session *s, struct moment now)
+static void proxied_read(struct session *s, struct moment now)
 {
     struct tunnel *t = s->route->tunnel;
-    if (guest_can_read(s)) {
+    if (proxied_can_read(s)) {
         session_read(s, now, buffer_bytes(&t->in));
         tunnel_take(t);
     }
@@ -80,79 +80,79 @@ static void guest_read(struct session *s, struct moment now)
         session_read_end(s, now);
 }
 
-static void guest_note_sent(struct session *s)
+static void proxied_note_sent(struct session *s)
 {
     size_t left = buffer_size(&s->route->tunnel->out);
-    s->unsent -= guest_of(s)->sending_bytes - left;
-    guest_of(s)->sending_bytes = left;
+    s->unsent -= proxied_of(s)->sending_bytes - left;
+    proxied_of(s)->sending_bytes = left;
 }
 
-void guests_read(struct clients *clients, struct moment now)
+void proxied_read_all(struct clients *clients, struct moment now)
 {
     struct tunnel *t;
     while ((t = tunnels_next_changed(clients->mesh)) != NULL) {
         struct route *r = t->owner;
-        struct session *s = r != NULL ? r->session : guest_welcome(clients, t, now);
+        struct session *s = r != NULL ? r->session : proxied_open(clients, t, now);
         if (s == NULL)
             continue;
         session_wake(s);
-        if (!s->is_guest) {
+        if (!s->is_proxied) {
             if (s->route->state == ROUTE_PASSED)
                 route_receive(s);
         } else if (t->link == NULL) {
-            guest_free(s);
+            proxied_free(s);
         } else {
-            guest_note_sent(s);
-            guest_read(s, now);
+            proxied_note_sent(s);
+            proxied_read(s, now);
         }
     }
 }
 
 /* --- output ---------------------------------------------------------------------------------- */
 
-bool guest_has_room(const struct session *s)
+bool proxied_has_room(const struct session *s)
 {
     return buffer_size(&s->route->tunnel->out) == 0;
 }
 
-void guest_send(struct session *s, struct buffer *out)
+void proxied_send(struct session *s, struct buffer *out)
 {
     struct tunnel *t = s->route->tunnel;
-    guest_note_sent(s);
+    proxied_note_sent(s);
     if (out != NULL && buffer_size(out) > 0) {
         s->clients->replica->counters.client_bytes_sent += buffer_size(out);
         s->unsent += buffer_size(out);
         s->unsent_capacity = out->capacity;
-        guest_of(s)->sending_bytes = buffer_size(out);
+        proxied_of(s)->sending_bytes = buffer_size(out);
         buffer_move(&t->out, out);
         t->awaits_room = true;
         tunnel_send(t);
     }
-    if (guest_has_room(s))
+    if (proxied_has_room(s))
         session_ask_turn(s);
     if (session_finished(s))
-        guest_free(s);
-    else if (guest_can_read(s))
+        proxied_free(s);
+    else if (proxied_can_read(s))
         tunnel_note_change(t);
 }
 
-/* --- all guests ------------------------------------------------------------------------------ */
+/* --- all proxied sessions -------------------------------------------------------------------- */
 
-void guests_tick(struct clients *clients, struct moment now)
+void proxied_tick(struct clients *clients, struct moment now)
 {
     list_for_each (item, &clients->routes) {
         struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_guest && s->user == NULL &&
+        if (s->is_proxied && s->user == NULL &&
             now.mono_ms - s->stranger_mono_ms >= clients->replica->config.login_timeout_ms)
-            guest_free(s);
+            proxied_free(s);
     }
 }
 
-void guests_close(struct clients *clients)
+void proxied_close_all(struct clients *clients)
 {
     list_for_each (item, &clients->routes) {
         struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_guest)
-            guest_free(s);
+        if (s->is_proxied)
+            proxied_free(s);
     }
 }

@@ -1,0 +1,24 @@
+/* Proxied sessions: at the leader, the sessions of clients that are connected to other nodes. A tunnel takes the place of the
+ * socket, and this module does for them what the server does for its own clients. */
+#ifndef KV_CLIENT_PROXIED_H
+#define KV_CLIENT_PROXIED_H
+
+#include "kv/client/session.h"
+
+/* Looks at the tunnels that have changed: opens new sessions, runs their commands, and hands replies to the sessions
+ * that this node has passed on. */
+void proxied_read_all(struct clients *clients, struct moment now);
+
+/* True if the session's tunnel takes more replies. */
+bool proxied_has_room(const struct session *s);
+
+/* Sends the session's replies, and frees the session if it has finished. out: from node_reply(); NULL = there is no room. */
+void proxied_send(struct session *s, struct buffer *out);
+
+/* Runs the timeouts of all proxied sessions. */
+void proxied_tick(struct clients *clients, struct moment now);
+
+/* Frees all proxied sessions. */
+void proxied_close_all(struct clients *clients);
+
+#endif
