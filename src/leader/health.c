@@ -95,8 +95,8 @@ static uint32_t count_reaching(const struct candidates *c, uint32_t healthy_vote
  * are no limit. needed: the voters of a quorum, without this node. */
 static bool links_allow(const struct candidates *c, uint32_t needed, uint32_t failures)
 {
-    uint32_t backed = count_reaching(c, needed + failures);
-    return backed > failures || backed == c->count;
+    uint32_t reaching = count_reaching(c, needed + failures);
+    return reaching > failures || reaching == c->count;
 }
 
 struct health health_of(const struct mesh *mesh, struct moment now)

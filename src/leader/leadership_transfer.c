@@ -65,7 +65,8 @@ static bool no_link_is_known_broken(const struct mesh *mesh, struct moment now)
     return true;
 }
 
-/* A node of 0.4.0 names no reach, and chooses its successor by the priority alone. Beside a broken link, that could close a circle. */
+/* A node of 0.4.0 names no reach, and chooses its successor by the priority alone. Beside a broken link, the lead could then
+ * go round in a circle. */
 static uint8_t reach_of(const struct mesh *mesh, struct moment now, const struct member *m)
 {
     uint8_t reach = m->receiver->candidacy.request.reach;

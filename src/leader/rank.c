@@ -1,7 +1,8 @@
-/* Rule 9 of docs/internals/voters.md: the best ranked node leads. A rank only decides who is elected, so no promise depends on it. */
+/* Rule 9 of docs/internals/voters.md: the best ranked node leads. A rank only decides which node is elected, so no
+ * promise depends on it. */
 #include "kv/leader/voting.h"
 
-/* Each failed election doubles a candidate's timeout, up to so many times. Otherwise slow nodes would never finish an election. */
+/* Each failed election doubles a candidate's timeout, up to so many times. Otherwise slow nodes would never finish one. */
 #define TIMEOUT_DOUBLINGS_MAX 4u
 
 uint32_t rank_of_member(const struct member *m, struct moment now)

@@ -181,7 +181,7 @@ static bool report(struct link *l)
 }
 
 /* Only a candidate that might stand in gets this flag. Beside a leader, it would change with every write. */
-static bool is_level_with(const struct link *l)
+static bool is_not_ahead_of(const struct link *l)
 {
     const struct election *e = &l->mesh->election;
     const struct vote_request *q = &l->candidacy.request;
@@ -201,7 +201,7 @@ static struct vote_answer answer_for(struct link *l)
                             .merged = log->merged,
                             .flags = e->own.answer.flags};
     a.flags |= e->leader != NULL && e->leader != l->member ? VOTE_FOLLOWS : 0;
-    a.flags |= is_level_with(l) ? VOTE_NOT_AHEAD : 0;
+    a.flags |= is_not_ahead_of(l) ? VOTE_NOT_AHEAD : 0;
     if (l != e->chosen)
         return a;
     a.number = e->number;

@@ -73,8 +73,7 @@ struct member {
     struct link *sender; /* the link to it, after the handshake; borrowed, or NULL */
     struct link *receiver; /* the link from it, after the handshake; borrowed, or NULL */
     uint64_t delegated; /* it may release replies that show this leader's log up to this stamp */
-    uint32_t
-        lost_leads; /* how often in a row it has lost the lead to a node with a lower priority */
+    uint32_t lost_leads; /* how often in a row a node with a lower priority has succeeded it */
     uint64_t contact_mono_ms; /* when it was last heard from; 0 = never */
     uint64_t awaited_mono_ms; /* while joining: when it last sent something missing; 0 = not yet */
     bool given_up; /* joining no longer waits for it; logged once */

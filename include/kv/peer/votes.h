@@ -52,8 +52,7 @@ struct vote_request {
     unsigned flags;
     uint32_t rank; /* the greater one is fitter to lead: leader/rank.c */
     uint8_t reach; /* the leader ports that it could serve, with its own; 0 = unknown */
-    uint16_t
-        healthy_voters; /* the healthy voters that it reaches, with itself and without the receiver */
+    uint16_t healthy_voters; /* that it reaches, with itself and without the receiver */
 };
 
 /* What a VOTE frame says, except for the report. */
@@ -215,14 +214,13 @@ struct election {
     unsigned flags; /* for CANDIDATE */
     uint32_t rank; /* for CANDIDATE */
     uint8_t reach; /* for CANDIDATE */
-    uint16_t healthy_voters; /* the healthy voters that it reaches, with itself */
+    uint16_t healthy_voters; /* that it reaches, with itself */
     uint64_t healthy_voters_mono_ms; /* when they last changed */
-    uint32_t
-        failed_elections; /* how often its candidacy has timed out since it last saw a leader at work */
+    uint32_t failed_elections; /* its candidacies that have timed out since it last saw a leader */
     uint64_t progress_mono_ms; /* when its candidacy last made progress */
     uint64_t appointed_mono_ms; /* when the leader last wanted it to lead next; 0 = it does not */
-    uint32_t voters,
-        reached; /* all voters; those that could vote for this node, or their replacements */
+    uint32_t voters;
+    uint32_t reached; /* the voters that could vote for this node, or their replacements */
     uint32_t nodes_reached; /* voters or not, and with this node */
     bool others_follow; /* one of them hears a leader */
     bool decides_alone; /* this node is a quorum */

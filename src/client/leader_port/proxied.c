@@ -41,14 +41,14 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
         proxied_refuse(clients, t, now);
         return NULL;
     }
-    struct proxied_session *g = clients->mesh->election.began == 0
+    struct proxied_session *p = clients->mesh->election.began == 0
                                     ? NULL
-                                    : allocator_zalloc(clients->replica->allocator, sizeof *g);
-    if (g == NULL) {
+                                    : allocator_zalloc(clients->replica->allocator, sizeof *p);
+    if (p == NULL) {
         tunnel_release(t);
         return NULL;
     }
-    struct session *s = &g->session;
+    struct session *s = &p->session;
     session_init(s, clients);
     s->is_proxied = true;
     s->opened_mono_ms = s->active_mono_ms = s->stranger_mono_ms = now.mono_ms;

@@ -1,4 +1,4 @@
-/* Notes what open merges change, so that store_undo.c can roll it back. Private to the files of the store.
+/* Notes what open merges change, so that store_undo.c can roll them back. Private to the files of the store.
  *
  * While the store is open, nothing that was in it is freed or overwritten without such a step. */
 #ifndef KV_DATA_STORE_UNDO_H
