@@ -258,6 +258,14 @@ def test_node_packages(trio, node_packages, program):
     trio.wait_equal()
 
 
+# The server closes the connection, as in a failover. Without a handler for 'error', this ends a Node.js program.
+LOSE_THE_CONNECTION = """
+const reconnected = new Promise(resolve => kv.once('ready', resolve));
+await kv.sendCommand(['CLIENT', 'KILL', 'ID', String(await kv.clientId()), 'SKIPME', 'no']);
+await reconnected;
+"""
+
+
 def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     """Those of docs/guide/clients.md run as they stand, in their order, but with other ports."""
     text = (REPOSITORY / "docs/guide/clients.md").read_text()
@@ -274,10 +282,10 @@ def test_the_examples_of_the_document(kv, node_packages, tmp_path):
     trio.wait_everywhere("session", "token-1234")
     (tmp_path / "node_modules").symlink_to(node_packages)
     program = tmp_path / re.match(r"// (\S+\.mjs)\b", script).group(1)
-    program.write_text(script)
-    assert run("node", program) == "token-1234\n"
-    program.write_text(cached)
-    assert run("node", program) == "a ripe apple\n" * 2
+    for source, output in (script, "token-1234\n"), (cached, "a ripe apple\n" * 2):
+        for variant in source, source.replace("\nconsole.log(", LOSE_THE_CONNECTION + "console.log(", 1):
+            program.write_text(variant)
+            assert run("node", program) == output
     assert run("/usr/bin/python3", "-c", sentinel) == "1\n"
     subscribe, publish = channel.splitlines()
     with subprocess.Popen(["bash", "-c", f"exec {subscribe}"], stdout=subprocess.PIPE, text=True) as subscriber:

@@ -174,6 +174,8 @@ def test_a_release_keeps_its_disks_when_it_gets_shards(plane):
     selector = re.search(r"`-l '(app in .*?)'`", DOCUMENT.read_text()).group(1)
     assert len(space.kubectl("get", "pods,pvc", "-l", selector, "--output", "name").split()) == 12
     assert space.kubectl("rollout", "restart", "statefulset", "-l", selector).count("restarted") == 2
+    selector = re.search(r"`kubectl delete pvc -l '?(.*?)'?`", DOCUMENT.read_text()).group(1)
+    assert len(space.kubectl("get", "pvc", "-l", selector, "--output", "name").split()) == 6
 
 
 def test_two_releases_share_a_namespace(plane):
