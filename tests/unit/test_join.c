@@ -487,8 +487,7 @@ JOIN_TEST(a_new_node_waits_for_nodes_of_which_only_a_new_peer_knows)
     pair_start(p, 2);
     pair_run(p, 5 * TIMEOUT_MS);
     assert_waits_for(p, 2,
-                     "b is new, too, or its disk is damaged, and it looks for a node that this one "
-                     "does not know; its log names it");
+                     "waiting for b to find the other nodes; if this takes long, read its log");
     pair_heal(p, 0, 1);
     pair_heal(p, 0, 2);
     assert_true(ready_after_ms(p, 2) <= DIAL_BACKOFF_MAX_MS);

@@ -549,8 +549,7 @@ void join_describe(const struct mesh *mesh, char text[JOIN_TEXT_BYTES])
                  mesh->election.leader->name);
     else if (searching != NULL)
         snprintf(text, JOIN_TEXT_BYTES,
-                 "%s is new, too, or its disk is damaged, and it looks for a node that this one "
-                 "does not know; its log names it",
+                 "waiting for %s to find the other nodes; if this takes long, read its log",
                  searching->name);
     else
         describe_missing(mesh, text);
