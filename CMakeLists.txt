@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22)
 project(simple-kv VERSION 0.5.0 LANGUAGES C)
 
 if(NOT CMAKE_BUILD_TYPE)
