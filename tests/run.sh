@@ -34,7 +34,7 @@ unit_silence_s=600 # ends a unit test that hangs
 # These start very many nodes, for kv-cli.sh or to kill them. Sanitized ones need five times as long for it.
 many_starts=(tests/cluster/cli/test_cli.py tests/cluster/cli/test_cli_*.py tests/cluster/disk/test_crash*.py)
 # What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
-unit_packages=(clang libclang-rt-14-dev libcmocka-dev lld nettle-dev python3 valgrind)
+unit_packages=(clang libclang-rt-dev libcmocka-dev lld nettle-dev python3 valgrind)
 build_targets=() # options of `cmake --build`; none = build everything
 passed=0
 failed=0
