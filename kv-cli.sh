@@ -8,6 +8,13 @@
 # Passwords go only through files, pipes and builtins: every user of this machine can read the
 # arguments of a program.
 [ -n "${BASH_VERSION-}" ] || exec bash "$0" "$@" # `sh kv-cli.sh` would not understand what follows
+# A Mac has bash 3.2, and other tools than GNU's. A shell parses one command at a time, so it never sees the rest.
+if [ "${BASH_VERSION%%.*}" -lt 4 ] || { [ "${OSTYPE#linux}" = "$OSTYPE" ] && ! timeout 5 head --version; } >/dev/null 2>&1; then
+    SCRIPT=$(readlink -f "$0" 2>/dev/null) || SCRIPT=$0
+    # shellcheck source=/dev/null
+    . "$(dirname "$SCRIPT")/src/cli/portable.sh"
+    exit 1
+fi
 set -u
 export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 
@@ -17,6 +24,7 @@ readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop
 readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover forget move reshard
     safe-to-stop up down restart logs secret help)
 readonly JOIN_WAIT_S=30
+readonly JOIN_QUIET_S=3 # every start takes a moment, which needs no explanation
 readonly ORDER_WAIT_S=60 # for FORGET and FAILOVER, which a node gives up after 5 times --leader-timeout
 readonly ELECTION_WAIT_S=5 # what `status` gives an election
 readonly TOP_SECONDS=2 # between two looks
@@ -25,9 +33,12 @@ readonly NO_CONNECTION='no connection'
 readonly CONNECTED='CONNECTION ESTABLISHED' # what openssl says on stderr
 readonly SECRET_BYTES=40                    # of letters and digits, which need no escapes in a URL
 
+COMPOSE_NAME='docker compose'
+! hash docker-compose 2>/dev/null || COMPOSE_NAME=docker-compose
+
 # The installed form of this script has other values here: src/package/generate.sh writes them.
 readonly NODES_DEFAULT=node1=localhost:8081,node2=localhost:8082,node3=localhost:8083
-readonly START='./kv-cli.sh up or docker-compose up -d' # starts the nodes of this machine
+readonly START=${SIMPLE_KV_START:-./kv-cli.sh up or $COMPOSE_NAME up -d} # starts the nodes of this machine
 readonly PARTS=src/cli
 readonly VERSION='' # that of CMakeLists.txt
 
@@ -144,7 +155,7 @@ Local nodes, with data and logs in .run/; or containers, with --docker:
   A node's leader port is 10 below its port. KV_LEADER_PORT=N gives N to the first node, N+1 to
   the second, and so on; 0 = none
   KV_RUN_DIR names another directory than .run/
-  KV_RUN_DIR and the variables below can also be in the file .env, which docker-compose reads, too.
+  KV_RUN_DIR and the variables below can also be in the file .env, which Docker Compose reads, too.
   If KV_NODES is set, this script does not use the file
 
   secret FILE         create a file with a random password; prints its SHA-256 for the users file
@@ -289,6 +300,7 @@ talk() { # HOST PORT
     local login='' name=-verify_hostname address=$1:$2
     IFS= read -r login <&4
     if [[ -z ${KV_CA-} ]]; then
+        [[ ! ${SIMPLE_KV_ROUTES-} =~ \ $2=([^:]+):([0-9]+) ]] || set -- "${BASH_REMATCH[@]:1}" # see portable.sh
         exec 3<>"/dev/tcp/$1/$2" || return
         echo "$CONNECTED" >&2
         hear_all "$login" <&3 &
@@ -404,14 +416,15 @@ ask() { # NODE LINE…: sets ANSWER to the lines of the reply
 
 # A node that has just started serves clients when it has what its peers have.
 await_joined() {
-    local told='' end=$((SECONDS + JOIN_WAIT_S)) why
+    local told='' begin=$SECONDS
     # PING needs no login.
     while KV_PASSWORD_FILE='' ask "$NODE" PING && [[ ${ANSWER[0]} == "ERROR LOADING "* ]] &&
         [[ ${ANSWER[0]} != *"this cluster is closed"* ]] &&
-        ((SECONDS < end)); do
-        why=${ANSWER[0]#ERROR LOADING }
-        [[ -n $told ]] || say "Waiting for $NODE: $why"
-        told=yes
+        ((SECONDS - begin < JOIN_WAIT_S)); do
+        if [[ -z $told ]] && ((SECONDS - begin >= JOIN_QUIET_S)); then
+            say "Waiting for $NODE: ${ANSWER[0]#ERROR LOADING }"
+            told=yes
+        fi
         sleep 0.1
     done
 }

@@ -9,6 +9,7 @@ readonly RUN_DIR
 readonly LINK_SECONDS=20 # what `up` gives the nodes to find each other
 readonly ELECTION_SECONDS=10 # what it then waits for a leader: a split vote or a slow disk takes seconds
 readonly STOP_SECONDS=10 # what `down` gives a node to end by itself
+readonly CMAKE_LEAST=3.22 # as in CMakeLists.txt
 # The variables that are for this script and for docker-compose. All others are for the nodes.
 readonly OWN_VARIABLES=(KV_NODES KV_RUN_DIR KV_TIMEOUT KV_USER KV_CA KV_CERT KV_CERT_KEY KV_BINARY KV_SUBNET
     KV_METRICS_PASSWORD_FILE KV_LEADER_HOST)
@@ -54,7 +55,7 @@ find_compose() {
     elif command -v docker-compose >/dev/null; then
         COMPOSE=(docker-compose)
     else
-        die 1 "docker-compose is not installed (on Debian: apt-get install docker-compose)"
+        die 1 "--docker needs \`docker compose\` or docker-compose (on Debian: apt-get install docker-compose)"
     fi
     compose ps >/dev/null 2>"$WORK/compose.err" || # it can take a page to say that no engine runs
         die 1 "${COMPOSE[*]} cannot work here: $(tail -n 1 "$WORK/compose.err")"
@@ -63,9 +64,28 @@ find_compose() {
 # What the script has read from the file .env, docker-compose reads there by itself.
 compose() { (cd "$ROOT" && unset "${FROM_FILE[@]}" && "${COMPOSE[@]}" "$@"); }
 
-install_packages() { # PACKAGE…
-    local package sudo=''
+cannot_build() { die 1 "$*. $WITH_DOCKER builds and runs the nodes in containers instead"; } # REASON…
+
+require_cmake() { # TEXT whose first version is that of CMake; passes if there is none
+    [[ $1 =~ ([0-9]+)\.([0-9]+) ]] || return 0
+    ((BASH_REMATCH[1] * 1000 + BASH_REMATCH[2] >= ${CMAKE_LEAST%.*} * 1000 + ${CMAKE_LEAST#*.})) ||
+        cannot_build "nothing was installed: the build needs CMake $CMAKE_LEAST, and this system has ${BASH_REMATCH[0]}"
+}
+
+require_tools() { # PACKAGE…: ends the script if this machine cannot build, and apt-get would not change that
+    local tool
+    require_cmake "$(cmake --version 2>/dev/null)"
+    ! command -v apt-get >/dev/null || return 0
+    for tool in cmake ninja "${CC:-cc}"; do
+        command -v "${tool%% *}" >/dev/null ||
+            cannot_build "the build needs $tool, and this is not a Debian system; install what provides: $*"
+    done
+}
+
+install_packages() { # FAIL PACKAGE…: calls the function FAIL with the reason if it cannot
+    local fail=$1 package sudo=''
     local -a missing=()
+    shift
     if ! command -v apt-get >/dev/null; then
         say "This is not a Debian system; install what provides: $*"
         return
@@ -75,24 +95,26 @@ install_packages() { # PACKAGE…
             missing+=("$package")
     done
     ((${#missing[@]} > 0)) || return 0
-    step "Installing ${missing[*]}"
     if [[ $(id -u) != 0 ]]; then
-        command -v sudo >/dev/null ||
-            die 1 "that needs root: as root, run  apt-get install -y ${missing[*]}"
+        command -v sudo >/dev/null || "$fail" "installing needs root: as root, run  apt-get install -y ${missing[*]}"
         sudo=sudo
     fi
-    if ! $sudo apt-get update -qq >&2 || ! $sudo env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2; then
-        die 1 "apt-get could not install ${missing[*]}"
-    fi
+    step "Installing ${missing[*]}"
+    $sudo apt-get update -qq >&2 || "$fail" "apt-get could not update its lists"
+    [[ " ${missing[*]} " != *" cmake "* ]] || command -v cmake >/dev/null ||
+        require_cmake "$(apt-cache policy cmake | grep Candidate:)"
+    $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2 ||
+        "$fail" "apt-get could not install ${missing[*]}"
 }
+
+give_up() { die 1 "$@"; }
 
 # The nodes run without these programs, so a failure does not end the script.
 install_clients() { # that the examples in the documents use
     local -a wanted=()
     command -v redis-cli >/dev/null || wanted+=(redis-tools)
     command -v nc >/dev/null || wanted+=(netcat-openbsd)
-    ((${#wanted[@]} == 0)) || (install_packages "${wanted[@]}") ||
+    ((${#wanted[@]} == 0)) || (install_packages give_up "${wanted[@]}") ||
         say "Going on without ${wanted[*]}, which only the examples need."
 }
 
@@ -105,7 +127,8 @@ provide_binary() { # sets BINARY
     BINARY=$ROOT/build/simple-kv
     # These bring the libraries, whose packages have other names in each version of Debian.
     mapfile -t packages <"$ROOT/docker/packages-build.txt"
-    install_packages "${packages[@]}"
+    require_tools "${packages[@]}"
+    install_packages cannot_build "${packages[@]}"
     build
 }
 
@@ -114,8 +137,16 @@ build() {
     # Ordering the instructions takes a tenth of the build, and most processors reorder them anyway.
     [[ -f $ROOT/build/build.ninja ]] || CFLAGS="-fno-schedule-insns2 ${CFLAGS-}" \
         cmake -S "$ROOT" -B "$ROOT/build" -G Ninja -DCMAKE_BUILD_TYPE=Release >&2 ||
-        die 1 "cmake could not configure the build"
-    cmake --build "$ROOT/build" --target simple-kv >&2 || die 1 "the build failed"
+        cannot_build "cmake could not configure the build"
+    cmake --build "$ROOT/build" --target simple-kv >&2 || cannot_build "the build failed"
+}
+
+# Even a build that finds everything in the cache prints over 100 lines.
+build_image() {
+    step "Building the image, which takes a few minutes if the sources have changed"
+    compose build >"$WORK/build.log" 2>&1 && return
+    tail -n 30 "$WORK/build.log" >&2
+    die 1 "${COMPOSE[*]} could not build the image (${COMPOSE[*]} build shows all of its output)"
 }
 
 # The process is found by its data directory: a file with its id could not be written to a full disk.
@@ -361,7 +392,7 @@ prepare() { # builds what start_selected starts
         for node in "${NAMES[@]}"; do
             ! running "$node" || die 1 "$node runs without a container (./kv-cli.sh down stops it)"
         done
-        compose build >&2 || die 1 "${COMPOSE[*]} could not build the image"
+        build_image
     else
         for node in "${SELECTED[@]}"; do
             [[ ${HOST[$node]} =~ ^(localhost|127\.0\.0\.1)$ ]] ||

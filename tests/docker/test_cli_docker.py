@@ -51,7 +51,7 @@ def test_down_without_docker_names_the_containers():
 
 def test_a_local_node_does_not_start_beside_containers():
     kv.compose("stop", "kv-node2")
-    assert "docker-compose up -d" in message("-n node2 get key", 3)
+    assert f"{' '.join(kv.compose_command())} up -d" in message("-n node2 get key", 3)
     assert "the container simple-kv-node1 uses port 8081" in message("up node2", 1)
     kv.compose("start", "kv-node2")
     kv.wait_linked()
