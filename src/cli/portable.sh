@@ -60,8 +60,8 @@ setting() { # NAME: prints the variable, or else its value in the file .env
         sed -n "s/^[[:space:]]*\(export \)*$1 *= *[\"']*\([^\"'[:cntrl:]]*\).*/\2/p" "$ROOT/.env" 2>/dev/null | tail -n 1
 }
 
-# The container has another localhost. So ROUTES tells talk() where each published port leads. The ports of a node
-# that is stopped or disconnected get no route, and refuse connections as they do on this machine.
+# The container has another localhost. So ROUTES tells talk() where each published port leads. The port of a node
+# that is stopped or disconnected leads to the container itself, which refuses connections as this machine does.
 find_routes() {
     command -v docker >/dev/null || die 1 "this script $NEEDS, or else Docker"
     running=$(docker ps --filter "network=$NETWORK" --format '{{.Names}}') || die 3 "Docker does not answer; start it"
@@ -72,6 +72,7 @@ find_routes() {
         esac
     done
     [ -n "$ROUTES" ] || NETWORK=none
+    for port in 8081 8082 8083; do ROUTES="$ROUTES $port=127.0.0.1:$port"; done # the first route of a port counts
 }
 
 run_in_container() { # ARGUMENT…
