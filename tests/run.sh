@@ -262,13 +262,13 @@ run_unit() {
     unit_counted "unit gcc" "$out/gcc"
     check "unit filter" refuses_unknown_filter
     # Random tests are long enough once. Sanitized ones take ten times as long.
-    [ "$long" = 1 ] || local -x KV_ROUNDS=10
+    [ "$long" = 1 ] || local -x KV_ROUNDS_PERCENT=10
     unit_counted "unit clang sanitized" "$out/clang-asan"
 }
 
 # For memory that was never written: the sanitizers find leaks, and all other errors.
 run_unit_valgrind() {
-    [ "$long" = 1 ] || local -x KV_ROUNDS=10
+    [ "$long" = 0 ] || local -x KV_ROUNDS_PERCENT=5
     unit_counted "unit valgrind" "$out/gcc" valgrind -q --error-exitcode=1 --leak-check=no \
         --keep-stacktraces=none
 }

@@ -1,5 +1,5 @@
 # The unit tests, in one program: unit_tests runs all of them, and unit_tests 'store_*' those with such names.
-# KV_SEED gives the seed of random tests, KV_ROUNDS how long they run.
+# KV_SEED gives the seed of random tests, KV_ROUNDS_PERCENT the share of their rounds.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 file(GLOB sources CONFIGURE_DEPENDS *.c)

@@ -31,10 +31,10 @@ void unit_skip_in_valgrind(void)
 
 uint64_t unit_rounds(uint64_t usual)
 {
-    const char *given = getenv("KV_ROUNDS");
-    if (given != NULL)
-        return strtoull(given, NULL, 0);
-    return unit_in_valgrind() ? usual / 20 + 1 : usual;
+    const char *given = getenv("KV_ROUNDS_PERCENT");
+    uint64_t percent = given != NULL ? strtoull(given, NULL, 10) : unit_in_valgrind() ? 1 : 100;
+    uint64_t share = usual * percent / 100, least = usual < 10 ? usual : 10;
+    return share > least ? share : least;
 }
 
 static void show(const char *what, struct bytes bytes)

@@ -36,8 +36,8 @@ void unit_add(const struct CMUnitTest *test);
  * else a new one each time. Prints the seed, so that a failure can be repeated. */
 uint64_t unit_seed(const char *test);
 
-/* How many rounds a long random test shall run: KV_ROUNDS of the environment, else `usual`, or a
- * twentieth of that in valgrind. */
+/* How many rounds a long random test shall run: KV_ROUNDS_PERCENT of `usual`, but at least 10 of them. Without this
+ * variable, all of them, or 1 % in valgrind. */
 uint64_t unit_rounds(uint64_t usual);
 
 /* There long doubles are doubles, so what depends on them cannot be tested. */
