@@ -143,6 +143,16 @@ static struct bytes arrays_of(const char *lines, char *out, size_t room)
     return bytes_of(out, used);
 }
 
+/* One for each choice of fuzz_upstream.c. */
+static const char *const REPLIES[] = {
+    "+OK\r\n-ERR no\r\n:-12\r\n$3\r\nabc\r\n$-1\r\n_\r\n=7\r\ntxt:abc\r\n>1\r\n+pushed\r\n",
+    "*2\r\n%1\r\n+a\r\n*1\r\n:1\r\n*-1\r\n",
+    ("$92\r\nredis_mode:cluster\r\nmaxmemory:99\r\nused_memory:9\r\ncmdstat_set:calls=3\r\n"
+     "db0:keys=2,expires=1\r\n\r\n"),
+    "*2\r\n$10\r\n1700000000\r\n$3\r\n500\r\n",
+    "*2\r\n$2\r\n17\r\n*0\r\n",
+    "$46\r\n7 9 5 \na a1 6379 \nb b1 6379 \n\n0 8192 1 16384 \n\r\n"};
+
 void seeds_of_texts(void)
 {
     char arrays[4096];
@@ -174,4 +184,6 @@ void seeds_of_texts(void)
         seeds_write("access", (uint8_t)(i % 2), ACCESS[i]);
     for (size_t i = 0; i < COUNT_OF(JSON); i++)
         seeds_write("exchange", 0, bytes_text(JSON[i]));
+    for (size_t i = 0; i < COUNT_OF(REPLIES); i++)
+        seeds_write("upstream", (uint8_t)i, bytes_text(REPLIES[i]));
 }
