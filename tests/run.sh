@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# The one test command: installs what is missing, builds, and tests everything.
+# The one test command: installs what is missing, builds, and tests.
 #
-#   tests/run.sh            everything that CI runs
+#   tests/run.sh            the short run: one build, the unit tests, the simulator's regressions, and cluster tests of
+#                           every feature. It needs no Docker, npm, conda or git history
+#   tests/run.sh --full     everything that CI runs. A test that is skipped for lack of a program fails the run
 #   tests/run.sh unit       only the unit tests; installs and builds only what they need
 #   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster bench docker races
 #   tests/run.sh --long     everything, with hours of the simulator, an hour of chaos, a minute of each fuzz target,
@@ -9,7 +11,7 @@
 #
 # KV_LONG_SECONDS=60 makes each hour of --long a minute, and shortens its other amounts in proportion.
 #
-# Everything is installed first. The parts that mostly wait (docker and cluster) start as soon as their programs are
+# With --full, everything is installed first. The parts that mostly wait (docker and cluster) start as soon as their programs are
 # built. The parts that compute share a queue with one worker for each core, and give way to the others. The output
 # of a part that ran beside another one is shown at the end, and then the time of each check. The whole benchmark
 # comes last, alone; the figures of a smoke run do not matter.
@@ -35,6 +37,11 @@ unit_silence_s=600 # ends a unit test that hangs
 many_starts=(tests/cluster/cli/test_cli.py tests/cluster/cli/test_cli_*.py tests/cluster/disk/test_crash*.py)
 # What the unit tests need besides docker/packages-build.txt. CMake looks for nettle in every sanitized build.
 unit_packages=(clang libclang-rt-dev libcmocka-dev lld nettle-dev python3 valgrind)
+# What the short run needs besides docker/packages-build.txt.
+short_packages=(libcmocka-dev libfaketime lld netcat-openbsd openssl procps python3-pytest python3-pytest-xdist
+    python3-redis python3-xxhash python3-yaml redis-tools zstd)
+# The reasons for which --full may skip a test: it belongs to --long, or the machine cannot have what it needs.
+expected_skips='tests/run\.sh --long|IPv6|a tmpfs has|cannot reserve blocks|the hard limit forbids'
 build_targets=() # options of `cmake --build`; none = build everything
 passed=0
 failed=0
@@ -84,6 +91,10 @@ install_packages() { # those on stdin
 }
 
 needed_packages() {
+    if [ "$short" = 1 ]; then
+        cat docker/packages-build.txt && printf '%s\n' "${short_packages[@]}"
+        return
+    fi
     if only_unit; then
         cat docker/packages-build.txt && printf '%s\n' "${unit_packages[@]}"
         return
@@ -153,7 +164,7 @@ pytest_counted() { # NAME ARGUMENTS...
     local name=$1 log=$logs/${1// /-}.log status bad
     shift
     say "$name"
-    timed "$name" "$python" -m pytest -p no:cacheprovider -q --color=no --durations=5 "$@" | tee "$log"
+    timed "$name" "$python" -m pytest -p no:cacheprovider -q --color=no --durations=5 -rfEs "$@" | tee "$log"
     status=${PIPESTATUS[0]}
     passed=$((passed + $(number_of passed "$log")))
     skipped=$((skipped + $(number_of skipped "$log")))
@@ -161,6 +172,9 @@ pytest_counted() { # NAME ARGUMENTS...
     [ "$status" = 0 ] || [ "$bad" -gt 0 ] || bad=1
     failed=$((failed + bad))
     [ "$bad" = 0 ] || failures+=("$name")
+    if [ "$whole" = 1 ] && grep '^SKIPPED ' "$log" | grep -q -v -E "$expected_skips"; then
+        count_one "$name: it has skipped tests that it must run" 1
+    fi
 }
 
 # What the failed tests have printed, or the one during which the program has ended.
@@ -190,12 +204,21 @@ unit_counted() { # NAME BUILD WRAPPER...
     grep -c '^\[       OK \]' "$log" | sed 's/$/ tests passed/'
 }
 
+# Of Ninja's lines for its steps, shows every fiftieth.
+fewer_steps() {
+    local line
+    while IFS= read -r line; do
+        if [[ ! $line =~ ^\[([0-9]+)/[0-9]+\] ]] || ((BASH_REMATCH[1] % 50 == 0)); then printf '%s\n' "$line"; fi
+    done
+}
+
 build() { # DIRECTORY COMPILER CMAKE_OPTIONS...
-    local directory=$1 compiler=$2
+    local directory=$1 compiler=$2 -
     shift 2
+    set -o pipefail
     cmake -S . -B "$directory" -G Ninja -DCMAKE_C_COMPILER="$compiler" -DBUILD_TESTS=ON \
         -DCMAKE_EXPORT_COMPILE_COMMANDS=ON "$@" &&
-        nice -n 5 cmake --build "$directory" "${build_targets[@]}"
+        nice -n 5 cmake --build "$directory" "${build_targets[@]}" | fewer_steps
 }
 
 # Line numbers are enough for valgrind and the sanitizers. With no more than these, and with another linker, the
@@ -396,6 +419,7 @@ run_bench() {
     else
         say "bench: skipped, because Redis and Valkey could not be installed from conda-forge"
         skipped=$((skipped + 1))
+        [ "$whole" = 0 ] || count_one "bench: it needs Redis and Valkey" 1
     fi
 }
 
@@ -410,6 +434,40 @@ run_docker() {
     [ ! -x "$v2/docker-compose" ] || pytest_counted "docker compose v1" "${some[@]}" \
         tests/docker/test_compose_document.py tests/docker/test_compose_balancer.py
 }
+
+# --- the short run ---------------------------------------------------------------------------
+
+run_unit_short() { unit_counted "unit gcc" "$out/gcc"; }
+
+run_sim_short() { check "sim regressions" sim_regressions; }
+
+# Debian's package redis-server would start a service. Its program is only a link to one of redis-tools.
+run_cluster_short() {
+    local -x KV_BINARY=$PWD/$out/gcc/simple-kv KV_SHORT=1 PATH=$PATH:$PWD/$out/bin
+    local tests
+    mkdir -p "$out/bin" && ln -sf /usr/bin/redis-check-rdb "$out/bin/redis-server"
+    mapfile -t tests < <(sed '/^#/d; /^$/d; s|^|tests/cluster/|' tests/cluster/short.txt)
+    pytest_counted "cluster short" "${side_by_side[@]}" "${tests[@]}" -rfE
+}
+
+run_short() {
+    local lanes=()
+    build_plain || return
+    start_lane 10 lane-short unit_short sim_short
+    run_cluster_short
+    say "the unit tests and the simulator, which have run beside the cluster tests"
+    wait
+    cat "$logs/lane-short.log"
+    add_counts lane-short
+}
+
+say_left_out() {
+    echo "Left out: the linters, sanitizers, valgrind, fuzzers, the simulator's fresh seeds and planted faults, Docker, Helm,"
+    echo "the benchmark, older releases, and the cluster tests that are slow, or need root or further programs."
+    echo "tests/run.sh --full runs these, too."
+}
+
+# --- lanes -----------------------------------------------------------------------------------
 
 # Runs the steps whose parts are wanted, and leaves what they counted for add_counts. A step is a part, or a
 # piece of one, such as unit_valgrind. If several lanes have a step, the first one that reaches it runs it.
@@ -466,10 +524,14 @@ show_times() { # MACHINE_CPU_S at the start
 
 install_all() {
     local installing
+    if [ "$short" = 1 ]; then
+        needed_packages | install_packages
+        return
+    fi
     needed_packages | install_packages &
     installing=$!
     only_unit || install_programs # meanwhile: apt uses one core only
-    ! wanted bench || install_stores
+    if wanted bench || wanted cluster || wanted races; then install_stores; fi
     wait "$installing" || return 1
     if wanted cluster || wanted races || wanted docker || wanted bench; then
         say "the clients for Node.js"
@@ -514,13 +576,15 @@ run_lanes() {
 main() {
     local argument cpu_before_s
     parts=()
-    long=0
+    long=0 whole=0
+    short=$(($# == 0))
     for argument in "$@"; do
         case $argument in
-        --long) long=1 && export KV_LONG=1 ;; # some tests run only then
+        --full) whole=1 ;;
+        --long) long=1 whole=1 && export KV_LONG=1 ;; # some tests run only then
         lint | unit | sim | fuzz | cluster | bench | docker | races) parts+=("$argument") ;;
         *)
-            echo "tests/run.sh: unknown argument '$argument'; known: --long ${all_parts[*]} races" >&2
+            echo "tests/run.sh: unknown argument '$argument'; known: --full --long ${all_parts[*]} races" >&2
             exit 2
             ;;
         esac
@@ -542,10 +606,11 @@ main() {
         echo "tests/run.sh: the packages could not be installed" >&2
         exit 1
     }
-    run_lanes
+    if [ "$short" = 1 ]; then run_short; else run_lanes; fi
     say "done"
     show_times "$cpu_before_s"
     [ ${#failures[@]} = 0 ] || show_failures
+    [ "$short" = 0 ] || say_left_out
     printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
     [ "$failed" = 0 ] && [ "$passed" -gt 0 ]
 }

@@ -15,6 +15,7 @@ import nodepackages  # noqa: E402
 from costs import Costs  # noqa: E402
 from kvtest import BINARY, Lab  # noqa: E402
 from seeds import one_seed  # noqa: E402
+from shortrun import skip_in_short_run  # noqa: E402
 from sourcetree import Tree  # noqa: E402
 
 LOG_LINES_SHOWN = 80
@@ -48,6 +49,7 @@ def kv(tmp_path):
 @pytest.fixture
 def net():
     """The hosts a, b and c in a network of their own. A test names it before kv, whose nodes end first."""
+    skip_in_short_run("root")
     reason = netns.why_not()
     if reason:
         pytest.skip(reason)
@@ -66,6 +68,7 @@ def tree(tmp_path):
 
 @pytest.fixture(scope="session")
 def node_packages():
+    skip_in_short_run("npm")
     return nodepackages.install()
 
 

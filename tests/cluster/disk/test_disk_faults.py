@@ -12,6 +12,7 @@ import pytest
 
 from disktest import TINY, Faults, Ledger, Writer, names, ready, restarted
 from kvtest import SLOWNESS, Closed, Cluster, eventually
+from shortrun import skip_in_short_run
 
 SNAPSHOT_BY_HAND = {**TINY, "snapshot_size": "1GiB"}
 RECOVERS_WITHIN_S = 5  # a failed write is tried again every second
@@ -285,6 +286,7 @@ def run(*command):
 
 @contextmanager
 def mounted(path, *arguments):
+    skip_in_short_run("root")
     path.mkdir()
     run("mount", *arguments, str(path))
     try:
@@ -434,6 +436,7 @@ def wait_for_rest(node):
 def test_a_file_system_that_becomes_read_only(kv, tmp_path):
     """As ext4 makes itself after an error, until it is mounted anew: nobody can by hand while a file is
     open for writing. One that can be written again meanwhile is the EROFS above."""
+    skip_in_short_run("root")
     image = tmp_path / "image"
     with open(image, "wb") as file:
         file.truncate(32 << 20)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from kvtest import REPOSITORY, SLOWNESS, eventually
 from resp import Resp
+from shortrun import skip_in_short_run
 
 CLIENTS = REPOSITORY / "tests" / "clients"
 DEADLINE_S = 60 * SLOWNESS
@@ -64,6 +65,7 @@ class HAProxy(Proxy):
     """HAProxy, which also tells the states of its servers."""
 
     def __init__(self, directory, text):
+        skip_in_short_run("HAProxy")
         self.socket_path = Path(f"/tmp/simple-kv-haproxy.{os.getpid()}")  # pytest's directories are too long for one
         super().__init__(directory, "haproxy.cfg", f"{text}\nglobal\n    stats socket {self.socket_path} level admin\n",
                          "haproxy", "-f")

@@ -3,6 +3,8 @@
 import subprocess
 from pathlib import Path
 
+from shortrun import skip_in_short_run
+
 REPOSITORY = Path(__file__).resolve().parents[3]
 # The versions with which this one replicates.
 COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020"}
@@ -11,6 +13,7 @@ LAST = "0.4.0"
 
 def unpack_release(version, directory, *paths):
     """Writes these files and folders of the repository into the directory, as that version had them."""
+    skip_in_short_run("the history of git")
     directory.mkdir(parents=True, exist_ok=True)
     archive = subprocess.check_output(["git", "archive", COMMITS[version], *paths], cwd=REPOSITORY)
     subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
@@ -18,6 +21,7 @@ def unpack_release(version, directory, *paths):
 
 def released_program(version=LAST):
     """Builds it once, without optimization."""
+    skip_in_short_run("the history of git")
     directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"
     source = directory / "source"
     if not (directory / "simple-kv").exists():

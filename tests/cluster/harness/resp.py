@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from kvtest import REPOSITORY, SLOWNESS, Closed, eventually, free_ports, to_bytes
+from shortrun import skip_in_short_run
 
 
 def encode(words):
@@ -176,6 +177,7 @@ class RedisServer:
 
 def conda_server(directory, name="redis"):
     """The path of a server that tests/run.sh installs into build-test. Skips the test if it is missing."""
+    skip_in_short_run("conda-forge")
     program = REPOSITORY / "build-test" / directory / "bin" / f"{name}-server"
     if not program.exists():
         pytest.skip(f"tests/run.sh has not installed build-test/{directory}")
