@@ -55,8 +55,7 @@ def build_image():
 
 def build_package(version):
     """A package of this tree, with the program that the image contains."""
-    if not (BUILD / "simple-kv").exists():
-        kv.run("cmake", "-S", ".", "-B", BUILD, "-G", "Ninja")
+    kv.run("cmake", "-S", ".", "-B", BUILD, "-G", "Ninja")
     container = kv.docker("create", kv.PROGRAM_IMAGE).strip()
     kv.docker("cp", f"{container}:/usr/local/bin/simple-kv", str(BUILD))
     kv.docker("rm", container)
