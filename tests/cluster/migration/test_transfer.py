@@ -38,8 +38,12 @@ def test_a_cluster_is_closed_from_fill_to_switch(kv, port):
         tool.value("FLUSHALL")
         tool.value("RPUSH", "list", *(f"{i:0900}" for i in range(100)))
         tool.value("RESTORE", "copy", 0, tool.value("DUMP", "list"))
-        assert status(tool) == {"state": "filling", "run": "second", "other": "old:6379", "note": "a b",
-                                "old_nodes": "", "absent_nodes": "", "all_slots": "yes", "policy": "noeviction"}
+        shown = status(tool)
+        assert int(shown.pop("data_bytes")) > 2 * 100 * 900
+        assert shown.pop("lowest_node") in [one.name for one in cluster]
+        assert shown == {"state": "filling", "run": "second", "other": "old:6379", "note": "a b", "old_nodes": "",
+                         "absent_nodes": "", "all_slots": "yes", "policy": "noeviction",
+                         "lowest_maxmemory": str(2**64 - 1)}
         for node in cluster:
             for words in ("PING",), ("GET", "k"), ("SET", "k", 1), ("PUBLISH", "c", "m"):
                 assert CLOSED in node.cmd(*words) and CLOSED.encode() in ask(node, *words)
