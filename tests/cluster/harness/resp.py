@@ -159,7 +159,9 @@ class RedisServer:
 
     def start(self):
         with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            # If a process group has a stopped member, the end of another one can make the kernel continue it.
+            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            start_new_session=True)
         eventually(self._answers, 15, "redis-server answers")
 
     def _answers(self):
