@@ -157,6 +157,7 @@ def test_peers_bring_what_came_while_the_disk_failed(kv, faults, tmp_path):
 def test_a_failing_sync_ends_the_node(kv, faults, tmp_path, fsync):
     node = faulty_node(kv, faults, tmp_path, fsync=fsync)
     pairs = fill(node)
+    wait_for_rest(node)  # or the sync of these keys ends it first
     faults.set("fdatasync EIO")
     with node.connect() as conn:
         conn.send(b"SET last value\n")
