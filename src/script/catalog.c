@@ -6,13 +6,13 @@
 /* A faster node may have accepted the library. */
 #define STORED_LOAD_US (10 * LIBRARY_LOAD_US)
 
-/* A library keeps its variables until it is written again. */
+/* The place in a compiled library for the write that it comes from. */
+#define VERSION_INDEX 0
+
 static void catalog_push_version(lua_State *lua, const struct record *rec)
 {
     const uint64_t write[] = {rec->stamp, rec->origin};
     script_push(lua, bytes_of(write, sizeof write));
-    script_push(lua, rec->part);
-    lua_concat(lua, 2);
 }
 
 void catalog_push_library(lua_State *lua, const struct record *rec)
@@ -20,7 +20,7 @@ void catalog_push_library(lua_State *lua, const struct record *rec)
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_LIBRARIES);
     if (lua_isnil(lua, -1))
         return;
-    catalog_push_version(lua, rec);
+    script_push(lua, rec->part);
     lua_rawget(lua, -2);
     lua_remove(lua, -2);
 }
@@ -36,6 +36,24 @@ static void catalog_compile(lua_State *lua, const struct record *rec)
                (int)name.size, (const char *)name.data, lua_tostring(lua, -1));
     lua_pop(lua, 1);
     lua_newtable(lua);
+}
+
+/* Pushes the library of a live record. It keeps its variables until it is written again. */
+static void catalog_push_current(lua_State *lua, const struct record *rec)
+{
+    catalog_push_library(lua, rec);
+    if (!lua_isnil(lua, -1)) {
+        lua_rawgeti(lua, -1, VERSION_INDEX);
+        catalog_push_version(lua, rec);
+        bool is_current = lua_rawequal(lua, -1, -2) != 0;
+        lua_pop(lua, 2);
+        if (is_current)
+            return;
+    }
+    lua_pop(lua, 1);
+    catalog_compile(lua, rec);
+    catalog_push_version(lua, rec);
+    lua_rawseti(lua, -2, VERSION_INDEX);
 }
 
 /* A restore or a partition can bring two libraries together that FUNCTION LOAD would refuse. The newer one is on top of
@@ -58,42 +76,102 @@ static void catalog_warn_of_clash(lua_State *lua, int table, struct bytes name)
     }
 }
 
-/* Adds the entries of the library on top of the stack to a table. */
-static void catalog_add_functions(lua_State *lua, int table)
+/* Two tables of the registry, or those that will replace them, by their indexes on the stack. */
+struct catalog_tables {
+    int libraries, functions;
+};
+
+/* Adds the library on top of the stack, and removes it from there. Its functions replace those with the same names. */
+static void catalog_add(lua_State *lua, struct catalog_tables to, const struct record *rec,
+                        struct script_catalog *catalog)
 {
-    for (int i = (int)lua_objlen(lua, -1); i > 0; i--) {
+    for (int i = (int)lua_objlen(lua, -1); i > 0; i--, catalog->functions++) {
+        lua_rawgeti(lua, -1, i);
+        script_push(lua, rec->part);
+        lua_rawseti(lua, -2, ENTRY_LIBRARY);
+        lua_rawgeti(lua, -1, ENTRY_LOWER_NAME);
+        lua_pushvalue(lua, -1);
+        lua_rawget(lua, to.functions);
+        catalog->has_clashes = catalog->has_clashes || !lua_isnil(lua, -1);
+        lua_pop(lua, 1);
+        lua_insert(lua, -2);
+        lua_rawset(lua, to.functions);
+    }
+    script_push(lua, rec->part);
+    lua_insert(lua, -2);
+    lua_rawset(lua, to.libraries);
+    catalog->libraries++;
+}
+
+/* Removes the functions of the record's library, if it has one. The library stays for catalog_push_current(). */
+static void catalog_remove_functions(lua_State *lua, int functions, const struct record *rec,
+                                     struct script_catalog *catalog)
+{
+    catalog_push_library(lua, rec);
+    catalog->libraries -= !lua_isnil(lua, -1);
+    for (int i = (int)lua_objlen(lua, -1); i > 0; i--, catalog->functions--) {
         lua_rawgeti(lua, -1, i);
         lua_rawgeti(lua, -1, ENTRY_LOWER_NAME);
-        lua_insert(lua, -2);
-        lua_rawset(lua, table);
+        lua_pushnil(lua);
+        lua_rawset(lua, functions);
+        lua_pop(lua, 1);
     }
+    lua_pop(lua, 1);
+}
+
+/* Looks only at the libraries that have changed. If it finds a clash, the wrong function may have won. */
+static void catalog_update(lua_State *lua, const struct store *store, uint64_t changes,
+                           struct script_catalog *catalog)
+{
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_LIBRARIES);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_FUNCTIONS);
+    struct catalog_tables tables = {lua_gettop(lua) - 1, lua_gettop(lua)};
+    for (struct record rec = {0}; cluster_records_next_changed(store, changes, &rec);) {
+        if (record_is_library(&rec))
+            catalog_remove_functions(lua, tables.functions, &rec, catalog);
+    }
+    for (struct record rec = {0}; cluster_records_next_changed(store, changes, &rec);) {
+        if (library_is_live(&rec)) {
+            catalog_push_current(lua, &rec);
+            catalog_add(lua, tables, &rec, catalog);
+        } else if (record_is_library(&rec)) {
+            script_push(lua, rec.part);
+            lua_pushnil(lua);
+            lua_rawset(lua, tables.libraries);
+        }
+    }
+    lua_pop(lua, 2);
+}
+
+static void catalog_make(lua_State *lua, const struct store *store, struct script_catalog *catalog)
+{
+    lua_newtable(lua);
+    lua_newtable(lua);
+    struct catalog_tables tables = {lua_gettop(lua) - 1, lua_gettop(lua)};
+    *catalog = (struct script_catalog){.is_made = true, .changes = catalog->changes};
+    /* If two libraries have a function of the same name, the newer one comes later, and wins. */
+    for (struct record rec = {0}; libraries_next(store, &rec);) {
+        catalog_push_current(lua, &rec);
+        catalog_warn_of_clash(lua, tables.functions, library_name(&rec));
+        catalog_add(lua, tables, &rec, catalog);
+    }
+    lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_FUNCTIONS);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_LIBRARIES);
 }
 
 void catalog_refresh(lua_State *lua)
 {
     struct scripts *s = scripts_of(lua);
     const struct store *store = s->clients->replica->store;
-    struct script_catalog fresh = {.is_made = true, .changes = *cluster_records_changes(store)};
+    struct script_catalog fresh = s->catalog;
+    fresh.changes = *cluster_records_changes(store);
     if (s->catalog.is_made && s->catalog.changes == fresh.changes)
         return;
-    lua_newtable(lua);
-    lua_newtable(lua);
-    int functions = lua_gettop(lua), libraries = functions - 1;
-    /* If two libraries have a function of the same name, the newer one comes later, and wins. */
-    for (struct record rec = {0}; libraries_next(store, &rec); fresh.libraries++) {
-        catalog_push_version(lua, &rec);
-        catalog_push_library(lua, &rec);
-        if (lua_isnil(lua, -1)) {
-            lua_pop(lua, 1);
-            catalog_compile(lua, &rec);
-        }
-        fresh.functions += (int64_t)lua_objlen(lua, -1);
-        catalog_warn_of_clash(lua, functions, library_name(&rec));
-        catalog_add_functions(lua, functions);
-        lua_rawset(lua, libraries);
-    }
-    lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_FUNCTIONS);
-    lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_LIBRARIES);
+    s->catalog.is_made = false; /* if memory runs out halfway, the next call begins anew */
+    if (fresh.is_made && !fresh.has_clashes)
+        catalog_update(lua, store, s->catalog.changes, &fresh);
+    if (!fresh.is_made || fresh.has_clashes)
+        catalog_make(lua, store, &fresh);
     s->catalog = fresh;
 }
 

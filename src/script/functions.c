@@ -127,6 +127,22 @@ static bool functions_check_one(lua_State *lua, const struct question *q, struct
     return true;
 }
 
+/* True if the catalog has one of the new functions from a library that stays. */
+static bool functions_any_is_taken(lua_State *lua)
+{
+    bool taken = false;
+    int top = lua_gettop(lua);
+    for (lua_pushnil(lua); !taken && lua_next(lua, NEW_FUNCTIONS) != 0; lua_settop(lua, top + 1)) {
+        if (!catalog_push_function(lua, script_text_at(lua, -1)))
+            continue;
+        lua_rawgeti(lua, -1, ENTRY_LIBRARY);
+        lua_rawget(lua, NEW_LIBRARIES);
+        taken = lua_isnil(lua, -1);
+    }
+    lua_settop(lua, top);
+    return taken;
+}
+
 static bool functions_check_all(lua_State *lua, const struct question *q)
 {
     lua_newtable(lua);
@@ -135,6 +151,9 @@ static bool functions_check_all(lua_State *lua, const struct question *q)
         if (!functions_check_one(lua, q, library_list_take(&list)))
             return false;
     }
+    /* After a clash, the catalog does not show the function of the older library. */
+    if (!scripts_of(lua)->catalog.has_clashes && !functions_any_is_taken(lua))
+        return true;
     struct record rec = {0};
     while (q->policy != FUNCTIONS_FLUSH && libraries_next(q->call->replica->store, &rec)) {
         catalog_push_library(lua, &rec);

@@ -13,7 +13,8 @@ enum library_entry {
     ENTRY_CALLBACK,
     ENTRY_FLAGS,
     ENTRY_DESCRIPTION,
-    ENTRY_LOWER_NAME
+    ENTRY_LOWER_NAME,
+    ENTRY_LIBRARY /* the name of its record; only in the catalog */
 };
 
 /* The flag 1 << i has the name FUNCTION_FLAGS[i]. */

@@ -69,6 +69,7 @@ struct script_load {
 /* What SCRIPT_LIBRARIES and SCRIPT_FUNCTIONS contain. */
 struct script_catalog {
     bool is_made;
+    bool has_clashes; /* two libraries have a function of the same name */
     uint64_t changes; /* cluster_records_changes() at that time */
     int64_t libraries, functions;
 };
@@ -106,7 +107,7 @@ enum script_registry {
     SCRIPT_LOADED, /* scripts of SCRIPT LOAD: from SHA-1 to function */
     SCRIPT_YOUNG, /* scripts of EVAL, the latest ones … */
     SCRIPT_OLD, /* … and earlier ones */
-    SCRIPT_LIBRARIES, /* from the version of a library to what library.h describes */
+    SCRIPT_LIBRARIES, /* from the name of a library's record to what library.h describes */
     SCRIPT_FUNCTIONS, /* from the name of a function, in lower case, to its entry */
     SCRIPT_NEW_LIBRARY, /* the one that loads … */
     SCRIPT_LIBRARY_GLOBALS /* … and its global variables */

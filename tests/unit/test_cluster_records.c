@@ -91,3 +91,58 @@ CLIENT_TEST(cluster_records_are_kept_and_rolled_back_with_their_span)
     assert_true(has(s, "a", "kept") && has(s, "b", ""));
     assert_true(*cluster_records_changes(s) > changes && store_digest(s) == digest);
 }
+
+/* Joins the first letters of the names: by their age, and after a space those that have changed. */
+static const char *walks(const struct store *s, uint64_t changes, char text[16])
+{
+    size_t size = 0;
+    for (struct record rec = {0}; cluster_records_next(s, &rec);)
+        text[size++] = (char)rec.part.data[0];
+    text[size++] = ' ';
+    for (struct record rec = {0}; cluster_records_next_changed(s, changes, &rec);)
+        text[size++] = (char)rec.part.data[0];
+    text[size] = 0;
+    return text;
+}
+
+CLIENT_TEST(cluster_records_are_walked_by_age_and_by_change)
+{
+    struct pair *p = *state;
+    struct record rec;
+    char text[16];
+    pair_start(p, 0);
+    struct store *s = store_of(p, 0);
+    merge(s, 5, "a", "1");
+    merge(s, 3, "c", "1");
+    merge(s, 3, "b", "1");
+    assert_string_equal(walks(s, 0, text), "bca bca");
+    uint64_t changes = *cluster_records_changes(s);
+    store_open(s);
+    merge(s, 1, "d", "1");
+    merge(s, 6, "c", "2");
+    assert_string_equal(walks(s, changes, text), "dbac cd");
+    changes = *cluster_records_changes(s);
+    assert_int_equal(store_rollback(s), 0);
+    assert_string_equal(walks(s, changes, text), "bca dc");
+    assert_false(cluster_records_find(s, bytes_text("d"), &rec) || cluster_records_at(s, 3, &rec));
+    assert_int_equal(merge(s, 1, "d", "1"), STORE_MERGED);
+    assert_true(cluster_records_at(s, 3, &rec) && !cluster_records_at(s, 4, &rec));
+}
+
+CLIENT_TEST(cluster_records_do_not_change_if_an_allocation_fails)
+{
+    struct pair *p = *state;
+    struct record rec;
+    pair_start(p, 0);
+    struct store *s = store_of(p, 0);
+    uint64_t digest = store_digest(s);
+    for (uint64_t n = 1;; n++) {
+        failing_allocator_arm(&p->allocator, n);
+        int outcome = merge(s, 1, "a", "1");
+        if (!failing_allocator_disarm(&p->allocator) || outcome == STORE_MERGED)
+            break;
+        assert_true(store_digest(s) == digest && *cluster_records_changes(s) == 0);
+        assert_false(cluster_records_at(s, 0, &rec));
+    }
+    assert_true(has(s, "a", "1") && !cluster_records_at(s, 1, &rec));
+}

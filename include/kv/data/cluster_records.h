@@ -49,6 +49,13 @@ bool cluster_records_find(const struct store *s, struct bytes name, struct recor
 /* The same by an index from 0. Returns false after the last record. */
 bool cluster_records_at(const struct store *s, size_t index, struct record *rec);
 
+/* Replaces *rec by the next newer record. Begin with a zeroed record, and change no cluster record during the walk. */
+bool cluster_records_next(const struct store *s, struct record *rec);
+
+/* The same for the records that have changed since cluster_records_changes() was `changes`, the latest change first.
+ * If the first record of a name was rolled back, *rec has only the name. */
+bool cluster_records_next_changed(const struct store *s, uint64_t changes, struct record *rec);
+
 /* Returns the value, borrowed in the same way. Empty if there is none. */
 struct bytes cluster_records_get(const struct store *s, const char *name);
 

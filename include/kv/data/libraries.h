@@ -40,7 +40,7 @@ static inline struct bytes library_name(const struct record *rec)
 /* These three skip deleted libraries. *rec points into the store until the next change of a cluster record. */
 bool libraries_find(const struct store *s, struct bytes name, struct record *rec);
 size_t libraries_count(const struct store *s);
-/* Replaces *rec by the next newer library. Begin with a zeroed record. Each call looks at all cluster records. */
+/* Replaces *rec by the next newer library. Begin with a zeroed record. */
 bool libraries_next(const struct store *s, struct record *rec);
 
 /* Deletes one library, or all. rec: from the store. Return the result of replica_write(). */

@@ -98,11 +98,12 @@ bool library_is_live(const struct record *rec)
 
 bool libraries_find(const struct store *s, struct bytes name, struct record *rec)
 {
-    for (size_t i = 0; cluster_records_at(s, i, rec); i++) {
-        if (library_is_live(rec) && bytes_equal(library_name(rec), name))
-            return true;
-    }
-    return false;
+    uint8_t part[sizeof LIBRARY_PREFIX + LIBRARY_NAME_BYTES_MAX] = LIBRARY_PREFIX;
+    const size_t prefix = strlen(LIBRARY_PREFIX);
+    if (name.size == 0 || name.size > LIBRARY_NAME_BYTES_MAX)
+        return false;
+    memcpy(part + prefix, name.data, name.size);
+    return cluster_records_find(s, bytes_of(part, prefix + name.size), rec) && library_is_live(rec);
 }
 
 size_t libraries_count(const struct store *s)
@@ -114,31 +115,19 @@ size_t libraries_count(const struct store *s)
     return count;
 }
 
-/* The libraries of a dump.rdb have one stamp, and differ only in their `since`. */
-static bool library_is_older(const struct record *a, const struct record *b)
-{
-    return record_since(a) != record_since(b) ? record_since(a) < record_since(b)
-                                              : bytes_compare(a->part, b->part) < 0;
-}
-
 bool libraries_next(const struct store *s, struct record *rec)
 {
-    struct record one, before = *rec;
-    bool found = false;
-    for (size_t i = 0; cluster_records_at(s, i, &one); i++) {
-        if (library_is_live(&one) && library_is_older(&before, &one) &&
-            (!found || library_is_older(&one, rec))) {
-            *rec = one;
-            found = true;
-        }
+    while (cluster_records_next(s, rec)) {
+        if (library_is_live(rec))
+            return true;
     }
-    return found;
+    return false;
 }
 
 int libraries_delete(struct replica *r, struct moment now, const struct record *rec)
 {
     char part[sizeof LIBRARY_PREFIX + LIBRARY_NAME_BYTES_MAX] = "";
-    memcpy(part, rec->part.data, rec->part.size); /* the write frees the record */
+    memcpy(part, rec->part.data, rec->part.size); /* the write needs a NUL */
     return cluster_records_write(r, now, part, bytes_text(""));
 }
 

@@ -19,7 +19,7 @@ enum undo_kind {
     UNDO_REPLACED, /* an entry */
     UNDO_REMOVED, /* an entry */
     UNDO_CLEARED, /* a whole tree */
-    UNDO_CLUSTER, /* the table of cluster records */
+    UNDO_CLUSTER, /* what the name of a cluster record has had */
     UNDO_TRIM_REMOVED
 };
 
