@@ -46,7 +46,7 @@ static int json_encode(lua_State *lua)
     size_t most = s->bytes < s->bytes_max ? s->bytes_max - s->bytes : 0, left = most;
     if (lua_gettop(lua) == 1 && !json_fits(lua, &left, 0))
         return luaL_error(lua, "not enough memory");
-    s->json_changed = s->json_changed || most - left > KEPT_BYTES;
+    s->json_is_large = s->json_is_large || most - left > KEPT_BYTES;
     return json_pass_on(lua);
 }
 

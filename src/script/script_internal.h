@@ -80,6 +80,7 @@ struct scripts {
     lua_State *lua; /* owned; NULL after SCRIPT FLUSH */
     size_t bytes, bytes_max; /* memory of the interpreter */
     size_t bytes_least; /* since memory.c last asked for a collection */
+    size_t bytes_kept; /* the least after a script, since scripts.c last collected the garbage */
     struct spares spares;
     struct fiber *fiber;
     struct script_run run;
@@ -87,6 +88,7 @@ struct scripts {
     struct script_catalog catalog;
     bool running;
     bool json_changed; /* a script has changed the settings of cjson */
+    bool json_is_large; /* cjson keeps a large buffer, until Lua collects it */
     bool shows_deadlines; /* redis.REDIS_VERSION is 7.4 */
     uint64_t random; /* state of math.random */
     uint32_t young; /* scripts in SCRIPT_YOUNG */

@@ -182,13 +182,28 @@ static int scripts_protected(lua_State *lua)
     return 0;
 }
 
+/* A collection looks at all scripts and libraries, so these must not make one due. */
+static bool scripts_has_much_garbage(const struct scripts *s)
+{
+    return s->json_is_large || s->bytes > s->bytes_kept + GARBAGE_BYTES;
+}
+
+static void scripts_collect(lua_State *lua)
+{
+    struct scripts *s = scripts_of(lua);
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    s->bytes_kept = s->bytes;
+    s->json_is_large = false;
+}
+
 static int scripts_tidy(lua_State *lua)
 {
     struct scripts *s = scripts_of(lua);
-    if (s->json_changed)
+    if (s->json_changed || s->json_is_large)
         sandbox_load_json(lua);
     s->json_changed = false;
-    lua_gc(lua, LUA_GCCOLLECT, 0);
+    if (scripts_has_much_garbage(s))
+        scripts_collect(lua);
     return 0;
 }
 
@@ -207,8 +222,9 @@ static void scripts_run_all(void *context)
     }
     lua_settop(s->lua, 0);
     memory_collect_in_steps(s->lua);
+    s->bytes_kept = s->bytes < s->bytes_kept ? s->bytes : s->bytes_kept;
     /* If it cannot tidy up, the next script must not see what this one has left. */
-    if ((s->json_changed || s->bytes > GARBAGE_BYTES) &&
+    if ((s->json_changed || scripts_has_much_garbage(s)) &&
         lua_cpcall(s->lua, scripts_tidy, NULL) != 0) {
         lua_close(s->lua);
         s->lua = NULL;
@@ -406,7 +422,8 @@ struct scripts_size scripts_size(const struct clients *clients)
 static int scripts_forget(lua_State *lua)
 {
     cache_open(lua);
-    return scripts_tidy(lua);
+    scripts_collect(lua);
+    return 0;
 }
 
 void scripts_flush(struct command_call *call)
