@@ -178,3 +178,27 @@ void builtins_register_bit(lua_State *lua)
     lua_pushcclosure(lua, builtins_tohex, 1);
     lua_setfield(lua, -2, "tohex");
 }
+
+/* --- time ------------------------------------------------------------------------------------ */
+
+/* The commands of a script see a time that stands still, so this asks the server. */
+static uint64_t builtins_now_us(const struct scripts *s)
+{
+    const struct node_host *host = &s->clients->host;
+    return host->monotonic_us == NULL ? 0 : host->monotonic_us(host->owner);
+}
+
+/* Returns the seconds since the upvalue. Redis counts CPU time, but a script can use only differences of either. */
+static int builtins_clock(lua_State *lua)
+{
+    double begin_us = lua_tonumber(lua, lua_upvalueindex(1));
+    lua_pushnumber(lua, ((double)builtins_now_us(scripts_of(lua)) - begin_us) / 1e6);
+    return 1;
+}
+
+void builtins_register_os(lua_State *lua)
+{
+    lua_pushnumber(lua, (double)builtins_now_us(scripts_of(lua)));
+    lua_pushcclosure(lua, builtins_clock, 1);
+    lua_setfield(lua, -2, "clock");
+}

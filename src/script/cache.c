@@ -4,8 +4,10 @@
  * EVAL, so of those scripts only the ones used recently stay. */
 #include "script_internal.h"
 
+#include "kv/client/resp.h"
 #include "kv/data/replica.h"
 
+#include <errno.h>
 #include <openssl/sha.h>
 
 /* When SCRIPT_YOUNG has this many scripts, it replaces SCRIPT_OLD. */
@@ -55,7 +57,7 @@ int cache_compile(lua_State *lua, struct bytes text, const char *name)
 
 /* --- the line "#!lua flags=…" ---------------------------------------------------------------- */
 
-enum shebang { SHEBANG = 1, SHEBANG_NO_WRITES = 2, SHEBANG_ALLOW_OOM = 4 };
+enum shebang { SHEBANG = 1, SHEBANG_NO_WRITES = 2, SHEBANG_ALLOW_OOM = 4, SHEBANG_NO_CLUSTER = 8 };
 
 /* Takes the text up to the next separator from *rest. */
 static struct bytes cache_take(struct bytes *rest, char separator)
@@ -83,16 +85,31 @@ static bool cache_read_flags(struct bytes list, int *flags, struct reply *r)
             *flags |= SHEBANG_NO_WRITES;
         else if (bytes_equal(flag, bytes_text("allow-oom")))
             *flags |= SHEBANG_ALLOW_OOM;
+        else if (bytes_equal(flag, bytes_text("no-cluster")))
+            *flags |= SHEBANG_NO_CLUSTER;
         else if (!bytes_equal(flag, bytes_text("allow-stale")) &&
-                 !bytes_equal(flag, bytes_text("no-cluster")) &&
                  !bytes_equal(flag, bytes_text("allow-cross-slot-keys")))
             return cache_refuse(r, "Unexpected flag in script shebang", flag);
     }
     return true;
 }
 
+static bool cache_read_options(const struct bytes *words, size_t count, int *flags, struct reply *r)
+{
+    if (!bytes_equal(words[0], bytes_text("#!lua")))
+        return cache_refuse(r, "Unexpected engine in script shebang", words[0]);
+    for (size_t i = 1; i < count; i++) {
+        if (words[i].size < 6 || memcmp(words[i].data, "flags=", 6) != 0)
+            return cache_refuse(r, "Unknown lua shebang option", words[i]);
+        if (!cache_read_flags(bytes_after(words[i], 6), flags, r))
+            return false;
+    }
+    return true;
+}
+
 /* Removes the line from the text, but not its end: the numbers of the lines stay. */
-static bool cache_read_shebang(struct bytes *text, int *flags, struct reply *r)
+static bool cache_read_shebang(struct bytes *text, int *flags, struct reply *r,
+                               struct allocator *allocator)
 {
     if (text->size < 2 || memcmp(text->data, "#!", 2) != 0)
         return true;
@@ -104,19 +121,18 @@ static bool cache_read_shebang(struct bytes *text, int *flags, struct reply *r)
     struct bytes line = bytes_of(text->data, (size_t)(end - text->data));
     *text = bytes_after(*text, line.size);
     *flags = SHEBANG;
-    struct bytes engine = cache_take(&line, ' ');
-    if (!bytes_equal(engine, bytes_text("#!lua")))
-        return cache_refuse(r, "Unexpected engine in script shebang", engine);
-    while (line.size > 0) {
-        struct bytes word = cache_take(&line, ' ');
-        if (word.size >= 6 && memcmp(word.data, "flags=", 6) == 0) {
-            if (!cache_read_flags(bytes_after(word, 6), flags, r))
-                return false;
-        } else if (word.size > 0) {
-            return cache_refuse(r, "Unknown lua shebang option", word);
-        }
-    }
-    return true;
+    struct resp_reader reader = {0};
+    struct buffer scratch;
+    buffer_init(&reader.words, allocator);
+    buffer_init(&scratch, allocator);
+    int error = resp_split_inline(line, &scratch, &reader); /* as in Redis */
+    if (error != 0)
+        reply_error(r, error == -ENOMEM ? "out of memory" : "Invalid engine in script shebang");
+    bool valid =
+        error == 0 && cache_read_options(resp_words(&reader), resp_word_count(&reader), flags, r);
+    buffer_close(&reader.words);
+    buffer_close(&scratch);
+    return valid;
 }
 
 /* --- keeping --------------------------------------------------------------------------------- */
@@ -187,7 +203,7 @@ bool cache_has(lua_State *lua, const char *sha)
 static bool cache_make(lua_State *lua, struct bytes text, struct reply *r)
 {
     int flags = 0;
-    if (!cache_read_shebang(&text, &flags, r))
+    if (!cache_read_shebang(&text, &flags, r, scripts_of(lua)->allocator))
         return false;
     if (cache_compile(lua, text, "@user_script") != 0) {
         lua_pushfstring(lua, "ERR Error compiling script (new function): %s",
@@ -254,6 +270,10 @@ bool cache_find(lua_State *lua, const char *sha, const struct bytes *text)
     lua_pop(lua, 1);
     lua_rawgeti(lua, -1, 1);
     lua_remove(lua, -2);
+    if (run->session.is_sharded && (flags & SHEBANG_NO_CLUSTER) != 0) {
+        reply_error(run->reply, "Can not run script on cluster, 'no-cluster' flag is set.");
+        return false;
+    }
     if (run->read_only && (flags & SHEBANG_NO_WRITES) == 0) {
         reply_error(run->reply, "Can not execute a script with write flag using *_ro command.");
         return false;
@@ -271,7 +291,8 @@ bool scripts_text_may_write(const struct command_call *call)
     struct buffer error;
     int flags = 0;
     buffer_init(&error, call->replica->allocator);
-    (void)cache_read_shebang(&text, &flags, &(struct reply){.out = &error, .form = REPLY_RESP2});
+    (void)cache_read_shebang(&text, &flags, &(struct reply){.out = &error, .form = REPLY_RESP2},
+                             error.allocator);
     buffer_close(&error);
     return (flags & SHEBANG_NO_WRITES) == 0;
 }

@@ -95,8 +95,8 @@ static int sandbox_fill(lua_State *lua)
     /* newproxy could leave code behind that runs during a later script. */
     static const char *const unsafe[] = {"dofile",  "loadfile", "print",  "newproxy",
                                          "getfenv", "setfenv",  "module", "require"};
-    static const char *const tables[] = {"string", "table",  "math",     "coroutine",
-                                         "bit",    "struct", "cmsgpack", "redis"};
+    static const char *const tables[] = {"string", "table",    "math",  "coroutine", "bit",
+                                         "struct", "cmsgpack", "redis", "os"};
     lua_newtable(lua);
     lua_rawseti(lua, LUA_REGISTRYINDEX, SCRIPT_READONLY);
     sandbox_load(lua, "", luaopen_base);
@@ -116,11 +116,14 @@ static int sandbox_fill(lua_State *lua)
     stack_register(lua);
     sandbox_extend(lua, "math", builtins_register_math);
     sandbox_extend(lua, "bit", builtins_register_bit);
+    sandbox_extend(lua, "os", builtins_register_os);
     sandbox_extend(lua, "struct", struct_register);
     sandbox_extend(lua, "cmsgpack", msgpack_register);
     sandbox_extend(lua, "redis", redis_register);
     for (size_t i = 0; i < sizeof tables / sizeof *tables; i++)
         sandbox_protect(lua, tables[i]);
+    lua_getfield(lua, -1, "redis");
+    lua_setfield(lua, -2, "server"); /* its name in Valkey */
     sandbox_load_json(lua);
     sandbox_hide_string_meta(lua);
     sandbox_seal(lua);

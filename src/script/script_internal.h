@@ -170,6 +170,7 @@ void builtins_register(lua_State *lua); /* globals */
 void stack_register(lua_State *lua); /* globals */
 void builtins_register_math(lua_State *lua);
 void builtins_register_bit(lua_State *lua);
+void builtins_register_os(lua_State *lua);
 void redis_register(lua_State *lua);
 
 /* Sets redis.REDIS_VERSION to that of the port on which the script runs. */

@@ -157,16 +157,12 @@ static void scripts_fcall(lua_State *lua, struct script_run *run)
     lua_setfield(lua, globals, "KEYS");
     lua_pushnil(lua);
     lua_setfield(lua, globals, "ARGV");
-    lua_getfield(lua, globals, "redis"); /* libraries also come in the dumps of Valkey */
-    lua_setfield(lua, globals, "server");
     lua_rawgeti(lua, entry, ENTRY_NAME);
     struct bytes name = script_text_at(lua, -1);
     memcpy(run->sha, name.data, name.size < SCRIPT_SHA_BYTES ? name.size : SCRIPT_SHA_BYTES);
     lua_rawgeti(lua, entry, ENTRY_CALLBACK);
     scripts_push_arguments(lua, run->call);
     scripts_call(lua, 2, (const char *)name.data);
-    lua_pushnil(lua);
-    lua_setfield(lua, globals, "server");
 }
 
 static int scripts_protected(lua_State *lua)

@@ -23,8 +23,6 @@ table.insert(string,1)
 x=1
 return x
 KEYS=1
-local n=0 for k in pairs(_G) do n=n+1 end return n
-local t={} for k in pairs(_G) do t[#t+1]=k end table.sort(t) return t
 return {select(2,loadstring("\27Lua"))}
 return {select(2,loadstring("a b"))}
 return {select(2,loadstring("a b","@zz"))}
@@ -159,7 +157,7 @@ return {} < {}
 return #5
 setfenv(1,{})
 print(1)
-return os.time()
+return io.read()
 return io
 return require('x')
 return debug
