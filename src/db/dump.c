@@ -73,6 +73,9 @@ void db_dump(struct command_call *call, const struct db_key *key)
 #define RESTORED_BYTES_MAX              (UINT64_C(256) << 20)
 #define RESTORED_BYTES_PER_PAYLOAD_BYTE 128u
 
+/* A compressed string up to this size is simply unpacked. */
+#define UNCHECKED_BYTES (1u << 20)
+
 /* An error of a sink that has already replied. */
 #define ANSWERED (-ECANCELED)
 
@@ -93,6 +96,23 @@ static bool restore_deadline(const struct command_call *call, struct record *rec
         return true;
     rec->expires_ms = (uint64_t)config_delay_expiry(db_config(call), (int64_t)rec->expires_ms);
     return rec->expires_ms > call->now.wall_ms;
+}
+
+static bool restore_has_expired(const struct restoring *r)
+{
+    return r->expires_ms != 0 && r->expires_ms <= r->call->now.wall_ms;
+}
+
+/* The first pass: refuses a compressed string that cannot be stored, before it takes memory. It can be a value or a name.
+ * If it holds several elements, --max-value does not limit it. */
+static int restore_admit(void *context, uint64_t size, bool is_packed)
+{
+    const struct restoring *r = context;
+    if (!is_packed && size > RECORD_PART_BYTES_MAX && !db_admits_value(r->call, size))
+        return ANSWERED;
+    bool fits = size <= UNCHECKED_BYTES || restore_has_expired(r) ||
+                db_admits_memory(r->call, r->name, size, r->expires_ms);
+    return fits ? 0 : ANSWERED;
 }
 
 /* The first pass: checks a record against the limits. */
@@ -148,13 +168,13 @@ static int restore_write(void *context, struct record *read)
     return replica_write_copy(call->replica, call->now, &rec);
 }
 
-/* Passes the records of the payload to `take`, or replies with an error. */
-static bool restore_pass(struct restoring *r, int (*take)(void *context, struct record *rec))
+/* Passes the records of the payload to the sink, or replies with an error. */
+static bool restore_pass(struct restoring *r, struct rdb_sink sink)
 {
     struct command_call *call = r->call;
     const char *why = "";
-    int error = rdb_read_payload(r->payload, call->replica->allocator,
-                                 &(struct rdb_sink){.take = take, .context = r}, &why);
+    sink.context = r;
+    int error = rdb_read_payload(r->payload, call->replica->allocator, &sink, &why);
     if (error == -EBADMSG)
         reply_error(call->reply, "Bad data format");
     else if (error == -ENOTSUP || error == -E2BIG)
@@ -169,16 +189,16 @@ static bool restore_pass(struct restoring *r, int (*take)(void *context, struct 
 static bool restore_key(struct restoring *r, bool replaces)
 {
     struct command_call *call = r->call;
-    if (!restore_pass(r, restore_check))
+    if (!restore_pass(r, (struct rdb_sink){.take = restore_check, .admit = restore_admit}))
         return false;
     /* A value that has already expired only removes the one that it replaces. */
-    if (!r->has_content || (r->expires_ms != 0 && r->expires_ms <= call->now.wall_ms))
+    if (!r->has_content || restore_has_expired(r))
         return !replaces || db_delete(call, r->name) >= 0;
     if (!db_admits_memory(call, r->name, r->bytes, r->expires_ms))
         return false;
     int outcome = difference_write(&r->difference);
     difference_close(&r->difference); /* its memory is free for the second pass */
-    if (outcome < 0 || (outcome == 0 && !restore_pass(r, restore_write)))
+    if (outcome < 0 || (outcome == 0 && !restore_pass(r, (struct rdb_sink){.take = restore_write})))
         return false;
     command_notify(call, EVENT_GENERIC, "restore", r->name);
     return true;

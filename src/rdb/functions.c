@@ -31,19 +31,37 @@ void rdb_dump_libraries(struct buffer *out, const struct store *s)
     rdb_put_fixed(out, crc64_add(0, buffer_bytes(out).data, buffer_size(out)), 8);
 }
 
-const char *rdb_read_libraries(struct bytes payload, struct buffer *list)
+/* list: NULL = only measures. */
+static const char *read_libraries(struct bytes payload, struct buffer *list,
+                                  struct rdb_libraries_size *size)
 {
     struct rdb_reader r;
-    if (!rdb_payload_is_intact(payload))
-        return "DUMP payload version or checksum are wrong";
-    rdb_reader_init(&r, list->allocator);
+    rdb_reader_init(&r, list == NULL ? NULL : list->allocator);
     r.rest = bytes_of(payload.data, payload.size - RDB_NO_LIBRARIES_BYTES);
     while (r.error == 0 && r.rest.size > 0) {
-        if (rdb_take_fixed(&r, 1) == LIBRARY_MARK)
-            library_list_add(list, rdb_take_string(&r));
-        else
+        if (rdb_take_fixed(&r, 1) != LIBRARY_MARK) {
             rdb_fail(&r, -EBADMSG, "given type is not a function");
+        } else if (list != NULL) {
+            library_list_add(list, rdb_take_string(&r));
+        } else {
+            uint64_t bytes = rdb_skip_string(&r);
+            size->longest_bytes = bytes > size->longest_bytes ? bytes : size->longest_bytes;
+            size->all_bytes += bytes;
+        }
     }
     rdb_reader_close(&r);
     return r.error == -ENOMEM ? "out of memory" : r.why;
+}
+
+const char *rdb_measure_libraries(struct bytes payload, struct rdb_libraries_size *size)
+{
+    *size = (struct rdb_libraries_size){0};
+    if (!rdb_payload_is_intact(payload))
+        return "DUMP payload version or checksum are wrong";
+    return read_libraries(payload, NULL, size);
+}
+
+const char *rdb_read_libraries(struct bytes payload, struct buffer *list)
+{
+    return read_libraries(payload, list, NULL);
 }

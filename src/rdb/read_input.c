@@ -17,6 +17,8 @@
 
 #define READ_BYTES (256u << 10)
 
+#define COMPRESSED 0xC3u
+
 /* Redis keeps a listpack below this size. */
 #define STRING_BYTES_MAX (1u << 30)
 
@@ -190,15 +192,25 @@ static uint64_t unpacked_size(struct bytes packed)
     return at == packed.size ? size : 0;
 }
 
-static struct bytes take_compressed(struct rdb_reader *r)
+/* Returns the compressed bytes, and sets *size to what they unpack to. */
+static struct bytes take_lzf(struct rdb_reader *r, size_t *size)
 {
     size_t packed_size = checked_size(r, rdb_take_length(r));
-    size_t size = checked_size(r, rdb_take_length(r));
+    *size = checked_size(r, rdb_take_length(r));
     struct bytes packed = rdb_take(r, packed_size);
-    if (size == 0 || size != unpacked_size(packed)) {
+    if (*size == 0 || *size != unpacked_size(packed))
         rdb_malformed(r);
+    return packed;
+}
+
+static struct bytes take_compressed(struct rdb_reader *r, bool is_packed)
+{
+    size_t size;
+    struct bytes packed = take_lzf(r, &size);
+    if (r->error == 0 && r->sink.admit != NULL)
+        rdb_fail(r, r->sink.admit(r->sink.context, size, is_packed), NULL);
+    if (r->error != 0)
         return bytes_of(NULL, 0);
-    }
     uint8_t *at = buffer_reserve(&r->unpacked, size);
     if (at == NULL)
         rdb_fail(r, -ENOMEM, NULL);
@@ -207,15 +219,34 @@ static struct bytes take_compressed(struct rdb_reader *r)
     return bytes_of(at, r->error == 0 ? size : 0);
 }
 
-struct bytes rdb_take_string(struct rdb_reader *r)
+static struct bytes take_uncompressed(struct rdb_reader *r, uint64_t first)
 {
-    uint64_t first = rdb_take_fixed(r, 1);
-    if (first == 0xC3)
-        return take_compressed(r);
-    if (first < 0xC0 || first > 0xC3)
+    if (first < 0xC0 || first > COMPRESSED)
         return rdb_take(r, checked_size(r, finish_length(r, first)));
     size_t size = (size_t)1 << (first - 0xC0);
     return rdb_print(rdb_signed(rdb_take_fixed(r, size), 8 * size), r->digits);
+}
+
+struct bytes rdb_take_string(struct rdb_reader *r)
+{
+    uint64_t first = rdb_take_fixed(r, 1);
+    return first == COMPRESSED ? take_compressed(r, false) : take_uncompressed(r, first);
+}
+
+struct bytes rdb_take_string_of_elements(struct rdb_reader *r)
+{
+    uint64_t first = rdb_take_fixed(r, 1);
+    return first == COMPRESSED ? take_compressed(r, true) : take_uncompressed(r, first);
+}
+
+size_t rdb_skip_string(struct rdb_reader *r)
+{
+    size_t size;
+    uint64_t first = rdb_take_fixed(r, 1);
+    if (first != COMPRESSED)
+        return take_uncompressed(r, first).size;
+    take_lzf(r, &size);
+    return r->error == 0 ? size : 0;
 }
 
 struct bytes rdb_copy_string(struct rdb_reader *r, struct buffer *into)

@@ -45,9 +45,12 @@ bool rdb_has(struct rdb_reader *r, size_t size);
 /* The number and the checksum of the bytes that were taken from the source. */
 uint64_t rdb_offset(const struct rdb_reader *r);
 uint64_t rdb_checksum(const struct rdb_reader *r);
-/* The bytes that these two return are borrowed until the next read. */
+/* The bytes that these three return are borrowed until the next read. */
 struct bytes rdb_take(struct rdb_reader *r, size_t size);
 struct bytes rdb_take_string(struct rdb_reader *r);
+struct bytes rdb_take_string_of_elements(struct rdb_reader *r);
+/* Returns the size of a string, without unpacking it. */
+size_t rdb_skip_string(struct rdb_reader *r);
 /* Reads a string into a buffer, and returns the contents. */
 struct bytes rdb_copy_string(struct rdb_reader *r, struct buffer *into);
 /* Reads a little-endian number of 1 to 8 bytes. */

@@ -34,7 +34,7 @@ static struct bytes cut_number(struct rdb_packed *p, size_t size, struct rdb_ele
 
 struct rdb_packed rdb_take_packed(struct rdb_reader *r, enum rdb_packing packing)
 {
-    struct bytes all = rdb_take_string(r);
+    struct bytes all = rdb_take_string_of_elements(r);
     struct rdb_packed p = {.reader = r, .packing = packing, .rest = all};
     uint64_t first = cut_fixed(&p, 4);
     if (packing == RDB_INTSET) {

@@ -154,7 +154,7 @@ void rdb_skip_module(struct rdb_reader *r)
         else if (form <= 4)
             rdb_take(r, form == 3 ? 4 : 8);
         else if (form == 5)
-            rdb_take_string(r);
+            rdb_skip_string(r);
         else
             rdb_malformed(r);
     }
@@ -179,7 +179,7 @@ static void skip_array(struct rdb_reader *r)
         if (form == 1 || form == 2)
             rdb_take(r, 8);
         else
-            rdb_take_string(r);
+            rdb_skip_string(r);
     }
 }
 

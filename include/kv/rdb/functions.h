@@ -17,7 +17,15 @@ void rdb_write_libraries(struct buffer *out, const struct store *s);
 /* Appends the reply of FUNCTION DUMP. out: empty. */
 void rdb_dump_libraries(struct buffer *out, const struct store *s);
 
-/* Adds the codes in such a reply to a list of data/libraries.h. Returns NULL, or a constant text that says what is wrong. */
+struct rdb_libraries_size {
+    uint64_t longest_bytes, all_bytes; /* of the codes */
+};
+
+/* Checks such a reply, and measures it. Allocates nothing: the codes can be 88 times as large as the reply. Returns NULL,
+ * or a constant text that says what is wrong. */
+const char *rdb_measure_libraries(struct bytes payload, struct rdb_libraries_size *size);
+
+/* Adds the codes to a list of data/libraries.h. payload: has passed rdb_measure_libraries(). Returns the same. */
 const char *rdb_read_libraries(struct bytes payload, struct buffer *list);
 
 #endif

@@ -17,6 +17,9 @@
 struct rdb_sink {
     int (*take)(void *context, struct record *rec);
     void *context;
+    /* Gets the size of a compressed string before it is unpacked, and returns like take(). NULL = any size.
+     * is_packed: it holds several elements. */
+    int (*admit)(void *context, uint64_t size, bool is_packed);
 };
 
 /* Returns true if a reply of DUMP ends with the right checksum. Any version is accepted. */

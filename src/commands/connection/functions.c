@@ -38,23 +38,20 @@ static bool function_has_deleted(struct command_call *call, int error)
     return error == 0;
 }
 
-static bool function_list_fits(struct command_call *call, const struct buffer *list)
+/* Returns false after replying with an error. */
+static bool function_may_add(struct command_call *call, struct rdb_libraries_size size)
 {
     uint64_t most = call->replica->config.max_value_bytes;
-    if (buffer_failed(list)) {
-        reply_error(call->reply, "out of memory");
+    if (!function_may_change(call))
+        return false;
+    if (size.longest_bytes > most) {
+        reply_error(call->reply, "a library takes at most %llu bytes (--max-value)",
+                    (unsigned long long)most);
         return false;
     }
-    for (struct bytes rest = buffer_bytes(list); rest.size > 0;) {
-        if (library_list_take(&rest).size > most) {
-            reply_error(call->reply, "a library takes at most %llu bytes (--max-value)",
-                        (unsigned long long)most);
-            return false;
-        }
-    }
-    if (replica_admits_bytes(call->replica, buffer_size(list)))
+    if (replica_admits_bytes(call->replica, size.all_bytes))
         return true;
-    command_refuse_memory(call, buffer_size(list));
+    command_refuse_memory(call, size.all_bytes);
     return false;
 }
 
@@ -64,8 +61,11 @@ static bool function_store(struct command_call *call, const struct buffer *list,
 {
     struct bytes rest = buffer_bytes(list);
     struct library l;
-    if (!function_may_change(call) || !function_list_fits(call, list) ||
-        !functions_check(call, rest, policy))
+    if (buffer_failed(list)) {
+        reply_error(call->reply, "out of memory");
+        return false;
+    }
+    if (!functions_check(call, rest, policy))
         return false;
     if (policy == FUNCTIONS_FLUSH &&
         !function_has_deleted(call, libraries_flush(call->replica, call->now)))
@@ -90,6 +90,8 @@ static void cmd_function_load(struct command_call *call)
             return;
         }
     }
+    if (!function_may_add(call, (struct rdb_libraries_size){code.size, code.size}))
+        return;
     buffer_init(&list, call->replica->allocator);
     library_list_add(&list, code);
     if (function_store(call, &list, call->word_count > 3 ? FUNCTIONS_REPLACE : FUNCTIONS_ADD) &&
@@ -116,8 +118,13 @@ static void cmd_function_restore(struct command_call *call)
             return;
         }
     }
+    struct rdb_libraries_size size;
+    const char *error = rdb_measure_libraries(call->words[2], &size);
+    if (error == NULL && !function_may_add(call, size))
+        return;
     buffer_init(&list, call->replica->allocator);
-    const char *error = rdb_read_libraries(call->words[2], &list);
+    if (error == NULL)
+        error = rdb_read_libraries(call->words[2], &list);
     if (error != NULL)
         reply_error(call->reply, "%s", error);
     else if (function_store(call, &list, policy))

@@ -1,13 +1,20 @@
 """Replies of DUMP, made by hand."""
 
 
+def crc_of_byte(crc):
+    for _ in range(8):
+        crc = crc >> 1 ^ (0x95AC9329AC4BC9B5 if crc & 1 else 0)
+    return crc
+
+
+CRC_TABLE = [crc_of_byte(byte) for byte in range(256)]
+
+
 def sealed(value, version=9):
     """A type and a value, with the version and the checksum after them."""
     data, crc = value + version.to_bytes(2, "little"), 0
     for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x95AC9329AC4BC9B5 if crc & 1 else 0)
+        crc = CRC_TABLE[(crc ^ byte) & 255] ^ crc >> 8
     return data + crc.to_bytes(8, "little")
 
 
