@@ -278,8 +278,18 @@ make_work_directory() {
 # talk() and its two parts run in a shell of their own, which timeout(1) can end: neither a connect
 # nor a name look-up of /dev/tcp can be given a limit.
 
+# The first blanks ask a node with --inline redis for the line protocol; other nodes skip them.
 say_all() { # LOGIN
-    [[ -z $1 ]] || printf '%s\n' "$1"
+    local text blanks=$'\t \t \t'
+    if [[ -n $1 ]]; then
+        printf '%s\n' "$blanks$1"
+    elif IFS= read -rd '' -n 4096 text; then # the request is long, or holds NUL
+        printf '%s\n%s' "$blanks" "$text"
+        ((${#text} == 4096)) || printf '\0'
+    else # in one packet: a server that answers and closes before it has read all resets the connection
+        cat <<<"$blanks"$'\n'"${text%$'\n'}"
+        return
+    fi
     cat
 }
 

@@ -18,6 +18,8 @@
 void session_init(struct session *s, struct clients *clients)
 {
     *s = (struct session){.clients = clients, .id = ++clients->last_session_id};
+    s->may_ask = clients->replica->config.inline_as_redis;
+    s->form = s->may_ask ? REPLY_RESP2 : REPLY_LINE;
     buffer_init(&s->in, clients->replica->allocator);
     buffer_init(&s->out, &clients->replies.allocator);
     buffer_init(&s->pending_text, &clients->replies.allocator);
@@ -43,6 +45,7 @@ static void free_labels(struct session *s)
 
 void session_close(struct session *s)
 {
+    text_pipe_note_close(s);
     list_remove(&s->all);
     list_remove(&s->waiting);
     list_remove(&s->ready);
@@ -109,7 +112,7 @@ static size_t run_commands(struct session *s, struct moment now, struct bytes in
     return session_run_lines(s, now, input);
 }
 
-void session_read(struct session *s, struct moment now, struct bytes bytes)
+static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
 {
     s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
     s->clients->replica->counters.client_bytes_received += bytes.size;
@@ -137,6 +140,28 @@ void session_read(struct session *s, struct moment now, struct bytes bytes)
         buffer_close(&s->in);
 }
 
+/* Holds back the first bytes until they show which protocol the client wants. Returns the bytes after them. */
+static struct bytes choose_protocol(struct session *s, struct moment now, struct bytes bytes)
+{
+    const struct bytes wish = bytes_text(SESSION_ASKS_FOR_LINES);
+    while (bytes.size > 0 && s->asked_bytes < wish.size &&
+           bytes.data[0] == wish.data[s->asked_bytes]) {
+        s->asked_bytes++;
+        bytes = bytes_after(bytes, 1);
+    }
+    if (s->asked_bytes == wish.size)
+        s->form = REPLY_LINE;
+    s->may_ask = s->form != REPLY_LINE && bytes.size == 0;
+    if (!s->may_ask && s->asked_bytes > 0)
+        take_bytes(s, now, bytes_of(wish.data, s->asked_bytes));
+    return bytes;
+}
+
+void session_read(struct session *s, struct moment now, struct bytes bytes)
+{
+    take_bytes(s, now, s->may_ask ? choose_protocol(s, now, bytes) : bytes);
+}
+
 bool session_first_key(struct session *s, struct bytes bytes, struct bytes *key)
 {
     if (bytes.size == 0 || bytes.size > FIRST_KEY_BYTES_MAX || buffer_size(&s->in) > 0 ||
@@ -148,6 +173,7 @@ bool session_first_key(struct session *s, struct bytes bytes, struct bytes *key)
 
 void session_stop_waiting(struct session *s)
 {
+    s->may_be_pipe = false; /* the connection ends in order */
     if (s->route != NULL)
         route_stop_input(s);
     if (s->job == NULL ? !s->is_paused : !s->job->waits)
@@ -161,6 +187,7 @@ void session_stop_waiting(struct session *s)
 void session_read_end(struct session *s, struct moment now)
 {
     s->input_ended = true;
+    text_pipe_note_end(s);
     session_stop_waiting(s); /* an item would be lost with a client that has gone */
     session_limit_pending(s, now.mono_ms + SESSION_ENDED_WAIT_MS);
     session_read(s, now, bytes_of(NULL, 0));

@@ -119,6 +119,8 @@ size_t session_run_lines(struct session *s, struct moment now, struct bytes inpu
         if (rest.size > 0 && rest.data[0] == '*')
             return parsed;
         size_t taken = line_next(rest, s->in_searched, &line);
+        if (!s->begun && taken > 0)
+            text_pipe_note_first_line(s, bytes_after(rest, taken));
         s->in_searched = taken == 0 ? rest.size : 0;
         s->line_returns = taken > 0 && taken > line.size + 1;
         if ((taken == 0 ? rest.size : line.size) > line_bytes_max(s)) {
@@ -319,8 +321,10 @@ static void refuse_input(struct session *s, struct moment now, const char *reaso
 size_t session_run_arrays(struct session *s, struct moment now, struct bytes input)
 {
     struct batch b;
-    if (s->form == REPLY_LINE)
+    if (s->form == REPLY_LINE) {
+        text_pipe_note_array(s, now, input);
         s->form = REPLY_RESP2;
+    }
     s->in_searched = 0;
     read_batch(s, input, &b);
     look_up(s, &b);
@@ -355,6 +359,18 @@ size_t session_run_arrays(struct session *s, struct moment now, struct bytes inp
 
 /* --- inline commands ----------------------------------------------------------------------- */
 
+/* Redis knows a browser by the words POST and Host:. With DNS rebinding, the first line can also be a command. */
+static bool is_from_browser(struct session *s, struct bytes line, const struct bytes *words,
+                            size_t count)
+{
+    bool first = !s->begun;
+    s->begun = true;
+    return bytes_equal_ignoring_case(words[0], bytes_text("POST")) ||
+           bytes_equal_ignoring_case(words[0], bytes_text("Host:")) ||
+           (first && count > 1 && words[1].size > 0 && words[1].data[0] == '/' &&
+            is_http_request(s, line));
+}
+
 /* False if the line must wait, see session_run. */
 static bool run_inline(struct session *s, struct moment now, struct bytes line)
 {
@@ -368,6 +384,11 @@ static bool run_inline(struct session *s, struct moment now, struct bytes line)
         s->closing = true;
     } else if (error != 0) {
         s->failed = true;
+    } else if (count > 0 && is_from_browser(s, line, resp_words(reader), count)) {
+        notice_warn_once(&s->clients->replica->notices, now.mono_ms, "HTTP request",
+                         "closed the connection of a client that has sent an HTTP request: a web "
+                         "page may be attacking this node through a browser");
+        s->closing = true;
     } else if (count > 0) {
         const struct bytes *words = resp_words(reader);
         done = session_run(s, now, command_find(&s->clients->commands, words[0]), words, count);
@@ -382,6 +403,7 @@ size_t session_run_inline(struct session *s, struct moment now, struct bytes inp
     struct bytes line;
     size_t taken = line_next(input, s->in_searched, &line);
     s->in_searched = taken == 0 ? input.size : 0;
+    s->line_returns = taken > 0 && taken > line.size + 1;
     size_t most = s->user == NULL ? ACCESS_STRANGER_BYTES : INLINE_BYTES_MAX;
     if ((taken == 0 ? input.size : line.size) > most) {
         session_refuse(s, NULL, "Protocol error: too big inline request");

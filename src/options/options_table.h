@@ -146,6 +146,8 @@ enum option_kind {
       "2147483647", "N", "maximum number of arguments of a command, with its name")                \
     X(RMW, "rmw", CHOICE, 0, 0, OPTION_AT(rmw), "local", "local|reject",                           \
       "run or refuse read-modify-write commands on the local port")                                \
+    X(INLINE, "inline", CHOICE, 0, 0, OPTION_AT(inline_commands), "line", "line|redis",            \
+      "answer plain text in the line protocol, or as Redis does")                                  \
     X(EVENTS, "notify-keyspace-events", EVENTS, 0, 0, OPTION_AT(events), NULL, "LETTERS",          \
       "keyspace events to publish, as in Redis (default: none)")                                   \
     X(SCRIPT_TIMEOUT, "script-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(script_timeout_ms),     \

@@ -1,6 +1,7 @@
 /* The health check: sends one PING, with one deadline for all steps. */
 #include "kv/server/healthcheck.h"
 
+#include "kv/client/session.h"
 #include "kv/options/escape.h"
 
 #include <errno.h>
@@ -179,7 +180,8 @@ int healthcheck_run(const struct options *o)
     struct check c = {.host = reachable(o->bind), .port = o->port, .fd = -1};
     char answer[ANSWER_BYTES_MAX] = "";
     c.deadline_ms = healthcheck_now_ms() + HEALTHCHECK_TIMEOUT_MS;
-    if (healthcheck_ask(&c, "PING\r\nQUIT\r\n", answer) == 0 && healthcheck_judge(&c, answer) == 0)
+    if (healthcheck_ask(&c, SESSION_ASKS_FOR_LINES "PING\r\nQUIT\r\n", answer) == 0 &&
+        healthcheck_judge(&c, answer) == 0)
         return 0;
     /* The health check of the image does not see the node's command line, which can move or close this port. */
     if (c.is_refused && o->leader_port_is_auto && o->http_port != 0 &&

@@ -509,6 +509,7 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .max_words = o->max_arguments,
         .script_timeout_ms = o->script_timeout_ms,
         .events = o->events,
+        .inline_as_redis = o->inline_commands == OPTIONS_INLINE_REDIS,
         .rmw_reject = o->rmw == OPTIONS_RMW_REJECT,
         .databases = o->databases,
         .max_output_bytes = o->max_output_bytes,

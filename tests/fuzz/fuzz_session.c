@@ -11,6 +11,7 @@
 #define TIME_PASSES      2u
 #define STAYS_OPEN       4u /* the client does not end its side */
 #define NEEDS_LOGIN      8u
+#define INLINE_AS_REDIS  16u /* --inline redis, and no greeting */
 
 /* Limits low enough to be met by inputs of some kilobytes. */
 #define VALUE_BYTES_MAX  4096u
@@ -62,6 +63,7 @@ static void open_run(struct run *r, size_t input_bytes, uint8_t choices)
     config->max_value_bytes = VALUE_BYTES_MAX;
     config->max_output_bytes = OUTPUT_BYTES_MAX;
     config->keys_limit = KEYS_LIMIT;
+    config->inline_as_redis = (choices & INLINE_AS_REDIS) != 0;
     pair_start(&r->pair, 0);
     r->node = r->pair.nodes[0].node;
     r->session = &r->pair.nodes[0].session;
@@ -119,6 +121,12 @@ static void read_piece(struct run *r, uint8_t *piece, size_t size)
     settle(r);
 }
 
+static void greet(struct run *r, uint8_t choices)
+{
+    if ((choices & INLINE_AS_REDIS) == 0)
+        read_piece(r, fuzz_copy(bytes_text(GREETING)), strlen(GREETING));
+}
+
 /* Whatever has been asked, somebody who has ended his side is done with in a minute. */
 static void end(struct run *r)
 {
@@ -134,10 +142,10 @@ static void check_replies(const struct run *r)
     if (r->is_backup || replies.size == 0)
         return;
 #ifdef FUZZ_RESP
-    resp_replies_check(replies);
-#else
-    CHECK(replies.data[replies.size - 1] == '\n');
+    if (r->session->asked_bytes < strlen(SESSION_ASKS_FOR_LINES))
+        resp_replies_check(replies);
 #endif
+    CHECK(replies.data[replies.size - 1] == '\n');
 }
 
 /* The whole input, cut as the seed says. False when not all of it was taken: replies that fill the output
@@ -180,7 +188,7 @@ static void compare_with_whole(struct run *cut, struct bytes input, uint8_t choi
 {
     struct run whole;
     open_run(&whole, input.size, choices);
-    read_piece(&whole, fuzz_copy(bytes_text(GREETING)), strlen(GREETING));
+    greet(&whole, choices);
     read_piece(&whole, fuzz_copy(input), input.size);
     end(&whole);
     CHECK(may_differ(input) ||
@@ -195,7 +203,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!fuzz_input_begin(&in, data, size))
         return 0;
     open_run(&run, in.rest.size, in.choices);
-    read_piece(&run, fuzz_copy(bytes_text(GREETING)), strlen(GREETING));
+    greet(&run, in.choices);
     bool taken = play(&run, in);
     bool failed = failing_allocator_disarm(&run.pair.allocator);
     if (!failed)

@@ -56,6 +56,8 @@ static const char *const RESP_AND_INLINE[] = {
     "PING\r\n*1\r\n$4\r\nPING\r\nSET a \"b\\x41\\n\" \r\nGET 'a' \r\n",
     "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$12\r\nvalue\r\nvalue\r\n*2\r\n$3\r\nGET\r\n$1\r\na\r\n",
     "*0\r\n*-1\r\n\r\n*1\r\n$0\r\n\r\n*2\r\n$3\r\nGET\r\n$-1\r\n",
+    "\t \t \tSET a b EX 1\nGET a\n",
+    "SET / HTTP/1.1\r\nHost: a\r\n",
     "*1048577\r\n$1\r\n",
     "*2\r\n$3\r\nGET\r\n$536870913\r\n",
     "*1\r\n:4\r\nPING\r\n",
@@ -171,6 +173,7 @@ void seeds_of_texts(void)
     }
     for (size_t i = 0; i < COUNT_OF(RESP_AND_INLINE); i++) {
         seeds_write("session_resp", 0, bytes_text(RESP_AND_INLINE[i]));
+        seeds_write("session_resp", 16, bytes_text(RESP_AND_INLINE[i]));
         seeds_write("resp", (uint8_t)(2 + i % 2), bytes_text(RESP_AND_INLINE[i]));
     }
     for (size_t i = 0; i < COUNT_OF(LOGGED); i++)

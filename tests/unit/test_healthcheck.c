@@ -52,7 +52,7 @@ static int tear_down(void **state)
 /* Takes one connection, checks what is asked, and sends the answer in two pieces. */
 static void answer(int listener, const char *text)
 {
-    static const char ASKED[] = "PING\r\nQUIT\r\n";
+    static const char ASKED[] = "\t \t \tPING\r\nQUIT\r\n";
     char asked[sizeof ASKED] = "";
     size_t half = strlen(text) / 2;
     int fd = accept(listener, NULL, NULL);

@@ -26,6 +26,10 @@ struct tracker;
 struct transaction;
 struct user;
 
+/* With --inline redis, a connection that begins with these bytes still gets the line protocol. All other nodes skip them,
+ * like any blanks before a command. kv-cli.sh has a copy. */
+#define SESSION_ASKS_FOR_LINES "\t \t \t"
+
 /* CLIENT REPLY */
 enum session_replies {
     SESSION_REPLIES, /* ON */
@@ -50,8 +54,11 @@ struct session {
     struct buffer pending; /* struct pending_reply, oldest first */
     uint64_t id; /* counts from 1 on this node. A script's session has that of its client */
     bool begun; /* its first line was checked for other protocols */
+    bool may_ask; /* all its input so far is a beginning of SESSION_ASKS_FOR_LINES … */
+    uint8_t asked_bytes; /* … of this size */
+    bool may_be_pipe; /* it has begun with a long run of lines: text_pipe.c */
     bool line_returns; /* the current line ended with \r\n */
-    enum reply_form form; /* of its replies; RESP after the first array or HELLO */
+    enum reply_form form; /* of its replies; RESP after an array, HELLO, or by --inline */
     enum session_replies replies;
     struct resp_reader *reader; /* of an incomplete array; owned; NULL = none */
     struct transaction *transaction; /* MULTI or WATCH; owned; NULL = none */
@@ -98,6 +105,12 @@ struct session {
 /* s: the caller's memory. clients: borrowed. */
 void session_init(struct session *s, struct clients *clients);
 void session_close(struct session *s);
+
+/* True if a new session whose input begins with this byte probably gets its replies in RESP. For refusals. */
+static inline bool session_begins_in_resp(const struct session *s, uint8_t first)
+{
+    return first == '*' || (s->form != REPLY_LINE && first != SESSION_ASKS_FOR_LINES[0]);
+}
 
 /* Runs the complete commands, and keeps the rest. bytes: what has arrived; borrowed. */
 void session_read(struct session *s, struct moment now, struct bytes bytes);

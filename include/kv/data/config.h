@@ -85,6 +85,7 @@ struct node_config {
     uint64_t
         script_timeout_ms; /* then a script pauses for peers, and other clients get BUSY; 0 = never */
     unsigned events; /* --notify-keyspace-events: enum event_class */
+    bool inline_as_redis; /* a session begins in RESP2, not in the line protocol: --inline */
     bool rmw_reject; /* refuse commands that read first and then write */
     /* Added to each time of expiry that a command names. Only the node that replays append-only files sets it. */
     int64_t expiry_delay_ms;

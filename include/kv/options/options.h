@@ -35,6 +35,7 @@ enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
 /* Whether to run or refuse commands that read and then write, such as INCR. */
 enum options_rmw { OPTIONS_RMW_LOCAL, OPTIONS_RMW_REJECT };
+enum options_inline { OPTIONS_INLINE_LINE, OPTIONS_INLINE_REDIS };
 
 /* The setting appendonly of Redis. */
 enum options_append_only { OPTIONS_APPEND_UNSET, OPTIONS_APPEND_YES, OPTIONS_APPEND_NO };
@@ -132,6 +133,7 @@ struct options {
     uint64_t max_query_bytes; /* at least 64 KiB */
     uint32_t max_arguments; /* at least 8 */
     enum options_rmw rmw;
+    enum options_inline inline_commands;
     uint32_t events; /* enum event_class */
     uint32_t databases; /* 1 to 256 */
     uint64_t max_output_bytes; /* at least 1 KiB */

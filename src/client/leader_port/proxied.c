@@ -51,6 +51,8 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
     struct session *s = &p->session;
     session_init(s, clients);
     s->is_proxied = true;
+    s->may_ask = false; /* the client's own node has chosen: route_open_tunnel() */
+    s->form = REPLY_LINE;
     s->opened_mono_ms = s->active_mono_ms = s->stranger_mono_ms = now.mono_ms;
     if (!route_begin(s)) {
         proxied_free(s);

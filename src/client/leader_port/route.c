@@ -82,6 +82,9 @@ static void route_open_tunnel(struct route *r, struct link *to_leader)
     r->state = ROUTE_PASSED;
     r->passed_to = to_leader->member;
     session_addresses(s, r->tunnel->client, r->tunnel->entrance, TUNNEL_ADDRESS_BYTES);
+    /* This node's --inline counts. An empty array makes a leader of any version speak RESP, and gets no reply. */
+    if (s->form != REPLY_LINE)
+        buffer_append_text(&r->tunnel->out, "*0\r\n");
     route_pass(r, buffer_bytes(&s->in));
     buffer_close(&s->in);
 }
@@ -126,7 +129,7 @@ static void route_refuse(struct route *r, struct moment now)
     struct session *s = r->session;
     char reason[ELECTION_TEXT_BYTES];
     struct reply reply = {.out = &s->out,
-                          .form = buffer_bytes(&s->in).data[0] == '*' ? REPLY_RESP2 : REPLY_LINE,
+                          .form = buffer_bytes(&s->in).data[0] == '*' ? REPLY_RESP2 : s->form,
                           .counts = &s->clients->errors};
     election_describe(s->clients->mesh, now, s->user != NULL, reason);
     reply_coded_error(&reply, "LOADING", "no leader: %s", reason);

@@ -224,7 +224,13 @@ int64_t resp_read(struct resp_reader *reader, struct bytes from, const struct re
 
 static bool resp_is_space(uint8_t c)
 {
-    return c == ' ' || (c >= '\t' && c <= '\r') || c == 0;
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+/* Redis skips \v and \f between words, but keeps them within a word. */
+static bool resp_ends_word(uint8_t c)
+{
+    return resp_is_space(c) && c != '\v' && c != '\f';
 }
 
 /* Reads an escape within "…", whose backslash is at `at`. Returns its size. */
@@ -271,7 +277,7 @@ static size_t resp_read_quoted(struct bytes line, size_t at, struct buffer *scra
 /* Copies a word to scratch; a"b c" is one word. Returns the index after it, 0 if malformed. */
 static size_t read_inline_word(struct bytes line, size_t at, struct buffer *scratch)
 {
-    while (at < line.size && !resp_is_space(line.data[at])) {
+    while (at < line.size && !resp_ends_word(line.data[at])) {
         uint8_t c = line.data[at];
         if (c == '"' || c == '\'')
             return resp_read_quoted(line, at, scratch);

@@ -52,6 +52,14 @@ bool session_array_key(struct session *s, struct bytes input, struct bytes *key)
 /* Frees the reader of an incomplete array, if there is one. */
 void session_forget_partial(struct session *s);
 
+/* text_pipe.c: log a warning if the client of the line protocol seems to be redis-cli --pipe. */
+/* rest: the input after the first line. */
+void text_pipe_note_first_line(struct session *s, struct bytes rest);
+/* input: begins with the first array. */
+void text_pipe_note_array(struct session *s, struct moment now, struct bytes input);
+void text_pipe_note_end(struct session *s);
+void text_pipe_note_close(struct session *s);
+
 /* pending.c */
 /* Sets s->failed if one of the session's buffers has failed. */
 void session_note_failure(struct session *s);

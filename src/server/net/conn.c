@@ -306,7 +306,9 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
     if (c->sniffed_bytes == FRAME_MAGIC_BYTES)
         return used + welcome_peer(c, bytes_after(bytes, used));
     if (used < bytes.size)
-        welcome_client(c, c->sniffed_bytes == 0 && bytes.data[used] == '*');
+        welcome_client(c, session_begins_in_resp(&c->session, c->sniffed_bytes > 0
+                                                                  ? c->sniffed[0]
+                                                                  : bytes.data[used]));
     return used;
 }
 

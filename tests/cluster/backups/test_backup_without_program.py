@@ -58,7 +58,7 @@ def forward(backup):
         with suppress(OSError):
             while True:
                 with server.accept()[0] as connection, connection.makefile("rb") as lines:
-                    first, _ = lines.readline(), lines.readline()
+                    _, first, _ = (lines.readline() for _ in range(3))  # blanks, the request, QUIT
                     connection.sendall(backup if first == b"BACKUP\n" else b"4\n+OK\n")
 
     with socket.create_server(("127.0.0.1", 0)) as server:

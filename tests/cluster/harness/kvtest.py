@@ -45,6 +45,7 @@ SANITIZER_REPORT = re.compile(
     r"ERROR: (Address|Leak|Thread)Sanitizer|runtime error:|SUMMARY: \w+Sanitizer")
 RECORD_HEADER_BYTES = 28  # of an encoded record without an expiry
 MIB = 1024 * 1024
+ASKS_FOR_LINES = b"\t \t \t"  # of a node with --inline redis
 
 
 class KvError(AssertionError):
@@ -411,7 +412,10 @@ class Node:
 
     def connect(self, **options):
         with self.inside():
-            return Conn(self.host, self.port, **options)
+            conn = Conn(self.host, self.port, **options)
+        if self.options.get("inline") == "redis":
+            conn.send(ASKS_FOR_LINES)
+        return conn
 
     def _drop_control(self):
         if self._control:
