@@ -248,16 +248,13 @@ def test_lsof_shows_who_uses_the_ports():
 
 @pytest.mark.skipif(not os.environ.get("KV_LONG"), reason="builds everything again: tests/run.sh --long")
 def test_build_without_cache():
-    # what it leaves is removed, so that the engine does not grow with every run
-    before = set(kv.docker("images", "-q", "--no-trunc", "-f", "dangling=true").split())
+    """engine.sh prunes the unnamed images later. For now, they look like those that another test is building."""
     kept = kv.docker("images", "-q", "--no-trunc", "simple-kv:latest").strip()
     kv.compose("build", "--no-cache", timeout_s=kv.BUILD_TIMEOUT_S)
     fresh = kv.docker("images", "-q", "--no-trunc", "simple-kv:latest").strip()
     assert fresh != kept
     kv.docker("run", "--rm", "simple-kv", "--version")
     kv.docker("tag", kept, "simple-kv")
-    left = set(kv.docker("images", "-q", "--no-trunc", "-f", "dangling=true").split()) - before
-    kv.docker("rmi", *left)
 
 
 def test_logs():

@@ -4,6 +4,7 @@ A test that is still the same runs as one of today's tests, and not here again. 
 
 import ast
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -58,6 +59,8 @@ def test_the_tests_of_the_last_release_pass(tmp_path):
     for path in REPOSITORY.iterdir():
         if path.name != "tests":
             (tree / path.name).symlink_to(path)
+    # The released reader refuses the files of a newer format.
+    shutil.copy(find(TODAY, "backupfile.py"), find(folder, "backupfile.py"))
     tests = list(changed_tests(folder))
     assert OUTDATED <= set(tests), "OUTDATED names a test that the last release lacks, or that is unchanged"
     tests = [test for test in tests if test not in OUTDATED]
