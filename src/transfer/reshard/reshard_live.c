@@ -44,11 +44,8 @@ static bool key_moves(const void *context, struct bytes key)
 /* A power cut may cost the last writes, but no old keys. A shard without a disk, or with --fsync no, confirms nothing. */
 static void await_disk(struct remote *target)
 {
-    bool syncs = true;
-    remote_ask(target, "CONFIG GET appendonly appendfsync", 0, NULL);
-    for (int64_t left = remote_read(target, '*').number; left > 0 && target->status == 0; left--)
-        syncs = !bytes_equal(remote_read(target, '$').text, bytes_text("no")) && syncs;
-    if (!syncs)
+    remote_query(target, "INFO"); /* CONFIG is often renamed */
+    if (remote_number(target, "aof_enabled") == 0 || remote_field_is(target, "fsync", "no"))
         return;
     remote_ask(target, "WAITAOF 1 0 30000", 0, NULL);
     remote_read(target, '*');
