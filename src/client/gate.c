@@ -53,7 +53,8 @@ static bool a_key_is_trimmed(const struct command_call *call)
 
 static bool a_queued_key_is_trimmed(const struct command_call *exec)
 {
-    const struct command *select = command_find(&exec->clients->commands, bytes_text("SELECT"));
+    const struct command *select =
+        command_find_original(&exec->clients->commands, bytes_text("SELECT"));
     struct bytes queue = buffer_bytes(&exec->session->transaction->queue);
     struct resp_reader words = {0};
     struct command_call call;
@@ -213,6 +214,14 @@ static bool request_may_write_more(struct command_call *call)
     return true;
 }
 
+/* PING still works. A script or transaction that has written goes on: half of it would be worse. */
+static inline bool has_replicas(struct command_call *call, unsigned flags)
+{
+    return call->replica->config.min_replicas == 0 || (flags & COMMAND_WRITE) == 0 ||
+           (call->in_exec && call->replica->request.written != 0) ||
+           !command_refuse_few_replicas(call);
+}
+
 static inline bool state_allows(struct command_call *call, unsigned flags)
 {
     const struct replica_request *q = &call->replica->request;
@@ -233,7 +242,7 @@ static inline bool state_allows(struct command_call *call, unsigned flags)
     else if (writes && call->clients->mesh->clock_disagrees)
         command_refuse_over_clock(call);
     else
-        return true;
+        return !writes || has_replicas(call, flags);
     return false;
 }
 

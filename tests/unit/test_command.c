@@ -4,6 +4,8 @@
 #include "kv/client/command.h"
 #include "kv/commands/table.h"
 
+#include <errno.h>
+
 /* The commands of the specification, and a right way to call each. */
 static const char *const COMMANDS[][2] = {
     {"BACKUP", "BACKUP"},     {"BGSAVE", "BGSAVE"},     {"COUNT", "COUNT"},
@@ -63,21 +65,39 @@ COMMAND_TEST(command_find_knows_no_others)
     assert_null(command_find(&index, bytes_of("GET\0", 4)));
 }
 
-COMMAND_TEST(command_index_remove_leaves_all_other_commands)
+COMMAND_TEST(command_index_rename_to_nothing_leaves_all_other_commands)
 {
     struct command_index index;
     (void)state;
     command_index_init(&index, command_tables);
-    assert_false(command_index_remove(&index, bytes_text("GETT")));
+    assert_int_equal(command_index_rename(&index, bytes_text("GETT"), ""), -ENOENT);
     for (size_t left = index.count; left > 0; left--) {
         struct bytes name = bytes_text(index.sorted[left / 2]->name);
-        assert_true(command_index_remove(&index, name));
+        assert_int_equal(command_index_rename(&index, name, ""), 0);
         assert_null(command_find(&index, name));
         assert_int_equal(index.count, left - 1);
         for (size_t i = 0; i < index.count; i++)
             assert_ptr_equal(command_find(&index, bytes_text(index.sorted[i]->name)),
                              index.sorted[i]);
     }
+}
+
+COMMAND_TEST(command_index_rename_can_swap_names_but_not_share_one)
+{
+    static const char SECRET[] = "A NAME THAT IS LONGER THAN THAT OF ANY COMMAND";
+    struct command_index index;
+    (void)state;
+    command_index_init(&index, command_tables);
+    assert_int_equal(command_index_rename(&index, bytes_text("get"), SECRET), 0);
+    assert_int_equal(command_index_rename(&index, bytes_text("set"), "GET"), 0);
+    assert_null(command_find(&index, bytes_text("set")));
+    assert_string_equal(command_find(&index, bytes_text("get"))->name, "SET");
+    assert_ptr_equal(command_find(&index, bytes_text(SECRET)),
+                     command_find_original(&index, bytes_text("get")));
+    assert_int_equal(command_index_rename(&index, bytes_text("del"), "GET"), -EEXIST);
+    assert_null(command_find(&index, bytes_text("del")));
+    assert_string_equal(command_find(&index, bytes_text("get"))->name, "SET");
+    assert_string_equal(command_find_original(&index, bytes_text("del"))->name, "DEL");
 }
 
 /* Those that end the connection or take it over, and those that a node in memory refuses. */

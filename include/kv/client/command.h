@@ -122,11 +122,13 @@ struct command {
     const struct command *alone;
     /* The index sets the fields below. */
     const struct command *parent; /* of a subcommand */
+    const char *called; /* what clients send: `name`, unless rename-command has changed it */
     bool
         one_key; /* words[1] is its only key, as with most commands: hot paths then skip the walk of keys.h */
 };
 
-#define COMMAND_NAME_BYTES_MAX 24u
+#define COMMAND_NAME_BYTES_MAX   24u
+#define COMMAND_CALLED_BYTES_MAX 255u
 
 /* Fits "command|subcommand" and a NUL. */
 #define COMMAND_FULL_NAME_BYTES (2 * COMMAND_NAME_BYTES_MAX + 2)
@@ -147,11 +149,17 @@ struct command_index {
 /* Copies the rows of `tables`. A row without a name ends each table, and NULL ends the list. */
 void command_index_init(struct command_index *index, const struct command *const *tables);
 
-/* Makes a command unknown, also to scripts. Must be called before the first session. False if there is no such command. */
-bool command_index_remove(struct command_index *index, struct bytes name);
+/* Changes the name by which clients and scripts call a command. Must be called before the first session.
+ *
+ * called   in capitals, at most COMMAND_CALLED_BYTES_MAX; borrowed for the index's life. "" makes the command unknown.
+ * Returns  0; -ENOENT if there is no such command; -EEXIST if the new name is taken: the command is unknown then. */
+int command_index_rename(struct command_index *index, struct bytes name, const char *called);
 
-/* Finds a command by its name in any case. NULL if there is none. */
+/* Finds the command that clients call by this name, in any case. NULL if there is none. */
 const struct command *command_find(const struct command_index *index, struct bytes name);
+
+/* Finds a command by the name in its table, even if it is renamed or turned off. Reads all rows. */
+const struct command *command_find_original(const struct command_index *index, struct bytes name);
 
 /* True if HEXPIRE works on a port: all members can store deadlines, and --rmw reject does not apply. */
 bool command_fields_expire(const struct clients *clients, bool of_leader_port);
@@ -274,6 +282,9 @@ bool command_refuse_endless_reply(struct command_call *call, const struct reply_
 
 /* If the disk accepts no writes, replies with an error and returns true. */
 bool command_refuse_unwritable(struct command_call *call);
+
+/* If fewer peers are there than min-replicas-to-write demands, replies with an error and returns true. */
+bool command_refuse_few_replicas(struct command_call *call);
 
 /* If a member cannot store records of this format, replies with an error and returns true. */
 bool command_refuse_format(struct command_call *call, unsigned format);

@@ -8,7 +8,8 @@
 #include "kv/client/session.h"
 #include "kv/peer/messages.h"
 
-/* A subscriber with more unread bytes is disconnected. Redis has the same limit. */
+/* A subscriber with more unread bytes is disconnected, unless config.subscriber_limit or --max-output allows more.
+ * Redis has the same default. */
 #define PUBSUB_UNREAD_BYTES_MAX (32u << 20)
 
 /* After so many bytes for subscribers, further messages wait for the next turn, so that the server
@@ -27,6 +28,7 @@ struct subscriber {
     struct list monitoring; /* in clients.monitors: see monitor.h */
     struct subscription *all[TOPIC_KINDS]; /* uthash heads, by topic; the oldest is first */
     struct buffer late; /* messages that wait until the reply before them is complete */
+    uint64_t soft_end_mono_ms; /* it may exceed the soft limit until then; 0 = it is below it */
 };
 
 /* Returns the session's subscriber, which is created if there is none. NULL when out of memory. */

@@ -33,6 +33,16 @@ enum verbosity {
     VERBOSITY_NOTHING
 };
 
+/* How much a subscriber may leave unread: Redis' client-output-buffer-limit pubsub. */
+struct unread_limit {
+    uint64_t hard_bytes; /* 0 = the default of pubsub.h */
+    uint64_t soft_bytes,
+        soft_s; /* it may exceed these bytes only for this time; 0 bytes = always */
+};
+
+/* For hard_bytes: no limit. Sums with it do not overflow. */
+#define UNREAD_UNLIMITED (UINT64_C(1) << 60)
+
 /* Time between two ticks of the node. */
 #define NODE_TICK_MS 100u
 
@@ -60,6 +70,8 @@ struct node_config {
     uint64_t random_seed;
     uint32_t min_acks;
     uint64_t ack_timeout_ms;
+    uint32_t min_replicas; /* writes need so many peers … */
+    uint32_t min_replicas_lag_s; /* … that were heard within this time; 0 in either = no check */
     bool keeps_disk; /* has a data directory; otherwise nothing survives a crash */
     uint64_t max_memory_bytes; /* 0 = no limit */
     enum eviction_policy eviction_policy;
@@ -78,6 +90,7 @@ struct node_config {
     uint32_t databases; /* SELECT takes 0 to this - 1 */
     uint64_t max_output_bytes; /* unsent replies of one client */
     uint64_t max_output_total_bytes; /* unsent replies of all clients */
+    struct unread_limit subscriber_limit;
     uint64_t max_reply_bytes; /* of a list; a single value may be larger */
     bool max_reply_grows; /* … with the data: see command_reply_bytes_max() */
     uint64_t max_query_bytes; /* of one RESP command, or of all that MULTI queues */

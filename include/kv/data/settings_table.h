@@ -43,6 +43,10 @@
       .least = 1, .most = 1000000, .usual = 10000, .format = 6)                                    \
     X(MAX_MEMORY, "maxmemory", SIZE, CONFIG(max_memory_bytes),                                     \
       TRANSLATED(BECOMES(SIZE, MAX_MEMORY, NULL)), .most = INT64_MAX)                              \
+    X(REPLICAS_LAG, "min-replicas-max-lag", NUMBER, CONFIG(min_replicas_lag_s), DIRECT,            \
+      .alias = "min-slaves-max-lag", .most = INT32_MAX, .usual = 10, .format = 7)                  \
+    X(MIN_REPLICAS, "min-replicas-to-write", NUMBER, CONFIG(min_replicas), DIRECT,                 \
+      .alias = "min-slaves-to-write", .most = INT32_MAX, .format = 7)                              \
     X(MAX_VALUE, "proto-max-bulk-len", SIZE, CONFIG(max_value_bytes),                              \
       TRANSLATED(AT_MOST(SIZE, MAX_VALUE, NULL)),                                                  \
       .least = SETTING_MIB, .most = 512 * SETTING_MIB, .usual = 16 * SETTING_MIB, .format = 6)     \

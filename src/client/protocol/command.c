@@ -8,6 +8,7 @@
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,24 +32,33 @@ static size_t slot_of(struct bytes name)
     return (hash ^ hash >> 10) % COMMAND_SLOTS;
 }
 
-static bool is_named(const struct command *c, struct bytes name)
+static bool is_named(const char *capitals, struct bytes name)
 {
     for (size_t i = 0; i < name.size; i++) {
-        if (c->name[i] == 0 || command_upper(name.data[i]) != (uint8_t)c->name[i])
+        if (capitals[i] == 0 || command_upper(name.data[i]) != (uint8_t)capitals[i])
             return false;
     }
-    return c->name[name.size] == 0;
+    return capitals[name.size] == 0;
 }
 
 const struct command *command_find(const struct command_index *index, struct bytes name)
 {
-    if (name.size == 0 || name.size > COMMAND_NAME_BYTES_MAX)
+    if (name.size == 0 || name.size > COMMAND_CALLED_BYTES_MAX)
         return NULL;
     for (size_t slot = slot_of(name);; slot = (slot + 1) % COMMAND_SLOTS) {
         const struct command *c = index->slots[slot];
-        if (c == NULL || is_named(c, name))
+        if (c == NULL || is_named(c->called, name))
             return c;
     }
+}
+
+const struct command *command_find_original(const struct command_index *index, struct bytes name)
+{
+    for (const struct command *c = index->rows; c < index->rows + index->row_count; c++) {
+        if (c->parent == NULL && is_named(c->name, name))
+            return c;
+    }
+    return NULL;
 }
 
 static struct command *add_row(struct command_index *index, const struct command *c)
@@ -61,7 +71,7 @@ static struct command *add_row(struct command_index *index, const struct command
 
 static void make_known(struct command_index *index, const struct command *row)
 {
-    size_t slot = slot_of(bytes_text(row->name));
+    size_t slot = slot_of(bytes_text(row->called));
     while (index->slots[slot] != NULL)
         slot = (slot + 1) % COMMAND_SLOTS;
     index->slots[slot] = index->sorted[index->count++] = row;
@@ -70,6 +80,7 @@ static void make_known(struct command_index *index, const struct command *row)
 static void command_add(struct command_index *index, const struct command *c)
 {
     struct command *row = add_row(index, c);
+    row->called = row->name;
     make_known(index, row);
     row->one_key =
         c->keys[0].search == KEYS_FIXED && c->keys[0].last == 1 && c->keys[1].search == KEYS_NONE;
@@ -101,18 +112,24 @@ void command_index_init(struct command_index *index, const struct command *const
     qsort(index->sorted, index->count, sizeof(const struct command *), command_compare);
 }
 
-bool command_index_remove(struct command_index *index, struct bytes name)
+int command_index_rename(struct command_index *index, struct bytes name, const char *called)
 {
-    const struct command *removed = command_find(index, name);
+    const struct command *renamed = command_find(index, name);
+    const struct command *other = command_find(index, bytes_text(called));
+    const bool is_taken = other != NULL && other != renamed;
     const size_t count = index->count;
+    CHECK(strlen(called) <= COMMAND_CALLED_BYTES_MAX);
+    if (renamed == NULL)
+        return -ENOENT;
+    index->rows[renamed - index->rows].called = is_taken ? "" : called;
     /* An empty slot ends a search, so all other commands need new slots. */
     memset(index->slots, 0, sizeof index->slots);
     index->count = 0;
     for (size_t i = 0; i < count; i++) {
-        if (index->sorted[i] != removed)
+        if (index->sorted[i]->called[0] != 0)
             make_known(index, index->sorted[i]);
     }
-    return removed != NULL;
+    return is_taken ? -EEXIST : 0;
 }
 
 const char *command_name(const struct command *row, char name[COMMAND_FULL_NAME_BYTES])
@@ -167,7 +184,7 @@ bool command_is_offered(const struct command_call *call, const struct command *c
 const struct command *subcommand_find(const struct command *c, struct bytes name)
 {
     const struct command *found = c->subcommands;
-    while (found->name != NULL && !is_named(found, name))
+    while (found->name != NULL && !is_named(found->name, name))
         found++;
     return found->name == NULL ? NULL : found;
 }
@@ -352,6 +369,30 @@ bool command_refuse_unwritable(struct command_call *call)
     reply_known_error(call->reply, known,
                       "%s; reads still work; writes resume when the disk is writable",
                       clients_state_reason(call->clients, reason));
+    return true;
+}
+
+bool command_refuse_few_replicas(struct command_call *call)
+{
+    const struct node_config *config = &call->replica->config;
+    const struct members *members = &call->clients->mesh->members;
+    /* Redis counts the lag in whole seconds. */
+    const uint64_t late_ms = ((uint64_t)config->min_replicas_lag_s + 1) * 1000;
+    uint32_t good = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        good += mesh_is_linked(m) && call->now.mono_ms < m->contact_mono_ms + late_ms;
+    }
+    if (good >= config->min_replicas || config->min_replicas_lag_s == 0)
+        return false;
+    notice_warn_once(&call->replica->notices, call->now.mono_ms, "min-replicas-to-write",
+                     "refused a write: %" PRIu32 " peers answer, and min-replicas-to-write demands "
+                     "%" PRIu32 "; start further nodes with --peers, or lower the setting",
+                     good, config->min_replicas);
+    reply_known_error(call->reply, "NOREPLICAS Not enough good replicas to write.",
+                      "NOREPLICAS %" PRIu32 " peers answer, and min-replicas-to-write demands "
+                      "%" PRIu32 "; nothing was written",
+                      good, config->min_replicas);
     return true;
 }
 

@@ -210,25 +210,51 @@ static const struct buffer *text_of(struct delivery *d, enum reply_form form)
     return text;
 }
 
-/* Returns true if the session, or all together, would have too much unread. */
-static bool is_too_much(const struct session *s, size_t size)
+static uint64_t hard_limit_bytes(const struct node_config *config)
+{
+    if (config->subscriber_limit.hard_bytes != 0)
+        return config->subscriber_limit.hard_bytes;
+    return config->max_output_bytes > PUBSUB_UNREAD_BYTES_MAX ? config->max_output_bytes
+                                                              : PUBSUB_UNREAD_BYTES_MAX;
+}
+
+/* As in Redis, only a new message checks the soft limit. */
+static bool stays_over_soft_limit(const struct session *s, struct moment now, size_t unread)
+{
+    const struct unread_limit *limit = &s->clients->replica->config.subscriber_limit;
+    uint64_t *end_mono_ms = &s->subscriber->soft_end_mono_ms;
+    if (limit->soft_bytes == 0 || unread < limit->soft_bytes + s->owed_bytes)
+        *end_mono_ms = 0;
+    else if (*end_mono_ms == 0)
+        *end_mono_ms = now.mono_ms + (limit->soft_s + 1) * 1000; /* Redis counts whole seconds */
+    return *end_mono_ms != 0 && now.mono_ms >= *end_mono_ms;
+}
+
+/* Returns the setting that the session, or all together, would exceed with a further message; NULL if there is none. */
+static const char *exceeded_limit(const struct session *s, struct moment now, size_t size)
 {
     const struct clients *clients = s->clients;
     uint64_t most = clients->replica->config.max_output_total_bytes;
     size_t unread = session_unsent_bytes(s) + buffer_size(&s->subscriber->late);
+    if ((unread > 0 &&
+         unread + size > hard_limit_bytes(&clients->replica->config) + s->owed_bytes) ||
+        stays_over_soft_limit(s, now, unread))
+        return "client-output-buffer-limit pubsub";
     /* clients_limit_replies() keeps to the limit once a turn. The quarter is for this turn. */
-    return (unread > 0 && unread + size > PUBSUB_UNREAD_BYTES_MAX + s->owed_bytes) ||
-           (clients->pushed_bytes + size > most / 4 &&
-            clients->replies.bytes + size > most + most / 4 + clients->spared_bytes);
+    if (clients->pushed_bytes + size > most / 4 &&
+        clients->replies.bytes + size > most + most / 4 + clients->spared_bytes)
+        return "--max-output-total";
+    return NULL;
 }
 
-static void disconnect_slow(struct session *s, struct moment now)
+static void disconnect_slow(struct session *s, struct moment now, const char *limit)
 {
     char theirs[64], ours[64];
     session_addresses(s, theirs, ours, sizeof ours);
-    notice_warn_once(&s->clients->replica->notices, now.mono_ms, "slow subscriber",
-                     "disconnected subscriber %s: it has not read %zu KiB of messages and replies",
-                     theirs, session_unsent_bytes(s) >> 10);
+    notice_warn_once(
+        &s->clients->replica->notices, now.mono_ms, "slow subscriber",
+        "disconnected subscriber %s: it has not read %zu KiB of messages and replies (%s)", theirs,
+        session_unsent_bytes(s) >> 10, limit);
     s->failed = true;
     session_wake(s);
 }
@@ -243,8 +269,9 @@ static void push_text(const struct delivery *d, struct session *s, const struct 
         session_wake(s);
         return;
     }
-    if (is_too_much(s, text.size)) {
-        disconnect_slow(s, d->now);
+    const char *limit = exceeded_limit(s, d->now, text.size);
+    if (limit != NULL) {
+        disconnect_slow(s, d->now, limit);
         return;
     }
     d->clients->pushed_bytes += text.size;

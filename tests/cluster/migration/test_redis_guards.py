@@ -1,0 +1,70 @@
+"""Settings with which operators guard a Redis: replicas for writes, secret names, and the limits of subscribers."""
+
+from kvtest import eventually, free_ports
+from resp import Resp
+
+NO_REPLICAS = b"NOREPLICAS Not enough good replicas to write."
+MESSAGE = b"x" * 2**20
+
+
+def test_min_replicas_to_write_refuses_writes_while_peers_are_missing(kv):
+    node = kv.node(min_replicas_to_write=1, min_slaves_max_lag=1, leader_port=free_ports(1)[0])
+    with Resp(node.host, node.port) as client, Resp(node.host, node.options["leader_port"]) as leader:
+        assert client.ask("SET", "k", "v").raw == leader.ask("SET", "k", "v").raw == b"-" + NO_REPLICAS + b"\r\n"
+        assert NO_REPLICAS in client.ask("EVAL", "return redis.call('SET', 'k', 'v')", "0").raw
+        assert client.value("PING") == b"PONG" and client.value("EVAL", "return redis.call('DBSIZE')", "0") == 0
+        peer = kv.node(peers=node.address)
+        eventually(lambda: not client.ask("SET", "k", "v").is_error, 15, "the node has a peer")
+        peer.pause()
+        eventually(lambda: NO_REPLICAS in client.ask("SET", "k", "v").raw, 15, "the peer is silent")
+        assert client.value("GET", "k") == b"v"
+        client.value("CONFIG", "SET", "min-replicas-max-lag", "0")
+        client.value("MULTI")
+        client.value("DEL", "k")
+        assert node.cmd("CONFIG SET min-replicas-max-lag 1") == "OK"
+        assert NO_REPLICAS in client.ask("EXEC").raw and client.value("GET", "k") == b"v"
+
+
+def test_a_renamed_command_works_on_each_port_of_a_cluster(kv):
+    secret, ports = "b840fc02d524045429941cc15f59e41cb7be6c52", free_ports(4)
+    peers = f"127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}"
+    nodes = [kv.prepare(port=ports[i], leader_port=ports[2 + i], peers=peers) for i in (0, 1)]
+    for node in nodes:
+        words = [*node.arguments(), "--rename-command", "INCR", secret, "--rename-command", "CONFIG", "settings"]
+        node.arguments = words.copy
+        node.start()
+    for node in nodes:
+        node.wait_ready()
+    for port in ports:
+        key = f"k{port}"
+        eventually(lambda: answers(port), 20, "the port answers")
+        with Resp("127.0.0.1", port) as client:
+            assert b"unknown command" in client.ask("INCR", key).raw
+            assert client.value(secret.upper(), key) == 1
+            assert client.value("EVAL", f"return redis.call('{secret}', KEYS[1])", "1", key) == 2
+            assert [client.value(*words) for words in (["MULTI"], [secret, key], ["EXEC"])][-1] == [3]
+            assert client.value("settings", "GET", "databases") == [b"databases", b"16"]
+            for words in ["COMMAND", "LIST"], ["INFO", "commandstats"], ["HELP"]:
+                assert secret.encode() not in client.ask(*words).raw.lower()
+
+
+def answers(port):
+    with Resp("127.0.0.1", port) as client:
+        return not client.ask("DBSIZE").is_error
+
+
+def test_a_subscriber_may_fall_behind_as_far_as_its_limit_allows(kv):
+    node = kv.node(client_output_buffer_limit="pubsub 0 0 0")
+    with Resp(node.host, node.port) as reader, Resp(node.host, node.port) as writer:
+        reader.ask("SUBSCRIBE", "frames")
+        assert [writer.value("PUBLISH", "frames", MESSAGE) for _ in range(60)] == [1] * 60
+
+
+def test_a_subscriber_above_its_soft_limit_is_disconnected(kv):
+    node = kv.node(client_output_buffer_limit="pubsub 0 1mb 0")
+    with Resp(node.host, node.port) as reader, Resp(node.host, node.port) as writer:
+        reader.ask("SUBSCRIBE", "frames")
+        for _ in range(20):
+            writer.value("PUBLISH", "frames", MESSAGE)
+        eventually(lambda: writer.value("PUBLISH", "frames", "x") == 0, 15, "the subscriber is disconnected")
+    node.wait_log("client-output-buffer-limit pubsub")
