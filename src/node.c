@@ -88,15 +88,19 @@ void node_close_storage(struct node *n)
     n->storage = n->clients.storage = NULL;
 }
 
+void node_restored(struct node *n, struct moment now)
+{
+    mesh_restore_members(&n->mesh);
+    apply_settings(n);
+    election_begin(&n->mesh, now);
+    join_step(&n->mesh, now);
+}
+
 int node_recover(struct node *n, struct moment now)
 {
     int outcome = storage_recover(n->storage, now);
-    if (outcome == 0) {
-        mesh_restore_members(&n->mesh);
-        apply_settings(n);
-        election_begin(&n->mesh, now);
-        join_step(&n->mesh, now);
-    }
+    if (outcome == 0)
+        node_restored(n, now);
     return outcome;
 }
 

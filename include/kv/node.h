@@ -45,6 +45,9 @@ void node_close_storage(struct node *n);
  * cannot start: see storage->reason. */
 int node_recover(struct node *n, struct moment now);
 
+/* Continues the start after the data was restored. node_recover() calls it by itself. */
+void node_restored(struct node *n, struct moment now);
+
 /* --- a turn of the event loop -----------------------------------------------------------------
  *
  * The server first passes received bytes to link_read() and session_read(). Then it calls:

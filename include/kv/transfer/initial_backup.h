@@ -26,4 +26,14 @@ struct shard_map;
 bool initial_backup_prepare(struct file_disk *d, const struct options *o,
                             const struct shard_map *map, struct progress *progress);
 
+/* The same for a node in memory only, which has just o->dump_dir, and writes nothing there. *backup: out: a file without a
+ * name that has the keys of the dump; NULL if there is no dump. */
+bool initial_backup_of_dump(FILE **backup, const struct options *o, const struct shard_map *map,
+                            struct progress *progress);
+
+struct replica;
+
+/* Restores such a file into a replica that has not written yet. Returns 0 or an error. */
+int initial_backup_restore(FILE *backup, struct replica *r);
+
 #endif

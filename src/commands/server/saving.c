@@ -66,6 +66,13 @@ static bool refuse_snapshot(struct command_call *call)
     return true;
 }
 
+/* A node in memory only can have a directory for its dump. */
+static bool refuse_save(struct command_call *call)
+{
+    return (call->clients->storage != NULL || call->clients->rdb_saves.name == NULL) &&
+           refuse_snapshot(call);
+}
+
 static void reply_started(struct command_call *call, bool has_started)
 {
     if (has_started)
@@ -85,7 +92,8 @@ static void cmd_snapshot(struct command_call *call)
 static bool begin_bgsave(struct command_call *call)
 {
     if (dumps_are_under_way(call->session) ||
-        (storage_snapshot(call->clients->storage) != 0 && call->clients->rdb_saves.name == NULL))
+        (call->clients->storage != NULL && storage_snapshot(call->clients->storage) != 0 &&
+         call->clients->rdb_saves.name == NULL))
         return false;
     ask_for_dumps(call->session, call->now);
     return true;
@@ -97,7 +105,7 @@ static void cmd_bgsave(struct command_call *call)
         call->word_count == 1 || (call->word_count == 2 && command_word_is(call, 1, "SCHEDULE"));
     if (!plain)
         reply_error_syntax(call->reply);
-    else if (!refuse_snapshot(call))
+    else if (!refuse_save(call))
         reply_started(call, begin_bgsave(call));
 }
 
@@ -113,6 +121,10 @@ struct save_job {
 /* Returns false if the snapshot has failed. */
 static bool await_snapshot(struct save_job *save, struct storage *s)
 {
+    if (s == NULL) {
+        save->has_snapshot = true; /* a node in memory only needs none */
+        return true;
+    }
     if (save->awaited == 0 && s->snapshot.dump.stage == DUMP_FILE_NONE) {
         (void)storage_snapshot(s); /* one that is wanted already serves as well */
         save->awaited = s->snapshots + 1;
@@ -169,7 +181,7 @@ static void cmd_save(struct command_call *call)
 {
     static const struct job_kind kind = {
         .step = save_step, .answer = save_answer, .close = save_close};
-    if (refuse_snapshot(call))
+    if (refuse_save(call))
         return;
     struct save_job *save = allocator_zalloc(call->replica->allocator, sizeof *save);
     if (save == NULL)

@@ -32,7 +32,8 @@ static void cmd_shutdown(struct command_call *call)
         call->word_count == 1 || (call->word_count == 2 && command_word_is(call, 1, "SAVE"));
     if (!discards && !saves) {
         reply_error_syntax(call->reply);
-    } else if (saves && call->word_count == 2 && call->clients->storage == NULL) {
+    } else if (saves && call->word_count == 2 && call->clients->storage == NULL &&
+               call->clients->rdb_saves.name == NULL) {
         reply_error(call->reply,
                     "this node has no --data-dir to save to; SHUTDOWN without SAVE stops it");
     } else if (saves && call->clients->script_session != NULL) {

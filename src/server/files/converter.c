@@ -65,7 +65,9 @@ static int converter_spawn(struct converter *c, int fd)
     posix_spawn_file_actions_t actions;
     char name[] = CONVERTER_PROGRAM_NAME, directory[OPTIONS_TEXT_MAX], dump[OPTIONS_TEXT_MAX];
     snprintf(dump, sizeof dump, "%s", c->host->loop->options->dump_name);
-    snprintf(directory, sizeof directory, "%s", c->host->loop->options->data_dir);
+    snprintf(directory, sizeof directory, "%s",
+             c->session == NULL ? options_dump_dir(c->host->loop->options)
+                                : c->host->loop->options->data_dir);
     int error = posix_spawn_file_actions_init(&actions);
     if (error != 0)
         return error;

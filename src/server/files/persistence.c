@@ -21,7 +21,7 @@ bool persistence_open(struct persistence *p, struct loop *l, const struct shard_
     p->loop = l;
     char reason[FILE_DISK_REASON_BYTES];
     if (p->loop->options->data_dir[0] == '\0')
-        return true;
+        return initial_backup_of_dump(&p->dump, l->options, map, progress);
     int error = file_disk_open(&p->disk, p->loop->options->data_dir, FILE_DISK_OWN,
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
@@ -109,6 +109,27 @@ static void warn_of_memory(const struct persistence *p)
                   eviction_can_make_room(r, 0) ? "evicts keys" : "refuses writes");
 }
 
+bool persistence_restore_dump(struct persistence *p)
+{
+    struct loop *l = p->loop;
+    if (p->dump == NULL)
+        return true;
+    int error = initial_backup_restore(p->dump, &l->node->replica);
+    fclose(p->dump);
+    p->dump = NULL;
+    if (error != 0) {
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
+                  l->options->dump_name, strerror(-error));
+        return false;
+    }
+    uv_update_time(&l->uv);
+    node_restored(l->node, loop_now(l));
+    log_write(&l->log, LOG_LEVEL_INFO, "read %" PRIu64 " keys from the dump %s",
+              store_live_count(l->node->replica.store), l->options->dump_name);
+    warn_of_memory(p);
+    return true;
+}
+
 bool persistence_load(struct persistence *p)
 {
     struct moment now = loop_now(p->loop);
@@ -169,6 +190,9 @@ bool persistence_must_finish(const struct persistence *p)
 
 bool persistence_close(struct persistence *p)
 {
+    if (p->dump != NULL)
+        fclose(p->dump);
+    p->dump = NULL;
     if (p->loop->options->data_dir[0] == '\0')
         return true;
     if (file_disk_is_busy(&p->disk))

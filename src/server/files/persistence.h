@@ -22,6 +22,7 @@ struct persistence {
     struct loop *loop; /* borrowed */
     struct file_disk disk;
     struct storage *storage; /* NULL = memory only; owned */
+    FILE *dump; /* what a node in memory only starts from, until it is restored; owned, or NULL */
     bool stopping; /* storage_stop was called */
     bool rewriting; /* the stop writes lost files again */
     bool incomplete; /* it could not: the process must not exit with status 0 */
@@ -39,6 +40,9 @@ void persistence_log_denial(const struct loop *l);
 
 /* Gives the new node its storage. Returns false if out of memory. */
 bool persistence_begin(struct persistence *p);
+
+/* Loads all of the dump of a node in memory only. Returns false after logging an error. */
+bool persistence_restore_dump(struct persistence *p);
 
 /* Loads more data. Must be called every turn while the node is loading. If the node cannot start,
  * logs why and returns false. */

@@ -18,22 +18,32 @@
 /* A save fails if the node lacks data for so long. */
 #define CATCH_UP_MS 30000u
 
-void rdb_saver_open(struct rdb_saver *s, struct host *h, int directory)
+static void look_for_dump(struct rdb_saver *s, const struct options *o, int directory)
 {
-    const struct options *o = h->loop->options;
     struct stat status;
-    *s = (struct rdb_saver){.host = h, .saves = &h->loop->node->clients.rdb_saves};
-    if (o->data_dir[0] == '\0')
-        return;
-    s->saves->directory = realpath(o->data_dir, s->directory) != NULL ? s->directory : o->data_dir;
     bool exists = fstatat(directory, o->dump_name, &status, 0) == 0;
     if (!o->writes_dump && !exists && faccessat(directory, OWN_DUMP_NOTE, F_OK, 0) != 0)
         return;
-    unlinkat(directory, OWN_DUMP_UNFINISHED, 0);
+    if (o->data_dir[0] != '\0') /* otherwise no lock keeps other nodes out of the directory */
+        unlinkat(directory, OWN_DUMP_UNFINISHED, 0);
     s->saves->name = o->dump_name;
-    s->saves->may_be_old = true;
+    s->saves->may_be_old = o->data_dir[0] != '\0';
     s->saves->last_s = exists ? (uint64_t)status.st_mtime : 0;
     snprintf(s->saves->rules, sizeof s->saves->rules, "%s", o->save_rules);
+}
+
+void rdb_saver_open(struct rdb_saver *s, struct host *h)
+{
+    const struct options *o = h->loop->options;
+    const char *path = options_dump_dir(o);
+    *s = (struct rdb_saver){.host = h, .saves = &h->loop->node->clients.rdb_saves};
+    if (path[0] == '\0')
+        return;
+    s->saves->directory = realpath(path, s->directory) != NULL ? s->directory : path;
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    look_for_dump(s, o, directory); /* without a directory, each save fails, and says why */
+    if (directory >= 0)
+        close(directory);
 }
 
 /* --- one save ------------------------------------------------------------------------------ */

@@ -24,9 +24,8 @@ struct rdb_saver {
     char directory[FILE_DISK_PATH_BYTES];
 };
 
-/* Decides whether the node writes a dump: if it has the settings of a Redis, or a dump in its data directory.
- * directory: a descriptor of this directory, if the node has one. */
-void rdb_saver_open(struct rdb_saver *s, struct host *h, int directory);
+/* Decides whether the node writes a dump: if it has the settings of a Redis, or a dump in its data directory. */
+void rdb_saver_open(struct rdb_saver *s, struct host *h);
 
 /* Applies the rules of `save`. */
 void rdb_saver_tick(struct rdb_saver *s);

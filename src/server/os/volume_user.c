@@ -38,7 +38,7 @@ static void give_directory(int parent, const char *name, uid_t user)
 
 static void give_volume(const struct options *o, uid_t user)
 {
-    int volume = open(o->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int volume = open(options_dump_dir(o), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (volume < 0)
         return;
     give_directory(volume, o->append_dir[0] != '\0' ? o->append_dir : "appendonlydir", user);
@@ -64,8 +64,8 @@ bool volume_user_become(const struct options *o, const struct log *log)
     struct stat status;
     if (!o->in_redis_image || geteuid() != 0)
         return true;
-    mkdir(o->data_dir, VOLUME_MODE);
-    const bool exists = stat(o->data_dir, &status) == 0;
+    mkdir(options_dump_dir(o), VOLUME_MODE);
+    const bool exists = stat(options_dump_dir(o), &status) == 0;
     const uid_t user = exists && status.st_uid != 0 ? status.st_uid : ID_OF_REDIS;
     const gid_t group = exists && status.st_gid != 0 ? status.st_gid : ID_OF_REDIS;
     give_volume(o, user);

@@ -213,14 +213,19 @@ static int convert_into(struct redis_dump *r, struct source from, int fd, struct
     return error;
 }
 
+static struct redis_dump conversion_of(const struct options *o, struct log *log)
+{
+    return (struct redis_dump){.databases = o->databases,
+                               .skip_unsupported = o->skip_unsupported,
+                               .max_value_bytes = o->max_value_bytes,
+                               .warn = warn_in_log,
+                               .context = log};
+}
+
 static bool convert(struct file_disk *d, struct source from, const struct options *o,
                     struct progress *progress)
 {
-    struct redis_dump r = {.databases = o->databases,
-                           .skip_unsupported = o->skip_unsupported,
-                           .max_value_bytes = o->max_value_bytes,
-                           .warn = warn_in_log,
-                           .context = progress->log};
+    struct redis_dump r = conversion_of(o, progress->log);
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
     int error = fd < 0 ? -errno : convert_into(&r, from, fd, progress, d->allocator);
@@ -236,6 +241,20 @@ bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                           const struct options *o, struct progress *progress)
 {
     return convert(d, (struct source){dump, 0, name}, o, progress);
+}
+
+bool initial_dump_convert_into(FILE *backup, FILE *dump, const struct options *o,
+                               struct progress *progress, struct allocator *allocator)
+{
+    struct redis_dump r = conversion_of(o, progress->log);
+    int fd = fcntl(fileno(backup), F_DUPFD_CLOEXEC, 0);
+    int error =
+        fd < 0 ? -errno
+               : convert_into(&r, (struct source){dump, 0, o->dump_name}, fd, progress, allocator);
+    if (error != 0)
+        log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
+                  o->dump_name, r.reason[0] != 0 ? r.reason : strerror(-error));
+    return error == 0;
 }
 
 /* Returns a file without a name; NULL after setting the reason. */

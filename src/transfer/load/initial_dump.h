@@ -21,7 +21,11 @@ int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator);
 bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
                           const struct options *o, struct progress *progress);
 
-/* The same for append-only files. */
+/* The same into a file, which stays open. */
+bool initial_dump_convert_into(FILE *backup, FILE *dump, const struct options *o,
+                               struct progress *progress, struct allocator *allocator);
+
+/* Like initial_dump_convert(), for append-only files. */
 bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const struct options *o,
                               struct progress *progress);
 
