@@ -90,11 +90,24 @@ static bool skip_command(struct replay *r, uint64_t offset, const struct bytes f
                            what);
 }
 
+/* Redis writes a renamed command under its new name. */
+static struct bytes original_name(const struct options *o, struct bytes word)
+{
+    for (const char *name = o->renamed; *name != '\0';) {
+        const char *called = name + strlen(name) + 1;
+        if (called[0] != '\0' && bytes_equal_ignoring_case(word, bytes_text(called)))
+            return bytes_text(name);
+        name = called + strlen(called) + 1;
+    }
+    return word;
+}
+
 static bool replay_command(struct replay *r, const struct aof_reader *reader)
 {
     struct bytes *words = resp_words(&reader->command), why;
     size_t count = resp_word_count(&reader->command);
     const struct bytes first[2] = {words[0], count > 1 ? words[1] : bytes_of(NULL, 0)};
+    words[0] = original_name(r->options, words[0]);
     aof_forms_rewrite(words, &count);
     int error = aof_node_run(&r->node, words, count, &why);
     if (error == -ENOMEM)
