@@ -135,6 +135,9 @@ static int healthcheck_judge(struct check *c, const char *answer)
     /* A restart would not open the cluster, and would interrupt the move. */
     if (strncmp(answer, CLOSED, strlen(CLOSED)) == 0)
         return 0;
+    /* The check has no certificate, so it can only see that the node runs. */
+    if (strstr(answer, HEALTHCHECK_NEEDS_CERTIFICATE) != NULL)
+        return 0;
     if (strncmp(answer, ERROR, strlen(ERROR)) != 0)
         return unhealthy(c, "expected +PONG, got \"%s\"", show(shown, answer));
     return unhealthy(c, "it is not ready: %s", show(shown, answer + strlen(ERROR)));

@@ -1,6 +1,7 @@
 /* TLS from outside: any bytes instead of a handshake; and a connection between two ends whose
  * ciphertext somebody alters. What arrives must be what was sent, up to where the connection ends. */
 #include "input.h"
+#include "kv/options/options.h"
 #include "tls_pair.h"
 
 #include <unistd.h>
@@ -66,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     add_keys(&p);
     if (to_client && !alters) {
         int fd = certificate_create(path);
-        p.shared[1].clients = tls_client_context(path, path, "", reason);
+        p.shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
         CHECK(p.shared[1].clients != NULL);
         close(fd);
     }

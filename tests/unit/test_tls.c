@@ -1,4 +1,5 @@
 /* TLS between two ends in one process: who gets in, and what arrives. */
+#include "kv/options/options.h"
 #include "tls_pair.h"
 #include "unit.h"
 
@@ -109,7 +110,7 @@ FIXTURE_TEST(a_certificate_does_not_replace_the_key)
     char path[CERTIFICATE_PATH_BYTES], reason[TLS_REASON_BYTES];
     int fd = certificate_create(path);
     add_key(p, 0, 1);
-    p->shared[1].clients = tls_client_context(path, path, "", reason);
+    p->shared[1].clients = tls_client_context(path, path, "", &(struct options_tls){0}, reason);
     assert_non_null(p->shared[1].clients);
     assert_int_equal(SSL_CTX_set_ciphersuites(p->shared[1].clients, "TLS_AES_128_GCM_SHA256"), 1);
     tls_pair_begin(p, TLS_CLIENT);

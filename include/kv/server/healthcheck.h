@@ -4,6 +4,9 @@
 
 #include "kv/options/options.h"
 
+/* The error of a node that runs, but answers no client without a certificate. */
+#define HEALTHCHECK_NEEDS_CERTIFICATE "this node needs TLS, and a certificate of the client"
+
 #define HEALTHCHECK_TIMEOUT_MS 3000 /* for the whole check */
 
 /* Sends PING, which needs no password, to the node at o->bind and o->port. If the node listens on all addresses, connects to

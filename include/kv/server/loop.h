@@ -14,8 +14,8 @@
 
 #include <uv.h>
 
-/* --port and --leader-port on each address, and the unix socket. */
-#define LISTENERS_MAX (2 * (1 + OPTIONS_MORE_BINDS_MAX) + 1)
+/* --port, --leader-port and tls-port on each address, and the unix socket. */
+#define LISTENERS_MAX (3 * (1 + OPTIONS_MORE_BINDS_MAX) + 1)
 
 struct listener {
     union {
@@ -24,6 +24,7 @@ struct listener {
         uv_pipe_t pipe;
     };
     bool is_leader_port; /* the leader answers its clients */
+    bool is_plain; /* its clients need no TLS: options.plain_port, or the unix socket */
     bool accept_waits; /* out of memory: the next tick accepts the connection */
 };
 

@@ -68,10 +68,12 @@ static inline bool tls_is_busy(const struct tls_shared *shared)
     return !shared->waits && !list_is_empty(&shared->ready);
 }
 
+struct options_tls;
+
 /* Creates the context for clients from files. ca: of the clients' certificates; "" = clients need
- * none. NULL after an error, which `reason` explains. */
+ * none, unless `settings` name a directory. NULL after an error, which `reason` explains. */
 SSL_CTX *tls_client_context(const char *certificate, const char *key, const char *ca,
-                            char reason[TLS_REASON_BYTES]);
+                            const struct options_tls *settings, char reason[TLS_REASON_BYTES]);
 
 /* Returns the Unix time at which the context's certificate expires. 0 if context is NULL. */
 uint64_t tls_expiry_s(const SSL_CTX *context);

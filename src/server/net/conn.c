@@ -3,6 +3,7 @@
 
 #include "bus_links.h"
 #include "kv/base/check.h"
+#include "kv/server/healthcheck.h"
 #include "kv/server/probe.h"
 
 #include <inttypes.h>
@@ -189,7 +190,15 @@ static void start_tls(struct conn *c, enum tls_side side, struct bytes rest)
 /* Returns true if the client must use TLS, because others could read its password on the way. */
 static bool needs_tls(const struct conn *c)
 {
-    return c->loop->tls.clients != NULL && c->socket.tls == NULL && !socket_is_local(&c->socket);
+    return c->loop->tls.clients != NULL && c->socket.tls == NULL && !c->may_be_plain &&
+           !socket_is_local(&c->socket);
+}
+
+/* Without a password, nothing else keeps the other users of this machine out. */
+static bool lacks_certificate(const struct conn *c)
+{
+    const struct options *o = c->loop->options;
+    return o->refuses_peers && !o->tls.is_certificate_optional && !c->may_be_plain;
 }
 
 /* The reason for both ends of a link: neither can know what the other one has. */
@@ -257,6 +266,9 @@ static void welcome_client(struct conn *c, bool speaks_resp)
         conn_close(c); /* it has proved to be a peer, but sends something else */
     else if (c->over_limit)
         refuse_client(c, speaks_resp);
+    else if (lacks_certificate(c))
+        conn_refuse(c, bytes_text(speaks_resp ? "-ERR " HEALTHCHECK_NEEDS_CERTIFICATE "\r\n"
+                                              : "ERROR " HEALTHCHECK_NEEDS_CERTIFICATE "\n"));
     else if (needs_tls(c))
         conn_refuse(c, bytes_text(speaks_resp ? resp : line));
     if (c->socket.closing)
@@ -292,6 +304,13 @@ static size_t conn_identify(struct conn *c, struct bytes bytes)
     while (used < bytes.size && c->sniffed_bytes < FRAME_MAGIC_BYTES &&
            fits_magic(c, bytes.data[used]))
         c->sniffed[c->sniffed_bytes++] = bytes.data[used++];
+    if (c->sniffed_bytes == FRAME_MAGIC_BYTES && c->loop->options->refuses_peers) {
+        conn_warn(c, "refused a link from",
+                  "clients need a certificate here; for a cluster, give all nodes the same "
+                  "--password-file");
+        conn_refuse(c, bytes_text("ERROR this node has no password\n"));
+        return bytes.size;
+    }
     if (c->sniffed_bytes == FRAME_MAGIC_BYTES &&
         memcmp(c->sniffed, PROBE_MAGIC, FRAME_MAGIC_BYTES) == 0) {
         answer_probe(c);
@@ -475,6 +494,7 @@ void conn_accept(struct loop *l, struct listener *from)
     c->session.opened_mono_ms = c->session.active_mono_ms = c->opened_mono_ms;
     c->session.stranger_mono_ms = c->opened_mono_ms;
     c->kind = CONN_CLIENT;
+    c->may_be_plain = from->is_plain;
     c->over_limit = l->node->clients.session_count > l->node->replica.config.max_clients;
     l->over_limit_count += c->over_limit;
     if (from->is_leader_port && !route_begin(&c->session))

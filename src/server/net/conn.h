@@ -23,6 +23,7 @@ struct conn {
     uint8_t sniffed_bytes;
     bool identified; /* known to be a client or a peer */
     bool has_input; /* has bytes in loop.input */
+    bool may_be_plain; /* from listener.is_plain */
     bool over_limit; /* above --max-clients: refused unless it is a peer */
     uint64_t opened_mono_ms;
     uint64_t moved_mono_ms; /* when bytes were last received or sent */

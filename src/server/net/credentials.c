@@ -161,7 +161,8 @@ static bool peers_are_safe(struct credentials *c, const struct passwords *passwo
         return refuse(c, CREDENTIALS_PASSWORD,
                       "it is empty; write the password into it, or the line \"none\" to accept "
                       "connections without a password");
-    bool wanted = buffer_size(users) > 0 || o->tls_ca[0] != '\0';
+    bool wanted = buffer_size(users) > 0 ||
+                  (!o->refuses_peers && (o->tls_ca[0] != '\0' || o->tls.ca_dir[0] != '\0'));
     if (passwords->count > 0 || passwords->none || !wanted)
         return true;
     return refuse(c, buffer_size(users) > 0 ? CREDENTIALS_USERS : CREDENTIALS_CA,
@@ -291,7 +292,7 @@ static void load_certificate(struct credentials *c)
     if (o->tls_cert[0] == '\0' || (!changed[CREDENTIALS_CERTIFICATE] && !changed[CREDENTIALS_KEY] &&
                                    !changed[CREDENTIALS_CA]))
         return;
-    c->clients = tls_client_context(o->tls_cert, o->tls_key, o->tls_ca, error);
+    c->clients = tls_client_context(o->tls_cert, o->tls_key, o->tls_ca, &o->tls, error);
     if (c->clients != NULL)
         return;
     changed[CREDENTIALS_CERTIFICATE] = true; /* so that refuse() logs each new content */

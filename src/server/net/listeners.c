@@ -41,6 +41,7 @@ static int listen_on(struct loop *l, const char *ip, uint16_t port, bool is_lead
     int size = sizeof address;
     /* Otherwise :: would also take the addresses of IPv4 that are not in the list. */
     bool only_v6 = l->options->more_bind_count > 0 && strchr(ip, ':') != NULL;
+    added->is_plain = port != 0 && port == l->options->plain_port;
     CHECK(uv_tcp_init(&l->uv, &added->tcp) == 0);
     int error = socket_address(ip, port, &address);
     if (error == 0)
@@ -59,7 +60,10 @@ static void log_refusal(struct loop *l, const char *ip, uint16_t port, bool is_l
 {
     char text[ADDRESS_TEXT_BYTES];
     address_text(ip, port, text);
-    if (is_leader_port && l->options->leader_port_is_auto && ip == l->options->bind)
+    if (port != 0 && port == l->options->tls_port)
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot listen on %s: %s; choose another tls-port",
+                  text, uv_strerror(error));
+    else if (is_leader_port && l->options->leader_port_is_auto && ip == l->options->bind)
         log_write(&l->log, LOG_LEVEL_WARN,
                   "this node has no leader port, because it cannot listen on %s: %s; to get one, "
                   "choose another --leader-port",
@@ -112,6 +116,14 @@ static uint16_t listen_on_ports(struct loop *l, uint16_t *leader_port)
     return port != 0 && listen_on_others(l, port, false) ? port : 0;
 }
 
+/* Returns false after logging an error. */
+static bool listen_on_tls_port(struct loop *l, bool is_leader_port)
+{
+    const uint16_t port = l->options->tls_port;
+    return port == 0 || (listen_on_first(l, port, is_leader_port) != 0 &&
+                         listen_on_others(l, port, is_leader_port));
+}
+
 /* --- the unix socket ----------------------------------------------------------------------- */
 
 /* A server that was killed leaves its socket behind. Any other file stays. */
@@ -136,6 +148,7 @@ static bool listen_on_socket(struct loop *l, bool is_leader_port)
 {
     const struct options *o = l->options;
     struct listener *added = add_listener(l, is_leader_port);
+    added->is_plain = true;
     CHECK(uv_pipe_init(&l->uv, &added->pipe, 0) == 0);
     remove_if_abandoned(o->unix_socket);
     int error = uv_pipe_bind(&added->pipe, o->unix_socket);
@@ -161,9 +174,9 @@ uint16_t listeners_open(struct loop *l, uint16_t *leader_port)
     const struct options *o = l->options;
     *leader_port = 0;
     uint16_t port = o->is_socket_only ? o->port : listen_on_ports(l, leader_port);
-    if (port == 0 || o->unix_socket[0] == '\0')
-        return port;
-    return listen_on_socket(l, *leader_port != 0) ? port : 0;
+    if (port == 0 || !listen_on_tls_port(l, *leader_port != 0))
+        return 0;
+    return o->unix_socket[0] == '\0' || listen_on_socket(l, *leader_port != 0) ? port : 0;
 }
 
 void listeners_close(struct loop *l)

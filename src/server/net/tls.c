@@ -2,6 +2,8 @@
 #define _GNU_SOURCE /* timegm */
 #include "kv/server/tls.h"
 
+#include "kv/options/options.h"
+
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -187,49 +189,80 @@ static void take_reason(char reason[TLS_REASON_BYTES])
 }
 
 /* Without it, OpenSSL would ask for the passphrase at the terminal, and stop the event loop. */
-static int refuse_passphrase(char *text, int size, int writes, void *owner)
+static int give_passphrase(char *text, int size, int writes, void *passphrase)
 {
-    (void)text;
-    (void)size;
+    const size_t bytes = passphrase == NULL ? 0 : strlen(passphrase);
     (void)writes;
-    (void)owner;
-    return -1;
+    if (bytes == 0 || bytes >= (size_t)size)
+        return -1;
+    memcpy(text, passphrase, bytes + 1);
+    return (int)bytes;
 }
 
 /* Sets *missing to what a file does not contain, in case OpenSSL cannot parse it. */
-static bool load_files(SSL_CTX *context, const char *certificate, const char *key, const char *ca,
-                       const char **missing)
+static bool load_files(SSL_CTX *context, const char *certificate, const char *key,
+                       const struct options_tls *settings, const char **missing)
 {
-    SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
+    SSL_CTX_set_default_passwd_cb(context, give_passphrase);
     *missing = "expected a certificate in PEM format";
-    if (SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
-        SSL_CTX_use_certificate_chain_file(context, certificate) != 1)
+    if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1)
         return false;
-    *missing = "expected a private key in PEM format, without a passphrase, in --tls-key";
-    if (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 ||
-        SSL_CTX_check_private_key(context) != 1)
-        return false;
-    if (ca[0] == '\0')
+    *missing = "expected a private key in PEM format in --tls-key, without a passphrase or with "
+               "that of tls-key-file-pass";
+    SSL_CTX_set_default_passwd_cb_userdata(context, (void *)(uintptr_t)settings->passphrase);
+    const bool has_key = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1;
+    SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
+    return has_key && SSL_CTX_check_private_key(context) == 1;
+}
+
+static bool load_authorities(SSL_CTX *context, const char *ca, const struct options_tls *settings,
+                             const char **missing)
+{
+    const int demand = settings->is_certificate_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+    const char *directory = settings->ca_dir;
+    if (ca[0] == '\0' && directory[0] == '\0')
         return true;
     *missing = "expected certificates in PEM format in --tls-ca";
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-    return SSL_CTX_load_verify_file(context, ca) == 1;
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | demand, NULL);
+    return (ca[0] == '\0' || SSL_CTX_load_verify_file(context, ca) == 1) &&
+           (directory[0] == '\0' || SSL_CTX_load_verify_dir(context, directory) == 1);
+}
+
+/* Returns NULL, or the setting that OpenSSL refuses. */
+static const char *choose_ciphers(SSL_CTX *context, const struct options_tls *settings)
+{
+    const int least = settings->refuses_1_2 ? TLS1_3_VERSION : TLS1_2_VERSION;
+    if (SSL_CTX_set_min_proto_version(context, least) != 1 ||
+        (settings->refuses_1_3 && SSL_CTX_set_max_proto_version(context, TLS1_2_VERSION) != 1))
+        return "tls-protocols";
+    /* The ciphers with DHE work only with parameters. */
+    if (settings->ciphers[0] != '\0' && (SSL_CTX_set_cipher_list(context, settings->ciphers) != 1 ||
+                                         SSL_CTX_set_dh_auto(context, 1) != 1))
+        return "tls-ciphers";
+    if (settings->suites[0] != '\0' && SSL_CTX_set_ciphersuites(context, settings->suites) != 1)
+        return "tls-ciphersuites";
+    return NULL;
 }
 
 SSL_CTX *tls_client_context(const char *certificate, const char *key, const char *ca,
-                            char reason[TLS_REASON_BYTES])
+                            const struct options_tls *settings, char reason[TLS_REASON_BYTES])
 {
     const char *missing = "";
     ERR_clear_error();
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
-    if (context != NULL && load_files(context, certificate, key, ca, &missing)) {
+    const char *refused = context == NULL ? NULL : choose_ciphers(context, settings);
+    if (context != NULL && refused == NULL &&
+        load_files(context, certificate, key, settings, &missing) &&
+        load_authorities(context, ca, settings, &missing)) {
         set_common(context);
         return context;
     }
     int found = ERR_GET_REASON(ERR_peek_last_error());
     bool is_parsed = found != ERR_R_PEM_LIB && found != X509_R_NO_CERTIFICATE_OR_CRL_FOUND;
     take_reason(reason);
-    if (!is_parsed)
+    if (refused != NULL)
+        snprintf(reason, TLS_REASON_BYTES, "OpenSSL knows nothing that %s names", refused);
+    else if (!is_parsed)
         snprintf(reason, TLS_REASON_BYTES, "%s", missing);
     else if (found == SSL_R_NO_CERTIFICATE_ASSIGNED) /* OpenSSL keeps a key of another type apart */
         snprintf(reason, TLS_REASON_BYTES, "the key belongs to another certificate");
