@@ -1,9 +1,8 @@
 /* simple-kv: reads the options, and runs the server or a tool. */
 #include "kv/options/options.h"
-#include "kv/options/variables.h"
+#include "kv/options/secrets.h"
 #include "kv/server/converter.h"
 #include "kv/server/healthcheck.h"
-#include "kv/server/log.h"
 #include "kv/server/server.h"
 #include "kv/transfer/exchange.h"
 #include "kv/transfer/export_rdb.h"
@@ -18,6 +17,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 extern char **environ;
@@ -33,22 +33,8 @@ static void open_closed_streams(void)
     }
 }
 
-/* Logs which variables were probably meant as options, but are none. */
-static void warn_of_variables(const struct options *o)
+static int run(int argc, char **argv)
 {
-    const struct log log = {.level = o->log_level, .format = o->log_format, .fd = STDERR_FILENO};
-    char text[VARIABLES_TEXT_BYTES];
-    for (char **entry = environ; *entry != NULL; entry++) {
-        if (variables_check(*entry, text) == VARIABLES_IGNORED)
-            log_write(&log, LOG_LEVEL_WARN, "%s", text);
-    }
-    if (o->ignored[0] != '\0')
-        log_write(&log, LOG_LEVEL_WARN, "%s", o->ignored);
-}
-
-int main(int argc, char **argv)
-{
-    open_closed_streams();
     if (argc == 2 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
         return sync_answer_run(stdin, stdout, argv[1]);
     if (argc == 3 && strcmp(argv[0], CONVERTER_PROGRAM_NAME) == 0)
@@ -90,6 +76,18 @@ int main(int argc, char **argv)
     }
     if (options.healthcheck)
         return healthcheck_run(&options);
-    warn_of_variables(&options);
     return server_run(&options, argv);
+}
+
+int main(int argc, char **argv)
+{
+    char **arguments = secrets_hide(argc, argv);
+    if (arguments == NULL) {
+        fprintf(stderr, "simple-kv: out of memory\n");
+        return 1;
+    }
+    open_closed_streams();
+    const int status = run(argc, arguments);
+    free((void *)arguments);
+    return status;
 }

@@ -33,8 +33,7 @@ static bool begins_option(const char *word)
     return strncmp(word, "--", 2) == 0;
 }
 
-/* Returns the index after the setting of Redis at argv[i]; i if there is none. */
-static int setting_end(const struct redis_command *c, int i)
+int redis_command_setting_end(const struct redis_command *c, int i)
 {
     if (i >= c->argc || !begins_option(c->argv[i]))
         return i;
@@ -56,18 +55,18 @@ static int setting_end(const struct redis_command *c, int i)
 
 int redis_command_skip(const struct redis_command *c, int i)
 {
-    for (int end; (end = setting_end(c, i)) != i;)
+    for (int end; (end = redis_command_setting_end(c, i)) != i;)
         i = end;
     return i;
 }
 
 bool redis_command_next(const struct redis_command *c, int *i, struct redis_line *line)
 {
-    while (*i < c->argc && setting_end(c, *i) == *i)
+    while (*i < c->argc && redis_command_setting_end(c, *i) == *i)
         (*i)++;
     if (*i >= c->argc)
         return false;
-    const int end = setting_end(c, *i);
+    const int end = redis_command_setting_end(c, *i);
     const char *name = c->argv[(*i)++] + 2;
     const size_t bytes = strcspn(name, "= ");
     const bool joined = name[bytes] == '=';

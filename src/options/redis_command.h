@@ -21,6 +21,9 @@ struct redis_command {
 
 void redis_command_init(struct redis_command *c, int argc, char **argv);
 
+/* Returns the index after the setting of Redis at argv[i]; i if there is none. */
+int redis_command_setting_end(const struct redis_command *c, int i);
+
 /* Returns the index after the settings of Redis that begin at argv[i]; i if there is none. */
 int redis_command_skip(const struct redis_command *c, int i);
 

@@ -5,6 +5,7 @@
 #include "kv/base/notice.h"
 #include "kv/options/value.h"
 #include "redis_bind.h"
+#include "redis_limits.h"
 #include "redis_translation.h"
 
 #include <ctype.h>
@@ -64,8 +65,13 @@ static int set_within(struct redis_translation *t, const struct redis_setting *s
         result = value_parse_number(ours, &number);
         snprintf(most, sizeof most, "%" PRIu64, option->max);
     }
-    if (!s->may_be_lower || result != 0 || number <= option->max || t->given[s->option])
+    /* Programs that want so many databases ask how many there are. Others get an error from SELECT. */
+    const bool is_missed = s->option == OPTION_DATABASES_ID;
+    if (!(s->may_be_lower || is_missed) || result != 0 || number <= option->max ||
+        t->given[s->option])
         return redis_set(t, t->origin, s->option, ours);
+    if (is_missed)
+        redis_ignore(t, "databases above 256", "SELECT refuses the numbers from 256 on");
     redis_note(t, "%s: the node uses %s, the maximum of --%s", t->origin, most, option->name);
     return redis_set(t, t->origin, s->option, most);
 }
@@ -168,14 +174,78 @@ static int take_save(struct redis_translation *t, const struct redis_line *line)
     return 0;
 }
 
-static int take_bind(struct redis_translation *t, const struct redis_line *line)
+/* The node never offers versions before 1.2. With the defaults of OpenSSL 3, neither does Redis. */
+static int take_protocols(struct redis_translation *t, const struct redis_line *list)
+{
+    struct options_tls *tls = &t->o->tls;
+    bool is_known = list->malformed == NULL, has_old = false;
+    tls->refuses_1_2 = tls->refuses_1_3 = list->count > 0;
+    for (size_t i = 0; i < list->count; i++) {
+        if (strcasecmp(list->words[i], "TLSv1.2") == 0)
+            tls->refuses_1_2 = false;
+        else if (strcasecmp(list->words[i], "TLSv1.3") == 0)
+            tls->refuses_1_3 = false;
+        else if (find_value("tlsv1|tlsv1.1", list->words[i]) != NULL)
+            has_old = true;
+        else
+            is_known = false;
+    }
+    if (!is_known || (tls->refuses_1_2 && tls->refuses_1_3))
+        return redis_fail(t, t->origin, "expected TLSv1.2, TLSv1.3, or both");
+    if (has_old)
+        redis_ignore(t, "tls-protocols TLSv1 or TLSv1.1", "clients need at least TLS 1.2");
+    return 0;
+}
+
+static int take_at_signal(struct redis_translation *t, const struct redis_setting *s,
+                          const struct redis_line *list)
+{
+    enum options_at_signal choice = OPTIONS_SAVE_BY_RULES;
+    for (size_t i = 0; i < list->count; i++) {
+        const char *word = list->words[i];
+        if (strcasecmp(word, "save") == 0)
+            choice = OPTIONS_SAVE;
+        else if (strcasecmp(word, "nosave") == 0)
+            choice = OPTIONS_NOSAVE;
+        else if (find_value("now|safe|failover", word) != NULL)
+            redis_note(t,
+                       "%s: the node hands its writes and the lead over, within shutdown-timeout",
+                       t->origin);
+        else if (find_value("default|force", word) == NULL) /* no error keeps the node running */
+            return redis_fail(t, t->origin, "expected default, save, nosave, now or force");
+    }
+    memcpy((char *)t->o + s->offset, &choice, sizeof choice);
+    return 0;
+}
+
+/* Takes a setting whose values may be separate words, or one word with blanks. */
+static int take_list(struct redis_translation *t, const struct redis_setting *s,
+                     const struct redis_line *line)
 {
     struct redis_line list = {.count = 0};
     join_values(line, list.text);
     if (strlen(list.text) == OPTIONS_TEXT_MAX - 1)
-        return redis_fail(t, t->origin, "expected fewer addresses, or 0.0.0.0 for all");
+        return redis_fail(t, t->origin, "expected fewer %s",
+                          s->kind == REDIS_BIND ? "addresses, or 0.0.0.0 for all" : "values");
     redis_conf_split(&list);
-    return redis_bind_take(t, &list);
+    switch (s->kind) {
+    case REDIS_BIND:
+        return redis_bind_take(t, &list);
+    case REDIS_OUTPUT_LIMIT:
+        return redis_limits_take(t, &list);
+    case REDIS_PROTOCOLS:
+        return take_protocols(t, &list);
+    default:
+        return take_at_signal(t, s, &list);
+    }
+}
+
+static int take_text(struct redis_translation *t, const struct redis_setting *s, const char *value)
+{
+    if (strlen(value) >= s->size)
+        return redis_fail(t, t->origin, "expected at most %zu bytes", s->size - 1);
+    memcpy((char *)t->o + s->offset, value, strlen(value) + 1);
+    return 0;
 }
 
 static int take_password(struct redis_translation *t, const char *password)
@@ -218,17 +288,21 @@ static int take_user(struct redis_translation *t, const struct redis_line *line)
 /* No error quotes the new name, which is a secret. */
 static int take_rename(struct redis_translation *t, const struct redis_line *line)
 {
-    char *names = t->o->disabled;
-    const size_t used = strlen(names), room = sizeof t->o->disabled - used;
     const char *name = line->count > 1 ? line->words[1] : "";
     if (line->count != 3 || name[0] == '\0' || name[strspn(name, NAME_LETTERS)] != '\0')
-        return redis_fail(t, t->origin, "expected a command and \"\", such as FLUSHALL \"\"");
-    if (!is_empty(line->words[2]))
         return redis_fail(t, t->origin,
-                          "a command cannot get another name; turn it off with \"\", or keep it "
-                          "from applications with users in a --users-file");
-    if ((size_t)snprintf(names + used, room, "%s ", name) >= room)
+                          "expected a command and its new name, or \"\", such as FLUSHALL \"\"");
+    const char *called = is_empty(line->words[2]) ? "" : line->words[2];
+    const size_t bytes = strlen(name) + 1 + strlen(called) + 1;
+    if (strlen(called) >= OPTIONS_TEXT_MAX)
+        return redis_fail(t, t->origin, "expected a name of at most %d bytes",
+                          OPTIONS_TEXT_MAX - 1);
+    if (t->renamed_bytes + bytes >= sizeof t->o->renamed)
         return redis_fail(t, t->origin, "expected fewer commands");
+    char *to = stpcpy(t->o->renamed + t->renamed_bytes, name) + 1;
+    for (; *called != '\0'; called++)
+        *to++ = (char)toupper((unsigned char)*called);
+    t->renamed_bytes += bytes;
     return 0;
 }
 
@@ -282,7 +356,12 @@ static int take_one_value(struct redis_translation *t, const struct redis_settin
     case REDIS_SECONDS:
         return take_seconds(t, s, value);
     case REDIS_KEPT:
+        t->has_port_argument |= s->slot == REDIS_SLOT_PORT && line->path == NULL;
+        if (s->slot == REDIS_SLOT_PORT && line->path != NULL)
+            (void)keep_value(t, &t->port_of_file, value);
         return take_kept(t, s, value);
+    case REDIS_TEXT:
+        return take_text(t, s, value);
     case REDIS_PASSWORD:
         return take_password(t, value);
     case REDIS_INCLUDE:
@@ -323,7 +402,10 @@ static int take_setting(struct redis_translation *t, const struct redis_setting 
     case REDIS_SAVE:
         return take_save(t, line);
     case REDIS_BIND:
-        return take_bind(t, line);
+    case REDIS_OUTPUT_LIMIT:
+    case REDIS_PROTOCOLS:
+    case REDIS_AT_SIGNAL:
+        return take_list(t, s, line);
     case REDIS_USER:
         return take_user(t, line);
     case REDIS_RENAME:
@@ -380,6 +462,8 @@ int redis_settings_read(struct options *o, const struct redis_command *command,
         result = take_line(&t, &line);
     if (result == 0)
         result = redis_translation_finish(&t);
+    if (result == 0)
+        result = redis_limits_finish(&t);
     if (result == 0)
         redis_bind_finish(&t);
     if (t.failures[0] == '\0')

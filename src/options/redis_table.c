@@ -11,6 +11,7 @@
     .kind = REDIS_##kind_, .option = OPTION_##id##_ID, .values = (values_), .may_be_lower = true
 #define KEPT(slot_, values_) .kind = REDIS_KEPT, .slot = REDIS_SLOT_##slot_, .values = (values_)
 #define SPECIAL(kind_)       .kind = REDIS_##kind_
+#define INTO(kind_, field)   .kind = REDIS_##kind_, .offset = OPTION_AT(field)
 #define LACKING(names_, harmless, instead)                                                         \
     {                                                                                              \
         .names = (names_), .kind = REDIS_LACKING, .values = (harmless), .text = (instead)          \
@@ -58,41 +59,42 @@ static const struct redis_setting REDIS_TABLE[] = {
     {"tls-cert-file", KEPT(TLS_CERT, NULL)},
     {"tls-key-file", KEPT(TLS_KEY, NULL)},
     {"tls-ca-cert-file", KEPT(TLS_CA, NULL)},
+    {"tls-ca-cert-dir", KEPT(TLS_CA_DIR, NULL)},
     {"tls-auth-clients", KEPT(TLS_CLIENTS, "yes|no|optional")},
+    {"maxmemory-clients", KEPT(CLIENTS_MEMORY, NULL)},
+    {"daemonize", KEPT(DAEMONIZE, "yes|no")},
+    {"logfile", KEPT(LOG_FILE, NULL)},
+    {"pidfile", KEPT(PID_FILE, NULL)},
+
+    {"tls-ciphers", INTO(TEXT, tls.ciphers)},
+    {"tls-ciphersuites", INTO(TEXT, tls.suites)},
+    {"tls-key-file-pass", INTO(TEXT, tls.passphrase), .is_secret = true},
+    {"shutdown-on-sigint", INTO(AT_SIGNAL, at_sigint)},
+    {"shutdown-on-sigterm", INTO(AT_SIGNAL, at_sigterm)},
 
     {"bind", SPECIAL(BIND)},
     {"user", SPECIAL(USER)},
-    {"rename-command", SPECIAL(RENAME)},
+    {"rename-command", SPECIAL(RENAME), .is_secret = true},
+    {"tls-protocols", SPECIAL(PROTOCOLS)},
+    {"client-output-buffer-limit", SPECIAL(OUTPUT_LIMIT)},
     {"include", SPECIAL(INCLUDE)},
 
     LACKING("replicaof slaveof", "no one",
             "every node takes writes; join nodes with --peers, and "
             "copy the data of a Redis as docs/guide/from-redis.md shows"),
     LACKING("sentinel", NULL, "the nodes choose a leader and answer SENTINEL; see --leader-port"),
-    LACKING("min-replicas-to-write min-slaves-to-write", "0",
-            "use --min-acks, which waits until peers have confirmed each write"),
     LACKING("aclfile", "", "write the users into a --users-file"),
     LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),
-    LACKING("tls-ca-cert-dir", "", "put the certificates into one file for --tls-ca"),
-    LACKING("tls-key-file-pass", "", "--tls-key needs a key without a passphrase"),
     LACKING("tls-auth-clients-user", "off", "clients log in with a password; see --users-file"),
-    LACKING("tls-protocols", "|tlsv1.2 tlsv1.3|tlsv1.3 tlsv1.2|tlsv1.2",
-            "--tls-cert always allows TLS 1.2 and 1.3; remove the setting if that is enough"),
-    LACKING("tls-ciphers tls-ciphersuites", "",
-            "--tls-cert has a fixed choice of ciphers; remove the setting if that is enough"),
 
-    NO_EFFECT("the node stays in the foreground", "daemonize supervised pidfile"),
-    NO_EFFECT("the log goes to standard error",
-              "logfile syslog-enabled syslog-ident syslog-facility log-timestamp-format "
-              "always-show-logo hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
+    NO_EFFECT("the node notices by itself that systemd waits for it", "supervised"),
+    NO_EFFECT("the node has its own log",
+              "syslog-ident syslog-facility log-timestamp-format always-show-logo "
+              "hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
               "ignore-warnings acllog-max-len"),
+    MISSED("the log goes to standard error, or to the logfile", "syslog-enabled", "no"),
     MISSED("the socket gets the group of the node", "unixsocketgroup", ""),
-    MISSED("see --max-output and --max-output-total",
-           "client-output-buffer-limit maxmemory-clients",
-           "0|normal 0 0 0|replica 256mb 64mb 60|slave 256mb 64mb 60|pubsub 32mb 8mb 60"),
-    MISSED("use SHUTDOWN SAVE or SHUTDOWN NOSAVE", "shutdown-on-sigint shutdown-on-sigterm",
-           "default"),
     MISSED("the node loads a file that is cut off, and logs a warning", "aof-load-truncated",
            "yes"),
     MISSED("use --leader-priority", "replica-priority slave-priority", "100"),
@@ -104,8 +106,10 @@ static const struct redis_setting REDIS_TABLE[] = {
               "no-appendfsync-on-rewrite auto-aof-rewrite-percentage auto-aof-rewrite-min-size "
               "aof-load-corrupt-tail-max-size aof-use-rdb-preamble "
               "aof-timestamp-enabled aof-rewrite-incremental-fsync aof-disable-auto-gc"),
+    {"masterauth primaryauth tls-client-key-file-pass", .kind = REDIS_NO_EFFECT,
+     .text = "nodes log in to each other with --password-file", .is_secret = true},
     NO_EFFECT("nodes replicate with --peers",
-              "masterauth masteruser primaryauth primaryuser repl-backlog-size repl-backlog-ttl "
+              "masteruser primaryuser repl-backlog-size repl-backlog-ttl "
               "repl-disable-tcp-nodelay repl-diskless-load repl-diskless-sync "
               "repl-diskless-sync-delay repl-diskless-sync-max-replicas repl-mptcp "
               "repl-ping-replica-period repl-ping-slave-period repl-timeout replica-announce-ip "
@@ -113,12 +117,11 @@ static const struct redis_setting REDIS_TABLE[] = {
               "replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush "
               "replica-read-only replica-serve-stale-data slave-announce-ip "
               "slave-announce-port slave-ignore-maxmemory slave-lazy-flush "
-              "slave-read-only slave-serve-stale-data min-replicas-max-lag min-slaves-max-lag "
+              "slave-read-only slave-serve-stale-data "
               "dual-channel-replication-enabled propagation-error-behavior lua-replicate-commands "
               "bind-source-addr availability-zone import-mode"),
     NO_EFFECT("--password-file encrypts the links of nodes",
-              "tls-replication tls-cluster tls-client-cert-file tls-client-key-file "
-              "tls-client-key-file-pass"),
+              "tls-replication tls-cluster tls-client-cert-file tls-client-key-file"),
     NO_EFFECT("the file of --shards describes the shards",
               "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down "
               "cluster-allow-replica-migration cluster-announce-bus-port "

@@ -12,6 +12,10 @@ enum redis_kind {
     REDIS_SECONDS, /* `option` gets the value, which is in seconds */
     REDIS_KEPT, /* depends on other settings, so it is kept in `slot` until all are read */
     REDIS_TUNED, /* goes into options.tuned[setting] */
+    REDIS_TEXT, /* the field at `offset` gets the value */
+    REDIS_AT_SIGNAL, /* the same for an enum options_at_signal */
+    REDIS_PROTOCOLS,
+    REDIS_OUTPUT_LIMIT,
     REDIS_SAVE,
     REDIS_BIND,
     REDIS_PASSWORD,
@@ -45,7 +49,12 @@ enum redis_slot {
     REDIS_SLOT_TLS_CERT,
     REDIS_SLOT_TLS_KEY,
     REDIS_SLOT_TLS_CA,
+    REDIS_SLOT_TLS_CA_DIR,
     REDIS_SLOT_TLS_CLIENTS,
+    REDIS_SLOT_CLIENTS_MEMORY,
+    REDIS_SLOT_DAEMONIZE,
+    REDIS_SLOT_LOG_FILE,
+    REDIS_SLOT_PID_FILE,
     REDIS_SLOTS
 };
 
@@ -59,6 +68,8 @@ struct redis_setting {
      * NULL = any. */
     const char *values;
     const char *text;
+    size_t offset, size; /* of a field in struct options */
+    bool is_secret; /* ps must not show its values; so are those of REDIS_PASSWORD and REDIS_USER */
     bool may_be_lower; /* a number above the maximum of `option` becomes this maximum */
 };
 

@@ -13,6 +13,7 @@
 
 #define NOTE_BYTES_MAX   256
 #define REDIS_SAVE_RULES "3600 1 300 100 60 10000" /* the default of Redis */
+#define JOURNAL_SIGN     "lock" /* FILE_DISK_LOCK: a node with a journal has used the directory */
 #define OWN_PORT         8080 /* the default of --port */
 
 int redis_fail(struct redis_translation *t, const char *origin, const char *format, ...)
@@ -73,6 +74,20 @@ static bool kept_is(const struct redis_translation *t, enum redis_slot slot, con
     return strcmp(t->kept[slot].value, value) == 0;
 }
 
+/* For a path that has no option. */
+static int set_path(struct redis_translation *t, enum redis_slot slot, char out[OPTIONS_TEXT_MAX])
+{
+    char path[2 * OPTIONS_TEXT_MAX];
+    if (kept_is(t, slot, ""))
+        return 0;
+    redis_locate(t, t->kept[slot].value, path);
+    if (strlen(path) >= OPTIONS_TEXT_MAX)
+        return redis_fail(t, t->kept[slot].origin, "expected a path of at most %d bytes",
+                          OPTIONS_TEXT_MAX - 1);
+    memcpy(out, path, strlen(path) + 1);
+    return 0;
+}
+
 /* --- ports and TLS -------------------------------------------------------------------------- */
 
 static bool wants_tls(const struct redis_translation *t)
@@ -80,20 +95,29 @@ static bool wants_tls(const struct redis_translation *t)
     return !kept_is(t, REDIS_SLOT_TLS_PORT, "") && !kept_is(t, REDIS_SLOT_TLS_PORT, "0");
 }
 
+static int parse_port(struct redis_translation *t, const struct redis_kept *port, uint16_t *number)
+{
+    uint64_t wide = 0;
+    if (value_parse_number(port->value, &wide) != 0 || wide == 0 || wide > UINT16_MAX)
+        return redis_fail(t, port->origin,
+                          "\"%.100s\": expected a TCP port from 1 to 65535 for --port",
+                          port->value);
+    *number = (uint16_t)wide;
+    return 0;
+}
+
 /* In the image, the port of Redis is the leader port. The health check and the peers stay at --port. */
 static int set_client_port(struct redis_translation *t, const struct redis_kept *port)
 {
     struct options *o = t->o;
-    uint64_t number = 0;
-    if (value_parse_number(port->value, &number) != 0 || number == 0 || number > UINT16_MAX)
-        return redis_fail(t, port->origin,
-                          "\"%.100s\": expected a TCP port from 1 to 65535 for --port",
-                          port->value);
+    uint16_t number = 0;
+    if (parse_port(t, port, &number) != 0)
+        return -EINVAL;
     if (o->leader_port_is_auto && o->port == OWN_PORT && number != OWN_PORT) {
-        o->leader_port = (uint16_t)number;
+        o->leader_port = number;
         o->leader_port_is_auto = false;
     } else if (number != o->leader_port || o->leader_port_is_auto) {
-        o->port = (uint16_t)number;
+        o->port = number;
         if (o->has_one_port && o->leader_port_is_auto)
             o->leader_port = 0;
         o->has_one_port = o->has_one_port && o->leader_port == 0;
@@ -136,27 +160,56 @@ static int set_socket_only(struct redis_translation *t, const struct redis_kept 
     return 0;
 }
 
+/* Beside --leader-port, a --port on the command line is the port of the nodes, and does not say that clients need no TLS. */
+static uint16_t choose_plain_port(const struct redis_translation *t, uint16_t port,
+                                  bool names_leader_port)
+{
+    uint64_t of_file = 0;
+    const bool is_argument = t->has_port_argument || t->given[OPTION_PORT_ID];
+    if (!names_leader_port || !is_argument || port == t->o->leader_port)
+        return port;
+    (void)value_parse_number(t->port_of_file.value, &of_file);
+    return of_file == t->o->leader_port ? t->o->leader_port : 0;
+}
+
+/* Both settings name a port, so tls-port becomes a further one. */
+static int set_two_ports(struct redis_translation *t, const struct redis_kept *port,
+                         const struct redis_kept *tls)
+{
+    struct options *o = t->o;
+    const bool names_leader_port = o->leader_port != 0 && !o->leader_port_is_auto;
+    uint16_t plain = 0, secure = 0;
+    if (parse_port(t, port, &plain) != 0 || parse_port(t, tls, &secure) != 0)
+        return -EINVAL;
+    if (o->port == 0)
+        o->port = OWN_PORT;
+    if (!t->given[OPTION_PORT_ID] && set_client_port(t, port) != 0)
+        return -EINVAL;
+    o->plain_port = choose_plain_port(t, plain, names_leader_port);
+    if (o->plain_port == secure)
+        o->plain_port = 0;
+    const bool is_open = secure == o->leader_port || (secure == o->port && !o->has_one_port);
+    o->tls_port = is_open ? 0 : secure;
+    return 0;
+}
+
 static int finish_ports(struct redis_translation *t)
 {
-    const struct redis_kept *port = &t->kept[REDIS_SLOT_PORT], *tls = &t->kept[REDIS_SLOT_TLS_PORT];
-    char plain[OPTIONS_TEXT_MAX];
+    const struct redis_kept *tls = &t->kept[REDIS_SLOT_TLS_PORT];
+    struct redis_kept port = t->kept[REDIS_SLOT_PORT];
     if (!wants_tls(t) && kept_is(t, REDIS_SLOT_PORT, "0") && t->o->unix_socket[0] != '\0')
-        return set_socket_only(t, port);
+        return set_socket_only(t, &port);
     if (!wants_tls(t))
-        return port->value[0] == '\0' ? 0 : set_client_port(t, port);
+        return port.value[0] == '\0' ? 0 : set_client_port(t, &port);
     if (t->given[OPTION_PORT_ID])
-        snprintf(plain, sizeof plain, "%u", (unsigned)t->o->port);
-    else
-        snprintf(plain, sizeof plain, "%s", port->value);
-    if (plain[0] != '\0' && strcmp(plain, "0") != 0 && strcmp(plain, tls->value) != 0)
-        return redis_fail(t, tls->origin,
-                          "with --tls-cert, clients on other machines must use TLS, so there is no "
-                          "second port %.20s without it; expected port 0",
-                          plain);
+        snprintf(port.value, sizeof port.value, "%u", (unsigned)t->o->port);
+    if (port.value[0] == '\0')
+        redis_note(t, "tls-port without port: Redis would also listen on port 6379, without TLS; "
+                      "if clients need that, add port 6379");
+    else if (strcmp(port.value, "0") != 0 && strcmp(port.value, tls->value) != 0)
+        return set_two_ports(t, &port, tls);
     if (t->o->port == 0)
         t->o->port = OWN_PORT;
-    redis_note(t, "tls-port: clients on this machine may also use this port without TLS, and so "
-                  "without a certificate");
     return set_client_port(t, tls);
 }
 
@@ -184,9 +237,14 @@ static int finish_tls(struct redis_translation *t)
     if (set_tls_file(t, REDIS_SLOT_TLS_CERT, OPTION_TLS_CERT_ID, "tls-cert-file, too") != 0 ||
         set_tls_file(t, REDIS_SLOT_TLS_KEY, OPTION_TLS_KEY_ID, "tls-key-file, too") != 0)
         return -EINVAL;
-    if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional"))
-        redis_ignore(t, "tls-auth-clients optional", "the node asks no client for a certificate");
-    if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional") || kept_is(t, REDIS_SLOT_TLS_CLIENTS, "no"))
+    if (kept_is(t, REDIS_SLOT_TLS_CLIENTS, "no"))
+        return 0;
+    struct options_tls *tls = &t->o->tls;
+    tls->is_certificate_optional = kept_is(t, REDIS_SLOT_TLS_CLIENTS, "optional");
+    if (set_path(t, REDIS_SLOT_TLS_CA_DIR, tls->ca_dir) != 0)
+        return -EINVAL;
+    if (kept_is(t, REDIS_SLOT_TLS_CA, "") &&
+        (tls->ca_dir[0] != '\0' || tls->is_certificate_optional))
         return 0;
     return set_tls_file(t, REDIS_SLOT_TLS_CA, OPTION_TLS_CA_ID,
                         "tls-ca-cert-file, too, or tls-auth-clients no");
@@ -254,7 +312,8 @@ static int finish_announcement(struct redis_translation *t)
          REDIS_SLOT_ANNOUNCE_PORT}};
     const struct options *o = t->o;
     const struct redis_kept *host = announced_host(t),
-                            *port = first_given(t, ports[o->tls_cert[0] != '\0']);
+                            *port =
+                                first_given(t, ports[o->tls_cert[0] != '\0' && o->plain_port == 0]);
     if (host == NULL && port == NULL)
         return 0;
     const char *origin = host != NULL ? host->origin : port->origin;
@@ -290,18 +349,22 @@ static void finish_dump(struct redis_translation *t)
         strcpy(o->save_rules, REDIS_SAVE_RULES);
 }
 
-/* Redis loads its dump.rdb even if it saves none. A node without --data-dir cannot. */
+/* Even without rules, Redis loads its dump.rdb, and writes it for BGSAVE. But the journal of an earlier node may be newer
+ * than its dump, and would win against later dumps. So a node in memory only leaves such a directory alone. */
 static int stay_in_memory(struct redis_translation *t)
 {
-    const char *dump =
-        kept_is(t, REDIS_SLOT_DUMP_NAME, "") ? "dump.rdb" : t->kept[REDIS_SLOT_DUMP_NAME].value;
-    if (is_in_data_dir(t->o, dump))
+    struct options *o = t->o;
+    finish_dump(t);
+    if (!is_in_data_dir(o, JOURNAL_SIGN))
+        memcpy(o->dump_dir, o->data_dir, sizeof o->dump_dir);
+    else if (is_in_data_dir(o, o->dump_name))
         return redis_fail(t, "save \"\"",
-                          "a node in memory only would not load \"%s/%s\"; name the directory "
-                          "with --data-dir to load it, or move the file away",
-                          t->o->data_dir, dump);
-    t->o->data_dir[0] = '\0';
-    redis_note(t, "save \"\" without appendonly yes: data is in memory only");
+                          "a node in memory only would not load the data of the earlier node in "
+                          "\"%s\"; name the directory with --data-dir to load it, or empty it",
+                          o->data_dir);
+    o->data_dir[0] = '\0';
+    redis_note(t, "save \"\" without appendonly yes: data is in memory only%s",
+               o->dump_dir[0] != '\0' ? ", until SAVE or BGSAVE writes a dump" : "");
     return 0;
 }
 
@@ -348,6 +411,16 @@ static int finish_disk(struct redis_translation *t)
     return sync->value[0] == '\0' ? 0 : redis_set(t, sync->origin, OPTION_FSYNC_ID, sync->value);
 }
 
+/* --- the process ---------------------------------------------------------------------------- */
+
+static int finish_process(struct redis_translation *t)
+{
+    t->o->daemonize = kept_is(t, REDIS_SLOT_DAEMONIZE, "yes");
+    if (set_path(t, REDIS_SLOT_LOG_FILE, t->o->log_file) != 0)
+        return -EINVAL;
+    return set_path(t, REDIS_SLOT_PID_FILE, t->o->pid_file);
+}
+
 /* --- the password --------------------------------------------------------------------------- */
 
 static bool has_digest(const char *password, const char *digits)
@@ -372,11 +445,20 @@ static int finish_password(struct redis_translation *t)
         return redis_fail(t, t->digest.origin,
                           "its password is not that of requirepass; remove the line, and write the "
                           "password after requirepass or into a --client-password-file");
-    if (kept_is(t, REDIS_SLOT_PROTECTED, "no") && o->client_password[0] == '\0' &&
-        o->client_password_file[0] == '\0' && o->password_file[0] == '\0') {
+    const bool has_none = o->client_password[0] == '\0' && o->client_password_file[0] == '\0' &&
+                          o->password_file[0] == '\0';
+    o->refuses_peers = has_none && wants_tls(t) &&
+                       (o->tls_ca[0] != '\0' || o->tls.ca_dir[0] != '\0') && o->peer_count == 0 &&
+                       o->discover[0] == '\0' && o->shards_file[0] == '\0';
+    if (wants_tls(t) && !o->refuses_peers)
+        redis_note(t,
+                   "tls-port: clients on this machine may also use this port without TLS, and so "
+                   "without a certificate");
+    if (kept_is(t, REDIS_SLOT_PROTECTED, "no") && has_none) {
         strcpy(o->password_file, "none");
-        redis_note(t, "protected-mode no without a password: anybody may connect, as with "
-                      "--password-file none");
+        redis_note(t, "protected-mode no without a password: %s",
+                   o->refuses_peers ? "clients need none, and no other node can join"
+                                    : "anybody may connect, as with --password-file none");
     }
     o->needs_no_password =
         o->has_one_port && o->http_port == 0 && !kept_is(t, REDIS_SLOT_PROTECTED, "yes");
@@ -391,7 +473,7 @@ int redis_translation_finish(struct redis_translation *t)
     if (t->has_max_value && o->max_memory_bytes != 0 && o->max_value_bytes > o->max_memory_bytes)
         o->max_value_bytes = o->max_memory_bytes;
     if (finish_socket(t) != 0 || finish_ports(t) != 0 || finish_tls(t) != 0 ||
-        finish_announcement(t) != 0 || finish_disk(t) != 0)
+        finish_announcement(t) != 0 || finish_disk(t) != 0 || finish_process(t) != 0)
         return -EINVAL;
     if (o->has_one_port)
         o->leader_port_is_auto = false; /* the node must not start without its only port */

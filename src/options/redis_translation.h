@@ -20,7 +20,10 @@ struct redis_translation {
     bool has_max_value;
     bool has_settings;
     bool save_is_of_file; /* the last setting `save` */
+    size_t renamed_bytes; /* used of o->renamed */
     struct redis_kept kept[REDIS_SLOTS];
+    struct redis_kept port_of_file; /* the command line may override it in `kept` */
+    bool has_port_argument; /* it has done so, or there is no file */
     struct redis_kept password; /* in the setting "user default" */
     struct redis_kept digest; /* of the password in the setting "user default" */
     char origin[REDIS_ORIGIN_BYTES]; /* of the current setting */

@@ -10,6 +10,7 @@
 #include "kv/base/hash.h"
 #include "kv/client/tuning.h"
 #include "kv/data/headroom.h"
+#include "kv/options/variables.h"
 #include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "kv/server/process.h"
@@ -18,6 +19,7 @@
 #include "net/credentials.h"
 #include "net/dial.h"
 #include "net/listeners.h"
+#include "os/daemon.h"
 #include "os/heap.h"
 #include "os/systemd.h"
 #include "os/volume_user.h"
@@ -53,6 +55,8 @@ _Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" 
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
 
+extern char **environ;
+
 struct server {
     struct loop loop;
     uv_prepare_t turn; /* runs on_turn() before the loop waits */
@@ -65,6 +69,7 @@ struct server {
     struct host host;
     struct http http;
     struct systemd systemd;
+    struct daemon daemon;
     struct persistence persistence;
     struct periodic periodic;
     struct rdb_saver saver;
@@ -268,6 +273,7 @@ static void on_tick(uv_timer_t *timer)
     }
     credentials_tick(&s->credentials, false);
     systemd_tick(&s->systemd, &s->loop.node->clients, now.mono_ms);
+    daemon_tick(&s->daemon);
     aside_tick(&s->loop, s->argv);
     rdb_saver_tick(&s->saver);
     discover_tick(&s->discover);
@@ -385,6 +391,11 @@ static void on_signal(uv_signal_t *handle, int number)
         log_write(&s->loop.log, LOG_LEVEL_WARN, "second signal: exiting at once");
         _exit(1);
     }
+    const struct options *o = s->loop.options;
+    const enum options_at_signal choice = number == SIGINT ? o->at_sigint : o->at_sigterm;
+    if (choice != OPTIONS_SAVE_BY_RULES)
+        s->loop.node->clients.rdb_saves.at_stop =
+            choice == OPTIONS_SAVE ? RDB_STOP_SAVE : RDB_STOP_NOSAVE;
     begin_stop(s, number == SIGINT ? "SIGINT" : "SIGTERM");
 }
 
@@ -436,14 +447,23 @@ static uint64_t boot_number(void)
     return hash_key(bytes_of(id, size));
 }
 
-static void disable_commands(const struct loop *l, struct command_index *commands)
+_Static_assert(OPTIONS_TEXT_MAX - 1 <= COMMAND_CALLED_BYTES_MAX, "the options check new names");
+
+/* No message quotes a new name, which is a secret. */
+static void rename_commands(const struct loop *l, struct command_index *commands)
 {
-    const char *end;
-    for (const char *at = l->options->disabled; (end = strchr(at, ' ')) != NULL; at = end + 1) {
-        if (!command_index_remove(commands, bytes_of(at, (size_t)(end - at))))
+    for (const char *name = l->options->renamed; *name != '\0';) {
+        const char *called = name + strlen(name) + 1;
+        const int error = command_index_rename(commands, bytes_text(name), called);
+        if (error == -ENOENT)
             log_write(&l->log, LOG_LEVEL_WARN,
-                      "Redis setting rename-command has no effect: there is no command %.*s",
-                      (int)(end - at), at);
+                      "Redis setting rename-command has no effect: there is no command %s", name);
+        else if (error != 0)
+            log_write(&l->log, LOG_LEVEL_WARN,
+                      "Redis setting rename-command has turned %s off, because another command "
+                      "has its new name; choose another name",
+                      name);
+        name = called + strlen(called) + 1;
     }
 }
 
@@ -514,11 +534,12 @@ static struct node *make_node(struct server *s, uint16_t port, uint16_t leader_p
         .databases = o->databases,
         .max_output_bytes = o->max_output_bytes,
         .max_output_total_bytes = o->max_output_total_bytes,
+        .subscriber_limit = o->subscriber_limit,
     };
     struct node *n = node_new(&config, &s->loop.allocator, loop_now(&s->loop));
     if (n == NULL)
         return NULL;
-    disable_commands(&s->loop, &n->clients.commands);
+    rename_commands(&s->loop, &n->clients.commands);
     settings_tell_option_limit(&n->mesh.settings, o->max_memory_bytes);
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         if (o->tuned[id].is_given)
@@ -570,6 +591,9 @@ static void log_start(const struct server *s, uint16_t port, uint16_t leader_por
               VERSION_TEXT);
     if (leader_port != 0)
         log_write(log, LOG_LEVEL_INFO, "the leader port is %u", (unsigned)leader_port);
+    if (o->tls_port != 0)
+        log_write(log, LOG_LEVEL_INFO, "the tls-port %u works like the %s port",
+                  (unsigned)o->tls_port, leader_port != 0 ? "leader" : "local");
     if (o->unix_socket[0] != '\0' && !o->is_socket_only)
         log_write(log, LOG_LEVEL_INFO, "the unix socket %s works like the %s port", o->unix_socket,
                   leader_port != 0 ? "leader" : "local");
@@ -577,10 +601,10 @@ static void log_start(const struct server *s, uint16_t port, uint16_t leader_por
         log_write(log, LOG_LEVEL_INFO, "no --data-dir: data is in memory only");
     if (o->needs_no_password && credentials_are_open(&s->loop))
         log_write(log, LOG_LEVEL_WARN,
-                  "port %u needs no password, as in the image of Redis, and no other port is open. "
+                  "port %u needs no password, as in the image of Redis%s. "
                   "Every program that reaches it can read and change all data; to prevent that, "
                   "add --requirepass PASSWORD",
-                  (unsigned)port);
+                  (unsigned)port, o->tls_port == 0 ? ", and no other port is open" : "");
 }
 
 static void on_conversion(struct progress *progress)
@@ -616,7 +640,8 @@ static int run_loop(struct server *s)
         log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory or of randomness");
         return 1;
     }
-    if (!periodic_open(&s->periodic, &s->loop) || !http_open(&s->http, &s->loop)) {
+    if (!persistence_restore_dump(&s->persistence) || !periodic_open(&s->periodic, &s->loop) ||
+        !http_open(&s->http, &s->loop)) {
         listeners_close(&s->loop);
         uv_run(&s->loop.uv, UV_RUN_DEFAULT);
         periodic_close(&s->periodic);
@@ -624,17 +649,20 @@ static int run_loop(struct server *s)
         node_free(s->loop.node);
         return 1;
     }
-    if (!discover_open(&s->discover, &s->loop) || !start_io(s))
+    if (!discover_open(&s->discover, &s->loop) || !start_io(s)) {
+        daemon_close(&s->daemon);
         exit(1); /* handles of the event loop still use the node, so it cannot be freed */
+    }
     aside_open(&s->loop, s->argv);
     credentials_begin(&s->credentials);
     migration_await_probes(&s->loop.node->clients, loop_now(&s->loop));
     if (s->loop.options->has_one_port && leader_port != 0)
         port = leader_port; /* INFO and the log name the port that is open */
     host_begin(&s->host, &s->loop, port);
-    rdb_saver_open(&s->saver, &s->host, s->persistence.disk.directory);
+    rdb_saver_open(&s->saver, &s->host);
     start_handles(s);
     log_start(s, port, leader_port);
+    daemon_started(&s->daemon);
     uv_run(&s->loop.uv, UV_RUN_DEFAULT);
     io_close(&s->loop.io);
     /* The callbacks of closed handles and cancelled requests run in the next turns. */
@@ -642,6 +670,7 @@ static int run_loop(struct server *s)
         uv_run(&s->loop.uv, UV_RUN_NOWAIT);
     if (s->status == 0)
         log_write(&s->loop.log, LOG_LEVEL_INFO, "stopped");
+    daemon_close(&s->daemon);
     bool backups_closed = periodic_close(&s->periodic);
     if (!list_is_empty(&s->loop.dials) || !list_is_empty(&s->loop.probes) || !backups_closed ||
         s->credentials.deriving || !persistence_close(&s->persistence))
@@ -650,10 +679,18 @@ static int run_loop(struct server *s)
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
 
-/* Logs the settings of Redis that have no effect, or another one than in Redis. */
+/* Logs the variables that were probably meant as options, and the settings of Redis that have no effect, or another
+ * one than in Redis. */
 static void log_notes(const struct loop *l)
 {
+    char text[VARIABLES_TEXT_BYTES];
     const char *end;
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (variables_check(*entry, text) == VARIABLES_IGNORED)
+            log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
+    }
+    if (l->options->ignored[0] != '\0')
+        log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
     for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
         log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
 }
@@ -662,6 +699,9 @@ static void log_notes(const struct loop *l)
 static bool may_start(struct server *s)
 {
     const bool has_user = volume_user_become(s->loop.options, &s->loop.log);
+    daemon_open_log(&s->daemon); /* not as root: the file may be in the volume */
+    log_notes(&s->loop);
+    raise_descriptor_limit(s);
     const bool has_credentials = credentials_open(&s->credentials, &s->loop);
     if (has_user && !has_credentials)
         persistence_log_denial(&s->loop);
@@ -686,8 +726,10 @@ int server_run(const struct options *options, char **argv)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* until the node can read its files again */
     signal(SIGXFSZ, SIG_IGN); /* writes above ulimit -f then fail, as on a full disk */
-    log_notes(&s->loop);
-    raise_descriptor_limit(s);
+    if (!daemon_detach(&s->daemon, options, &s->loop.log)) {
+        free(s);
+        return 1;
+    }
     int error = uv_loop_init(&s->loop.uv);
     if (error != 0) {
         log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start the event loop: %s",
@@ -697,6 +739,7 @@ int server_run(const struct options *options, char **argv)
     }
     heap_init(&s->heap, heap_region_bytes());
     int status = may_start(s) ? run_loop(s) : 1;
+    daemon_close(&s->daemon);
     heap_close(&s->heap);
     credentials_close(&s->credentials);
     uv_loop_close(&s->loop.uv);

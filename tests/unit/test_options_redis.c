@@ -1,6 +1,8 @@
 /* The settings of Redis, on the command line and in a redis.conf. */
 #include "options_fixture.h"
 
+#include "kv/options/secrets.h"
+
 #define IMAGE ARGUMENTS("KV_BIND=0.0.0.0", "KV_LEADER_PORT=auto", "KV_DATA_DIR=/data")
 
 static void accept_conf(struct fixture *f, const char *text)
@@ -134,7 +136,8 @@ FIXTURE_TEST(redis_numbers_above_our_limits_are_lowered_if_that_does_no_harm)
     assert_int_equal(f->o.max_value_bytes, 512 * MIB);
     assert_true(f->o.script_timeout_ms == 86400000 && f->o.shutdown_timeout_ms == 86400000);
     assert_non_null(strstr(f->o.notes, "uses 15, the maximum of --io-threads"));
-    assert_refused(f, ARGUMENTS(write_file(f, "databases 1000")), NULL, "databases", "1 to 256");
+    accept_conf(f, "databases 1025");
+    assert_true(f->o.databases == 256 && strstr(f->o.ignored, "databases above 256") != NULL);
     assert_refused(f, ARGUMENTS(write_file(f, "io-threads -1")), NULL, "io-threads", "0 to 15");
 }
 
@@ -189,6 +192,72 @@ FIXTURE_TEST(redis_tls_needs_its_port)
     assert_string_equal(f->o.tls_ca, "");
 }
 
+#define TLS_FILES "tls-cert-file c\ntls-key-file k\ntls-auth-clients no\n"
+
+FIXTURE_TEST(redis_port_stays_plain_beside_the_tls_port)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "port 6379\ntls-port 6380\n" TLS_FILES);
+    assert_true(f->o.port == 6379 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
+    assert_accepted(f, ARGUMENTS(f->path), IMAGE);
+    assert_true(f->o.leader_port == 6379 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), NULL);
+    assert_true(f->o.port == 8080 && f->o.plain_port == 6379 && f->o.tls_port == 6380);
+}
+
+FIXTURE_TEST(redis_port_of_the_nodes_is_never_plain)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "port 0\ntls-port 6379\n" TLS_FILES);
+    assert_true(f->o.port == 6379 && f->o.plain_port == 0 && f->o.tls_port == 0);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "6379", "--port", "8080"), NULL);
+    assert_true(f->o.port == 8080 && f->o.plain_port == 0 && f->o.tls_port == 0);
+    assert_accepted(f, ARGUMENTS(f->path, "--leader-port", "7000", "--port", "8080"), NULL);
+    assert_true(f->o.plain_port == 0 && f->o.tls_port == 6379);
+}
+
+FIXTURE_TEST(redis_limits_of_replies_are_translated)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "client-output-buffer-limit normal 0 0 0 replica 1gb 0 0\n"
+                   "client-output-buffer-limit \"pubsub 512mb 8mb 60\"\n");
+    const struct unread_limit *limit = &f->o.subscriber_limit;
+    assert_true(limit->hard_bytes == 512 * MIB && limit->soft_bytes == 8 * MIB &&
+                limit->soft_s == 60);
+    assert_int_equal(f->o.max_output_total_bytes, 1024 * MIB);
+    assert_string_equal(f->o.ignored, "");
+    assert_accepted(f, ARGUMENTS(f->path, "--maxmemory-clients", "10%", "--maxmemory", "1g"), NULL);
+    assert_int_equal(f->o.max_output_total_bytes, 100000000);
+    accept_conf(f, "client-output-buffer-limit normal 1mb 0 0\n");
+    assert_non_null(strstr(f->o.ignored, "--max-output"));
+}
+
+FIXTURE_TEST(redis_secrets_are_hidden_and_other_arguments_stay)
+{
+    char words[][40] = {"simple-kv", "--requirepass",
+                        "--ab",      "--masterauth=ab",
+                        "--port",    "1",
+                        "--user",    "a",
+                        ">b",        "--requirepass ab",
+                        "--fetch",   "redis://a:@b@host"};
+    const char *const shown[] = {"simple-kv", "--requirepass",
+                                 "****",      "--masterauth=**",
+                                 "--port",    "1",
+                                 "--user",    "*",
+                                 "**",        "--requirepass **",
+                                 "--fetch",   "redis://****@host"};
+    char *argv[COUNT_OF(words) + 1] = {NULL};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(words); i++)
+        argv[i] = words[i];
+    char **copy = secrets_hide((int)COUNT_OF(words), argv);
+    for (size_t i = 0; i < COUNT_OF(words); i++)
+        assert_string_equal(argv[i], shown[i]);
+    assert_string_equal(copy[2], "--ab");
+    assert_null(copy[COUNT_OF(words)]);
+    free((void *)copy);
+}
+
 FIXTURE_TEST(redis_protected_mode_never_removes_a_password)
 {
     struct fixture *f = *state;
@@ -204,16 +273,21 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
 {
     static const char *const CASES[][2] = {
         {"replicaof primary 6379", "--peers"},
-        {"min-replicas-to-write 1", "--min-acks"},
-        {"rename-command FLUSHALL tiger", "--users-file"},
+        {"rename-command FLUSHALL tiger tiger", "its new name"},
         {"rename-command FLUSHALL", "such as FLUSHALL \"\""},
         {"user bob on >tiger ~* +@all", "--users-file"},
         {"user default off nopass ~* +@all", "--users-file"},
         {"user default on nopass ~* +@all -flushall", "--users-file"},
         {"user default on #00 ~* +@all", "requirepass"},
         {"user default on >tiger ~* +@all\nrequirepass lion", "remove one"},
-        {"tls-protocols TLSv1.3", "TLS 1.2"},
-        {"tls-port 1\nport 2", "expected port 0"},
+        {"tls-protocols TLSv1.1", "TLSv1.2"},
+        {"tls-protocols TLSv1.3 SSLv3", "TLSv1.2"},
+        {"tls-port 65536\nport 2", "1 to 65535"},
+        {"client-output-buffer-limit pubsub 1mb 0", "two sizes and seconds"},
+        {"client-output-buffer-limit others 0 0 0", "normal, replica or pubsub"},
+        {"maxmemory-clients 101%", "such as 1gb"},
+        {"shutdown-on-sigterm later", "nosave"},
+        {"daemonize true", "yes|no"},
         {"tls-port 1", "tls-cert-file"},
         {"tls-port 1\ntls-cert-file c\ntls-key-file k", "tls-auth-clients no"},
         {"port 0", "1 to 65535"},
@@ -241,8 +315,6 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
     assert_string_equal(f->o.client_password, "tiger");
     assert_refused(f, ARGUMENTS("--requirepass"), NULL, "--requirepass", "one value");
     assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), NULL, "No such file", "redis.conf");
-    assert_refused(f, ARGUMENTS(write_file(f, "save \"\"\ndir /dev\ndbfilename null")), NULL,
-                   "would not load", "--data-dir");
 }
 
 FIXTURE_TEST(redis_conf_must_not_include_itself)

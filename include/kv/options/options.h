@@ -18,7 +18,8 @@
 #define OPTIONS_TEXT_MAX       256 /* bytes of a text option, with its NUL */
 #define OPTIONS_WORD_BYTES     32 /* of an option that is one of several words, with its NUL */
 #define OPTIONS_PASSWORD_BYTES 513 /* with the NUL */
-#define OPTIONS_DISABLED_BYTES 4096 /* enough for the names of all commands */
+#define OPTIONS_RENAMED_BYTES  8192 /* enough to turn off all commands, or to rename 100 */
+#define OPTIONS_CIPHERS_BYTES  2048
 #define OPTIONS_NOTES_BYTES    24576 /* enough for a note on every setting of Redis */
 #define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
@@ -52,6 +53,18 @@ struct options_bind {
     bool is_optional; /* the node also starts if it cannot listen there */
 };
 
+/* The settings tls-… of Redis that have no option. They are for clients, not for peers. Zeroed, each has its default. */
+struct options_tls {
+    bool refuses_1_2, refuses_1_3; /* versions of TLS */
+    bool is_certificate_optional; /* that of a client */
+    char ciphers[OPTIONS_CIPHERS_BYTES], suites[OPTIONS_CIPHERS_BYTES]; /* of TLS 1.2; of TLS 1.3 */
+    char ca_dir[OPTIONS_TEXT_MAX]; /* beside or instead of --tls-ca */
+    char passphrase[OPTIONS_PASSWORD_BYTES]; /* of --tls-key */
+};
+
+/* What a signal does about the dump: Redis' shutdown-on-sigterm and shutdown-on-sigint. */
+enum options_at_signal { OPTIONS_SAVE_BY_RULES, OPTIONS_SAVE, OPTIONS_NOSAVE };
+
 /* Owns no memory. All text is NUL-terminated. */
 struct options {
     char bind[OPTIONS_TEXT_MAX]; /* a numeric IPv4 or IPv6 address, without brackets */
@@ -63,6 +76,8 @@ struct options {
         is_socket_only; /* Redis' port 0: no TCP for clients and peers. `port` only names the node */
     uint16_t port; /* 0 = any free port */
     uint16_t leader_port; /* 0 = none */
+    uint16_t tls_port; /* a further port, like the leader port or else the local one; 0 = none */
+    uint16_t plain_port; /* on this port, other machines need no TLS despite --tls-cert; 0 = none */
     bool leader_port_is_auto; /* the node also starts if another program has the port */
     uint64_t leader_timeout_ms;
     uint16_t leader_priority;
@@ -84,6 +99,7 @@ struct options {
     char discover_cert[OPTIONS_TEXT_MAX], discover_key[OPTIONS_TEXT_MAX]; /* both or none */
     struct options_address advertise; /* host "" = the address that peers see */
     char data_dir[OPTIONS_TEXT_MAX]; /* "" = memory only */
+    char dump_dir[OPTIONS_TEXT_MAX]; /* of the dump of a node in memory only; "" = it has none */
     enum storage_sync fsync;
     uint64_t segment_bytes; /* at least 64 KiB */
     uint64_t snapshot_bytes;
@@ -122,6 +138,7 @@ struct options {
     char users_file[OPTIONS_TEXT_MAX]; /* "" = only the user "default" */
     char tls_cert[OPTIONS_TEXT_MAX], tls_key[OPTIONS_TEXT_MAX]; /* "" = no TLS for clients */
     char tls_ca[OPTIONS_TEXT_MAX]; /* "" = clients need no certificate */
+    struct options_tls tls;
     uint64_t login_timeout_ms;
     char publish[OPTIONS_TEXT_MAX]; /* where a container's port is published; "" = unknown */
     uint16_t http_port; /* 0 = no HTTP */
@@ -138,20 +155,25 @@ struct options {
     uint32_t databases; /* 1 to 256 */
     uint64_t max_output_bytes; /* at least 1 KiB */
     uint64_t max_output_total_bytes; /* at least 1 MiB */
+    struct unread_limit subscriber_limit;
     uint64_t output_timeout_ms; /* at least 1 */
     uint64_t shutdown_timeout_ms; /* 0 = do not wait */
     enum log_level log_level;
     enum log_format log_format;
+    char log_file[OPTIONS_TEXT_MAX], pid_file[OPTIONS_TEXT_MAX]; /* as in Redis; "" = none */
+    bool daemonize;
+    enum options_at_signal at_sigterm, at_sigint;
     bool healthcheck, show_version, show_help;
     bool export_json, export_rdb, import_json, unpack;
     bool skip_unsupported; /* leave out the parts of a dump.rdb that simple-kv lacks */
-    char disabled
-        [OPTIONS_DISABLED_BYTES]; /* Redis' rename-command: names, each with a blank after it */
+    /* Redis' rename-command: pairs of a name and a new name in capitals, each with a NUL. An empty name ends them. */
+    char renamed[OPTIONS_RENAMED_BYTES];
     bool stands_for_redis; /* started with the command line of Redis, or with a redis.conf */
     bool in_redis_image; /* simple-kv:redis, which has the defaults of the image of Redis */
     bool
         has_one_port; /* a single node in that image: it listens on `port` only if it has no leader port */
     bool needs_no_password; /* on that one port */
+    bool refuses_peers; /* only the certificates of clients protect it, and peers need none */
     bool has_arguments; /* the command line is not empty */
     bool policy_is_given; /* max_memory_policy is not just the default */
     char ignored
@@ -176,6 +198,12 @@ int options_parse(struct options *o, int argc, char **argv, char **env, char *er
 static inline bool options_are_open(const struct options *o)
 {
     return strcmp(o->password_file, "none") == 0;
+}
+
+/* Returns the directory of the dump.rdb; "" if there is none. */
+static inline const char *options_dump_dir(const struct options *o)
+{
+    return o->data_dir[0] != '\0' ? o->data_dir : o->dump_dir;
 }
 
 static inline bool options_is_loopback(const char *address)
