@@ -207,8 +207,8 @@ static bool load_files(SSL_CTX *context, const char *certificate, const char *ke
     *missing = "expected a certificate in PEM format";
     if (SSL_CTX_use_certificate_chain_file(context, certificate) != 1)
         return false;
-    *missing = "expected a private key in PEM format in --tls-key, without a passphrase or with "
-               "that of tls-key-file-pass";
+    *missing = "expected a private key in PEM format, without a passphrase or with that of "
+               "tls-key-file-pass, in --tls-key";
     SSL_CTX_set_default_passwd_cb_userdata(context, (void *)(uintptr_t)settings->passphrase);
     const bool has_key = SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1;
     SSL_CTX_set_default_passwd_cb_userdata(context, NULL);
