@@ -113,11 +113,25 @@ static inline uint64_t commit(const struct command_call *call)
     return written;
 }
 
+/* Our tools do not know the names of rename-command. The connections of move and reshard can change any key anyway, so they
+ * reach DEL or RESTORE, but not CONFIG, FLUSHALL or EVAL. The RESTORE of a backup only shares its name with that of Redis. */
+static const struct command *find_for_tool(const struct session *s, struct bytes name, size_t count)
+{
+    const bool moves = s->is_tool || s->moves_keys;
+    const struct command *c =
+        moves || count == 1 ? command_find_original(&s->clients->commands, name) : NULL;
+    if (c != NULL && command_for_words(c, count) != c)
+        return c->called[0] != 0 ? c : NULL;
+    return moves && c != NULL && c->keys[0].search == KEYS_FIXED ? c : NULL;
+}
+
 bool session_run(struct session *s, struct moment now, const struct command *command,
                  const struct bytes *words, size_t count)
 {
     if (awaited_has_ready(&s->clients->awaited)) /* the command before has written an item */
         blocking_serve(s->clients, now);
+    if (command == NULL)
+        command = find_for_tool(s, words[0], count);
     struct buffer *out = session_reply_buffer(s);
     size_t before = buffer_size(out);
     struct reply reply;

@@ -158,7 +158,7 @@ static inline struct call_statistics *statistics_of(const struct command_call *c
 {
     const struct command *row = command_row_of(call);
     if ((call->command->flags & COMMAND_TAKES_OVER) != 0) /* is not in the index: see `alone` */
-        row = command_find(&call->clients->commands, call->words[0]);
+        row = command_find_original(&call->clients->commands, bytes_text(call->command->name));
     return row == NULL ? NULL
                        : &call->clients->statistics.commands[row - call->clients->commands.rows];
 }

@@ -203,6 +203,8 @@ bool transaction_take(const struct command_call *exec, struct bytes *queue,
     call->words = resp_words(words);
     call->word_count = count;
     call->command = command_find(&exec->clients->commands, call->words[0]);
+    if (call->command == NULL) /* a tool has queued it under its original name */
+        call->command = command_find_original(&exec->clients->commands, call->words[0]);
     call->database = exec->session->database; /* SELECT may be among the commands */
     return true;
 }

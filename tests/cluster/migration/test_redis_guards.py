@@ -1,10 +1,19 @@
 """Settings with which operators guard a Redis: replicas for writes, secret names, and the limits of subscribers."""
 
-from kvtest import eventually, free_ports
+from contextlib import ExitStack
+
+from clitest import Cli
+from kvtest import BINARY, eventually, free_ports
+from leadertest import connect
+from movetest import World, tell
+from reshardtest import FROM_A, NEW, OLD
 from resp import Resp
+from shardtest import Shards
 
 NO_REPLICAS = b"NOREPLICAS Not enough good replicas to write."
 MESSAGE = b"x" * 2**20
+RENAMED = {f"rename-command {name} secret{name}": True
+           for name in "CONFIG DEL RESTORE DUMP FLUSHALL FLUSHDB KEYS EVAL PEXPIRE SAVE BGSAVE SHUTDOWN".split()}
 
 
 def test_min_replicas_to_write_refuses_writes_while_peers_are_missing(kv):
@@ -51,6 +60,34 @@ def test_a_renamed_command_works_on_each_port_of_a_cluster(kv):
 def answers(port):
     with Resp("127.0.0.1", port) as client:
         return not client.ask("DBSIZE").is_error
+
+
+def test_move_and_backups_work_with_renamed_commands(kv, tmp_path):
+    node = kv.node("node1", data_dir=tmp_path / "data", **RENAMED)
+    with ExitStack() as stack:
+        world = World(tmp_path, stack)
+        source = world.redis()
+        tell(source, "SET kept v", "SET deleted v")
+        move = world.move(source, node, "--watch", "0").follows()
+        tell(source, "DEL deleted")
+        move.switch().ends()
+    assert tell(node, "DBSIZE") == ":1" and "unknown command" in tell(node, "DEL kept")
+    cli, backup = Cli([node], KV_BINARY=BINARY), tmp_path / "backup"
+    for words in ["status"], ["backup", backup], ["call", "secretFLUSHALL"], ["restore", backup, "--yes"]:
+        assert (done := cli(*words)).returncode == 0, done
+    assert node.cmd("GET kept") == "v"
+
+
+def test_reshard_works_with_renamed_commands(kv, tmp_path):
+    shards = Shards(kv, OLD, leader_timeout="60s", **RENAMED)
+    with connect(shards["a"][0]) as client:
+        client.value("SET", FROM_A, "v")
+        client.value("RESHARD")
+        assert b"unknown command" in client.ask("FLUSHALL").raw
+    (tmp_path / "new.map").write_text(shards.text(NEW))
+    done = Cli(shards.nodes, KV_BINARY=str(BINARY), KV_TIMEOUT="60")("reshard", "finish", tmp_path / "new.map")
+    assert done.returncode == 0, done
+    assert [node.number("keys") for node in shards.nodes] == [0, 0, 1]
 
 
 def test_a_subscriber_may_fall_behind_as_far_as_its_limit_allows(kv):

@@ -23,7 +23,8 @@ def test_ps_shows_no_password(kv):
 
 def test_a_daemon_returns_once_it_listens_and_keeps_its_files(kv, tmp_path):
     port, pid_file, log, old_log = free_ports(1)[0], tmp_path / "r.pid", tmp_path / "r.log", tmp_path / "r.log.1"
-    words = ["redis-server", "--port", port, "--dir", tmp_path, "--save", "", "--daemonize", "yes", "--pidfile", "r.pid"]
+    words = ["redis-server", "--port", port, "--dir", tmp_path, "--save", "", "--daemonize", "yes",
+             "--pidfile", "r.pid"]
     assert kv.run(*words, "--logfile", "r.log").returncode == 0
     pid = int(pid_file.read_text())
     try:
