@@ -44,7 +44,7 @@ def test_a_daemon_returns_once_it_listens_and_keeps_its_files(kv, tmp_path):
 
 def test_a_service_of_systemd_stays_in_the_foreground(kv, tmp_path):
     node = kv.node(daemonize="yes", logfile=tmp_path / "missing" / "log", env={"NOTIFY_SOCKET": str(tmp_path / "none")})
-    assert "daemonize has no effect" in node.log() and "logfile has no effect" in node.log()
+    assert "the service of systemd would stop" in node.log() and "logfile has no effect: cannot open" in node.log()
     assert node.cmd("SET k v") == "OK" and node.running
 
 
