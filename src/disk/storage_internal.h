@@ -80,8 +80,6 @@ void storage_members_tick(struct storage *s, struct moment now);
 /* Handles the end of a request. False if it belongs to another part. */
 bool storage_members_done(struct storage *s, struct disk_request *r, int status, struct moment now);
 
-/* True if the current list of members is in its file. */
-bool storage_members_are_written(const struct storage *s);
 /* True if the file names a member. It may have only settings. */
 bool storage_members_has_any(const struct storage *s);
 /* Makes the next tick write the list again. */

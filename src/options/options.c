@@ -1,4 +1,5 @@
 /* Reads the options from all sources, lowest precedence first. */
+#define _GNU_SOURCE /* realpath */
 #include "kv/options/options.h"
 
 #include "kv/options/escape.h"
@@ -11,6 +12,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -550,6 +552,26 @@ static int check_conflicts(struct parser *p)
     return result != 0 ? result : check_disk_options(p);
 }
 
+/* Notes what CONFIG REWRITE needs to find out what the next start would do. */
+static void keep_sources(struct parser *p)
+{
+    struct options *o = p->o;
+    const char *path = p->redis.path != NULL ? p->redis.path : p->path;
+    _Static_assert(sizeof o->config_path >= PATH_MAX, "realpath() needs so much");
+    o->has_redis_conf = p->redis.path != NULL;
+    if (path != NULL && realpath(path, o->config_path) == NULL)
+        snprintf(o->config_path, sizeof o->config_path, "%s", path);
+    for (int i = p->redis.first; i < p->redis.argc; i++) {
+        const size_t bytes = strlen(p->redis.argv[i]) + 1;
+        if (bytes > sizeof o->arguments - o->argument_bytes) {
+            o->argument_bytes = SIZE_MAX;
+            return;
+        }
+        memcpy(o->arguments + o->argument_bytes, p->redis.argv[i], bytes);
+        o->argument_bytes += bytes;
+    }
+}
+
 static int parse(struct parser *p, int argc, char **argv, char **env)
 {
     int result = set_defaults(p);
@@ -564,6 +586,7 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
         p->path = find_variable(env, "KV_CONFIG");
         p->path_source = (struct source){SOURCE_ENVIRONMENT, 0};
     }
+    keep_sources(p);
     result = options_read_file(p);
     if (result == 0)
         result = read_environment(p, env);

@@ -2,6 +2,7 @@
 #include "kv/server/process.h"
 
 #include "kv/base/check.h"
+#include "kv/options/running.h"
 #include "kv/server/converter.h"
 #include "net/bus_links.h"
 #include "net/conn.h"
@@ -13,6 +14,8 @@
 #include <stdio.h>
 #include <sys/resource.h>
 #include <unistd.h>
+
+extern char **environ;
 
 /* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
 #define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
@@ -103,6 +106,12 @@ static void tell_process(void *owner, struct node_process *process)
         process->cpu_user_us = microseconds(usage.ru_utime);
         process->cpu_system_us = microseconds(usage.ru_stime);
     }
+    if (getrusage(RUSAGE_CHILDREN, &usage) == 0) {
+        process->children_user_us = microseconds(usage.ru_utime);
+        process->children_system_us = microseconds(usage.ru_stime);
+    }
+    if (h->loop->options->config_path[0] != '\0')
+        process->config_file = h->loop->options->config_path;
     if (uv_os_uname(&system) == 0)
         snprintf(process->system, sizeof process->system, "%.40s %.40s %.40s", system.sysname,
                  system.release, system.machine);
@@ -120,6 +129,22 @@ static void process_reset_statistics(void *owner)
 {
     struct host *h = owner;
     h->longest_ns = 0;
+}
+
+static void process_describe(void *owner, const char *name, char *text, size_t size)
+{
+    const struct host *h = owner;
+    options_describe(h->loop->options, name, text, size);
+}
+
+static bool process_rewrite(void *owner, const char *const *values, char *reason, size_t size)
+{
+    const struct host *h = owner;
+    if (options_rewrite(h->loop->options, environ, values, reason, size) != 0)
+        return false;
+    log_write(&h->loop->log, LOG_LEVEL_INFO, "CONFIG REWRITE has changed %s",
+              h->loop->options->config_path);
+    return true;
 }
 
 static uint64_t wall_us(void *owner)
@@ -165,6 +190,9 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .is_neighbour = neighbour_is,
                                                   .make_room = process_make_room,
                                                   .advice = options_advice,
+                                                  .no_effect = options_no_effect,
+                                                  .describe = process_describe,
+                                                  .rewrite = process_rewrite,
                                                   .converter = &converter_processes};
 }
 

@@ -70,6 +70,8 @@ CLIENT_TEST(command_config_set_does_all_or_nothing)
                 FAILED("databases") "can't set immutable config");
     assert_resp(p, "CONFIG SET slowlog-max-len 5 slowlog-max-len 6",
                 FAILED("slowlog-max-len") "duplicate parameter");
+    assert_resp(p, "CONFIG SET busy-reply-threshold 5 lua-time-limit 6",
+                FAILED("lua-time-limit") "duplicate parameter");
     assert_resp(p, "CONFIG SET slowlog-log-slower-than 5 slowlog-max-len 1x",
                 FAILED("slowlog-max-len") "argument couldn't be parsed into an integer");
     assert_resp(p, "CONFIG SET slowlog-max-len 10001",

@@ -32,6 +32,7 @@ struct node_process {
     uint64_t peak_used_bytes; /* the most that clients_used_memory() was at the end of a turn */
     uint64_t system_bytes; /* the memory of the machine */
     uint64_t cpu_user_us, cpu_system_us;
+    uint64_t children_user_us, children_system_us; /* of the converters that have ended */
     uint32_t open_files, max_files;
     bool stopping;
     bool credentials_invalid; /* a changed password, users or certificate file cannot be used */
@@ -46,6 +47,8 @@ struct node_process {
     uint64_t received_bytes_per_s, sent_bytes_per_s; /* from and to clients */
     char system[128]; /* "Linux 6.1 x86_64" */
     char executable[256];
+    const char
+        *config_file; /* the redis.conf, or else the file of --config; borrowed; NULL = none */
 };
 
 /* For SYNC: takes a backup, and then gives the answer for the client: a dump.rdb after its size, or an error. */
@@ -76,6 +79,12 @@ struct node_host {
     uint32_t (*make_room)(void *owner, uint32_t wanted);
     /* Returns advice on a setting of Redis that CONFIG SET cannot change, or NULL if Redis has no such setting. */
     const char *(*advice)(const char *name, size_t name_bytes);
+    /* Returns why such a setting has no effect, if the start accepts this value without a warning. Otherwise NULL. */
+    const char *(*no_effect)(struct bytes name, struct bytes value);
+    /* Writes the value of a setting that only the options know, with at most `size` bytes. */
+    void (*describe)(void *owner, const char *name, char *text, size_t size);
+    /* Changes the redis.conf, as options_rewrite() does. */
+    bool (*rewrite)(void *owner, const char *const *values, char *reason, size_t size);
     const struct node_converter *converter;
 };
 

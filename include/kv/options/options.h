@@ -179,6 +179,11 @@ struct options {
     char ignored
         [OPTIONS_ERROR_BYTES]; /* sentences on values that the node does not follow; "" = none */
     char notes[OPTIONS_NOTES_BYTES]; /* on settings of Redis, for the log; each ends with \n */
+    char config_path[4096]; /* of the redis.conf, or else of --config; absolute; "" = none */
+    bool has_redis_conf;
+    /* The arguments after the redis.conf, each with its NUL, for options_rewrite(). SIZE_MAX = they do not fit. */
+    char arguments[8192];
+    size_t argument_bytes;
 };
 
 /* Reads the options. The command line overrides the environment, which overrides the file that

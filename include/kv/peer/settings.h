@@ -68,6 +68,9 @@ void settings_tell_option_limit(struct settings *s, uint64_t bytes);
 /* Keeps the node's option. Call it before each change of the value. value: the present one; only the first call counts. */
 void settings_keep_option(struct settings *s, enum setting_id id, const char *value);
 
+/* Notes that the node's next start has another option. From now on, the node behaves as it would after that start. */
+void settings_replace_option(struct settings *s, enum setting_id id, const char *value);
+
 /* Returns the value that holds on this node: that of the cluster, or the option. Only for a setting that was set, and
  * after settings_keep_option(). */
 const char *settings_choose(struct settings *s, enum setting_id id, struct notices *notices);

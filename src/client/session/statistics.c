@@ -82,11 +82,18 @@ static void keep_word(struct slow_command *slow, size_t *at, struct bytes word)
     *at += kept + added;
 }
 
-/* A refused CONFIG SET is often one of requirepass or masterauth. No setting that it accepts is a secret. */
+/* A refused CONFIG SET is often one of requirepass. The secrets that it accepts have no effect. */
 static bool has_secret_values(const struct command_call *call)
 {
-    return call->word_count > 3 && call->reply->errors != call->reply->errors_counted &&
-           command_word_is(call, 0, "CONFIG");
+    static const char *const SECRETS[] = {"masterauth", "primaryauth", "tls-client-key-file-pass"};
+    if (call->word_count <= 3 || !command_word_is(call, 0, "CONFIG"))
+        return false;
+    bool is_secret = call->reply->errors != call->reply->errors_counted;
+    for (size_t i = 2; i < call->word_count; i += 2) {
+        for (size_t s = 0; s < sizeof SECRETS / sizeof SECRETS[0]; s++)
+            is_secret = is_secret || command_word_is(call, i, SECRETS[s]);
+    }
+    return is_secret;
 }
 
 static void keep_words(struct slow_command *slow, const struct command_call *call)

@@ -1,5 +1,6 @@
 /* CONFIG: the node's settings under Redis' names, from data/settings_table.h. peer/settings.h and tuning.h say
  * where and how long a change holds. */
+#include "config_rewrite.h"
 #include "facts.h"
 #include "kv/base/glob.h"
 #include "kv/client/clients.h"
@@ -25,6 +26,7 @@ struct setting {
     const char *(*read_text)(const struct clients *clients);
     enum setting_id id; /* only if is_settable */
     bool is_settable;
+    bool is_of_host; /* host.describe has its value */
     bool is_password; /* CONFIG GET does not show its value */
 };
 
@@ -76,6 +78,16 @@ static const struct setting fixed_settings[] = {
     /* The node lacks these features, but clients ask for them. */
     {"daemonize", .text = "no"},
     {"replicaof", .text = ""},
+    {"slaveof", .text = ""},
+    {"bind", .is_of_host = true},
+    {"io-threads", .is_of_host = true},
+    {"protected-mode", .is_of_host = true},
+    {"shutdown-timeout", .is_of_host = true},
+    {"unixsocket", .is_of_host = true},
+    /* Redis reads these files again if CONFIG SET repeats their names. The node does so whenever they change. */
+    {"tls-ca-cert-file", .is_of_host = true},
+    {"tls-cert-file", .is_of_host = true},
+    {"tls-key-file", .is_of_host = true},
 };
 #define FIXED_COUNT       (sizeof fixed_settings / sizeof fixed_settings[0])
 #define SETTING_NAMES_MAX (FIXED_COUNT + (size_t)2 * SETTING_IDS)
@@ -109,16 +121,14 @@ static void list_settings(struct setting_list *list)
 
 static void config_value_of(const struct clients *clients, const struct setting *s, char *text)
 {
-    if (s->is_settable && s->id == SETTING_EVENTS)
-        event_classes_print(events_setting(clients), text);
-    else if (s->is_settable && s->id == SETTING_EVICTION)
-        snprintf(text, VALUE_BYTES, "%s",
-                 eviction_policy_name(clients->replica->config.eviction_policy));
-    else if (s->is_settable)
-        tuning_print(clients, s->id, text);
+    text[0] = 0;
+    if (s->is_settable)
+        config_print_setting(clients, s->id, text);
+    else if (s->is_of_host && clients->host.describe != NULL)
+        clients->host.describe(clients->host.owner, s->name, text, VALUE_BYTES);
     else if (s->read != NULL)
         snprintf(text, VALUE_BYTES, "%" PRId64, s->read(clients));
-    else
+    else if (!s->is_of_host)
         snprintf(text, VALUE_BYTES, "%s", s->text != NULL ? s->text : s->read_text(clients));
 }
 
@@ -238,30 +248,67 @@ static void refuse_setting(struct command_call *call, const struct setting *s, s
                     shown);
 }
 
-/* Checks that `s` can be set, or replies with an error. Read-only ones accept their own value. */
-static bool may_be_set(struct command_call *call, const struct setting *s, size_t index,
-                       const struct change *changes, size_t count)
+/* True if an earlier pair of the call names the same setting, perhaps by its alias. */
+static bool is_set_twice(const struct command_call *call, size_t index)
+{
+    enum setting_id id = setting_find(call->words[index]);
+    for (size_t i = 2; i < index; i += 2) {
+        if (bytes_equal_ignoring_case(call->words[i], call->words[index]) ||
+            (id != SETTING_IDS && setting_find(call->words[i]) == id))
+            return true;
+    }
+    return false;
+}
+
+/* True if a setting that only a restart changes already has this value. s: may be NULL. */
+static bool is_so_already(const struct clients *clients, const struct setting *s,
+                          struct bytes value)
 {
     char text[VALUE_BYTES];
+    if (s == NULL || (s->is_password && clients->users.closed))
+        return false;
+    config_value_of(clients, s, text);
+    return bytes_equal(value, bytes_text(text));
+}
+
+/* Returns why the pair at `index` does nothing, if it is accepted for this reason. Otherwise NULL. */
+static const char *why_no_effect(const struct command_call *call, const struct setting *s,
+                                 size_t index)
+{
+    const struct node_host *host = &call->clients->host;
+    if (host->no_effect == NULL ||
+        (s != NULL && (s->is_settable || is_so_already(call->clients, s, call->words[index + 1]))))
+        return NULL;
+    return host->no_effect(call->words[index], call->words[index + 1]);
+}
+
+/* Checks the name at `index`, or replies with an error. s: NULL if CONFIG GET does not know it. */
+static bool may_be_set(struct command_call *call, const struct setting *s, size_t index)
+{
     struct bytes name = call->words[index];
-    if (s == NULL) {
-        refuse_setting(call, NULL, name);
+    if (is_set_twice(call, index)) {
+        reply_error(call->reply,
+                    "CONFIG SET failed (possibly related to argument '%.*s') - duplicate parameter",
+                    (int)name.size, (const char *)name.data);
         return false;
     }
-    for (size_t i = 0; i < count; i++) {
-        if (changes[i].setting == s) {
-            reply_error(call->reply, SET_FAILED "duplicate parameter", s->name);
-            return false;
-        }
-    }
-    if (s->is_settable)
-        return true;
-    config_value_of(call->clients, s, text);
-    bool is_hidden = s->is_password && call->clients->users.closed;
-    if (!is_hidden && bytes_equal(call->words[index + 1], bytes_text(text)))
+    if ((s != NULL && s->is_settable) || is_so_already(call->clients, s, call->words[index + 1]) ||
+        why_no_effect(call, s, index) != NULL)
         return true;
     refuse_setting(call, s, name);
     return false;
+}
+
+/* The log never gets the value, which may be a password. */
+static void note_no_effect(struct command_call *call, const struct setting_list *list)
+{
+    for (size_t i = 2; i < call->word_count; i += 2) {
+        struct bytes name = call->words[i];
+        const char *why = why_no_effect(call, find_setting(list, name), i);
+        if (why != NULL && why[0] != 0)
+            notice_add(&call->replica->notices, NOTICE_INFO, "CONFIG SET %.*s has no effect: %s",
+                       (int)name.size, (const char *)name.data, why);
+    }
 }
 
 /* Checks all changes before it makes any. */
@@ -277,9 +324,9 @@ static void cmd_config_set(struct command_call *call)
     list_settings(&list);
     for (size_t i = 2; i < call->word_count; i += 2) {
         const struct setting *s = find_setting(&list, call->words[i]);
-        if (!may_be_set(call, s, i, changes, count))
+        if (!may_be_set(call, s, i))
             return;
-        if (!s->is_settable)
+        if (s == NULL || !s->is_settable)
             continue;
         changes[count].setting = s;
         if (!parse_value(call, call->words[i + 1], &changes[count++]))
@@ -293,6 +340,7 @@ static void cmd_config_set(struct command_call *call)
         else
             tuning_set(call, changes[i].setting->id, changes[i].text);
     }
+    note_no_effect(call, &list);
     reply_ok(call->reply);
 }
 
@@ -305,17 +353,12 @@ static void cmd_config_resetstat(struct command_call *call)
     struct counters *c = &call->replica->counters;
     c->commands = c->sessions = c->sessions_refused = 0;
     c->client_bytes_received = c->client_bytes_sent = 0;
-    c->hits = c->misses = c->expired = c->evicted = 0;
+    c->hits = c->misses = c->expired = c->expired_fields = c->evicted = 0;
     statistics_reset(&clients->statistics);
     clients->errors = (struct error_counts){.used = 0};
     if (clients->host.reset_statistics != NULL)
         clients->host.reset_statistics(clients->host.owner);
     reply_ok(call->reply);
-}
-
-static void cmd_config_rewrite(struct command_call *call)
-{
-    reply_error(call->reply, "The server is running without a config file");
 }
 
 static void cmd_config_help(struct command_call *call)
@@ -328,7 +371,7 @@ static void cmd_config_help(struct command_call *call)
         "RESETSTAT",
         "    Reset statistics reported by the INFO command.",
         "REWRITE",
-        "    Not supported: the node never writes its configuration file.",
+        "    Make the changes of CONFIG SET survive a restart.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }

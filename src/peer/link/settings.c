@@ -115,6 +115,13 @@ void settings_keep_option(struct settings *s, enum setting_id id, const char *va
     one->has_option = true;
 }
 
+void settings_replace_option(struct settings *s, enum setting_id id, const char *value)
+{
+    s->all[id].has_option = false;
+    settings_keep_option(s, id, value);
+    s->generation++;
+}
+
 const char *settings_choose(struct settings *s, enum setting_id id, struct notices *notices)
 {
     struct shared_setting *one = &s->all[id];
@@ -125,9 +132,10 @@ const char *settings_choose(struct settings *s, enum setting_id id, struct notic
     if (own.wins && !has_won) {
         one->has_arrived = true;
         s->generation++;
-        notice_add(notices, NOTICE_INFO,
-                   "%s is \"%s\", not \"%s\": the option has changed since CONFIG SET",
-                   settings_name(id), one->option, one->text);
+        if (strcmp(one->option, one->text) != 0)
+            notice_add(notices, NOTICE_INFO,
+                       "%s is \"%s\", not \"%s\": the option has changed since CONFIG SET",
+                       settings_name(id), one->option, one->text);
     }
     one->own = own;
     one->own_stamp = one->stamp;

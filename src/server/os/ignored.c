@@ -18,14 +18,16 @@ static void add_overridden(const struct loop *l, char *text, size_t size)
     enum eviction_policy wanted = eviction_policy_named(o->max_memory_policy);
     unsigned events = events_setting(&l->node->clients);
     char sentence[VARIABLES_TEXT_BYTES], letters[EVENT_LETTERS_BYTES];
-    if (o->policy_is_given && wanted != l->node->replica.config.eviction_policy) {
+    const struct shared_setting *shared = l->node->mesh.settings.all;
+    if (o->policy_is_given && setting_holds(&shared[SETTING_EVICTION]) &&
+        wanted != l->node->replica.config.eviction_policy) {
         snprintf(sentence, sizeof sentence,
                  "--max-memory-policy %s has no effect: CONFIG SET maxmemory-policy has set %s for "
                  "the whole cluster",
                  eviction_policy_name(wanted), policy);
         notice_join(text, size, sentence);
     }
-    if ((o->events & ~events) != 0) {
+    if (setting_holds(&shared[SETTING_EVENTS]) && (o->events & ~events) != 0) {
         snprintf(
             sentence, sizeof sentence,
             "--notify-keyspace-events has no effect: CONFIG SET notify-keyspace-events has set "

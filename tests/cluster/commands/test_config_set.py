@@ -201,3 +201,20 @@ def test_a_setting_that_cannot_have_its_effect_is_refused_with_advice(kv):
     assert shown(node, "timeout") == {"timeout": "0"}
     assert node.cmd("CONFIG SET maxclients 1000") == "OK"
     assert "restart it" in kv.node_with_data(fsync="always").cmd("CONFIG SET appendfsync no")
+
+
+def test_a_setting_without_effect_is_accepted_as_at_the_start(kv):
+    harmless = {"stop-writes-on-bgsave-error": "no", "hz": "20", "activedefrag": "no", "masterauth": "tiger",
+                "hash-max-ziplist-entries": "64", "replica-priority": "100", "protected-mode": "no", "appendonly": "no",
+                "io-threads": "2", "slowlog-log-slower-than": "0"}
+    node = kv.node_with_data(**harmless)
+    with Resp(node.host, node.port) as conn:
+        conn.value("CONFIG", "SET", *(word for pair in harmless.items() for word in pair), "timeout", 900)
+        node.wait_log("CONFIG SET appendonly has no effect")
+        assert b"tiger" not in conn.ask("SLOWLOG", "GET").raw and "tiger" not in node.log()
+        assert conn.value("CONFIG", "GET", "hz", "masterauth") == []
+    for refused, advice in [("replica-priority 0", "--leader-priority"), ("hz 1 HZ 2", "duplicate"),
+                            ("io-threads 3", "restart"), ("hz 1 nosuch 1", "Unknown option")]:
+        assert advice in node.cmd("CONFIG SET timeout 9 " + refused)
+    expected = {"timeout": "900", "appendonly": "yes", "io-threads": "2", "bind": "127.0.0.1"}
+    assert shown(node, *expected) == expected
