@@ -20,7 +20,7 @@ uint64_t histogram_count(const struct histogram *h)
     return count;
 }
 
-uint64_t histogram_percentile_us(const struct histogram *h, unsigned percent)
+uint64_t histogram_percentile_us(const struct histogram *h, double percent)
 {
     CHECK(percent <= 100);
     uint64_t seen = 0;

@@ -118,6 +118,11 @@ bool blocking_is_blocked(const struct session *s)
     return s->job != NULL && s->job->kind == &BLOCKED;
 }
 
+bool blocking_has_timeout(const struct session *s)
+{
+    return blocking_is_blocked(s) && blocked_of_job(s->job)->deadline_mono_ms != MOMENT_NEVER;
+}
+
 /* --- the beginning ------------------------------------------------------------------------- */
 
 static struct blocked *blocked_new(const struct command_call *call, size_t key_count)

@@ -30,27 +30,33 @@ PAIR_TEST(2, command_quit_ends_the_connection)
 
 /* In the order in which they come. */
 static const char INFO_FIELDS[] =
-    "redis_version simplekv_version redis_mode os arch_bits process_id run_id "
+    "redis_version simplekv_version redis_mode os arch_bits multiplexing_api process_id run_id "
     "tcp_port server_time_usec uptime_in_seconds uptime_in_days hz configured_hz "
-    "executable io_threads_active connected_clients cluster_connections "
-    "maxclients blocked_clients tracking_clients clients_in_timeout_table "
+    "executable config_file io_threads_active connected_clients cluster_connections "
+    "maxclients client_recent_max_input_buffer client_recent_max_output_buffer "
+    "blocked_clients tracking_clients pubsub_clients watching_clients clients_in_timeout_table "
+    "total_watched_keys total_blocking_keys "
     "used_memory used_memory_human used_memory_rss used_memory_rss_human "
-    "used_memory_peak used_memory_peak_human used_memory_dataset total_system_memory "
+    "used_memory_peak used_memory_peak_human used_memory_peak_perc used_memory_dataset "
+    "total_system_memory "
     "total_system_memory_human used_memory_lua used_memory_lua_human number_of_cached_scripts "
-    "maxmemory maxmemory_human maxmemory_policy "
-    "mem_not_counted_for_evict mem_fragmentation_ratio mem_fragmentation_bytes loading "
+    "number_of_libraries maxmemory maxmemory_human maxmemory_policy "
+    "mem_not_counted_for_evict mem_fragmentation_ratio mem_fragmentation_bytes "
+    "mem_replication_backlog mem_clients_normal loading "
     "async_loading rdb_changes_since_last_save rdb_bgsave_in_progress rdb_last_save_time "
-    "rdb_last_bgsave_status rdb_saves "
-    "aof_enabled aof_rewrite_in_progress aof_rewrite_scheduled aof_last_bgrewrite_status "
+    "rdb_last_bgsave_status rdb_last_bgsave_time_sec rdb_current_bgsave_time_sec rdb_saves "
+    "aof_enabled aof_rewrite_in_progress aof_rewrite_scheduled aof_last_rewrite_time_sec "
+    "aof_current_rewrite_time_sec aof_last_bgrewrite_status aof_rewrites "
     "aof_last_write_status total_connections_received total_commands_processed "
     "instantaneous_ops_per_sec "
     "total_net_input_bytes total_net_output_bytes total_net_repl_input_bytes "
     "total_net_repl_output_bytes instantaneous_input_kbps instantaneous_output_kbps "
-    "rejected_connections expired_keys evicted_keys "
+    "rejected_connections expired_subkeys expired_keys evicted_keys "
     "keyspace_hits keyspace_misses pubsub_channels pubsub_patterns pubsubshard_channels "
     "latest_fork_usec total_forks tracking_total_keys tracking_total_items "
     "tracking_total_prefixes total_error_replies role connected_slaves "
-    "master_replid master_repl_offset used_cpu_sys used_cpu_user cluster_enabled version name "
+    "master_replid master_repl_offset used_cpu_sys used_cpu_user used_cpu_sys_children "
+    "used_cpu_user_children cluster_enabled version name "
     "cluster region uptime_seconds clients keys tombstones tombstone_bytes expired_forced_out "
     "tombstones_dropped tombstones_dropped_unconfirmed memory_bytes digest state "
     "state_reason ready transfer_state ignored_settings backlog_bytes output_bytes commands "
@@ -96,7 +102,12 @@ PAIR_TEST(2, command_info_gives_the_sections_that_are_asked_for)
     assert_non_null(strstr(pair_command(p, 0, "INFO everything"), "# Commandstats\n"));
     assert_non_null(strstr(pair_command(p, 0, "INFO all"), "# Keyspace\n"));
     pair_command(p, 0, "SET a 1\nSETEX b 100 1\nSETEX c 100 1\nDEL c");
-    assert_answer(p, "INFO keyspace", "2\n# Keyspace\ndb0:keys=2,expires=1,avg_ttl=0,subexpiry=0");
+    static const char START[] = "2\n# Keyspace\ndb0:keys=2,expires=1,avg_ttl=";
+    const char *answer = pair_command(p, 0, "INFO keyspace");
+    char *rest;
+    assert_memory_equal(answer, START, strlen(START));
+    assert_in_range(strtoul(answer + strlen(START), &rest, 10), 99000, 100500);
+    assert_string_equal(rest, ",subexpiry=0\n");
 }
 
 PAIR_TEST(2, command_info_counts_the_changes_of_clients_and_of_peers)

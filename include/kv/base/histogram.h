@@ -21,7 +21,7 @@ uint64_t histogram_count(const struct histogram *h);
 
 /* Estimates the time in µs that `percent` percent of the durations do not exceed, as if those of a
  * bucket were spread evenly over it. 0 if nothing was counted. */
-uint64_t histogram_percentile_us(const struct histogram *h, unsigned percent);
+uint64_t histogram_percentile_us(const struct histogram *h, double percent);
 
 /* Subtracts what `earlier`, an old copy of the same histogram, had counted. After a reset of the
  * histogram, the copy is ignored. */

@@ -17,6 +17,7 @@ struct awaited {
     uint64_t seed; /* for the hashes of keys */
     struct awaited_key *keys[256]; /* a uthash head for each database */
     uint64_t watches;
+    uint64_t watched_keys, waited_keys; /* keys with a watch; keys with a wait */
     struct list ready; /* the keys that have got an item, in this order */
 };
 

@@ -39,6 +39,9 @@ enum blocking_end {
 
 bool blocking_is_blocked(const struct session *s);
 
+/* True if the session is blocked, and its command has a timeout. */
+bool blocking_has_timeout(const struct session *s);
+
 /* Ends the wait of a blocked session. */
 void blocking_end(struct session *s, struct moment now, enum blocking_end end);
 

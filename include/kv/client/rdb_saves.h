@@ -25,7 +25,8 @@ struct rdb_saves {
     uint64_t wanted, begun, ended, succeeded; /* the number of the last such save */
     uint64_t count; /* of successful saves */
     struct oplog_position needed; /* the wanted save must have the log up to here */
-    uint64_t wanted_mono_ms, ended_mono_ms;
+    uint64_t wanted_mono_ms, begun_mono_ms, ended_mono_ms;
+    uint64_t took_ms; /* of the last successful save */
     uint64_t last_s; /* Unix time at which the file was written; 0 = unknown */
     uint64_t saved_records; /* replica.changed_records that the file has */
     const char *warning; /* why Redis would refuse the file, borrowed; NULL = no reason is known */

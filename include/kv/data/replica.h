@@ -40,7 +40,7 @@ struct counters {
     uint64_t sessions_refused; /* because of --max-clients */
     uint64_t client_bytes_received, client_bytes_sent;
     uint64_t hits, misses; /* keys found and not found by reads */
-    uint64_t expired;
+    uint64_t expired, expired_fields;
     uint64_t evicted; /* by this node */
     uint64_t memory_refusals; /* writes refused because of max_memory */
     uint64_t peer_bytes_sent, peer_bytes_received;

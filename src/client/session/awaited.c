@@ -21,6 +21,7 @@ struct awaited_key {
     struct list *unasked; /* the next one of `readers`, or their head */
     struct list ready; /* in awaited.ready */
     uint64_t uses; /* waits and watches */
+    uint64_t watches;
     uint64_t changes[2]; /* by awaited_watch.sees_open */
     uint8_t database;
     uint8_t name[];
@@ -99,12 +100,14 @@ int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t databa
         return -ENOMEM;
     watch->changes = watch->key->changes[watch->sees_open];
     a->watches++;
+    a->watched_keys += watch->key->watches++ == 0;
     return 0;
 }
 
 void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch)
 {
     a->watches--;
+    a->watched_keys -= --watch->key->watches == 0;
     release_key(a, watch->key);
 }
 
@@ -134,6 +137,7 @@ int awaited_add(struct awaited *a, struct awaited_wait *wait, uint8_t database, 
     wait->key = use_key(a, database, key);
     if (wait->key == NULL)
         return -ENOMEM;
+    a->waited_keys += wait->key->uses - wait->key->watches == 1;
     list_push_back(awaited_is_reader(wait) ? &wait->key->readers : &wait->key->waits,
                    &wait->of_key);
     return 0;
@@ -145,6 +149,7 @@ void awaited_remove(struct awaited *a, struct awaited_wait *wait)
     if (key->unasked == &wait->of_key)
         key->unasked = wait->of_key.next;
     list_remove(&wait->of_key);
+    a->waited_keys -= key->uses - key->watches == 1;
     release_key(a, key);
 }
 

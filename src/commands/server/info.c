@@ -2,8 +2,12 @@
  * metrics, too: see facts.h. */
 #include "facts.h"
 #include "kv/base/notice.h"
+#include "kv/client/blocking.h"
 #include "kv/client/clients.h"
+#include "kv/client/pubsub.h"
 #include "kv/client/statistics.h"
+#include "kv/client/transaction.h"
+#include "kv/data/libraries.h"
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/peer/barrier.h"
@@ -39,6 +43,7 @@ static void tell_server(const struct facts *f)
     fact_text(f, "redis_mode", f->is_sharded ? "cluster" : "standalone");
     fact_text(f, "os", "%s", p->system);
     fact_info(f, "arch_bits", 8 * sizeof(void *));
+    fact_text(f, "multiplexing_api", "epoll");
     fact_info(f, "process_id", p->pid);
     fact_text(f, "run_id", "%016" PRIx64 "%024d", r->origin, 0);
     fact_info(f, "tcp_port", p->port);
@@ -48,27 +53,50 @@ static void tell_server(const struct facts *f)
     fact_info(f, "hz", 1000 / NODE_TICK_MS);
     fact_info(f, "configured_hz", 1000 / NODE_TICK_MS);
     fact_text(f, "executable", "%s", p->executable);
+    fact_text(f, "config_file", "%s", p->config_file != NULL ? p->config_file : "");
     fact_info(f, "io_threads_active", p->io_threads > 0);
+}
+
+struct census {
+    uint64_t blocked, with_timeout, subscribers, watchers;
+    uint64_t input_max_bytes, output_max_bytes, memory_bytes;
+};
+
+static struct census take_census(const struct clients *clients)
+{
+    struct census c = {0};
+    list_for_each (item, &clients->sessions) {
+        const struct session *s = container_of(item, struct session, all);
+        uint64_t input = buffer_size(&s->in), output = session_unsent_bytes(s);
+        c.blocked += !list_is_empty(&s->waiting) || blocking_is_blocked(s) || s->is_paused;
+        c.with_timeout += blocking_has_timeout(s) || session_deadline(s) != MOMENT_NEVER;
+        c.subscribers += pubsub_is_subscribed(s);
+        c.watchers += s->transaction != NULL && buffer_size(&s->transaction->watches) > 0;
+        c.input_max_bytes = input > c.input_max_bytes ? input : c.input_max_bytes;
+        c.output_max_bytes = output > c.output_max_bytes ? output : c.output_max_bytes;
+        c.memory_bytes += sizeof *s + s->in.capacity;
+    }
+    return c;
 }
 
 static void tell_clients(const struct facts *f)
 {
     const struct clients *clients = f->clients;
-    uint64_t waiting = 0;
-    list_for_each (item, &clients->waiting) {
-        waiting++;
-    }
-    list_for_each (item, &clients->blocked) {
-        waiting++;
-    }
+    struct census c = take_census(clients);
     fact_number(f, "connected_clients", clients->session_count, "clients", "Connected clients");
     fact_info(f, "cluster_connections", 0);
     fact_number(f, "maxclients", clients->replica->config.max_clients, "clients_limit",
                 "Maximum number of clients (--max-clients)");
-    fact_number(f, "blocked_clients", waiting, "clients_waiting",
-                "Clients whose replies wait for peers, for the disk, or for an item of a list");
+    fact_info(f, "client_recent_max_input_buffer", c.input_max_bytes);
+    fact_info(f, "client_recent_max_output_buffer", c.output_max_bytes);
+    fact_number(f, "blocked_clients", c.blocked, "clients_waiting",
+                "Clients that wait for peers, the disk, an item of a list, or the end of a pause");
     fact_info(f, "tracking_clients", HASH_COUNT(clients->tracking.trackers));
-    fact_info(f, "clients_in_timeout_table", 0);
+    fact_info(f, "pubsub_clients", c.subscribers);
+    fact_info(f, "watching_clients", c.watchers);
+    fact_info(f, "clients_in_timeout_table", c.with_timeout);
+    fact_info(f, "total_watched_keys", clients->awaited.watched_keys);
+    fact_info(f, "total_blocking_keys", clients->awaited.waited_keys);
 }
 
 /* Redis divides by used_memory, which there includes the program itself and its buffers. Here it does not. */
@@ -96,6 +124,8 @@ static void tell_memory(const struct facts *f)
     uint64_t peak = f->process.peak_used_bytes > used ? f->process.peak_used_bytes : used;
     fact_info(f, "used_memory_peak", peak);
     tell_human(f, "used_memory_peak_human", peak);
+    fact_text(f, "used_memory_peak_perc", "%.2f%%",
+              peak == 0 ? 100 : 100 * (double)used / (double)peak);
     fact_info(f, "used_memory_dataset", store_memory_bytes(r->store));
     fact_info(f, "total_system_memory", f->process.system_bytes);
     tell_human(f, "total_system_memory_human", f->process.system_bytes);
@@ -103,6 +133,7 @@ static void tell_memory(const struct facts *f)
     fact_info(f, "used_memory_lua", scripts.bytes);
     tell_human(f, "used_memory_lua_human", scripts.bytes);
     fact_info(f, "number_of_cached_scripts", scripts.count);
+    fact_info(f, "number_of_libraries", libraries_count(r->store));
     fact_number(f, "maxmemory", r->config.max_memory_bytes, "memory_limit_bytes",
                 "Maximum of memory_bytes (--max-memory), 0 = no limit");
     tell_human(f, "maxmemory_human", r->config.max_memory_bytes);
@@ -119,6 +150,9 @@ static void tell_memory(const struct facts *f)
     fact_number(f, NULL, eviction_can_make_room(r, 0), "memory_evictable",
                 "1 if the node evicts keys at the limit, 0 if it refuses writes");
     tell_fragmentation(f);
+    fact_info(f, "mem_replication_backlog", backlog_bytes(&r->backlog));
+    fact_info(f, "mem_clients_normal",
+              take_census(f->clients).memory_bytes + f->clients->replies.bytes);
 }
 
 static const char *yes_or_no(bool value)
@@ -131,12 +165,59 @@ static bool snapshot_is_running(const struct storage_snapshot *p)
     return p->wanted || p->dump.stage != DUMP_FILE_NONE;
 }
 
+/* Seconds that the last save has taken, and that the current one has run. -1 = there is none. */
+struct save_times {
+    int64_t last_s, current_s;
+};
+
+static struct save_times snapshot_times(const struct facts *f)
+{
+    const struct storage *s = f->clients->storage;
+    struct save_times t = {-1, -1};
+    if (s != NULL && s->snapshots > 0)
+        t.last_s = (int64_t)(s->snapshot.last_ms / 1000);
+    if (s != NULL && s->snapshot.dump.stage != DUMP_FILE_NONE)
+        t.current_s = (int64_t)(f->now.mono_ms - s->snapshot.begun.mono_ms) / 1000;
+    return t;
+}
+
+static struct save_times dump_times(const struct facts *f)
+{
+    const struct rdb_saves *d = &f->clients->rdb_saves;
+    struct save_times t = {-1, -1};
+    if (d->count > 0)
+        t.last_s = (int64_t)(d->took_ms / 1000);
+    if (d->ended < d->begun)
+        t.current_s = (int64_t)(f->now.mono_ms - d->begun_mono_ms) / 1000;
+    return t;
+}
+
 /* Redis' AOF fields describe the journal. A snapshot does the job of a rewrite. */
+static void tell_journal(const struct facts *f)
+{
+    const struct storage *s = f->clients->storage;
+    struct save_times times = snapshot_times(f);
+    fact_info(f, "aof_enabled", s != NULL);
+    fact_info(f, "aof_rewrite_in_progress", times.current_s >= 0);
+    fact_info(f, "aof_rewrite_scheduled", s != NULL && s->snapshot.wanted);
+    fact_text(f, "aof_last_rewrite_time_sec", "%" PRId64, times.last_s);
+    fact_text(f, "aof_current_rewrite_time_sec", "%" PRId64, times.current_s);
+    fact_text(f, "aof_last_bgrewrite_status", "%s",
+              s == NULL || s->snapshot.retry_mono_ms == 0 ? "ok" : "err");
+    fact_info(f, "aof_rewrites", s == NULL ? 0 : s->snapshots);
+    fact_text(f, "aof_last_write_status", "%s",
+              clients_disk_error(f->clients) == NULL ? "ok" : "err");
+    if (s == NULL)
+        return;
+    fact_info(f, "aof_current_size", storage_snapshot_bytes(s) + storage_journal_bytes(s));
+    fact_info(f, "aof_base_size", storage_snapshot_bytes(s));
+}
+
 static void tell_persistence(const struct facts *f)
 {
     const struct clients *clients = f->clients;
     const struct storage *storage = clients->storage;
-    const char *status = storage == NULL || storage->snapshot.retry_mono_ms == 0 ? "ok" : "err";
+    struct save_times times = clients->rdb_saves.name != NULL ? dump_times(f) : snapshot_times(f);
     fact_info(f, "loading", clients->replica->joining);
     fact_info(f, "async_loading", 0);
     if (clients->replica->loading && storage != NULL)
@@ -146,12 +227,10 @@ static void tell_persistence(const struct facts *f)
     fact_info(f, "rdb_bgsave_in_progress", saving.is_running);
     fact_info(f, "rdb_last_save_time", saving.last_s);
     fact_text(f, "rdb_last_bgsave_status", "%s", saving.has_failed ? "err" : "ok");
+    fact_text(f, "rdb_last_bgsave_time_sec", "%" PRId64, times.last_s);
+    fact_text(f, "rdb_current_bgsave_time_sec", "%" PRId64, times.current_s);
     fact_info(f, "rdb_saves", saving.count);
-    fact_info(f, "aof_enabled", storage != NULL);
-    fact_info(f, "aof_rewrite_in_progress", 0);
-    fact_info(f, "aof_rewrite_scheduled", 0);
-    fact_text(f, "aof_last_bgrewrite_status", "%s", status);
-    fact_text(f, "aof_last_write_status", "%s", clients_disk_error(clients) == NULL ? "ok" : "err");
+    tell_journal(f);
 }
 
 static void tell_stats(const struct facts *f)
@@ -172,6 +251,7 @@ static void tell_stats(const struct facts *f)
     fact_text(f, "instantaneous_output_kbps", "%.2f", (double)f->process.sent_bytes_per_s / 1024);
     fact_number(f, "rejected_connections", c->sessions_refused, "connections_refused_total",
                 "Connections refused because of --max-clients, a password or TLS");
+    fact_info(f, "expired_subkeys", c->expired_fields);
     fact_number(f, "expired_keys", c->expired, "keys_expired_total", "Keys that have expired");
     fact_number(f, "evicted_keys", c->evicted, "keys_evicted_total",
                 "Keys that this node has evicted");
@@ -206,13 +286,17 @@ static void tell_replication(const struct facts *f)
     fact_info(f, "master_repl_offset", offset);
 }
 
+static void tell_seconds(const struct facts *f, const char *field, uint64_t us)
+{
+    fact_text(f, field, "%" PRIu64 ".%06" PRIu64, us / 1000000, us % 1000000);
+}
+
 static void tell_cpu(const struct facts *f)
 {
-    const struct node_process *p = &f->process;
-    fact_text(f, "used_cpu_sys", "%" PRIu64 ".%06" PRIu64, p->cpu_system_us / 1000000,
-              p->cpu_system_us % 1000000);
-    fact_text(f, "used_cpu_user", "%" PRIu64 ".%06" PRIu64, p->cpu_user_us / 1000000,
-              p->cpu_user_us % 1000000);
+    tell_seconds(f, "used_cpu_sys", f->process.cpu_system_us);
+    tell_seconds(f, "used_cpu_user", f->process.cpu_user_us);
+    tell_seconds(f, "used_cpu_sys_children", f->process.children_system_us);
+    tell_seconds(f, "used_cpu_user_children", f->process.children_user_us);
 }
 
 static void tell_command(void *context, const char *name, const struct call_statistics *s)
@@ -232,6 +316,25 @@ static void tell_commands(const struct facts *f)
         statistics_visit(f->clients, tell_command, &copy);
 }
 
+static void tell_latency(void *context, const char *name, const struct call_statistics *s)
+{
+    const struct facts *f = context;
+    const struct histogram *h = &s->durations;
+    if (histogram_count(h) > 0)
+        buffer_printf(f->out,
+                      "latency_percentiles_usec_%s:p50=%" PRIu64 ".000,p99=%" PRIu64
+                      ".000,p99.9=%" PRIu64 ".000\n",
+                      name, histogram_percentile_us(h, 50), histogram_percentile_us(h, 99),
+                      histogram_percentile_us(h, 99.9));
+}
+
+static void tell_latencies(const struct facts *f)
+{
+    struct facts copy = *f;
+    if (!f->metrics)
+        statistics_visit(f->clients, tell_latency, &copy);
+}
+
 static void tell_errors(const struct facts *f)
 {
     const struct error_counts *errors = &f->clients->errors;
@@ -242,14 +345,16 @@ static void tell_errors(const struct facts *f)
 
 static void tell_keyspace(const struct facts *f)
 {
+    const struct store *store = f->clients->replica->store;
     for (unsigned i = 0; i < STORE_DATABASES && !f->metrics; i++) {
-        struct store_database d = store_database(f->clients->replica->store, (uint8_t)i);
+        struct store_database d = store_database(store, (uint8_t)i);
         if (d.live > 0)
             buffer_printf(f->out,
-                          "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0,subexpiry=%" PRIu64
-                          "\n",
+                          "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=%" PRIu64
+                          ",subexpiry=%" PRIu64 "\n",
                           i, d.live, d.expiring,
-                          store_hashes_with_deadlines(f->clients->replica->store, (uint8_t)i));
+                          store_average_ttl_ms(store, (uint8_t)i, f->now.wall_ms),
+                          store_hashes_with_deadlines(store, (uint8_t)i));
     }
 }
 
@@ -496,8 +601,9 @@ static const struct section {
     {"Memory", tell_memory, false},     {"Persistence", tell_persistence, false},
     {"Stats", tell_stats, false},       {"Replication", tell_replication, false},
     {"CPU", tell_cpu, false},           {"Commandstats", tell_commands, true},
-    {"Errorstats", tell_errors, false}, {"Cluster", slots_tell, false},
-    {"Keyspace", tell_keyspace, false}, {"simple-kv", tell_own, false},
+    {"Errorstats", tell_errors, false}, {"Latencystats", tell_latencies, true},
+    {"Cluster", slots_tell, false},     {"Keyspace", tell_keyspace, false},
+    {"simple-kv", tell_own, false},
 };
 
 #define SECTION_COUNT (sizeof SECTIONS / sizeof SECTIONS[0])

@@ -48,7 +48,18 @@ struct store_database store_database(const struct store *s, uint8_t database)
     const struct store_database *d = &s->databases[database];
     return (struct store_database){.live = store_counted(d->live),
                                    .expiring = store_counted(d->expiring),
-                                   .with_deadlines = store_counted(d->with_deadlines)};
+                                   .with_deadlines = store_counted(d->with_deadlines),
+                                   .expiries_s = d->expiries_s};
+}
+
+uint64_t store_average_ttl_ms(const struct store *s, uint8_t database, uint64_t wall_ms)
+{
+    struct store_database d = store_database(s, database);
+    int64_t sum_s = (int64_t)(d.expiries_s - d.expiring * (wall_ms / 1000));
+    if (d.expiring == 0 || sum_s <= 0)
+        return 0;
+    uint64_t ms = (uint64_t)((double)sum_s * 1000 / (double)d.expiring);
+    return ms > wall_ms % 1000 ? ms - wall_ms % 1000 : 0;
 }
 
 uint64_t store_hashes_with_deadlines(const struct store *s, uint8_t database)

@@ -45,8 +45,10 @@ bool expiry_sweep(struct mesh *mesh, struct moment now)
     mesh->sweep.goal_ms = goal_ms(mesh, now);
     bool more = store_expire(r->store, mesh->sweep.goal_ms, STEP_ENTRIES);
     uint64_t ended = live - store_live_count(r->store);
+    uint64_t ended_fields = store_swept_fields(r->store) - fields;
     r->counters.expired += ended;
-    mesh->sweep.finds_many = more && ended + store_swept_fields(r->store) - fields >= MANY_KEYS;
+    r->counters.expired_fields += ended_fields;
+    mesh->sweep.finds_many = more && ended + ended_fields >= MANY_KEYS;
     return more;
 }
 

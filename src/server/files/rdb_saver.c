@@ -81,6 +81,7 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
     struct loop *l = s->host->loop;
     s->saves->succeeded = s->saves->begun;
     s->saves->count++;
+    s->saves->took_ms = loop_now(l).mono_ms - s->saves->begun_mono_ms;
     s->saves->last_s = loop_now(l).wall_ms / 1000;
     s->saves->saved_records = s->records;
     s->saves->may_be_old = false;
@@ -115,6 +116,7 @@ static void begin_save(struct rdb_saver *s, struct moment now)
         return;
     const char *why = "the node has not caught up";
     s->saves->begun++;
+    s->saves->begun_mono_ms = now.mono_ms;
     s->waits = s->is_fed = false;
     if (storage_is_own_name(s->saves->name) || strchr(s->saves->name, '/') != NULL)
         why = "dbfilename must be a name such as dump.rdb";
