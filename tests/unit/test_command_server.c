@@ -107,7 +107,7 @@ PAIR_TEST(2, command_info_gives_the_sections_that_are_asked_for)
     char *rest;
     assert_memory_equal(answer, START, strlen(START));
     assert_in_range(strtoul(answer + strlen(START), &rest, 10), 99000, 100500);
-    assert_string_equal(rest, ",subexpiry=0\n");
+    assert_string_equal(rest, ",subexpiry=0");
 }
 
 PAIR_TEST(2, command_info_counts_the_changes_of_clients_and_of_peers)
