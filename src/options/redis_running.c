@@ -47,7 +47,10 @@ static void running_describe_binds(const struct options *o, char *text, size_t s
 void options_describe(const struct options *o, const char *name, char *text, size_t size)
 {
     const bool is_open = options_are_open(o) || o->needs_no_password;
-    const char *const texts[][2] = {{"protected-mode", is_open ? "no" : "yes"},
+    const char *const texts[][2] = {{"daemonize", o->daemonize ? "yes" : "no"},
+                                    {"logfile", o->log_file},
+                                    {"pidfile", o->pid_file},
+                                    {"protected-mode", is_open ? "no" : "yes"},
                                     {"tls-ca-cert-file", o->tls_ca},
                                     {"tls-cert-file", o->tls_cert},
                                     {"tls-key-file", o->tls_key},

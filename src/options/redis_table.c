@@ -76,7 +76,6 @@ static const struct redis_setting REDIS_TABLE[] = {
     {"user", SPECIAL(USER)},
     {"rename-command", SPECIAL(RENAME), .is_secret = true},
     {"tls-protocols", SPECIAL(PROTOCOLS)},
-    {"client-output-buffer-limit", SPECIAL(OUTPUT_LIMIT)},
     {"include", SPECIAL(INCLUDE)},
 
     LACKING("replicaof slaveof", "no one",

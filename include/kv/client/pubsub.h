@@ -20,6 +20,7 @@
 #define PUBSUB_KEYSPACE "__keyspace@"
 #define PUBSUB_KEYEVENT "__keyevent@"
 
+struct node_config;
 struct subscription;
 
 /* What a session has if it has ever subscribed, or gets other messages: monitor.h, tracking.h. */
@@ -30,6 +31,9 @@ struct subscriber {
     struct buffer late; /* messages that wait until the reply before them is complete */
     uint64_t soft_end_mono_ms; /* it may exceed the soft limit until then; 0 = it is below it */
 };
+
+/* Returns the unread bytes above which a subscriber is disconnected at once. */
+uint64_t pubsub_hard_limit_bytes(const struct node_config *config);
 
 /* Returns the session's subscriber, which is created if there is none. NULL when out of memory. */
 struct subscriber *pubsub_subscriber(struct session *s);

@@ -29,6 +29,8 @@
     X(SCRIPT_TIMEOUT, "busy-reply-threshold", NUMBER, CONFIG(script_timeout_ms),                   \
       TRANSLATED(AT_MOST(SAME, SCRIPT_TIMEOUT, "0=1d")),                                           \
       .alias = "lua-time-limit", .most = INT64_MAX, .usual = 5000, .format = 6)                    \
+    X(OUTPUT_LIMIT, "client-output-buffer-limit", TEXT, CODE, TRANSLATED(SPECIAL(OUTPUT_LIMIT)),   \
+      .format = 7)                                                                                 \
     X(MAX_QUERY, "client-query-buffer-limit", SIZE, CONFIG(max_query_bytes),                       \
       TRANSLATED(AT_MOST(SIZE, MAX_QUERY, NULL)),                                                  \
       .least = SETTING_MIB, .most = SETTING_MIB << 20, .usual = 1024 * SETTING_MIB, .format = 6)   \

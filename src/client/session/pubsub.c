@@ -210,7 +210,7 @@ static const struct buffer *text_of(struct delivery *d, enum reply_form form)
     return text;
 }
 
-static uint64_t hard_limit_bytes(const struct node_config *config)
+uint64_t pubsub_hard_limit_bytes(const struct node_config *config)
 {
     if (config->subscriber_limit.hard_bytes != 0)
         return config->subscriber_limit.hard_bytes;
@@ -237,7 +237,7 @@ static const char *exceeded_limit(const struct session *s, struct moment now, si
     uint64_t most = clients->replica->config.max_output_total_bytes;
     size_t unread = session_unsent_bytes(s) + buffer_size(&s->subscriber->late);
     if ((unread > 0 &&
-         unread + size > hard_limit_bytes(&clients->replica->config) + s->owed_bytes) ||
+         unread + size > pubsub_hard_limit_bytes(&clients->replica->config) + s->owed_bytes) ||
         stays_over_soft_limit(s, now, unread))
         return "client-output-buffer-limit pubsub";
     /* clients_limit_replies() keeps to the limit once a turn. The quarter is for this turn. */

@@ -6,6 +6,7 @@
 #include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
+#include "output_limit.h"
 
 #include <inttypes.h>
 
@@ -78,6 +79,8 @@ const char *tuning_print(const struct clients *clients, enum setting_id id,
 {
     if (id == SETTING_SAVE) {
         snprintf(text, TUNING_TEXT_BYTES, "%s", clients->rdb_saves.rules);
+    } else if (id == SETTING_OUTPUT_LIMIT) {
+        output_limit_print(&clients->replica->config, text, TUNING_TEXT_BYTES);
     } else if (SETTING_ROWS[id].kind == SETTING_KIND_WORD) {
         struct bytes word = setting_word(&SETTING_ROWS[id], tuning_read(clients, id));
         snprintf(text, TUNING_TEXT_BYTES, "%.*s", (int)word.size, (const char *)word.data);
@@ -118,11 +121,25 @@ static bool tuning_parse(enum setting_id id, struct bytes value, int64_t *number
 
 /* --- changes --------------------------------------------------------------------------------- */
 
+static bool tuning_output_limit_fits(const struct node_config *config, struct bytes value,
+                                     char *reason)
+{
+    struct unread_limit limit;
+    const char *refusal = output_limit_parse(config, value, &limit);
+    if (refusal == NULL && limit.hard_bytes != UNREAD_UNLIMITED &&
+        limit.hard_bytes != config->subscriber_limit.hard_bytes &&
+        limit.hard_bytes > config->max_output_total_bytes)
+        refusal = "all clients together may leave less unread; raise --max-output-total";
+    return refusal == NULL || tuning_refuse(reason, refusal);
+}
+
 /* Like tuning_check(), only for this node. */
 static bool tuning_fits(const struct clients *clients, enum setting_id id, struct bytes value,
                         char *reason)
 {
     int64_t number;
+    if (id == SETTING_OUTPUT_LIMIT)
+        return tuning_output_limit_fits(&clients->replica->config, value, reason);
     if (!tuning_parse(id, value, &number, reason))
         return false;
     if (id == SETTING_SAVE && value.size > 0 && clients->rdb_saves.name == NULL)
@@ -175,6 +192,9 @@ static bool tuning_apply(struct clients *clients, enum setting_id id, struct byt
     if (id == SETTING_SAVE) {
         bytes_copy(value, (uint8_t *)clients->rdb_saves.rules);
         clients->rdb_saves.rules[value.size] = 0;
+    } else if (id == SETTING_OUTPUT_LIMIT) {
+        struct node_config *config = &clients->replica->config;
+        (void)output_limit_parse(config, value, &config->subscriber_limit);
     } else {
         tuning_write(clients, id, number);
     }

@@ -75,12 +75,14 @@ const char *config_sync_name(const struct clients *clients)
 
 static const struct setting fixed_settings[] = {
     FIXED_SETTINGS(FIXED_ROW)
-    /* The node lacks these features, but clients ask for them. */
-    {"daemonize", .text = "no"},
+    /* Tools ask for these. */
     {"replicaof", .text = ""},
     {"slaveof", .text = ""},
     {"bind", .is_of_host = true},
+    {"daemonize", .is_of_host = true},
     {"io-threads", .is_of_host = true},
+    {"logfile", .is_of_host = true},
+    {"pidfile", .is_of_host = true},
     {"protected-mode", .is_of_host = true},
     {"shutdown-timeout", .is_of_host = true},
     {"unixsocket", .is_of_host = true},

@@ -218,3 +218,21 @@ def test_a_setting_without_effect_is_accepted_as_at_the_start(kv):
         assert advice in node.cmd("CONFIG SET timeout 9 " + refused)
     expected = {"timeout": "900", "appendonly": "yes", "io-threads": "2", "bind": "127.0.0.1"}
     assert shown(node, *expected) == expected
+
+
+def test_the_limit_of_subscribers_changes_on_all_nodes(kv):
+    name = "client-output-buffer-limit"
+    nodes = start_cluster(kv)
+    node = followers(nodes)[0]
+    with connect(node) as conn, Resp(node.host, node.port) as subscriber, Resp(node.host, node.port) as writer:
+        conn.value("CONFIG", "SET", name, "pubsub 1mb 512kb 600")
+        conn.value("CONFIG", "SET", name, "normal 0 0 0 replica 1gb 1gb 0")
+        for value, advice in [("", b"expected"), ("pubsub 1 2", b"expected"), ("pubsub 1 2 3 other 0 0 0", b"expected"),
+                              ("normal 1mb 0 0", b"--output-timeout"), ("pubsub 1gb 0 0", b"raise --max-output-total")]:
+            assert advice in conn.ask("CONFIG", "SET", name, value).raw
+        expected = {name: "normal 0 0 0 slave 0 0 0 pubsub 1048576 524288 600"}
+        eventually(lambda: all(shown(one, name) == expected for one in nodes), 10, "all nodes have the limit")
+        subscriber.value("SUBSCRIBE", "news")
+        for _ in range(96):  # less than the default allows
+            writer.value("PUBLISH", "news", "x" * (MIB // 4))
+        node.wait_log("client-output-buffer-limit pubsub")
