@@ -333,3 +333,45 @@ PAIR_TEST(3, log_evicts_only_as_much_as_a_request_needs)
     assert_true(visitor_node(&v)->replica.counters.evicted > 0 && pair_is_equal(p));
     session_close(&v.session);
 }
+
+/* The other two nodes are a majority, and forget the leader. But they elect no new one, because one of them is empty. */
+PAIR_TEST(3, log_renews_keys_and_fields_with_the_tail_of_a_leader_that_was_forgotten)
+{
+    struct visitor v;
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].config.forget_after_ms = 10000;
+    begin(state, &v);
+    assert_string_equal(visitor_ask(&v, "HSETEX cart EX 3 FIELDS 1 item 1\n"), "1\n");
+    assert_string_equal(visitor_ask(&v, "HSET session user 1\n"), "1\n");
+    assert_string_equal(visitor_ask(&v, "EXPIRE session 3\n"), "1\n");
+    pair_run(p, 500);
+    cut_off(p, 0);
+    visitor_ask(&v, "MULTI\nHPERSIST cart FIELDS 1 item\nPERSIST session\nSET renewed 1\nEXEC\n");
+    pair_stop(p, 2);
+    pair_start(p, 2);
+    pair_run(p, 40000);
+    heal(p, 0);
+    pair_run(p, 20000);
+    assert_true(pair_is_equal(p));
+    assert_reply(p, 1, "GET renewed\n", "1");
+    assert_reply(p, 1, "HLEN cart\n", "1");
+    assert_reply(p, 1, "HLEN session\n", "1");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, log_frees_expired_keys_once_a_new_leader_has_replaced_the_forgotten_one)
+{
+    struct visitor v;
+    struct pair *p = *state;
+    for (uint32_t i = 0; i < 3; i++)
+        p->nodes[i].config.forget_after_ms = 10000;
+    begin(state, &v);
+    assert_string_equal(visitor_ask(&v, "HSETEX cart EX 3 FIELDS 1 item 1\n"), "1\n");
+    pair_run(p, 500);
+    cut_off(p, 0);
+    pair_run(p, 40000);
+    for (uint32_t i = 1; i < 3; i++)
+        assert_int_equal(store_part_count(p->nodes[i].node->replica.store), 0);
+    session_close(&v.session);
+}

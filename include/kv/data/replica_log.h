@@ -30,6 +30,9 @@ int replica_note_state(struct replica *r);
 /* Under the rules of 0.3.0: notes that a leader has brought this node up to date. */
 int replica_become_intact(struct replica *r);
 
+/* True if the cluster has a log, as far as this node knows. An empty node can know voters, and have promised nothing yet. */
+bool replica_has_log(const struct replica *r);
+
 /* Returns what a crash would not take from this node, as far as --fsync asks for that. Promises and voters always wait
  * for a sync. */
 struct oplog_state replica_log_kept(const struct replica *r);

@@ -77,9 +77,9 @@ static int set_state(struct replica *r, uint64_t promised, bool is_intact)
     return 0;
 }
 
-static bool has_state(const struct oplog *log)
+bool replica_has_log(const struct replica *r)
 {
-    return log->now.promised != 0 || oplog_knows_voters(log);
+    return r->log.now.promised != 0 || oplog_knows_voters(&r->log);
 }
 
 int replica_note_state(struct replica *r)
@@ -128,7 +128,7 @@ int replica_note_log_again(struct replica *r)
 {
     struct oplog *log = &r->log;
     struct bytes tail = oplog_bytes_from(log, log->offset + log->tail_at);
-    if (!has_state(log))
+    if (!replica_has_log(r))
         return 0;
     int error = set_state(r, log->now.promised, log->is_intact);
     if (error == 0)
@@ -379,7 +379,7 @@ int replica_log_restored(struct replica *r, bool has_stopped, bool is_damaged)
     log->now.voters = log->voters.at;
     log->written = log->synced = log->now;
     log->generation++;
-    if (!has_state(log))
+    if (!replica_has_log(r))
         return 0;
     bool is_same_boot = log->boot == r->config.boot && log->boot != 0;
     bool has_all = has_stopped || is_same_boot || (log->synced_all && r->always_syncs);

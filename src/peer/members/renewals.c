@@ -3,6 +3,7 @@
 
 #include "kv/data/deadlines.h"
 #include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 
@@ -36,6 +37,18 @@ static bool may_have_reached(const struct replica *r, const struct record *key, 
     /* Links notice a silence late, and the clocks of the writer and of the member can both be wrong. */
     return begun <= last + stamp_of_wall(LINK_SILENCE_MS + LINK_AHEAD_MS + LINK_HEARTBEAT_MS +
                                          2 * r->config.max_clock_drift_ms);
+}
+
+/* An absent member can have a renewal in the tail of its log, and the next election can adopt that tail. Only a leader
+ * that has committed an entry of its own term rules this out. A stand-in never commits one. */
+static bool may_adopt_absent_tail(const struct mesh *mesh)
+{
+    const struct election *e = &mesh->election;
+    const struct oplog *log = &mesh->replica->log;
+    if (!replica_has_log(mesh->replica) || !mesh_has_leader_ports(mesh))
+        return false;
+    uint64_t term = e->leader_link != NULL ? e->leader_link->candidacy.request.term : log->term;
+    return term == 0 || log->merged.term != term;
 }
 
 enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
@@ -79,7 +92,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         last = stamp_greater(last, last_start);
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
-    bool is_majority = heard > unheard + unknown;
+    bool is_majority = heard > unheard + unknown && !may_adopt_absent_tail(mesh);
     /* A node that is cut off forgets all its peers after --forget-after. */
     if (!is_majority)
         last = stamp_greater(last, last_of_forgotten);

@@ -14,7 +14,7 @@ struct mesh;
 enum renewal {
     RENEWAL_NONE, /* no member can have renewed the key */
     RENEWAL_BY_MINORITY, /* a member can have renewed it, but this node has heard most nodes */
-    RENEWAL_BY_MAJORITY
+    RENEWAL_BY_MAJORITY /* or by a write of the leader port that can still be committed */
 };
 
 /* expired: from store_cursor_next_remains(), with a time of expiry; or a due field. */

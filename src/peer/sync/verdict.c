@@ -6,6 +6,7 @@
 #include "kv/data/deadlines.h"
 #include "kv/data/headroom.h"
 #include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/walk.h"
 #include "kv/peer/link.h"
 
@@ -35,7 +36,7 @@ static void note_agreed(const struct replica *r, struct member *m)
  * and its stamps can be ahead of that clock. */
 static uint64_t needed_until(const struct replica *r, const struct record *tombstone)
 {
-    bool is_renewable = tombstone->expires_ms != 0 && r->log.now.promised != 0;
+    bool is_renewable = tombstone->expires_ms != 0 && replica_has_log(r);
     return record_ended(tombstone) +
            (is_renewable ? stamp_of_wall(r->config.max_clock_drift_ms) : 0);
 }
@@ -46,7 +47,7 @@ static uint64_t needed_until(const struct replica *r, const struct record *tombs
 static bool has_heard_until(const struct replica *r, const struct member *m,
                             const struct record *tombstone)
 {
-    return (tombstone->expires_ms == 0 && r->log.now.promised == 0) ||
+    return (tombstone->expires_ms == 0 && !replica_has_log(r)) ||
            vector_covers(&m->agreed, m->origin, needed_until(r, tombstone));
 }
 
@@ -151,7 +152,7 @@ static enum verdict judge_renewable(const struct mesh *mesh, const struct record
         return STAYS;
     if (renewal == RENEWAL_BY_MINORITY)
         return GOES_FOR_ROOM;
-    if (r->log.now.promised != 0 && !eviction_is_on(&r->config))
+    if (replica_has_log(r) && !eviction_is_on(&r->config))
         return is_overdue(rec, c) ? STAYS_AS_DATA : STAYS;
     bool is_paid = r->requested_bytes >= mesh->pass.paid_bytes + verdict_price(mesh, rec);
     return is_paid ? GOES_FOR_ROOM : STAYS;
