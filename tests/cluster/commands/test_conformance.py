@@ -448,9 +448,21 @@ MALFORMED = [
 ]
 
 
+def documented_requests():
+    """[(request, Redis' reply, simple-kv's)] of all tables of requests. A row of another form fails."""
+    tables = re.findall(r"^\| request \|.*\n\|-.*\n((?:.+\n?)+)", DIFFERENCES, re.M)
+    assert len(tables) == 2
+    rows = []
+    for line in "".join(tables).splitlines():
+        row = re.fullmatch(r"\| `([^`]+)` \| `([^`]+)` \| `([^`]+)` \| .+ \|", line)
+        assert row, f"no test can read this row of differences.md: {line}"
+        rows.append(row.groups())
+    return rows
+
+
 def malformed_differences():
     """{request: (Redis' answer, simple-kv's)} of the document's second table."""
-    rows = re.findall(r"^\| `(\*[^`]+)` \| `([^`]+)` \| `([^`]+)` \| [^|]+ \|$", DIFFERENCES, re.M)
+    rows = [row for row in documented_requests() if row[0].startswith("*")]
     assert rows
     return {codecs.decode(request, "unicode_escape").encode(): (theirs, ours)
             for request, theirs, ours in rows}
@@ -929,7 +941,7 @@ def test_the_document_names_every_command_that_is_missing(kv, redis):
 
 def differences():
     """[(request, Redis' reply, simple-kv's)] of the table."""
-    rows = re.findall(r"^\| `([^`*]+)` \| `([^`]+)` \| `([^`]+)` \| [^|]+ \|$", DIFFERENCES, re.M)
+    rows = [row for row in documented_requests() if not row[0].startswith("*")]
     assert len(rows) >= 5
     return rows
 
