@@ -7,13 +7,14 @@ target_link_libraries(memory_disk PUBLIC kv_base)
 add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.c
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
                        checker_shift.c choice_stories.c disks.c faults.c
-                       fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c libraries.c
+                       fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
                        leader_operator.c leader_requests.c leader_stories.c leader_voters.c member_stories.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c
                        messages.c mixed.c names.c network.c parts.c parts_applications.c parts_excuses.c
                        parts_commands.c parts_order.c parts_writes.c run.c shrink.c stories.c workload.c world.c)
-target_link_libraries(sim PUBLIC kv_core memory_disk)
+# Of the server, it takes only the heap.
+target_link_libraries(sim PUBLIC kv_server memory_disk)
 
 add_executable(simple-kv-sim main.c)
 target_link_libraries(simple-kv-sim PRIVATE sim)

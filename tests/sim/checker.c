@@ -620,9 +620,10 @@ void checker_look(struct sim *s, struct sim_node *n)
 
 void checker_link_ended(struct sim *s, const char *reason)
 {
-    static const char *const faults[] = {
-        "hole",      "not of its stream", "not asked for", "place",       "damaged",
-        "malformed", "no frame",          "getting one",   "are allowed", "for digests"};
+    static const char *const faults[] = {"hole",        "not of its stream", "not asked for",
+                                         "place",       "damaged",           "malformed",
+                                         "not a frame", "expanded",          "getting one",
+                                         "are allowed", "for digests"};
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
         if (strstr(reason, faults[i]) != NULL && strstr(reason, "--max-clock-drift") == NULL)
             sim_fail(s, 13, "a link ended since %s", reason);

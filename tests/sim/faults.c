@@ -15,6 +15,11 @@ bool plan_has(const struct sim_plan *plan, enum fault f)
     return (plan->faults & (1u << f)) != 0;
 }
 
+bool plan_uses(const struct sim_plan *plan, enum feature f)
+{
+    return (plan->features & (1u << f)) != 0;
+}
+
 /* Swarm testing (Groce et al. 2012): each seed has only some of the faults, so that none hides what
  * another would show. */
 void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts)

@@ -44,6 +44,9 @@ static int usage(void)
           "      windows         the same with short expiries on every write, and few tombstones\n"
           "      fields          hashes whose fields expire, and functions\n"
           "      leader-fields   the same on the leader port\n"
+          "  --with NAME,…     what the nodes also do, in any mode; fails if they never did\n"
+          "      compaction      keep their keys in the server's heap, and compact it\n"
+          "      compression     compress their links\n"
           "  --events N        of the phase under faults [10000]\n"
           "  --nodes N, --keys N, --clients N, --min-acks N\n"
           "                    use these numbers instead of those that the seed draws\n"
@@ -77,6 +80,7 @@ static struct sim_plan plan_of(const struct options *o, uint64_t seed)
         plan.min_acks = o->given.min_acks == UINT32_MAX ? 0 : o->given.min_acks;
     if (o->faults_given)
         plan.faults = o->given.faults;
+    plan.features = o->given.features;
     return plan;
 }
 
@@ -85,6 +89,7 @@ struct tally {
     uint64_t seeds, failures, events;
     uint64_t trace; /* of all their traces, in order */
     struct excuse_counts excuses;
+    uint64_t uses[FEATURE_COUNT];
 };
 
 /* A crash or a failed CHECK ends the simulator, which must still name the seed. */
@@ -104,6 +109,8 @@ static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally
     struct sim_result result = sim_run(&plan, o->verbose ? stdout : NULL);
     tally->events += result.events;
     excuses_add(&tally->excuses, &result.excuses);
+    for (uint32_t f = 0; f < FEATURE_COUNT; f++)
+        tally->uses[f] += result.uses[f];
     tally->trace = hash_mix(tally->trace, result.trace);
     /* Every 16th is told twice. */
     if (result.passed && (o->once || seed % 16 == 0)) {
@@ -131,6 +138,21 @@ static double seconds_now(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
+/* Returns false if the seeds have not used a feature that they were to test. */
+static bool print_uses(const struct sim_plan *given, const struct tally *t)
+{
+    static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed"};
+    bool all_used = true;
+    for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
+        if (!plan_uses(given, f))
+            continue;
+        printf("  %s%llu %s\n", t->uses[f] == 0 ? "FAILED: " : "", (unsigned long long)t->uses[f],
+               what[f]);
+        all_used = all_used && t->uses[f] > 0;
+    }
+    return all_used;
+}
+
 static int run(const struct options *o)
 {
     double begin = seconds_now(), spent = 0;
@@ -144,11 +166,12 @@ static int run(const struct options *o)
             break;
     }
     excuses_print(&t.excuses);
+    bool all_used = print_uses(&o->given, &t);
     printf("%llu seeds from %llu, %llu events, trace %016llx, %.0f seeds a minute, %llu failed\n",
            (unsigned long long)t.seeds, (unsigned long long)o->seed, (unsigned long long)t.events,
            (unsigned long long)t.trace, (double)t.seeds * 60 / (spent > 0 ? spent : 1),
            (unsigned long long)t.failures);
-    return t.failures != 0;
+    return t.failures != 0 || !all_used;
 }
 
 /* Takes an option that has a number; false when it is another. */
@@ -187,7 +210,9 @@ static bool take_value(struct options *o, const char *name, char *value)
     if (strcmp(name, "--story") == 0)
         return o->story_given = names_find(name, story_names, value, &o->given.story);
     if (strcmp(name, "--faults") == 0)
-        return o->faults_given = names_find_faults(value, &o->given.faults);
+        return o->faults_given = names_find_list(name, fault_names, value, &o->given.faults);
+    if (strcmp(name, "--with") == 0)
+        return names_find_list(name, feature_names, value, &o->given.features);
     uint64_t number = strtoull(value, &end, 10);
     return *value != 0 && *end == 0 && take_number(o, name, number);
 }

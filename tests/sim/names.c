@@ -1,4 +1,4 @@
-/* Reads and prints the names of modes, stories and faults. */
+/* Reads and prints the names of modes, stories, faults and features. */
 #include "names.h"
 
 #include "parts.h"
@@ -28,6 +28,8 @@ const char *const story_names[STORY_COUNT + 1] = {
 #define FAULT_TEXT(name, text) text,
 const char *const fault_names[FAULT_COUNT + 1] = {FAULTS(FAULT_TEXT)};
 
+const char *const feature_names[FEATURE_COUNT + 1] = {"compaction", "compression"};
+
 bool names_find(const char *option, const char *const *names, const char *name, uint32_t *place)
 {
     for (*place = 0; names[*place] != NULL; ++*place) {
@@ -40,16 +42,16 @@ bool names_find(const char *option, const char *const *names, const char *name, 
     return false;
 }
 
-bool names_find_faults(char *list, uint32_t *bits)
+bool names_find_list(const char *option, const char *const *names, char *list, uint32_t *bits)
 {
-    uint32_t fault;
+    uint32_t place;
     *bits = 0;
     if (strcmp(list, "none") == 0)
         return true;
     for (const char *name = strtok(list, ","); name != NULL; name = strtok(NULL, ",")) {
-        if (!names_find("--faults", fault_names, name, &fault))
+        if (!names_find(option, names, name, &place))
             return false;
-        *bits |= 1u << fault;
+        *bits |= 1u << place;
     }
     return true;
 }

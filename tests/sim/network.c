@@ -5,6 +5,7 @@
 #include "checker.h"
 
 #include "kv/base/check.h"
+#include "kv/base/hash.h"
 
 #include <stdlib.h>
 
@@ -157,15 +158,40 @@ static void give(struct sim *s, struct wire *w, struct wire_end *e, struct buffe
     buffer_consume(from, size);
 }
 
+enum link_compression network_compression(const struct sim *s, const struct sim_node *n)
+{
+    static const enum link_compression wishes[] = {COMPRESSION_ON,   COMPRESSION_ON,
+                                                   COMPRESSION_ON,   COMPRESSION_ON,
+                                                   COMPRESSION_AUTO, COMPRESSION_OFF};
+    if (!plan_uses(&s->plan, FEATURE_COMPRESSION))
+        return COMPRESSION_OFF;
+    /* The first two nodes always compress, so that each run has such a link. */
+    uint64_t drawn = n->index < 2 ? 0 : hash_mix(n->config.origin, 2);
+    return wishes[drawn % (sizeof wishes / sizeof wishes[0])];
+}
+
+static void count_compressed(struct sim *s, struct bytes out)
+{
+    struct frame frame;
+    while (frame_header(out, &frame) == 1 && frame.type == FRAME_COMPRESSED) {
+        s->uses[FEATURE_COMPRESSION]++;
+        out = bytes_after(out, FRAME_HEADER_BYTES + frame.payload_bytes);
+    }
+}
+
 /* Puts what an end has to say on its way. What the socket does not take waits, as in the shell. */
 static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
 {
+    struct moment now = sim_now(s, &s->nodes[e->node]);
+    link_continue(&e->link, now);
     if (buffer_size(&e->unsent) > 0)
         give(s, w, e, &e->unsent);
     e->link.unsent = buffer_size(&e->unsent);
     if (e->link.unsent > 0)
         return;
-    struct buffer *out = link_output(&e->link, sim_now(s, &s->nodes[e->node]));
+    struct buffer *out = link_output(&e->link, now);
+    compression_apply(&e->link);
+    count_compressed(s, buffer_bytes(out));
     if (buffer_size(out) == 0)
         return;
     if (!e->greeted && s->nodes[e->node].stranger == STRANGER_VERSION)

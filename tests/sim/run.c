@@ -127,6 +127,7 @@ struct sim_result sim_run(const struct sim_plan *plan, FILE *story)
     if (!failed(&s))
         run_calm(&s);
     struct sim_result result = {.trace = s.trace, .events = s.events, .excuses = s.excuses};
+    memcpy(result.uses, s.uses, sizeof result.uses);
     sim_close(&s);
     result.passed = !failed(&s);
     result.invariant = s.failed_invariant;

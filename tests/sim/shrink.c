@@ -22,6 +22,11 @@ static bool shrink_faults(struct sim_plan *plan, struct sim_result *result)
         less.faults &= ~(1u << f);
         smaller |= less.faults != plan->faults && keep(plan, less, result);
     }
+    for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
+        struct sim_plan less = *plan;
+        less.features &= ~(1u << f);
+        smaller |= less.features != plan->features && keep(plan, less, result);
+    }
     return smaller;
 }
 
@@ -73,5 +78,9 @@ void shrink_print(const struct sim_plan *plan)
         (unsigned long long)plan->seed, plan->events, plan->nodes, plan->keys, plan->clients,
         plan->min_acks, mode_names[plan->parts], story_names[plan->story]);
     names_print(stdout, fault_names, plan->faults, ",");
+    if (plan->features != 0) {
+        printf(" --with ");
+        names_print(stdout, feature_names, plan->features, ",");
+    }
     printf("\n");
 }

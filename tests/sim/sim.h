@@ -72,6 +72,9 @@ enum fault {
     FAULT_DISKS = FAULT_POWER /* the first of them */
 };
 
+/* What the server does around the core, as bits. A run has these only with --with, in any mode. */
+enum feature { FEATURE_COMPACTION, FEATURE_COMPRESSION, FEATURE_COUNT };
+
 /* What a run is made of; all of it is drawn from the seed unless it is given. */
 struct sim_plan {
     uint64_t seed;
@@ -86,6 +89,7 @@ struct sim_plan {
     uint32_t mend_one_in; /* faults */
     uint32_t story; /* enum story_kind */
     uint32_t parts; /* enum parts_kinds */
+    uint32_t features; /* bits of enum feature */
 };
 
 /* A node that is none of the members, in the place behind them. */
@@ -202,6 +206,7 @@ struct sim_node {
     uint64_t failing_until_ms; /* allocations fail now and then */
     struct sim_clock clock;
     struct sim_disk disk;
+    struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
     struct sim_mixed mixed;
     struct sim_bank bank;
     struct sim_client clients[SIM_CLIENTS_MAX];
@@ -271,6 +276,7 @@ struct sim {
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */
     struct excuse_counts excuses;
+    uint64_t uses[FEATURE_COUNT]; /* blocks that were moved, and compressed frames */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */
@@ -319,7 +325,17 @@ void disk_end_faults(struct sim_node *n);
 void disk_salvage(struct sim *s, struct sim_node *n);
 enum memory_crash disk_crash_drawn(struct sim *s);
 
+/* heaps.c. These do nothing without FEATURE_COMPACTION. */
+/* Gives the store of a new node its heap. */
+void heaps_open(struct sim *s, struct sim_node *n);
+/* Call it after node_free(). */
+void heaps_close(struct sim_node *n);
+/* Call it at the end of each turn. */
+void heaps_turn(struct sim_node *n);
+
 /* network.c */
+/* Returns the node's --link-compression for its next run. */
+enum link_compression network_compression(const struct sim *s, const struct sim_node *n);
 bool network_dial(struct sim *s, struct sim_node *from);
 void network_flush(struct sim *s, struct sim_node *n);
 /* When the next segment is due that can be delivered, and where; MOMENT_NEVER when none. */
@@ -339,6 +355,7 @@ void network_stand(struct sim *s, uint32_t dialer, uint32_t acceptor, bool back,
 /* parts: enum parts_kinds. */
 void plan_draw(struct sim_plan *plan, uint64_t seed, uint32_t parts);
 bool plan_has(const struct sim_plan *plan, enum fault f);
+bool plan_uses(const struct sim_plan *plan, enum feature f);
 void faults_begin(struct sim *s);
 void faults_inject(struct sim *s);
 void faults_end(struct sim *s);
@@ -376,6 +393,7 @@ struct sim_result {
     uint64_t trace;
     uint32_t events;
     struct excuse_counts excuses;
+    uint64_t uses[FEATURE_COUNT];
 };
 struct sim_result sim_run(const struct sim_plan *plan, FILE *story);
 

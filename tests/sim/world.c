@@ -89,17 +89,26 @@ struct moment sim_now(const struct sim *s, const struct sim_node *n)
 
 /* --- nodes --------------------------------------------------------------------------------- */
 
+static void free_node(struct sim_node *n)
+{
+    node_free(n->node);
+    n->node = NULL;
+    heaps_close(n);
+}
+
 bool sim_start_node(struct sim *s, struct sim_node *n)
 {
     n->runs++;
     n->config.origin = hash_mix(s->plan.seed, n->index * 1000 + n->runs) | 1;
     n->config.random_seed = hash_mix(n->config.origin, 1);
+    n->config.link_compression = network_compression(s, n);
     n->node = node_new(&n->config, &s->allocator.allocator, sim_now(s, n));
     if (n->node == NULL) {
         sim_tell(s, "%s: no memory to start", n->name);
         n->restart_ms = s->now_ms + 500;
         return false;
     }
+    heaps_open(s, n);
     /* At the first pop, this allocation could draw a random number, and so change the run of a known seed. */
     n->node->replica.wrong_port.taken =
         allocator_zalloc(&s->allocator.allocator, WRONG_PORT_SLOTS * sizeof(uint64_t));
@@ -108,8 +117,7 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
             mesh_add_peer(&n->node->mesh, bytes_text(s->nodes[i].host), SIM_PORT);
     }
     if (n->keeps_disk && !disk_start(s, n)) {
-        node_free(n->node);
-        n->node = NULL;
+        free_node(n);
         n->restart_ms = s->now_ms + 500;
         return false;
     }
@@ -138,8 +146,7 @@ void sim_stop_node(struct sim *s, struct sim_node *n, enum memory_crash how)
     workload_close(n);
     network_drop_node(s, n);
     disk_stop(s, n, how);
-    node_free(n->node);
-    n->node = NULL;
+    free_node(n);
 }
 
 static void tell_notices(struct sim *s, struct sim_node *n)
@@ -188,6 +195,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     while (network_dial(s, n)) {
     }
     node_end_turn(n->node, now);
+    heaps_turn(n);
     return disk_survives(s, n);
 }
 
