@@ -5,9 +5,9 @@
 #                           every feature. It needs no Docker, npm, conda or git history
 #   tests/run.sh --full     everything that CI runs. A test that is skipped for lack of a program fails the run
 #   tests/run.sh unit       only the unit tests; installs and builds only what they need
-#   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster bench docker races
+#   tests/run.sh lint sim   only some parts; any of: lint unit sim fuzz cluster races bench docker
 #   tests/run.sh --long     everything, with hours of the simulator, an hour of chaos, a minute of each fuzz target,
-#                           an upgrade under load, a Kubernetes, the whole benchmark, and the part races
+#                           an upgrade under load, a Kubernetes, the whole benchmark, and all cluster tests in races
 #
 # KV_LONG_SECONDS=60 makes each hour of --long a minute, and shortens its other amounts in proportion.
 #
@@ -24,7 +24,7 @@ cd "$(dirname "$0")/.." || exit 1
 
 python=/usr/bin/python3 # Debian's: it is the one that has python3-pytest
 unset PYTHONDONTWRITEBYTECODE # otherwise each of pytest's processes compiles all tests again
-all_parts=(lint unit sim fuzz cluster bench docker)
+all_parts=(lint unit sim fuzz cluster races bench docker)
 out="build-test"
 logs=$out/logs
 cores=$(nproc)
@@ -316,6 +316,22 @@ sim_compilers() {
     [ -n "${traces[0]}" ] && [ "${traces[0]}" = "${traces[1]}" ]
 }
 
+# Nodes that compact their heaps and compress their links. Seeds from 3000000 on draw one of the first five modes.
+sim_with_features() {
+    local with=(--with "compaction,compression") first=$((KV_FIRST_SEED + 3000000)) mode amount=(--seeds 40)
+    [ "$long" = 0 ] || amount=(--seconds "$(long_amount 600 1)")
+    check "sim with features" "$out/gcc/tests/sim/simple-kv-sim" "${with[@]}" --seed "$first" "${amount[@]}"
+    check "sim with features sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" "${with[@]}" \
+        --seed $((first + 1000000)) --seeds 5
+    [ "$long" = 1 ] || amount=(--seeds 8)
+    for mode in leader-fields visits lives; do
+        check "sim $mode with features" "$out/gcc/tests/sim/simple-kv-sim" "${with[@]}" --mode "$mode" \
+            --seed "$first" "${amount[@]}"
+    done
+    check "sim leader with features sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" "${with[@]}" --mode leader \
+        --seed $((first + 1000000)) --seeds 2
+}
+
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
     local first=$KV_FIRST_SEED amount=(--seeds 400) extra_amount=(--seeds 80)
@@ -343,6 +359,7 @@ run_sim() {
         check "sim $mode sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode "$mode" \
             --seed $((first + 1000000)) --seeds 3
     done
+    sim_with_features
     check "sim compilers" sim_compilers
 }
 
@@ -390,14 +407,28 @@ run_cluster_sanitized() {
         tests/cluster/clients/test_one_turn.py tests/cluster/server/test_shutdown.py
 }
 
-# Everything with I/O threads, in ThreadSanitizer.
+listed_tests() { sed '/^#/d; /^$/d; s|^|tests/cluster/|' "$1"; } # FILE
+
+# Without the tests, CMake compiles each folder as one unit, which is faster. The tests find faulty.so in the plain build.
+build_races() {
+    build "$out/tsan" clang -DSANITIZE_THREADS=ON -DBUILD_TESTS=OFF -DCMAKE_BUILD_TYPE=Sanitized \
+        -DCMAKE_C_FLAGS_SANITIZED="-O1 -gline-tables-only" -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld &&
+        rm -rf "$out/tsan/tests" && ln -s ../gcc/tests "$out/tsan/tests"
+}
+
+no_race_reported() { ! grep -r -h '' "$1"; } # DIRECTORY
+
+# Tests with I/O threads, in ThreadSanitizer. Its reports go to files, because no test reads the output of each process.
 run_races() {
-    local build_targets=(--target simple-kv faulty)
-    check "build clang races" build "$out/tsan" clang -DSANITIZE_THREADS=ON || return
+    local tests=(tests/cluster) reports=$PWD/$logs/races
+    check "build clang races" build_races || return
     set_cluster_amounts
-    local -x TSAN_OPTIONS=suppressions=$PWD/tests/races.txt
+    [ "$long" = 1 ] || mapfile -t tests < <(listed_tests tests/cluster/races.txt)
+    rm -rf "$reports" && mkdir "$reports"
+    local -x TSAN_OPTIONS="log_path='$reports/report'"
     KV_TEST_IO_THREADS=2 KV_BINARY=$PWD/$out/tsan/simple-kv KV_SANITIZED=1 \
-        pytest_counted "cluster races" -n $((cores < 10 ? cores : 10)) --dist loadfile tests/cluster
+        pytest_counted "cluster races" -n $((cores < 10 ? cores : 10)) --dist loadfile "${tests[@]}"
+    check "races reports" no_race_reported "$reports"
 }
 
 # The newest Redis and Valkey, which cannot be installed into the same directory.
@@ -446,7 +477,7 @@ run_cluster_short() {
     local -x KV_BINARY=$PWD/$out/gcc/simple-kv KV_SHORT=1 PATH=$PATH:$PWD/$out/bin
     local tests
     mkdir -p "$out/bin" && ln -sf /usr/bin/redis-check-rdb "$out/bin/redis-server"
-    mapfile -t tests < <(sed '/^#/d; /^$/d; s|^|tests/cluster/|' tests/cluster/short.txt)
+    mapfile -t tests < <(listed_tests tests/cluster/short.txt)
     pytest_counted "cluster short" "${side_by_side[@]}" "${tests[@]}" -rfE
 }
 
@@ -584,7 +615,7 @@ main() {
         --long) long=1 whole=1 && export KV_LONG=1 ;; # some tests run only then
         lint | unit | sim | fuzz | cluster | bench | docker | races) parts+=("$argument") ;;
         *)
-            echo "tests/run.sh: unknown argument '$argument'; known: --full --long ${all_parts[*]} races" >&2
+            echo "tests/run.sh: unknown argument '$argument'; known: --full --long ${all_parts[*]}" >&2
             exit 2
             ;;
         esac
@@ -593,7 +624,6 @@ main() {
         echo "tests/run.sh: KV_LONG_SECONDS is '$long_seconds'; expected a number of seconds, such as 60" >&2
         exit 2
     fi
-    [ "$long" = 0 ] || all_parts+=(races)
     [ ${#parts[@]} -gt 0 ] || parts=("${all_parts[@]}")
     ! only_unit || build_targets=(--target unit_tests)
     mkdir -p "$logs"
