@@ -100,8 +100,9 @@ static void ask_each(struct visitor *v, const char *line)
 }
 
 /* The leader renews sessions that expire on a follower, whose own clients need their room. Returns how many of their
- * writes the follower has accepted. */
-static unsigned renew_beside_full_follower(struct pair *p, enum eviction_policy policy)
+ * writes the follower has accepted. restarts: it comes back empty, meets only the other follower, and so promises nothing. */
+static unsigned renew_beside_full_follower(struct pair *p, enum eviction_policy policy,
+                                           bool restarts)
 {
     struct visitor v;
     char text[1200];
@@ -113,9 +114,15 @@ static unsigned renew_beside_full_follower(struct pair *p, enum eviction_policy 
     begin((void **)&p, &v);
     ask_each(&v, "HSET s%u cart %01000u\n");
     ask_each(&v, "EXPIRE s%u 3\n");
+    if (restarts) {
+        pair_stop(p, 2);
+        pair_cut(p, 0, 2);
+        pair_start(p, 2);
+    }
     pair_run(p, 1000);
     cut_off(p, 2);
     struct replica *follower = &p->nodes[2].node->replica;
+    assert_true(restarts == (follower->log.now.promised == 0));
     follower->config.max_memory_bytes = store_data_bytes(follower->store);
     ask_each(&v, "EXPIRE s%u 1000\n");
     ask_each(&v, "HSET s%u seen %u\n");
@@ -146,14 +153,20 @@ static unsigned sessions_with(struct pair *p, const char *fields)
 
 PAIR_TEST(3, log_renews_keys_for_which_a_full_follower_refuses_writes)
 {
-    assert_in_range(renew_beside_full_follower(*state, EVICTION_NONE), 1, SESSIONS / 4);
+    assert_in_range(renew_beside_full_follower(*state, EVICTION_NONE, false), 1, SESSIONS / 4);
     assert_int_equal(sessions_with(*state, "2"), SESSIONS);
     assert_string_equal(pair_command(*state, 2, "SET again 1"), "OK");
 }
 
+PAIR_TEST(3, log_renews_keys_for_which_a_full_node_without_a_promise_refuses_writes)
+{
+    assert_in_range(renew_beside_full_follower(*state, EVICTION_NONE, true), 1, SESSIONS / 4);
+    assert_int_equal(sessions_with(*state, "2"), SESSIONS);
+}
+
 PAIR_TEST(3, log_renews_keys_that_a_full_follower_evicts_whole)
 {
-    assert_int_equal(renew_beside_full_follower(*state, EVICTION_ALLKEYS_LRU), SESSIONS / 2);
+    assert_int_equal(renew_beside_full_follower(*state, EVICTION_ALLKEYS_LRU, false), SESSIONS / 2);
     assert_in_range(sessions_with(*state, "0"), 1, SESSIONS - 1);
     assert_int_equal(sessions_with(*state, "1"), 0);
 }
