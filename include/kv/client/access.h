@@ -1,31 +1,9 @@
-/* Users: who may run which commands on which keys. docs/guide/security.md explains both files.
- *
- * The password file contains the password of the user "default", who may do everything. Peers prove
- * to each other that they know it, too. The client password file adds a password of "default" that
- * peers never use, and that may therefore be short. The users file adds users with fewer rights. */
+/* What the users (users.h) and their rights (user.h) mean for sessions: logins, refusals, and changes of users. */
 #ifndef KV_CLIENT_ACCESS_H
 #define KV_CLIENT_ACCESS_H
 
-#include "kv/base/buffer.h"
 #include "kv/base/moment.h"
-
-/* What a command needs. Each of monitor, read, write and admin includes the classes before it. A
- * row of the command table without a class needs ACCESS_ADMIN. */
-enum access_class {
-    ACCESS_ADMIN,
-    ACCESS_ANYBODY, /* before the login, too */
-    ACCESS_MONITOR, /* sees no keys */
-    ACCESS_READ,
-    ACCESS_WRITE
-};
-
-#define ACCESS_PASSWORDS_MAX      2u /* lines of the password file */
-#define ACCESS_DIGESTS_MAX        (2 * ACCESS_PASSWORDS_MAX) /* with the client password file */
-#define ACCESS_PASSWORD_BYTES_MIN 16u
-#define ACCESS_PASSWORD_BYTES_MAX 512u
-#define ACCESS_FILE_BYTES_MAX     (1u << 20)
-#define ACCESS_ERROR_BYTES        200u
-#define ACCESS_DIGEST_BYTES       32u /* SHA-256 */
+#include "kv/client/users.h"
 
 /* Limits of a command before the login, as in Redis. */
 #define ACCESS_STRANGER_WORDS 10u
@@ -39,70 +17,28 @@ struct clients;
 struct command_call;
 struct session;
 
-/* The lines of the password file. */
-struct passwords {
-    struct bytes list[ACCESS_PASSWORDS_MAX]; /* borrowed from the text */
-    uint32_t count; /* 0 = no password is needed */
-    bool none; /* the line "none": connections without a password are accepted, too */
-    bool none_first; /* it is the first line: peers are dialled without a password */
-};
+/* --- changes of users ------------------------------------------------------------------------- */
 
-struct user {
-    struct bytes name;
-    enum access_class may;
-    bool unlimited; /* may run every command on every key */
-    uint8_t digests[ACCESS_DIGESTS_MAX][ACCESS_DIGEST_BYTES]; /* any of these passwords is right */
-    uint32_t digest_count;
-    const struct bytes *prefixes; /* of the keys that the user may access */
-    size_t prefix_count; /* 0 = every key */
-};
+/* After each change, a session continues as the user of the same name, with its new rights. It is closed if
+ * - that user is gone, or has moved between the files and the cluster and lacks the session's password,
+ * - a file no longer has the password that it has used, or
+ * - it has subscribed to a channel that the user may not use any more.
+ * The session whose command runs gets its reply first. Its `user` is NULL from then on, and every earlier pointer to a
+ * replaced user is invalid. */
 
-/* Begins zeroed: then every connection belongs to the user "default". */
-struct users {
-    struct user standard; /* "default" */
-    bool closed; /* connections have to log in */
-    struct buffer text; /* of the users file; the names and prefixes point into it */
-    struct buffer list; /* struct user */
-    struct buffer prefixes; /* struct bytes */
-};
-
-/* Reads the text of a password file: one or two lines, each a password or "none". An empty text is
- * valid: no password is needed. Returns false and an error that says what is wrong. */
-bool passwords_read(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES]);
-
-/* The same for a client password file. Its passwords may be short, and "none" is an error. */
-bool passwords_read_clients(struct passwords *p, struct bytes text, char error[ACCESS_ERROR_BYTES]);
-
-/* Creates the users from the passwords and the text of a users file, which is copied. Returns false
- * and an error; u must be closed even then. */
-bool users_read(struct users *u, struct allocator *allocator, const struct passwords *passwords,
-                struct bytes text, char error[ACCESS_ERROR_BYTES]);
-void users_close(struct users *u);
-
-/* Lets "default" log in with these passwords, too. May be called once, after users_read(). */
-void users_add_passwords(struct users *u, const struct passwords *passwords);
-
-/* The users of the users file. */
-static inline const struct user *users_list(const struct users *u)
-{
-    return (const struct user *)(const void *)buffer_bytes(&u->list).data;
-}
-static inline size_t users_count(const struct users *u)
-{
-    return buffer_size(&u->list) / sizeof(struct user);
-}
-
-/* NULL if there is no such user. */
-const struct user *users_find(const struct users *u, struct bytes name);
-
-/* Returns the user with this name and password, or NULL. Takes the same time for unknown names. found:
- * out, the index of the password; NULL = not wanted. */
-const struct user *users_check(const struct users *u, struct bytes name, struct bytes password,
-                               uint32_t *found);
-
-/* Replaces the users, and takes `users`. Each session continues as the user of the same name if the
- * password that it had used is still valid. Otherwise it is closed. */
+/* Replaces the users of all files at once, and keeps the stored ones. users: finished; taken, and zeroed. */
 void access_replace(struct clients *clients, struct users *users);
+
+/* Replaces all stored users at once. stored: taken, and zeroed. */
+void access_replace_stored(struct clients *clients, struct user_table *stored);
+
+/* Adds or replaces one stored user. u: taken, also on error. Returns false, with nothing changed, if out of memory. */
+bool access_store(struct clients *clients, struct user *u);
+
+/* Deletes one stored user, if there is one. */
+void access_delete_stored(struct clients *clients, struct bytes name);
+
+/* --- logins ----------------------------------------------------------------------------------- */
 
 /* Sets the session's user to the one before any login. */
 void access_log_out(struct session *s);
@@ -110,29 +46,32 @@ void access_log_out(struct session *s);
 /* Logs the session in, or replies with an error and returns false. Then nothing has changed. */
 bool access_log_in(struct command_call *call, struct bytes name, struct bytes password);
 
-/* Why a user may not run a call. */
-enum access_refusal {
-    ACCESS_GRANTED,
-    ACCESS_REFUSES_STRANGER, /* not logged in */
-    ACCESS_REFUSES_COMMAND,
-    ACCESS_REFUSES_KEY
-};
+/* --- refusals --------------------------------------------------------------------------------- */
 
-/* Checks whether the session's user may run the call, which must be well-formed. */
-enum access_refusal access_refusal(const struct command_call *call);
-
-/* Returns Redis' words for a refusal, which may be in `text`. */
-#define ACCESS_REFUSAL_BYTES 256u
-const char *access_refusal_text(const struct command_call *call, enum access_refusal refusal,
-                                char text[ACCESS_REFUSAL_BYTES]);
+/* Checks whether the session's user may run the call. If not, passes the refusal to access_denied(). */
+struct verdict access_judge(const struct command_call *call);
 
 /* The same, but replies with an error and returns false. */
 bool access_check(struct command_call *call);
 
-/* True if the user may access the key. */
-bool access_has_key(const struct user *u, struct bytes key);
+/* Appends Redis' words for a refusal, without an error code. words: those of the call.
+ * names_object: for ACL DRYRUN, which names the key or channel. */
+void access_explain(struct buffer *out, const struct user *u, const struct verdict *v,
+                    const struct bytes *words, bool names_object);
 
-/* True if the user may see every key, such as those in the slow log. */
-bool access_sees_keys(const struct user *u);
+enum denial_context { DENIED_AT_TOP_LEVEL, DENIED_IN_MULTI, DENIED_IN_SCRIPT };
+
+/* A refused call or a failed login. All of it is borrowed. */
+struct denial {
+    enum access_refusal reason; /* COMMAND, KEY, CHANNEL or LOGIN */
+    enum denial_context context;
+    struct bytes object; /* the key, the channel, "config|get", or "AUTH"; "*" = all keys */
+    struct bytes user_name; /* LOGIN: as the client has sent it */
+    const struct session *session; /* the client's, also within a script; NULL = HTTP */
+    struct moment now;
+};
+
+/* Every refusal and every failed login passes through here, once. */
+void access_denied(struct clients *clients, const struct denial *d);
 
 #endif
