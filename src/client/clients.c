@@ -11,9 +11,8 @@
 /* Until the server has read the files, every connection may do everything. */
 static bool open_to_all(struct clients *clients)
 {
-    char error[ACCESS_ERROR_BYTES];
-    return users_read(&clients->users, clients->replica->allocator, &(struct passwords){0},
-                      bytes_of(NULL, 0), error);
+    const struct passwords none = {0};
+    return users_finish(&clients->users, clients->replica->allocator, &none, &none);
 }
 
 /* From this total on, commands with long replies wait until clients have read. */

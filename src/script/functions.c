@@ -345,7 +345,7 @@ static void functions_reply_running(const struct command_call *call, const struc
     reply_value(r, library_list_take(&rest));
     uint64_t count = 2;
     /* The other words can be foreign keys, and their values. */
-    for (; rest.size > 0 && call->session->user->prefix_count == 0; count++)
+    for (; rest.size > 0 && user_has_all_keys(call->session->user, KEY_READ); count++)
         library_list_take(&rest);
     reply_value_text(r, "command");
     reply_list(r, count);

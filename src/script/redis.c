@@ -80,11 +80,13 @@ static const char *redis_refusal(struct script_run *run, struct command_call *ca
         return "Wrong number of args calling Redis command from script";
     if ((c->flags & COMMAND_NO_SCRIPT) != 0)
         return "This Redis command is not allowed from script";
-    enum access_refusal refusal = access_refusal(call);
-    if (refusal != ACCESS_GRANTED) {
+    struct verdict verdict = call->session->user != NULL && call->session->user->unlimited
+                                 ? (struct verdict){0}
+                                 : access_judge(call);
+    if (verdict.refusal != ACCESS_GRANTED) {
         char reason[ACCESS_REFUSAL_BYTES];
         snprintf(text, REFUSAL_BYTES, "ACL failure in script: %s",
-                 access_refusal_text(call, refusal, reason));
+                 access_refusal_text(call, &verdict, reason));
         return text;
     }
     if (run->read_only && (c->flags & (COMMAND_WRITE | COMMAND_PUBLISHES)) != 0)
@@ -170,7 +172,8 @@ static int redis_acl_check_cmd(lua_State *lua)
         return lua_error(lua);
     if (call.command == NULL)
         return errors_raise(lua, "Invalid command passed to redis.acl_check_cmd()");
-    lua_pushboolean(lua, access_refusal(&call) == ACCESS_GRANTED);
+    struct verdict v = user_check(call.session->user, call.command, call.words, call.word_count);
+    lua_pushboolean(lua, v.refusal == ACCESS_GRANTED);
     return 1;
 }
 

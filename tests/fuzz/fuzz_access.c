@@ -4,6 +4,7 @@
 #include "input.h"
 
 #include "kv/client/access.h"
+#include "kv/commands/table.h"
 
 #define ALLOCATION_FAILS 1u
 
@@ -22,12 +23,9 @@ static void check_passwords(const struct passwords *p)
 
 static void check_users(const struct users *u)
 {
-    const struct user *list = users_list(u);
-    for (size_t i = 0; i < users_count(u); i++) {
-        CHECK(list[i].name.size > 0 && list[i].digest_count == 1);
-        CHECK(users_find(u, list[i].name) == &list[i]);
-        for (size_t k = 0; k < list[i].prefix_count; k++)
-            CHECK(access_has_key(&list[i], list[i].prefixes[k]));
+    for (const struct user *user = u->of_files.oldest; user != NULL; user = user->newer) {
+        CHECK(user->name.size > 0 && users_find(u, user->name) == user);
+        CHECK(user == u->standard || user_password_count(user) == 1);
     }
 }
 
@@ -35,7 +33,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz_input in;
     struct passwords passwords;
+    static struct command_index commands;
     struct users users = {0};
+    struct users_file_notes notes;
     struct failing_allocator allocator;
     char error[ACCESS_ERROR_BYTES] = "";
     if (!fuzz_input_begin(&in, data, size))
@@ -49,12 +49,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_passwords(&passwords);
     failing_allocator_init(&allocator);
     if ((in.choices & ALLOCATION_FAILS) != 0)
-        failing_allocator_arm(&allocator, 1 + random_below(&in.random, 8));
+        failing_allocator_arm(&allocator, 1 + random_below(&in.random, 32));
     struct bytes text = bytes_after(in.rest, end == NULL ? first : first + 1);
-    if (users_read(&users, &allocator.allocator, &passwords, text, error))
+    if (commands.row_count == 0)
+        command_index_init(&commands, command_tables);
+    if (!users_read_file(&users, &allocator.allocator, &commands, text, &notes))
+        check_error(notes.error);
+    else if (users_finish(&users, &allocator.allocator, &passwords, &(struct passwords){0}))
         check_users(&users);
-    else
-        check_error(error);
     users_close(&users);
     fuzz_check_released(&allocator);
     return 0;

@@ -31,6 +31,9 @@ void client_assert_both(struct pair *p, const char *line, const char *answer);
 /* SHA-256 of "bobs password". */
 #define CLIENT_DIGEST "0a090ce1bead822cb89ef36c43ddbb7b6ac9da2110bc0f6f478543237bb7d8f0"
 
+/* Gives the first node this users file, and no passwords. */
+void client_use_users_file(struct pair *p, const char *text);
+
 /* Logs in as a user with this password. */
 void client_log_in(struct pair *p, const char *name);
 

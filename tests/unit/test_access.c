@@ -18,9 +18,13 @@ static bool read_both(struct clients *clients, const char *passwords, const char
 {
     struct passwords list;
     struct users read = {0};
+    struct users_file_notes notes;
+    struct allocator *allocator = clients->replica->allocator;
     if (!passwords_read(&list, bytes_text(passwords), error))
         return false;
-    if (!users_read(&read, clients->replica->allocator, &list, bytes_text(users), error)) {
+    if (!users_read_file(&read, allocator, &clients->commands, bytes_text(users), &notes) ||
+        !users_finish(&read, allocator, &list, &(struct passwords){0})) {
+        memcpy(error, notes.error, ACCESS_ERROR_BYTES);
         users_close(&read);
         return false;
     }
@@ -373,10 +377,12 @@ CLIENT_TEST(users_are_read_as_editors_save_them)
     const struct users *users = &p->nodes[0].node->clients.users;
     for (size_t i = 0; i < sizeof FILES / sizeof FILES[0]; i++) {
         use(p, SECRET, FILES[i]);
-        assert_int_equal(users_count(users), 2);
-        assert_int_equal(users_list(users)[0].prefix_count, 1);
-        assert_bytes_are(users_list(users)[0].prefixes[0], "a:");
-        assert_int_equal(users_list(users)[1].prefix_count, 0);
+        assert_int_equal(users->of_files.count, 3);
+        client_log_in(p, "ann");
+        assert_answer(p, "GET a:1", "NOT_FOUND");
+        assert_true(client_is_refused(p, "GET bob", "certain prefixes"));
+        assert_true(client_is_refused(p, "GET the", "certain prefixes"));
+        assert_true(user_has_all_keys(users_find(users, bytes_text("bob")), KEY_READ));
     }
 }
 

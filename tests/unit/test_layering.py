@@ -23,7 +23,9 @@ PURE_SYMBOLS = {"memchr", "memcmp", "memcpy", "memmove", "memset", "snprintf", "
 SYMBOLS_OF = {  # … but for these files
     "base/allocator": {"calloc", "free", "malloc", "realloc"}, "base/check": {"abort", "fprintf", "fwrite", "stderr"},
     "base/decimal": {"strtod", "strtol"},
-    "client/rights/access": {"SHA256", "CRYPTO_memcmp", "strrchr"}, "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"},
+    "client/rights/access": {"strrchr"}, "client/rights/user": {"CRYPTO_memcmp"},
+    "client/rights/rules": {"SHA256"}, "client/rights/users": {"SHA256"},
+    "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"},
     "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},
     "db/stream_group": {"qsort"}, "db/difference": {"qsort", "bsearch"}, "rdb/write_groups": {"qsort"},
     "commands/key/sort": {"qsort", "__errno_location"},

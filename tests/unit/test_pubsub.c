@@ -205,16 +205,6 @@ CLIENT_TEST(pubsub_has_a_limit_for_subscriptions)
     topics->bytes -= TOPICS_BYTES_MAX;
 }
 
-static void use(struct pair *p, const char *text)
-{
-    char error[ACCESS_ERROR_BYTES];
-    struct clients *clients = &p->nodes[0].node->clients;
-    struct users users = {0};
-    assert_true(users_read(&users, clients->replica->allocator, &(struct passwords){0},
-                           bytes_text(text), error));
-    access_replace(clients, &users);
-}
-
 #define USERS                                                                                      \
     "watcher monitor " CLIENT_DIGEST "\n"                                                          \
     "reader read " CLIENT_DIGEST "\n"                                                              \
@@ -224,7 +214,7 @@ CLIENT_TEST(pubsub_users_have_the_channels_of_their_class_and_prefixes)
 {
     struct pair *p = *state;
     pair_start(p, 0);
-    use(p, USERS);
+    client_use_users_file(p, USERS);
     client_log_in(p, "watcher");
     assert_true(client_is_refused(p, "SUBSCRIBE a", "needs read"));
     assert_true(client_is_refused(p, "PUBSUB CHANNELS", "needs read"));
@@ -248,12 +238,12 @@ CLIENT_TEST(pubsub_a_subscriber_whose_rights_change_is_disconnected)
 {
     struct pair *p = *state;
     pair_start(p, 0);
-    use(p, USERS);
+    client_use_users_file(p, USERS);
     client_log_in(p, "bob");
     assert_string_equal(pair_command(p, 0, "SUBSCRIBE bob:a"), "3\nsubscribe\nbob:a\n1");
-    use(p, USERS "other read " CLIENT_DIGEST "\n");
+    client_use_users_file(p, USERS "other read " CLIENT_DIGEST "\n");
     assert_false(p->nodes[0].session.killed);
-    use(p, "bob write " CLIENT_DIGEST " alice:\n");
+    client_use_users_file(p, "bob write " CLIENT_DIGEST " alice:\n");
     assert_true(p->nodes[0].session.killed);
 }
 

@@ -50,13 +50,10 @@ static uint64_t last_write(const struct pair *p)
 /* Opens a node whose client is a user of this class, with these key prefixes. */
 static void open_as(struct pair *p, const char *class, const char *prefixes)
 {
-    char line[128], error[ACCESS_ERROR_BYTES];
-    struct users users;
+    char line[128];
     samples_open(p);
     snprintf(line, sizeof line, "bob %s %s %s\n", class, CLIENT_DIGEST, prefixes);
-    assert_true(users_read(&users, &p->allocator.allocator, &(struct passwords){0},
-                           bytes_text(line), error));
-    access_replace(&p->nodes[0].node->clients, &users);
+    client_use_users_file(p, line);
     p->nodes[0].session.user = users_find(&p->nodes[0].node->clients.users, bytes_text("bob"));
 }
 

@@ -293,12 +293,8 @@ CLIENT_TEST(tracking_names_only_the_keys_of_the_user)
 {
     struct pair *p = *state;
     struct cacher bob, target, admin;
-    struct users users = {0};
-    char error[ACCESS_ERROR_BYTES];
     start_alone(p);
-    assert_true(users_read(&users, &p->allocator.allocator, &(struct passwords){0},
-                           bytes_text("bob read " CLIENT_DIGEST " bob:\n"), error));
-    access_replace(&p->nodes[0].node->clients, &users);
+    client_use_users_file(p, "bob read " CLIENT_DIGEST " bob:\n");
     join(&bob, p, 0, LOCAL, NULL);
     join(&target, p, 0, LOCAL, NULL);
     assert_asks(&bob, "AUTH bob \"bobs password\"\nCLIENT TRACKING ON BCAST", "+OK +OK ");

@@ -20,11 +20,11 @@ struct session;
 /* --- changes of users ------------------------------------------------------------------------- */
 
 /* After each change, a session continues as the user of the same name, with its new rights. It is closed if
- * - that user is gone, or has moved between the files and the cluster and lacks the session's password,
- * - a file no longer has the password that it has used, or
- * - it has subscribed to a channel that the user may not use any more.
- * The session whose command runs gets its reply first. Its `user` is NULL from then on, and every earlier pointer to a
- * replaced user is invalid. */
+ * - that user is gone,
+ * - the user no longer has the password of its login, unless it was and is a stored user, or
+ * - it has lost a channel to which it has subscribed, the right to MONITOR, or a key pattern while it tracks keys.
+ * Its `user` is then NULL. If its last command was ACL and it has no job, it gets its replies first.
+ * Every other pointer to a replaced user becomes invalid. */
 
 /* Replaces the users of all files at once, and keeps the stored ones. users: finished; taken, and zeroed. */
 void access_replace(struct clients *clients, struct users *users);
@@ -53,6 +53,15 @@ struct verdict access_judge(const struct command_call *call);
 
 /* The same, but replies with an error and returns false. */
 bool access_check(struct command_call *call);
+
+/* The gate leaves the channels of a user of the users file to the commands, which call this. So within MULTI, only
+ * that command fails, and not the transaction. */
+bool access_check_channels(struct command_call *call);
+
+/* Returns Redis' words for the refusal of a call, without an error code. They are in `text`, and may be cut. */
+#define ACCESS_REFUSAL_BYTES 400u
+const char *access_refusal_text(const struct command_call *call, const struct verdict *v,
+                                char text[ACCESS_REFUSAL_BYTES]);
 
 /* Appends Redis' words for a refusal, without an error code. words: those of the call.
  * names_object: for ACL DRYRUN, which names the key or channel. */

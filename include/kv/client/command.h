@@ -123,6 +123,8 @@ struct command {
     /* The index sets the fields below. */
     const struct command *parent; /* of a subcommand */
     const char *called; /* what clients send: `name`, unless rename-command has changed it */
+    uint32_t categories; /* a bit for each of LABELS_OF_CATEGORIES that applies */
+    uint16_t number; /* its position among the rows */
     bool
         one_key; /* words[1] is its only key, as with most commands: hot paths then skip the walk of keys.h */
 };

@@ -15,8 +15,11 @@ struct label {
 extern const struct label LABELS_OF_FLAGS[];
 extern const struct label LABELS_OF_CATEGORIES[];
 
-/* row: of a command index. */
-bool label_applies(const struct label *label, const struct command *row);
+/* c: a row of a command index. */
+bool label_applies(const struct label *label, const struct command *c);
+
+/* Returns a bit for each category that applies. The row that ends a table has none. */
+uint32_t labels_categories_of(const struct command *c);
 
 /* Finds a category by its name without the @, in any case. NULL if there is none. */
 const struct label *label_find_category(struct bytes name);

@@ -64,6 +64,9 @@ bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name
 /* True if the session has subscribed to anything. */
 bool pubsub_is_subscribed(const struct session *s);
 
+/* True if the user of the session, which has a subscriber, may have all its subscriptions. */
+bool pubsub_are_all_allowed(const struct session *s);
+
 /* Sends a message to the subscribers of all nodes; unless it is for a shard channel, also to those of other shards.
  * publisher: the session whose command runs now. Returns how many get it in this shard. */
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,

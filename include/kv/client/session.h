@@ -76,7 +76,7 @@ struct session {
     bool database_refused; /* the last SELECT failed: no command may use another database instead */
     struct session *caller; /* of a script's session: the one whose EVAL runs now; else NULL */
     const struct user *user; /* in clients.users; NULL = not logged in */
-    uint8_t password; /* index of the user's password with which it logged in */
+    uint32_t password; /* index of the user's password with which it logged in */
     uint64_t stranger_mono_ms; /* since when it has not been logged in */
     uint8_t wrong_logins; /* on this connection; a successful login does not reset them */
     uint64_t last_write; /* stamp of its last write, 0 = none */

@@ -9,7 +9,7 @@
 
 #define USER_DEFAULT      "default"
 #define USER_DIGEST_BYTES 32u /* SHA-256 */
-#define USER_ERROR_BYTES  200u
+#define USER_ERROR_BYTES  320u
 
 struct command;
 struct command_index;
@@ -24,6 +24,10 @@ enum access_class {
     ACCESS_WRITE
 };
 
+/* Returns the word of the users file. */
+const char *access_class_name(enum access_class c);
+bool access_class_includes(enum access_class has, enum access_class needed);
+
 enum user_source {
     USER_BUILT_IN, /* "default", unless rules describe it */
     USER_OF_USERS_FILE,
@@ -33,9 +37,11 @@ enum user_source {
 
 struct user {
     bool unlimited; /* may run every command on every key and channel */
+    bool may_write; /* may run some command that writes */
     bool is_on; /* may log in */
     bool nopass; /* any password is right */
     bool skips_sanitizing; /* skip-sanitize-payload: only shown, because RESTORE always checks */
+    bool begins_with_all_channels; /* see user_begin_with_all_channels() */
     enum user_source source;
     enum access_class file_class; /* USER_OF_USERS_FILE: for the texts of errors */
     struct bytes name; /* in the user's own memory */
@@ -49,6 +55,9 @@ struct user {
 
 /* Returns a user that is off and may do nothing, or NULL if out of memory. name: copied; any bytes. */
 struct user *user_new(struct allocator *allocator, struct bytes name, enum user_source source);
+
+/* For "acl-pubsub-default allchannels": gives a new user all channels, and so will "reset" and each new selector. */
+void user_begin_with_all_channels(struct user *u);
 
 /* Returns NULL if out of memory. */
 struct user *user_copy(const struct user *u);
@@ -64,6 +73,9 @@ struct rule_error {
     const char *reason; /* in Redis' words, such as "Syntax error"; static */
     /* The rule, shortened. What may be a password is left out: ">secret" becomes ">...". */
     char rule[80];
+    size_t index; /* of its first word among the rules */
+    bool
+        may_be_password; /* it has no sign, as if a password had lost its ">": no log may show it */
     bool is_unmatched; /* `rule` begins a selector that no rule ends */
     bool is_out_of_memory;
 };
@@ -120,7 +132,8 @@ enum access_refusal {
 struct verdict {
     enum access_refusal refusal;
     const struct command *row; /* of the command or subcommand */
-    size_t word; /* position of the refused key or channel; 0 = none, or the command needs all keys */
+    size_t
+        word; /* position of the refused key or channel; 0 = none, or the command needs all keys */
 };
 
 /* Checks a call. It does not matter whether the user is on.
@@ -131,8 +144,8 @@ struct verdict {
 struct verdict user_check(const struct user *u, const struct command *c, const struct bytes *words,
                           size_t count);
 
-/* What a user may do with a key. 0 asks whether any pattern matches. */
-enum key_right { KEY_READ = 1, KEY_WRITE = 2 };
+/* What a user may do with a key. Any pattern that matches lets the user know its name. */
+enum key_right { KEY_KNOW = 0, KEY_READ = 1, KEY_WRITE = 2, KEY_READ_WRITE = 3 };
 
 /* True if a pattern of any selector gives all these rights on the key. u: may be NULL, like below. */
 bool user_has_key(const struct user *u, struct bytes key, unsigned rights);
@@ -140,8 +153,20 @@ bool user_has_key(const struct user *u, struct bytes key, unsigned rights);
 /* True if a selector gives them on every key. */
 bool user_has_all_keys(const struct user *u, unsigned rights);
 
-/* True if a selector allows the channel, or the pattern of PSUBSCRIBE. */
-bool user_has_channel(const struct user *u, struct bytes name, bool is_pattern);
+/* True if `is` has a pattern for each of `was`. */
+bool user_keeps_keys(const struct user *was, const struct user *is);
+
+/* True if one selector allows both the call and reading every key. For SORT with BY or GET. */
+bool user_reads_all_keys_with(const struct user *u, const struct command *c,
+                              const struct bytes *words, size_t count);
+
+enum channel_use {
+    CHANNEL_BY_NAME, /* to publish, or a shard channel */
+    CHANNEL_SUBSCRIPTION, /* every user may subscribe to the channels of a sentinel */
+    CHANNEL_PATTERN /* PSUBSCRIBE: the rules must have this very pattern */
+};
+
+bool user_has_channel(const struct user *u, struct bytes name, enum channel_use use);
 
 /* True if a selector allows the command or subcommand, at least with some keys. */
 bool user_has_command(const struct user *u, const struct command *row);

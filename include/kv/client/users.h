@@ -68,12 +68,13 @@ struct users {
 
 void users_close(struct users *u);
 
-/* Translates a users file into users of `of_files`. Returns false and an error that names the line.
- * warning: out; empty, or about the first prefix that looks like a pattern. */
 struct users_file_notes {
-    char error[ACCESS_ERROR_BYTES];
-    char warning[2 * ACCESS_ERROR_BYTES];
+    char error[ACCESS_ERROR_BYTES]; /* names the line */
+    char warning
+        [2 * ACCESS_ERROR_BYTES]; /* empty, or about the first prefix that looks like a pattern */
 };
+
+/* Translates a users file into users of `of_files`. Returns false and an error. */
 bool users_read_file(struct users *u, struct allocator *allocator,
                      const struct command_index *commands, struct bytes text,
                      struct users_file_notes *notes);

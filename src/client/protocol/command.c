@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/labels.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -66,6 +67,7 @@ static struct command *add_row(struct command_index *index, const struct command
     CHECK(index->row_count < COMMAND_COUNT_MAX);
     CHECK(c->name == NULL || strlen(c->name) <= COMMAND_NAME_BYTES_MAX);
     index->rows[index->row_count] = *c;
+    index->rows[index->row_count].number = (uint16_t)index->row_count;
     return &index->rows[index->row_count++];
 }
 
@@ -109,6 +111,8 @@ void command_index_init(struct command_index *index, const struct command *const
         for (const struct command *c = *tables; c->name != NULL; c++)
             command_add(index, c);
     }
+    for (size_t i = 0; i < index->row_count; i++)
+        index->rows[i].categories = labels_categories_of(&index->rows[i]);
     qsort(index->sorted, index->count, sizeof(const struct command *), command_compare);
 }
 

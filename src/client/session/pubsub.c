@@ -151,6 +151,21 @@ bool pubsub_is_subscribed(const struct session *s)
            0;
 }
 
+bool pubsub_are_all_allowed(const struct session *s)
+{
+    static const enum channel_use uses[TOPIC_KINDS] = {[TOPIC_CHANNEL] = CHANNEL_SUBSCRIPTION,
+                                                       [TOPIC_PATTERN] = CHANNEL_PATTERN,
+                                                       [TOPIC_SHARD] = CHANNEL_BY_NAME};
+    for (size_t kind = 0; kind < TOPIC_KINDS; kind++) {
+        for (const struct subscription *n = s->subscriber->all[kind]; n != NULL; n = n->hh.next) {
+            if (!user_has_channel(s->user, bytes_of(n->topic->name, n->topic->hh.keylen),
+                                  uses[kind]))
+                return false;
+        }
+    }
+    return true;
+}
+
 /* --- the keys in events ---------------------------------------------------------------------- */
 
 static bool has_prefix(struct bytes name, const char *prefix)
@@ -167,12 +182,11 @@ bool pubsub_is_about_keys(struct bytes name)
 /* Only the channel says that a peer's message is an event. */
 bool pubsub_hides(const struct user *u, const struct message *m)
 {
-    if (u == NULL || u->prefix_count == 0 || m->kind != TOPIC_CHANNEL ||
-        !pubsub_is_about_keys(m->channel))
+    if (u == NULL || u->unlimited || m->kind != TOPIC_CHANNEL || !pubsub_is_about_keys(m->channel))
         return false;
     struct bytes subject = m->channel;
     bytes_take_until(&subject, ':');
-    return !access_has_key(u, has_prefix(m->channel, PUBSUB_KEYSPACE) ? subject : m->text);
+    return !user_has_key(u, has_prefix(m->channel, PUBSUB_KEYSPACE) ? subject : m->text, KEY_KNOW);
 }
 
 /* --- messages -------------------------------------------------------------------------------- */

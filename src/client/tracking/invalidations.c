@@ -24,11 +24,6 @@ static bool is_open(const struct session *s)
     return s != NULL && !s->closing && !s->killed && !s->failed;
 }
 
-static bool may_see(const struct user *u, struct bytes key)
-{
-    return u != NULL && u->may != ACCESS_MONITOR && access_has_key(u, key);
-}
-
 static void finish_message(struct sending *out, struct session *to)
 {
     if (pubsub_subscriber(to) != NULL) {
@@ -81,7 +76,7 @@ static void drop_all(struct sending *out, struct tracker *t)
 static bool is_secret(const struct tracker *t, struct bytes key)
 {
     const struct session *to = t->mode.target != NULL ? t->mode.target : t->session;
-    return !may_see(to->user, key);
+    return !user_has_key(to->user, key, KEY_KNOW);
 }
 
 /* --- the three kinds ------------------------------------------------------------------------- */
@@ -110,7 +105,8 @@ static bool next_change(const struct tracker *t, struct bytes *rest, struct trac
         if (t->session->is_sharded && shards_hide(t->session->clients, 0, c->key))
             continue;
         if (!(t->mode.noloop && c->writer == t->id) &&
-            !(c->repeats && t->session->of_leader_port) && may_see(t->session->user, c->key))
+            !(c->repeats && t->session->of_leader_port) &&
+            user_has_key(t->session->user, c->key, KEY_KNOW))
             return true;
     }
     return false;

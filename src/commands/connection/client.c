@@ -114,7 +114,7 @@ static void print_client(const struct command_call *call, const struct session *
                   output_bytes(s), memory_bytes(s), session_wants_input(s) ? "r" : "",
                   output_bytes(s) > 0 ? "w" : "");
     print_command(call, s, out);
-    print_text(out, " user=", (s->user == NULL ? &s->clients->users.standard : s->user)->name);
+    print_text(out, " user=", (s->user == NULL ? s->clients->users.standard : s->user)->name);
     buffer_printf(out, " redir=%" PRId64 " resp=%d", client_redirect(s),
                   s->form == REPLY_RESP3 ? 3 : 2);
     print_text(out, " lib-name=", session_label(s, SESSION_LIBRARY_NAME));
@@ -198,10 +198,10 @@ static void cmd_client_list(struct command_call *call)
 
 /* --- KILL ----------------------------------------------------------------------------------- */
 
-/* A user with prefixes must not disturb the users of other keys. */
+/* A user of some keys must not disturb the users of other keys. */
 static bool may_disturb(const struct command_call *call, const struct session *s)
 {
-    return call->session->user->prefix_count == 0 || s->user == call->session->user;
+    return user_has_all_keys(call->session->user, KEY_READ_WRITE) || s->user == call->session->user;
 }
 
 static bool is_meant(const struct command_call *call, const struct session *s,
@@ -212,7 +212,9 @@ static bool is_meant(const struct command_call *call, const struct session *s,
         (filter->skips_self && s == call->session) ||
         (filter->id != 0 && s->id != (uint64_t)filter->id) ||
         (call->now.mono_ms - s->opened_mono_ms) / 1000 < (uint64_t)filter->age_s ||
-        (filter->user != NULL && s->user != filter->user) || !may_disturb(call, s))
+        (filter->user != NULL &&
+         (s->user == NULL || !bytes_equal(s->user->name, filter->user->name))) ||
+        !may_disturb(call, s))
         return false;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
     return (filter->theirs == NULL || bytes_equal(*filter->theirs, bytes_text(theirs))) &&

@@ -19,13 +19,21 @@ struct tracking_options {
 
 /* --- TRACKING -------------------------------------------------------------------------------- */
 
+static bool may_close_others(const struct command_call *call)
+{
+    const struct user *u = call->session->user;
+    return user_has_command(u, subcommand_find(call->command, bytes_text("KILL"))) &&
+           user_has_all_keys(u, KEY_READ_WRITE);
+}
+
 /* An id of the other port comes from another node, unless this one happens to lead. Only a user who may close a connection
  * of another user may send messages to it. */
-static bool may_redirect(const struct session *s, const struct session *to)
+static bool may_redirect(const struct command_call *call, const struct session *to)
 {
+    const struct session *s = call->session;
     return to != NULL && to->of_leader_port == s->of_leader_port &&
            (to->route == NULL || to->route->state == ROUTE_LED) &&
-           (to->user == s->user || (s->user->may == ACCESS_ADMIN && s->user->prefix_count == 0));
+           (to->user == s->user || may_close_others(call));
 }
 
 static bool read_redirect(struct command_call *call, size_t index, struct tracking_mode *mode)
@@ -39,7 +47,7 @@ static bool read_redirect(struct command_call *call, size_t index, struct tracki
         return false;
     mode->redirect = (uint64_t)id;
     mode->target = clients_find(call->clients, mode->redirect);
-    if (may_redirect(call->session, mode->target))
+    if (may_redirect(call, mode->target))
         return true;
     reply_error(call->reply, "The client ID you want redirect to does not exist");
     return false;

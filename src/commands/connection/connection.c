@@ -66,11 +66,12 @@ static void cmd_select(struct command_call *call)
 
 static void cmd_auth(struct command_call *call)
 {
-    const struct user *standard = &call->clients->users.standard;
+    const struct user *standard = call->clients->users.standard;
     struct bytes name = call->word_count == 2 ? standard->name : call->words[1];
     if (call->word_count > 3)
         reply_error_syntax(call->reply);
-    else if (call->word_count == 2 && standard->digest_count == 0)
+    else if (call->word_count == 2 && standard->nopass &&
+             user_password_count(call->clients->users.cluster) == 0)
         reply_error(call->reply, NO_PASSWORD_TEXT);
     else if (access_log_in(call, name, call->words[call->word_count - 1]))
         /* Load balancers' checks for Redis end a line with \r\n, and look for the +. */
@@ -87,11 +88,12 @@ static void cmd_acl_whoami(struct command_call *call)
 static void cmd_acl_users(struct command_call *call)
 {
     const struct users *users = &call->clients->users;
-    const struct user *list = users_list(users);
-    reply_list(call->reply, users_count(users) + 1);
-    reply_value(call->reply, users->standard.name);
-    for (size_t i = 0; i < users_count(users); i++)
-        reply_value(call->reply, list[i].name);
+    uint64_t count = 0;
+    for (const struct user *u = NULL; (u = users_next(users, u)) != NULL;)
+        count++;
+    reply_list(call->reply, count);
+    for (const struct user *u = NULL; (u = users_next(users, u)) != NULL;)
+        reply_value(call->reply, u->name);
 }
 
 static void cmd_acl_help(struct command_call *call)

@@ -23,11 +23,12 @@ static void cmd_fcall_ro(struct command_call *call)
 /* A function has the rights of its caller. So a user that may load a library can reach the keys of all users. */
 static bool function_may_change(struct command_call *call)
 {
-    if (call->session->user->prefix_count == 0)
+    if (user_has_all_keys(call->session->user, KEY_READ_WRITE))
         return gate_state_allows(call, COMMAND_WRITE);
-    reply_coded_error(call->reply, "NOPERM",
-                      "all users share the functions, so only a user without key prefixes may "
-                      "change them (--users-file)");
+    reply_coded_error(call->reply, "NOPERM", "all users share the functions, so only a user %s",
+                      call->session->user->source == USER_OF_USERS_FILE
+                          ? "without key prefixes may change them (--users-file)"
+                          : "with all keys (~*) may change them");
     return false;
 }
 

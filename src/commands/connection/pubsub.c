@@ -11,55 +11,17 @@
 
 /* --- access ---------------------------------------------------------------------------------- */
 
-/* The key prefixes of a user also limit the channels. A pattern must begin with such a prefix, and the
- * prefix must stand for itself there. */
-static bool may_use(const struct command_call *call, enum topic_kind kind, struct bytes name)
-{
-    const struct user *u = call->session->user;
-    if (kind != TOPIC_PATTERN || u->prefix_count == 0)
-        return access_has_key(u, name);
-    size_t plain = 0;
-    while (plain < name.size && strchr("*?[\\", name.data[plain]) == NULL)
-        plain++;
-    return access_has_key(u, bytes_of(name.data, plain));
-}
-
-/* Libraries subscribe to several channels of a sentinel with one command, which must not fail as a whole. */
-static bool is_of_sentinel(struct bytes name)
-{
-    static const char *const names[] = {"+switch-master",     "switch-master",       "+slave",
-                                        "+sentinel",          "[-+]sdown",           "[-+]odown",
-                                        "+slave-reconf-done", "+replica-reconf-done"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (bytes_equal(name, bytes_text(names[i])))
-            return true;
-    }
-    return false;
-}
-
-/* Checks words[first] to words[last], or replies with an error. Every user may subscribe to the channels of a sentinel.
- * Every user may subscribe to keyspace events and invalidations, and gets only those of the user's keys. */
-static bool may_use_all(struct command_call *call, enum topic_kind kind, size_t first, size_t last,
-                        bool subscribes)
+/* Checks the channels words[first] to words[last], or replies with an error. */
+static bool may_use_all(struct command_call *call, size_t first, size_t last)
 {
     for (size_t i = first; i <= last; i++) {
-        struct bytes name = call->words[i];
-        if (name.size > TOPIC_NAME_BYTES_MAX) {
-            reply_error(call->reply, "channel of %zu bytes; a channel takes at most %u", name.size,
-                        TOPIC_NAME_BYTES_MAX);
+        if (call->words[i].size > TOPIC_NAME_BYTES_MAX) {
+            reply_error(call->reply, "channel of %zu bytes; a channel takes at most %u",
+                        call->words[i].size, TOPIC_NAME_BYTES_MAX);
             return false;
         }
-        if (may_use(call, kind, name) || (subscribes && kind != TOPIC_SHARD &&
-                                          (pubsub_is_about_keys(name) || is_of_sentinel(name) ||
-                                           bytes_equal(name, bytes_text(TRACKING_CHANNEL)))))
-            continue;
-        reply_known_error(call->reply, "NOPERM No permissions to access a channel",
-                          "user '%.*s' may only use channels with certain prefixes (--users-file)",
-                          (int)call->session->user->name.size,
-                          (const char *)call->session->user->name.data);
-        return false;
     }
-    return true;
+    return access_check_channels(call);
 }
 
 /* --- SUBSCRIBE and UNSUBSCRIBE --------------------------------------------------------------- */
@@ -108,7 +70,7 @@ static void subscribe(struct command_call *call, enum topic_kind kind)
         reply_error(call->reply, "the line protocol has no %s within MULTI", call->command->name);
         return;
     }
-    if (!may_use_all(call, kind, 1, call->word_count - 1, true))
+    if (!may_use_all(call, 1, call->word_count - 1))
         return;
     for (size_t i = 1; i < call->word_count; i++) {
         int error = pubsub_subscribe(call->session, kind, call->words[i]);
@@ -187,7 +149,7 @@ static void cmd_sunsubscribe(struct command_call *call)
 static void publish(struct command_call *call, enum topic_kind kind)
 {
     struct message m = {.kind = kind, .channel = call->words[1], .text = call->words[2]};
-    if (!may_use_all(call, kind, 1, 1, false))
+    if (!may_use_all(call, 1, 1))
         return;
     if (save_round_owns(&m) || bus_is_envelope(&m)) {
         reply_error(call->reply, "the nodes use this shard channel; choose another name");
@@ -218,7 +180,7 @@ static void filter(const struct command_call *call, struct buffer *names, const 
     size_t count = buffer_size(names) / sizeof *all, kept = 0;
     for (size_t i = 0; i < count; i++) {
         struct message about = {.kind = TOPIC_CHANNEL, .channel = all[i]};
-        if (access_has_key(call->session->user, all[i]) &&
+        if (user_has_channel(call->session->user, all[i], CHANNEL_BY_NAME) &&
             !pubsub_hides(call->session->user, &about) &&
             (glob == NULL || glob_matches(glob, all[i])))
             all[kept++] = all[i];
@@ -268,7 +230,7 @@ static void cmd_pubsub_shardchannels(struct command_call *call)
 static void count_clients(struct command_call *call, enum topic_kind kind)
 {
     const struct mesh *mesh = call->clients->mesh;
-    if (!may_use_all(call, kind, 2, call->word_count - 1, false))
+    if (!may_use_all(call, 2, call->word_count - 1))
         return;
     reply_list(call->reply, 2 * (call->word_count - 2));
     for (size_t i = 2; i < call->word_count; i++) {

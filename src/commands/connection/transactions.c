@@ -136,9 +136,8 @@ static bool may_run_all(struct command_call *call, const struct transaction *t)
 /* Scripts have COMMAND_READS_FIRST, and may write if their user may. */
 static bool may_write(const struct command_call *call, const struct transaction *t)
 {
-    enum access_class may = call->session->user->may;
     return (t->flags & (COMMAND_WRITE | COMMAND_READS_FIRST)) != 0 &&
-           (may == ACCESS_WRITE || may == ACCESS_ADMIN);
+           call->session->user->may_write;
 }
 
 static void run_all(struct command_call *call, const struct transaction *t)

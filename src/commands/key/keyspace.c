@@ -13,10 +13,10 @@ static void keyspace_reply_keys(const struct command_call *call, const struct sc
     const struct user *user = call->session->user;
     uint64_t count = 0;
     for (uint64_t i = 0; i < scan_keys_count(keys); i++)
-        count += access_has_key(user, scan_keys_at(keys, i));
+        count += user_has_key(user, scan_keys_at(keys, i), KEY_KNOW);
     reply_list(call->reply, count);
     for (uint64_t i = 0; i < scan_keys_count(keys); i++) {
-        if (access_has_key(user, scan_keys_at(keys, i)))
+        if (user_has_key(user, scan_keys_at(keys, i), KEY_KNOW))
             reply_key(call->reply, scan_keys_at(keys, i));
     }
 }
@@ -242,7 +242,8 @@ static const struct command subcommands_memory[] = {
 
 const struct command commands_keyspace[] = {
     {"COUNT", cmd_dbsize, "server", ACCESS_MONITOR, .arity = 1, .flags = READONLY | FAST,
-     .usage = "", .summary = "Counts the keys of the selected database, like DBSIZE."},
+     .usage = "", .summary = "Counts the keys of the selected database, like DBSIZE.",
+     .info = "+@keyspace"},
     {"DBSIZE", cmd_dbsize, "server", ACCESS_MONITOR, .arity = 1, .flags = READONLY | FAST,
      .usage = "", .summary = "Counts the keys of the selected database.", .info = "+@keyspace"},
     {"KEYS", cmd_keys, "generic", ACCESS_READ, .arity = 2, .flags = READONLY | SLOW,

@@ -80,7 +80,9 @@ static struct pattern read_pattern(struct bytes text)
 /* Returns whether the user may read the keys that a pattern finds, or replies with an error. */
 static bool may_use_patterns(struct command_call *call, const char *option)
 {
-    bool may = call->session->user->prefix_count == 0 && !call->session->is_sharded;
+    bool may =
+        !call->session->is_sharded &&
+        user_reads_all_keys_with(call->session->user, call->command, call->words, call->word_count);
     if (call->session->is_sharded)
         reply_error(call->reply, "%s option of SORT denied in Cluster mode.", option);
     else if (!may)

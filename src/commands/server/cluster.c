@@ -166,14 +166,15 @@ static void cmd_waitaof(struct command_call *call)
 
 const struct command commands_cluster[] = {
     {"PEERS", cmd_peers, "server", ACCESS_MONITOR, .arity = 1, .flags = LOADING, .usage = "",
-     .summary = "Lists the other nodes of the cluster, with connection state and replication lag."},
+     .summary = "Lists the other nodes of the cluster, with connection state and replication lag.",
+     .info = "+@dangerous"},
     {"WAIT", cmd_wait, "generic", ACCESS_MONITOR, .arity = 3, .usage = "peers milliseconds",
      .summary = "Waits until a number of peers have this connection's last write.",
-     .info = "+@connection -@keyspace"},
+     .info = "+@connection -@keyspace +@blocking"},
     {"WAITAOF", cmd_waitaof, "generic", ACCESS_MONITOR, .arity = 4, .flags = NO_SCRIPT,
      .usage = "0|1 peers milliseconds",
      .summary =
          "Waits until this connection's last write is on the disks of this node and of peers.",
-     .info = "+@connection -@keyspace"},
+     .info = "+@connection -@keyspace +@blocking"},
     {0},
 };

@@ -3,6 +3,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/keys.h"
+#include "kv/client/labels.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 
@@ -39,60 +40,6 @@ static uint64_t count_offered(const struct command_call *call)
 
 /* --- INFO ----------------------------------------------------------------------------------- */
 
-/* A flag or category of Redis. A command has it if the command has this flag, or is of this group. */
-struct label {
-    const char *name;
-    unsigned flag;
-    const char *group;
-};
-
-/* Flags that no row has: shown_flags() derives them. */
-enum { NOT_FAST = 1 << 27, NO_AUTH = 1 << 28, MOVABLE_KEYS = 1 << 29, RUNS_SCRIPT = 1 << 30 };
-
-/* Both lists have the order of Redis. */
-static const struct label FLAGS[] = {{"write", WRITE},
-                                     {"readonly", READONLY},
-                                     {"denyoom", GROWS},
-                                     {"admin", ADMIN},
-                                     {"pubsub", 0, "pubsub"},
-                                     {"noscript", NO_SCRIPT},
-                                     {"blocking", BLOCKS},
-                                     {"loading", LOADING},
-                                     {"stale", LOADING | RUNS_SCRIPT},
-                                     {"skip_monitor", RUNS_SCRIPT},
-                                     {"skip_slowlog"},
-                                     {"fast", FAST},
-                                     {"no_auth", NO_AUTH},
-                                     {"no_mandatory_keys", RUNS_SCRIPT},
-                                     {"no_async_loading"},
-                                     {"no_multi", NO_MULTI},
-                                     {"movablekeys", MOVABLE_KEYS},
-                                     {"allow_busy", BUSY},
-                                     {NULL}};
-
-static const struct label CATEGORIES[] = {{"@keyspace", 0, "generic"},
-                                          {"@read", READONLY},
-                                          {"@write", WRITE},
-                                          {"@set", 0, "set"},
-                                          {"@sortedset", 0, "sorted-set"},
-                                          {"@list", 0, "list"},
-                                          {"@hash", 0, "hash"},
-                                          {"@string", 0, "string"},
-                                          {"@bitmap", 0, "bitmap"},
-                                          {"@hyperloglog", 0, "hyperloglog"},
-                                          {"@geo", 0, "geo"},
-                                          {"@stream", 0, "stream"},
-                                          {"@pubsub", 0, "pubsub"},
-                                          {"@admin", ADMIN},
-                                          {"@fast", FAST},
-                                          {"@slow", NOT_FAST},
-                                          {"@blocking", BLOCKS},
-                                          {"@dangerous", ADMIN},
-                                          {"@connection", 0, "connection"},
-                                          {"@transaction", 0, "transactions"},
-                                          {"@scripting", 0, "scripting"},
-                                          {NULL}};
-
 /* Takes the next word from *text: a text in brackets is one word. Empty at the end. */
 static struct bytes next_word(const char **text)
 {
@@ -113,39 +60,14 @@ static size_t split_words(const char *text, struct bytes words[ARGUMENTS_MAX])
     return count;
 }
 
-static unsigned shown_flags(const struct command *c)
-{
-    unsigned flags = c->flags | ((c->flags & FAST) == 0 ? NOT_FAST : 0u) |
-                     (c->access == ACCESS_ANYBODY ? NO_AUTH : 0u) |
-                     (command_runs_script(c) ? RUNS_SCRIPT : 0u);
-    for (const struct key_spec *spec = c->keys; spec->search != KEYS_NONE; spec++)
-        flags |= spec->search != KEYS_FIXED ? MOVABLE_KEYS : 0u;
-    return flags;
-}
-
-static bool has_label(const struct command *c, const struct label *label)
-{
-    const char *info = c->info != NULL ? c->info : "";
-    for (struct bytes word; (word = next_word(&info)).size > 0;) {
-        if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
-            return word.data[0] == '+';
-    }
-    if (c->subcommands != NULL && c->arity == -2) /* only its subcommands can run */
-        return label->flag == NOT_FAST;
-    bool helps = c->parent != NULL && strcmp(c->name, "HELP") == 0;
-    if (label->group != NULL)
-        return is_of_group(c, label->group) && !(helps && is_of_group(c, "pubsub"));
-    return ((helps ? LOADING | NOT_FAST : shown_flags(c)) & label->flag) != 0;
-}
-
 static void reply_labels(struct reply *r, const struct command *c, const struct label *labels)
 {
     uint64_t count = 0;
     for (const struct label *label = labels; label->name != NULL; label++)
-        count += has_label(c, label);
+        count += label_applies(label, c);
     reply_set(r, count);
     for (const struct label *label = labels; label->name != NULL; label++) {
-        if (has_label(c, label))
+        if (label_applies(label, c))
             reply_status(r, label->name);
     }
 }
@@ -216,11 +138,11 @@ static void reply_row(struct reply *r, const struct command *c)
     reply_list(r, 10);
     reply_name(r, c);
     reply_number(r, c->arity);
-    reply_labels(r, c, FLAGS);
+    reply_labels(r, c, LABELS_OF_FLAGS);
     reply_number(r, fixed.first);
     reply_number(r, fixed.last);
     reply_number(r, fixed.step);
-    reply_labels(r, c, CATEGORIES);
+    reply_labels(r, c, LABELS_OF_CATEGORIES);
     reply_set(r, 0); /* tips */
     reply_set(r, count);
     for (size_t i = 0; i < count; i++) {
@@ -342,11 +264,8 @@ static void cmd_command_count(struct command_call *call)
 
 static bool is_of_category(const struct command *c, struct bytes category)
 {
-    for (const struct label *label = CATEGORIES; label->name != NULL; label++) {
-        if (bytes_equal_ignoring_case(category, bytes_text(label->name + 1)))
-            return has_label(c, label);
-    }
-    return false;
+    const struct label *label = label_find_category(category);
+    return label != NULL && label_applies(label, c);
 }
 
 static bool matches(const struct command *c, const struct glob *glob)

@@ -60,7 +60,7 @@ static void cmd_slowlog_get(struct command_call *call)
         if (left-- == 0)
             break;
         reply_slow(call->reply, container_of(item, struct slow_command, all),
-                   access_sees_keys(call->session->user));
+                   user_has_all_keys(call->session->user, KEY_READ));
     }
 }
 

@@ -295,7 +295,8 @@ void sentinel_turn(struct clients *clients, struct moment now)
 }
 
 static const struct command subcommands_sentinel[] = {
-    {"FAILOVER", cmd_sentinel_failover, .access = ACCESS_ADMIN, .arity = 3},
+    {"FAILOVER", cmd_sentinel_failover, .access = ACCESS_ADMIN, .arity = 3,
+     .info = "+@admin +@dangerous"},
     {"GET-MASTER-ADDR-BY-NAME", cmd_sentinel_get_master_addr_by_name, .access = ACCESS_MONITOR,
      .arity = 3},
     {"HELP", cmd_sentinel_help, .access = ACCESS_MONITOR, .arity = 2},

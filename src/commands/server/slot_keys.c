@@ -23,7 +23,7 @@ static int64_t scan_slot(const struct command_call *call, int64_t slot, int64_t 
         cursor = db_scan(call, cursor, SCAN_LOOKS_MAX, NULL, &step);
         for (uint64_t i = 0; i < scan_keys_count(&step) && count < most; i++) {
             struct bytes key = scan_keys_at(&step, i);
-            if (shard_slot_of(key) != slot || !access_has_key(call->session->user, key))
+            if (shard_slot_of(key) != slot || !user_has_key(call->session->user, key, KEY_KNOW))
                 continue;
             count++;
             if (found != NULL)
@@ -41,11 +41,9 @@ static bool may_read_keys(const struct command_call *call)
 {
     struct command row = *call->command;
     struct command_call reading = *call;
-    row.access = ACCESS_READ;
     row.flags = COMMAND_READONLY;
     reading.command = &row;
-    return access_allows(&reading) && gate_state_allows(&reading, row.flags) &&
-           closing_allows(&reading);
+    return gate_state_allows(&reading, row.flags) && closing_allows(&reading);
 }
 
 /* CLUSTER COUNTKEYSINSLOT slot */

@@ -6,6 +6,7 @@
 #include "conn.h"
 #include "kv/base/check.h"
 #include "kv/client/migration.h"
+#include "kv/commands/table.h"
 #include "kv/server/shards_file.h"
 
 #include <arpa/inet.h>
@@ -134,7 +135,7 @@ static bool read_files(struct credentials *c, struct buffer texts[CREDENTIALS_FI
     bool complete = true;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
         enum credentials_file file = (enum credentials_file)i;
-        uint8_t digest[ACCESS_DIGEST_BYTES] = {0};
+        uint8_t digest[USER_DIGEST_BYTES] = {0};
         int error = credentials_read_file(path_of(c->loop->options, file), &texts[i]);
         struct bytes text = buffer_bytes(&texts[i]);
         c->changed[i] = false;
@@ -212,6 +213,22 @@ static bool close_to_peers(struct credentials *c, struct passwords *passwords)
     return true;
 }
 
+static bool read_users_file(struct credentials *c, struct users *users, struct bytes text)
+{
+    struct loop *l = c->loop;
+    struct users_file_notes notes;
+    /* At the start, there is no node yet whose index could be used. */
+    struct command_index *commands = allocator_alloc(&l->allocator, sizeof *commands);
+    if (commands == NULL)
+        return refuse(c, CREDENTIALS_USERS, "out of memory");
+    command_index_init(commands, command_tables);
+    bool is_read = users_read_file(users, &l->allocator, commands, text, &notes);
+    allocator_free(&l->allocator, commands);
+    if (is_read && notes.warning[0] != '\0' && c->changed[CREDENTIALS_USERS])
+        log_write(&l->log, LOG_LEVEL_WARN, "--users-file: %s", notes.warning);
+    return is_read || refuse(c, CREDENTIALS_USERS, "%s", notes.error);
+}
+
 /* Reads passwords and users. If something is wrong, nothing has changed. */
 static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
@@ -226,12 +243,12 @@ static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_F
         return false;
     if (!peers_are_safe(c, &passwords, &texts[CREDENTIALS_USERS]))
         return false;
-    if (!users_read(&users, &c->loop->allocator, &passwords,
-                    buffer_bytes(&texts[CREDENTIALS_USERS]), error)) {
+    if (!read_users_file(c, &users, buffer_bytes(&texts[CREDENTIALS_USERS])) ||
+        (!users_finish(&users, &c->loop->allocator, &passwords, &clients) &&
+         !refuse(c, CREDENTIALS_USERS, "out of memory"))) {
         users_close(&users);
-        return refuse(c, CREDENTIALS_USERS, "%s", error);
+        return false;
     }
-    users_add_passwords(&users, &clients);
     c->passwords = passwords;
     c->users = users;
     return true;

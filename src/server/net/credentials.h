@@ -23,7 +23,7 @@ enum credentials_file {
 
 struct credentials {
     struct loop *loop; /* borrowed */
-    uint8_t seen[CREDENTIALS_FILES][ACCESS_DIGEST_BYTES]; /* of the files, valid or not */
+    uint8_t seen[CREDENTIALS_FILES][USER_DIGEST_BYTES]; /* of the files, valid or not */
     bool changed[CREDENTIALS_FILES]; /* the last check found a new content, and it is valid */
     bool invalid[CREDENTIALS_FILES]; /* the content cannot be used */
     enum credentials_file refused; /* the last one that was invalid */
@@ -31,7 +31,7 @@ struct credentials {
     struct buffer texts[CREDENTIALS_ACCESS_FILES]; /* in use; `passwords` point into the first */
     struct passwords passwords;
     /* The password of peers if only clients have one. It is random, so no peer can join. */
-    uint8_t unknown_password[ACCESS_DIGEST_BYTES];
+    uint8_t unknown_password[USER_DIGEST_BYTES];
     /* What was read last, until it takes effect. */
     bool access_read; /* `passwords` and `users` are new */
     struct users users;

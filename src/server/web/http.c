@@ -14,6 +14,8 @@
 #include <stdio.h>
 #include <strings.h>
 
+#define LOG_IN_TEXT "log in with a user name and password\n"
+
 /* What a handler has to say. */
 struct answer {
     unsigned status;
@@ -146,26 +148,54 @@ static void http_refuse(struct answer *a, unsigned status, const char *text)
     buffer_append_text(&a->text, text);
 }
 
-/* Refuses the request and returns false unless its user may see the state of the node. Every class of
- * users may. */
-static bool http_admit(const struct loop *l, struct MHD_Connection *c, struct answer *a)
+/* Every page shows what INFO does. If rename-command has removed INFO, its rules still count. */
+static bool may_see_state(const struct clients *clients, const struct user *u)
+{
+    const struct command *info = command_find_original(&clients->commands, bytes_text("INFO"));
+    return user_has_command(u, info);
+}
+
+/* Logs the user in for one request, or refuses it. */
+static void http_check_user(struct loop *l, const char *name, const char *password,
+                            struct answer *a)
+{
+    struct clients *clients = &l->node->clients;
+    const struct user *u =
+        users_check(&clients->users, bytes_text(name), bytes_text(password), NULL);
+    if (may_see_state(clients, u))
+        return;
+    access_denied(clients, &(struct denial){.reason = u == NULL ? ACCESS_REFUSES_LOGIN
+                                                                : ACCESS_REFUSES_COMMAND,
+                                            .object = bytes_text(u == NULL ? "AUTH" : "info"),
+                                            .user_name = bytes_text(name),
+                                            .now = loop_now(l)});
+    if (u == NULL)
+        http_refuse(a, MHD_HTTP_UNAUTHORIZED, LOG_IN_TEXT);
+    else
+        http_refuse(a, MHD_HTTP_FORBIDDEN, "this user may not run INFO; add +info to its rules\n");
+    a->is_delayed = u == NULL;
+}
+
+/* Refuses the request and returns false unless its user may see the state of the node. */
+static bool http_admit(struct loop *l, struct MHD_Connection *c, struct answer *a)
 {
     const struct users *users = &l->node->clients.users;
-    if (!users->closed)
+    if (!users->closed && may_see_state(&l->node->clients, users->standard))
         return true;
     char *password = NULL;
     char *name = MHD_basic_auth_get_username_password(c, &password);
-    if (name != NULL && users_find(users, bytes_text(name)) == &users->standard &&
+    if (name != NULL && users_find(users, bytes_text(name)) == users->standard &&
         !http_is_local(c)) {
         /* Does not look at the password: the answer would tell whether a guess was right. */
         http_refuse(
             a, MHD_HTTP_FORBIDDEN,
             "the user \"default\" may log in here only from the same machine, because HTTP is "
             "not encrypted; use a user of --users-file\n");
-    } else if (name == NULL || password == NULL ||
-               users_check(users, bytes_text(name), bytes_text(password), NULL) == NULL) {
-        http_refuse(a, MHD_HTTP_UNAUTHORIZED, "log in with a user name and password\n");
+    } else if (name == NULL || password == NULL) {
+        http_refuse(a, MHD_HTTP_UNAUTHORIZED, LOG_IN_TEXT);
         a->is_delayed = name != NULL;
+    } else {
+        http_check_user(l, name, password, a);
     }
     MHD_free(name);
     MHD_free(password);

@@ -1,0 +1,90 @@
+/* Derives the flags and categories of Redis from a row of the command table. */
+#include "kv/client/labels.h"
+
+/* Flags that no row has: shown_flags() derives them. */
+enum { NOT_FAST = 1 << 27, NO_AUTH = 1 << 28, MOVABLE_KEYS = 1 << 29, RUNS_SCRIPT = 1 << 30 };
+
+const struct label LABELS_OF_FLAGS[] = {{"write", COMMAND_WRITE},
+                                        {"readonly", COMMAND_READONLY},
+                                        {"denyoom", COMMAND_GROWS},
+                                        {"admin", COMMAND_ADMIN},
+                                        {"pubsub", 0, "pubsub"},
+                                        {"noscript", COMMAND_NO_SCRIPT},
+                                        {"blocking", COMMAND_BLOCKS},
+                                        {"loading", COMMAND_LOADING},
+                                        {"stale", COMMAND_LOADING | RUNS_SCRIPT},
+                                        {"skip_monitor", RUNS_SCRIPT},
+                                        {"skip_slowlog"},
+                                        {"fast", COMMAND_FAST},
+                                        {"no_auth", NO_AUTH},
+                                        {"no_mandatory_keys", RUNS_SCRIPT},
+                                        {"no_async_loading"},
+                                        {"no_multi", COMMAND_NO_MULTI},
+                                        {"movablekeys", MOVABLE_KEYS},
+                                        {"allow_busy", COMMAND_BUSY},
+                                        {NULL}};
+
+const struct label LABELS_OF_CATEGORIES[] = {{"@keyspace", 0, "generic"},
+                                             {"@read", COMMAND_READONLY},
+                                             {"@write", COMMAND_WRITE},
+                                             {"@set", 0, "set"},
+                                             {"@sortedset", 0, "sorted-set"},
+                                             {"@list", 0, "list"},
+                                             {"@hash", 0, "hash"},
+                                             {"@string", 0, "string"},
+                                             {"@bitmap", 0, "bitmap"},
+                                             {"@hyperloglog", 0, "hyperloglog"},
+                                             {"@geo", 0, "geo"},
+                                             {"@stream", 0, "stream"},
+                                             {"@pubsub", 0, "pubsub"},
+                                             {"@admin", COMMAND_ADMIN},
+                                             {"@fast", COMMAND_FAST},
+                                             {"@slow", NOT_FAST},
+                                             {"@blocking", COMMAND_BLOCKS},
+                                             {"@dangerous", COMMAND_ADMIN},
+                                             {"@connection", 0, "connection"},
+                                             {"@transaction", 0, "transactions"},
+                                             {"@scripting", 0, "scripting"},
+                                             {NULL}};
+
+static unsigned shown_flags(const struct command *c)
+{
+    unsigned flags = c->flags | ((c->flags & COMMAND_FAST) == 0 ? NOT_FAST : 0u) |
+                     (c->access == ACCESS_ANYBODY ? NO_AUTH : 0u) |
+                     (command_runs_script(c) ? RUNS_SCRIPT : 0u);
+    for (const struct key_spec *spec = c->keys; spec->search != KEYS_NONE; spec++)
+        flags |= spec->search != KEYS_FIXED ? MOVABLE_KEYS : 0u;
+    return flags;
+}
+
+bool label_applies(const struct label *label, const struct command *c)
+{
+    struct bytes info = bytes_text(c->info != NULL ? c->info : "");
+    for (struct bytes word; (word = bytes_take_word(&info)).size > 0;) {
+        if (bytes_equal(bytes_after(word, 1), bytes_text(label->name)))
+            return word.data[0] == '+';
+    }
+    if (c->subcommands != NULL && c->arity == -2) /* only its subcommands can run */
+        return label->flag == NOT_FAST;
+    bool helps = c->parent != NULL && strcmp(c->name, "HELP") == 0;
+    if (label->group != NULL)
+        return strcmp(c->group, label->group) == 0 && !(helps && strcmp(c->group, "pubsub") == 0);
+    return ((helps ? COMMAND_LOADING | NOT_FAST : shown_flags(c)) & label->flag) != 0;
+}
+
+uint32_t labels_categories_of(const struct command *c)
+{
+    uint32_t bits = 0;
+    for (size_t i = 0; c->name != NULL && LABELS_OF_CATEGORIES[i].name != NULL; i++)
+        bits |= (uint32_t)label_applies(&LABELS_OF_CATEGORIES[i], c) << i;
+    return bits;
+}
+
+const struct label *label_find_category(struct bytes name)
+{
+    for (const struct label *label = LABELS_OF_CATEGORIES; label->name != NULL; label++) {
+        if (bytes_equal_ignoring_case(name, bytes_text(label->name + 1)))
+            return label;
+    }
+    return NULL;
+}

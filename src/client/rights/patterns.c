@@ -1,0 +1,101 @@
+/* Keeps patterns for keys or channels, and matches names against them. */
+#include "patterns.h"
+
+void patterns_init(struct patterns *p, struct allocator *allocator)
+{
+    p->all = false;
+    buffer_init(&p->list, allocator);
+}
+
+static void pattern_close(struct pattern *pattern, struct allocator *allocator)
+{
+    if (pattern->form == PATTERN_GLOB)
+        glob_close(&pattern->glob);
+    allocator_free(allocator, (void *)pattern->text.data);
+}
+
+void patterns_reset(struct patterns *p, bool all)
+{
+    for (size_t i = 0; i < patterns_count(p); i++)
+        pattern_close(patterns_at(p, i), p->list.allocator);
+    buffer_close(&p->list);
+    p->all = all;
+}
+
+struct pattern *patterns_find(const struct patterns *p, struct bytes text)
+{
+    for (size_t i = 0; i < patterns_count(p); i++) {
+        if (bytes_equal(patterns_at(p, i)->text, text))
+            return patterns_at(p, i);
+    }
+    return NULL;
+}
+
+struct bytes pattern_plain_part(struct bytes text)
+{
+    size_t size = 0;
+    while (size < text.size && !pattern_is_special(text.data[size]))
+        size++;
+    return bytes_of(text.data, size);
+}
+
+bool patterns_append(struct patterns *p, struct bytes text, unsigned rights)
+{
+    struct allocator *allocator = p->list.allocator;
+    uint8_t *copy = allocator_alloc(allocator, text.size + 1);
+    if (copy == NULL)
+        return false;
+    bytes_copy(text, copy);
+    struct bytes rest = bytes_after(text, pattern_plain_part(text).size);
+    struct pattern pattern = {.text = bytes_of(copy, text.size),
+                              .rights = rights,
+                              .form = rest.size == 0                       ? PATTERN_NAME
+                                      : bytes_equal(rest, bytes_text("*")) ? PATTERN_PREFIX
+                                                                           : PATTERN_GLOB};
+    if (pattern.form != PATTERN_GLOB || glob_init(&pattern.glob, text, false, allocator)) {
+        buffer_append(&p->list, bytes_of(&pattern, sizeof pattern));
+        if (!buffer_failed(&p->list))
+            return true;
+    }
+    pattern_close(&pattern, allocator);
+    return false;
+}
+
+bool patterns_copy(struct patterns *to, const struct patterns *from)
+{
+    patterns_reset(to, from->all);
+    for (size_t i = 0; i < patterns_count(from); i++) {
+        if (!patterns_append(to, patterns_at(from, i)->text, patterns_at(from, i)->rights))
+            return false;
+    }
+    return true;
+}
+
+static bool pattern_matches(const struct pattern *pattern, struct bytes name)
+{
+    if (pattern->form == PATTERN_NAME)
+        return bytes_equal(pattern->text, name);
+    if (pattern->form == PATTERN_PREFIX)
+        return name.size >= pattern->text.size - 1 &&
+               bytes_equal(bytes_of(name.data, pattern->text.size - 1),
+                           bytes_of(pattern->text.data, pattern->text.size - 1));
+    /* Commands refuse a longer name anyway. */
+    name.size = name.size < GLOB_TEXT_BYTES_MAX ? name.size : GLOB_TEXT_BYTES_MAX;
+    return glob_matches(&pattern->glob, name);
+}
+
+bool patterns_match(const struct patterns *p, struct bytes name, unsigned rights)
+{
+    for (size_t i = 0; i < patterns_count(p); i++) {
+        const struct pattern *pattern = patterns_at(p, i);
+        if ((pattern->rights & rights) == rights && pattern_matches(pattern, name))
+            return true;
+    }
+    return p->all;
+}
+
+bool patterns_match_all(const struct patterns *p, unsigned rights)
+{
+    const struct pattern *star = patterns_find(p, bytes_text("*"));
+    return p->all || (star != NULL && (star->rights & rights) == rights);
+}

@@ -1,0 +1,78 @@
+/* A hash table of users that also keeps their order. */
+#include "kv/client/users.h"
+
+#include "kv/base/hash.h"
+
+#define BUCKETS_MIN 8u
+
+/* Only administrators choose the names, so the hash needs no secret. */
+static struct user **bucket_of(const struct user_table *t, struct bytes name)
+{
+    return &t->buckets[hash_key(name) & (t->bucket_count - 1)];
+}
+
+static void put_into_bucket(struct user_table *t, struct user *u)
+{
+    struct user **bucket = bucket_of(t, u->name);
+    u->next = *bucket;
+    *bucket = u;
+}
+
+static bool grow_buckets(struct user_table *t)
+{
+    size_t count = t->bucket_count == 0 ? BUCKETS_MIN : 2 * t->bucket_count;
+    struct user **buckets = allocator_zalloc(t->allocator, count * sizeof(struct user *));
+    if (buckets == NULL)
+        return false;
+    allocator_free(t->allocator, (void *)t->buckets);
+    t->buckets = buckets;
+    t->bucket_count = count;
+    for (struct user *u = t->oldest; u != NULL; u = u->newer)
+        put_into_bucket(t, u);
+    return true;
+}
+
+void user_table_close(struct user_table *t)
+{
+    for (struct user *u = t->oldest, *newer; u != NULL; u = newer) {
+        newer = u->newer;
+        user_free(u);
+    }
+    allocator_free(t->allocator, (void *)t->buckets);
+    *t = (struct user_table){0};
+}
+
+struct user *user_table_find(const struct user_table *t, struct bytes name)
+{
+    struct user *u = t->count == 0 ? NULL : *bucket_of(t, name);
+    while (u != NULL && !bytes_equal(u->name, name))
+        u = u->next;
+    return u;
+}
+
+bool user_table_add(struct user_table *t, struct user *u)
+{
+    t->allocator = u->selectors.allocator;
+    if (t->count == t->bucket_count && !grow_buckets(t)) {
+        user_free(u);
+        return false;
+    }
+    put_into_bucket(t, u);
+    u->older = t->newest;
+    u->newer = NULL;
+    *(t->newest == NULL ? &t->oldest : &t->newest->newer) = u;
+    t->newest = u;
+    t->count++;
+    return true;
+}
+
+void user_table_remove(struct user_table *t, struct user *u)
+{
+    struct user **link = bucket_of(t, u->name);
+    while (*link != u)
+        link = &(*link)->next;
+    *link = u->next;
+    *(u->older == NULL ? &t->oldest : &u->older->newer) = u->newer;
+    *(u->newer == NULL ? &t->newest : &u->newer->older) = u->older;
+    t->count--;
+}

@@ -1,0 +1,104 @@
+/* All users of a node: "default", the cluster's user, and who has which name and password. */
+#include "kv/client/users.h"
+
+#include "user_internal.h"
+
+#include <openssl/sha.h>
+
+void users_close(struct users *u)
+{
+    user_table_close(&u->of_files);
+    user_table_close(&u->stored);
+    user_free(u->cluster);
+    *u = (struct users){0};
+}
+
+static struct user *new_with_all_rights(struct allocator *allocator)
+{
+    struct user *u = user_new(allocator, bytes_text(USER_DEFAULT), USER_BUILT_IN);
+    if (u == NULL)
+        return NULL;
+    struct selector *s = user_selector(u, 0);
+    command_set_reset(&s->commands, true);
+    u->is_on = s->keys.all = s->channels.all = true;
+    user_summarize(u);
+    return u;
+}
+
+static bool add_passwords(struct user *u, const struct passwords *passwords)
+{
+    uint8_t digest[USER_DIGEST_BYTES];
+    for (uint32_t i = 0; i < passwords->count; i++) {
+        SHA256(passwords->list[i].data, passwords->list[i].size, digest);
+        if (!user_add_digest(u, digest))
+            return false;
+    }
+    return true;
+}
+
+bool users_finish(struct users *u, struct allocator *allocator, const struct passwords *cluster,
+                  const struct passwords *clients)
+{
+    struct user *standard = user_table_find(&u->of_files, bytes_text(USER_DEFAULT));
+    if (standard != NULL) {
+        u->closed = !standard->is_on || !standard->nopass;
+    } else {
+        standard = new_with_all_rights(allocator);
+        if (standard == NULL || !user_table_add(&u->of_files, standard))
+            return false;
+        standard->nopass = cluster->count + clients->count == 0;
+        u->closed = cluster->count > 0 && !cluster->none;
+    }
+    u->standard = standard;
+    u->cluster = new_with_all_rights(allocator);
+    return u->cluster != NULL && add_passwords(u->cluster, cluster) &&
+           (standard->nopass || add_passwords(standard, clients));
+}
+
+const struct user *users_find(const struct users *u, struct bytes name)
+{
+    const struct user *of_file = user_table_find(&u->of_files, name);
+    return of_file != NULL ? of_file : user_table_find(&u->stored, name);
+}
+
+const struct user *users_next(const struct users *u, const struct user *after)
+{
+    if (after == NULL)
+        return u->standard;
+    const struct user *next = after == u->standard ? u->of_files.oldest : after->newer;
+    bool in_files = user_table_find(&u->of_files, after->name) == after;
+    if (next == u->standard)
+        next = next->newer;
+    if (in_files && next != NULL)
+        return next;
+    next = in_files ? u->stored.oldest : next;
+    while (next != NULL && users_find(u, next->name) != next)
+        next = next->newer;
+    return next;
+}
+
+const struct user *users_find_by_digest(const struct users *u, struct bytes name,
+                                        const uint8_t digest[USER_DIGEST_BYTES], uint32_t *found)
+{
+    const struct user *user = users_find(u, name);
+    *found = user_find_digest(u->cluster, digest);
+    if (user == u->standard && *found != USER_NO_PASSWORD)
+        return u->cluster;
+    *found = user == NULL ? USER_NO_PASSWORD : user_find_digest(user, digest);
+    return *found == USER_NO_PASSWORD ? NULL : user;
+}
+
+const struct user *users_check(const struct users *u, struct bytes name, struct bytes password,
+                               uint32_t *found)
+{
+    uint8_t digest[USER_DIGEST_BYTES];
+    uint32_t index;
+    SHA256(password.data, password.size, digest);
+    const struct user *named = users_find(u, name);
+    const struct user *user = users_find_by_digest(u, name, digest, &index);
+    if (user == NULL && named != NULL && named->nopass)
+        user = named;
+    if (found != NULL)
+        *found = index;
+    return user != NULL && user->is_on ? user : NULL;
+}

@@ -1,0 +1,126 @@
+/* Replaces users, and decides which sessions go on. */
+#include "rights/user_internal.h"
+
+#include "kv/base/check.h"
+#include "kv/client/clients.h"
+#include "kv/client/monitor.h"
+#include "kv/client/pubsub.h"
+
+/* Returns the user as whom the session's login still counts, or NULL. Updates the index of its password. */
+static const struct user *renew_login(struct session *s, const struct users *users)
+{
+    const struct user *was = s->user, *named = users_find(users, was->name), *is = NULL;
+    bool had_password = s->password != USER_NO_PASSWORD;
+    if (had_password)
+        is = users_find_by_digest(users, was->name, user_digest(was, s->password), &s->password);
+    if (is != NULL || named == NULL)
+        return is;
+    /* As in Redis, ACL SETUSER leaves connections working. */
+    if (was->source == USER_STORED && named->source == USER_STORED)
+        return named;
+    if (had_password)
+        return NULL;
+    return (named == users->standard ? !users->closed : named->nopass) ? named : NULL;
+}
+
+/* False if the session would get messages that its new user may not see, or miss invalidations of what it has cached. */
+static bool may_go_on_listening(const struct session *s, const struct user *was)
+{
+    if (s->user->unlimited)
+        return true;
+    if (s->tracker != NULL && !user_keeps_keys(was, s->user))
+        return false;
+    if (s->subscriber == NULL)
+        return true;
+    struct bytes name = bytes_text("MONITOR");
+    const struct command *monitor = command_find(&s->clients->commands, name);
+    if (monitor_is_on(s) &&
+        (monitor == NULL || user_check(s->user, monitor, &name, 1).refusal != ACCESS_GRANTED))
+        return false;
+    return pubsub_are_all_allowed(s);
+}
+
+static void end_session(struct session *s)
+{
+    const struct command *last = s->last_command;
+    s->user = NULL;
+    /* It may have made this change, and waits for the reply. */
+    if (last != NULL && s->subscriber == NULL && s->job == NULL &&
+        strcmp((last->parent != NULL ? last->parent : last)->name, "ACL") == 0)
+        s->closing = true;
+    else
+        s->killed = true;
+    session_wake(s);
+}
+
+static void continue_session(struct session *s, const struct users *users)
+{
+    const struct user *was = s->user;
+    if (was == NULL) {
+        if (!s->killed && !s->closing)
+            access_log_out(s);
+        return;
+    }
+    if (was == users_find(users, was->name) || was == users->cluster)
+        return;
+    s->user = renew_login(s, users);
+    if (s->user == NULL || !may_go_on_listening(s, was))
+        end_session(s);
+}
+
+/* The replaced users must still exist. old_cluster: `cluster` before the change. */
+static void continue_sessions(struct clients *clients, const struct user *old_cluster)
+{
+    const struct users *users = &clients->users;
+    struct session *script = clients->script_session;
+    list_for_each (item, &clients->sessions)
+        continue_session(container_of(item, struct session, all), users);
+    /* A script goes on as the new user of the same name. If there is none, its commands fail. */
+    if (script != NULL && script->user != NULL)
+        script->user =
+            script->user == old_cluster ? users->cluster : users_find(users, script->user->name);
+}
+
+void access_replace(struct clients *clients, struct users *users)
+{
+    struct users old = clients->users;
+    clients->users = *users;
+    clients->users.stored = old.stored;
+    old.stored = users->stored;
+    *users = (struct users){0};
+    continue_sessions(clients, old.cluster);
+    users_close(&old);
+}
+
+void access_replace_stored(struct clients *clients, struct user_table *stored)
+{
+    struct user_table old = clients->users.stored;
+    clients->users.stored = *stored;
+    *stored = (struct user_table){0};
+    continue_sessions(clients, clients->users.cluster);
+    user_table_close(&old);
+}
+
+bool access_store(struct clients *clients, struct user *u)
+{
+    struct user *old = user_table_find(&clients->users.stored, u->name);
+    if (old != NULL)
+        user_table_remove(&clients->users.stored, old);
+    /* It needs no memory if it takes the place of `old`. */
+    if (!user_table_add(&clients->users.stored, u))
+        return false;
+    if (old != NULL)
+        continue_sessions(clients, clients->users.cluster);
+    user_free(old);
+    return true;
+}
+
+void access_delete_stored(struct clients *clients, struct bytes name)
+{
+    struct user *old = user_table_find(&clients->users.stored, name);
+    if (old == NULL)
+        return;
+    user_table_remove(&clients->users.stored, old);
+    continue_sessions(clients, clients->users.cluster);
+    user_free(old);
+}
