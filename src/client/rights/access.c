@@ -186,6 +186,8 @@ static bool refuse_call(struct command_call *call, const struct verdict *v)
     snprintf(known, sizeof known, "%s%s %s",
              (call->command->flags & COMMAND_EXECABORT) != 0 ? aborted : "",
              u == NULL ? "NOAUTH" : "NOPERM", access_refusal_text(call, v, text));
+    if ((call->command->flags & COMMAND_EXECABORT) != 0)
+        transaction_free(call->session);
     if (u == NULL)
         reply_known_error(call->reply, known, "log in first: AUTH [user] password");
     else if (u->source == USER_OF_USERS_FILE)

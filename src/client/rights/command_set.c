@@ -125,6 +125,11 @@ bool command_set_has(const struct command_set *s, const struct command *row,
 
 /* --- rules ------------------------------------------------------------------------------------ */
 
+static bool is_of_category(const struct command *row, const struct label *category)
+{
+    return (row->categories >> (category - LABELS_OF_CATEGORIES) & 1) != 0;
+}
+
 static const char *apply_category(struct command_set *s, const struct command_index *commands,
                                   struct bytes name, bool allows)
 {
@@ -132,7 +137,7 @@ static const char *apply_category(struct command_set *s, const struct command_in
     if (label == NULL)
         return foreign_has_category(name) ? NULL : UNKNOWN_COMMAND;
     for (size_t i = 0; i < commands->row_count; i++) {
-        if ((commands->rows[i].categories >> (label - LABELS_OF_CATEGORIES) & 1) != 0)
+        if (is_of_category(&commands->rows[i], label))
             set_with_subcommands(s, &commands->rows[i], allows);
     }
     return NULL;
@@ -231,6 +236,7 @@ const char *command_set_apply(struct command_set *s, const struct command_index 
 
 void command_set_finish(struct command_set *s, const struct command_index *commands)
 {
+    const struct label *writing = label_find_category(bytes_text("write"));
     s->is_complete = buffer_size(&s->exceptions) == 0;
     s->writes = false;
     for (size_t i = 0; i < commands->row_count; i++) {
@@ -238,7 +244,7 @@ void command_set_finish(struct command_set *s, const struct command_index *comma
         if (row->name == NULL)
             continue;
         s->is_complete = s->is_complete && has_bit(s, row);
-        s->writes = s->writes || (has_bit(s, row) && (row->flags & COMMAND_WRITE) != 0);
+        s->writes = s->writes || (has_bit(s, row) && is_of_category(row, writing));
     }
     s->restores = has_bit(s, command_find_original(commands, bytes_text("BACKUP"))) &&
                   has_bit(s, command_find_original(commands, bytes_text("RESTORE")));

@@ -81,12 +81,19 @@ static struct bytes take_field(struct bytes *rest)
     return word;
 }
 
-static void warn_of_pattern(struct users_file *f, struct bytes prefix)
+static void warn_of_mistake(struct users_file *f, struct bytes prefix)
 {
     bool has_sign = prefix.data[0] == '~' || prefix.data[0] == '%';
     bool has_wildcard = memchr(prefix.data, '*', prefix.size) != NULL ||
                         memchr(prefix.data, '?', prefix.size) != NULL;
-    if (f->notes->warning[0] != 0 || (!has_sign && !has_wildcard))
+    if (f->notes->warning[0] != 0)
+        return;
+    if (bytes_equal(prefix, bytes_text("-")))
+        snprintf(f->notes->warning, sizeof f->notes->warning,
+                 "line %zu: the \"-\" that sha256sum prints after a hash counts as a prefix of "
+                 "keys; remove it",
+                 f->line);
+    if (!has_sign && !has_wildcard)
         return;
     snprintf(f->notes->warning, sizeof f->notes->warning,
              "line %zu: the prefix \"%.*s\" looks like a pattern, but it allows only the keys that "
@@ -119,7 +126,7 @@ static bool give_rights(struct users_file *f, struct user *u, struct bytes prefi
     struct selector *s = user_selector(u, 0);
     bool has_keys = u->file_class != ACCESS_MONITOR;
     for (struct bytes prefix; has_keys && (prefix = take_field(&prefixes)).size > 0;) {
-        warn_of_pattern(f, prefix);
+        warn_of_mistake(f, prefix);
         if (!add_prefix(s, prefix))
             return false;
     }
