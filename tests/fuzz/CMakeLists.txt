@@ -18,7 +18,7 @@ function(fuzz_target name)
     target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer)
 endfunction()
 
-foreach(name access aof backup codec disk exchange options peer rdb resp upstream)
+foreach(name access aof backup codec disk exchange options peer rdb resp rules upstream)
     fuzz_target(${name} fuzz_${name}.c)
 endforeach()
 # Sessions twice: what speaks lines and what speaks RESP have dictionaries and inputs of their own.

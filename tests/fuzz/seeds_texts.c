@@ -106,6 +106,13 @@ static const struct bytes ACCESS[] = {
     TEXTS("short"),
 };
 
+static const char *const RULES[] = {
+    "on >secret ~a:* %R~b:[0-9]? %W~c &news.* +@read -get +config|get +select|1",
+    "on nopass allkeys allchannels +@all -@dangerous +info -debug -cluster|nodes",
+    "%RW~* ~a (+get ~b) ( +publish &c ) clearselectors (+set %W~\\*) skip-sanitize-payload",
+    ">a <a reset resetkeys resetchannels nocommands alldbs (+get",
+};
+
 static const char *const JSON[] = {
     "{\"key\":\"a\",\"value\":\"\"}\n{\"key\":\"b\",\"value\":\"\\u0000 \\\" \\\\ \\n\"}\n",
     "{\"key_base64\":\"/w==\",\"value_base64\":\"gA==\"}\n\n \t\n",
@@ -185,6 +192,8 @@ void seeds_of_texts(void)
         seeds_write("options", 2, bytes_text(REDIS_CONFS[i]));
     for (size_t i = 0; i < COUNT_OF(ACCESS); i++)
         seeds_write("access", (uint8_t)(i % 2), ACCESS[i]);
+    for (size_t i = 0; i < COUNT_OF(RULES); i++)
+        seeds_write("rules", (uint8_t)i, bytes_text(RULES[i]));
     for (size_t i = 0; i < COUNT_OF(JSON); i++)
         seeds_write("exchange", 0, bytes_text(JSON[i]));
     for (size_t i = 0; i < COUNT_OF(REPLIES); i++)
