@@ -303,6 +303,11 @@ CLIENT_TEST(rules_are_checked_again_by_exec)
                 "-EXECABORT Transaction discarded because of: NOPERM User u has no permissions to "
                 "run the 'exec' command");
     assert_resp(p, "EXISTS b", ":1");
+    store(p, LOGIN "+@all -discard ~b");
+    assert_resp(p, "MULTI", "+OK");
+    assert_resp(p, "DEL b", "+QUEUED");
+    assert_non_null(strstr(client_send(p, "DISCARD"), "-NOPERM"));
+    assert_non_null(strstr(client_send(p, "EXEC"), "-EXECABORT"));
 }
 
 CLIENT_TEST(rules_are_checked_again_by_a_woken_command)
@@ -392,6 +397,12 @@ CLIENT_TEST(rules_close_who_listens_to_what_they_forbid)
         assert_false(p->nodes[0].session.killed);
         store(p, cases[i].harmful);
         assert_true(p->nodes[0].session.killed);
+        size_t sent = buffer_size(&p->nodes[0].session.out);
+        struct session other;
+        session_init(&other, clients_of(p));
+        session_read(&other, p->now, bytes_text("PUBLISH a:1 x\nSPUBLISH a:1 x\n"));
+        session_close(&other);
+        assert_int_equal(buffer_size(&p->nodes[0].session.out), sent);
         pair_stop(p, 0);
     }
 }

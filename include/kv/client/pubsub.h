@@ -80,8 +80,17 @@ void pubsub_publish_event(struct clients *clients, struct moment now, struct ses
 /* Sends the messages of held_messages.h that are confirmed. */
 void pubsub_publish_held(struct clients *clients, struct moment now);
 
+static inline bool pubsub_begins_with(struct bytes name, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    return name.size >= size && memcmp(name.data, prefix, size) == 0;
+}
+
 /* True if the name begins like a channel of keyspace events. */
-bool pubsub_is_about_keys(struct bytes name);
+static inline bool pubsub_is_about_keys(struct bytes name)
+{
+    return pubsub_begins_with(name, PUBSUB_KEYSPACE) || pubsub_begins_with(name, PUBSUB_KEYEVENT);
+}
 
 /* True if the message would show the user the name of a key that the user may not access. */
 bool pubsub_hides(const struct user *u, const struct message *m);

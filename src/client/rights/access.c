@@ -82,11 +82,16 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
+static bool is_queuing(const struct session *s)
+{
+    return s->transaction != NULL && s->transaction->open;
+}
+
 static void deny_call(const struct command_call *call, const struct verdict *v)
 {
     const struct session *s = call->session;
     char name[COMMAND_FULL_NAME_BYTES];
-    bool in_multi = call->in_exec || (s->transaction != NULL && s->transaction->open);
+    bool in_multi = call->in_exec || is_queuing(s);
     struct denial d = {.reason = v->refusal,
                        .context = call->in_script ? DENIED_IN_SCRIPT
                                   : in_multi      ? DENIED_IN_MULTI
@@ -188,6 +193,9 @@ static bool refuse_call(struct command_call *call, const struct verdict *v)
              u == NULL ? "NOAUTH" : "NOPERM", access_refusal_text(call, v, text));
     if ((call->command->flags & COMMAND_EXECABORT) != 0)
         transaction_free(call->session);
+    /* As in Redis, EXEC runs nothing after a refused DISCARD. The users file allows DISCARD to all. */
+    else if (is_queuing(call->session) && u != NULL && u->source != USER_OF_USERS_FILE)
+        call->session->transaction->failed = true;
     if (u == NULL)
         reply_known_error(call->reply, known, "log in first: AUTH [user] password");
     else if (u->source == USER_OF_USERS_FILE)

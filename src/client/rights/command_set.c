@@ -3,6 +3,7 @@
 
 #include "foreign.h"
 #include "kv/client/labels.h"
+#include "rule_words.h"
 
 #define UNKNOWN_COMMAND "Unknown command or category name in ACL"
 
@@ -180,7 +181,7 @@ static const char *apply_pair(struct command_set *s, const struct command_index 
             return "Allowing first-arg of a subcommand is not supported";
         if (!allows || (row == NULL && !foreign_has_command(parent)))
             return UNKNOWN_COMMAND;
-        if (word.size == 0 || !user_name_is_valid(word))
+        if (word.size == 0 || !rule_is_one_word(word))
             return RULE_SYNTAX_ERROR;
         if ((row != NULL && row->subcommands != NULL) || foreign_has_subcommands(parent))
             return UNKNOWN_COMMAND;

@@ -1,7 +1,7 @@
 /* The names that only other servers have. */
 #include "foreign.h"
 
-#include "kv/client/user.h"
+#include "rule_words.h"
 
 static const char FOREIGN_CATEGORIES[] =
     "array bloom cms cuckoo json search tdigest timeseries topk";
@@ -57,7 +57,7 @@ bool foreign_has_command(struct bytes name)
     struct bytes rest = name, module = bytes_take_until(&rest, '.');
     if (rest.size == 0)
         return is_listed(FOREIGN_COMMANDS, name);
-    return is_listed(FOREIGN_MODULES, module) && user_name_is_valid(rest) &&
+    return is_listed(FOREIGN_MODULES, module) && rule_is_one_word(rest) &&
            memchr(rest.data, '|', rest.size) == NULL;
 }
 

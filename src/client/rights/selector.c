@@ -30,7 +30,7 @@ bool selector_copy(struct selector *to, const struct selector *from)
 static const char *add_pattern(struct patterns *p, struct bytes text, unsigned rights)
 {
     struct pattern *known = patterns_find(p, text);
-    if (!user_name_is_valid(text))
+    if (!rule_is_one_word(text))
         return RULE_SYNTAX_ERROR;
     if (known != NULL)
         known->rights |= rights;

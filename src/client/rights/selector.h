@@ -4,6 +4,7 @@
 
 #include "command_set.h"
 #include "patterns.h"
+#include "rule_words.h"
 
 struct selector {
     struct command_set commands;
@@ -24,15 +25,5 @@ const char *selector_apply(struct selector *s, const struct command_index *comma
 /* Appends its rules, as ACL LIST shows them. */
 void selector_describe(const struct selector *s, struct buffer *out);
 void selector_describe_part(const struct selector *s, enum selector_part part, struct buffer *out);
-
-static inline bool rule_is(struct bytes rule, const char *name)
-{
-    return bytes_equal_ignoring_case(rule, bytes_text(name));
-}
-
-static inline bool rule_is_blank(uint8_t c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
 
 #endif

@@ -85,11 +85,7 @@ void user_free(struct user *u)
 
 bool user_name_is_valid(struct bytes name)
 {
-    for (size_t i = 0; i < name.size; i++) {
-        if (name.data[i] == 0 || rule_is_blank(name.data[i]))
-            return false;
-    }
-    return true;
+    return rule_is_one_word(name);
 }
 
 void user_summarize(struct user *u)

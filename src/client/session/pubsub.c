@@ -168,17 +168,6 @@ bool pubsub_are_all_allowed(const struct session *s)
 
 /* --- the keys in events ---------------------------------------------------------------------- */
 
-static bool has_prefix(struct bytes name, const char *prefix)
-{
-    size_t size = strlen(prefix);
-    return name.size >= size && memcmp(name.data, prefix, size) == 0;
-}
-
-bool pubsub_is_about_keys(struct bytes name)
-{
-    return has_prefix(name, PUBSUB_KEYSPACE) || has_prefix(name, PUBSUB_KEYEVENT);
-}
-
 /* Only the channel says that a peer's message is an event. */
 bool pubsub_hides(const struct user *u, const struct message *m)
 {
@@ -186,7 +175,8 @@ bool pubsub_hides(const struct user *u, const struct message *m)
         return false;
     struct bytes subject = m->channel;
     bytes_take_until(&subject, ':');
-    return !user_has_key(u, has_prefix(m->channel, PUBSUB_KEYSPACE) ? subject : m->text, KEY_KNOW);
+    return !user_has_key(u, pubsub_begins_with(m->channel, PUBSUB_KEYSPACE) ? subject : m->text,
+                         KEY_KNOW);
 }
 
 /* --- messages -------------------------------------------------------------------------------- */
@@ -276,7 +266,7 @@ static void disconnect_slow(struct session *s, struct moment now, const char *li
 static void push_text(const struct delivery *d, struct session *s, const struct buffer *written)
 {
     struct bytes text = buffer_bytes(written);
-    if (s->failed)
+    if (s->failed || s->killed) /* its user may have lost the right to this message */
         return;
     if (buffer_failed(written)) {
         s->failed = true; /* so the client learns that it misses messages */

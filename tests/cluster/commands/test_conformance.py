@@ -774,6 +774,8 @@ def test_command_info_has_the_keys_flags_and_categories_of_redis(kv, redis):
     with redis.connect() as theirs, Resp(node.host, node.port) as ours:
         their, our = ({row[0]: described(row) for command in conn.value("COMMAND") for row in (command, *command[9])}
                       for conn in (theirs, ours))
+    for name in b"wait", b"waitaof":  # as in Redis 8.8, whose ACL rules we follow
+        their[name][6] = [b"@slow", b"@blocking", b"@connection"]
     shared = our.keys() & their.keys()
     assert len(shared) > 230
     assert [(our[name], their[name]) for name in sorted(shared) if our[name] != their[name]] == []
