@@ -33,9 +33,8 @@ static bool may_go_on_listening(const struct session *s, const struct user *was)
     if (s->subscriber == NULL)
         return true;
     struct bytes name = bytes_text("MONITOR");
-    const struct command *monitor = command_find(&s->clients->commands, name);
-    if (monitor_is_on(s) &&
-        (monitor == NULL || user_check(s->user, monitor, &name, 1).refusal != ACCESS_GRANTED))
+    const struct command *monitor = command_find_original(&s->clients->commands, name);
+    if (monitor_is_on(s) && user_check(s->user, monitor, &name, 1).refusal != ACCESS_GRANTED)
         return false;
     return pubsub_are_all_allowed(s);
 }
