@@ -58,7 +58,7 @@ extern const struct command commands_xadd[], commands_xrange[], commands_xread[]
     commands_transfer[], commands_field_expiry[];
 extern const struct command commands_sync[], commands_slots[], commands_reshard[];
 
-extern const struct command commands_functions[];
+extern const struct command commands_functions[], commands_acl[];
 
 /* RESTORE without arguments. */
 extern const struct command command_restore_backup;

@@ -78,43 +78,6 @@ static void cmd_auth(struct command_call *call)
         reply_known_status(call->reply, "OK", call->reply->returns ? "+OK\r" : "OK");
 }
 
-/* --- ACL ----------------------------------------------------------------------------------- */
-
-static void cmd_acl_whoami(struct command_call *call)
-{
-    reply_value(call->reply, call->session->user->name);
-}
-
-static void cmd_acl_users(struct command_call *call)
-{
-    const struct users *users = &call->clients->users;
-    uint64_t count = 0;
-    for (const struct user *u = NULL; (u = users_next(users, u)) != NULL;)
-        count++;
-    reply_list(call->reply, count);
-    for (const struct user *u = NULL; (u = users_next(users, u)) != NULL;)
-        reply_value(call->reply, u->name);
-}
-
-static void cmd_acl_help(struct command_call *call)
-{
-    static const char *const lines[] = {
-        "USERS",
-        "    List all the registered usernames.",
-        "WHOAMI",
-        "    Return the current connection username.",
-    };
-    subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
-}
-
-static const struct command subcommands_acl[] = {
-    {"HELP", cmd_acl_help, .access = ACCESS_MONITOR, .arity = 2},
-    {"USERS", cmd_acl_users, .access = ACCESS_ADMIN, .arity = 2,
-     .info = "+admin +@admin +@slow +@dangerous -@fast -fast"},
-    {"WHOAMI", cmd_acl_whoami, .access = ACCESS_MONITOR, .arity = 2, .info = "+@slow -@fast -fast"},
-    {0},
-};
-
 /* --- HELLO --------------------------------------------------------------------------------- */
 
 static void greet(struct command_call *call)
@@ -235,10 +198,6 @@ static void cmd_help(struct command_call *call)
 }
 
 const struct command commands_connection[] = {
-    {"ACL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,
-     .flags = FAST | LOADING | NO_SCRIPT, .usage = "USERS|WHOAMI|HELP",
-     .summary = "Lists the users, or names the user of this connection. See ACL HELP.",
-     .subcommands = subcommands_acl},
     {"AUTH", cmd_auth, "connection", ACCESS_ANYBODY, .arity = -2,
      .flags = FAST | LOADING | BUSY | NO_MULTI | NO_SCRIPT, .usage = "[username] password",
      .summary = "Logs in. Without a user name, the user is \"default\".", .info = "-no_multi"},
