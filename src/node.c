@@ -56,6 +56,7 @@ struct node *node_new(const struct node_config *config, struct allocator *alloca
         return NULL;
     }
     n->replica.changes = (struct key_changes){.report = db_key_changed, .owner = &n->clients};
+    n->clients.denials.describe = client_describe_denied;
     tuning_use_defaults(&n->clients);
     apply_settings(n);
     election_begin(&n->mesh, now);

@@ -287,7 +287,7 @@ require_protection() { # ends the script if a restart would take passwords, user
             name=${entry%%=*} without=''
             case $name in
                 KV_PASSWORD_FILE) [[ $entry != *=none ]] || continue; without=none ;;
-                KV_USERS_FILE | KV_CLIENT_PASSWORD_FILE | KV_TLS_*) [[ ! -v $name ]] || continue ;;
+                KV_ACL_FILE | KV_USERS_FILE | KV_CLIENT_PASSWORD_FILE | KV_TLS_*) [[ ! -v $name ]] || continue ;;
                 *) continue ;;
             esac
             die "$EXIT_USAGE" "nothing was restarted: $node has $entry, which is not set now; set it again, or" \

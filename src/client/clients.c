@@ -35,6 +35,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     awaited_init(&clients->awaited, r->allocator, &r->changes,
                  hash_mix(r->config.random_seed, r->origin));
     tracking_init(&clients->tracking, r->allocator, clients->awaited.seed);
+    denials_init(&clients->denials, r->allocator);
     list_init(&clients->sessions);
     list_init(&clients->waiting);
     list_init(&clients->monitors);
@@ -247,6 +248,7 @@ void clients_close(struct clients *clients)
     buffer_close(&clients->inline_scratch);
     buffer_close(&clients->reader.words);
     users_close(&clients->users);
+    denials_shorten(&clients->denials, 0);
     if (clients->migration.file != clients->shards)
         allocator_free(clients->replica->allocator, clients->migration.file);
     allocator_free(clients->replica->allocator, clients->shards);

@@ -253,6 +253,7 @@ static bool is_unset_safeguard(const struct parser *p, enum option_id id)
     switch (id) {
     case OPTION_DATA_DIR_ID:
     case OPTION_BACKUP_DIR_ID:
+    case OPTION_ACL_FILE_ID:
     case OPTION_USERS_FILE_ID:
     case OPTION_DISCOVER_LOGIN_ID:
     case OPTION_TLS_CERT_ID:

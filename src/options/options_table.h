@@ -83,6 +83,8 @@ enum option_kind {
       "file with the password of clients and peers; none = no password")                           \
     X(CLIENT_PASSWORD_FILE, "client-password-file", PATH, 1, 0, OPTION_AT(client_password_file),   \
       NULL, "FILE", "file with an extra password for clients only, which may be short")            \
+    X(ACL_FILE, "acl-file", PATH, 1, 0, OPTION_AT(acl_file), NULL, "FILE",                         \
+      "file with users and their rights, as ACL rules of Redis")                                   \
     X(USERS_FILE, "users-file", PATH, 1, 0, OPTION_AT(users_file), NULL, "FILE",                   \
       "file with additional users and their permissions")                                          \
     X(TLS_CERT, "tls-cert", PATH, 1, 0, OPTION_AT(tls_cert), NULL, "FILE",                         \

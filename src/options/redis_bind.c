@@ -81,7 +81,7 @@ void redis_bind_finish(struct redis_translation *t)
     struct options *o = t->o;
     size_t kept = 0;
     if (!options_is_loopback(o->bind) || o->password_file[0] != '\0' ||
-        o->client_password_file[0] != '\0' || o->client_password[0] != '\0')
+        o->client_password_file[0] != '\0' || o->client_password[0] != '\0' || t->acl_may_protect)
         return;
     for (size_t i = 0; i < o->more_bind_count; i++) {
         if (options_is_loopback(o->more_binds[i].address))

@@ -10,7 +10,7 @@
 #include <stddef.h>
 
 #define REDIS_CONF_LINE_BYTES 4096 /* with the NUL; comments may be longer */
-#define REDIS_CONF_WORDS_MAX  64
+#define REDIS_CONF_WORDS_MAX  512
 
 struct redis_line {
     char text[REDIS_CONF_LINE_BYTES];

@@ -7,6 +7,7 @@
 #include "redis_bind.h"
 #include "redis_limits.h"
 #include "redis_translation.h"
+#include "redis_users.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -256,35 +257,6 @@ static int take_password(struct redis_translation *t, const char *password)
     return 0;
 }
 
-/* Takes the line that CONFIG REWRITE adds to every file: "default", who may do everything. */
-static int take_user(struct redis_translation *t, const struct redis_line *line)
-{
-    static const char *const NEEDED[] = {"on", "~*|allkeys", "+@all|allcommands"};
-    unsigned found = 0, passwords = 0;
-    bool same = line->count > 1 && strcmp(line->words[1], "default") == 0;
-    for (size_t i = 2; same && i < line->count; i++) {
-        const char *word = line->words[i];
-        unsigned needed = 0;
-        for (unsigned j = 0; j < sizeof NEEDED / sizeof NEEDED[0]; j++)
-            needed |= find_value(NEEDED[j], word) != NULL ? 1u << j : 0;
-        found |= needed;
-        if (word[0] == '#' && word[1] != '\0')
-            same = passwords++ == 0 && keep_value(t, &t->digest, word + 1) == 0;
-        else if (word[0] == '>' && word[1] != '\0')
-            same = passwords++ == 0 && keep_value(t, &t->password, word + 1) == 0;
-        else if (strcasecmp(word, "nopass") == 0)
-            same = passwords++ == 0;
-        else
-            same = needed != 0 ||
-                   find_value("&*|allchannels|alldbs|sanitize-payload|skip-sanitize-payload",
-                              word) != NULL;
-    }
-    if (same && passwords == 1 && found == (1u << (sizeof NEEDED / sizeof NEEDED[0])) - 1)
-        return 0;
-    return redis_fail(t, t->origin,
-                      "simple-kv has no ACL rules; write the users into a --users-file");
-}
-
 /* No error quotes the new name, which is a secret. */
 static int take_rename(struct redis_translation *t, const struct redis_line *line)
 {
@@ -407,7 +379,7 @@ static int take_setting(struct redis_translation *t, const struct redis_setting 
     case REDIS_AT_SIGNAL:
         return take_list(t, s, line);
     case REDIS_USER:
-        return take_user(t, line);
+        return redis_users_take(t, line);
     case REDIS_RENAME:
         return take_rename(t, line);
     default:
@@ -460,6 +432,8 @@ int redis_settings_read(struct options *o, const struct redis_command *command,
     int result = command->path == NULL ? 0 : read_conf(&t, "first argument", command->path);
     for (int i = command->first; result == 0 && redis_command_next(command, &i, &line);)
         result = take_line(&t, &line);
+    if (result == 0)
+        result = redis_users_finish(&t);
     if (result == 0)
         result = redis_translation_finish(&t);
     if (result == 0)

@@ -82,16 +82,15 @@ static const struct redis_setting REDIS_TABLE[] = {
             "every node takes writes; join nodes with --peers, and "
             "copy the data of a Redis as docs/guide/from-redis.md shows"),
     LACKING("sentinel", NULL, "the nodes choose a leader and answer SENTINEL; see --leader-port"),
-    LACKING("aclfile", "", "write the users into a --users-file"),
     LACKING("loadmodule", NULL, "there are no modules; remove it if no application uses this one"),
     LACKING("rdma-port", "0", "clients connect with TCP; see --bind and --port"),
-    LACKING("tls-auth-clients-user", "off", "clients log in with a password; see --users-file"),
+    LACKING("tls-auth-clients-user", "off", "clients log in with a password; see --acl-file"),
 
     NO_EFFECT("the node notices by itself that systemd waits for it", "supervised"),
     NO_EFFECT("the node has its own log",
               "syslog-ident syslog-facility log-timestamp-format always-show-logo "
               "hide-user-data-from-log crash-log-enabled crash-memcheck-enabled "
-              "ignore-warnings acllog-max-len"),
+              "ignore-warnings"),
     MISSED("the log goes to standard error, or to the logfile", "syslog-enabled", "no"),
     MISSED("the socket gets the group of the node", "unixsocketgroup", ""),
     MISSED("the node loads a file that is cut off, and logs a warning", "aof-load-truncated",
@@ -161,7 +160,7 @@ static const struct redis_setting REDIS_TABLE[] = {
               "tls-auto-reload-interval"),
     NO_EFFECT("it is for a feature that simple-kv lacks",
               "rdma-bind rdma-completion-vector rdma-rx-size "
-              "acl-pubsub-default enable-debug-command enable-module-command "
+              "enable-debug-command enable-module-command "
               "enable-protected-configs extended-redis-compatibility "
               "latency-tracking latency-tracking-info-percentiles "
               "key-memory-histograms slowlog-entry-max-argc slowlog-entry-max-string-len "

@@ -5,7 +5,6 @@
 #include "kv/options/value.h"
 
 #include <errno.h>
-#include <openssl/sha.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -423,28 +422,9 @@ static int finish_process(struct redis_translation *t)
 
 /* --- the password --------------------------------------------------------------------------- */
 
-static bool has_digest(const char *password, const char *digits)
-{
-    uint8_t digest[SHA256_DIGEST_LENGTH];
-    char text[2 * SHA256_DIGEST_LENGTH + 1];
-    SHA256((const uint8_t *)password, strlen(password), digest);
-    for (size_t i = 0; i < sizeof digest; i++)
-        snprintf(text + 2 * i, 3, "%02x", digest[i]);
-    return strcasecmp(text, digits) == 0;
-}
-
 static int finish_password(struct redis_translation *t)
 {
     struct options *o = t->o;
-    if (t->password.value[0] != '\0' && o->client_password[0] == '\0')
-        snprintf(o->client_password, sizeof o->client_password, "%s", t->password.value);
-    if (t->password.value[0] != '\0' && strcmp(o->client_password, t->password.value) != 0)
-        return redis_fail(t, t->password.origin,
-                          "its password is not that of requirepass; remove one of them");
-    if (t->digest.value[0] != '\0' && !has_digest(o->client_password, t->digest.value))
-        return redis_fail(t, t->digest.origin,
-                          "its password is not that of requirepass; remove the line, and write the "
-                          "password after requirepass or into a --client-password-file");
     const bool has_none = o->client_password[0] == '\0' && o->client_password_file[0] == '\0' &&
                           o->password_file[0] == '\0';
     o->refuses_peers = has_none && wants_tls(t) &&
@@ -454,7 +434,9 @@ static int finish_password(struct redis_translation *t)
         redis_note(t,
                    "tls-port: clients on this machine may also use this port without TLS, and so "
                    "without a certificate");
-    if (kept_is(t, REDIS_SLOT_PROTECTED, "no") && has_none) {
+    /* With "none", anybody could get past the rules by joining as a peer. */
+    o->is_unprotected = kept_is(t, REDIS_SLOT_PROTECTED, "no") && has_none && t->acl_may_protect;
+    if (kept_is(t, REDIS_SLOT_PROTECTED, "no") && has_none && !t->acl_may_protect) {
         strcpy(o->password_file, "none");
         redis_note(t, "protected-mode no without a password: %s",
                    o->refuses_peers ? "clients need none, and no other node can join"

@@ -24,8 +24,7 @@ struct redis_translation {
     struct redis_kept kept[REDIS_SLOTS];
     struct redis_kept port_of_file; /* the command line may override it in `kept` */
     bool has_port_argument; /* it has done so, or there is no file */
-    struct redis_kept password; /* in the setting "user default" */
-    struct redis_kept digest; /* of the password in the setting "user default" */
+    bool acl_may_protect; /* there is an ACL file, or a line that restricts "default" */
     char origin[REDIS_ORIGIN_BYTES]; /* of the current setting */
     int depth; /* of includes */
     char *error;

@@ -147,6 +147,11 @@ static bool process_rewrite(void *owner, const char *const *values, char *reason
     return true;
 }
 
+static bool process_random(uint8_t *at, size_t size)
+{
+    return uv_random(NULL, NULL, at, size, 0, NULL) == 0;
+}
+
 static uint64_t wall_us(void *owner)
 {
     struct timespec t;
@@ -188,6 +193,7 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .wall_us = wall_us,
                                                   .addresses = tell_addresses,
                                                   .is_neighbour = neighbour_is,
+                                                  .random = process_random,
                                                   .make_room = process_make_room,
                                                   .advice = options_advice,
                                                   .no_effect = options_no_effect,

@@ -103,8 +103,8 @@ FIXTURE_TEST(redis_image_needs_no_password_only_on_the_one_port_of_a_single_node
 FIXTURE_TEST(redis_settings_that_are_lacking_are_named_together)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--loadmodule", "a.so", "--aclfile", "b", "--maxmemory", "c"), NULL,
-                   "--loadmodule", "--aclfile");
+    assert_refused(f, ARGUMENTS("--loadmodule", "a.so", "--rdma-port", "1", "--maxmemory", "c"), NULL,
+                   "--loadmodule", "--rdma-port");
     assert_non_null(strstr(f->error, "--maxmemory"));
 }
 
@@ -275,11 +275,7 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         {"replicaof primary 6379", "--peers"},
         {"rename-command FLUSHALL tiger tiger", "its new name"},
         {"rename-command FLUSHALL", "such as FLUSHALL \"\""},
-        {"user bob on >tiger ~* +@all", "--users-file"},
-        {"user default off nopass ~* +@all", "--users-file"},
-        {"user default on nopass ~* +@all -flushall", "--users-file"},
-        {"user default on #00 ~* +@all", "requirepass"},
-        {"user default on >tiger ~* +@all\nrequirepass lion", "remove one"},
+        {"user", "a user name"},
         {"tls-protocols TLSv1.1", "TLSv1.2"},
         {"tls-protocols TLSv1.3 SSLv3", "TLSv1.2"},
         {"tls-port 65536\nport 2", "1 to 65535"},
@@ -311,10 +307,20 @@ FIXTURE_TEST(redis_settings_that_we_lack_stop_the_start)
         assert_null(strstr(f->error, "tiger"));
     }
     accept_conf(f, "replicaof no one\ncluster-enabled no\nuser default on nopass ~* &* +@all\n");
-    accept_conf(f, "user default on >tiger ~* +@all\nrequirepass \"\"\n");
-    assert_string_equal(f->o.client_password, "tiger");
     assert_refused(f, ARGUMENTS("--requirepass"), NULL, "--requirepass", "one value");
     assert_refused(f, ARGUMENTS("/nowhere/redis.conf"), NULL, "No such file", "redis.conf");
+}
+
+FIXTURE_TEST(redis_protected_mode_no_does_not_let_peers_past_an_acl)
+{
+    struct fixture *f = *state;
+    accept_conf(f, "protected-mode no\nuser default on nopass ~* +@all\nuser bob on\n");
+    assert_true(options_are_open(&f->o));
+    accept_conf(f, "protected-mode no\nuser default off\n");
+    assert_true(!options_are_open(&f->o) && f->o.is_unprotected);
+    accept_conf(f, "aclfile users.acl\nprotected-mode no\ndir /srv\n");
+    assert_true(!options_are_open(&f->o) && f->o.is_unprotected);
+    assert_string_equal(f->o.acl_file, "/srv/users.acl");
 }
 
 FIXTURE_TEST(redis_conf_must_not_include_itself)

@@ -75,6 +75,7 @@ struct denial {
     enum access_refusal reason; /* COMMAND, KEY, CHANNEL or LOGIN */
     enum denial_context context;
     struct bytes object; /* the key, the channel, "config|get", or "AUTH"; "*" = all keys */
+    const struct command *command; /* NULL = HTTP */
     struct bytes user_name; /* LOGIN: as the client has sent it */
     const struct session *session; /* the client's, also within a script; NULL = HTTP */
     struct moment now;

@@ -4,10 +4,12 @@
 
 #include "kv/base/list.h"
 #include "kv/client/access.h"
+#include "kv/client/acl_file.h"
 #include "kv/client/awaited.h"
 #include "kv/client/bus.h"
 #include "kv/client/closing.h"
 #include "kv/client/command.h"
+#include "kv/client/denials.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/host.h"
 #include "kv/client/migration.h"
@@ -47,6 +49,8 @@ struct clients {
     struct statistics statistics;
     struct error_counts errors;
     struct users users;
+    struct acl_file acl_file;
+    struct denials denials;
     struct shard_map *shards; /* owned; NULL = CLUSTER is turned off: shards.h */
     struct throttle throttle;
     struct pause pause;

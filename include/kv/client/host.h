@@ -75,6 +75,8 @@ struct node_host {
     void (*addresses)(void *owner, const struct session *s, char *theirs, char *ours, size_t size);
     /* True if a client with this IP address is in the node's own network: see --leader-publish. */
     bool (*is_neighbour)(const char *ip);
+    /* Fills the bytes with secure random numbers. False if the system has none. */
+    bool (*random)(uint8_t *at, size_t size);
     /* Raises the limit of open files for `wanted` clients. Returns how many of them fit. */
     uint32_t (*make_room)(void *owner, uint32_t wanted);
     /* Returns advice on a setting of Redis that CONFIG SET cannot change, or NULL if Redis has no such setting. */

@@ -60,6 +60,9 @@ extern const struct command commands_sync[], commands_slots[], commands_reshard[
 
 extern const struct command commands_functions[], commands_acl[];
 
+/* For denials.describe. */
+void client_describe_denied(const struct denial *d, struct buffer *out);
+
 /* RESTORE without arguments. */
 extern const struct command command_restore_backup;
 

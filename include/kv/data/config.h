@@ -85,6 +85,7 @@ struct node_config {
     uint64_t tracked_keys_max; /* --tracking-table-max-keys; 0 = no limit */
     uint32_t max_clients;
     uint32_t idle_timeout_s; /* the node closes clients that are idle for longer; 0 = never */
+    uint32_t acl_log_length; /* entries of ACL LOG */
     uint32_t keepalive_s; /* for socket_accept() */
     enum verbosity verbosity; /* the log of the server follows it */
     uint32_t databases; /* SELECT takes 0 to this - 1 */

@@ -23,6 +23,8 @@
       .is_always_shared = true)                                                                    \
     X(EVICTION, "maxmemory-policy", TEXT, CODE,                                                    \
       TRANSLATED(BECOMES(SAME, MAX_MEMORY_POLICY, NULL)), .is_always_shared = true)                \
+    X(ACL_LOG, "acllog-max-len", NUMBER, CONFIG(acl_log_length), DIRECT,                           \
+      .most = 10000, .usual = 128, .format = 7)                                                    \
     X(FSYNC, "appendfsync", WORD, CODE, TRANSLATED(KEPT(FSYNC, "always|everysec|no")),             \
       .words = "always, everysec, no", .most = STORAGE_SYNC_NO, .usual = STORAGE_SYNC_EVERYSEC,    \
       .format = 6)                                                                                 \
@@ -68,6 +70,9 @@
  *
  * X(name, a macro of options/redis_table.c, fields of struct setting in commands/server/config.c) */
 #define FIXED_SETTINGS(X)                                                                          \
+    X("acl-pubsub-default", KEPT(ACL_CHANNELS, "allchannels|resetchannels"),                       \
+      .read_text = acl_channels)                                                                   \
+    X("aclfile", KEPT(ACL_FILE, NULL), .read_text = acl_path)                                      \
     X("appendonly", KEPT(APPENDONLY, "yes|no"), .read_text = append_only)                          \
     X("cluster-enabled", KEPT(CLUSTER, "yes|no"), .read_text = cluster_enabled)                    \
     X("databases", BECOMES(SAME, DATABASES, NULL), .read = config_databases)                       \

@@ -20,6 +20,8 @@
 #define OPTIONS_PASSWORD_BYTES 513 /* with the NUL */
 #define OPTIONS_RENAMED_BYTES  8192 /* enough to turn off all commands, or to rename 100 */
 #define OPTIONS_CIPHERS_BYTES  2048
+#define OPTIONS_USERS_BYTES    65536 /* of all `user` lines of Redis */
+#define OPTIONS_USER_WORDS_MAX 512 /* of one such line */
 #define OPTIONS_NOTES_BYTES    24576 /* enough for a note on every setting of Redis */
 #define OPTIONS_NO_NUMBER      UINT64_MAX /* the value of a limit that is "none" or "auto" */
 #define OPTIONS_NAME_BYTES_MAX 64 /* for a node or cluster, without the NUL */
@@ -136,6 +138,12 @@ struct options {
     char client_password_file[OPTIONS_TEXT_MAX]; /* "" = clients have no password of their own */
     char client_password[OPTIONS_PASSWORD_BYTES]; /* Redis' requirepass; "" = not set */
     char users_file[OPTIONS_TEXT_MAX]; /* "" = only the user "default" */
+    char acl_file[OPTIONS_TEXT_MAX]; /* "" = none */
+    /* Redis' `user` lines. Each has its place for errors, the name, the rules and "", all with a NUL. */
+    char user_lines[OPTIONS_USERS_BYTES];
+    size_t user_lines_bytes;
+    bool acl_all_channels; /* Redis' acl-pubsub-default */
+    bool is_unprotected; /* protected-mode no, and only ACL rules can protect the node */
     char tls_cert[OPTIONS_TEXT_MAX], tls_key[OPTIONS_TEXT_MAX]; /* "" = no TLS for clients */
     char tls_ca[OPTIONS_TEXT_MAX]; /* "" = clients need no certificate */
     struct options_tls tls;

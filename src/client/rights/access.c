@@ -37,6 +37,11 @@ static bool has_secrets(const struct users *users)
 
 void access_denied(struct clients *clients, const struct denial *d)
 {
+    struct denial logged = *d;
+    /* The client may have swapped the name and the password. */
+    if (d->reason == ACCESS_REFUSES_LOGIN && users_find(&clients->users, d->user_name) == NULL)
+        logged.user_name = bytes_text("(unknown user)");
+    denials_add(&clients->denials, &logged, clients->replica->config.acl_log_length);
     if (d->reason == ACCESS_REFUSES_LOGIN && d->session != NULL && has_secrets(&clients->users))
         access_warn(clients, d);
 }
@@ -69,6 +74,7 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
                       "wrong user name or password");
     access_denied(call->clients, &(struct denial){.reason = ACCESS_REFUSES_LOGIN,
                                                   .object = call->words[0],
+                                                  .command = call->command,
                                                   .user_name = name,
                                                   .session = s,
                                                   .now = call->now});
@@ -97,6 +103,7 @@ static void deny_call(const struct command_call *call, const struct verdict *v)
                                   : in_multi      ? DENIED_IN_MULTI
                                                   : DENIED_AT_TOP_LEVEL,
                        .object = v->word != 0 ? call->words[v->word] : bytes_text("*"),
+                       .command = s->caller != NULL ? s->caller->last_command : call->command,
                        .user_name = s->user->name,
                        .session = s->caller != NULL ? s->caller : s,
                        .now = call->now};

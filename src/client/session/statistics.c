@@ -82,10 +82,13 @@ static void keep_word(struct slow_command *slow, size_t *at, struct bytes word)
     *at += kept + added;
 }
 
-/* A refused CONFIG SET is often one of requirepass. The secrets that it accepts have no effect. */
+/* A refused CONFIG SET is often one of requirepass. The secrets that it accepts have no effect.
+ * ACL DRYRUN may ask about AUTH. */
 static bool has_secret_values(const struct command_call *call)
 {
     static const char *const SECRETS[] = {"masterauth", "primaryauth", "tls-client-key-file-pass"};
+    if (call->word_count > 3 && command_word_is(call, 0, "ACL"))
+        return command_word_is(call, 1, "DRYRUN");
     if (call->word_count <= 3 || !command_word_is(call, 0, "CONFIG"))
         return false;
     bool is_secret = call->reply->errors != call->reply->errors_counted;

@@ -81,7 +81,8 @@ static void print_command(const struct command_call *call, const struct session 
                           struct buffer *out)
 {
     static const char *const own[] = {"info", "list", "kill", NULL};
-    const struct command *c = s == call->session ? call->command : s->last_command;
+    const bool runs = s == call->session || call->session == NULL;
+    const struct command *c = runs ? call->command : s->last_command;
     char name[COMMAND_NAME_BYTES_MAX + 1] = "";
     if (c != NULL)
         bytes_lower(bytes_text(c->name), name);
@@ -120,6 +121,13 @@ static void print_client(const struct command_call *call, const struct session *
     print_text(out, " lib-name=", session_label(s, SESSION_LIBRARY_NAME));
     print_text(out, " lib-ver=", session_label(s, SESSION_LIBRARY_VERSION));
     buffer_append_text(out, "\n");
+}
+
+void client_describe_denied(const struct denial *d, struct buffer *out)
+{
+    print_client(&(struct command_call){.command = d->command, .now = d->now}, d->session, out);
+    if (!buffer_failed(out))
+        buffer_truncate(out, buffer_size(out) - strlen("\n"));
 }
 
 static void cmd_client_info(struct command_call *call)

@@ -58,6 +58,16 @@ static const char *dump_name(const struct clients *clients)
     return clients->rdb_saves.name != NULL ? clients->rdb_saves.name : "";
 }
 
+static const char *acl_path(const struct clients *clients)
+{
+    return clients->acl_file.path != NULL ? clients->acl_file.path : "";
+}
+
+static const char *acl_channels(const struct clients *clients)
+{
+    return clients->acl_file.all_channels ? "allchannels" : "resetchannels";
+}
+
 static const char *cluster_enabled(const struct clients *clients)
 {
     return clients->shards != NULL ? "yes" : "no";

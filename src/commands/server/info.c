@@ -269,6 +269,11 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "tracking_total_items", tracking->keys.readers);
     fact_info(f, "tracking_total_prefixes", tracking->prefixes.count);
     fact_info(f, "total_error_replies", error_counts_sum(&f->clients->errors));
+    const uint64_t *denied = f->clients->denials.counts;
+    fact_info(f, "acl_access_denied_auth", denied[ACCESS_REFUSES_LOGIN]);
+    fact_info(f, "acl_access_denied_cmd", denied[ACCESS_REFUSES_COMMAND]);
+    fact_info(f, "acl_access_denied_key", denied[ACCESS_REFUSES_KEY]);
+    fact_info(f, "acl_access_denied_channel", denied[ACCESS_REFUSES_CHANNEL]);
 }
 
 /* Every node accepts writes, so each is a master, except in a Redis Cluster. The id names this run of the node, and the offset

@@ -27,6 +27,7 @@ static const char *const OPTION_NAMES[] = {
     [CREDENTIALS_PASSWORD] = "--password-file",
     [CREDENTIALS_CLIENT_PASSWORD] = "--client-password-file",
     [CREDENTIALS_USERS] = "--users-file",
+    [CREDENTIALS_ACL] = "--acl-file",
     [CREDENTIALS_CERTIFICATE] = "--tls-cert",
     [CREDENTIALS_KEY] = "--tls-key",
     [CREDENTIALS_CA] = "--tls-ca",
@@ -51,6 +52,7 @@ static const char *path_of(const struct options *o, enum credentials_file file)
     const char *const paths[] = {[CREDENTIALS_PASSWORD] = o->password_file,
                                  [CREDENTIALS_CLIENT_PASSWORD] = o->client_password_file,
                                  [CREDENTIALS_USERS] = o->users_file,
+                                 [CREDENTIALS_ACL] = o->acl_file,
                                  [CREDENTIALS_CERTIFICATE] = o->tls_cert,
                                  [CREDENTIALS_KEY] = o->tls_key,
                                  [CREDENTIALS_CA] = o->tls_ca,
@@ -64,16 +66,18 @@ __attribute__((format(printf, 3, 4))) static bool
 refuse(struct credentials *c, enum credentials_file file, const char *format, ...)
 {
     struct loop *l = c->loop;
-    char reason[ACCESS_ERROR_BYTES];
+    char *reason = c->reason;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason, sizeof reason, format, arguments);
+    vsnprintf(reason, sizeof c->reason, format, arguments);
     va_end(arguments);
     c->invalid[file] = true;
     c->refused = file;
     if (l->node == NULL && file == CREDENTIALS_CLIENT_PASSWORD &&
         path_of(l->options, file)[0] == '\0')
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: requirepass: %s", reason);
+    else if (l->node == NULL && file == CREDENTIALS_ACL && path_of(l->options, file)[0] == '\0')
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s", reason);
     else if (l->node == NULL)
         log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s \"%s\": %s", OPTION_NAMES[file],
                   path_of(l->options, file), reason);
@@ -192,65 +196,130 @@ static bool read_client_passwords(struct credentials *c, struct bytes text,
 
 /* A password of clients protects nothing if anybody can join as a peer. Peers cannot use it instead:
  * a recorded handshake lets an attacker try short passwords. So a node without --password-file gets one
- * that no other node has. */
-static bool close_to_peers(struct credentials *c, struct passwords *passwords)
+ * that no other node has. cause: the file that protects the node from clients. */
+static bool close_to_peers(struct credentials *c, struct passwords *passwords,
+                           enum credentials_file cause)
 {
     const struct options *o = c->loop->options;
     const bool was_opened = c->loop->node != NULL && c->changed[CREDENTIALS_PASSWORD];
     if (passwords->none || options_are_open(o))
         return refuse(
-            c, was_opened ? CREDENTIALS_PASSWORD : CREDENTIALS_CLIENT_PASSWORD,
+            c, was_opened ? CREDENTIALS_PASSWORD : cause,
             "clients have a password, but \"none\" in --password-file lets anybody connect; "
             "expected a long password for the nodes there (./kv-cli.sh secret FILE)");
     if (path_of(o, CREDENTIALS_PASSWORD)[0] != '\0')
         return true;
     if (o->peer_count > 0 || o->discover[0] != '\0')
         return refuse(
-            c, CREDENTIALS_CLIENT_PASSWORD,
-            "this password is for clients only; the nodes of a cluster need a long one, too, "
-            "in --password-file or KV_PASSWORD_FILE (./kv-cli.sh secret FILE creates one)");
+            c, cause,
+            "%s, in --password-file or KV_PASSWORD_FILE (./kv-cli.sh secret FILE creates one)",
+            cause == CREDENTIALS_ACL
+                ? "ACL rules are for clients only; the nodes of a cluster need a long password, too"
+                : "this password is for clients only; the nodes of a cluster need a long one, too");
     passwords->list[passwords->count++] = bytes_of(c->unknown_password, sizeof c->unknown_password);
     return true;
 }
 
-static bool read_users_file(struct credentials *c, struct users *users, struct bytes text)
+static bool has_unknown_password(const struct credentials *c)
+{
+    return c->passwords.list[0].data == c->unknown_password;
+}
+
+/* What read_access() has found so far. */
+struct access_draft {
+    const struct command_index *commands;
+    struct passwords passwords, clients;
+    struct users users;
+    enum acl_protection protection;
+    const char *warning; /* about the ACL; NULL = none */
+};
+
+static bool read_users_file(struct credentials *c, struct access_draft *d, struct bytes text)
 {
     struct loop *l = c->loop;
     struct users_file_notes notes;
-    /* At the start, there is no node yet whose index could be used. */
-    struct command_index *commands = allocator_alloc(&l->allocator, sizeof *commands);
-    if (commands == NULL)
-        return refuse(c, CREDENTIALS_USERS, "out of memory");
-    command_index_init(commands, command_tables);
-    bool is_read = users_read_file(users, &l->allocator, commands, text, &notes);
-    allocator_free(&l->allocator, commands);
+    bool is_read = users_read_file(&d->users, &l->allocator, d->commands, text, &notes);
     if (is_read && notes.warning[0] != '\0' && c->changed[CREDENTIALS_USERS])
         log_write(&l->log, LOG_LEVEL_WARN, "--users-file: %s", notes.warning);
     return is_read || refuse(c, CREDENTIALS_USERS, "%s", notes.error);
 }
 
+static bool read_acl(struct credentials *c, struct access_draft *d, struct bytes text)
+{
+    const struct options *o = c->loop->options;
+    struct acl_reader reader = {&d->users, &c->loop->allocator, d->commands, o->acl_all_channels};
+    /* Rules that were valid before can only have a name in common with the new users file. */
+    const enum credentials_file file =
+        c->changed[CREDENTIALS_ACL] ? CREDENTIALS_ACL : CREDENTIALS_USERS;
+    char error[ACL_USERS_ERROR_BYTES];
+    if (o->user_lines_bytes > 0 && path_of(o, CREDENTIALS_ACL)[0] != '\0')
+        return refuse(c, file,
+                      "there are \"user\" settings, too; as in Redis, expected either "
+                      "these or an aclfile");
+    if (!acl_users_read_lines(&reader, o, error))
+        return refuse(c, file, "%s", error);
+    return acl_read_file(&reader, text) || refuse(c, file, "%s", reader.error);
+}
+
+/* Decides how well the node is protected from clients, and protects it from peers in the same way. */
+static bool settle_protection(struct credentials *c, struct access_draft *d)
+{
+    const bool has_clients_password = d->clients.count > 0;
+    const bool is_open_on_purpose = d->passwords.none || options_are_open(c->loop->options);
+    const struct user *standard = user_table_find(&d->users.of_files, bytes_text(USER_DEFAULT));
+    d->warning = acl_users_combine(&d->users, c->loop->options, &d->passwords, &d->clients);
+    d->protection = has_clients_password || (d->passwords.count > 0 && !d->passwords.none)
+                        ? ACL_PROTECTED
+                        : acl_protection_of(standard, d->commands);
+    if (has_clients_password)
+        return close_to_peers(c, &d->passwords, CREDENTIALS_CLIENT_PASSWORD);
+    /* A full disk can leave an empty file. */
+    if (has_unknown_password(c) && d->protection < c->protection)
+        return refuse(c, CREDENTIALS_ACL,
+                      "it would let clients in without a password; keep the line of the user "
+                      "\"default\", or restart the node to open it on purpose");
+    if (standard == NULL || d->protection == ACL_OPEN ||
+        (is_open_on_purpose && standard->is_on && standard->nopass))
+        return true;
+    return close_to_peers(c, &d->passwords, CREDENTIALS_ACL);
+}
+
+static bool read_draft(struct credentials *c, struct access_draft *d,
+                       struct buffer texts[CREDENTIALS_FILES])
+{
+    char error[ACCESS_ERROR_BYTES];
+    if (!passwords_read(&d->passwords, buffer_bytes(&texts[CREDENTIALS_PASSWORD]), error))
+        return refuse(c, CREDENTIALS_PASSWORD, "%s", error);
+    if (!read_client_passwords(c, buffer_bytes(&texts[CREDENTIALS_CLIENT_PASSWORD]), &d->clients) ||
+        !read_users_file(c, d, buffer_bytes(&texts[CREDENTIALS_USERS])) ||
+        !read_acl(c, d, buffer_bytes(&texts[CREDENTIALS_ACL])) || !settle_protection(c, d) ||
+        !peers_are_safe(c, &d->passwords, &texts[CREDENTIALS_USERS]))
+        return false;
+    return users_finish(&d->users, &c->loop->allocator, &d->passwords, &d->clients) ||
+           refuse(c, CREDENTIALS_USERS, "out of memory");
+}
+
 /* Reads passwords and users. If something is wrong, nothing has changed. */
 static bool read_access(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
-    struct passwords passwords, clients;
-    struct users users = {0};
-    char error[ACCESS_ERROR_BYTES];
-    if (!passwords_read(&passwords, buffer_bytes(&texts[CREDENTIALS_PASSWORD]), error))
-        return refuse(c, CREDENTIALS_PASSWORD, "%s", error);
-    if (!read_client_passwords(c, buffer_bytes(&texts[CREDENTIALS_CLIENT_PASSWORD]), &clients))
-        return false;
-    if (clients.count > 0 && !close_to_peers(c, &passwords))
-        return false;
-    if (!peers_are_safe(c, &passwords, &texts[CREDENTIALS_USERS]))
-        return false;
-    if (!read_users_file(c, &users, buffer_bytes(&texts[CREDENTIALS_USERS])) ||
-        (!users_finish(&users, &c->loop->allocator, &passwords, &clients) &&
-         !refuse(c, CREDENTIALS_USERS, "out of memory"))) {
-        users_close(&users);
+    /* At the start, there is no node yet whose index could be used. */
+    struct command_index *commands = allocator_alloc(&c->loop->allocator, sizeof *commands);
+    struct access_draft draft = {.commands = commands};
+    if (commands == NULL)
+        return refuse(c, CREDENTIALS_USERS, "out of memory");
+    command_index_init(commands, command_tables);
+    const bool is_read = read_draft(c, &draft, texts);
+    allocator_free(&c->loop->allocator, commands);
+    if (!is_read) {
+        users_close(&draft.users);
         return false;
     }
-    c->passwords = passwords;
-    c->users = users;
+    if (draft.warning != NULL && c->changed[CREDENTIALS_ACL])
+        log_write(&c->loop->log, LOG_LEVEL_WARN, "ACL: %s", draft.warning);
+    if (!c->deriving) /* otherwise only the ACL file has changed, and a thread reads the passwords */
+        c->passwords = draft.passwords;
+    c->protection = draft.protection;
+    c->users = draft.users;
     return true;
 }
 
@@ -271,6 +340,9 @@ static bool take_back(struct credentials *c, struct buffer texts[CREDENTIALS_FIL
  * if nothing can be used. */
 static bool read_usable(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
 {
+    /* The ACL file may have been refused only for a conflict with the file that has changed now. */
+    if (c->invalid[CREDENTIALS_ACL] && buffer_size(&texts[CREDENTIALS_ACL]) > 0)
+        c->changed[CREDENTIALS_ACL] = true;
     for (size_t i = 0; i < CREDENTIALS_ACCESS_FILES; i++) {
         if (c->invalid[i] && !c->changed[i] && !take_back(c, texts, (enum credentials_file)i))
             return false;
@@ -286,7 +358,7 @@ static void load_access(struct credentials *c, struct buffer texts[CREDENTIALS_F
 {
     bool *changed = c->changed;
     if (!changed[CREDENTIALS_PASSWORD] && !changed[CREDENTIALS_CLIENT_PASSWORD] &&
-        !changed[CREDENTIALS_USERS])
+        !changed[CREDENTIALS_USERS] && !changed[CREDENTIALS_ACL])
         return;
     c->access_read = read_usable(c, texts);
     for (size_t i = 0; i < CREDENTIALS_ACCESS_FILES; i++) {
@@ -352,12 +424,21 @@ static void load_bootstrap(struct credentials *c, struct bytes text)
             refuse(c, file, "expected the number of nodes, from 1 to %u", MEMBERS_MAX);
 }
 
+/* Returns false if the content of a file cannot be used. */
+static bool note_validity(struct credentials *c)
+{
+    c->loop->credentials_invalid = false;
+    for (size_t i = 0; i < CREDENTIALS_FILES; i++)
+        c->loop->credentials_invalid = c->loop->credentials_invalid || c->invalid[i];
+    return !c->loop->credentials_invalid;
+}
+
 /* Reads the files that have changed. Returns false if one is invalid. While the node runs, it keeps the old
  * content of this one, and takes the others. */
 static bool load(struct credentials *c)
 {
     struct buffer texts[CREDENTIALS_FILES];
-    bool runs = c->loop->node != NULL, valid = true;
+    bool runs = c->loop->node != NULL;
     for (size_t i = 0; i < CREDENTIALS_FILES; i++)
         buffer_init(&texts[i], &c->loop->allocator);
     if (read_files(c, texts) || runs)
@@ -371,11 +452,9 @@ static bool load(struct credentials *c)
         bool of_tls = i >= CREDENTIALS_CERTIFICATE && i <= CREDENTIALS_CA;
         bool renewed = of_tls ? c->clients != NULL : c->changed[i];
         c->invalid[i] = c->invalid[i] && !renewed;
-        valid = valid && !c->invalid[i];
         close_text(&texts[i]);
     }
-    c->loop->credentials_invalid = !valid;
-    return valid;
+    return note_validity(c);
 }
 
 /* --- taking effect -------------------------------------------------------------------------- */
@@ -542,8 +621,11 @@ static bool is_published_locally(const struct options *o)
 bool credentials_are_open(const struct loop *l)
 {
     const struct options *o = l->options;
-    return !l->node->clients.users.closed && !options_bind_only_loopback(o) &&
-           !is_published_locally(o);
+    const struct clients *clients = &l->node->clients;
+    const struct user *standard = clients->users.standard;
+    if (standard->nopass && acl_protection_of(standard, &clients->commands) == ACL_PROTECTED)
+        return false;
+    return !clients->users.closed && !options_bind_only_loopback(o) && !is_published_locally(o);
 }
 
 #define EXPOSED_TEXT "cannot start: other machines could %s without a password. "
@@ -576,8 +658,8 @@ static bool is_private(const struct credentials *c)
     const struct options *o = c->loop->options;
     const struct log *log = &c->loop->log;
     bool http_only = options_bind_only_loopback(o);
-    if (c->passwords.count > 0 || c->passwords.none || options_are_open(o) ||
-        o->needs_no_password || is_published_locally(o) ||
+    if (c->protection == ACL_PROTECTED || c->passwords.none || options_are_open(o) ||
+        o->is_unprotected || o->needs_no_password || is_published_locally(o) ||
         (http_only && (o->http_port == 0 || options_is_loopback(o->http_bind))))
         return true;
     const char *danger = http_only ? "read the node's state" : "read and change all data";
@@ -602,6 +684,10 @@ static bool is_private(const struct credentials *c)
             "--password-file none",
             danger, http_only ? "--http-bind" : "--bind");
     }
+    if (path_of(o, CREDENTIALS_ACL)[0] != '\0' || o->user_lines_bytes > 0)
+        log_write(log, LOG_LEVEL_ERROR,
+                  "the ACL protects the node only with \"user default off\", or with a password "
+                  "for the user \"default\"");
     return false;
 }
 
@@ -610,7 +696,8 @@ static bool has_lost_password(const struct credentials *c)
 {
     char note[NOTE_BYTES];
     if (c->passwords.count > 0 || c->passwords.none || options_are_open(c->loop->options) ||
-        !name_note(c->loop->options, note) || access(note, F_OK) != 0)
+        c->loop->options->is_unprotected || !name_note(c->loop->options, note) ||
+        access(note, F_OK) != 0)
         return false;
     log_write(&c->loop->log, LOG_LEVEL_ERROR,
               "cannot start: this node had a password, and has none now. Set --password-file "
@@ -667,7 +754,7 @@ bool credentials_open(struct credentials *c, struct loop *l)
     if (!load(c) || has_lost_password(c) || !is_private(c))
         return false;
     l->tls.waits = l->bus_tls.waits = c->passwords.count > 0;
-    if (c->passwords.list[0].data == c->unknown_password)
+    if (has_unknown_password(c))
         log_write(&l->log, LOG_LEVEL_INFO,
                   "only clients have a password, so no other node can join; "
                   "for a cluster, give all nodes the same --password-file");
@@ -684,8 +771,68 @@ bool credentials_open(struct credentials *c, struct loop *l)
     return true;
 }
 
+/* The peers need new keys after a change of their password, and if rules now protect a node that had none. */
+static void apply_changed_access(struct credentials *c, bool password_has_changed)
+{
+    const bool had_password = c->loop->peers_need_password;
+    if (c->access_read)
+        apply_access(c);
+    if (password_has_changed || had_password != c->loop->peers_need_password)
+        start_deriving(c);
+}
+
+/* Reads only the ACL file, so that it also works while a thread uses the text of the password file. */
+static bool reread_acl(struct credentials *c, const char *path, struct buffer *text)
+{
+    struct buffer texts[CREDENTIALS_FILES]; /* borrowed */
+    memset(c->changed, 0, sizeof c->changed);
+    memset(c->seen[CREDENTIALS_ACL], 0, sizeof c->seen[CREDENTIALS_ACL]);
+    c->changed[CREDENTIALS_ACL] = true;
+    int error = credentials_read_file(path, text);
+    if (error != 0) {
+        refuse_unreadable(c, CREDENTIALS_ACL, error);
+        return false;
+    }
+    SHA256(buffer_bytes(text).data, buffer_size(text), c->seen[CREDENTIALS_ACL]);
+    memcpy(texts, c->texts, sizeof c->texts);
+    texts[CREDENTIALS_ACL] = *text;
+    return read_access(c, texts);
+}
+
+/* ACL LOAD */
+static bool load_acl_now(void *owner, char error[ACCESS_ERROR_BYTES])
+{
+    struct credentials *c = owner;
+    const char *path = path_of(c->loop->options, CREDENTIALS_ACL);
+    struct buffer text;
+    if (credentials_is_pipe(path)) {
+        snprintf(error, ACCESS_ERROR_BYTES, "it is a pipe, which the node can read only once");
+        return false;
+    }
+    buffer_init(&text, &c->loop->allocator);
+    const bool is_read = c->access_read = reread_acl(c, path, &text);
+    if (is_read) {
+        close_text(&c->texts[CREDENTIALS_ACL]);
+        buffer_move(&c->texts[CREDENTIALS_ACL], &text);
+        apply_changed_access(c, false);
+        log_changes(c);
+    } else {
+        snprintf(error, ACCESS_ERROR_BYTES, "%.*s", (int)ACCESS_ERROR_BYTES - 1, c->reason);
+    }
+    close_text(&text);
+    c->invalid[CREDENTIALS_ACL] = !is_read;
+    note_validity(c);
+    return is_read;
+}
+
 void credentials_begin(struct credentials *c)
 {
+    const char *acl_path = path_of(c->loop->options, CREDENTIALS_ACL);
+    c->loop->node->clients.acl_file =
+        (struct acl_file){.path = acl_path[0] == '\0' ? NULL : acl_path,
+                          .all_channels = c->loop->options->acl_all_channels,
+                          .load = load_acl_now,
+                          .owner = c};
     apply_access(c);
     apply_shards(c);
     apply_bootstrap(c);
@@ -697,7 +844,8 @@ void credentials_begin(struct credentials *c)
         apply_bus_keys(c);
 }
 
-/* Half a line of the users file could lack its prefixes, and its user could then access all keys. */
+/* Half a line of the users file could lack its prefixes, and its user could then access all keys. Half a line of
+ * the ACL file could lack the rules that take rights away. */
 static bool may_be_half_written(const char *path)
 {
     struct stat status;
@@ -715,6 +863,7 @@ void credentials_tick(struct credentials *c, bool now)
         return;
     if (c->checked_mono_ms != 0 &&
         (may_be_half_written(path_of(c->loop->options, CREDENTIALS_USERS)) ||
+         may_be_half_written(path_of(c->loop->options, CREDENTIALS_ACL)) ||
          may_be_half_written(path_of(c->loop->options, CREDENTIALS_SHARDS))))
         return;
     c->checked_mono_ms = mono_ms;
@@ -723,10 +872,7 @@ void credentials_tick(struct credentials *c, bool now)
             return;
     }
     load(c);
-    if (c->access_read)
-        apply_access(c);
-    if (c->changed[CREDENTIALS_PASSWORD])
-        start_deriving(c);
+    apply_changed_access(c, c->changed[CREDENTIALS_PASSWORD]);
     if (c->clients != NULL)
         apply_certificate(c);
     apply_shards(c);

@@ -3,6 +3,7 @@
 #ifndef KV_SERVER_NET_CREDENTIALS_H
 #define KV_SERVER_NET_CREDENTIALS_H
 
+#include "acl_users.h"
 #include "kv/client/access.h"
 #include "kv/server/loop.h"
 
@@ -12,6 +13,7 @@ enum credentials_file {
     CREDENTIALS_PASSWORD,
     CREDENTIALS_CLIENT_PASSWORD,
     CREDENTIALS_USERS,
+    CREDENTIALS_ACL,
     CREDENTIALS_ACCESS_FILES,
     CREDENTIALS_CERTIFICATE = CREDENTIALS_ACCESS_FILES,
     CREDENTIALS_KEY,
@@ -27,9 +29,11 @@ struct credentials {
     bool changed[CREDENTIALS_FILES]; /* the last check found a new content, and it is valid */
     bool invalid[CREDENTIALS_FILES]; /* the content cannot be used */
     enum credentials_file refused; /* the last one that was invalid */
+    char reason[ACL_USERS_ERROR_BYTES]; /* why */
     uint64_t checked_mono_ms;
     struct buffer texts[CREDENTIALS_ACCESS_FILES]; /* in use; `passwords` point into the first */
     struct passwords passwords;
+    enum acl_protection protection; /* by the passwords and the rules together */
     /* The password of peers if only clients have one. It is random, so no peer can join. */
     uint8_t unknown_password[USER_DIGEST_BYTES];
     /* What was read last, until it takes effect. */
