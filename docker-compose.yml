@@ -69,6 +69,7 @@ x-environment: &environment
   KV_PEERS: simple-kv-node1:8080,simple-kv-node2:8080,simple-kv-node3:8080
   KV_PASSWORD_FILE: /run/secrets/kv-password
   KV_CLIENT_FILE: /run/secrets/kv-client-password # KV_CLIENT_PASSWORD_FILE would stop an older image
+  KV_ACL_FILE: /run/secrets/kv-acl
   KV_USERS_FILE: /run/secrets/kv-users
   KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1} # lets a node start without a password if this is loopback
 
@@ -83,6 +84,12 @@ x-client-password: &client-password
   type: bind
   source: ${KV_CLIENT_PASSWORD_FILE:-/dev/null}
   target: /run/secrets/kv-client-password
+  read_only: true
+
+x-acl: &acl
+  type: bind
+  source: ${KV_ACL_FILE:-/dev/null}
+  target: /run/secrets/kv-acl
   read_only: true
 
 x-users: &users
@@ -113,6 +120,7 @@ services:
       - node1-data:/data
       - *password
       - *client-password
+      - *acl
       - *users
 
   kv-node2:
@@ -131,6 +139,7 @@ services:
       - node2-data:/data
       - *password
       - *client-password
+      - *acl
       - *users
 
   kv-node3:
@@ -149,6 +158,7 @@ services:
       - node3-data:/data
       - *password
       - *client-password
+      - *acl
       - *users
 
   # Neither of these two asks for a password, so only this machine can reach them.

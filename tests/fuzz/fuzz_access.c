@@ -1,9 +1,11 @@
 /* The files of passwords and users: what is wrong is refused in one clean line, and nothing is lost.
  *
- * The input is the text of the password file up to a NUL, and then that of the users file. */
+ * The input is the text of the password file up to a NUL, and then that of the users file, which is also read as
+ * an ACL file. */
 #include "input.h"
 
 #include "kv/client/access.h"
+#include "kv/client/acl_file.h"
 #include "kv/commands/table.h"
 
 #define ALLOCATION_FAILS 1u
@@ -57,6 +59,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_error(notes.error);
     else if (users_finish(&users, &allocator.allocator, &passwords, &(struct passwords){0}))
         check_users(&users);
+    users_close(&users);
+    struct acl_reader reader = {&users, &allocator.allocator, &commands};
+    if (!acl_read_file(&reader, text))
+        check_error(reader.error);
     users_close(&users);
     fuzz_check_released(&allocator);
     return 0;

@@ -447,7 +447,7 @@ CLIENT_TEST(acl_and_client_name_the_users)
 {
     struct pair *p = start(state);
     client_log_in(p, "boss");
-    assert_answer(p, "ACL USERS", "6\ndefault\nwatcher\nreader\nwriter\nboss\nbob");
+    assert_answer(p, "ACL USERS", "6\nbob\nboss\ndefault\nreader\nwatcher\nwriter");
     assert_non_null(strstr(pair_command(p, 0, "CLIENT LIST"), " user=boss "));
     assert_resp(p, "CLIENT KILL USER reader", ":0");
     assert_resp(p, "CLIENT KILL USER boss SKIPME no", ":1");
