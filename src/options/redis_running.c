@@ -46,7 +46,7 @@ static void running_describe_binds(const struct options *o, char *text, size_t s
 
 void options_describe(const struct options *o, const char *name, char *text, size_t size)
 {
-    const bool is_open = options_are_open(o) || o->needs_no_password;
+    const bool is_open = options_are_open(o) || o->is_unprotected || o->needs_no_password;
     const char *const texts[][2] = {{"daemonize", o->daemonize ? "yes" : "no"},
                                     {"logfile", o->log_file},
                                     {"pidfile", o->pid_file},

@@ -23,8 +23,6 @@ NEED_ALL_KEYS = {"randomkey", "flushall", "flushdb", "swapdb", "sync", "monitor"
                  "function|load", "function|delete", "function|restore", "function|flush"}
 # Health checks need no login, so no rule forbids PING.
 ALWAYS_ALLOWED = {"ping"}
-# Redis 8.8 has put these into @blocking. Our categories are those of Redis 7.2.
-OTHER_CATEGORIES = {"wait", "waitaof"}
 
 # These change the connection or the server, or wait. Only DRYRUN sees them.
 NOT_RUN = re.compile(r"(auth|hello|quit|reset|multi|monitor|shutdown|sync|replconf|failover|save|bgsave|select|wait|"
@@ -157,7 +155,7 @@ def verdict_of(reply):
 def is_intended(name, theirs, ours):
     if name == "cluster":  # our refusal does not name its subcommand
         return (b"permissions" in theirs.raw) == (b"permissions" in ours.raw)
-    return name in OTHER_CATEGORIES or (name in ALWAYS_ALLOWED and b"permissions" not in ours.raw) or (
+    return (name in ALWAYS_ALLOWED and b"permissions" not in ours.raw) or (
         name in NEED_ALL_KEYS and b"permissions" not in theirs.raw and b"key" in ours.raw)
 
 
@@ -188,7 +186,7 @@ def test_random_rules_are_described_and_judged_as_by_redis(servers):
 
 def test_categories_have_the_commands_of_redis(servers):
     theirs, ours = servers.admins
-    shared = {name.encode() for name in names_of(theirs) & names_of(ours) - OTHER_CATEGORIES}
+    shared = {name.encode() for name in names_of(theirs) & names_of(ours)}
     assert [name for name in ours.value("ACL", "CAT") if name != b"array"] == \
         [name for name in theirs.value("ACL", "CAT") if name != b"array"]  # we have no arrays
     for category in ours.value("ACL", "CAT"):
@@ -328,8 +326,6 @@ def test_a_subscriber_is_closed_for_losing_its_channel(both_ports):
     same(goes, "PSUBSCRIBE a:*")
     both_ports.load(stays="&a:1", goes="&a:1 +@pubsub")
     assert [conn.rest() for conn in goes] == [b"", b""]
-    goes[1].close()
-    eventually(lambda: both_ports.admins[1].value("PUBSUB", "NUMPAT") == 0, 10, "the node has closed its side")
     assert same(both_ports.admins, "PUBLISH a:1 m") == 1
     assert stays[1].reply().raw == stays[0].reply().raw
 
