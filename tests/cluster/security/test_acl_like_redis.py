@@ -30,8 +30,9 @@ NOT_RUN = re.compile(r"(auth|hello|quit|reset|multi|monitor|shutdown|sync|replco
 
 KEYS = ["a:1", "a:2", "b:1", "c"]
 CHANNELS = ["a:news", "b:news", "a:*", "*"]
-VARIANTS = ["SET k: v NX GET", "SET k: v EX 100", "BITFIELD k: GET u8 0", "BITFIELD k: INCRBY u8 0 1", "SORT k: STORE k:",
-            "SORT k: ALPHA", "GEORADIUS k: 1 1 1 km", "GEORADIUS k: 1 1 1 km STORE k: STOREDIST k:", "PFMERGE k:",
+VARIANTS = ["SET k: v NX GET", "SET k: v EX 100", "BITFIELD k: GET u8 0", "BITFIELD k: INCRBY u8 0 1",
+            "SORT k: STORE k:", "SORT k: ALPHA", "GEORADIUS k: 1 1 1 km",
+            "GEORADIUS k: 1 1 1 km STORE k: STOREDIST k:", "PFMERGE k:",
             "EVAL return(1) 0", "EVAL return(1) 2 k: k:", "XREAD STREAMS k: 0", "GETEX k:", "PUBLISH c: m",
             "SPUBLISH c: m", "SUBSCRIBE c: c:", "SSUBSCRIBE c:", "PSUBSCRIBE c: c:", "UNSUBSCRIBE c:",
             "SUNSUBSCRIBE c:", "PUNSUBSCRIBE c:", "SELECT 0", "GET", "CONFIG GET", "CONFIG FROB", "FROB"]
@@ -164,7 +165,8 @@ def test_random_rules_are_described_and_judged_as_by_redis(servers):
     rng, admins = random.Random(seed), servers.admins
     our_names = names_of(admins[1])
     names = names_of(admins[0]) & our_names
-    samples = [words for words in sample_calls() if words != ["RESTORE"] and name_of(words, our_names) not in our_names - names]
+    samples = [words for words in sample_calls()
+               if words != ["RESTORE"] and name_of(words, our_names) not in our_names - names]
     assert {name for name in names if not any(other.startswith(name + "|") for other in names)} <= \
         {name_of(words, names) for words in samples}
     categories = [name.decode() for name in admins[1].value("ACL", "CAT")]
@@ -202,7 +204,8 @@ def test_our_own_commands_follow_their_categories(servers):
         return [call for call in calls if servers.admins[1].value("ACL", "DRYRUN", user, *call.split()) == b"OK"]
     assert allowed("admin", dangerous) == dangerous
     assert allowed("safe", [*dangerous, "PEERS", "COUNT", "HELP"]) == ["COUNT", "HELP"]
-    assert allowed("reader", [*dangerous, "PEERS", "COUNT", "SENTINEL MASTERS"]) == ["PEERS", "COUNT", "SENTINEL MASTERS"]
+    assert allowed("reader", [*dangerous, "PEERS", "COUNT", "SENTINEL MASTERS"]) == \
+        ["PEERS", "COUNT", "SENTINEL MASTERS"]
     assert allowed("some", ["BACKUP", "RESTORE", "FORGET x", *(name.replace("|", " ") for name in (
         "randomkey", "flushall", "monitor", "acl|list", "acl|load"))]) == []
 
@@ -242,7 +245,8 @@ def test_the_log_folds_and_limits_refusals(both_ports):
     both_ports.load(app="~a &a +get +publish +multi +exec +eval +client|setname")
     app, admins = both_ports.connect("app"), both_ports.admins
     same(app, "CLIENT SETNAME worker", "GET b", "DEL a", "GET b", "PUBLISH b m", "CONFIG GET x", "MULTI", "GET b",
-         "EXEC", "EVAL \"return redis.pcall('GET', 'b')\" 0", "AUTH app wrong", *(f"GET k{i}" for i in range(10)), "DEL a")
+         "EXEC", "EVAL \"return redis.pcall('GET', 'b')\" 0", "AUTH app wrong",
+         *(f"GET k{i}" for i in range(10)), "DEL a")
     same(admins, "ACL DRYRUN app GET z")
     assert_same_log(both_ports)
     theirs, ours = (conn.ask("ACL", "LOG").value for conn in admins)
@@ -326,6 +330,8 @@ def test_a_subscriber_is_closed_for_losing_its_channel(both_ports):
     same(goes, "PSUBSCRIBE a:*")
     both_ports.load(stays="&a:1", goes="&a:1 +@pubsub")
     assert [conn.rest() for conn in goes] == [b"", b""]
+    goes[1].close()  # until then, the node counts it as a subscriber
+    eventually(lambda: both_ports.admins[1].value("PUBSUB", "NUMPAT") == 0, 10, "the node has closed its side")
     assert same(both_ports.admins, "PUBLISH a:1 m") == 1
     assert stays[1].reply().raw == stays[0].reply().raw
 
@@ -350,10 +356,11 @@ def test_prometheus_redis_exporter_with_few_rights(kv, tmp_path):
     acl.write_text(ADMIN + "user default off\nuser exporter on >x +info +config|get +client|setname +latency|latest "
                    "+latency|histogram +slowlog|get +slowlog|len\n")
     node = kv.node(acl_file=acl)
+    environment = {**os.environ, "REDIS_ADDR": node.address, "REDIS_USER": "exporter", "REDIS_PASSWORD": "x",
+                   "REDIS_EXPORTER_WEB_LISTEN_ADDRESS": f"127.0.0.1:{port}"}
     with open(log_path, "wb") as log:
-        exporter = subprocess.Popen(["prometheus-redis-exporter"], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={
-            **os.environ, "REDIS_ADDR": node.address, "REDIS_USER": "exporter", "REDIS_PASSWORD": "x",
-            "REDIS_EXPORTER_WEB_LISTEN_ADDRESS": f"127.0.0.1:{port}"})
+        exporter = subprocess.Popen(["prometheus-redis-exporter"], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                    env=environment)
     try:
         def metrics():
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as answer:
