@@ -103,8 +103,8 @@ FIXTURE_TEST(redis_image_needs_no_password_only_on_the_one_port_of_a_single_node
 FIXTURE_TEST(redis_settings_that_are_lacking_are_named_together)
 {
     struct fixture *f = *state;
-    assert_refused(f, ARGUMENTS("--loadmodule", "a.so", "--rdma-port", "1", "--maxmemory", "c"), NULL,
-                   "--loadmodule", "--rdma-port");
+    assert_refused(f, ARGUMENTS("--loadmodule", "a.so", "--rdma-port", "1", "--maxmemory", "c"),
+                   NULL, "--loadmodule", "--rdma-port");
     assert_non_null(strstr(f->error, "--maxmemory"));
 }
 
