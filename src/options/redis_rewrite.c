@@ -9,11 +9,14 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define REWRITE_FILE_BYTES_MAX (1u << 20)
 #define REWRITE_LINE_BYTES     512
 #define REWRITE_ARGUMENTS_MAX  1024
+#define REWRITE_ACL_BYTES_MAX  4096
+#define REWRITE_ACL_NAME       "system.posix_acl_access"
 
 struct conf_rewrite {
     const struct options *o;
@@ -188,6 +191,19 @@ static int rewrite_read_old(struct conf_rewrite *r)
     return error == 0 ? 0 : rewrite_fail_io(r, error);
 }
 
+/* Gives the new file the POSIX ACL of the old one, or none. With an ACL, the group's bits of the mode are only a mask. */
+static bool rewrite_copy_acl(const struct conf_rewrite *r, int fd)
+{
+    uint8_t acl[REWRITE_ACL_BYTES_MAX];
+    const ssize_t size = getxattr(r->o->config_path, REWRITE_ACL_NAME, acl, sizeof acl);
+    if (size >= 0)
+        return fsetxattr(fd, REWRITE_ACL_NAME, acl, (size_t)size, 0) == 0;
+    if (errno != ENODATA)
+        return errno == ENOTSUP;
+    /* The directory may have passed on its default ACL. */
+    return fremovexattr(fd, REWRITE_ACL_NAME) == 0 || errno == ENODATA || errno == ENOTSUP;
+}
+
 /* fd: taken. */
 static int rewrite_write_new(struct conf_rewrite *r, int fd)
 {
@@ -199,9 +215,11 @@ static int rewrite_write_new(struct conf_rewrite *r, int fd)
     /* The file may have a password, which another group must not read. */
     const bool has_group = fchown(fd, r->status.st_uid, r->status.st_gid) == 0 ||
                            fchown(fd, (uid_t)-1, r->status.st_gid) == 0;
-    rewrite_print(r, out);
-    const bool is_written = fchmod(fd, r->status.st_mode & (has_group ? 0777 : 0707)) == 0 &&
-                            fflush(out) == 0 && !ferror(out) && fsync(fd) == 0;
+    const bool has_mode = (!has_group || rewrite_copy_acl(r, fd)) &&
+                          fchmod(fd, r->status.st_mode & (has_group ? 0777 : 0707)) == 0;
+    if (has_mode)
+        rewrite_print(r, out);
+    const bool is_written = has_mode && fflush(out) == 0 && !ferror(out) && fsync(fd) == 0;
     const int error = errno != 0 ? errno : EIO;
     fclose(out);
     return is_written ? 0 : rewrite_fail_io(r, error);

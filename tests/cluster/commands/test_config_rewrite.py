@@ -1,5 +1,8 @@
 """CONFIG REWRITE: after OK, a restart changes no setting. Otherwise the error says what to do."""
 
+import os
+import struct
+
 import pytest
 
 from kvtest import free_ports
@@ -80,6 +83,23 @@ def test_a_value_that_the_next_start_would_not_get_is_refused(kv, tmp_path, word
     with Resp(node.host, node.port) as conn:
         assert advice in set_and_rewrite(conn, {"timeout": "900", **changes})
     assert conf.read_text() == before and list(conf.parent.iterdir()) == [conf]
+
+
+@pytest.mark.parametrize("kind", ["access", "default"])
+def test_the_same_users_may_read_the_new_file(kv, tmp_path, kind):
+    conf = conf_with(tmp_path, "masterauth tiger\n")
+    conf.chmod(0o640)
+    # As `setfacl -m u:77:r,g::-` writes it: tag, rights and id of the owner, a user, the group, the mask and others.
+    entries = (1, 6, -1), (2, 4, 77), (4, 0, -1), (16, 4, -1), (32, 0, -1)
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    os.setxattr(conf if kind == "access" else conf.parent, "system.posix_acl_" + kind, acl)
+
+    def rights():
+        return conf.stat().st_mode, [os.getxattr(conf, name) for name in os.listxattr(conf) if "posix_acl" in name]
+    before, node = rights(), like_redis(kv, conf)
+    with Resp(node.host, node.port) as conn:
+        assert set_and_rewrite(conn, {"timeout": "900"}) == "+OK"
+    assert "timeout 900" in conf.read_text() and rights() == before
 
 
 def test_a_file_that_cannot_be_written_is_named(kv, tmp_path):
