@@ -159,12 +159,16 @@ static int set_socket_only(struct redis_translation *t, const struct redis_kept 
     return 0;
 }
 
-/* Beside --leader-port, a --port on the command line is the port of the nodes, and does not say that clients need no TLS. */
+/* Beside --leader-port, a --port on the command line is the port of the nodes, and does not say that clients need no TLS.
+ * The same holds in a cluster whose redis.conf says `port 0`. */
 static uint16_t choose_plain_port(const struct redis_translation *t, uint16_t port,
                                   bool names_leader_port)
 {
     uint64_t of_file = 0;
     const bool is_argument = t->has_port_argument || t->given[OPTION_PORT_ID];
+    const bool has_peers = t->o->peer_count > 0 || t->o->discover[0] != '\0';
+    if (is_argument && has_peers && !names_leader_port && strcmp(t->port_of_file.value, "0") == 0)
+        return 0;
     if (!names_leader_port || !is_argument || port == t->o->leader_port)
         return port;
     (void)value_parse_number(t->port_of_file.value, &of_file);

@@ -46,6 +46,16 @@ def test_port_is_plain_beside_the_tls_port(site):
         assert b"needs TLS" in client.ask("GET", "k").raw
 
 
+def test_the_port_of_the_peers_does_not_undo_port_0(site, kv, tmp_path):
+    conf = tmp_path / "redis.conf"
+    conf.write_text(f'save ""\nport 0\ntls-port {site.secure}\ntls-auth-clients no\n'
+                    f"tls-cert-file {site.pair[0]}\ntls-key-file {site.pair[1]}\n")
+    node = like_redis(kv, conf, "--peers", kv.node().address)
+    with Client("127.0.0.1", node.port, source=FAR) as client:
+        assert b"needs TLS" in client.ask("GET", "k").raw
+    assert site.ask("SET", "k", "v")[0] == b"OK"
+
+
 @pytest.mark.parametrize("protocol, other, setting, cipher", [
     ("TLSv1.3", "TLSv1_2", "--tls-ciphersuites", "TLS_CHACHA20_POLY1305_SHA256"),
     ("TLSv1.2", "TLSv1_3", "--tls-ciphers", "ECDHE-ECDSA-CHACHA20-POLY1305")])
