@@ -2,6 +2,7 @@
 #include "facts.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
+#include "kv/client/job.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
 #include "kv/script/scripts.h"
@@ -23,7 +24,65 @@ static void cmd_time(struct command_call *call)
     reply_value_text(call->reply, rest);
 }
 
-/* The journal has all writes anyway. So NOSAVE only matters to the dump.rdb, and to a script that does not end.
+/* A stop cannot be called off. So a node without a journal first tries its save, and keeps running if that fails. */
+struct shutdown_job {
+    struct job job;
+    uint64_t save; /* from rdb_saves_ask() */
+    bool has_failed;
+};
+
+static void shutdown_step(struct job *j, struct session *s, struct moment now)
+{
+    struct shutdown_job *shutdown = container_of(j, struct shutdown_job, job);
+    const struct rdb_saves *saves = &s->clients->rdb_saves;
+    j->done = saves->ended >= shutdown->save;
+    shutdown->has_failed = j->done && saves->succeeded < shutdown->save;
+    if (shutdown->has_failed)
+        job_answer(s, now);
+    else if (j->done)
+        s->closing = true;
+}
+
+static void shutdown_answer(const struct job *j, struct reply *reply)
+{
+    (void)j;
+    reply_known_error(reply, "ERR Errors trying to SHUTDOWN. Check logs.",
+                      "the dump has failed, so the node keeps running; its log says why");
+}
+
+/* The node also stops if the client has not waited. The stop saves the writes that have come meanwhile. */
+static void shutdown_close(struct job *j, struct session *s)
+{
+    struct shutdown_job *shutdown = container_of(j, struct shutdown_job, job);
+    if (!shutdown->has_failed) {
+        s->clients->rdb_saves.at_stop = RDB_STOP_SAVE;
+        s->clients->shutdown_wanted = true;
+    }
+    allocator_free(s->clients->replica->allocator, shutdown);
+}
+
+static void shutdown_after_save(struct command_call *call)
+{
+    static const struct job_kind kind = {
+        .step = shutdown_step, .answer = shutdown_answer, .close = shutdown_close};
+    struct shutdown_job *shutdown = allocator_zalloc(call->replica->allocator, sizeof *shutdown);
+    if (shutdown == NULL) {
+        reply_error(call->reply, "out of memory");
+        return;
+    }
+    shutdown->save =
+        rdb_saves_ask(&call->clients->rdb_saves, call->now, (struct oplog_position){0, 0});
+    job_begin(call->session, &shutdown->job, &kind);
+}
+
+static bool shutdown_depends_on_dump(const struct command_call *call)
+{
+    const struct rdb_saves *saves = &call->clients->rdb_saves;
+    return call->clients->storage == NULL && saves->name != NULL && !call->replica->joining &&
+           (call->word_count == 2 || saves->rules[0] != '\0');
+}
+
+/* A journal has all writes anyway. So NOSAVE only matters to the dump.rdb, and to a script that does not end.
  * There is no reply. */
 static void cmd_shutdown(struct command_call *call)
 {
@@ -38,6 +97,8 @@ static void cmd_shutdown(struct command_call *call)
                     "this node has no --data-dir to save to; SHUTDOWN without SAVE stops it");
     } else if (saves && call->clients->script_session != NULL) {
         command_refuse_busy(call);
+    } else if (saves && shutdown_depends_on_dump(call)) {
+        shutdown_after_save(call);
     } else {
         scripts_abandon(call->clients);
         if (call->word_count == 2)

@@ -85,6 +85,23 @@ def test_a_node_saves_at_its_stop_if_redis_would_and_restarts_from_its_journal(k
     assert node.start().wait_ready().cmd("GET", "k") == "new" and "WARN" not in node.log()
 
 
+@pytest.mark.parametrize("rules, words, port", [("", ["SAVE"], "local"), ("1000 1", [], "leader")])
+def test_a_node_without_a_journal_does_not_stop_if_its_save_fails(kv, tmp_path, rules, words, port):
+    data, leader_port = directory_with(tmp_path / "data", {"notes": b""}), free_ports(1)[0]
+    node = like_redis(kv, "redis-server", "--save", "", "--dir", data, "--leader-port", leader_port, "--name", "node1")
+    wait_voters([node])
+    with Resp(node.host, node.port if port == "local" else leader_port) as conn:
+        conn.value("CONFIG", "SET", "save", rules)
+        conn.value("SET", "k", "old")
+        data.rename(tmp_path / "away")
+        assert conn.ask("SHUTDOWN", *words).raw == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
+        conn.value("SET", "k", "new")
+        (tmp_path / "away").rename(data)
+        conn.send(encode(["SHUTDOWN", *words]))
+        assert node.wait() == 0
+    assert loaded(data / "dump.rdb") == b"new"
+
+
 def test_a_stop_in_the_middle_of_a_script_saves_nothing_and_says_so(kv, tmp_path):
     node = kv.node(data_dir=tmp_path / "data", save="1000 1", script_timeout="10ms", shutdown_timeout="10ms")
     with Resp(node.host, node.port) as conn, Resp(node.host, node.port) as other:
