@@ -212,7 +212,8 @@ def test_a_setting_without_effect_is_accepted_as_at_the_start(kv):
         conn.value("CONFIG", "SET", *(word for pair in harmless.items() for word in pair), "timeout", 900)
         node.wait_log("CONFIG SET appendonly has no effect")
         assert b"tiger" not in conn.ask("SLOWLOG", "GET").raw and "tiger" not in node.log()
-        assert conn.value("CONFIG", "GET", "hz", "masterauth") == []
+        assert conn.value("CONFIG", "GET", "hz", "masterauth") == [b"hz", b"10"]
+        conn.value("CONFIG", "SET", *conn.value("CONFIG", "GET", "*-max-*list*", "lazyfree-*", "*hz", "stop-*"))
     for refused, advice in [("replica-priority 0", "--leader-priority"), ("hz 1 HZ 2", "duplicate"),
                             ("io-threads 3", "restart"), ("hz 1 nosuch 1", "Unknown option")]:
         assert advice in node.cmd("CONFIG SET timeout 9 " + refused)
