@@ -439,7 +439,7 @@ await_joined() {
     done
 }
 
-explain_login() { # adds to REASON what to do about a login that is missing or refused
+explain_refusal() { # adds to REASON what to do about a missing or refused login, or an unknown command
     case $REASON in
         'ERROR log in first'* | 'ERROR NOAUTH '*)
             REASON+=' (KV_PASSWORD_FILE names the file with the password)'
@@ -447,13 +447,19 @@ explain_login() { # adds to REASON what to do about a login that is missing or r
         'ERROR wrong user name or password')
             REASON+=" (user ${KV_USER:-default}, password in ${KV_PASSWORD_FILE-})"
             ;;
+        "ERROR unknown command 'INFO'"*)
+            REASON+=' (kv-cli.sh needs INFO; remove the rename-command for it)'
+            ;;
+        "ERROR unknown command '"*)
+            REASON+=' (if rename-command has renamed it, run ./kv-cli.sh call NEW-NAME WORD…)'
+            ;;
     esac
 }
 
 complain() { # NODE STATUS: ends the script with what exchange left in REASON
     local help='./kv-cli.sh status shows which nodes are up'
     if (($2 != EXIT_CONNECT)); then
-        explain_login
+        explain_refusal
         die "$2" "$1 (${ADDR[$1]}) answered: $REASON"
     fi
     case $REASON in
@@ -745,9 +751,9 @@ each_key() { # COMMAND KEY…
 node_info() { # NODE: sets INFO to the fields of its INFO reply; false if it gives none
     local line
     declare -gA INFO=()
-    ask "$1" INFO || { explain_login; return 1; }
+    ask "$1" INFO || { explain_refusal; return 1; }
     REASON=${ANSWER[0]-}
-    [[ $REASON != ERROR* ]] || { explain_login; return 1; }
+    [[ $REASON != ERROR* ]] || { explain_refusal; return 1; }
     for line in "${ANSWER[@]}"; do
         [[ $line != *:* ]] || INFO[${line%%:*}]=${line#*:}
     done
