@@ -3,6 +3,7 @@
 #define KV_CLIENT_PROBLEMS_H
 
 #include "kv/base/bytes.h"
+#include "kv/base/moment.h"
 #include "kv/client/problems_table.h"
 
 #define PROBLEM_TEXT_BYTES 1024u
@@ -51,5 +52,10 @@ const char *problem_text(const char *text, const struct problem_details *d, char
 /* For a row that decides the state: returns its {detail}, or NULL if the node does not have the problem.
  * room: JOIN_TEXT_BYTES. */
 const char *problem_of_state(const struct clients *clients, enum problem_id id, char *room);
+
+/* True if the node refuses writes because of min-replicas-to-write. Sets d->n to the peers that count, and d->limit to
+ * the number that a write needs; 0 = the check is off. */
+bool problem_of_replicas(const struct clients *clients, struct moment now,
+                         struct problem_details *d);
 
 #endif

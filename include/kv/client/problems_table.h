@@ -71,6 +71,11 @@
       "Clients get an error for each write", "",                                                   \
       "{limit} peers must confirm a write (`--min-acks`), but only {n} are connected. Bring the"   \
       " others back, or restart this node with a lower number.")                                   \
+    X(FEW_REPLICAS, ERRORS, BOTH, "writes-fail-with-noreplicas",                                   \
+      "This node refuses writes because peers are missing",                                        \
+      "writes are refused: {n} peers answer, and min-replicas-to-write demands {limit}",           \
+      "{n} peers answer, but `min-replicas-to-write` demands {limit}. Bring the others back, or "  \
+      "lower the setting with `CONFIG SET`.")                                                      \
     X(LOOK_UPS, WARNING, BOTH, "a-node-cannot-look-up-its-peers",                                  \
       "This node cannot look up its peers", "",                                                    \
       "DNS or etcd does not answer, or not as expected; the log of this node says why. It stays"   \

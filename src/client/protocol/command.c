@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/labels.h"
+#include "kv/client/problems.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
@@ -378,25 +379,17 @@ bool command_refuse_unwritable(struct command_call *call)
 
 bool command_refuse_few_replicas(struct command_call *call)
 {
-    const struct node_config *config = &call->replica->config;
-    const struct members *members = &call->clients->mesh->members;
-    /* Redis counts the lag in whole seconds. */
-    const uint64_t late_ms = ((uint64_t)config->min_replicas_lag_s + 1) * 1000;
-    uint32_t good = 0;
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *m = members->list[i];
-        good += mesh_is_linked(m) && call->now.mono_ms < m->contact_mono_ms + late_ms;
-    }
-    if (good >= config->min_replicas || config->min_replicas_lag_s == 0)
+    struct problem_details d;
+    if (!problem_of_replicas(call->clients, call->now, &d))
         return false;
     notice_warn_once(&call->replica->notices, call->now.mono_ms, "min-replicas-to-write",
-                     "refused a write: %" PRIu32 " peers answer, and min-replicas-to-write demands "
-                     "%" PRIu32 "; start further nodes with --peers, or lower the setting",
-                     good, config->min_replicas);
+                     "refused a write: %" PRIu64 " peers answer, and min-replicas-to-write demands "
+                     "%" PRIu64 "; start further nodes with --peers, or lower the setting",
+                     d.n, d.limit);
     reply_known_error(call->reply, "NOREPLICAS Not enough good replicas to write.",
-                      "NOREPLICAS %" PRIu32 " peers answer, and min-replicas-to-write demands "
-                      "%" PRIu32 "; nothing was written",
-                      good, config->min_replicas);
+                      "NOREPLICAS %" PRIu64 " peers answer, and min-replicas-to-write demands "
+                      "%" PRIu64 "; nothing was written",
+                      d.n, d.limit);
     return true;
 }
 

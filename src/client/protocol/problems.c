@@ -62,6 +62,22 @@ const char *problem_of_state(const struct clients *clients, enum problem_id id, 
     return NULL;
 }
 
+bool problem_of_replicas(const struct clients *clients, struct moment now,
+                         struct problem_details *d)
+{
+    const struct node_config *config = &clients->replica->config;
+    const struct members *members = &clients->mesh->members;
+    /* Redis counts the lag in whole seconds. */
+    const uint64_t late_ms = ((uint64_t)config->min_replicas_lag_s + 1) * 1000;
+    d->n = 0;
+    d->limit = config->min_replicas_lag_s == 0 ? 0 : config->min_replicas;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        d->n += mesh_is_linked(m) && now.mono_ms < m->contact_mono_ms + late_ms;
+    }
+    return d->n < d->limit;
+}
+
 /* Returns the level of the problem that decides the state, and writes its line. PROBLEM_LEVEL_WARNING = there is none. */
 static enum problem_level state_level(const struct clients *clients, char line[NODE_REASON_BYTES])
 {

@@ -4,6 +4,7 @@
 #include "kv/base/notice.h"
 #include "kv/client/blocking.h"
 #include "kv/client/clients.h"
+#include "kv/client/problems.h"
 #include "kv/client/pubsub.h"
 #include "kv/client/statistics.h"
 #include "kv/client/transaction.h"
@@ -281,12 +282,16 @@ static void tell_stats(const struct facts *f)
 static void tell_replication(const struct facts *f)
 {
     uint64_t offset = f->clients->replica->written_bytes;
+    struct problem_details replicas;
     if (f->is_sharded) {
         offset = slots_tell_role(f);
     } else {
         fact_text(f, "role", "master");
         fact_info(f, "connected_slaves", 0);
     }
+    (void)problem_of_replicas(f->clients, f->now, &replicas);
+    if (replicas.limit != 0)
+        fact_info(f, "min_slaves_good_slaves", replicas.n);
     fact_text(f, "master_replid", "%016" PRIx64 "%024d", f->clients->replica->origin, 0);
     fact_info(f, "master_repl_offset", offset);
 }

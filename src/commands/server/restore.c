@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
+#include "kv/client/problems.h"
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
@@ -111,6 +112,14 @@ static void check_node(struct restore *b)
     }
 }
 
+static void check_replicas(struct restore *b, struct moment now)
+{
+    char text[NODE_REASON_BYTES];
+    struct problem_details d = {.n = 0};
+    if (problem_of_replicas(b->clients, now, &d))
+        object(b, problem_text(PROBLEM_TABLE[PROBLEM_FEW_REPLICAS].line, &d, text, sizeof text));
+}
+
 /* Returns false while it waits. */
 static bool majority_has_answered(struct restore *b, struct moment now)
 {
@@ -120,6 +129,8 @@ static bool majority_has_answered(struct restore *b, struct moment now)
     if (outcome == BARRIER_WAITS)
         return false;
     check_node(b);
+    if (b->majority.is_check)
+        check_replicas(b, now);
     if (outcome == BARRIER_FAILED)
         object(b, majority_explain(&b->majority, text));
     return true;

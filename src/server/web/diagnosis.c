@@ -218,6 +218,8 @@ static void check_limits(struct diagnosis *g, const struct node *n)
     uint64_t used = eviction_counted_bytes(r), limit = r->config.max_memory_bytes;
     if (d.n < d.limit)
         report(g, PROBLEM_FEW_ACKS, &d);
+    if (problem_of_replicas(&n->clients, g->view.now, &d) && !r->joining)
+        report(g, PROBLEM_FEW_REPLICAS, &d);
     if (replica_refusals(r, g->view.now) & REPLICA_MEMORY_FULL)
         report(g, PROBLEM_MEMORY_FULL, &d);
     else if (limit != 0 && used >= limit / 100 * FULL_PERCENT && !eviction_can_make_room(r, 0))

@@ -34,6 +34,22 @@ def test_min_replicas_to_write_refuses_writes_while_peers_are_missing(kv):
         assert NO_REPLICAS in client.ask("EXEC").raw and client.value("GET", "k") == b"v"
 
 
+def test_min_replicas_to_write_shows_in_the_status_and_stops_a_restore(kv, tmp_path):
+    node, reason = kv.node("node1"), "0 peers answer, and min-replicas-to-write demands 1"
+    cli, backup = Cli([node], KV_BINARY=BINARY), tmp_path / "backup"
+    node.cmd("SET k old")
+    assert cli("backup", backup).returncode == 0 and "min_slaves_good_slaves" not in node.info()
+    node.cmd("SET k new")
+    node.cmd("CONFIG SET min-replicas-to-write 1")
+    done = cli("restore", backup, "--yes")
+    assert done.returncode != 0 and reason in str(done) and node.cmd("GET k") == "new"
+    assert reason in str(cli("status")) and node.info()["min_slaves_good_slaves"] == "0"
+    kv.node(peers=node.address)
+    eventually(lambda: node.info()["min_slaves_good_slaves"] == "1", 15, "the node has a peer")
+    assert "min-replicas" not in str(cli("status"))
+    assert cli("restore", backup, "--yes").returncode == 0 and node.cmd("GET k") == "old"
+
+
 def test_a_renamed_command_works_on_each_port_of_a_cluster(kv):
     secret, ports = "b840fc02d524045429941cc15f59e41cb7be6c52", free_ports(4)
     peers = f"127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}"
@@ -76,6 +92,12 @@ def test_move_and_backups_work_with_renamed_commands(kv, tmp_path):
     for words in ["status"], ["backup", backup], ["call", "secretFLUSHALL"], ["restore", backup, "--yes"]:
         assert (done := cli(*words)).returncode == 0, done
     assert node.cmd("GET kept") == "v"
+    assert "rename-command" in str(cli("keys")) and "kept" in str(cli("call", "secretKEYS", "*"))
+
+
+def test_the_status_says_that_it_needs_info(kv):
+    node = kv.prepare(**{"rename-command INFO secret": True}).start()
+    assert "remove the rename-command" in str(Cli([node])("status"))
 
 
 def test_reshard_works_with_renamed_commands(kv, tmp_path):
