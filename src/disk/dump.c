@@ -2,6 +2,7 @@
 #include "kv/disk/dump.h"
 
 #include "kv/base/check.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
 
@@ -148,13 +149,18 @@ static void put_changes(struct dump *d, struct buffer *out)
     buffer_close(&d->walk.changes);
 }
 
-/* A backup ends only with libraries. Those with code come in the order of their age, which a restore then keeps. */
+/* A backup ends with libraries, and an empty table of users. Libraries with code come in the order of their age, which a
+ * restore then keeps. */
 static void put_cluster_records(struct dump *d, struct buffer *out)
 {
     struct record rec;
     for (size_t i = 0; cluster_records_at(d->replica->store, i, &rec); i++) {
-        if (record_is_library(&rec) ? rec.value.size == 0 : d->header.kind == SEGMENT_SNAPSHOT)
+        if (record_is_library(&rec) ? rec.value.size == 0 : d->header.kind == SEGMENT_SNAPSHOT) {
             put_record(d, &rec, out);
+        } else if (record_is_acl(&rec)) {
+            rec = acl_record_for_backup(rec);
+            put_record(d, &rec, out);
+        }
     }
     for (rec = (struct record){0}; libraries_next(d->replica->store, &rec);)
         put_record(d, &rec, out);

@@ -104,6 +104,20 @@ static inline bool record_is_deadline_share(const struct record *rec)
     return rec->kind == RECORD_FIELD && rec->share != 0 && rec->share % 2 == 0;
 }
 
+/* The cluster record with the stored users: acl_record.h. 0.4.0 could store it, but would ignore its users. */
+#define RECORD_ACL_NAME   "acl"
+#define RECORD_ACL_FORMAT 7u
+
+static inline bool record_is_acl(const struct record *rec)
+{
+    return rec->kind == RECORD_CLUSTER && bytes_equal(rec->part, bytes_text(RECORD_ACL_NAME));
+}
+
+static inline bool record_has_users(const struct record *rec)
+{
+    return record_is_acl(rec) && rec->value.size > 0;
+}
+
 /* Returns the oldest format that can have the record, if that is 4 or more: see peer/versions.h. */
 static inline unsigned record_format(const struct record *rec)
 {
@@ -111,6 +125,8 @@ static inline unsigned record_format(const struct record *rec)
         return 1;
     if (record_is_deadline_share(rec))
         return 7;
+    if (record_has_users(rec))
+        return RECORD_ACL_FORMAT;
     if (rec->kind == RECORD_FIELD && rec->expires_ms != 0)
         return 6;
     bool has_witness = rec->kind == RECORD_EXPIRY && rec->value.size > EXPIRY_VALUE_BYTES;

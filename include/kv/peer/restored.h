@@ -6,6 +6,7 @@
  *
  * A start from a file adds an entry to the vector (kv/data/restore_entry.h). A node that lacks the entry of a peer looks for
  * *earlier writes*: its records and drops from before that start, which the peer's vector does not cover.
+ * Stored users from before that start count, too.
  *
  *     the entry is    without earlier writes    with earlier writes
  *     fresh           take the entry            mark it as merged: a wiped node joins a living cluster, whose writes count

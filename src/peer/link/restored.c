@@ -2,6 +2,7 @@
 #include "kv/peer/restored.h"
 
 #include "kv/base/check.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/libraries.h"
 #include "kv/data/rdb_origin.h"
@@ -67,8 +68,10 @@ static bool partition_has_earlier(struct replica *r, uint32_t partition,
 static bool has_earlier_writes(struct mesh *mesh, const struct vector *theirs, uint64_t restored_ms)
 {
     struct replica *r = mesh->replica;
-    struct record rec;
-    bool found = has_earlier_drops(r, theirs, restored_ms);
+    struct record rec = acl_record_get(r->store);
+    /* No file has users, whatever its vector covers. They may have been deleted after the backup. */
+    bool found = (record_has_users(&rec) && stamp_wall_ms(rec.stamp) < restored_ms) ||
+                 has_earlier_drops(r, theirs, restored_ms);
     for (uint32_t database = 0; !found && store_next_flush(r->store, &database, &rec);)
         found = is_earlier_write(theirs, (struct vector_entry){rec.origin, rec.stamp}, restored_ms);
     for (size_t i = 0; !found && cluster_records_at(r->store, i, &rec); i++)

@@ -28,9 +28,10 @@ bool versions_allow(const struct mesh *mesh, unsigned format, char *reason, size
     const struct member *m = versions_find_older(mesh, format);
     if (m != NULL)
         snprintf(reason, size,
-                 "%s %s simple-kv 0.3.0, which cannot store this write: upgrade it, or send "
+                 "%s %s simple-kv %s, which cannot store this write: upgrade it, or send "
                  "FORGET %s if it is gone for good",
-                 m->name, m->format == 0 ? "may run" : "runs", m->name);
+                 m->name, m->format == 0 ? "may run" : "runs",
+                 m->format < PROFILE_FORMAT ? "0.3.0" : "0.4.0", m->name);
     return m == NULL;
 }
 
