@@ -220,6 +220,7 @@ void node_turn(struct node *n, struct moment now)
         join_step(&n->mesh, now);
         restored_serve(&n->mesh);
     }
+    stored_users_follow(&n->clients.stored, &n->clients);
     clients_limit_replies(&n->clients, now);
     scripts_turn(&n->clients, now);
     closing_turn(&n->clients);
@@ -244,6 +245,7 @@ void node_turn(struct node *n, struct moment now)
     election_seal(&n->mesh);
     write_journal(n, now);
     if (routes_turn(&n->clients, now)) {
+        stored_users_follow(&n->clients.stored, &n->clients);
         sentinel_turn(&n->clients, now);
         command_orders_turn(&n->clients);
         serve_after_commit(n, now);

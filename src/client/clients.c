@@ -28,6 +28,8 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     clients->replica = r;
     clients->mesh = mesh;
     clients->closing.changes = r->store == NULL ? NULL : cluster_records_changes(r->store);
+    clients->stored.changes = clients->closing.changes;
+    buffer_init(&clients->stored.table, r->allocator);
     buffer_init(&clients->scratch, r->allocator);
     buffer_init(&clients->inline_scratch, r->allocator);
     buffer_init(&clients->reader.words, r->allocator);
@@ -241,6 +243,7 @@ void clients_close(struct clients *clients)
 {
     CHECK(list_is_empty(&clients->sessions));
     tracking_close(&clients->tracking);
+    buffer_close(&clients->stored.table);
     buffer_close(&clients->scratch);
     buffer_close(&clients->expired);
     buffer_close(&clients->held.messages);

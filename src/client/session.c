@@ -119,6 +119,7 @@ static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
     session_wake(s);
     if (s->closing || s->failed || (s->route != NULL && !route_read(s, now, bytes)))
         return;
+    stored_users_follow(&s->clients->stored, s->clients);
     if (s->subscriber !=
         NULL) /* a reply then proves that the messages of earlier changes have come */
         invalidations_send(s->clients, now);

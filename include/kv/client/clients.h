@@ -20,6 +20,7 @@
 #include "kv/client/save_round.h"
 #include "kv/client/session.h"
 #include "kv/client/statistics.h"
+#include "kv/client/stored_users.h"
 #include "kv/client/throttle.h"
 #include "kv/client/tracking.h"
 #include "kv/peer/join.h"
@@ -51,6 +52,7 @@ struct clients {
     struct users users;
     struct acl_file acl_file;
     struct denials denials;
+    struct stored_users stored;
     struct shard_map *shards; /* owned; NULL = CLUSTER is turned off: shards.h */
     struct throttle throttle;
     struct pause pause;

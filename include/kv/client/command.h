@@ -29,6 +29,7 @@ struct command_wait {
     uint64_t peers; /* confirmations needed */
     uint64_t timeout_ms; /* 0 = none */
     bool synced; /* this node's disk must be synced, too (--fsync always) */
+    bool at_entrance; /* until timeout_ms, the node that has forwarded the command must have it */
     bool only_delays; /* a wrong password: reply after timeout_ms */
 };
 

@@ -66,7 +66,8 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
         return true;
     }
     /* The user may be stored in the cluster. Clients try again after LOADING, but not after WRONGPASS. */
-    if (call->replica->joining && users_find(users, name) == NULL) {
+    if ((call->replica->joining || call->clients->stored.are_missing) &&
+        users_find(users, name) == NULL) {
         command_refuse_loading(call);
         return false;
     }

@@ -2,6 +2,7 @@
 #include "session_internal.h"
 
 #include "kv/client/job.h"
+#include "kv/peer/link.h"
 
 void session_note_failure(struct session *s)
 {
@@ -88,6 +89,14 @@ static uint32_t confirmations(const struct session *s, const struct pending_repl
                                  : mesh_confirmations(s->clients->mesh, origin, p->wait.stamp);
 }
 
+/* A reply can overtake a large entry on the link. The news of the commit never comes after the reply. */
+static bool is_at_entrance(const struct session *s, const struct pending_reply *p)
+{
+    const struct link *l = p->wait.at_entrance ? s->route->tunnel->link : NULL;
+    return l == NULL || l->vote.answer.kept >= p->wait.stamp ||
+           vector_covers(&l->member->confirmed, s->clients->replica->log.term, p->wait.stamp);
+}
+
 static void answer_pending(struct session *s, const struct pending_reply *p, uint32_t confirmed)
 {
     struct reply reply = {.out = &s->out, .form = p->form, .counts = &s->clients->errors};
@@ -120,7 +129,8 @@ void session_release(struct session *s, struct moment now)
     while (session_has_pending(s) && !s->failed) {
         const struct pending_reply *p = first_pending(s);
         uint32_t confirmed = confirmations(s, p);
-        bool kept = confirmed >= p->wait.peers && is_synced(s, p) && !p->wait.only_delays;
+        bool kept = confirmed >= p->wait.peers && is_synced(s, p) && !p->wait.only_delays &&
+                    is_at_entrance(s, p);
         if (!kept && now.mono_ms < p->deadline_mono_ms)
             return;
         answer_pending(s, p, confirmed);
@@ -168,6 +178,7 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
     s->owed_bytes = session_unsent_bytes(s);
     if (peers > 0 || synced)
         *wait = (struct command_wait){.wanted = true,
+                                      .at_entrance = wait->at_entrance,
                                       .stamp = written,
                                       .peers = peers,
                                       .timeout_ms = peers > 0 ? r->config.ack_timeout_ms : 0,

@@ -106,6 +106,8 @@ static void keep_words(struct slow_command *slow, const struct command_call *cal
     size_t count = all ? call->word_count : SLOWLOG_WORDS_MAX - 1;
     char left_out[LEFT_OUT_BYTES];
     size_t shown = has_secret_values(call) ? 3 : count;
+    if (count > 2 && command_word_is(call, 0, "ACL") && command_word_is(call, 1, "SETUSER"))
+        shown = 2; /* a client may have left out the name */
     for (size_t i = 0; i < count; i++)
         keep_word(slow, &at, i < shown ? call->words[i] : bytes_text("(redacted)"));
     if (all)

@@ -157,7 +157,7 @@ bool transaction_add(struct command_call *call)
     size_t bytes = sizeof(uint64_t);
     for (size_t i = 0; i < call->word_count; i++)
         bytes += sizeof(uint64_t) + call->words[i].size;
-    if ((call->command->flags & COMMAND_NO_MULTI) != 0) {
+    if ((command_row_of(call)->flags & COMMAND_NO_MULTI) != 0) {
         reply_error(call->reply, "Command not allowed inside a transaction");
         return false;
     }

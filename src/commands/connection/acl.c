@@ -1,4 +1,6 @@
 /* ACL: shows the users, their rights, and what the node has refused them. */
+#include "acl_stored.h"
+
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
@@ -345,6 +347,8 @@ static void cmd_acl_help(struct command_call *call)
     static const char *const lines[] = {
         "CAT [<category>]",
         "    List the categories of commands, or the commands of one category.",
+        "DELUSER <username> [<username> ...]",
+        "    Delete stored users on all nodes, and close their connections.",
         "DRYRUN <username> <command> [<arg> ...]",
         "    Say whether the user may run the command, without running it.",
         "GENPASS [<bits>]",
@@ -359,6 +363,10 @@ static void cmd_acl_help(struct command_call *call)
         "    Return the last commands and logins that this node has refused, or forget them.",
         "SAVE",
         "    Do nothing: the node stores changes at once, and never writes the ACL file.",
+        "SETUSER <username> [<rule> ...]",
+        "    Create or change a stored user on all nodes. A cluster takes this on its leader port.",
+        "STORED",
+        "    Like LIST, but only the users of SETUSER.",
         "USERS",
         "    Return the names of all users.",
         "WHOAMI",
@@ -370,6 +378,8 @@ static void cmd_acl_help(struct command_call *call)
 /* GETUSER and LIST need all keys: with a hash, a user could guess the password of a user that has more rights. */
 static const struct command subcommands_acl[] = {
     {"CAT", cmd_acl_cat, .access = ACCESS_MONITOR, .arity = -2},
+    {"DELUSER", cmd_acl_deluser, .access = ACCESS_ADMIN, .arity = -3,
+     .flags = ADMIN | ALL_KEYS | NO_MULTI, .info = "-no_multi"},
     {"DRYRUN", cmd_acl_dryrun, .access = ACCESS_ADMIN, .arity = -4, .flags = ADMIN},
     {"GENPASS", cmd_acl_genpass, .access = ACCESS_MONITOR, .arity = -2},
     {"GETUSER", cmd_acl_getuser, .access = ACCESS_ADMIN, .arity = 3, .flags = ADMIN | ALL_KEYS},
@@ -378,6 +388,9 @@ static const struct command subcommands_acl[] = {
     {"LOAD", cmd_acl_load, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS},
     {"LOG", cmd_acl_log, .access = ACCESS_ADMIN, .arity = -2, .flags = ADMIN},
     {"SAVE", cmd_acl_save, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN},
+    {"SETUSER", cmd_acl_setuser, .access = ACCESS_ADMIN, .arity = -3,
+     .flags = ADMIN | ALL_KEYS | NO_MULTI, .info = "-no_multi"},
+    {"STORED", cmd_acl_stored, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN | ALL_KEYS},
     {"USERS", cmd_acl_users, .access = ACCESS_ADMIN, .arity = 2, .flags = ADMIN},
     {"WHOAMI", cmd_acl_whoami, .access = ACCESS_MONITOR, .arity = 2},
     {0},

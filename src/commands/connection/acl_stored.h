@@ -1,0 +1,11 @@
+/* The subcommands of ACL that change and list the stored users. */
+#ifndef KV_COMMANDS_CONNECTION_ACL_STORED_H
+#define KV_COMMANDS_CONNECTION_ACL_STORED_H
+
+#include "kv/client/command.h"
+
+void cmd_acl_setuser(struct command_call *call);
+void cmd_acl_deluser(struct command_call *call);
+void cmd_acl_stored(struct command_call *call);
+
+#endif
