@@ -27,6 +27,7 @@
     X(LIMITER, "a limiter's field expires (44)")                                                   \
     X(FREEING, "freeing changes no field (45)")                                                    \
     X(LIBRARY, "the newest library runs (46)")                                                     \
+    X(LOGIN, "logins (47)")                                                                        \
     X(HISTORY, "runs whose history is checked to its end (28, 29)")                                \
     X(SERVES, "a healthy majority serves (39)")
 

@@ -187,6 +187,8 @@ static void strike(struct sim *s)
         operator_change_members(s);
     else if (way < 12 && n->is_old && may_crash)
         operator_upgrade(s, n);
+    else if (s->plan.parts == PARTS_USERS && way >= 32 && plan_has(&s->plan, FAULT_SLOW))
+        users_slow_down(s, n);
     else if (way == 8 && may_crash)
         operator_stop(s, n, false);
     else
@@ -255,8 +257,10 @@ static void end_run(struct sim *s)
 
 void leader_check(struct sim *s)
 {
-    for (uint32_t i = 0; s->leader != NULL && !s->leader->excused && i < s->size; i++)
+    for (uint32_t i = 0; s->leader != NULL && !s->leader->excused && i < s->size; i++) {
         local_audit(s, &s->nodes[i]);
+        users_check_end(s, &s->nodes[i]);
+    }
 }
 
 void leader_run(struct sim *s)

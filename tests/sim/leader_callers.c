@@ -35,6 +35,7 @@ void callers_close(struct sim *s, struct sim_node *n)
 {
     for (uint32_t i = 0; i < CALLERS_MAX; i++)
         caller_close(s, &s->leader->nodes[n->index].callers[i]);
+    users_close_clients(s, n);
 }
 
 static bool caller_connect(struct sim *s, struct sim_node *n, struct caller *c)
@@ -171,6 +172,7 @@ void leader_turn(struct sim *s, struct sim_node *n)
         return;
     limits_look(s, n);
     local_turn(s, n);
+    users_turn(s, n);
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {
         struct caller *c = &s->leader->nodes[n->index].callers[i];
         if (c->open && c->woken)
@@ -189,6 +191,7 @@ static void caller_step(struct sim *s, struct sim_node *n, struct caller *c)
     if (c->waiting_count >= l->pipeline || (c->open && !session_wants_input(&c->session)))
         return;
     s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
+    users_step(s, n);
     if (c->open && !l->owes_all && !s->healing && leader_draw(s, 100) == 0) {
         caller_close(s, c);
         sim_turn(s, n);

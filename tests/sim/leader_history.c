@@ -293,13 +293,16 @@ static void wrap(struct command_call *call)
     limits_look_at_leader(s, &s->nodes[leader_index_of(call->replica->config.name)]);
     if (s->plan.parts == PARTS_LEADER_FIELDS && strstr("EVAL EXEC", call->command->name) != NULL)
         s->allocator.fail_one_in = 0; /* see libraries_step() */
-    if (!call->session->of_leader_port || call->in_exec || s->leader->excused) {
+    bool is_acl = strcmp(call->command->name, "ACL") == 0;
+    if (!call->session->of_leader_port || call->in_exec || s->leader->excused || is_acl) {
         run(call);
+        if (is_acl)
+            users_note_change(s, call);
         s->allocator.fail_one_in = fail_one_in;
         return;
     }
     s->allocator.fail_one_in = 0;
-    if (strstr("SELECT CLIENT MULTI", call->command->name) != NULL)
+    if (strstr("SELECT CLIENT MULTI AUTH", call->command->name) != NULL)
         run(call);
     else
         run_request(s, call, run, fail_one_in);

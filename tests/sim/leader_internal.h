@@ -141,9 +141,44 @@ struct leader_node {
     struct session subscriber, follower;
 };
 
+#define USER_NAMES       3u
+#define USER_CHANGES_MAX 2000u
+
+/* An ACL SETUSER or DELUSER that a leader has run. They have numbers from 1. */
+struct user_change {
+    uint32_t name, password; /* 0 = it deletes the user */
+    uint64_t origin, stamp;
+    bool is_committed; /* a node's vector has covered it */
+};
+
+struct login {
+    uint32_t name, password;
+};
+
+struct users_node {
+    struct caller admin; /* sends one change and one login */
+    uint32_t number, change; /* of its request, and of the change that this has made; 0 = none */
+    struct login login;
+    uint64_t sent_ms;
+    bool is_answered; /* the change is */
+    uint32_t covered; /* the last change that the node's vector has covered in this run */
+    uint32_t floor; /* the node has this change, or a later one */
+    bool has_guest;
+    struct session guest; /* stays logged in on the local port */
+    uint32_t guest_name, guest_since;
+};
+
+struct users_run {
+    struct user_change changes[USER_CHANGES_MAX];
+    uint32_t count, requests;
+    uint32_t passwords[USER_NAMES]; /* the last that were sent */
+    struct users_node nodes[SIM_NODES_MAX];
+};
+
 struct leader_run {
     struct random random;
     struct history history;
+    struct users_run users;
     struct leader_node nodes[SIM_NODES_MAX];
     uint32_t timeout_ms;
     uint32_t kinds; /* bits of enum request_kind: what clients send … */
@@ -270,6 +305,18 @@ bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms);
 void caller_write(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds);
 void caller_send(struct sim *s, struct sim_node *n, struct caller *c, uint32_t kinds);
 void callers_close(struct sim *s, struct sim_node *n);
+
+/* users.c. They do nothing in other modes. */
+/* Now and then, a client sends a change to the node's leader port. The caller gives the node a turn. */
+void users_step(struct sim *s, struct sim_node *n);
+/* Call it when a leader has run ACL. */
+void users_note_change(struct sim *s, const struct command_call *call);
+/* A fault: large tables take about a second to reach the node. */
+void users_slow_down(struct sim *s, const struct sim_node *n);
+void users_turn(struct sim *s, struct sim_node *n);
+void users_close_clients(struct sim *s, const struct sim_node *n);
+/* Once the nodes have converged: tries every password. */
+void users_check_end(struct sim *s, struct sim_node *n);
 
 /* leader_limits.c */
 /* Returns the running node that began to lead last, or NULL. */

@@ -6,19 +6,14 @@
 
 #include <string.h>
 
-const char *const mode_names[PARTS_KINDS + 1] = {[PARTS_NONE] = "strings",
-                                                 [PARTS_HASHES] = "hashes",
-                                                 [PARTS_SETS] = "sets",
-                                                 [PARTS_APPLICATIONS] = "applications",
-                                                 [PARTS_BANK] = "bank",
-                                                 [PARTS_LEADER] = "leader",
-                                                 [PARTS_VISITS] = "visits",
-                                                 [PARTS_CACHE] = "cache",
-                                                 [PARTS_LIVES] = "lives",
-                                                 [PARTS_WINDOWS] = "windows",
-                                                 [PARTS_OPERATOR] = "operator",
-                                                 [PARTS_FIELDS] = "fields",
-                                                 [PARTS_LEADER_FIELDS] = "leader-fields"};
+const char *const mode_names[PARTS_KINDS + 1] = {
+    [PARTS_NONE] = "strings",      [PARTS_HASHES] = "hashes",
+    [PARTS_SETS] = "sets",         [PARTS_APPLICATIONS] = "applications",
+    [PARTS_BANK] = "bank",         [PARTS_LEADER] = "leader",
+    [PARTS_VISITS] = "visits",     [PARTS_CACHE] = "cache",
+    [PARTS_LIVES] = "lives",       [PARTS_WINDOWS] = "windows",
+    [PARTS_OPERATOR] = "operator", [PARTS_FIELDS] = "fields",
+    [PARTS_USERS] = "users",       [PARTS_LEADER_FIELDS] = "leader-fields"};
 
 const char *const story_names[STORY_COUNT + 1] = {
     "none",         "overtaken", "third",     "late",  "forced", "walked", "ahead",
