@@ -354,7 +354,7 @@ run_sim() {
     check "sim windows" "$out/gcc/tests/sim/simple-kv-sim" --mode windows --seed "$first" "${extra_amount[@]}"
     local mode
     [ "$long" != 0 ] || extra_amount=(--seeds 30)
-    for mode in fields leader-fields; do
+    for mode in fields leader-fields users; do
         check "sim $mode" "$out/gcc/tests/sim/simple-kv-sim" --mode "$mode" --seed "$first" "${extra_amount[@]}"
         check "sim $mode sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode "$mode" \
             --seed $((first + 1000000)) --seeds 3
