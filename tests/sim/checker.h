@@ -47,6 +47,7 @@
  *  44 a field expires if every writer has set a deadline
  *  45 freeing a due field changes nothing that clients see
  *  46 a node runs the newest version of a library that it has had; in the end, all nodes run the same functions
+ *  47 each node has the stored users of a committed change, and never goes back to earlier ones: users.c
  *
  * With a leader port (leader.h):
  *  28 the requests that count form one sequence that respects real time. A request without a reply takes effect before
