@@ -34,7 +34,7 @@ static bool is_only_writer(struct command_call *call)
     return false;
 }
 
-static bool may_change_users(struct command_call *call)
+bool acl_stored_may_change(struct command_call *call)
 {
     return gate_state_allows(call, COMMAND_WRITE) && is_only_writer(call);
 }
@@ -52,8 +52,7 @@ static void refuse_user_of_files(struct command_call *call, struct bytes name)
                 NAME_ARGUMENTS(name));
 }
 
-/* Returns false after replying with an error. */
-static bool write_table(struct command_call *call, const struct buffer *table, uint64_t version)
+bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version)
 {
     struct replica *r = call->replica;
     if (buffer_size(table) > STORED_USERS_BYTES_MAX) {
@@ -117,7 +116,7 @@ static void store_user(struct command_call *call, const struct user *u, struct b
     user_describe(u, &fresh);
     buffer_append_text(&fresh, "\n");
     buffer_append(&fresh, bytes_after(table, at + old->whole.size));
-    if (write_table(call, &fresh, version))
+    if (acl_stored_write(call, &fresh, version))
         reply_ok(call->reply);
     buffer_close(&fresh);
 }
@@ -130,7 +129,7 @@ void cmd_acl_setuser(struct command_call *call)
         reply_error(call->reply, "Usernames can't contain spaces or null characters");
     } else if (is_of_files(call, name)) {
         refuse_user_of_files(call, name);
-    } else if (may_change_users(call)) {
+    } else if (acl_stored_may_change(call)) {
         struct bytes table = acl_record_get(call->replica->store).value;
         struct stored_line old = stored_users_find_line(table, name);
         struct user *u = changed_user(call, &old);
@@ -179,7 +178,7 @@ void cmd_acl_deluser(struct command_call *call)
     const struct bytes *hidden = NULL;
     struct buffer fresh;
     int64_t count = 0;
-    if (!may_delete_all(call, table, &hidden) || !may_change_users(call))
+    if (!may_delete_all(call, table, &hidden) || !acl_stored_may_change(call))
         return;
     buffer_init(&fresh, call->replica->allocator);
     while (table.size > 0) {
@@ -190,7 +189,7 @@ void cmd_acl_deluser(struct command_call *call)
             buffer_append(&fresh, line.whole);
     }
     if (count == 0 ||
-        write_table(call, &fresh, acl_record_next_version(call->replica, call->now, true))) {
+        acl_stored_write(call, &fresh, acl_record_next_version(call->replica, call->now, true))) {
         if (hidden == NULL)
             reply_number(call->reply, count);
         else

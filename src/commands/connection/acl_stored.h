@@ -8,4 +8,8 @@ void cmd_acl_setuser(struct command_call *call);
 void cmd_acl_deluser(struct command_call *call);
 void cmd_acl_stored(struct command_call *call);
 
+/* For other commands that write a table (client/stored_users.h). Both return false after replying with an error. */
+bool acl_stored_may_change(struct command_call *call);
+bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version);
+
 #endif

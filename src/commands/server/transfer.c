@@ -1,8 +1,9 @@
-/* TRANSFER: closes and opens the cluster for `kv-cli.sh move`. client/closing.h has the states. `reshard` uses AWAIT.
+/* TRANSFER: closes and opens the cluster for `kv-cli.sh move`. client/closing.h has the states. `reshard` uses AWAIT and USERS.
  *
  * A change is a job, whose stages have a barrier before each. The first barrier makes sure that this node decides by the
  * newest record. A stage that deletes keys needs all members: an absent one may have switched, or may still be filled. */
 #include "majority.h"
+#include "transfer_users.h"
 
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
@@ -501,6 +502,8 @@ static void cmd_transfer_help(struct command_call *call)
         "    Close the cluster, and wait until all its writes have reached this node.",
         "FILL <run> <source> [FLUSH]",
         "    Close the empty cluster, or empty it. Only this connection may then write.",
+        "LEADER",
+        "    Log this new connection out, and continue it as one of the leader port.",
         "NOTE <text>",
         "    Keep a line of text for later runs.",
         "OPEN [<run>]",
@@ -510,6 +513,8 @@ static void cmd_transfer_help(struct command_call *call)
         "    Return the state. This connection may then read while the cluster is closed.",
         "SWITCH",
         "    After FILL, open the cluster. After FENCE, disconnect its clients.",
+        "USERS [<version> <lines>]",
+        "    Return all users, or replace the stored ones if they still have this version.",
     };
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
@@ -520,10 +525,12 @@ static const struct command subcommands_transfer[] = {
     {"FENCE", cmd_transfer_fence, .access = ACCESS_ADMIN, .arity = 4},
     {"FILL", cmd_transfer_fill, .access = ACCESS_ADMIN, .arity = -4},
     {"HELP", cmd_transfer_help, .access = ACCESS_ADMIN, .arity = 2},
+    {"LEADER", cmd_transfer_leader, .access = ACCESS_ADMIN, .arity = 2},
     {"NOTE", cmd_transfer_note, .access = ACCESS_ADMIN, .arity = 3},
     {"OPEN", cmd_transfer_open, .access = ACCESS_ADMIN, .arity = -2},
     {"STATUS", cmd_transfer_status, .access = ACCESS_ADMIN, .arity = 2},
     {"SWITCH", cmd_transfer_switch, .access = ACCESS_ADMIN, .arity = 2},
+    {"USERS", cmd_transfer_users, .access = ACCESS_ADMIN, .arity = -2},
     {0},
 };
 

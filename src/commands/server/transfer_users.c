@@ -1,0 +1,151 @@
+/* Lets a tool replace all stored users in one write, so that an interrupted tool leaves no half of them.
+ *
+ * A list of users is a text with a line "NAME RULES" for each. */
+#include "transfer_users.h"
+
+#include "../connection/acl_stored.h"
+
+#include "kv/client/clients.h"
+#include "kv/client/route.h"
+#include "kv/data/acl_record.h"
+#include "kv/data/replica.h"
+
+#include <inttypes.h>
+
+/* A tool may know only the local port: the leader port can be unpublished, or have another number. */
+void cmd_transfer_leader(struct command_call *call)
+{
+    struct session *s = call->session;
+    if (call->replica->config.leader_port == 0) {
+        reply_error(call->reply, "this node has no --leader-port");
+    } else if (s->route != NULL || s->subscriber != NULL || s->transaction != NULL ||
+               s->last_write != 0) {
+        reply_error(call->reply, "TRANSFER LEADER needs a new connection to the local port");
+    } else if (!route_begin(s)) {
+        reply_error(call->reply, "out of memory");
+    } else {
+        (void)route_read(s, call->now, bytes_of(NULL, 0));
+        access_log_out(s); /* another node that leads would not know the login */
+        reply_ok(call->reply);
+    }
+}
+
+/* Otherwise "+@all -acl" would allow to read hashes, and to take all rights. */
+static bool may_run_acl(struct command_call *call, const char *subcommand)
+{
+    const struct command *acl = command_find_original(&call->clients->commands, bytes_text("ACL"));
+    if (user_has_command(call->session->user, subcommand_find(acl, bytes_text(subcommand))))
+        return true;
+    reply_coded_error(call->reply, "NOPERM", "TRANSFER USERS needs the right to run ACL %s",
+                      subcommand);
+    return false;
+}
+
+static void reply_all_users(struct command_call *call)
+{
+    const struct users *users = &call->clients->users;
+    struct record rec = acl_record_get(call->replica->store);
+    struct buffer text;
+    buffer_init(&text, call->replica->allocator);
+    for (const struct user *u = users->of_files.oldest; u != NULL; u = u->newer) {
+        buffer_append(&text, u->name);
+        buffer_append_text(&text, " ");
+        user_describe(u, &text);
+        buffer_append_text(&text, "\n");
+    }
+    size_t of_files = buffer_size(&text);
+    for (struct bytes table = rec.value; table.size > 0;) {
+        struct stored_line line = stored_users_take_line(&table);
+        buffer_append(&text, line.name);
+        buffer_append_text(&text, " ");
+        buffer_append(&text, line.rules);
+        buffer_append_text(&text, "\n");
+    }
+    if (buffer_failed(&text)) {
+        reply_error(call->reply, "out of memory");
+    } else {
+        reply_list(call->reply, 4);
+        reply_number(call->reply, (int64_t)record_since(&rec));
+        reply_number(call->reply, !users->closed);
+        reply_value(call->reply, bytes_of(buffer_bytes(&text).data, of_files));
+        reply_value(call->reply, bytes_after(buffer_bytes(&text), of_files));
+    }
+    buffer_close(&text);
+}
+
+/* Appends the rules in the form of the table. Returns false after replying with an error. */
+static bool append_checked_rules(struct command_call *call, struct bytes name, struct bytes rules,
+                                 struct buffer *out)
+{
+    struct rule_error error = {.is_out_of_memory = true};
+    char text[USER_ERROR_BYTES];
+    struct user *u = user_new(call->replica->allocator, name, USER_STORED);
+    bool is_valid = u != NULL && user_apply_line(u, &call->clients->commands, rules, &error);
+    if (is_valid)
+        user_describe(u, out);
+    else
+        reply_error(call->reply, "%s",
+                    error.is_out_of_memory ? "out of memory" : rule_error_text(&error, text));
+    user_free(u);
+    return is_valid;
+}
+
+/* Makes a table from a list. A user that the old table has keeps its birth. Returns false after replying with an error. */
+static bool build_table(struct command_call *call, struct bytes list, struct bytes old,
+                        uint64_t version, struct buffer *table)
+{
+    for (struct bytes last = {0}; list.size > 0;) {
+        struct bytes rules = bytes_take_until(&list, '\n'), name = bytes_take_until(&rules, ' ');
+        if (rules.size == 0 || !user_name_is_valid(name) ||
+            (last.data != NULL && bytes_compare(last, name) >= 0)) {
+            reply_error(call->reply, "expected a line NAME RULES for each user, sorted by name");
+            return false;
+        }
+        struct stored_line was = stored_users_find_line(old, name);
+        old = bytes_after(old, (size_t)(was.whole.data - old.data));
+        last = name;
+        buffer_append(table, name);
+        if (was.whole.size > 0)
+            buffer_printf(table, " %.*s ", (int)was.birth.size, (const char *)was.birth.data);
+        else
+            buffer_printf(table, " %" PRIu64 " ", version);
+        if (!append_checked_rules(call, name, rules, table))
+            return false;
+        buffer_append_text(table, "\n");
+    }
+    return true;
+}
+
+static void replace_stored_users(struct command_call *call)
+{
+    struct record rec = acl_record_get(call->replica->store);
+    uint64_t expected, version = acl_record_next_version(call->replica, call->now, true);
+    struct buffer table;
+    if (!bytes_parse_u64(call->words[2], &expected) || expected != record_since(&rec)) {
+        reply_error(call->reply, "another client has changed the stored users meanwhile");
+        return;
+    }
+    buffer_init(&table, call->replica->allocator);
+    if (build_table(call, call->words[3], rec.value, version, &table)) {
+        if (!buffer_failed(&table) && bytes_equal(buffer_bytes(&table), rec.value))
+            reply_number(call->reply, (int64_t)expected);
+        else if (acl_stored_write(call, &table, version))
+            reply_number(call->reply, (int64_t)version);
+    }
+    buffer_close(&table);
+}
+
+/* TRANSFER USERS [version list] */
+void cmd_transfer_users(struct command_call *call)
+{
+    call->session->is_tool = true;
+    if (call->word_count == 2) {
+        if (may_run_acl(call, "LIST"))
+            reply_all_users(call);
+    } else if (call->word_count != 4) {
+        reply_error_syntax(call->reply);
+    } else if (may_run_acl(call, "SETUSER") && may_run_acl(call, "DELUSER") &&
+               acl_stored_may_change(call) && !command_refuse_format(call, RECORD_ACL_FORMAT)) {
+        replace_stored_users(call);
+    }
+}
