@@ -116,7 +116,8 @@ All data (from node1 unless -n names another node; of the whole cluster, since a
     --switch            do not wait for your request
     --max-pause SECONDS do not switch if the writes would wait longer (default: 2)
     --skip-replicas     do not send the password to the replicas of Redis, and so do not fence them
-    --flush             first delete the keys that the target has
+    --skip-user PATTERN do not copy, compare or delete these users, such as default or '*'
+    --flush             first delete the keys that the target has, and stored users that Redis lacks
     --watch SECONDS     report late writes to the old Redis only so long (default: until it stops)
     --retire            only disconnect and watch the old Redis, after an interrupted switch
     --cancel            give up: open both sides again, and delete the cluster's incomplete copy

@@ -10,13 +10,13 @@ parse_move() { # ARGUMENT…: sets SIDES, OPTIONS, THEN, NODE and FILE
     [[ -z $NODE ]] || misused "move takes no -n: name the node as FROM or TO"
     while (($# > 0)); do
         case $1:$# in
-            --then=* | --max-pause=* | --watch=*) set -- '' "${1%%=*}" "${1#*=}" "${@:2}" ;;
-            --then:1 | --max-pause:1 | --watch:1) misused "$1 needs a value" ;;
+            --then=* | --max-pause=* | --watch=* | --skip-user=*) set -- '' "${1%%=*}" "${1#*=}" "${@:2}" ;;
+            --then:1 | --max-pause:1 | --watch:1 | --skip-user:1) misused "$1 needs a value" ;;
             --then:*)
                 [[ -z $THEN ]] || misused "move takes only one --then; join the commands with &&"
                 THEN=$2 && shift
                 ;;
-            --max-pause:* | --watch:*) OPTIONS+=("$1" "$2") && shift ;;
+            --max-pause:* | --watch:* | --skip-user:*) OPTIONS+=("$1" "$2") && shift ;;
             --flush:* | --switch:* | --skip-replicas:* | --retire:* | --cancel:*) OPTIONS+=("$1") ;;
             -*) misused "move does not know ${1/:\/\/*@/://}" ;;
             *://*) FILE=${1/:\/\/*@/://} SIDES+=("$1") ;;

@@ -27,6 +27,13 @@ int key_names_add(struct key_names *set, struct bytes name)
     return oom ? -ENOMEM : 0;
 }
 
+bool key_names_has(const struct key_names *set, struct bytes name)
+{
+    struct key_name *known;
+    HASH_FIND(hh, set->first, name.data, (unsigned)name.size, known);
+    return known != NULL;
+}
+
 size_t key_names_count(const struct key_names *set)
 {
     return HASH_COUNT(set->first);

@@ -11,6 +11,7 @@ struct key_names {
 /* name: copied. Returns 1 if the name is new, 0 if the set has it, or -ENOMEM. */
 int key_names_add(struct key_names *set, struct bytes name);
 
+bool key_names_has(const struct key_names *set, struct bytes name);
 size_t key_names_count(const struct key_names *set);
 
 /* Returns the name at *at, which begins as set->first, and advances *at. At the end, *at is NULL. */

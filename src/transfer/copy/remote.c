@@ -21,12 +21,17 @@ void remote_init(struct remote *r, const char *name, struct allocator *allocator
 
 void remote_connect(struct remote *r)
 {
-    struct bytes login[] = {bytes_text(r->address.user),
-                            bytes_text(r->address.password != NULL ? r->address.password : "")};
     if (r->status == 0 && upstream_connect(&r->io, &r->address) != 0)
         r->status = STATUS_CONNECT;
     if (r->status == 0 && upstream_keep_alive(&r->io) != 0)
         r->status = STATUS_FAILED;
+    remote_log_in(r);
+}
+
+void remote_log_in(struct remote *r)
+{
+    struct bytes login[] = {bytes_text(r->address.user),
+                            bytes_text(r->address.password != NULL ? r->address.password : "")};
     if (r->status != 0 || login[0].size + login[1].size == 0)
         return;
     remote_ask(r, "AUTH", login[0].size > 0 ? 2 : 1, login[0].size > 0 ? login : login + 1);

@@ -34,6 +34,9 @@ void remote_init(struct remote *r, const char *name, struct allocator *allocator
 /* Also sends AUTH if the address has a login. From then on, no idle timeout ends the connection, and `r` must not be moved. */
 void remote_connect(struct remote *r);
 
+/* Sends AUTH again, if the address has a login. */
+void remote_log_in(struct remote *r);
+
 /* Also takes a remote that is zeroed or closed. */
 void remote_close(struct remote *r);
 

@@ -273,6 +273,17 @@ static void check_completeness(struct fetch *f, struct bytes history)
                      f->total, copied);
 }
 
+/* A user with the few rights of an import may not list the users, but is one of them. */
+static void tell_users(struct fetch *f)
+{
+    const char *login = f->redis.address.user;
+    struct upstream_reply a = remote_try(&f->redis, "ACL USERS");
+    if (a.kind == '*' ? a.number > 1 : login[0] != '\0' && strcmp(login, "default") != 0)
+        fputs("The source has named users, and an import copies none. Give the nodes an ACL file "
+              "with the lines of its ACL LIST.\n",
+              f->messages);
+}
+
 /* Only warns, because the keys that were read are worth having. */
 static void tell_losses(struct fetch *f)
 {
@@ -314,6 +325,8 @@ static void copy_server(struct fetch *f)
     }
     if (f->steps.status == 0)
         tell_losses(f);
+    if (f->steps.status == 0 && !f->is_piped) /* that script sends a fixed list of requests */
+        tell_users(f);
     if (f->steps.status == 0)
         check_completeness(f, bytes_text(history));
     if (f->steps.status == 0 && f->redis.status == 0)

@@ -1,6 +1,7 @@
 /* The steps of a move, in both directions: copy, follow until the user asks, and switch. */
 #include "kv/transfer/move.h"
 
+#include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
@@ -164,6 +165,13 @@ static void try_switch(struct follower *f)
 {
     struct move *m = f->move;
     char silent[ADDRESS_TEXT_BYTES];
+    if (!move_users_settle(m)) {
+        steps_go_ahead(&m->steps, stderr);
+        move_say(m, "Not switched: the users are not ready.");
+        f->is_asked = false;
+        prompt(f);
+        return;
+    }
     bool fits = pause_would_fit(f);
     bool lacks_replica =
         !m->request.is_inward && !m->request.skips_replicas && redis_replicas_silent(m, silent) > 0;
@@ -275,6 +283,8 @@ static int cancel(struct move *m)
     bool was_filling = move_state_is(m, "filling") && move_read_note(m).process != 0;
     if (remote_run(m->node, "TRANSFER OPEN"))
         move_say(m, "%s is open%s.", m->node->name, was_filling ? ", and empty" : "");
+    if (was_filling)
+        move_users_tell_stored(m);
     redis_replicas_lift(m);
     bool was_fenced = fence_run(m->redis) != 0;
     if (was_fenced)
@@ -352,6 +362,7 @@ int move_run(char **arguments)
     buffer_init(&m.redis_info, &m.allocator);
     int status = run_task(&m);
     mirror_close(&m.mirror);
+    move_users_close(&m);
     buffer_close(&m.redis_info);
     return status;
 }

@@ -1,6 +1,7 @@
 /* Finds each reason for which a move could not finish, before it changes anything. */
 #include "../copy/info_text.h"
 #include "late_writes.h"
+#include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
@@ -230,8 +231,10 @@ int move_check(struct move *m)
         redis_replicas_check(m);
     if (has_node && !m->request.retires)
         check_nodes(m);
-    if (has_both && !m->request.retires)
+    if (has_both && !m->request.retires) {
         check_copy(m);
+        move_users_check(m);
+    }
     move_take_failure(m, m->node);
     move_take_failure(m, m->redis);
     return steps_go_ahead(&m->steps, stderr);

@@ -1,5 +1,6 @@
 /* The way from Redis into a cluster. The cluster's record closes the target, and the fence closes the source. */
 #include "late_writes.h"
+#include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
@@ -58,6 +59,7 @@ static void in_begin(struct move *m)
 /* Returns false if the switch has certainly not happened. */
 static bool record_switch(struct move *m, uint64_t changes)
 {
+    move_users_settle_last(m);
     move_write_note(m, changes);
     if (!move_check_sides(m))
         return false;

@@ -1,6 +1,7 @@
 /* The way from a cluster back to Redis. The cluster's record closes the source, and a key marks the target. */
 #include "../copy/info_text.h"
 #include "move_mark.h"
+#include "move_users.h"
 #include "move_ways.h"
 #include "redis_replicas.h"
 
@@ -149,6 +150,7 @@ static const char *out_switch_over(struct move *m)
     close_cluster(m);
     move_write_note(m, 0);
     mirror_last_round(&m->mirror);
+    move_users_settle_last(m);
     if (move_check_sides(m))
         finish_copy(m);
     m->is_switched = mirror_is_intact(&m->mirror) && remote_run(m->node, "TRANSFER SWITCH");

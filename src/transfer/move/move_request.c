@@ -57,6 +57,12 @@ int move_request_read(struct move_request *q, char **arguments, struct upstream 
         } else if (is_watch || strcmp(word, "--max-pause") == 0) {
             if (!read_seconds(*++arguments, is_watch ? &q->watch_ms : &q->max_pause_ms))
                 return upstream_fail(problem, "%s takes a number of seconds, such as 5", word);
+        } else if (strcmp(word, "--skip-user") == 0) {
+            if (*++arguments == NULL || q->skipped_user_count == MOVE_SKIPPED_USERS_MAX)
+                return upstream_fail(problem,
+                                     "--skip-user takes a name or a pattern, at most %u times",
+                                     MOVE_SKIPPED_USERS_MAX);
+            q->skipped_users[q->skipped_user_count++] = *arguments;
         } else if (word[0] == '-' || count == 2) {
             break;
         } else {
@@ -64,9 +70,10 @@ int move_request_read(struct move_request *q, char **arguments, struct upstream 
         }
     }
     if (*arguments != NULL || count != 2)
-        return upstream_fail(problem,
-                             "a move takes FROM and TO, and the options --flush, --switch, "
-                             "--skip-replicas, --max-pause SECONDS, --check, --retire, --watch "
-                             "SECONDS and --cancel");
+        return upstream_fail(
+            problem,
+            "a move takes FROM and TO, and the options --flush, --switch, "
+            "--skip-replicas, --skip-user PATTERN, --max-pause SECONDS, --check, --retire, --watch "
+            "SECONDS and --cancel");
     return read_sides(q, sides[0], sides[1], problem);
 }

@@ -4,6 +4,8 @@
 
 #include "../copy/upstream.h"
 
+#define MOVE_SKIPPED_USERS_MAX 256u
+
 struct move_request {
     struct upstream_address node, redis;
     const char *node_text; /* borrowed: host:port */
@@ -11,6 +13,8 @@ struct move_request {
     bool is_inward; /* from Redis to the node */
     bool flushes, switches, retires, cancels, checks, skips_replicas; /* the options */
     uint64_t max_pause_ms, watch_ms;
+    const char *skipped_users[MOVE_SKIPPED_USERS_MAX]; /* borrowed: glob patterns */
+    size_t skipped_user_count;
 };
 
 /* arguments: borrowed, up to a NULL. Returns 0, or -1 with a message in problem->reason. */

@@ -41,6 +41,10 @@ struct move {
     char replicas_named[MOVE_ADDRESSES_BYTES], replicas_fenced[MOVE_NOTED_ADDRESSES_BYTES];
     char replicas_seen[MOVE_NOTED_ADDRESSES_BYTES];
     bool has_sentinels;
+    struct {
+        struct user_comparison *comparison; /* owned; NULL = not needed yet */
+        struct key_names followed; /* stored users that this run may change and delete */
+    } users; /* see move_users.h */
     bool shows_progress; /* in a line of the terminal that is not finished */
     uint64_t progress_ms; /* when it was last shown */
 };
