@@ -98,8 +98,10 @@ static int check_all(struct reshard *r)
         r->map = r->current;
         even_out(&r->map);
     }
-    if (status == 0)
+    if (status == 0) {
         reshard_check_move(r);
+        reshard_check_users(r);
+    }
     if (status == 0 && has_all)
         reshard_check_strays(r);
     for (uint32_t i = 0; status == 0 && i < r->map.shard_count; i++)

@@ -29,6 +29,7 @@
 struct slot_move {
     struct reshard *r;
     uint32_t from, to;
+    bool is_first; /* the target has no slots yet */
     bool moves[SHARD_SLOTS];
     uint32_t slot_count;
     struct mirror mirror;
@@ -67,6 +68,14 @@ static void tell_progress(struct mirror *m)
     move->progress_at_ms = upstream_clock_ms();
 }
 
+/* An operator who deletes a user can overlook a shard without slots. So that shard follows the source until it gets some. */
+static void follow_users(struct slot_move *move)
+{
+    struct mirror *m = &move->mirror;
+    if (move->is_first && mirror_is_intact(m))
+        reshard_share_users(&m->source, &m->target, &move->r->copied_users[move->to]);
+}
+
 static void copy_slots_once(struct slot_move *move)
 {
     struct reshard *r = move->r;
@@ -84,6 +93,7 @@ static void copy_slots_once(struct slot_move *move)
     remote_run(&m->target, "RESHARD JOIN %" PRIu64, r->run);
     /* Until a node has the plan, its local port accepts writes to these slots. */
     remote_run(&m->source, "TRANSFER AWAIT");
+    follow_users(move);
     move->progress_at_ms = upstream_clock_ms();
     while (mirror_copy_some(m))
         tell_progress(m);
@@ -134,6 +144,7 @@ static bool pause_and_give(struct slot_move *move)
     move->paused_at_ms = upstream_clock_ms();
     remote_run(&m->tracker, "RESHARD PAUSE %" PRIu64, most_ms);
     mirror_last_round(m);
+    follow_users(move);
     if (mirror_is_intact(m) && hold_other_shards(move, most_ms + HOLD_SPARE_MS)) {
         remote_ask(&m->tracker, "RESHARD GIVE", 0, NULL);
         if (remote_read(&m->tracker, ':').number == 1)
@@ -181,6 +192,7 @@ static int hand_over(struct reshard *r, uint32_t first)
     struct slot_move move = {.r = r, .from = r->current.owners[first], .to = r->map.owners[first]};
     struct mirror *m = &move.mirror;
     bool given = false;
+    move.is_first = !reshard_has_slots(r, move.to);
     for (uint32_t slot = first; slot < SHARD_SLOTS; slot++) {
         move.moves[slot] = r->current.owners[slot] == move.from && r->map.owners[slot] == move.to;
         move.slot_count += move.moves[slot];

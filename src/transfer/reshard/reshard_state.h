@@ -36,6 +36,8 @@ struct reshard {
     bool has_backup_map, backup_differs; /* a shard of 0.4.0 has started from a backup */
     bool owners_may_have_deleted; /* the strays that they lack */
     enum eviction_policy policies[SHARDS_MAX]; /* EVICTION_NONE also without a limit */
+    uint64_t
+        copied_users[SHARDS_MAX]; /* the version of the stored users that this run has written */
 };
 
 /* --- reshard_shards.c --- */
@@ -79,6 +81,18 @@ void reshard_check_move(struct reshard *r);
 
 /* Objects if a shard could evict keys that are safe where they come from. */
 void reshard_check_policies(struct reshard *r, uint32_t from, uint32_t to);
+
+/* --- reshard_users.c --- */
+
+/* By `current`. */
+bool reshard_has_slots(const struct reshard *r, uint32_t shard);
+
+/* Notes an obstacle if slots would move to a shard with other stored users. */
+void reshard_check_users(struct reshard *r);
+
+/* Gives a shard without slots the stored users of another one. It fails instead if a client has changed its own.
+ * copied_version: in and out; begins as 0. */
+void reshard_share_users(struct remote *from, struct remote *to, uint64_t *copied_version);
 
 /* --- reshard_strays.c --- */
 
