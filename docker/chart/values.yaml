@@ -39,6 +39,9 @@ existingSecret: ""
 # Further users, as lines of the users file: "NAME CLASS SHA-256 [PREFIX ...]".
 users: []
 
+acl:
+  existingSecret: ""      # a secret with the key "users.acl": an ACL file of Redis, without the names in users
+
 tls:
   existingSecret: ""          # a secret with tls.crt and tls.key. Clients must then use TLS
   clientCertificates: false   # true: clients need a certificate that ca.crt of this secret has signed
@@ -91,7 +94,7 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   password: null          # the chart adds the user "metrics" with this password
-  existingSecret: ""      # or a secret with the keys "username" and "password", of one of the users above
+  existingSecret: ""      # or a secret with the keys "username" and "password", of a user in users or acl
   labels: {}              # those by which your Prometheus selects ServiceMonitors
   interval: 15s
 

@@ -5,6 +5,8 @@ readiness: ""
 service:
   ipFamilies: []
   ipFamilyPolicy: ""
+acl:
+  existingSecret: ""
 extraVolumes: []
 extraVolumeMounts: []
 podSecurityContext:

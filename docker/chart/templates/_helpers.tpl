@@ -68,6 +68,11 @@ without shards. */}}
 {{- end -}}
 {{- end -}}
 
+{{/* The name of the secret with the ACL file, or nothing. */}}
+{{- define "simple-kv.aclSecret" -}}
+{{- get (.Values.acl | default dict) "existingSecret" | default "" -}}
+{{- end -}}
+
 {{/* JSON: {option: value} for the nodes of one StatefulSet. Takes a dict with root, name and shard. */}}
 {{- define "simple-kv.options" -}}
 {{- $values := .root.Values -}}
@@ -85,6 +90,9 @@ without shards. */}}
 {{- end -}}
 {{- if include "simple-kv.users" .root -}}
 {{- $_ := set $options "users-file" "/run/secrets/simple-kv-users/users" -}}
+{{- end -}}
+{{- if include "simple-kv.aclSecret" .root -}}
+{{- $_ := set $options "acl-file" "/run/secrets/simple-kv-acl/users.acl" -}}
 {{- end -}}
 {{- if $values.tls.existingSecret -}}
 {{- $_ := set $options "tls-cert" "/run/secrets/simple-kv-tls/tls.crt" -}}

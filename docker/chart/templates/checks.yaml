@@ -21,8 +21,8 @@
 {{- if eq (empty .serviceMonitor.password) (empty .serviceMonitor.existingSecret) }}
 {{- fail "Prometheus must log in: set either serviceMonitor.password or serviceMonitor.existingSecret" }}
 {{- end }}
-{{- if and .serviceMonitor.existingSecret (not .users) }}
-{{- fail "add the user of serviceMonitor.existingSecret to users, with the class monitor" }}
+{{- if and .serviceMonitor.existingSecret (not .users) (not (include "simple-kv.aclSecret" $)) }}
+{{- fail "add the user of serviceMonitor.existingSecret to users, with the class monitor, or to the ACL file, with +info" }}
 {{- end }}
 {{- if and .networkPolicy.enabled (not .networkPolicy.monitoring) }}
 {{- fail "the network policy would keep Prometheus out: add its pods to networkPolicy.monitoring" }}

@@ -2,6 +2,7 @@
 {{- $release := include "simple-kv.name" . }}
 {{- $values := .Values }}
 {{- $users := include "simple-kv.users" . }}
+{{- $acl := include "simple-kv.aclSecret" . }}
 {{- $shutdown := get ($values.options | default dict) "shutdown-timeout" | default "5s" | include "simple-kv.text" }}
 ---
 # The number of nodes; it must equal "replicas". It is in a file, so that a change restarts no pod.
@@ -130,6 +131,10 @@ spec:
             - name: users
               mountPath: /run/secrets/simple-kv-users
             {{- end }}
+            {{- if $acl }}
+            - name: acl-file
+              mountPath: /run/secrets/simple-kv-acl
+            {{- end }}
             {{- if $values.tls.existingSecret }}
             - name: tls
               mountPath: /run/secrets/simple-kv-tls
@@ -158,6 +163,12 @@ spec:
         - name: users
           secret:
             secretName: {{ $release }}-users
+            defaultMode: 0440
+        {{- end }}
+        {{- with $acl }}
+        - name: acl-file
+          secret:
+            secretName: {{ quote . }}
             defaultMode: 0440
         {{- end }}
         {{- with $values.tls.existingSecret }}
