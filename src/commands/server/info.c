@@ -58,14 +58,14 @@ static void tell_server(const struct facts *f)
     fact_info(f, "io_threads_active", p->io_threads > 0);
 }
 
-struct census {
+struct client_counts {
     uint64_t blocked, with_timeout, subscribers, watchers;
     uint64_t input_max_bytes, output_max_bytes, memory_bytes;
 };
 
-static struct census take_census(const struct clients *clients)
+static struct client_counts sum_up_clients(const struct clients *clients)
 {
-    struct census c = {0};
+    struct client_counts c = {0};
     list_for_each (item, &clients->sessions) {
         const struct session *s = container_of(item, struct session, all);
         uint64_t input = buffer_size(&s->in), output = session_unsent_bytes(s);
@@ -83,7 +83,7 @@ static struct census take_census(const struct clients *clients)
 static void tell_clients(const struct facts *f)
 {
     const struct clients *clients = f->clients;
-    struct census c = take_census(clients);
+    struct client_counts c = sum_up_clients(clients);
     fact_number(f, "connected_clients", clients->session_count, "clients", "Connected clients");
     fact_info(f, "cluster_connections", 0);
     fact_number(f, "maxclients", clients->replica->config.max_clients, "clients_limit",
@@ -153,7 +153,7 @@ static void tell_memory(const struct facts *f)
     tell_fragmentation(f);
     fact_info(f, "mem_replication_backlog", backlog_bytes(&r->backlog));
     fact_info(f, "mem_clients_normal",
-              take_census(f->clients).memory_bytes + f->clients->replies.bytes);
+              sum_up_clients(f->clients).memory_bytes + f->clients->replies.bytes);
 }
 
 static const char *yes_or_no(bool value)

@@ -19,7 +19,7 @@
 #define SKIP_ALL "add --skip-user '*'"
 
 /* The users of both sides at one moment. */
-struct census {
+struct user_lists {
     struct move *m;
     bool is_check; /* the first one of the run */
     struct node_users node;
@@ -62,60 +62,70 @@ static const char *show_name(struct bytes name, char shown[SHOWN_NAME_BYTES])
     return shown;
 }
 
-static void object_to_user(struct census *c, const struct remote *side, struct bytes name,
+static void object_to_user(struct user_lists *l, const struct remote *side, struct bytes name,
                            const char *problem, const char *advice)
 {
     char shown[SHOWN_NAME_BYTES];
     show_name(name, shown);
-    steps_object(&c->m->steps, STATUS_FAILED, side->name,
+    steps_object(&l->m->steps, STATUS_FAILED, side->name,
                  "its user \"%s\" %s. %s, or add --skip-user '%s'", shown, problem, advice, shown);
 }
 
-static void run_out_of_memory(struct census *c)
+/* For a user that the operator keeps by hand. It may differ on purpose, and 0.4.0 has moved in spite of it. */
+static void warn_of_user(struct user_lists *l, const struct remote *side, struct bytes name,
+                         const char *problem, const char *advice)
 {
-    steps_object(&c->m->steps, STATUS_FAILED, NULL, "this program is out of memory");
+    char shown[SHOWN_NAME_BYTES];
+    if (l->is_check)
+        move_say(l->m, "Warning: the user \"%s\" of %s %s. %s, unless you mean this.",
+                 show_name(name, shown), side->name, problem, advice);
+}
+
+static void run_out_of_memory(struct user_lists *l)
+{
+    steps_object(&l->m->steps, STATUS_FAILED, NULL, "this program is out of memory");
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
 /* line: NAME RULES. */
-static void take_user(struct census *c, struct user_table *table, struct bytes line,
+static void take_user(struct user_lists *l, struct user_table *table, struct bytes line,
                       bool has_all_channels)
 {
-    struct move *m = c->m;
+    struct move *m = l->m;
     struct rule_error error = {.is_out_of_memory = true};
     char problem[USER_ERROR_BYTES];
     struct bytes name = bytes_take_until(&line, ' ');
-    if (user_table_find(table, name) != NULL || (table != &c->stored && is_skipped(m, name)))
+    if (user_table_find(table, name) != NULL || (table != &l->stored && is_skipped(m, name)))
         return;
     struct user *u = user_new(&m->allocator, name, USER_STORED);
     if (u != NULL && has_all_channels)
         user_begin_with_all_channels(u);
     if (u != NULL && user_apply_line(u, &m->users.comparison->commands, line, &error)) {
         if (!user_table_add(table, u))
-            run_out_of_memory(c);
+            run_out_of_memory(l);
         return;
     }
     user_free(u);
     if (error.is_out_of_memory) {
-        run_out_of_memory(c);
+        run_out_of_memory(l);
         return;
     }
     snprintf(problem, sizeof problem, "has the rule %s, which simple-kv refuses (%.150s)",
              error.rule, error.reason);
-    object_to_user(c, table == &c->redis ? m->redis : m->node, name, problem, "Change the rule");
+    object_to_user(l, table == &l->redis ? m->redis : m->node, name, problem, "Change the rule");
 }
 
-static void take_list(struct census *c, struct user_table *table, struct bytes list)
+static void take_list(struct user_lists *l, struct user_table *table, struct bytes list)
 {
     while (list.size > 0)
-        take_user(c, table, bytes_take_until(&list, '\n'), false);
+        take_user(l, table, bytes_take_until(&list, '\n'), false);
 }
 
 /* Returns false if Redis does not show its users. Before version 6, it has no named ones. */
-static bool read_redis_users(struct census *c)
+static bool read_redis_users(struct user_lists *l)
 {
-    struct remote *redis = c->m->redis;
+    struct remote *redis = l->m->redis;
     uint64_t major = 0, minor = 0;
     struct bytes version = info_text_field(remote_try(redis, "INFO server").text, "redis_version");
     bytes_parse_u64(bytes_take_until(&version, '.'), &major);
@@ -125,7 +135,7 @@ static bool read_redis_users(struct census *c)
     for (int64_t left = a.kind == '*' ? a.number : 0; left > 0 && redis->status == 0; left--) {
         struct bytes line = remote_read(redis, '$').text;
         bytes_take_until(&line, ' ');
-        take_user(c, &c->redis, line, major == 6 && minor < 2); /* it has no rules for channels */
+        take_user(l, &l->redis, line, major == 6 && minor < 2); /* it has no rules for channels */
     }
     return a.kind == '*' || major < 6;
 }
@@ -133,7 +143,8 @@ static bool read_redis_users(struct census *c)
 /* --- comparing -------------------------------------------------------------------------------- */
 
 /* Returns what a client of the user `from` would lack as the user `to`, or NULL. Both may be NULL. */
-static const char *find_loss(const struct census *c, const struct user *from, const struct user *to)
+static const char *find_loss(const struct user_lists *l, const struct user *from,
+                             const struct user *to)
 {
     if (!user_comparison_may_log_in(from))
         return NULL;
@@ -142,26 +153,26 @@ static const char *find_loss(const struct census *c, const struct user *from, co
     if (!user_comparison_keeps_passwords(from, to))
         return from->nopass ? "needs a password, unlike that of the source"
                             : "lacks a password that the source accepts";
-    return user_comparison_keeps_rights(c->m->users.comparison, from, to)
+    return user_comparison_keeps_rights(l->m->users.comparison, from, to)
                ? NULL
                : "lacks rights that it has at the source";
 }
 
-static void warn_of_gain(struct census *c, const struct user *from, const struct user *to)
+static void warn_of_gain(struct user_lists *l, const struct user *from, const struct user *to)
 {
     char shown[SHOWN_NAME_BYTES];
-    if (c->is_check && find_loss(c, to, from) != NULL)
-        move_say(c->m, "Warning: the user \"%s\" of %s allows logins or rights that %s does not.",
-                 show_name(to->name, shown), c->m->mirror.target.name, c->m->mirror.source.name);
+    if (l->is_check && find_loss(l, to, from) != NULL)
+        move_say(l->m, "Warning: the user \"%s\" of %s allows logins or rights that %s does not.",
+                 show_name(to->name, shown), l->m->mirror.target.name, l->m->mirror.source.name);
 }
 
 /* The cluster password also logs in as "default", but no list shows it. It may be the one with which this program logs in. */
-static void compare_default(struct census *c)
+static void compare_default(struct user_lists *l)
 {
-    struct move *m = c->m;
+    struct move *m = l->m;
     bool in = m->request.is_inward;
-    struct user *theirs = user_table_find(&c->redis, bytes_text(USER_DEFAULT));
-    struct user *ours = user_table_find(&c->of_files, bytes_text(USER_DEFAULT));
+    struct user *theirs = user_table_find(&l->redis, bytes_text(USER_DEFAULT));
+    struct user *ours = user_table_find(&l->of_files, bytes_text(USER_DEFAULT));
     const char *password = m->request.node.password, *login = m->request.node.user;
     uint8_t digest[USER_DIGEST_BYTES];
     if (theirs == NULL || ours == NULL)
@@ -175,62 +186,72 @@ static void compare_default(struct census *c)
         return;
     if (is_hidden && (user_password_count(ours) == 0 || user_comparison_has_digest(theirs, digest)))
         buffer_append(&ours->digests, bytes_of(digest, sizeof digest));
-    ours->nopass |= c->node.is_open && theirs->nopass;
+    ours->nopass |= l->node.is_open && theirs->nopass;
     const struct user *from = in ? theirs : ours, *to = in ? ours : theirs;
-    const char *loss = find_loss(c, from, to);
+    const char *loss = find_loss(l, from, to);
     if (loss == NULL && to->nopass && from->is_on && user_password_count(from) > 0)
         loss = "has no password, so it answers AUTH with an error";
     if (loss == NULL)
-        warn_of_gain(c, from, to);
+        warn_of_gain(l, from, to);
     else
-        object_to_user(c, &m->mirror.target, to->name, loss,
-                       in ? "Give the nodes the password and the rules of Redis "
-                            "(docs/guide/security.md)"
-                          : "Change it in Redis");
+        warn_of_user(l, &m->mirror.target, to->name, loss,
+                     in ? "Give the nodes the password and the rules of Redis "
+                          "(docs/guide/security.md)"
+                        : "Change it in Redis");
 }
 
 /* --- the way back ----------------------------------------------------------------------------- */
 
-static const struct user *find_at_node(const struct census *c, struct bytes name)
+static const struct user *find_at_node(const struct user_lists *l, struct bytes name)
 {
-    const struct user *u = user_table_find(&c->of_files, name);
-    return u != NULL ? u : user_table_find(&c->stored, name);
+    const struct user *u = user_table_find(&l->of_files, name);
+    return u != NULL ? u : user_table_find(&l->stored, name);
 }
 
-static void compare_at_redis(struct census *c, struct bytes name)
+/* Without stored users, the operator keeps those of both sides by hand. */
+static void report_at_redis(struct user_lists *l, struct bytes name, const char *problem,
+                            const char *advice)
 {
-    struct move *m = c->m;
+    if (l->node.version != 0)
+        object_to_user(l, l->m->redis, name, problem, advice);
+    else
+        warn_of_user(l, l->m->redis, name, problem, advice);
+}
+
+static void compare_at_redis(struct user_lists *l, struct bytes name)
+{
+    struct move *m = l->m;
     if (is_default_name(name) || is_skipped(m, name))
         return;
-    const struct user *ours = find_at_node(c, name), *theirs = user_table_find(&c->redis, name);
-    const char *loss = find_loss(c, ours, theirs);
+    const struct user *ours = find_at_node(l, name), *theirs = user_table_find(&l->redis, name);
+    const char *loss = find_loss(l, ours, theirs);
     if (loss != NULL)
-        object_to_user(c, m->redis, name, loss, "Give Redis its line of the node's ACL LIST");
+        report_at_redis(l, name, loss, "Give Redis its line of the node's ACL LIST");
     else if (ours == NULL && theirs != NULL && bytes_equal(name, bytes_text(m->request.redis.user)))
-        warn_of_gain(c, ours, theirs); /* the move needs this one */
-    else if (find_loss(c, theirs, ours) != NULL)
-        object_to_user(c, m->redis, name,
-                       ours == NULL ? "can log in, but the cluster has deleted it, or never had it"
-                                    : "allows logins or rights that the cluster does not",
-                       ours == NULL ? "Delete it in Redis, its replicas and their files"
-                                    : "Change it in Redis, its replicas and their files");
+        warn_of_gain(l, ours, theirs); /* the move needs this one */
+    else if (find_loss(l, theirs, ours) != NULL)
+        report_at_redis(l, name,
+                        ours == NULL ? "can log in, but the cluster has deleted it, or never had it"
+                                     : "allows logins or rights that the cluster does not",
+                        ours == NULL ? "Delete it in Redis, its replicas and their files"
+                                     : "Change it in Redis, its replicas and their files");
 }
 
-static void compare_way_back(struct census *c)
+static void compare_way_back(struct user_lists *l)
 {
-    const struct user_table *tables[] = {&c->of_files, &c->stored, &c->redis};
+    const struct user_table *tables[] = {&l->of_files, &l->stored, &l->redis};
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
         for (const struct user *u = tables[i]->oldest; u != NULL; u = u->newer)
-            compare_at_redis(c, u->name);
+            compare_at_redis(l, u->name);
     }
 }
 
 /* --- the way in ------------------------------------------------------------------------------- */
 
-static bool has_equal_rules(struct census *c, const struct user *a, const struct user *b)
+static bool has_equal_rules(struct user_lists *l, const struct user *a, const struct user *b)
 {
     struct buffer text;
-    buffer_init(&text, &c->m->allocator);
+    buffer_init(&text, &l->m->allocator);
     user_describe(a, &text);
     size_t size = buffer_size(&text);
     user_describe(b, &text);
@@ -242,69 +263,69 @@ static bool has_equal_rules(struct census *c, const struct user *a, const struct
 }
 
 /* From now on, this run lets the stored user of this name follow Redis. */
-static void follow_user(struct census *c, struct bytes name)
+static void follow_user(struct user_lists *l, struct bytes name)
 {
-    if (key_names_add(&c->m->users.followed, name) < 0)
-        run_out_of_memory(c);
+    if (key_names_add(&l->m->users.followed, name) < 0)
+        run_out_of_memory(l);
 }
 
 /* Nothing shows whether an earlier move has stored the user, or the operator. Returns false after an objection. */
-static bool drop_stored(struct census *c, struct user *u, const char *problem)
+static bool drop_stored(struct user_lists *l, struct user *u, const char *problem)
 {
-    struct move *m = c->m;
+    struct move *m = l->m;
     bool is_own = bytes_equal(u->name, bytes_text(m->request.node.user));
     bool is_followed = key_names_has(&m->users.followed, u->name);
     if (is_own || (!is_followed && !m->request.flushes)) {
-        object_to_user(c, m->node, u->name, problem,
+        object_to_user(l, m->node, u->name, problem,
                        is_own ? "Log in to the node as another user"
                               : "To make it as in Redis, add --flush");
         return false;
     }
-    c->replaced += !is_followed;
-    c->changes = true;
-    follow_user(c, u->name);
-    user_table_remove(&c->stored, u);
+    l->replaced += !is_followed;
+    l->changes = true;
+    follow_user(l, u->name);
+    user_table_remove(&l->stored, u);
     user_free(u);
     return true;
 }
 
-static void plan_user(struct census *c, const struct user *u)
+static void plan_user(struct user_lists *l, const struct user *u)
 {
-    struct move *m = c->m;
-    const struct user *of_file = user_table_find(&c->of_files, u->name);
-    struct user *stored = user_table_find(&c->stored, u->name);
+    struct move *m = l->m;
+    const struct user *of_file = user_table_find(&l->of_files, u->name);
+    struct user *stored = user_table_find(&l->stored, u->name);
     if (of_file != NULL) {
-        const char *loss = find_loss(c, u, of_file);
+        const char *loss = find_loss(l, u, of_file);
         if (loss != NULL)
-            object_to_user(c, m->node, u->name, loss, "Change or delete it in the nodes' files");
+            warn_of_user(l, m->node, u->name, loss, "Change or delete it in the nodes' files");
         else
-            warn_of_gain(c, u, of_file);
-    } else if (!c->node.is_known) {
-        object_to_user(c, m->redis, u->name, "cannot move to a node of 0.4.0", "Upgrade the nodes");
-    } else if (stored != NULL && has_equal_rules(c, u, stored)) {
-        follow_user(c, u->name);
-    } else if (stored == NULL || drop_stored(c, stored, "differs from that of Redis")) {
+            warn_of_gain(l, u, of_file);
+    } else if (!l->node.is_known) {
+        object_to_user(l, m->redis, u->name, "cannot move to a node of 0.4.0", "Upgrade the nodes");
+    } else if (stored != NULL && has_equal_rules(l, u, stored)) {
+        follow_user(l, u->name);
+    } else if (stored == NULL || drop_stored(l, stored, "differs from that of Redis")) {
         struct user *copy = user_copy(u);
-        if (copy == NULL || !user_table_add(&c->stored, copy))
-            run_out_of_memory(c);
+        if (copy == NULL || !user_table_add(&l->stored, copy))
+            run_out_of_memory(l);
         /* Until the switch, the operator could still store another user of this name. */
-        if (!c->is_check)
-            follow_user(c, u->name);
-        c->changes = true;
+        if (!l->is_check)
+            follow_user(l, u->name);
+        l->changes = true;
     }
 }
 
-static void plan_way_in(struct census *c)
+static void plan_way_in(struct user_lists *l)
 {
-    for (struct user *u = c->stored.oldest, *next; u != NULL; u = next) {
+    for (struct user *u = l->stored.oldest, *next; u != NULL; u = next) {
         next = u->newer;
-        if (user_table_find(&c->redis, u->name) == NULL && !is_skipped(c->m, u->name) &&
-            (c->is_check || key_names_has(&c->m->users.followed, u->name)))
-            drop_stored(c, u, "is not in Redis, which may have deleted it");
+        if (user_table_find(&l->redis, u->name) == NULL && !is_skipped(l->m, u->name) &&
+            (l->is_check || key_names_has(&l->m->users.followed, u->name)))
+            drop_stored(l, u, "is not in Redis, which may have deleted it");
     }
-    for (const struct user *u = c->redis.oldest; u != NULL; u = u->newer) {
+    for (const struct user *u = l->redis.oldest; u != NULL; u = u->newer) {
         if (!is_default_name(u->name))
-            plan_user(c, u);
+            plan_user(l, u);
     }
 }
 
@@ -314,15 +335,15 @@ static int order_by_name(const void *a, const void *b)
                          (*(const struct user *const *)b)->name);
 }
 
-static void list_stored(struct census *c, struct buffer *list)
+static void list_stored(struct user_lists *l, struct buffer *list)
 {
     size_t count = 0;
-    const struct user **sorted = (const struct user **)calloc(c->stored.count + 1, sizeof(void *));
+    const struct user **sorted = (const struct user **)calloc(l->stored.count + 1, sizeof(void *));
     if (sorted == NULL) {
-        run_out_of_memory(c);
+        run_out_of_memory(l);
         return;
     }
-    for (const struct user *u = c->stored.oldest; u != NULL; u = u->newer)
+    for (const struct user *u = l->stored.oldest; u != NULL; u = u->newer)
         sorted[count++] = u;
     qsort((void *)sorted, count, sizeof(void *), order_by_name);
     for (size_t i = 0; i < count; i++) {
@@ -333,112 +354,114 @@ static void list_stored(struct census *c, struct buffer *list)
     }
     free((void *)sorted);
     if (buffer_failed(list))
-        run_out_of_memory(c);
+        run_out_of_memory(l);
     else if (buffer_size(list) + count * BIRTH_BYTES > STORED_USERS_BYTES_MAX)
-        steps_object(&c->m->steps, STATUS_FAILED, c->m->redis->name,
+        steps_object(&l->m->steps, STATUS_FAILED, l->m->redis->name,
                      "its users take more than the %u KiB that a cluster stores. Leave some out "
                      "with --skip-user",
                      STORED_USERS_BYTES_MAX >> 10);
 }
 
 /* Uses a new connection, because a change of the leader closes it. */
-static void send_to_leader(struct census *c, struct bytes list)
+static void send_to_leader(struct user_lists *l, struct bytes list)
 {
     struct remote leader;
-    move_connect_like(c->m, &leader, c->m->node);
+    move_connect_like(l->m, &leader, l->m->node);
     /* After an error, the connection may do all the same: it is that of a single node, or of the leader port. */
     if (remote_try(&leader, "TRANSFER LEADER").kind == '+')
         remote_log_in(&leader);
     remote_run(&leader, "TRANSFER STATUS"); /* the list may then exceed --max-value */
-    node_users_replace(&leader, c->node.version, list);
-    steps_take_failure(&c->m->steps, &leader, "to move without the users of Redis, " SKIP_ALL);
+    node_users_replace(&leader, l->node.version, list);
+    steps_take_failure(&l->m->steps, &leader, "to move without the users of Redis, " SKIP_ALL);
     remote_close(&leader);
 }
 
-static void store_plan(struct census *c)
+static void store_plan(struct user_lists *l)
 {
-    struct move *m = c->m;
+    struct move *m = l->m;
     struct buffer list;
     buffer_init(&list, &m->allocator);
-    list_stored(c, &list);
-    if (c->is_check) {
-        send_to_leader(c, buffer_bytes(&c->node.stored));
-        if (c->replaced > 0 && m->steps.status == 0)
+    list_stored(l, &list);
+    if (l->is_check) {
+        send_to_leader(l, buffer_bytes(&l->node.stored));
+        if (l->replaced > 0 && m->steps.status == 0)
             move_say(m, "%s: at the switch, --flush deletes or changes stored users: %zu",
-                     m->node->name, c->replaced);
+                     m->node->name, l->replaced);
     } else if (m->steps.status == 0) {
-        send_to_leader(c, buffer_bytes(&list));
+        send_to_leader(l, buffer_bytes(&list));
         if (m->steps.status == 0)
-            move_say(m, "Users copied. The cluster stores: %zu", c->stored.count);
+            move_say(m, "Users copied. The cluster stores: %zu", l->stored.count);
     }
     buffer_close(&list);
 }
 
 /* --- both ways -------------------------------------------------------------------------------- */
 
-static void judge_census(struct census *c)
+static void judge_lists(struct user_lists *l)
 {
-    struct move *m = c->m;
-    bool in = m->request.is_inward, is_shown = read_redis_users(c);
-    take_list(c, &c->of_files, buffer_bytes(&c->node.of_files));
-    take_list(c, &c->stored, buffer_bytes(&c->node.stored));
+    struct move *m = l->m;
+    bool in = m->request.is_inward, is_shown = read_redis_users(l);
+    take_list(l, &l->of_files, buffer_bytes(&l->node.of_files));
+    take_list(l, &l->stored, buffer_bytes(&l->node.stored));
     if (m->redis->status != 0 || m->node->status != 0)
         return;
-    bool has_named = c->node.version != 0 ||
-                     c->of_files.count > (is_skipped(m, bytes_text(USER_DEFAULT)) ? 0u : 1u);
-    if (!is_shown && (in || has_named))
+    if (!is_shown && !in && l->node.version != 0)
         steps_object(&m->steps, STATUS_SERVER, m->redis->name,
                      "it lacks or forbids ACL LIST, so its users are unknown. Allow it, or see to "
                      "the users yourself, and " SKIP_ALL);
+    else if (!is_shown && l->is_check)
+        move_say(m,
+                 "Warning: %s lacks or forbids ACL LIST, so this move copies and checks no users.",
+                 m->redis->name);
     if (!is_shown)
         return;
-    compare_default(c);
+    compare_default(l);
     if (in)
-        plan_way_in(c);
+        plan_way_in(l);
     else
-        compare_way_back(c);
-    if (c->changes)
-        store_plan(c);
+        compare_way_back(l);
+    if (l->changes)
+        store_plan(l);
 }
 
-static void take_census(struct move *m, bool is_check)
+static void compare_users(struct move *m, bool is_check)
 {
-    struct census c = {.m = m, .is_check = is_check};
+    struct user_lists l = {.m = m, .is_check = is_check};
     if (skips_all(m))
         return;
     if (m->users.comparison == NULL) {
         m->users.comparison = calloc(1, sizeof *m->users.comparison);
         if (m->users.comparison == NULL) {
-            run_out_of_memory(&c);
+            run_out_of_memory(&l);
             return;
         }
         user_comparison_init(m->users.comparison, m->redis);
     }
-    node_users_read(&c.node, m->node);
-    if (c.node.is_known || m->request.is_inward)
-        judge_census(&c);
-    node_users_close(&c.node);
-    user_table_close(&c.redis);
-    user_table_close(&c.of_files);
-    user_table_close(&c.stored);
+    node_users_read(&l.node, m->node);
+    if (l.node.is_known || m->request.is_inward)
+        judge_lists(&l);
+    node_users_close(&l.node);
+    user_table_close(&l.redis);
+    user_table_close(&l.of_files);
+    user_table_close(&l.stored);
 }
 
 void move_users_check(struct move *m)
 {
-    take_census(m, true);
+    compare_users(m, true);
 }
 
 bool move_users_settle(struct move *m)
 {
     if (move_check_sides(m))
-        take_census(m, false);
+        compare_users(m, false);
     return m->steps.status == 0;
 }
 
 void move_users_settle_last(struct move *m)
 {
     if (mirror_is_intact(&m->mirror))
-        take_census(m, false);
+        compare_users(m, false);
     if (m->steps.status != 0)
         remote_fail(&m->mirror.target, m->steps.status, "users have changed during the switch");
 }

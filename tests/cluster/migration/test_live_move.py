@@ -448,6 +448,6 @@ def test_each_side_has_its_own_password_and_authority(world, tmp_path):
         node = lab.node("node1", tls_cert=certificate, tls_key=key)
         files = {"KV_CA": ours.certificate, "KV_PASSWORD_FILE": node.password_path, "REDIS_CA": theirs.certificate}
         world.move(f"rediss://:wrong@127.0.0.1:{port}", node, *AT_ONCE, **files).ends(SERVER).says("wrong user name")
-        move = world.move(f"rediss://:hush@127.0.0.1:{port}", node, "--skip-user", "default", *AT_ONCE, **files).ends()
+        move = world.move(f"rediss://:hush@127.0.0.1:{port}", node, *AT_ONCE, **files).ends()
         assert contents(node.port, PASSWORD) == contents(source.port, "hush")
         assert "hush" not in move.path.read_text()

@@ -60,7 +60,7 @@ def import_around(world, source, node, step, change):
 def test_import_refuses_the_incomplete_copy_of_a_way_back(world, node):
     target = start_redis(world)
     tell(node, "MSET kept 1 deleted 1")
-    world.move(node, target, "--flush", "--skip-user", "reader").follows().kill()
+    world.move(node, target, "--flush").follows().kill()
     tell(node, "DEL deleted")
     for database in "", "/1":
         fails(import_from(target, node, database), SERVER, "incomplete copy", "nothing was written")

@@ -109,46 +109,56 @@ def test_a_second_run_replaces_stored_users_only_with_flush(world, node):
     assert tell(node, "AUTH changed hush", "GET app:1").startswith("-NOPERM")
 
 
-def test_a_user_of_a_file_must_serve_the_clients_of_redis(kv, world):
+def test_a_user_of_a_file_that_differs_gets_a_warning(kv, world):
     rules = dict.fromkeys(("same", "wider", "narrow", "other"), APP)
     rules["mixed"] = "on >hush ~a ~b +@read +@write -@dangerous"  # Redis 7.0 lists other rules
     redis = with_users(world.redis(), **rules)
     rules.update(wider="on >hush ~* &* +@all", narrow=f"{APP} -set", other=f"{APP} resetpass >hush2")
     node = with_acl_file(kv, "".join(f"user {name} {text}\n" for name, text in rules.items()))
-    move = world.move(redis, node, *AT_ONCE).ends(1).says('"narrow" lacks rights').says('"other" lacks a password')
-    move.says('Warning: the user "wider"')
+    move = world.move(redis, node, *AT_ONCE).ends().says('"narrow" of .* lacks rights')
+    move.says('"other" of .* lacks a password').says('Warning: the user "wider"')
     assert not re.search('"same"|"mixed"', move.path.read_text())
-    world.move(redis, node, "--skip-user", "narrow", "--skip-user", "other", *AT_ONCE).ends()
     assert tell(node, "ACL STORED") == "*0"
+    world.move(node, redis, *AT_ONCE).ends().says('Warning: the user "wider" of .* lacks rights')
 
 
-def test_clients_without_a_user_name_must_be_able_to_log_in(tmp_path, world, node):
+@pytest.mark.parametrize("theirs, ours, warning", [
+    ("hush", None, "answers AUTH with an error"), (None, PASSWORD, "needs a password"),
+    ("hush", PASSWORD, "lacks a password")])
+def test_another_password_gets_a_warning(tmp_path, world, kv, theirs, ours, warning):
+    redis = world.redis()
+    if theirs:
+        tell(redis, f"CONFIG SET requirepass {theirs}")
+    address = url(redis).replace("//", f"//:{theirs}@" if theirs else "//")
+    with SafeLab(tmp_path) as lab:
+        node = lab.node("strict") if ours else kv.node("node1")
+        login = {"KV_PASSWORD_FILE": node.password_path} if ours else {}
+        world.move(address, node, *AT_ONCE, **login).ends().says(f'Warning: the user "default" of .* {warning}')
+
+
+def test_the_same_password_gets_no_warning(tmp_path, world, node):
     redis, protected = world.redis(), world.redis()
     tell(protected, "CONFIG SET requirepass hush")
     address = url(protected).replace("//", "//:hush@")
-    world.move(address, node, *AT_ONCE).ends(1).says("answers AUTH with an error")
     world.move(with_users(world.redis(), default="-keys"), node, *AT_ONCE).ends().says('Warning: the user "default"')
     (clients := tmp_path / "clients").write_text("hush\n")
     with SafeLab(tmp_path) as lab:
         strict, kind = lab.node("strict"), lab.node("kind", client_password_file=clients)
         login = {"KV_PASSWORD_FILE": strict.password_path}
-        world.move(redis, strict, *AT_ONCE, **login).ends(1).says('"default" needs a password')
-        world.move(address, strict, *AT_ONCE, **login).ends(1).says('"default" lacks a password')
         assert "Warning" not in world.move(address, kind, *AT_ONCE, **login).ends().path.read_text()
         world.move(kind, address, *AT_ONCE, **login).ends()
         tell(with_users(redis, app=APP), f"CONFIG SET requirepass {PASSWORD}")
         address = url(redis).replace("//", f"//:{PASSWORD}@")
-        world.move(address, strict, *AT_ONCE, **login).ends()
+        assert "Warning" not in world.move(address, strict, *AT_ONCE, **login).ends().path.read_text()
         world.move(strict, address, *AT_ONCE, **login).ends()
 
 
 @pytest.mark.parametrize("how", ["forbidden", "renamed"])
-def test_a_redis_that_hides_its_users_moves_only_without_them(world, node, how):
+def test_a_redis_that_hides_its_users_moves_without_them(world, node, how):
     redis = world.redis(*(["--rename-command", "ACL", ""] if how == "renamed" else []))
     tell(redis, "ACL SETUSER default -acl")
-    world.move(redis, node, *AT_ONCE).ends(SERVER).says("ACL LIST")
     world.move(redis, node, "--skip-user").ends(USAGE)
-    world.move(redis, node, "--skip-user", "*", *AT_ONCE).ends()
+    world.move(redis, node, *AT_ONCE).ends().says("Warning: .* forbids ACL LIST")
     with_users(node, app=APP)
     world.move(node, redis, *AT_ONCE).ends(SERVER).says("ACL LIST")
 
