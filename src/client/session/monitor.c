@@ -43,7 +43,8 @@ static void append_quoted(struct buffer *line, struct bytes word)
 static void describe(struct buffer *line, const struct command_call *call)
 {
     char theirs[64] = "lua", ours[64];
-    bool secret = command_word_is(call, 0, "AUTH") || command_word_is(call, 0, "HELLO");
+    const char *name = call->command->name; /* after rename-command, the first word differs */
+    bool secret = strcmp(name, "AUTH") == 0 || strcmp(name, "HELLO") == 0;
     if (!call->in_script)
         session_addresses(call->session, theirs, ours, sizeof ours);
     buffer_printf(line, "%" PRIu64 ".%03u000 [%u %s]", call->now.wall_ms / 1000,

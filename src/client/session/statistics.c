@@ -82,14 +82,20 @@ static void keep_word(struct slow_command *slow, size_t *at, struct bytes word)
     *at += kept + added;
 }
 
+/* After rename-command, the first word differs. */
+static bool is_call_of(const struct command_call *call, const char *name)
+{
+    return strcmp(call->command->name, name) == 0;
+}
+
 /* A refused CONFIG SET is often one of requirepass. The secrets that it accepts have no effect.
  * ACL DRYRUN may ask about AUTH. */
 static bool has_secret_values(const struct command_call *call)
 {
     static const char *const SECRETS[] = {"masterauth", "primaryauth", "tls-client-key-file-pass"};
-    if (call->word_count > 3 && command_word_is(call, 0, "ACL"))
+    if (call->word_count > 3 && is_call_of(call, "ACL"))
         return command_word_is(call, 1, "DRYRUN");
-    if (call->word_count <= 3 || !command_word_is(call, 0, "CONFIG"))
+    if (call->word_count <= 3 || !is_call_of(call, "CONFIG"))
         return false;
     bool is_secret = call->reply->errors != call->reply->errors_counted;
     for (size_t i = 2; i < call->word_count; i += 2) {
@@ -106,7 +112,7 @@ static void keep_words(struct slow_command *slow, const struct command_call *cal
     size_t count = all ? call->word_count : SLOWLOG_WORDS_MAX - 1;
     char left_out[LEFT_OUT_BYTES];
     size_t shown = has_secret_values(call) ? 3 : count;
-    if (count > 2 && command_word_is(call, 0, "ACL") && command_word_is(call, 1, "SETUSER"))
+    if (count > 2 && is_call_of(call, "ACL") && command_word_is(call, 1, "SETUSER"))
         shown = 2; /* a client may have left out the name */
     for (size_t i = 0; i < count; i++)
         keep_word(slow, &at, i < shown ? call->words[i] : bytes_text("(redacted)"));

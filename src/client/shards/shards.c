@@ -49,7 +49,7 @@ bool shards_delay(const struct command_call *call)
         return false;
     /* If ioredis gets the old map after a MOVED, it closes its connection to a new shard, and repeats what was on the way. */
     s->is_paused = slot < SHARD_SLOTS ? map->roles[slot] == SLOT_EXPECTED || map->version.epoch == 0
-                                      : command_word_is(call, 0, "cluster");
+                                      : strcmp(call->command->name, "CLUSTER") == 0;
     return s->is_paused;
 }
 
