@@ -253,6 +253,8 @@ static int convert_dump(struct converting *c, struct allocator *allocator)
         return -E2BIG;
     if (error == 0)
         error = begin_once(c);
+    if (error == 0 && c->d->extra != NULL)
+        error = after_writing(c, new_backup_copy(&c->backup, c->d->extra));
     if (error == 0)
         error = after_writing(c, new_backup_end(&c->backup));
     if (error != 0)

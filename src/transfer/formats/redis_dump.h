@@ -25,6 +25,7 @@ struct redis_dump {
     uint64_t origin;
     uint64_t stamp; /* of all records, from rdb_stamp(); 0 = the stamps begin now */
     uint64_t max_value_bytes; /* a dump with a longer value is refused; 0 = no limit */
+    const struct record *extra; /* borrowed; the backup gets it as it is. NULL = none */
     /* Gets a line for each thing that simple-kv lacks. */
     void (*warn)(void *context, const char *line);
     /* If set, the dump is the base of append-only files, and commands may follow it. This function then gets the

@@ -4,6 +4,7 @@
 
 #include "initial_choice.h"
 #include "initial_dump.h"
+#include "initial_users.h"
 
 #include "../formats/segment_file.h"
 #include "kv/data/replica_log.h"
@@ -411,8 +412,31 @@ static int adopt_converted(struct finding *f, const char *name, struct log *log)
     return initial_backup_tell(log, error > 0 ? -EEXIST : error, name, "make room for", NULL);
 }
 
+/* Returns the record of the stored users in the node's files, which is borrowed from `users`; or NULL. */
+static const struct record *users_to_keep(const struct finding *f, struct initial_users *users,
+                                          struct log *log)
+{
+    const char *names = (const char *)buffer_bytes(&f->data).data;
+    for (size_t at = 0; at < buffer_size(&f->data); at += NAME_BYTES) {
+        int error;
+        FILE *file = initial_backup_open_file(f->disk, names + at, &error);
+        if (file != NULL)
+            progress_step(f->progress, "looking for stored users", file);
+        initial_users_read(users, file);
+        if (file != NULL)
+            fclose(file);
+    }
+    if (initial_users_are_certain(users))
+        return record_has_users(&users->newest) ? &users->newest : NULL;
+    log_write(log, LOG_LEVEL_WARN,
+              "the node keeps no stored users, because its files may lack a change of them, or are "
+              "from a cluster; if it had such users, create them again with ACL SETUSER");
+    return NULL;
+}
+
 static int use_dump(struct finding *f, struct log *log)
 {
+    struct initial_users users;
     int error;
     FILE *file = initial_backup_open_file(f->disk, f->backup, &error);
     if (file == NULL)
@@ -424,7 +448,12 @@ static int use_dump(struct finding *f, struct log *log)
                   f->backup, f->options->dump_name);
     log_write(log, LOG_LEVEL_INFO, "starting from the dump %s of Redis; the file stays unchanged",
               f->backup);
-    bool converted = initial_dump_convert(f->disk, file, f->backup, f->options, f->progress);
+    initial_users_init(&users, f->disk->allocator);
+    struct initial_source from = {.dump = file,
+                                  .name = f->backup,
+                                  .users = f->replaces ? users_to_keep(f, &users, log) : NULL};
+    bool converted = initial_dump_convert(f->disk, from, f->options, f->progress);
+    initial_users_close(&users);
     fclose(file);
     return converted ? adopt_converted(f, f->backup, log) : -EINVAL;
 }

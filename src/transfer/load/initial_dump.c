@@ -186,14 +186,8 @@ static int choose_stamp(struct redis_dump *r)
     return -ERANGE;
 }
 
-struct source {
-    FILE *dump;
-    uint64_t redis; /* see find_origin() */
-    const char *name; /* for the log */
-};
-
-static int convert_into(struct redis_dump *r, struct source from, int fd, struct progress *progress,
-                        struct allocator *allocator)
+static int convert_into(struct redis_dump *r, struct initial_source from, int fd,
+                        struct progress *progress, struct allocator *allocator)
 {
     FILE *out = fdopen(fd, "wb");
     if (out == NULL) {
@@ -222,10 +216,11 @@ static struct redis_dump conversion_of(const struct options *o, struct log *log)
                                .context = log};
 }
 
-static bool convert(struct file_disk *d, struct source from, const struct options *o,
-                    struct progress *progress)
+bool initial_dump_convert(struct file_disk *d, struct initial_source from, const struct options *o,
+                          struct progress *progress)
 {
     struct redis_dump r = conversion_of(o, progress->log);
+    r.extra = from.users;
     int fd = openat(d->directory, INITIAL_BACKUP_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
                     FILE_MODE);
     int error = fd < 0 ? -errno : convert_into(&r, from, fd, progress, d->allocator);
@@ -237,20 +232,14 @@ static bool convert(struct file_disk *d, struct source from, const struct option
     return false;
 }
 
-bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
-                          const struct options *o, struct progress *progress)
-{
-    return convert(d, (struct source){dump, 0, name}, o, progress);
-}
-
 bool initial_dump_convert_into(FILE *backup, FILE *dump, const struct options *o,
                                struct progress *progress, struct allocator *allocator)
 {
     struct redis_dump r = conversion_of(o, progress->log);
     int fd = fcntl(fileno(backup), F_DUPFD_CLOEXEC, 0);
-    int error =
-        fd < 0 ? -errno
-               : convert_into(&r, (struct source){dump, 0, o->dump_name}, fd, progress, allocator);
+    int error = fd < 0 ? -errno
+                       : convert_into(&r, (struct initial_source){dump, 0, o->dump_name, NULL}, fd,
+                                      progress, allocator);
     if (error != 0)
         log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
                   o->dump_name, r.reason[0] != 0 ? r.reason : strerror(-error));
@@ -280,7 +269,8 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
     malloc_trim(0); /* the store has its own heap, and would not use this memory again */
     if (converted)
-        converted = convert(d, (struct source){dump, REDIS_OF_AOF, aof->name}, o, progress);
+        converted = initial_dump_convert(
+            d, (struct initial_source){dump, REDIS_OF_AOF, aof->name, NULL}, o, progress);
     else
         log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
                   aof->name, aof->reason);

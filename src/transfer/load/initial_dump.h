@@ -16,10 +16,20 @@ bool initial_dump_is_unfinished(const char *name);
 /* Returns when Redis began to write the dump, in Unix seconds; 0 if the dump does not say. */
 int64_t initial_dump_begun_s(FILE *dump, struct allocator *allocator);
 
+struct record;
+
+/* All of it is borrowed. */
+struct initial_source {
+    FILE *dump;
+    uint64_t redis; /* stands for the repl-id if the dump has none; 0 = unknown */
+    const char *name; /* for the log */
+    const struct record *users; /* the stored users that the node keeps; NULL = none */
+};
+
 /* Converts a dump.rdb to a synced backup with the name INITIAL_BACKUP_NAME. Returns false after logging why it cannot;
  * the directory is unchanged then. */
-bool initial_dump_convert(struct file_disk *d, FILE *dump, const char *name,
-                          const struct options *o, struct progress *progress);
+bool initial_dump_convert(struct file_disk *d, struct initial_source from, const struct options *o,
+                          struct progress *progress);
 
 /* The same into a file, which stays open. */
 bool initial_dump_convert_into(FILE *backup, FILE *dump, const struct options *o,
