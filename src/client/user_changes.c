@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/monitor.h"
 #include "kv/client/pubsub.h"
+#include "kv/data/replica.h"
 
 /* Returns the user as whom the session's login still counts, or NULL. Updates the index of its password. */
 static const struct user *renew_login(struct session *s, const struct users *users)
@@ -80,6 +81,41 @@ static void continue_sessions(struct clients *clients, const struct user *old_cl
             script->user == old_cluster ? users->cluster : users_find(users, script->user->name);
 }
 
+/* Returns the first user of `files` that `other` lacks, and whose name is stored, too; or NULL. */
+static const struct user *find_twin(const struct user_table *files, const struct user_table *other,
+                                    const struct user_table *stored)
+{
+    const struct user *u = files->oldest;
+    while (u != NULL &&
+           (user_table_find(stored, u->name) == NULL || user_table_find(other, u->name) != NULL))
+        u = u->newer;
+    return u;
+}
+
+static void warn_of_hidden(struct clients *clients, const struct user *u)
+{
+    notice_add(&clients->replica->notices, NOTICE_WARN,
+               "the configuration hides the stored user '%.*s', whose passwords and rights return "
+               "if you remove the name there. Delete each such user of ACL STORED with ACL DELUSER",
+               (int)u->name.size, (const char *)u->name.data);
+}
+
+/* An operator who removes a name from a file expects that it can no longer log in. */
+static void warn_of_twins(struct clients *clients, const struct user_table *before)
+{
+    const struct users *users = &clients->users;
+    const struct user *hidden = find_twin(&users->of_files, before, &users->stored);
+    const struct user *shown = find_twin(before, &users->of_files, &users->stored);
+    if (hidden != NULL)
+        warn_of_hidden(clients, hidden);
+    if (shown != NULL)
+        notice_add(
+            &clients->replica->notices, NOTICE_WARN,
+            "the user '%.*s' has left the configuration, but its stored passwords and rights "
+            "now apply. Check ACL STORED, and delete unwanted users with ACL DELUSER",
+            (int)shown->name.size, (const char *)shown->name.data);
+}
+
 void access_replace(struct clients *clients, struct users *users)
 {
     struct users old = clients->users;
@@ -88,6 +124,7 @@ void access_replace(struct clients *clients, struct users *users)
     old.stored = users->stored;
     *users = (struct users){0};
     continue_sessions(clients, old.cluster);
+    warn_of_twins(clients, &old.of_files);
     users_close(&old);
 }
 
@@ -102,7 +139,12 @@ void access_replace_stored(struct clients *clients, struct user_table *stored)
 
 bool access_store(struct clients *clients, struct user *u)
 {
-    struct user *old = user_table_find(&clients->users.stored, u->name);
+    const struct users *users = &clients->users;
+    struct user *old = user_table_find(&users->stored, u->name);
+    /* One warning stands for all hidden users. */
+    if (user_table_find(&users->of_files, u->name) != NULL &&
+        find_twin(&users->of_files, &(struct user_table){0}, &users->stored) == NULL)
+        warn_of_hidden(clients, u);
     if (old != NULL)
         user_table_remove(&clients->users.stored, old);
     /* It needs no memory if it takes the place of `old`. */
