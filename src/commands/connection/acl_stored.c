@@ -46,10 +46,14 @@ static bool is_of_files(const struct command_call *call, struct bytes name)
 
 static void refuse_user_of_files(struct command_call *call, struct bytes name)
 {
-    reply_error(call->reply,
-                "The user '%.*s' is set by the configuration of each node: change it there, and "
-                "send ACL LOAD",
-                NAME_ARGUMENTS(name));
+    const struct user *u = user_table_find(&call->clients->users.of_files, name);
+    const char *advice =
+        u->source == USER_OF_USERS_FILE ? "change it in --users-file"
+        : call->clients->acl_file.path != NULL
+            ? "change it in the ACL file, and send ACL LOAD"
+            : "change it with a \"user\" line or an ACL file, and restart the node";
+    reply_error(call->reply, "The user '%.*s' is set by the configuration of each node: %s",
+                NAME_ARGUMENTS(name), advice);
 }
 
 bool acl_stored_write(struct command_call *call, const struct buffer *table, uint64_t version)
@@ -127,6 +131,8 @@ void cmd_acl_setuser(struct command_call *call)
     struct bytes name = call->words[2];
     if (!user_name_is_valid(name)) {
         reply_error(call->reply, "Usernames can't contain spaces or null characters");
+    } else if (name.size == 0) { /* an ACL file would read its first rule as the name */
+        reply_error(call->reply, "Usernames can't be empty");
     } else if (is_of_files(call, name)) {
         refuse_user_of_files(call, name);
     } else if (acl_stored_may_change(call)) {
