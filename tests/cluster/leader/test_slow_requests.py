@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from kvtest import eventually
+from kvtest import SANITIZED, eventually
 from leadertest import SPIN, changes, connect, followers, queue_slow, start_cluster, wait_leader
 from resp import Resp, encode
 from securitytest import SafeLab
@@ -54,7 +54,8 @@ def test_a_busy_follower_keeps_its_clients_and_trusts_the_clock_of_the_leader(kv
 
 @LONG
 def test_commands_on_millions_of_members_are_answered(kv):
-    count, step = 2_000_000, 5000
+    # A sanitized node is ten times slower, and its peers replace it if one command takes a minute.
+    count, step = 200_000 if SANITIZED else 2_000_000, 5000
     cluster = start_cluster(kv)
     before = changes(cluster)
     with connect(followers(cluster)[0], timeout_s=120) as conn:
