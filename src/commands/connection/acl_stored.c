@@ -209,12 +209,22 @@ void cmd_acl_deluser(struct command_call *call)
 
 /* --- STORED ----------------------------------------------------------------------------------- */
 
+bool acl_stored_may_run(struct command_call *call, const char *subcommand)
+{
+    const struct command *acl = command_find_original(&call->clients->commands, bytes_text("ACL"));
+    if (user_has_command(call->session->user, subcommand_find(acl, bytes_text(subcommand))))
+        return true;
+    reply_coded_error(call->reply, "NOPERM", "this command also needs the right to run ACL %s",
+                      subcommand);
+    return false;
+}
+
 /* ACL STORED: like ACL LIST, but only the stored users, and also those that a file hides. */
 void cmd_acl_stored(struct command_call *call)
 {
     struct bytes table = acl_record_get(call->replica->store).value;
     uint64_t count = 0;
-    if (!gate_state_allows(call, 0))
+    if (!acl_stored_may_run(call, "LIST") || !gate_state_allows(call, 0))
         return;
     for (struct bytes rest = table; rest.size > 0; count++)
         (void)stored_users_take_line(&rest);

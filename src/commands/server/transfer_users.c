@@ -30,17 +30,6 @@ void cmd_transfer_leader(struct command_call *call)
     }
 }
 
-/* Otherwise "+@all -acl" would allow to read hashes, and to take all rights. */
-static bool may_run_acl(struct command_call *call, const char *subcommand)
-{
-    const struct command *acl = command_find_original(&call->clients->commands, bytes_text("ACL"));
-    if (user_has_command(call->session->user, subcommand_find(acl, bytes_text(subcommand))))
-        return true;
-    reply_coded_error(call->reply, "NOPERM", "TRANSFER USERS needs the right to run ACL %s",
-                      subcommand);
-    return false;
-}
-
 static void reply_all_users(struct command_call *call)
 {
     const struct users *users = &call->clients->users;
@@ -140,11 +129,11 @@ void cmd_transfer_users(struct command_call *call)
 {
     call->session->is_tool = true;
     if (call->word_count == 2) {
-        if (may_run_acl(call, "LIST"))
+        if (acl_stored_may_run(call, "LIST"))
             reply_all_users(call);
     } else if (call->word_count != 4) {
         reply_error_syntax(call->reply);
-    } else if (may_run_acl(call, "SETUSER") && may_run_acl(call, "DELUSER") &&
+    } else if (acl_stored_may_run(call, "SETUSER") && acl_stored_may_run(call, "DELUSER") &&
                acl_stored_may_change(call) && !command_refuse_format(call, RECORD_ACL_FORMAT)) {
         replace_stored_users(call);
     }

@@ -93,3 +93,11 @@ def test_a_dump_over_a_journal_with_a_hole_brings_no_deleted_user_back(kv, fault
         segment.unlink()
     assert tell(node.start().wait_ready(), "ACL", "USERS") == [b"default"]
     node.wait_log("the node keeps no stored users")
+
+
+def test_a_user_that_may_not_list_users_sees_no_stored_ones(kv):
+    node = kv.node()
+    assert tell(node, "ACL", "SETUSER", "app", *RULES, "-acl|list") == b"OK"
+    with Resp(node.host, node.port) as conn:
+        conn.value("AUTH", "app", SECRET)
+        assert conn.ask("ACL", "STORED").raw.startswith(b"-NOPERM")
