@@ -13,6 +13,9 @@
 #define OWN_DUMP_UNFINISHED ".dump-unfinished"
 #define OWN_DUMP_NAME_BYTES 300u
 
+/* An empty file beside the dump of a node in memory only: the node has had peers, which may have deleted keys of the dump. */
+#define OWN_DUMP_HAD_PEERS ".had-peers"
+
 struct own_dump {
     int directory;
     FILE *file; /* the caller writes the dump into it */
@@ -30,5 +33,14 @@ void own_dump_close(struct own_dump *d);
 
 /* True if the file is the dump that the node has written last. directory: a descriptor. */
 bool own_dump_is(int directory, const char *name);
+
+/* Creates or removes OWN_DUMP_HAD_PEERS. Returns 0 or an error. */
+int own_dump_note_peers(const char *directory, bool had_peers);
+
+/* True if the directory has OWN_DUMP_HAD_PEERS. */
+bool own_dump_had_peers(const char *directory);
+
+/* Makes the next save keep the present dump, even if the node has written it. */
+void own_dump_disown(const char *directory);
 
 #endif

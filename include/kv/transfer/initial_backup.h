@@ -26,8 +26,8 @@ struct shard_map;
 bool initial_backup_prepare(struct file_disk *d, const struct options *o,
                             const struct shard_map *map, struct progress *progress);
 
-/* The same for a node in memory only, which has just o->dump_dir, and writes nothing there. *backup: out: a file without a
- * name that has the keys of the dump; NULL if there is no dump. */
+/* The same for a node in memory only, which has just o->dump_dir. *backup: out: a file without a name that has the keys of
+ * the dump; NULL if there is no dump, or if the node has or had peers. */
 bool initial_backup_of_dump(FILE **backup, const struct options *o, const struct shard_map *map,
                             struct progress *progress);
 

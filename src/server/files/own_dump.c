@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -100,4 +101,40 @@ void own_dump_close(struct own_dump *d)
     }
     if (d->directory >= 0)
         close(d->directory);
+}
+
+/* --- a node in memory only ----------------------------------------------------------------- */
+
+static const char *own_dump_path(char path[PATH_MAX], const char *directory, const char *name)
+{
+    snprintf(path, PATH_MAX, "%s/%s", directory, name);
+    return path;
+}
+
+int own_dump_note_peers(const char *directory, bool had_peers)
+{
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    int result = had_peers ? openat(fd, OWN_DUMP_HAD_PEERS, O_RDONLY | O_CREAT | O_CLOEXEC,
+                                    DIRECTORY_FILE_MODE)
+                           : unlinkat(fd, OWN_DUMP_HAD_PEERS, 0);
+    int error = result < 0 ? -errno : directory_outcome(fsync(fd));
+    if (had_peers && result >= 0)
+        close(result);
+    close(fd);
+    return directory_is_unsupported(error) ? 0 : error;
+}
+
+bool own_dump_had_peers(const char *directory)
+{
+    char path[PATH_MAX];
+    return access(own_dump_path(path, directory, OWN_DUMP_HAD_PEERS), F_OK) == 0;
+}
+
+/* If the directory allows no change, it allows no save either. */
+void own_dump_disown(const char *directory)
+{
+    char path[PATH_MAX];
+    unlink(own_dump_path(path, directory, OWN_DUMP_NOTE));
 }

@@ -46,6 +46,22 @@ void rdb_saver_open(struct rdb_saver *s, struct host *h)
         close(directory);
 }
 
+/* A node without --peers must remember that others have joined it. A directory without a dump stays untouched. */
+static void note_peers(struct rdb_saver *s)
+{
+    const struct loop *l = s->host->loop;
+    if (s->has_noted_peers || l->options->dump_dir[0] == '\0' || !l->node->replica.has_peers ||
+        (s->saves->last_s == 0 && s->saves->wanted == 0))
+        return;
+    s->has_noted_peers = true;
+    int error = own_dump_note_peers(l->options->dump_dir, true);
+    if (error != 0)
+        log_write(&l->log, LOG_LEVEL_WARN,
+                  "cannot create %s beside %s: %s; a start without --peers would load this dump, "
+                  "and could bring deleted keys back",
+                  OWN_DUMP_HAD_PEERS, s->saves->name, strerror(-error));
+}
+
 /* --- one save ------------------------------------------------------------------------------ */
 
 static void end_feeding(struct rdb_saver *s)
@@ -85,10 +101,12 @@ static void finish_save(struct rdb_saver *s, const char *kept, const char *warni
     s->saves->last_s = loop_now(l).wall_ms / 1000;
     s->saves->saved_records = s->records;
     s->saves->may_be_old = false;
+    if (l->options->dump_dir[0] != '\0') /* an earlier try may have failed */
+        (void)own_dump_note_peers(l->options->dump_dir, l->node->replica.has_peers);
     if (kept[0] != '\0')
         log_write(&l->log, LOG_LEVEL_WARN,
-                  "the earlier %s was not written by this node, and is now %s; delete it if you no "
-                  "longer need it",
+                  "the earlier %s may have keys that this node lacks, and is now %s; delete it if "
+                  "you no longer need it",
                   s->saves->name, kept);
     memcpy(s->warning, warning, strlen(warning) + 1);
     s->saves->warning = warning[0] != '\0' ? s->warning : NULL;
@@ -179,6 +197,7 @@ void rdb_saver_tick(struct rdb_saver *s)
 
 void rdb_saver_step(struct rdb_saver *s)
 {
+    note_peers(s);
     if (s->converter == NULL && s->saves->begun < s->saves->wanted)
         begin_save(s, loop_now(s->host->loop));
     if (s->converter == NULL || s->waits)

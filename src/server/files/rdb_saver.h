@@ -16,6 +16,7 @@ struct rdb_saver {
     bool waits; /* for the converter */
     bool is_fed; /* the converter gets no more input */
     bool is_stopping, may_wait; /* see rdb_saver_stop() */
+    bool has_noted_peers; /* see OWN_DUMP_HAD_PEERS */
     struct dump dump;
     struct buffer backup; /* what the converter has not taken yet */
     uint64_t records; /* replica.changed_records that the backup has */

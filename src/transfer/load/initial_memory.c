@@ -1,5 +1,5 @@
 /* Starts a node in memory only from its dump.rdb. The records are those that a node with a journal would make of this
- * dump, so peers treat them in the same way: see kv/data/rdb_origin.h. */
+ * dump, so peers that join later treat them in the same way: see kv/data/rdb_origin.h. */
 #include "kv/transfer/initial_backup.h"
 
 #include "initial_choice.h"
@@ -7,6 +7,7 @@
 
 #include "../formats/flat_file.h"
 #include "kv/data/replica.h"
+#include "kv/server/own_dump.h"
 
 #include <errno.h>
 #include <unistd.h>
@@ -22,6 +23,21 @@ static bool convert_for_memory(FILE *backup, FILE *dump, const struct options *o
            initial_choice_fits_shard(backup, o->dump_name, map, &allocator, progress->log);
 }
 
+/* Once all nodes have stopped, none knows which dump is the newest. An older one would bring deleted keys back. */
+static bool leaves_dump_out(const struct options *o, const char *path, const struct log *log)
+{
+    const bool has_peers = o->peer_count > 0 || o->discover[0] != '\0';
+    if (!has_peers && !own_dump_had_peers(o->dump_dir))
+        return false;
+    own_dump_disown(o->dump_dir);
+    log_write(log, LOG_LEVEL_WARN,
+              "%s is not loaded: this node has no journal, and its %s may have deleted keys of "
+              "the dump. If all nodes have restarted, load the newest of their dumps with "
+              "./kv-cli.sh import %s. The next save keeps this one as %s.NUMBER.kept",
+              o->dump_name, has_peers ? "peers" : "former peers", path, o->dump_name);
+    return true;
+}
+
 bool initial_backup_of_dump(FILE **backup, const struct options *o, const struct shard_map *map,
                             struct progress *progress)
 {
@@ -31,7 +47,7 @@ bool initial_backup_of_dump(FILE **backup, const struct options *o, const struct
         return true;
     snprintf(path, sizeof path, "%s/%s", o->dump_dir, o->dump_name);
     /* A directory that the node cannot enter has no dump for it. */
-    if (access(path, F_OK) != 0)
+    if (access(path, F_OK) != 0 || leaves_dump_out(o, path, progress->log))
         return true;
     FILE *dump = fopen(path, "rbe"), *made = dump == NULL ? NULL : flat_file_temporary();
     if (made == NULL)

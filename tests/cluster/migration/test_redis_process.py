@@ -85,6 +85,28 @@ def test_the_dump_of_a_node_in_memory_brings_no_deleted_key_back(kv, tmp_path):
     eventually(lambda: values_of(node) == values_of(other) == {"changed": b"new"}, 20, "the old dump does not count")
 
 
+@pytest.mark.parametrize("names_peer", [True, False])
+def test_a_node_in_memory_that_had_peers_keeps_its_dump_but_starts_empty(kv, tmp_path, names_peer):
+    other, data = kv.prepare(), directory_with(tmp_path / "data", {"notes": b""})
+    if names_peer:
+        other.start()
+    node = like_redis(kv, "redis-server", "--dir", data, "--save", "", *["--peers", other.address] * names_peer,
+                      "--join-timeout", "100ms")
+    assert node.cmd("SET deleted old") == node.cmd("SAVE") == "OK"
+    if not names_peer:
+        other.options["peers"] = node.address
+        other.start()
+    eventually(lambda: values_of(other.wait_ready()) == {"deleted": b"old"}, 20, "the nodes are one cluster")
+    old_dump = (data / "dump.rdb").read_bytes()
+    node.stop()
+    other.cmd("DEL deleted")
+    other.stop()
+    assert values_of(node.start().wait_ready()) == {} and f"./kv-cli.sh import {data}/dump.rdb" in node.log()
+    assert node.cmd("SET k new") == node.cmd("SAVE") == "OK"
+    assert (data / "dump.rdb.1.kept").read_bytes() == old_dump and "is now dump.rdb.1.kept" in node.log()
+    assert values_of(node.stop().start().wait_ready()) == ({} if names_peer else {"k": b"new"})
+
+
 @pytest.mark.parametrize("rules, at_signal, saves", [("", "save", True), ("3600 1", "nosave now", False)])
 def test_a_signal_saves_as_the_setting_says(kv, tmp_path, rules, at_signal, saves):
     (data := tmp_path / "data").mkdir()
