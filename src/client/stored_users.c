@@ -79,6 +79,16 @@ static bool adopt_table(struct clients *clients, struct bytes table)
     return !buffer_failed(kept);
 }
 
+bool stored_users_refuse_save(struct command_call *call)
+{
+    if (call->clients->storage != NULL || acl_record_get(call->replica->store).value.size == 0)
+        return false;
+    reply_error(call->reply,
+                "this node has no journal, so it cannot save the users of ACL SETUSER; copy the "
+                "lines of ACL STORED into the aclfile, or use --data-dir or appendonly yes");
+    return true;
+}
+
 void stored_users_update(struct clients *clients)
 {
     struct stored_users *s = &clients->stored;

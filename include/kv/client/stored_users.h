@@ -18,6 +18,7 @@
 #define STORED_USERS_WAIT_MS 5000u
 
 struct clients;
+struct command_call;
 
 struct stored_users {
     const uint64_t *changes; /* cluster_records_changes() */
@@ -37,6 +38,9 @@ struct stored_line stored_users_take_line(struct bytes *table);
 
 /* Finds a user's line. If there is none, `whole` is empty, and points to where the line belongs. */
 struct stored_line stored_users_find_line(struct bytes table, struct bytes name);
+
+/* For commands that promise to save the users. If no journal has them, replies with an error and returns true. */
+bool stored_users_refuse_save(struct command_call *call);
 
 /* The slow path of stored_users_follow(). */
 void stored_users_update(struct clients *clients);

@@ -336,10 +336,11 @@ static void cmd_acl_load(struct command_call *call)
         reply_ok(call->reply);
 }
 
-/* There is nothing to save: the users of files never change, and the stored ones are in the journal. */
+/* There is nothing to save: the users of files never change, and a journal has the stored ones. */
 static void cmd_acl_save(struct command_call *call)
 {
-    reply_ok(call->reply);
+    if (!stored_users_refuse_save(call))
+        reply_ok(call->reply);
 }
 
 static void cmd_acl_help(struct command_call *call)
@@ -362,7 +363,7 @@ static void cmd_acl_help(struct command_call *call)
         "LOG [<count> | RESET]",
         "    Return the last commands and logins that this node has refused, or forget them.",
         "SAVE",
-        "    Do nothing: the node stores changes at once, and never writes the ACL file.",
+        "    Fail if no journal has the stored users. The node never writes the ACL file.",
         "SETUSER <username> [<rule> ...]",
         "    Create or change a stored user on all nodes. A cluster takes this on its leader port.",
         "STORED",

@@ -162,6 +162,9 @@ void cmd_config_rewrite(struct command_call *call)
     }
     if (!rewrite_make_plan(call, &plan) || !rewrite_follow_plan(call, &plan))
         return;
+    /* Redis also writes its users into the file. They must not keep the settings from being written. */
+    if (stored_users_refuse_save(call))
+        return;
     struct job *j = waits ? allocator_zalloc(call->replica->allocator, sizeof *j) : NULL;
     if (j != NULL)
         job_begin(call->session, j, &kind);

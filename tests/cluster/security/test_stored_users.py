@@ -9,6 +9,7 @@ import pytest
 from backuptest import backup_of, restore
 from kvtest import BINARY, Cluster, eventually
 from leadertest import ask, connect, followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
+from likeredis import like_redis
 from released import released_program
 from resp import Resp, encode
 from securitytest import PASSWORD, replace_text, user_line
@@ -222,6 +223,20 @@ def test_files_win_and_a_hidden_user_can_be_deleted(kv):
     replace_text(path, "")
     node.send_signal(signal.SIGHUP)
     wait_users([node])
+
+
+@pytest.mark.parametrize("appendonly", ["no", "yes"])
+def test_a_save_answers_ok_only_if_a_restart_keeps_the_users(kv, tmp_path, appendonly):
+    (data := tmp_path / "data").mkdir()
+    (conf := tmp_path / "redis.conf").write_text(f'dir {data}\nsave ""\nappendonly {appendonly}\n')
+    node, saves = like_redis(kv, conf), [("ACL", "SAVE"), ("CONFIG", "REWRITE")]
+    assert tell(node, "ACL", "SETUSER", "app", *RULES) == tell(node, "CONFIG", "SET", "timeout", "77") == b"OK"
+    for words in saves:
+        assert (b"OK" if appendonly == "yes" else b"this node has no journal") in tell(node, *words)
+    assert "timeout 77" in conf.read_text() and tell(node, "SAVE") == b"OK"
+    assert tell(node, "ACL", "DELUSER", "app") == 1
+    assert [tell(node, *words) for words in saves] == [b"OK"] * 2
+    assert users(node.kill().start().wait_ready()) == set()
 
 
 def test_passwords_show_nowhere(kv):
