@@ -2,6 +2,7 @@
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/data/acl_record.h"
 #include "kv/data/replica.h"
 #include "kv/data/restore_entry.h"
 #include "kv/disk/other_files.h"
@@ -272,11 +273,13 @@ bool recovery_is_backup(const struct storage_file *f)
     return !storage_is_data_name(f->name);
 }
 
-/* A converted dump has the name of a snapshot already, but no journal follows it yet. */
-static bool has_restored_keys(const struct storage *s, const struct storage_file *f)
+/* A converted dump has the name of a snapshot already, but no journal follows it yet. Even without keys, the backup of a
+ * cluster with stored users needs the entry: an old node may have users that were deleted later. */
+static bool has_restored_data(const struct storage *s, const struct storage_file *f)
 {
     return f != NULL && (recovery_is_backup(f) || s->recovery.header.kind == SEGMENT_BACKUP) &&
-           store_live_count(s->replica->store) > 0;
+           (store_live_count(s->replica->store) > 0 ||
+            acl_record_get(s->replica->store).stamp != 0);
 }
 
 int recovery_keep_backup(struct storage *s)
@@ -284,7 +287,7 @@ int recovery_keep_backup(struct storage *s)
     struct storage_file *f = recovery_file(s, 0);
     char new_name[DISK_NAME_BYTES];
     uint64_t origin = restore_origin(s->recovery.begun.wall_ms);
-    if (has_restored_keys(s, f) && vector_advance(&s->replica->vector, origin, RESTORE_FRESH) != 0)
+    if (has_restored_data(s, f) && vector_advance(&s->replica->vector, origin, RESTORE_FRESH) != 0)
         return recovery_out_of_memory(s);
     if (f == NULL || !recovery_is_backup(f))
         return 0;

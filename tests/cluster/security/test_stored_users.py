@@ -142,12 +142,15 @@ def test_a_backup_has_no_users_and_a_node_that_starts_from_it_gets_those_of_its_
     wait_users(cluster, "stays")
 
 
-@pytest.mark.parametrize("deleted", ["before the backup", "after the backup"])
-def test_an_old_node_brings_no_deleted_user_into_a_restored_cluster(kv, deleted):
+@pytest.mark.parametrize("deleted, has_keys", [("before the backup", True), ("after the backup", True),
+                                               ("after the backup", False)])
+def test_an_old_node_brings_no_deleted_user_into_a_restored_cluster(kv, deleted, has_keys):
     first, second, old = cluster = start_cluster(kv)
     create(first, "gone", "other")
-    assert ask(first, "SET", "k", "v") == b"OK"
-    cluster.wait_everywhere("k", "v")
+    if has_keys:
+        assert ask(first, "SET", "k", "v") == b"OK"
+        cluster.wait_everywhere("k", "v")
+    wait_users(cluster, "gone", "other")
     old.stop()
     wait_leader([first, second])
     backup = backup_of(first)
