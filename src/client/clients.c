@@ -29,6 +29,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     clients->mesh = mesh;
     clients->closing.changes = r->store == NULL ? NULL : cluster_records_changes(r->store);
     clients->stored.changes = clients->closing.changes;
+    clients->stored.log = &r->log;
     buffer_init(&clients->stored.table, r->allocator);
     buffer_init(&clients->scratch, r->allocator);
     buffer_init(&clients->inline_scratch, r->allocator);

@@ -79,6 +79,14 @@ static bool adopt_table(struct clients *clients, struct bytes table)
     return !buffer_failed(kept);
 }
 
+/* No deleted user or revoked right may stay. The next call of stored_users_follow() tries again. */
+static void suspend_users(struct clients *clients)
+{
+    clients->stored.are_missing = true;
+    access_replace_stored(clients, &(struct user_table){0});
+    buffer_close(&clients->stored.table);
+}
+
 bool stored_users_refuse_save(struct command_call *call)
 {
     if (call->clients->storage != NULL || acl_record_get(call->replica->store).value.size == 0)
@@ -96,6 +104,11 @@ void stored_users_update(struct clients *clients)
     struct record rec = acl_record_get(r->store);
     bool is_open = r->log.is_open && rec.origin == r->log.term &&
                    !vector_covers(&r->vector, rec.origin, rec.stamp);
+    if (oplog_lacks_users(&r->log)) {
+        if (!s->are_missing)
+            suspend_users(clients);
+        return;
+    }
     if (r->joining || is_open)
         return;
     s->are_missing = false;
@@ -104,11 +117,8 @@ void stored_users_update(struct clients *clients)
         r->outbox.patient_records = 0;
         s->are_missing = !adopt_table(clients, rec.value);
     }
-    if (!s->are_missing) {
+    if (s->are_missing)
+        suspend_users(clients);
+    else
         s->seen = *s->changes;
-        return;
-    }
-    /* No deleted user may stay. The next call tries again. */
-    access_replace_stored(clients, &(struct user_table){0});
-    buffer_close(&s->table);
 }

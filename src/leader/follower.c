@@ -32,8 +32,10 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
         return;
     while (oplog_first(&r->log, &e) && !oplog_is_before(through, e.at)) {
         if ((!r->log.is_open && merge_entry(mesh, now, &e) != 0) ||
-            replica_commit_entry(r, &e) != 0)
+            replica_commit_entry(r, &e) != 0) {
+            oplog_note_unmerged(&r->log, through);
             break;
+        }
     }
     entries_trim(mesh);
 }

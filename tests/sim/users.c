@@ -92,7 +92,8 @@ static void log_in(struct sim *s, struct sim_node *n, struct login l)
     snprintf(line, sizeof line, "AUTH user%u %u", l.name, l.password);
     bool works = requests_ask(s, n, line) != NULL;
     const char *reply = (const char *)buffer_bytes(&s->scratch).data;
-    if (reply[0] != 0 && (strstr(reply, "LOADING") == reply) != r->joining)
+    bool lacks_memory = n->failing_until_ms != 0 && oplog_lacks_users(&r->log);
+    if (reply[0] != 0 && (strstr(reply, "LOADING") == reply) != (r->joining || lacks_memory))
         sim_fail(s, 47, "%s %s, and answers a login with '%s'", n->name,
                  r->joining ? "joins" : "has joined", reply);
     un->floor = judge(s, n, un->floor, l, reply);
@@ -206,7 +207,7 @@ void users_note_change(struct sim *s, const struct command_call *call)
     }
 }
 
-/* The client's own node must have the change, unless the leader has given up waiting for it, or its memory has run out. */
+/* The client's own node must have the change, unless the leader has given up waiting for it. */
 static void take_ok(struct sim *s, struct sim_node *n)
 {
     struct users_run *run = users_of(s);
@@ -216,7 +217,7 @@ static void take_ok(struct sim *s, struct sim_node *n)
     if (!run->changes[un->change].is_committed)
         sim_fail(s, 47, "%s answers change %u before its commit", n->name, un->change);
     uint64_t wait_ms = s->plan.min_acks > 0 ? n->config.ack_timeout_ms : STORED_USERS_WAIT_MS;
-    if (s->now_ms - un->sent_ms >= wait_ms || n->failing_until_ms > un->sent_ms)
+    if (s->now_ms - un->sent_ms >= wait_ms)
         return;
     un->floor = un->change > un->floor ? un->change : un->floor;
     log_in(s, n, un->login);

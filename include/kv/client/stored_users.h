@@ -11,6 +11,7 @@
 #define KV_CLIENT_STORED_USERS_H
 
 #include "kv/base/buffer.h"
+#include "kv/data/oplog.h"
 
 #define STORED_USERS_BYTES_MAX (1u << 20)
 
@@ -22,7 +23,8 @@ struct command_call;
 
 struct stored_users {
     const uint64_t *changes; /* cluster_records_changes() */
-    uint64_t seen; /* while *changes is this, the users are up to date */
+    uint64_t seen; /* *changes when the users were made */
+    const struct oplog *log; /* borrowed */
     struct buffer table; /* the value of the record from which the users were made */
     bool are_missing; /* memory has run out, so the node has no stored users for now */
 };
@@ -49,7 +51,7 @@ void stored_users_update(struct clients *clients);
  * Call it after the store may have merged a record, before a command runs or a reply leaves. */
 static inline void stored_users_follow(const struct stored_users *s, struct clients *clients)
 {
-    if (*s->changes != s->seen)
+    if (*s->changes != s->seen || s->are_missing || oplog_lacks_users(s->log))
         stored_users_update(clients);
 }
 

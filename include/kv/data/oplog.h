@@ -95,6 +95,8 @@ struct oplog {
     size_t tail_at, sealed_bytes;
     uint64_t offset; /* of the first byte in `entries`. It leaps if entries are replaced */
     struct oplog_position merged; /* all up to here is committed, and in the store */
+    struct oplog_position
+        users; /* the last committed entry with stored users whose merge has failed */
     struct oplog_state now, written, synced; /* in memory, in the journal, and on the disk */
     uint64_t boot; /* config.boot of the run that has last noted the state … */
     bool synced_all; /* … and whether that run had --fsync always */
@@ -128,6 +130,12 @@ static inline bool oplog_has_tail(const struct oplog *log)
     return buffer_size(&log->entries) > log->tail_at;
 }
 
+/* True while the store lacks a committed change of the stored users, because memory has run out. */
+static inline bool oplog_lacks_users(const struct oplog *log)
+{
+    return oplog_is_before(log->merged, log->users);
+}
+
 static inline bool oplog_knows_voters(const struct oplog *log)
 {
     return log->voters.roster.count > 0;
@@ -141,6 +149,9 @@ static inline bool oplog_is_legacy(const struct oplog *log)
 
 /* Finds the first sealed entry of the tail. */
 bool oplog_first(const struct oplog *log, struct oplog_entry *e);
+
+/* Call it if the tail is committed up to here, but could not be merged. It needs no memory. */
+void oplog_note_unmerged(struct oplog *log, struct oplog_position through);
 
 /* Returns the least stamp in the tail; UINT64_MAX = there is no tail. */
 uint64_t oplog_tail_stamp(const struct oplog *log);

@@ -93,6 +93,20 @@ bool oplog_first(const struct oplog *log, struct oplog_entry *e)
     return read_at(log, log->tail_at, e);
 }
 
+void oplog_note_unmerged(struct oplog *log, struct oplog_position through)
+{
+    struct oplog_entry e;
+    struct record rec;
+    for (size_t at = log->tail_at; read_at(log, at, &e) && !oplog_is_before(through, e.at);
+         at += e.whole.size) {
+        for (struct bytes rest = e.records; rest.size > 0;) {
+            rest = bytes_after(rest, (size_t)record_read(&rec, rest));
+            if (record_is_acl(&rec) && oplog_is_before(log->users, e.at))
+                log->users = e.at;
+        }
+    }
+}
+
 uint64_t oplog_tail_stamp(const struct oplog *log)
 {
     struct oplog_entry e;
