@@ -366,7 +366,7 @@ static void stop_step(struct server *s)
                   " clients still waited for replies, peers had%s confirmed every write%s",
                   waiting, mesh_is_drained(&s->loop.node->mesh) ? "" : " not",
                   stopped ? "" : ", the disk had not synced everything");
-    end_loop(s, s->persistence.incomplete ? 1 : 0);
+    end_loop(s, s->persistence.incomplete || rdb_saver_has_lost_writes(&s->saver) ? 1 : 0);
 }
 
 static void begin_stop(struct server *s, const char *cause)

@@ -224,10 +224,16 @@ bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
         end_save(s);
         s->saves->wanted = s->saves->begun;
         if (by_rules || s->saves->at_stop == RDB_STOP_SAVE)
-            rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
+            s->last_save = rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
     }
     bool is_done = s->saves->ended == s->saves->wanted;
     if (!is_done && !s->may_wait)
         fail_save(s, "the node stops without waiting");
     return is_done || !s->may_wait;
+}
+
+bool rdb_saver_has_lost_writes(const struct rdb_saver *s)
+{
+    const struct node *n = s->host->loop->node;
+    return n->storage == NULL && !n->replica.joining && s->saves->succeeded < s->last_save;
 }

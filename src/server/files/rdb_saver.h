@@ -17,6 +17,7 @@ struct rdb_saver {
     bool is_fed; /* the converter gets no more input */
     bool is_stopping, may_wait; /* see rdb_saver_stop() */
     bool has_noted_peers; /* see OWN_DUMP_HAD_PEERS */
+    uint64_t last_save; /* the number of the save at the stop; 0 = none */
     struct dump dump;
     struct buffer backup; /* what the converter has not taken yet */
     uint64_t records; /* replica.changed_records that the backup has */
@@ -40,5 +41,8 @@ bool rdb_saver_is_busy(const struct rdb_saver *s);
 /* Makes the last save, if Redis would. Must be called every turn until it returns true.
  * may_wait: false if the disk may hang. The save then fails. */
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait);
+
+/* After rdb_saver_stop(): true if the last save has failed, and no journal has the writes that it lacks. */
+bool rdb_saver_has_lost_writes(const struct rdb_saver *s);
 
 #endif

@@ -116,6 +116,16 @@ def test_a_signal_saves_as_the_setting_says(kv, tmp_path, rules, at_signal, save
     assert (data / "dump.rdb").exists() == saves
 
 
+@pytest.mark.parametrize("at_signal, status", [("save", 1), ("nosave", 0)])
+def test_a_node_in_memory_exits_with_an_error_if_the_save_at_its_stop_fails(kv, tmp_path, at_signal, status):
+    (data := tmp_path / "data").mkdir()
+    node = like_redis(kv, "redis-server", "--dir", data, "--save", "", "--shutdown-on-sigterm", at_signal)
+    data.rmdir()
+    assert node.cmd("SET k v") == "OK" != node.cmd("SAVE")
+    node.send_signal(signal.SIGTERM)
+    assert node.wait() == status
+
+
 def test_an_append_only_file_has_the_new_names_of_commands(kv, tmp_path):
     data = directory_with(tmp_path / "data", {"appendonly.aof": commands("SET a 1", "wipe", "SET b 2")})
     node = like_redis(kv, "redis-server", "--dir", data, "--appendonly", "yes", "--rename-command", "FLUSHALL", "wipe")
