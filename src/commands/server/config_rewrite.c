@@ -34,6 +34,7 @@ struct rewrite_plan {
     const char *changed[SETTING_IDS]; /* the values that differ from the option; others are NULL */
     const char *needed[SETTING_IDS]; /* those of them that `members` does not have */
     const char *first_needed; /* its name; NULL = none */
+    unsigned needed_count;
     bool has_changes;
 };
 
@@ -59,6 +60,7 @@ static bool rewrite_make_plan(struct command_call *call, struct rewrite_plan *pl
                         settings_name(id), shared->text);
             return false;
         }
+        plan->needed_count += plan->needed[id] != NULL;
         if (plan->first_needed == NULL && plan->needed[id] != NULL)
             plan->first_needed = settings_name(id);
     }
@@ -105,8 +107,8 @@ static bool rewrite_follow_plan(struct command_call *call, const struct rewrite_
                     "of each node",
                     plan->first_needed);
     else if (!rewrite_file(clients, plan->needed, reason))
-        reply_error(call->reply, "a restart would undo CONFIG SET %s: %s", plan->first_needed,
-                    reason);
+        reply_error(call->reply, "a restart would undo CONFIG SET %s: %s",
+                    plan->needed_count == 1 ? plan->first_needed : "of several settings", reason);
     else
         return true;
     return false;

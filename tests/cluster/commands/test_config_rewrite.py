@@ -81,7 +81,8 @@ def test_a_value_that_the_next_start_would_not_get_is_refused(kv, tmp_path, word
     before = conf.read_text()
     node = like_redis(kv, conf, *words)
     with Resp(node.host, node.port) as conn:
-        assert advice in set_and_rewrite(conn, {"timeout": "900", **changes})
+        error = set_and_rewrite(conn, {"appendfsync": "no", "timeout": "900", **changes})
+        assert advice in error and "appendfsync" not in error
     assert conf.read_text() == before and list(conf.parent.iterdir()) == [conf]
 
 
