@@ -337,6 +337,35 @@ static const char *why_no_effect(const struct command_call *call, const struct s
     return host->no_effect(call->words[index], call->words[index + 1]);
 }
 
+static bool config_is_number(struct bytes text)
+{
+    int64_t number;
+    uint64_t size;
+    return bytes_parse_i64(text, &number) || bytes_parse_size(text, &size);
+}
+
+static bool config_is_yes_or_no(struct bytes text)
+{
+    return bytes_equal_ignoring_case(text, bytes_text("yes")) ||
+           bytes_equal_ignoring_case(text, bytes_text("no"));
+}
+
+/* The default of a setting without an effect shows its type. Returns false after replying with an error. s: may be NULL. */
+static bool has_type_of_default(struct command_call *call, const struct setting *s,
+                                struct bytes value)
+{
+    if (s == NULL || s->text == NULL)
+        return true;
+    const struct bytes usual = bytes_text(s->text);
+    if (config_is_number(usual) && !config_is_number(value))
+        reply_error(call->reply, SET_FAILED "argument couldn't be parsed into an integer", s->name);
+    else if (config_is_yes_or_no(usual) && !config_is_yes_or_no(value))
+        reply_error(call->reply, SET_FAILED "argument must be 'yes' or 'no'", s->name);
+    else
+        return true;
+    return false;
+}
+
 /* Checks the name at `index`, or replies with an error. s: NULL if CONFIG GET does not know it. */
 static bool may_be_set(struct command_call *call, const struct setting *s, size_t index)
 {
@@ -347,9 +376,10 @@ static bool may_be_set(struct command_call *call, const struct setting *s, size_
                     (int)name.size, (const char *)name.data);
         return false;
     }
-    if ((s != NULL && s->is_settable) || is_so_already(call->clients, s, call->words[index + 1]) ||
-        why_no_effect(call, s, index) != NULL)
+    if ((s != NULL && s->is_settable) || is_so_already(call->clients, s, call->words[index + 1]))
         return true;
+    if (why_no_effect(call, s, index) != NULL)
+        return has_type_of_default(call, s, call->words[index + 1]);
     refuse_setting(call, s, name);
     return false;
 }

@@ -215,6 +215,7 @@ def test_a_setting_without_effect_is_accepted_as_at_the_start(kv):
         assert conn.value("CONFIG", "GET", "hz", "masterauth") == [b"hz", b"10"]
         conn.value("CONFIG", "SET", *conn.value("CONFIG", "GET", "*-max-*list*", "lazyfree-*", "*hz", "stop-*"))
     for refused, advice in [("replica-priority 0", "--leader-priority"), ("hz 1 HZ 2", "duplicate"),
+                            ("hz abc", "parsed into an integer"), ("activedefrag 1", "'yes' or 'no'"),
                             ("io-threads 3", "restart"), ("hz 1 nosuch 1", "Unknown option")]:
         assert advice in node.cmd("CONFIG SET timeout 9 " + refused)
     expected = {"timeout": "900", "appendonly": "yes", "io-threads": "2", "bind": "127.0.0.1"}
