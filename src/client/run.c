@@ -120,6 +120,9 @@ static const struct command *find_for_tool(const struct session *s, struct bytes
     const bool moves = s->is_tool || s->moves_keys;
     const struct command *c =
         moves || count == 1 ? command_find_original(&s->clients->commands, name) : NULL;
+    /* The health check speaks the line protocol. In the image, it does not see the node's settings. */
+    if (c != NULL && s->form == REPLY_LINE && strcmp(c->name, "PING") == 0)
+        return c;
     if (c != NULL && command_for_words(c, count) != c)
         return c->called[0] != 0 ? c : NULL;
     return moves && c != NULL && c->keys[0].search == KEYS_FIXED ? c : NULL;

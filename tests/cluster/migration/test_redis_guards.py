@@ -127,3 +127,12 @@ def test_a_subscriber_above_its_soft_limit_is_disconnected(kv):
             writer.value("PUBLISH", "frames", MESSAGE)
         eventually(lambda: writer.value("PUBLISH", "frames", "x") == 0, 15, "the subscriber is disconnected")
     node.wait_log("client-output-buffer-limit pubsub")
+
+
+def test_the_health_check_needs_no_ping(kv):
+    node = kv.node()
+    node.stop().options["rename-command PING secret"] = True
+    node.start()
+    eventually(lambda: kv.run("--healthcheck", "--port", node.port).returncode == 0, 15, "the node is healthy")
+    with Resp(node.host, node.port) as conn:
+        assert conn.ask("PING").is_error and conn.value("secret") == b"PONG"
