@@ -134,6 +134,10 @@ static inline void script_guard(lua_State *lua, const char *name, lua_CFunction 
 /* scripts.c: returns the interpreter, which is created for the first script. NULL after replying with an error. */
 struct scripts *scripts_get(struct command_call *call);
 
+/* scripts.c: a script with flags that may write needs min-replicas-to-write before it starts, as in Redis. Call it once
+ * run->read_only is set. Returns false after replying with an error. */
+bool scripts_have_replicas(const struct script_run *run);
+
 /* pause.c */
 /* Pauses the script if it runs for too long, and raises an error if it must end. Called while it
  * runs: by Lua after some instructions, and by redis.call. */

@@ -136,3 +136,16 @@ def test_the_health_check_needs_no_ping(kv):
     eventually(lambda: kv.run("--healthcheck", "--port", node.port).returncode == 0, 15, "the node is healthy")
     with Resp(node.host, node.port) as conn:
         assert conn.ask("PING").is_error and conn.value("secret") == b"PONG"
+
+
+def test_a_script_that_declares_writes_does_not_start_without_replicas(kv):
+    node = kv.node()
+    with Resp(node.host, node.port) as conn:
+        conn.value("FUNCTION", "LOAD", "#!lua name=lib\nlocal function one() return 1 end "
+                   "redis.register_function('writes', one) "
+                   "redis.register_function{function_name='reads', callback=one, flags={'no-writes'}}")
+        conn.value("CONFIG", "SET", "min-replicas-to-write", "1")
+        for words in ("EVAL", "#!lua\nreturn 1"), ("FCALL", "writes"):
+            assert conn.ask(*words, 0).raw == b"-" + NO_REPLICAS + b"\r\n"
+        for words in ("EVAL", "#!lua flags=no-writes\nreturn 1"), ("EVAL", "return 1"), ("FCALL", "reads"):
+            assert conn.value(*words, 0) == 1
