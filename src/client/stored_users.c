@@ -87,9 +87,18 @@ static void suspend_users(struct clients *clients)
     buffer_close(&clients->stored.table);
 }
 
+static bool files_hide_all(const struct clients *clients)
+{
+    for (struct bytes table = acl_record_get(clients->replica->store).value; table.size > 0;) {
+        if (user_table_find(&clients->users.of_files, stored_users_take_line(&table).name) == NULL)
+            return false;
+    }
+    return true;
+}
+
 bool stored_users_refuse_save(struct command_call *call)
 {
-    if (call->clients->storage != NULL || acl_record_get(call->replica->store).value.size == 0)
+    if (call->clients->storage != NULL || files_hide_all(call->clients))
         return false;
     reply_error(call->reply,
                 "this node has no journal, so it cannot save the users of ACL SETUSER; copy the "

@@ -221,6 +221,7 @@ def test_files_win_and_a_hidden_user_can_be_deleted(kv):
     replace_text(path, user_line("both", "read"))
     node.send_signal(signal.SIGHUP)
     wait_users([node], "both")
+    assert tell(node, "ACL", "SAVE") == b"OK"
     assert [line.split()[:3] for line in tell(node, "ACL", "STORED")] == [[b"user", b"both", b"on"]]
     assert b"'both' can still log in" in tell(node, "ACL", "DELUSER", "both")
     replace_text(path, "")
