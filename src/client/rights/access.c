@@ -1,6 +1,7 @@
 /* Checks the logins and calls of sessions, and words the refusals. */
 #include "kv/client/access.h"
 
+#include "foreign.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/transaction.h"
@@ -94,6 +95,19 @@ static bool is_queuing(const struct session *s)
     return s->transaction != NULL && s->transaction->open;
 }
 
+/* The subcommands of CLUSTER have no rows, but rules name them. words: a well-formed call. */
+static const char *refused_name(const struct verdict *v, const struct bytes *words,
+                                char name[COMMAND_FULL_NAME_BYTES])
+{
+    if (strcmp(command_name(v->row, name), "cluster") == 0 &&
+        foreign_has_subcommand(bytes_text(name), words[1])) {
+        snprintf(name, COMMAND_FULL_NAME_BYTES, "cluster|%.*s", (int)words[1].size,
+                 (const char *)words[1].data);
+        bytes_lower(bytes_text(name), name);
+    }
+    return name;
+}
+
 static void deny_call(const struct command_call *call, const struct verdict *v)
 {
     const struct session *s = call->session;
@@ -104,12 +118,14 @@ static void deny_call(const struct command_call *call, const struct verdict *v)
                                   : in_multi      ? DENIED_IN_MULTI
                                                   : DENIED_AT_TOP_LEVEL,
                        .object = v->word != 0 ? call->words[v->word] : bytes_text("*"),
-                       .command = s->caller != NULL ? s->caller->last_command : call->command,
+                       .command = s->caller != NULL ? s->caller->last_command
+                                  : call->in_exec   ? s->last_command
+                                                    : call->command,
                        .user_name = s->user->name,
                        .session = s->caller != NULL ? s->caller : s,
                        .now = call->now};
     if (v->refusal == ACCESS_REFUSES_COMMAND)
-        d.object = bytes_text(command_name(v->row, name));
+        d.object = bytes_text(refused_name(v, call->words, name));
     access_denied(call->clients, &d);
 }
 
@@ -138,7 +154,7 @@ void access_explain(struct buffer *out, const struct user *u, const struct verdi
         buffer_append(out, u->name);
         if (v->refusal == ACCESS_REFUSES_COMMAND) {
             buffer_printf(out, " has no permissions to run the '%s' command",
-                          command_name(v->row, name));
+                          refused_name(v, words, name));
             return;
         }
         buffer_append_text(out, " has no permissions to access the '");

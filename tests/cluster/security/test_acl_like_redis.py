@@ -154,8 +154,6 @@ def verdict_of(reply):
 
 
 def is_intended(name, theirs, ours):
-    if name == "cluster":  # our refusal does not name its subcommand
-        return (b"permissions" in theirs.raw) == (b"permissions" in ours.raw)
     return (name in ALWAYS_ALLOWED and b"permissions" not in ours.raw) or (
         name in NEED_ALL_KEYS and b"permissions" not in theirs.raw and b"key" in ours.raw)
 
