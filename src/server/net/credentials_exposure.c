@@ -1,0 +1,128 @@
+/* Safe by default: a node does not start without a password if other machines can reach it, or if it had one before. */
+#include "credentials_internal.h"
+
+#include "../os/container.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define NOTE_BYTES 4096
+
+/* --- other machines ------------------------------------------------------------------------- */
+
+/* True if the host publishes the port of this container to itself only. Outside of a container, --bind
+ * alone decides: KV_PUBLISH may still be set from a docker-compose command. */
+static bool is_published_locally(const struct options *o)
+{
+    return options_is_loopback(o->publish) && runs_in_container();
+}
+
+bool credentials_are_open(const struct loop *l)
+{
+    const struct options *o = l->options;
+    const struct clients *clients = &l->node->clients;
+    const struct user *standard = clients->users.standard;
+    if (standard->nopass && acl_protection_of(standard, &clients->commands) == ACL_PROTECTED)
+        return false;
+    return !clients->users.closed && !options_bind_only_loopback(o) && !is_published_locally(o);
+}
+
+#define EXPOSED_TEXT "cannot start: other machines could %s without a password. "
+#define CONTAINER_WAYS_TEXT                                                                        \
+    "set a password with KV_PASSWORD_FILE; publish the port on this machine only, with -p "        \
+    "127.0.0.1:8080:8080 -e KV_PUBLISH=127.0.0.1; or leave the node open on purpose, with "        \
+    "KV_PASSWORD_FILE=none"
+
+/* A single node probably replaces a Redis. So the first line names the setting of Redis, and where to write it. */
+static void advise_as_redis(const struct options *o, const struct log *log, const char *danger)
+{
+    if (o->has_arguments)
+        log_write(log, LOG_LEVEL_ERROR,
+                  EXPOSED_TEXT "Add --requirepass PASSWORD to the arguments of the server; or, if "
+                               "only your own programs can reach it, add --protected-mode no",
+                  danger);
+    else
+        log_write(log, LOG_LEVEL_ERROR,
+                  EXPOSED_TEXT "Add the line \"command: redis-server --requirepass PASSWORD\" to "
+                               "the service; or, if only your own programs can reach it, "
+                               "\"command: redis-server --protected-mode no\"",
+                  danger);
+    if (!o->stands_for_redis)
+        log_write(log, LOG_LEVEL_ERROR, "with the options of simple-kv: " CONTAINER_WAYS_TEXT);
+}
+
+bool credentials_are_private(const struct credentials *c)
+{
+    const struct options *o = c->loop->options;
+    const struct log *log = &c->loop->log;
+    bool http_only = options_bind_only_loopback(o);
+    if (c->protection == ACL_PROTECTED || c->passwords.none || options_are_open(o) ||
+        o->is_unprotected || o->needs_no_password || is_published_locally(o) ||
+        (http_only && (o->http_port == 0 || options_is_loopback(o->http_bind))))
+        return true;
+    const char *danger = http_only ? "read the node's state" : "read and change all data";
+    /* protected-mode no has no effect beside a password file, even if that is /dev/null. */
+    bool is_single = o->peer_count == 0 && o->discover[0] == '\0' && o->password_file[0] == '\0' &&
+                     o->client_password_file[0] == '\0';
+    if (is_single && (o->stands_for_redis || runs_in_container())) {
+        advise_as_redis(o, log, danger);
+    } else if (runs_in_container()) {
+        log_write(log, LOG_LEVEL_ERROR, EXPOSED_TEXT "Do one of these: " CONTAINER_WAYS_TEXT,
+                  danger);
+        log_write(log, LOG_LEVEL_ERROR,
+                  "with an older docker-compose.yml, add this line below "
+                  "\"environment:\" of each node: KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1}");
+    } else {
+        log_write(
+            log, LOG_LEVEL_ERROR,
+            EXPOSED_TEXT
+            "Do one of these: set a "
+            "password with --password-file FILE (./kv-cli.sh secret FILE creates one); accept only "
+            "this machine, with %s 127.0.0.1; or leave the node open on purpose, with "
+            "--password-file none",
+            danger, http_only ? "--http-bind" : "--bind");
+    }
+    if (credentials_path(o, CREDENTIALS_ACL)[0] != '\0' || o->user_lines_bytes > 0)
+        log_write(log, LOG_LEVEL_ERROR,
+                  "the ACL protects the node only with \"user default off\", or with a password "
+                  "for the user \"default\"");
+    return false;
+}
+
+/* --- a lost password ------------------------------------------------------------------------ */
+
+/* docker-compose takes the password file from a variable. In another terminal, this may not be set, and
+ * the node would start without its password. So it keeps a note in its data directory. Returns false if
+ * there is no such directory. */
+static bool name_note(const struct options *o, char note[NOTE_BYTES])
+{
+    int size = snprintf(note, NOTE_BYTES, "%s/.had-password", o->data_dir);
+    return o->data_dir[0] != '\0' && size < NOTE_BYTES;
+}
+
+void credentials_note_password(const struct loop *l)
+{
+    char note[NOTE_BYTES];
+    if (!name_note(l->options, note))
+        return;
+    int file = l->peers_need_password ? open(note, O_WRONLY | O_CREAT | O_CLOEXEC, 0640) : -1;
+    if (file >= 0)
+        close(file);
+    else if (!l->peers_need_password) /* on purpose: see credentials_have_lost_password() */
+        unlink(note);
+}
+
+bool credentials_have_lost_password(const struct credentials *c)
+{
+    char note[NOTE_BYTES];
+    if (c->passwords.count > 0 || c->passwords.none || options_are_open(c->loop->options) ||
+        c->loop->options->is_unprotected || !name_note(c->loop->options, note) ||
+        access(note, F_OK) != 0)
+        return false;
+    log_write(&c->loop->log, LOG_LEVEL_ERROR,
+              "cannot start: this node had a password, and has none now. Set --password-file "
+              "(KV_PASSWORD_FILE) again; or, to go on without a password, name a file there that "
+              "contains the word none");
+    return true;
+}

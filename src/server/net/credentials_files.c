@@ -1,0 +1,189 @@
+/* Reads the files, notices which have changed, and logs what is wrong with them. */
+#include "credentials_internal.h"
+
+#include "../os/container.h"
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+static const char *const OPTION_NAMES[] = {
+    [CREDENTIALS_PASSWORD] = "--password-file",
+    [CREDENTIALS_CLIENT_PASSWORD] = "--client-password-file",
+    [CREDENTIALS_USERS] = "--users-file",
+    [CREDENTIALS_ACL] = "--acl-file",
+    [CREDENTIALS_CERTIFICATE] = "--tls-cert",
+    [CREDENTIALS_KEY] = "--tls-key",
+    [CREDENTIALS_CA] = "--tls-ca",
+    [CREDENTIALS_SHARDS] = "--shards",
+    [CREDENTIALS_BOOTSTRAP] = "--bootstrap-file",
+};
+
+#define UNUSABLE_TEXT "%s has changed, but cannot be used: %s; the node keeps its old content"
+
+/* docker-compose.yml names /dev/null for each file that there is not. */
+static bool is_null_device(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISCHR(status.st_mode) && status.st_rdev == makedev(1, 3);
+}
+
+const char *credentials_path(const struct options *o, enum credentials_file file)
+{
+    const char *const paths[] = {[CREDENTIALS_PASSWORD] = o->password_file,
+                                 [CREDENTIALS_CLIENT_PASSWORD] = o->client_password_file,
+                                 [CREDENTIALS_USERS] = o->users_file,
+                                 [CREDENTIALS_ACL] = o->acl_file,
+                                 [CREDENTIALS_CERTIFICATE] = o->tls_cert,
+                                 [CREDENTIALS_KEY] = o->tls_key,
+                                 [CREDENTIALS_CA] = o->tls_ca,
+                                 [CREDENTIALS_SHARDS] = o->shards_file,
+                                 [CREDENTIALS_BOOTSTRAP] = o->bootstrap_file};
+    bool open = file == CREDENTIALS_PASSWORD && options_are_open(o);
+    return open || is_null_device(paths[file]) ? "" : paths[file];
+}
+
+bool credentials_refuse(struct credentials *c, enum credentials_file file, const char *format, ...)
+{
+    struct loop *l = c->loop;
+    char *reason = c->reason;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason, sizeof c->reason, format, arguments);
+    va_end(arguments);
+    c->invalid[file] = true;
+    c->refused = file;
+    if (l->node == NULL && file == CREDENTIALS_CLIENT_PASSWORD &&
+        credentials_path(l->options, file)[0] == '\0')
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: requirepass: %s", reason);
+    else if (l->node == NULL && file == CREDENTIALS_ACL &&
+             credentials_path(l->options, file)[0] == '\0')
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s", reason);
+    else if (l->node == NULL)
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start: %s \"%s\": %s", OPTION_NAMES[file],
+                  credentials_path(l->options, file), reason);
+    else if (c->changed[file])
+        log_write(&l->log, LOG_LEVEL_WARN, UNUSABLE_TEXT, OPTION_NAMES[file], reason);
+    else /* the next check finds the same */
+        notice_warn_once(&l->node->replica.notices, uv_now(&l->uv), NULL, UNUSABLE_TEXT,
+                         OPTION_NAMES[file], reason);
+    return false;
+}
+
+/* --- reading -------------------------------------------------------------------------------- */
+
+bool credentials_is_pipe(const char *path)
+{
+    struct stat status;
+    return path[0] != '\0' && stat(path, &status) == 0 && S_ISFIFO(status.st_mode);
+}
+
+int credentials_read_file(const char *path, struct buffer *text)
+{
+    FILE *file = path[0] == '\0' ? NULL : fopen(path, "re");
+    if (file == NULL)
+        return path[0] == '\0' ? 0 : -errno;
+    uint8_t *room = buffer_reserve(text, ACCESS_FILE_BYTES_MAX + 1);
+    size_t size = room == NULL ? 0 : fread(room, 1, ACCESS_FILE_BYTES_MAX + 1, file);
+    int error = room == NULL ? -ENOMEM : ferror(file) ? -errno : 0;
+    fclose(file);
+    if (error == 0 && size > ACCESS_FILE_BYTES_MAX)
+        return -EFBIG;
+    if (error == 0)
+        buffer_added(text, size);
+    return error;
+}
+
+void credentials_close_text(struct buffer *text)
+{
+    if (buffer_size(text) > 0)
+        OPENSSL_cleanse(text->data + text->start, buffer_size(text));
+    buffer_close(text);
+}
+
+void credentials_refuse_unreadable(struct credentials *c, enum credentials_file file, int error)
+{
+    if (error == -EACCES)
+        credentials_refuse(c, file,
+                           "%s; user ID %u, as which the node runs, must be able to read it",
+                           strerror(-error), (unsigned)getuid());
+    else
+        credentials_refuse(c, file, "%s%s", strerror(-error),
+                           file == CREDENTIALS_PASSWORD && error == -ENOENT
+                               ? "; ./kv-cli.sh secret FILE creates one"
+                               : "");
+}
+
+bool credentials_read_files(struct credentials *c, struct buffer texts[CREDENTIALS_FILES])
+{
+    bool complete = true;
+    for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
+        enum credentials_file file = (enum credentials_file)i;
+        uint8_t digest[USER_DIGEST_BYTES] = {0};
+        int error = credentials_read_file(credentials_path(c->loop->options, file), &texts[i]);
+        struct bytes text = buffer_bytes(&texts[i]);
+        c->changed[i] = false;
+        if (error != 0)
+            credentials_refuse_unreadable(c, file, error);
+        else
+            SHA256(text.data, text.size, digest);
+        complete = complete && error == 0;
+        c->changed[i] = error == 0 && memcmp(c->seen[i], digest, sizeof digest) != 0;
+        memcpy(c->seen[i], digest, sizeof digest); /* a missing file may come back unchanged */
+    }
+    return complete;
+}
+
+/* --- the log -------------------------------------------------------------------------------- */
+
+/* The password opens everything, and the key lets others pose as this node. */
+static void warn_if_exposed(const struct credentials *c, enum credentials_file file)
+{
+    struct stat status;
+    const char *path = credentials_path(c->loop->options, file);
+    if (c->changed[file] && path[0] != '\0' && stat(path, &status) == 0 &&
+        (status.st_mode & S_IRWXO) != 0 && !runs_in_container())
+        log_write(
+            &c->loop->log, LOG_LEVEL_WARN,
+            "every user of this machine can open the file %s \"%s\"; protect it with chmod 600",
+            OPTION_NAMES[file], path);
+}
+
+static void warn_of_exposed_files(const struct credentials *c)
+{
+    warn_if_exposed(c, CREDENTIALS_PASSWORD);
+    warn_if_exposed(c, CREDENTIALS_CLIENT_PASSWORD);
+    warn_if_exposed(c, CREDENTIALS_KEY);
+}
+
+void credentials_log_changes(const struct credentials *c)
+{
+    char names[CREDENTIALS_FILES * sizeof ", --client-password-file"] = "";
+    size_t used = 0;
+    for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
+        if (c->changed[i])
+            used += (size_t)snprintf(names + used, sizeof names - used, "%s%s",
+                                     used == 0 ? "" : ", ", OPTION_NAMES[i]);
+    }
+    if (used > 0)
+        log_write(&c->loop->log, LOG_LEVEL_INFO, "using the new content of %s", names);
+    warn_of_exposed_files(c);
+}
+
+void credentials_warn_of_files(const struct credentials *c)
+{
+    const struct loop *l = c->loop;
+    warn_of_exposed_files(c);
+    for (size_t i = 0; i < CREDENTIALS_FILES; i++) {
+        if (credentials_is_pipe(credentials_path(l->options, (enum credentials_file)i)))
+            log_write(&l->log, LOG_LEVEL_WARN,
+                      "%s is a pipe: the node does not notice changes of passwords, users and "
+                      "certificates until it is started again",
+                      OPTION_NAMES[i]);
+    }
+}
