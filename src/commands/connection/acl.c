@@ -148,7 +148,8 @@ static void acl_reply_categories(struct reply *r)
         reply_value_text(r, LABELS_OF_CATEGORIES[i].name + 1);
 }
 
-/* Returns how many commands and subcommands the category has. r: gets their names; NULL = only count them. */
+/* Returns how many commands and subcommands the category has. r: gets their names; NULL = only count them.
+ * Like rules, the list has the original name of a command that is renamed or turned off. */
 static size_t acl_list_category(const struct command_call *call, const struct label *category,
                                 struct reply *r)
 {
@@ -157,8 +158,7 @@ static size_t acl_list_category(const struct command_call *call, const struct la
     size_t count = 0;
     for (size_t i = 0; i < index->row_count; i++) {
         const struct command *row = &index->rows[i], *c = row->parent != NULL ? row->parent : row;
-        if (row->name == NULL || !label_applies(category, row) ||
-            !command_is_offered(call, command_find(index, bytes_text(c->name))))
+        if (row->name == NULL || !label_applies(category, row) || !command_is_offered(call, c))
             continue;
         count++;
         if (r != NULL)
@@ -229,7 +229,7 @@ static void cmd_acl_dryrun(struct command_call *call)
 static struct bytes acl_visible_object(const struct user *reader, const struct denial_entry *entry)
 {
     bool is_hidden =
-        (entry->reason == ACCESS_REFUSES_KEY && !user_has_key(reader, entry->object, 0)) ||
+        (entry->reason == ACCESS_REFUSES_KEY && !user_has_key(reader, entry->object, KEY_KNOW)) ||
         (entry->reason == ACCESS_REFUSES_CHANNEL && !user_has_all_keys(reader, KEY_READ) &&
          !user_has_channel(reader, entry->object, CHANNEL_BY_NAME));
     return is_hidden && !bytes_equal(reader->name, entry->user_name) ? bytes_text("(redacted)")

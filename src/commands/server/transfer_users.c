@@ -85,7 +85,7 @@ static bool build_table(struct command_call *call, struct bytes list, struct byt
 {
     for (struct bytes last = {0}; list.size > 0;) {
         struct bytes rules = bytes_take_until(&list, '\n'), name = bytes_take_until(&rules, ' ');
-        if (rules.size == 0 || !user_name_is_valid(name) ||
+        if (name.size == 0 || rules.size == 0 || !user_name_is_valid(name) ||
             (last.data != NULL && bytes_compare(last, name) >= 0)) {
             reply_error(call->reply, "expected a line NAME RULES for each user, sorted by name");
             return false;

@@ -220,7 +220,7 @@ def test_the_table_is_replaced_only_whole_in_time_and_by_a_user_that_may(kv):
 
     def replace(version, lines):
         return ask(node, "TRANSFER", "USERS", str(version), lines)
-    for lines in "b on\na on\n", "a on\na on\n", "a on", "a on\nb +nothing\n":
+    for lines in "b on\na on\n", "a on\na on\n", "a on", "a on\nb +nothing\n", " on\n":
         assert replace(0, lines).startswith(b"ERR")
     version = replace(0, "a on >hush ~* &* +@all -acl\nb off\n")
     assert b"meanwhile" in replace(0, "") and names(node) == {"a", "b"}

@@ -28,6 +28,21 @@ def test_renamed_commands_show_no_password(kv):
     assert b"xHELLO" in shown and b"SETUSER" in shown and SECRET.encode() not in shown
 
 
+def test_the_slow_log_shows_no_users_of_a_move(kv):
+    node = kv.node(slowlog_log_slower_than=0)
+    with Resp(node.host, node.port) as conn:
+        assert conn.value("TRANSFER", "USERS", "0", f"app on >{SECRET}\n") > 0
+        shown = conn.ask("SLOWLOG", "GET").raw
+    assert b"TRANSFER" in shown and SECRET.encode() not in shown
+
+
+def test_a_category_lists_a_renamed_command(kv):
+    node = kv.node(**{"rename-command FLUSHALL hidden": True})
+    with Resp(node.host, node.port) as conn:
+        names = conn.value("ACL", "CAT", "dangerous")
+    assert b"flushall" in names and b"hidden" not in names
+
+
 def test_the_log_names_a_stored_user_that_a_file_hides_or_uncovers(kv):
     path = kv.directory / "acl"
     path.write_text("")
