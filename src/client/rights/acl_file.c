@@ -63,11 +63,6 @@ bool acl_read_user(struct acl_reader *r, struct bytes name, const struct bytes *
 
 /* --- the file --------------------------------------------------------------------------------- */
 
-static bool acl_begins_with(struct bytes text, const char *start)
-{
-    return text.size >= strlen(start) && memcmp(text.data, start, strlen(start)) == 0;
-}
-
 /* Takes the next line, which ends with \n, \r\n or \r, from the front of `text`. */
 static struct bytes acl_take_line(struct bytes *text)
 {
@@ -76,26 +71,17 @@ static struct bytes acl_take_line(struct bytes *text)
         size++;
     struct bytes line = bytes_of(text->data, size);
     *text = bytes_after(*text, size);
-    *text = bytes_after(*text, acl_begins_with(*text, "\r\n") ? 2 : text->size > 0);
-    return acl_begins_with(line, TEXT_FILE_BOM) ? bytes_after(line, strlen(TEXT_FILE_BOM)) : line;
-}
-
-/* Takes the next word from the front of `line`. Empty at its end. */
-static struct bytes acl_take_word(struct bytes *line)
-{
-    struct bytes word = line_first_word(*line);
-    if (word.size > 0)
-        *line = bytes_after(*line, (size_t)(word.data - line->data) + word.size);
-    return word;
+    *text = bytes_after(*text, text_file_begins_with(*text, "\r\n") ? 2 : text->size > 0);
+    return text_file_without_bom(line);
 }
 
 /* Within a line, only a # that stands alone begins a comment: any other begins the hash of a password. */
 static struct bytes acl_without_comment(struct bytes line)
 {
     struct bytes rest = line;
-    if (acl_begins_with(line_first_word(line), "#"))
+    if (text_file_begins_with(line_first_word(line), "#"))
         return bytes_of(line.data, 0);
-    for (struct bytes word; (word = acl_take_word(&rest)).size > 0;) {
+    for (struct bytes word; (word = text_file_take_word(&rest)).size > 0;) {
         if (bytes_equal(word, bytes_text("#")))
             return bytes_of(line.data, (size_t)(word.data - line.data));
     }
@@ -107,7 +93,7 @@ static bool acl_has_invisible_bytes(struct bytes line)
 {
     for (size_t i = 0; i < line.size; i++) {
         if ((line.data[i] < ' ' && line.data[i] != '\t') ||
-            acl_begins_with(bytes_after(line, i), ACL_NO_BREAK_SPACE))
+            text_file_begins_with(bytes_after(line, i), ACL_NO_BREAK_SPACE))
             return true;
     }
     return false;
@@ -121,10 +107,10 @@ static bool acl_read_line(struct acl_reader *r, struct bytes line)
     if (acl_has_invisible_bytes(line))
         return acl_fail(r, "it has a no-break space or a control character; expected ordinary "
                            "blanks between the rules");
-    if (!bytes_equal_ignoring_case(acl_take_word(&line), bytes_text("user")))
+    if (!bytes_equal_ignoring_case(text_file_take_word(&line), bytes_text("user")))
         return acl_fail(r, "expected \"user NAME\" and all its rules on one line, or # before a "
                            "comment; lines with a class, such as read, belong into --users-file");
-    struct user *u = acl_begin_user(r, acl_take_word(&line));
+    struct user *u = acl_begin_user(r, text_file_take_word(&line));
     return u != NULL &&
            (user_apply_line(u, r->commands, line, &error) || acl_refuse_rule(r, &error));
 }
@@ -132,8 +118,8 @@ static bool acl_read_line(struct acl_reader *r, struct bytes line)
 bool acl_read_file(struct acl_reader *r, struct bytes text)
 {
     char reason[ACCESS_ERROR_BYTES];
-    if (text.size > 0 && memchr(text.data, 0, text.size) != NULL)
-        return acl_fail(r, "it has NUL bytes, as UTF-16 does; expected a text file in UTF-8");
+    if (!text_file_check(text, r->error))
+        return false;
     for (size_t line = 1; text.size > 0; line++) {
         if (acl_read_line(r, acl_without_comment(acl_take_line(&text))))
             continue;

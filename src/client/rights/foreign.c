@@ -20,7 +20,6 @@ static const char FOREIGN_MODULES[] = "bf cf cms ft json tdigest topk ts";
 static const struct {
     const char *command, *names;
 } FOREIGN_SUBCOMMANDS[] = {
-    {"acl", "cat deluser dryrun genpass getuser list load log save setuser"},
     {"client", "capa import-source"},
     {"cluster",
      "addslots addslotsrange bumpepoch cancelslotmigrations count-failure-reports countkeysinslot "

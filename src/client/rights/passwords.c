@@ -24,7 +24,7 @@ static bool read_password(struct passwords *p, struct bytes line, unsigned bytes
                               "a password with control characters; expected one line of text");
     /* Shells and scripts remove blanks at the ends, so some clients could log in and others not. */
     if (line.data[0] == ' ' || line.data[line.size - 1] == ' ' ||
-        (line.size >= 3 && memcmp(line.data, TEXT_FILE_BOM, 3) == 0))
+        text_file_begins_with(line, TEXT_FILE_BOM))
         return text_file_fail(error,
                               "a password that begins or ends with a blank or a byte order mark; "
                               "expected only the password");

@@ -74,11 +74,8 @@ static bool translate_class(struct command_set *s, const struct command_index *c
 /* Returns the next word of a line; empty at its end or at a comment. */
 static struct bytes take_field(struct bytes *rest)
 {
-    struct bytes word = line_first_word(*rest);
-    if (word.size == 0 || bytes_equal(word, bytes_text("#")))
-        return bytes_text("");
-    *rest = bytes_after(*rest, (size_t)(word.data - rest->data) + word.size);
-    return word;
+    return bytes_equal(line_first_word(*rest), bytes_text("#")) ? bytes_text("")
+                                                                : text_file_take_word(rest);
 }
 
 static void warn_of_mistake(struct users_file *f, struct bytes prefix)
@@ -98,7 +95,7 @@ static void warn_of_mistake(struct users_file *f, struct bytes prefix)
     snprintf(f->notes->warning, sizeof f->notes->warning,
              "line %zu: the prefix \"%.*s\" looks like a pattern, but it allows only the keys that "
              "begin with exactly these bytes; write \"app:\" for \"~app:*\", and no prefix for all "
-             "keys, or use --aclfile",
+             "keys, or use --acl-file",
              f->line, (int)(prefix.size < NAME_BYTES_MAX ? prefix.size : NAME_BYTES_MAX),
              line_has_control_bytes(prefix) ? "" : (const char *)prefix.data);
 }
@@ -218,14 +215,11 @@ bool users_read_file(struct users *u, struct allocator *allocator,
         .users = u, .allocator = allocator, .commands = commands, .notes = notes};
     struct buffer copy;
     notes->error[0] = notes->warning[0] = 0;
-    if (text.size >= strlen(TEXT_FILE_BOM) &&
-        memcmp(text.data, TEXT_FILE_BOM, strlen(TEXT_FILE_BOM)) == 0)
-        text = bytes_after(text, strlen(TEXT_FILE_BOM));
+    text = text_file_without_bom(text);
     if (text.size == 0)
         return true;
-    if (memchr(text.data, 0, text.size) != NULL)
-        return text_file_fail(notes->error,
-                              "it has NUL bytes, as UTF-16 does; expected a text file in UTF-8");
+    if (!text_file_check(text, notes->error))
+        return false;
     buffer_init(&copy, allocator);
     buffer_append(&copy, text);
     mend_line_ends(&copy);

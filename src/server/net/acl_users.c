@@ -66,7 +66,7 @@ const char *acl_users_combine(struct users *users, const struct options *o,
         return NULL;
     if (!standard->is_on)
         return clients->count == 0 ? NULL
-                                   : "the user \"default\" is off, so nobody can log in with "
+                                   : "the user \"default\" is off, so no client can log in with "
                                      "requirepass or --client-password-file";
     if (standard->nopass) {
         standard->nopass = false;
