@@ -466,7 +466,10 @@ complain() { # NODE STATUS: ends the script with what exchange left in REASON
     case $REASON in
         *certificate*) help="KV_CA is ${KV_CA-}" ;;
         *'handshake failure'*) help='it has no certificate? Without KV_CA, nothing uses TLS' ;;
-        *refused*) help="no node runs there; $START starts the nodes of this machine" ;;
+        *refused*)
+            help="no node runs there; $START starts the nodes of this machine"
+            [[ -n $NODE_NAMED || ${#NAMES[@]} == 1 ]] || help+='; -n NODE asks another node'
+            ;;
         *'not known'* | *unreachable* | *'No route'* | "$NO_CONNECTION"*)
             help="KV_NODES says where the nodes are, now ${KV_NODES:-$NODES_DEFAULT}"
             ;;
