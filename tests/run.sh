@@ -16,7 +16,7 @@
 # of a part that ran beside another one is shown at the end, and then the time of each check. The whole benchmark
 # comes last, alone; the figures of a smoke run do not matter.
 #
-# Needs Debian (12 for --full), and root or sudo where something has to be installed. Each part's output is shown
+# Needs Debian 12, and root (or sudo) where something has to be installed. Each part's output is shown
 # and kept in build-test/logs. The last line counts what passed and failed; the exit status is 1 if
 # anything failed.
 set -u
