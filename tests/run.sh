@@ -178,11 +178,12 @@ pytest_counted() { # NAME ARGUMENTS...
 }
 
 # What the failed tests have printed, or the one during which the program has ended.
+# cmocka cuts a long message off with its newline, so FAILED can stand within a line.
 failed_tests() { # LOG
     awk '/^\[ RUN/ { told = "" }
         { told = told $0 "\n" }
         /^\[       OK/ { told = "" }
-        /^\[  FAILED  \]/ { printf "%s", told; told = "" }
+        /\[  FAILED  \]/ { printf "%s", told; told = "" }
         END { printf "%s", told }' "$1"
 }
 
@@ -298,12 +299,17 @@ run_unit_valgrind() {
 
 # The stories that once went wrong, each with the line that says what it caught.
 sim_regressions() {
-    local line
+    local line output count=0
     while IFS= read -r line; do
         [ -n "$line" ] || continue
         # shellcheck disable=SC2086 # the line is a list of options
-        "$out/gcc/tests/sim/simple-kv-sim" $line || return 1
+        output=$("$out/gcc/tests/sim/simple-kv-sim" $line 2>&1) || {
+            printf '%s\n' "simple-kv-sim $line" "$output"
+            return 1
+        }
+        count=$((count + 1))
     done < <(sed 's/ *#.*//' tests/sim/regressions | sort -u) # several planted faults share a seed
+    echo "$count regressions passed"
 }
 
 # A seed tells one story, whichever compiler built the simulator: a found one can be replayed by any.
