@@ -9,7 +9,7 @@ readonly NO_BACKUP='this is not a backup'
 
 # Ends the script if anything in the input is damaged or not supported, before anything is written.
 convert() { # TASK PATH: sets SOURCE to a plain backup
-    local status
+    local status errors
     [[ $2 == - || (-r $2 && ! -d $2) ]] || die 1 "cannot read $FILE"
     SOURCE=$2
     # A plain backup needs no room for a copy.
@@ -17,11 +17,12 @@ convert() { # TASK PATH: sets SOURCE to a plain backup
     [[ $1 == --unpack && $2 != - && -f $2 ]] && program "$1" <"$2" 2>/dev/null | cmp -s - "$2" && return
     SOURCE=$WORK/backup
     ask "$NODE" 'CONFIG GET databases' && [[ ${ANSWER[0]} != ERROR* ]] || ANSWER=(16) # CONFIG may be turned off
-    cat -- "$2" | program "$1" --databases "${ANSWER[-1]}" ${SKIP:+"$SKIP"} 2>"$WORK/task.err" >"$SOURCE"
+    # The errors stay in memory, because the disk may be full.
+    errors=$(cat -- "$2" | program "$1" --databases "${ANSWER[-1]}" ${SKIP:+"$SKIP"} 2>&1 >"$SOURCE")
     status=$?
     ((status == 0)) || can_grow "$SOURCE" || cannot_copy "$FILE" "; nothing was written"
-    head -n -1 "$WORK/task.err" >&2 # names what simple-kv lacks
-    REASON=$(tail -n 1 "$WORK/task.err")
+    printf '%s\n' "$errors" | head -n -1 >&2 # names what simple-kv lacks
+    REASON=${errors##*$'\n'}
     ((status == 0)) || die 1 "$FILE: ${REASON#simple-kv: }; nothing was written"
 }
 
