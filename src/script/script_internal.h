@@ -4,6 +4,7 @@
 
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
+#include "kv/data/replica.h"
 #include "kv/script/scripts.h"
 
 #include "spares.h"
@@ -134,9 +135,14 @@ static inline void script_guard(lua_State *lua, const char *name, lua_CFunction 
 /* scripts.c: returns the interpreter, which is created for the first script. NULL after replying with an error. */
 struct scripts *scripts_get(struct command_call *call);
 
-/* scripts.c: a script with flags that may write needs min-replicas-to-write before it starts, as in Redis. Call it once
+/* A script with flags that may write needs min-replicas-to-write before it starts, as in Redis. Call it once
  * run->read_only is set. Returns false after replying with an error. */
-bool scripts_have_replicas(const struct script_run *run);
+static inline bool script_has_replicas(const struct script_run *run)
+{
+    /* A transaction that has written goes on, as at the gate. */
+    return run->read_only || (run->in_exec && run->call->replica->request.written != 0) ||
+           !command_refuse_few_replicas(run->call);
+}
 
 /* pause.c */
 /* Pauses the script if it runs for too long, and raises an error if it must end. Called while it

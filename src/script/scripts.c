@@ -125,13 +125,6 @@ static void scripts_eval(lua_State *lua, struct script_run *run)
     scripts_call(lua, 0, run->sha);
 }
 
-bool scripts_have_replicas(const struct script_run *run)
-{
-    /* A transaction that has written goes on, as at the gate. */
-    return run->read_only || (run->in_exec && run->call->replica->request.written != 0) ||
-           !command_refuse_few_replicas(run->call);
-}
-
 /* Pushes the entry of the function. Returns false after replying with an error. */
 static bool scripts_find_function(lua_State *lua, struct script_run *run)
 {
@@ -159,7 +152,7 @@ static void scripts_fcall(lua_State *lua, struct script_run *run)
     int entry = lua_gettop(lua), globals = entry + 1;
     run->read_only = (library_flags(lua) & FUNCTION_NO_WRITES) != 0;
     run->grows_always = (library_flags(lua) & FUNCTION_ALLOW_OOM) != 0;
-    if (!scripts_have_replicas(run))
+    if (!script_has_replicas(run))
         return;
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_GLOBALS);
     lua_pushnil(lua); /* it must not see the words of the last script */
