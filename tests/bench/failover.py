@@ -34,6 +34,13 @@ def answering_node(client: redis.Redis) -> str | None:
     return None
 
 
+def may_lose_a_node(address: str) -> bool:
+    """A new node forwards commands to the leader before it has become a voter."""
+    with redis.Redis(address, PORT) as client:
+        info = client.info()
+    return bool(info["voters_state"] == "settled" and info["voters_may_fail"] == 1)
+
+
 def start(net: netns.Network, name: str, program: str, directory: Path) -> subprocess.Popen[bytes]:
     peers = ",".join(f"{net[peer].address}:{PORT}" for peer in NAMES)
     with net[name].entered():
@@ -55,6 +62,7 @@ def seconds(program: str, directory: Path, fault: str) -> float:
         for name in NAMES:
             with net[name].entered():
                 until(lambda: answering_node(clients[name]) is not None, "each node reaches the leader")
+                until(lambda: may_lose_a_node(net[name].address), "all three nodes vote")
         old = answering_node(clients[NAMES[0]]) or NAMES[0]
         survivor = max(set(NAMES) - {old})  # it does not become the leader
         with net[survivor].entered():
