@@ -21,8 +21,8 @@
  * overwrite the old place of a block, and a pointer that a move has left behind reads nonsense. */
 struct block {
     uint64_t size;
-    uint64_t margin[2];
-    uint8_t data[]; /* and HEAP_GRAIN bytes more */
+    uint64_t margin[3];
+    uint8_t data[]; /* and at least HEAP_GRAIN bytes more */
 };
 
 struct sim_heap {
@@ -32,9 +32,11 @@ struct sim_heap {
     struct random random;
 };
 
+/* Whole pairs of grains keep each block aligned as malloc does. A sanitized store needs this: see PARTS_DEADLINES. */
 static size_t with_margins(size_t size)
 {
-    return sizeof(struct block) + size + HEAP_GRAIN;
+    const size_t pair = 2 * (size_t)HEAP_GRAIN;
+    return (sizeof(struct block) + size + HEAP_GRAIN + pair - 1) / pair * pair;
 }
 
 static struct block *block_of(void *data)
