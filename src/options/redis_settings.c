@@ -120,10 +120,13 @@ static void take_tuned(struct redis_translation *t, const struct redis_setting *
     int64_t number = 0;
     if (row->kind == SETTING_KIND_WORD)
         snprintf(why, sizeof why, "expected one of %s", row->words);
-    if (setting_parse(row, bytes_text(values), &number))
-        t->o->tuned[s->setting] = (struct options_tuned){true, number};
-    else
+    if (!setting_parse(row, bytes_text(values), &number)) {
         redis_ignore(t, row->name, why);
+        return;
+    }
+    /* Field by field, so that the padding stays zero: redis_rewrite.c compares the bytes. */
+    t->o->tuned[s->setting].is_given = true;
+    t->o->tuned[s->setting].value = number;
 }
 
 static int keep_value(struct redis_translation *t, struct redis_kept *kept, const char *value)
