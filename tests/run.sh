@@ -426,7 +426,8 @@ no_race_reported() { ! grep -r -h '' "$1"; } # DIRECTORY
 
 # Tests with I/O threads, in ThreadSanitizer. Its reports go to files, because no test reads the output of each process.
 run_races() {
-    local tests=(tests/cluster) reports=$PWD/$logs/races
+    # The sanitizer records the whole stack for each allocation, so these deep recursions would take minutes.
+    local tests=(tests/cluster -k "not test_error_handlers_do_not_pile_up_recursions") reports=$PWD/$logs/races
     check "build clang races" build_races || return
     set_cluster_amounts
     [ "$long" = 1 ] || mapfile -t tests < <(listed_tests tests/cluster/races.txt)
