@@ -250,10 +250,12 @@ new_files() { # PATTERNS...
     git ls-files -- "$@" | grep -v -x -F -f tests/unlinted.txt
 }
 
+# One process for each file: the analyzer of clang 14 keeps the address of the name va_start from its first file. In a
+# later file, any other name can lie there, and is then reported as a misuse of va_list.
 tidy() {
     local sources headers
     sources=$(new_files '*.c') && headers=$(new_files '*.h' | paste -s -d '|') || return 1
-    xargs -r -n 16 clang-tidy -p "$out/clang-asan" --quiet --header-filter="($headers)\$" <<<"$sources"
+    xargs -r -n 1 clang-tidy -p "$out/clang-asan" --quiet --header-filter="($headers)\$" <<<"$sources"
 }
 
 # tests/bench/run is an old name, but its text is new.
