@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 void disk_begin(struct disk *d, struct disk_request *r, enum disk_operation operation,
@@ -16,6 +17,19 @@ void disk_begin(struct disk *d, struct disk_request *r, enum disk_operation oper
     d->begin(d, r);
 }
 
+bool disk_made_room(struct disk *d, int error)
+{
+    return (error == -ENOSPC || error == -EDQUOT) && d->make_room != NULL && d->make_room(d->owner);
+}
+
+bool disk_begins_again(struct disk *d, struct disk_request *r, int status)
+{
+    if (r->operation != DISK_CREATE || !disk_made_room(d, status))
+        return false;
+    d->begin(d, r);
+    return true;
+}
+
 bool disk_is_expected(const struct disk_expected *e, uint64_t size, uint64_t sample)
 {
     return (e->exact ? size == e->bytes : size >= e->bytes) && sample == e->sample;
@@ -25,6 +39,8 @@ int disk_write_all(struct disk *d, struct disk_file *f, uint64_t offset, struct 
 {
     while (bytes.size > 0) {
         int64_t written = d->write(d, f, offset, bytes);
+        if (written < 0 && disk_made_room(d, (int)written))
+            continue;
         if (written < 0)
             return (int)written;
         CHECK(written > 0 && (size_t)written <= bytes.size); /* disk.h: at least 1 byte */

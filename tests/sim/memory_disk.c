@@ -235,6 +235,13 @@ static int disk_list(struct disk *disk, struct buffer *names)
     return buffer_failed(names) ? -ENOMEM : 0;
 }
 
+static int disk_list_history(struct disk *disk, struct buffer *files)
+{
+    (void)disk;
+    (void)files;
+    return 0;
+}
+
 static int disk_open(struct disk *disk, const char *name, struct disk_file **handle, uint64_t *size)
 {
     struct memory_disk *d = memory_of(disk);
@@ -383,6 +390,10 @@ static int perform(struct memory_disk *d, const struct memory_request *m)
     case DISK_LOOK:
         status = look(d, r);
         break;
+    case DISK_LINK:
+    case DISK_MEASURE:
+        status = -EOPNOTSUPP;
+        break;
     }
     return status;
 }
@@ -434,6 +445,8 @@ static void interrupt(struct memory_disk *d, const struct memory_request *m, boo
         rename_file(d, r->name, r->new_name);
         break;
     case DISK_LOOK:
+    case DISK_LINK:
+    case DISK_MEASURE:
         break;
     }
 }
@@ -536,6 +549,7 @@ void memory_disk_init(struct memory_disk *d, uint64_t seed)
                                        .close = disk_close,
                                        .error_text = disk_error_text,
                                        .list = disk_list,
+                                       .list_history = disk_list_history,
                                        .open = disk_open,
                                        .read = disk_read,
                                        .sync_now = disk_sync_now,

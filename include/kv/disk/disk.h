@@ -8,7 +8,7 @@
 
 #include "kv/base/buffer.h"
 
-/* Size of a file name with its NUL. Names contain no slash. */
+/* Size of a file name with its NUL. Only the names of the history contain slashes: see history_names.h. */
 #define DISK_NAME_BYTES 128u
 
 struct disk_file; /* defined by the implementation */
@@ -19,12 +19,19 @@ enum disk_operation {
     DISK_CREATE,
     DISK_SYNC, /* syncs what was written to `file` before */
     DISK_PUBLISH, /* syncs `file`, renames it to new_name, syncs the directory; closes `file` */
-    DISK_REMOVE, /* removes the file if it exists, and syncs the directory */
+    /* Removes the file if it exists, and syncs the directory. Folders that become empty go, too. */
+    DISK_REMOVE,
     DISK_RENAME, /* renames the file to new_name, and syncs the directory */
     /* Checks that the directory and all files in `expected` are still there, with their content. If
      * not, fails with -ENOENT and sets `name` to this file, or to "" for the directory. If only the
      * lock file is missing, creates it again, and also fails with -ENOENT and its name. */
-    DISK_LOOK
+    DISK_LOOK,
+    /* Cuts the file to `bytes`, unless that is 0, and syncs it. Then gives it new_name as a second name, in folders that
+     * are created if needed, and syncs these. Fails with -ENOENT if the file is missing or shorter. */
+    DISK_LINK,
+    /* Sets `bytes` to the size of the file system, or 0 if that is unknown, and sets `free_bytes`. Then fails with -ENOENT
+     * if there is a name, and its file is missing. */
+    DISK_MEASURE
 };
 
 /* What DISK_LOOK expects of a file. */
@@ -36,6 +43,13 @@ struct disk_expected {
     uint64_t sample_offset;
 };
 
+/* A file of the history. */
+struct disk_listed {
+    char name[DISK_NAME_BYTES]; /* history/FOLDER/FILE */
+    uint64_t bytes;
+    uint64_t written_ms; /* Unix ms of the last write */
+};
+
 /* The caller owns a request. It must stay at its address until it is done. */
 struct disk_request {
     enum disk_operation operation;
@@ -43,6 +57,7 @@ struct disk_request {
     char name[DISK_NAME_BYTES];
     char new_name[DISK_NAME_BYTES];
     uint64_t bytes;
+    uint64_t free_bytes; /* set by DISK_MEASURE */
     bool filled; /* DISK_CREATE: write zeros and sync them, so that later syncs write no metadata */
     /* DISK_SYNC: the file is finished. So it is cut to `bytes`, and leaves the page cache. */
     bool complete;
@@ -85,6 +100,9 @@ struct disk {
      * longer names. */
     int (*list)(struct disk *d, struct buffer *names);
 
+    /* Appends a struct disk_listed for each regular file in the folders of the history, in any order. */
+    int (*list_history)(struct disk *d, struct buffer *files);
+
     /* Opens a file for reading and writing. Sets *f and *size. */
     int (*open)(struct disk *d, const char *name, struct disk_file **f, uint64_t *size);
 
@@ -95,6 +113,10 @@ struct disk {
     int (*sync_now)(struct disk *d, struct disk_file *f);
     int (*remove_now)(struct disk *d, const char *name);
     int (*rename_now)(struct disk *d, const char *name, const char *new_name);
+
+    /* Set by the user of the disk, or NULL. Frees space on a full disk. Returns false if there is nothing to free. */
+    bool (*make_room)(void *owner);
+    void *owner;
 };
 
 /* Starts a request, which must not be busy. Set its other fields first. Names are copied, and may
@@ -102,10 +124,16 @@ struct disk {
 void disk_begin(struct disk *d, struct disk_request *r, enum disk_operation operation,
                 const char *name, const char *new_name);
 
+/* True if the error says that the disk is full, and make_room() has freed space: the caller then tries again. */
+bool disk_made_room(struct disk *d, int error);
+
+/* Call it first when a request has ended. Returns true if it runs again, because there is room for its file now. */
+bool disk_begins_again(struct disk *d, struct disk_request *r, int status);
+
 /* True if a file of this size, with these 8 bytes at e->sample_offset, is as expected. */
 bool disk_is_expected(const struct disk_expected *e, uint64_t size, uint64_t sample);
 
-/* Writes all bytes. Returns 0, or an error after which some of them may have been written. */
+/* Writes all bytes, and makes room if needed. Returns 0, or an error after which some of them may have been written. */
 int disk_write_all(struct disk *d, struct disk_file *f, uint64_t offset, struct bytes bytes);
 
 #endif

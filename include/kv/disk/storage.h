@@ -12,6 +12,7 @@
  *     members                      the other members; see members_file.c
  *     NAME.damaged                 a damaged file that a snapshot has replaced; never read again
  *     set-aside-…                  what a wiped first node has written alone; see set_aside.h
+ *     history/                     second names of finished files, for rewinds; see history.c
  *     lock                         locked by the process that uses the directory
  *
  * Call storage_recover() until it returns 0. Then call storage_write() and storage_step() every
@@ -66,6 +67,7 @@
 
 #define STORAGE_MEMBERS_NAME "members"
 
+struct history;
 struct replica;
 
 struct storage_config {
@@ -81,6 +83,8 @@ struct storage_config {
     bool read_only; /* --check: change nothing */
     bool repair_tail; /* with read_only: still cut off a torn tail */
     uint32_t look_ms; /* how often to check whether the files were changed; 0 = never */
+    uint64_t history_ms; /* how far back a rewind can go; 0 = keep no history, and remove it */
+    uint64_t history_bytes; /* limit for the files that only the history has; 0 = automatic */
 };
 
 enum storage_file_kind { STORAGE_SNAPSHOT, STORAGE_JOURNAL };
@@ -224,6 +228,15 @@ struct storage_lost {
     int look_error; /* why the last look could not tell; 0 = it could */
 };
 
+/* See history.c. */
+struct storage_history {
+    struct history *state; /* owned; NULL = not listed yet */
+    struct disk_request request;
+    bool is_due; /* the next step has work */
+    uint64_t oldest_ms; /* Unix ms of the oldest moment that a rewind can reach; 0 = none */
+    uint64_t bytes; /* of the files that only the history has */
+};
+
 struct storage {
     struct replica *replica; /* borrowed */
     struct outbox *outbox; /* borrowed from the replica */
@@ -271,6 +284,7 @@ struct storage {
     struct disk_request removal;
     struct storage_members members;
     struct storage_lost lost;
+    struct storage_history history;
     bool stopping;
     bool stopped_synced; /* the last mark of a clean stop was written, or failed */
 

@@ -117,6 +117,8 @@ static int sync_now(struct disk *d, struct disk_file *f)
 static int remove_now(struct disk *d, const char *name)
 {
     struct file_disk *disk = of(d);
+    if (strchr(name, '/') != NULL)
+        return history_folders_remove(disk, name);
     if (unlinkat(disk->directory, name, 0) != 0 && errno != ENOENT)
         return -errno;
     return directory_sync(disk);
@@ -270,6 +272,12 @@ static void on_work(uv_work_t *work)
     case DISK_LOOK:
         w->status = directory_look(w->disk, r);
         break;
+    case DISK_LINK:
+        w->status = history_folders_link(w->disk, r);
+        break;
+    case DISK_MEASURE:
+        w->status = history_folders_measure(w->disk, r);
+        break;
     }
 }
 
@@ -339,6 +347,7 @@ int file_disk_open(struct file_disk *d, const char *path, enum file_disk_mode mo
                             .close = close_file,
                             .error_text = error_text,
                             .list = list_names,
+                            .list_history = history_folders_list,
                             .open = file_disk_open_file,
                             .read = read_some,
                             .sync_now = sync_now,

@@ -25,4 +25,10 @@ int directory_claim(struct file_disk *d);
 /* Implements DISK_LOOK. */
 int directory_look(struct file_disk *d, struct disk_request *r);
 
+/* history_folders.c: DISK_LINK, DISK_MEASURE, DISK_REMOVE for a name with slashes, and list_history(). */
+int history_folders_link(const struct file_disk *d, const struct disk_request *r);
+int history_folders_measure(const struct file_disk *d, struct disk_request *r);
+int history_folders_remove(const struct file_disk *d, const char *path);
+int history_folders_list(struct disk *disk, struct buffer *files);
+
 #endif

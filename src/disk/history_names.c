@@ -1,0 +1,46 @@
+/* Prints and parses the names of the history's files. */
+#include "kv/disk/history_names.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+void history_name_print(const struct history_name *n, char path[DISK_NAME_BYTES])
+{
+    if (n->is_base)
+        snprintf(path, DISK_NAME_BYTES,
+                 HISTORY_DIRECTORY "/%016" PRIx64 "/base-%016" PRIx64 "-%016" PRIx64, n->chain,
+                 n->number, n->needed);
+    else
+        snprintf(path, DISK_NAME_BYTES, HISTORY_DIRECTORY "/%016" PRIx64 "/journal-%016" PRIx64,
+                 n->chain, n->number);
+}
+
+/* Returns what follows the prefix and 16 digits, or NULL. text: may be NULL. */
+static const char *history_take_number(const char *text, const char *prefix, uint64_t *number)
+{
+    if (text == NULL || strncmp(text, prefix, strlen(prefix)) != 0)
+        return NULL;
+    text += strlen(prefix);
+    if (strspn(text, "0123456789abcdef") != 16)
+        return NULL;
+    *number = 0;
+    for (int i = 0; i < 16; i++)
+        *number = *number << 4 | (uint64_t)(text[i] <= '9' ? text[i] - '0' : text[i] - 'a' + 10);
+    return text + 16;
+}
+
+bool history_name_parse(struct history_name *n, const char *name)
+{
+    const char *rest = history_take_number(name, "base-", &n->number);
+    n->is_base = rest != NULL;
+    n->needed = 0;
+    rest = n->is_base ? history_take_number(rest, "-", &n->needed)
+                      : history_take_number(name, "journal-", &n->number);
+    return rest != NULL && *rest == 0;
+}
+
+bool history_path_parse(struct history_name *n, const char *path)
+{
+    const char *rest = history_take_number(path, HISTORY_DIRECTORY "/", &n->chain);
+    return rest != NULL && *rest == '/' && history_name_parse(n, rest + 1);
+}
