@@ -53,7 +53,7 @@ int storage_write_all(struct storage *s, struct disk_file *f, uint64_t offset, s
 bool storage_has_requests(const struct storage *s)
 {
     return s->sync.busy || s->creation.busy || s->removal.busy || s->snapshot.dump.request.busy ||
-           s->members.request.busy || s->lost.look.busy;
+           s->members.request.busy || s->lost.look.busy || s->history.request.busy;
 }
 
 uint64_t storage_journal_bytes(const struct storage *s)

@@ -31,6 +31,8 @@ static uint64_t segment_bytes(const struct storage *s)
     uint64_t bytes = store_live_bytes(s->replica->store) / STORAGE_SEGMENT_PART;
     if (s->recovery.waits && s->current.file == NULL)
         return STORAGE_SEGMENT_BYTES_MIN; /* the disk may be full; the next one can be larger */
+    if (s->current.file != NULL && s->current.limit == 0 && bytes > 2 * s->current.bytes)
+        bytes = 2 * s->current.bytes; /* the next one will probably end early, too */
     bytes = bytes < STORAGE_SEGMENT_BYTES_FIRST ? STORAGE_SEGMENT_BYTES_FIRST : bytes;
     return bytes < s->config.segment_bytes ? bytes : s->config.segment_bytes;
 }
@@ -144,6 +146,13 @@ int storage_rotate(struct storage *s)
     s->next = NULL;
     s->records = 0;
     return 0;
+}
+
+void storage_end_early(struct storage *s)
+{
+    s->current.limit = 0;
+    if (s->write_error == 0)
+        (void)storage_rotate(s);
 }
 
 /* --- writing ------------------------------------------------------------------------------- */
@@ -400,11 +409,17 @@ static void sync_group(struct storage *s, struct moment now)
     s->group_commit_end = end;
 }
 
+/* No start reads what follows the last mark of a stop, and the history may have linked the segment. */
+static bool has_ended_run(const struct storage *s)
+{
+    return s->stopped_synced && s->write_error == 0;
+}
+
 int storage_write(struct storage *s, struct moment now)
 {
     /* After an error, a mark without records is enough to see if the disk accepts writes again. */
     bool due = s->outbox->records > 0 || s->write_error != 0;
-    if (s->fatal || s->current.file == NULL)
+    if (s->fatal || s->current.file == NULL || has_ended_run(s))
         return s->error;
     if (due && storage_may_try(s, now))
         storage_note_outcome(s, write_batch(s, now), now);
@@ -419,7 +434,7 @@ int storage_write(struct storage *s, struct moment now)
 static bool mark_is_due(const struct storage *s, struct moment now)
 {
     const struct replica *replica = s->replica;
-    if (s->current.file == NULL || s->write_error != 0 ||
+    if (s->current.file == NULL || s->write_error != 0 || s->stopped_synced ||
         now.mono_ms - s->mark_mono_ms < MARK_ALONE_MS)
         return false;
     if (s->records_end != 0 && s->synced >= s->records_end)

@@ -290,6 +290,7 @@ static int go_on_writing(struct storage *s)
     s->current = (struct storage_segment){.number = number, .start = position};
     s->synced = position;
     r->stage = RECOVERY_SEGMENT;
+    storage_history_open(s);
     return 1;
 }
 

@@ -185,6 +185,7 @@ int storage_resume(struct storage *s, struct moment now)
     if (s->snapshot.number != 0)
         s->snapshot.cleaning = true;
     s->mark_mono_ms = s->sync_mono_ms = now.mono_ms;
+    storage_history_resume(s, now);
     return 0;
 }
 

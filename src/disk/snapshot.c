@@ -190,6 +190,7 @@ static void snapshot_published(struct storage *s, struct moment now)
                "disk: snapshot of %" PRIu64 " records, %" PRIu64 " bytes, in %" PRIu64 " ms",
                p->dump.dump.records, p->dump.bytes, p->last_ms);
     p->cleaning = true;
+    storage_history_published(s, now);
     if (s->lost.stage == STORAGE_REWRITING) {
         s->lost.stage = STORAGE_WHOLE;
         p->wanted = false; /* a stop has requested it, too */
@@ -223,7 +224,7 @@ static bool may_clean(const struct storage *s)
     const struct storage_file *f = next_covered(s);
     bool synced = f == NULL || f->kind != STORAGE_JOURNAL || s->ended.file == NULL ||
                   f->number != s->ended.number;
-    return !s->removal.busy && synced;
+    return !s->removal.busy && synced && (f == NULL || !storage_history_awaits(s, f));
 }
 
 static void snapshot_clean(struct storage *s)

@@ -1,4 +1,4 @@
-/* Drives the journal, snapshots and the list of members. */
+/* Drives the journal, snapshots, the history and the list of members. */
 #include "storage_internal.h"
 
 #include "kv/base/check.h"
@@ -40,6 +40,7 @@ void storage_free(struct storage *s)
     CHECK(!storage_has_requests(s));
     storage_snapshot_close(s);
     storage_recover_close(s);
+    storage_history_close(s);
     storage_close_file(s, &s->current.file);
     storage_close_file(s, &s->ended.file);
     storage_close_file(s, &s->next);
@@ -67,7 +68,8 @@ void storage_set_sync(struct storage *s, enum storage_sync sync)
 
 bool storage_may_shift(const struct storage *s)
 {
-    return s->current.file != NULL && s->error == 0 && !s->fatal && !storage_snapshot_is_dumping(s);
+    return s->current.file != NULL && s->error == 0 && !s->fatal && !s->stopped_synced &&
+           !storage_snapshot_is_dumping(s);
 }
 
 /* If the disk accepted no writes at the start, tries again to prepare the directory. */
@@ -93,6 +95,7 @@ void storage_tick(struct storage *s, struct moment now)
     storage_snapshot_tick(s, now);
     storage_members_tick(s, now);
     storage_lost_tick(s, now);
+    storage_history_tick(s, now);
 }
 
 void storage_step(struct storage *s, struct moment now)
@@ -106,6 +109,7 @@ void storage_step(struct storage *s, struct moment now)
     if (s->replica->members_urgent)
         storage_members_tick(s, now);
     storage_mark_stop(s, now);
+    storage_history_step(s, now);
 }
 
 bool storage_is_busy(const struct storage *s)
@@ -116,14 +120,17 @@ bool storage_is_busy(const struct storage *s)
 void storage_done(struct storage *s, struct disk_request *r, int status, struct moment now)
 {
     CHECK(r->busy);
+    if (disk_begins_again(s->disk, r, status))
+        return;
     r->busy = false;
+    s->history.is_due = true;
     if (r == &s->sync)
         storage_sync_done(s, status, now);
     else if (r == &s->creation)
         storage_segment_created(s, status, now);
     else
         CHECK(storage_snapshot_done(s, r, status, now) || storage_members_done(s, r, status, now) ||
-              storage_lost_done(s, r, status, now));
+              storage_lost_done(s, r, status, now) || storage_history_done(s, r, status, now));
 }
 
 /* --- the end ------------------------------------------------------------------------------- */
@@ -154,5 +161,5 @@ bool storage_is_stopped(const struct storage *s)
     if (storage_has_requests(s))
         return false;
     return s->recovery.stage != RECOVERY_DONE || s->fatal || s->write_error != 0 ||
-           s->stopped_synced;
+           (s->stopped_synced && !storage_history_has_links(s));
 }

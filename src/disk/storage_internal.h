@@ -45,6 +45,8 @@ void storage_segment_created(struct storage *s, int status, struct moment now);
 /* Ends the current segment, if there is one, and begins the one created ahead. Returns 0, -EBUSY if
  * the new one does not exist yet or the last one is not synced, or another error. */
 int storage_rotate(struct storage *s);
+/* Ends the current segment before it is full. Call it in each tick until the next one has begun. */
+void storage_end_early(struct storage *s);
 /* Starts syncing the journal, unless a sync is running or not needed, or there is no memory. */
 void storage_begin_sync(struct storage *s, struct moment now);
 void storage_sync_done(struct storage *s, int status, struct moment now);
@@ -94,6 +96,22 @@ bool storage_lost_step(struct storage *s, struct moment now);
 void storage_lost_stop(struct storage *s, struct moment now);
 /* Handles the end of a request. False if it belongs to another part. */
 bool storage_lost_done(struct storage *s, struct disk_request *r, int status, struct moment now);
+
+/* history.c */
+/* Lists the history. Call it at a start, before the first change. From then on, the history gives way on a full disk. */
+void storage_history_open(struct storage *s);
+void storage_history_close(struct storage *s);
+/* Call when the journal begins: at a start, and after files were lost. */
+void storage_history_resume(struct storage *s, struct moment now);
+void storage_history_published(struct storage *s, struct moment now);
+void storage_history_tick(struct storage *s, struct moment now);
+void storage_history_step(struct storage *s, struct moment now);
+/* True if finished files wait for their links. */
+bool storage_history_has_links(const struct storage *s);
+/* True if this file must not be removed yet. */
+bool storage_history_awaits(const struct storage *s, const struct storage_file *f);
+/* Handles the end of a request. False if it belongs to another part. */
+bool storage_history_done(struct storage *s, struct disk_request *r, int status, struct moment now);
 
 /* recovery.c */
 void storage_recover_init(struct storage *s);

@@ -401,7 +401,8 @@ static int read_redis_settings(struct parser *p)
 static int check_disk_options(struct parser *p)
 {
     static const enum option_id ids[] = {OPTION_FSYNC_ID, OPTION_SEGMENT_SIZE_ID,
-                                         OPTION_SNAPSHOT_SIZE_ID, OPTION_SNAPSHOT_PERCENT_ID};
+                                         OPTION_SNAPSHOT_SIZE_ID, OPTION_SNAPSHOT_PERCENT_ID,
+                                         OPTION_HISTORY_SIZE_ID};
     const struct options *o = p->o;
     char from[OPTIONS_TEXT_MAX];
     if (o->repair_tail && o->check[0] == '\0')

@@ -106,6 +106,8 @@ struct options {
     uint64_t segment_bytes; /* at least 64 KiB */
     uint64_t snapshot_bytes;
     uint32_t snapshot_percent;
+    uint64_t history_ms; /* 0 = none */
+    uint64_t history_bytes; /* OPTIONS_NO_NUMBER = auto */
     bool salvage;
     /* Which files of Redis a node without keys loads. "" = the default name of Redis. */
     enum options_append_only append_only;

@@ -534,6 +534,10 @@ static void tell_storage(const struct facts *f)
     fact_number(f, "journal_bytes_on_disk", storage_journal_bytes(s), "journal_bytes",
                 "Size of the journal on disk");
     tell_snapshots(f, s);
+    fact_time(f, "history_oldest_ms", s->history.oldest_ms, "history_oldest_timestamp_seconds",
+              "Unix time of the oldest moment that a rewind can reach, 0 = none");
+    fact_number(f, "history_bytes", s->history.bytes, "history_bytes",
+                "Size of the files that only the history has");
     fact_text(f, "disk_error", "%s", error == NULL ? "none" : error);
     fact_number(f, "disk_write_errors", s->write_errors, "disk_write_errors_total",
                 "Writes to the journal that have failed");

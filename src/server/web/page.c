@@ -193,6 +193,26 @@ static void print_ago(struct page *p, uint64_t wall_ms)
     buffer_append_text(p->out, " ago");
 }
 
+static void print_history(struct page *p)
+{
+    const struct storage *s = p->loop->node->storage;
+    if (s == NULL || s->history.oldest_ms == 0)
+        buffer_append_text(p->out, "none");
+    else
+        print_ago(p, s->history.oldest_ms);
+}
+
+static void print_history_note(struct page *p)
+{
+    const struct storage *s = p->loop->node->storage;
+    if (s == NULL || s->config.history_ms == 0) {
+        buffer_append_text(p->out, s == NULL ? "needs --data-dir" : "--history is 0");
+        return;
+    }
+    html_size(p->out, s->history.bytes);
+    buffer_append_text(p->out, " of history");
+}
+
 static void print_backup(struct page *p)
 {
     const struct node_periodic *backups = &p->loop->node->clients.periodic;
@@ -283,6 +303,8 @@ static const struct page_mark {
     {"clients limit", print_clients_limit},
     {"disk", print_disk},
     {"disk note", print_disk_note},
+    {"history", print_history},
+    {"history note", print_history_note},
     {"backup", print_backup},
     {"backup note", print_backup_note},
     {"slow commands note", print_slow_commands_note},

@@ -1,0 +1,443 @@
+/* Keeps the history for rewinds: gives finished segments, and some snapshots, a second name (history_names.h).
+ *
+ * No start reads these files, and nothing but the removal of a covered file waits for them. After any failure, the chain
+ * ends, and a new one begins later with the files of the data directory. history_limits.c decides what is removed. */
+#include "history.h"
+
+#include "kv/base/hash.h"
+#include "kv/data/replica.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define HISTORY_MEASURE_MS 1000u
+
+/* A segment with entries ends after this part of the period, within the limits. */
+#define HISTORY_SEGMENT_PART   60u
+#define HISTORY_SEGMENT_MS_MIN 1000u
+#define HISTORY_SEGMENT_MS_MAX 60000u
+
+static uint64_t history_segment_ms(const struct storage *s)
+{
+    uint64_t ms = s->config.history_ms / HISTORY_SEGMENT_PART;
+    ms = ms < HISTORY_SEGMENT_MS_MIN ? HISTORY_SEGMENT_MS_MIN : ms;
+    return ms < HISTORY_SEGMENT_MS_MAX ? ms : HISTORY_SEGMENT_MS_MAX;
+}
+
+/* Logs only the first failure of each operation. */
+static void history_warn(struct storage *s, enum disk_operation operation, const char *path,
+                         int error)
+{
+    struct history *h = s->history.state;
+    const char *doing = operation == DISK_LINK     ? "create the hard link"
+                        : operation == DISK_REMOVE ? "remove"
+                                                   : "find";
+    if ((h->warned & 1u << operation) == 0)
+        notice_add(&s->replica->notices, NOTICE_WARN, "disk: cannot %s %s: %s; %s", doing, path,
+                   s->disk->error_text(s->disk, error),
+                   operation == DISK_REMOVE
+                       ? "the next start tries again"
+                       : "the data is safe, but rewinds may fail; --history 0 turns them off");
+    h->warned |= 1u << operation;
+}
+
+static int history_compare(const void *a, const void *b)
+{
+    const struct history_name *x = a, *y = b; /* the first field of a file */
+    if (x->chain != y->chain)
+        return x->chain < y->chain ? -1 : 1;
+    if (x->number != y->number)
+        return x->number < y->number ? -1 : 1;
+    return (int)y->is_base - (int)x->is_base;
+}
+
+static const struct history_file *history_last(const struct history *h)
+{
+    size_t count;
+    const struct history_file *files = history_files(h, &count);
+    return count == 0 ? NULL : &files[count - 1];
+}
+
+/* Returns a file of the data directory, or NULL. */
+static const struct storage_file *history_find_live(const struct storage *s, bool is_base,
+                                                    uint64_t number)
+{
+    size_t count;
+    const struct storage_file *files = storage_files(s, &count);
+    for (size_t i = 0; i < count; i++) {
+        if ((files[i].kind == STORAGE_SNAPSHOT) == is_base && files[i].number == number)
+            return &files[i];
+    }
+    return NULL;
+}
+
+/* --- chains -------------------------------------------------------------------------------- */
+
+static void history_end_chain(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    const struct history_file *last = history_last(h);
+    if (last != NULL && last->name.chain == h->chain)
+        h->ended_ms = now.wall_ms;
+    h->chain = 0;
+    h->must_measure = true;
+}
+
+/* The names of chains rise, even if the clock has gone back. */
+static void history_begin_chain(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    const struct history_file *last = history_last(h);
+    uint64_t after_ms = last == NULL ? 0 : last->name.chain >> HISTORY_CHAIN_TIME_SHIFT;
+    uint64_t ms = now.wall_ms > after_ms ? now.wall_ms : after_ms + 1;
+    h->wants_base = h->snapshot.name.number != 0;
+    h->chain = ms << HISTORY_CHAIN_TIME_SHIFT |
+               (hash_mix(s->replica->origin, now.mono_ms) & 0xffff0) |
+               (h->wants_base ? HISTORY_CHAIN_HAS_BASE : 0);
+    h->next = h->wants_base ? h->snapshot.name.number : 1;
+    h->based = 0;
+    h->must_measure = true;
+}
+
+/* True if the files of the data directory follow this one. Inodes would not do: a copy of the directory has others. */
+static bool history_is_continued(const struct storage *s, const struct history_file *last)
+{
+    const struct history *h = s->history.state;
+    uint64_t number = last->name.number, first = h->snapshot.name.number;
+    if (!last->name.is_base && number + 1 == first) {
+        const struct storage_file *snapshot = history_find_live(s, true, first);
+        return snapshot->origin == h->last_origin;
+    }
+    const struct storage_file *f = history_find_live(s, last->name.is_base, number);
+    return f != NULL && number >= first && f->origin == h->last_origin && f->bytes == last->bytes;
+}
+
+/* Goes on with the last chain, unless its last span has a gap. */
+static void history_continue_chain(struct storage *s)
+{
+    struct history *h = s->history.state;
+    size_t count;
+    const struct history_file *files = history_files(h, &count);
+    if (count == 0 || !history_is_continued(s, &files[count - 1]))
+        return;
+    const struct history_name *last = &files[count - 1].name;
+    uint64_t next = last->number + !last->is_base, expected = next;
+    for (size_t i = count; i-- > 0 && files[i].name.chain == last->chain && h->based == 0;) {
+        expected -= !files[i].name.is_base;
+        if (files[i].name.number != expected)
+            return;
+        h->based = files[i].name.is_base ? expected : 0;
+    }
+    if (h->based == 0 && (expected != 1 || (last->chain & 0xf) == HISTORY_CHAIN_HAS_BASE))
+        return;
+    h->chain = last->chain;
+    h->next = next;
+}
+
+/* --- a start ------------------------------------------------------------------------------- */
+
+static void history_take_listed(struct history *h, struct bytes listed, struct moment now)
+{
+    size_t count;
+    struct disk_listed l;
+    for (; listed.size > 0; listed = bytes_after(listed, sizeof l)) {
+        memcpy(&l, listed.data, sizeof l);
+        struct history_file f = {.bytes = l.bytes, .since_ms = l.written_ms};
+        if (!history_path_parse(&f.name, l.name) || f.name.chain == 0 || f.name.chain > INT64_MAX)
+            continue;
+        uint64_t chain_ms = f.name.chain >> HISTORY_CHAIN_TIME_SHIFT;
+        if (chain_ms <= now.wall_ms && (!f.name.is_base || chain_ms > f.since_ms))
+            f.since_ms = chain_ms;
+        buffer_append(&h->files, bytes_of(&f, sizeof f));
+    }
+    struct history_file *files = history_files(h, &count);
+    if (count > 1)
+        qsort(files, count, sizeof *files, history_compare);
+}
+
+/* Returns UINT64_MAX if the file has no header. */
+static uint64_t history_read_origin(struct disk *d, const struct history_file *f)
+{
+    char path[DISK_NAME_BYTES];
+    uint8_t at[SEGMENT_HEADER_BYTES];
+    struct segment_header header;
+    struct disk_file *file;
+    uint64_t file_bytes;
+    size_t size = 0;
+    int64_t got;
+    history_name_print(&f->name, path);
+    if (d->open(d, path, &file, &file_bytes) != 0)
+        return UINT64_MAX;
+    while (size < sizeof at && (got = d->read(d, file, size, at + size, sizeof at - size)) > 0)
+        size += (size_t)got;
+    d->close(d, file);
+    return segment_header_decode(&header, bytes_of(at, size)) > 0 ? header.origin : UINT64_MAX;
+}
+
+/* Blocks, but only while the disk accepts no writes. */
+static bool history_make_room(void *storage)
+{
+    struct storage *s = storage;
+    struct history *h = s->history.state;
+    const struct disk_request *r = &s->history.request;
+    char path[DISK_NAME_BYTES];
+    if (r->busy && r->operation == DISK_REMOVE && !h->was_removed) {
+        h->was_removed = true;
+        (void)s->disk->remove_now(s->disk, r->name);
+        return true;
+    }
+    if (h->doomed == 0 && !history_shorten(s))
+        return false;
+    while (h->doomed > 0) {
+        history_take_doomed(h, path);
+        int error = s->disk->remove_now(s->disk, path);
+        if (error != 0)
+            history_warn(s, DISK_REMOVE, path, error);
+    }
+    return true;
+}
+
+void storage_history_open(struct storage *s)
+{
+    struct buffer listed;
+    struct history *h = NULL;
+    buffer_init(&listed, s->allocator);
+    int error = s->disk->list_history(s->disk, &listed);
+    bool is_needed = s->config.history_ms != 0 || buffer_size(&listed) > 0;
+    if (is_needed && (h = allocator_zalloc(s->allocator, sizeof *h)) != NULL) {
+        buffer_init(&h->files, s->allocator);
+        history_take_listed(h, buffer_bytes(&listed), s->recovery.begun);
+        if (history_last(h) != NULL)
+            h->last_origin = history_read_origin(s->disk, history_last(h));
+        s->history.state = h;
+        s->disk->make_room = history_make_room;
+        s->disk->owner = s;
+    }
+    if (buffer_failed(&listed) || (is_needed && (h == NULL || buffer_failed(&h->files))))
+        error = -ENOMEM;
+    if (error != 0)
+        notice_add(&s->replica->notices, NOTICE_WARN,
+                   "disk: cannot list " HISTORY_DIRECTORY
+                   ": %s; its files stay until the next start",
+                   s->disk->error_text(s->disk, error));
+    buffer_close(&listed);
+}
+
+void storage_history_close(struct storage *s)
+{
+    if (s->history.state == NULL)
+        return;
+    s->disk->make_room = NULL;
+    buffer_close(&s->history.state->files);
+    allocator_free(s->allocator, s->history.state);
+}
+
+static void history_note_snapshot(struct storage *s, uint64_t needed, struct moment now)
+{
+    struct history *h = s->history.state;
+    const struct storage_file *f = history_find_live(s, true, s->snapshot.number);
+    h->snapshot = (struct history_file){
+        .name = {.number = s->snapshot.number, .needed = needed, .is_base = true},
+        .bytes = f == NULL ? 0 : f->bytes,
+        .since_ms = now.wall_ms};
+    h->is_trusted = h->must_measure = s->history.is_due = true;
+}
+
+void storage_history_resume(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    if (h == NULL)
+        return;
+    history_end_chain(s, now);
+    h->is_trusted = false;
+    if (s->lost.stage != STORAGE_WHOLE)
+        return;
+    h->ended_ms = now.wall_ms;
+    if (s->recovery.pass == RECOVERY_SALVAGE)
+        return;
+    history_note_snapshot(s, s->current.start, now);
+    if (s->config.history_ms != 0)
+        history_continue_chain(s);
+}
+
+void storage_history_published(struct storage *s, struct moment now)
+{
+    if (s->history.state != NULL)
+        history_note_snapshot(s, s->snapshot.journal_needed, now);
+}
+
+/* --- requests ------------------------------------------------------------------------------ */
+
+static bool history_is_linking(const struct storage *s)
+{
+    const struct history *h = s->history.state;
+    return h != NULL && h->chain != 0 && s->lost.stage == STORAGE_WHOLE;
+}
+
+static bool history_base_is_due(const struct history *h)
+{
+    return h->wants_base && h->based != h->snapshot.name.number &&
+           h->next >= h->snapshot.name.number;
+}
+
+bool storage_history_has_links(const struct storage *s)
+{
+    const struct history *h = s->history.state;
+    if (!history_is_linking(s))
+        return false;
+    uint64_t unfinished = s->ended.file != NULL                      ? s->ended.number
+                          : s->stopped_synced && s->write_error == 0 ? s->current.number + 1
+                                                                     : s->current.number;
+    return history_base_is_due(h) || h->next < unfinished;
+}
+
+bool storage_history_awaits(const struct storage *s, const struct storage_file *f)
+{
+    const struct disk_request *r = &s->history.request;
+    if (r->busy && r->operation == DISK_LINK && strcmp(r->name, f->name) == 0)
+        return true;
+    return history_is_linking(s) && f->kind == STORAGE_JOURNAL &&
+           f->number >= s->history.state->next;
+}
+
+static void history_begin_link(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    struct history_file *f = &h->requested;
+    char name[DISK_NAME_BYTES], path[DISK_NAME_BYTES];
+    if (history_base_is_due(h)) {
+        *f = h->snapshot;
+        h->based = f->name.number;
+        h->wants_base = false;
+    } else {
+        const struct storage_file *live = history_find_live(s, false, h->next);
+        *f = (struct history_file){.name.number = h->next,
+                                   .bytes = h->next == s->current.number ? s->current.bytes
+                                            : live == NULL               ? 0
+                                                                         : live->bytes,
+                                   .since_ms = h->next == 1 ? h->snapshot.since_ms : now.wall_ms};
+        h->next++;
+    }
+    f->name.chain = h->chain;
+    storage_file_name(f->name.is_base ? STORAGE_SNAPSHOT : STORAGE_JOURNAL, f->name.number, name);
+    history_name_print(&f->name, path);
+    s->history.request.bytes = f->name.is_base ? 0 : f->bytes;
+    disk_begin(s->disk, &s->history.request, DISK_LINK, name, path);
+}
+
+static void history_linked(struct storage *s, int status, struct moment now)
+{
+    struct history *h = s->history.state;
+    size_t count;
+    if (status != 0) {
+        history_warn(s, DISK_LINK, s->history.request.new_name, status);
+        history_end_chain(s, now);
+        h->retry_mono_ms = now.mono_ms + history_segment_ms(s);
+        return;
+    }
+    buffer_append(&h->files, bytes_of(&h->requested, sizeof h->requested)); /* was reserved */
+    struct history_file *files = history_files(h, &count);
+    size_t i = count - 1;
+    for (; i > h->doomed && history_compare(&files[i - 1], &h->requested) > 0; i--)
+        files[i] = files[i - 1];
+    files[i] = h->requested;
+}
+
+/* Also looks if an operator has deleted files: in turn the oldest one, and the oldest of the current chain. */
+static void history_begin_measure(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    char path[DISK_NAME_BYTES] = "";
+    size_t count, i = 0;
+    const struct history_file *files = history_files(h, &count);
+    h->probes_chain = !h->probes_chain;
+    while (h->probes_chain && i < count && files[i].name.chain != h->chain)
+        i++;
+    if (count > 0) {
+        h->requested = files[i < count ? i : 0];
+        history_name_print(&h->requested.name, path);
+    }
+    h->must_measure = false;
+    h->measured_mono_ms = now.mono_ms;
+    s->history.request.bytes = 0;
+    disk_begin(s->disk, &s->history.request, DISK_MEASURE, path, NULL);
+}
+
+static void history_measured(struct storage *s, int status, struct moment now)
+{
+    struct history *h = s->history.state;
+    size_t count;
+    struct history_file *files = history_files(h, &count);
+    if (h->must_measure) /* files have changed meanwhile */
+        return;
+    h->disk_bytes = s->history.request.bytes;
+    h->free_bytes = s->history.request.free_bytes;
+    if (status == -ENOENT || status == -ENOTDIR) {
+        for (size_t i = 0; i < count; i++)
+            files[i].is_missing |= history_compare(&files[i], &h->requested) == 0;
+        history_warn(s, DISK_MEASURE, s->history.request.name, status);
+        if (h->requested.name.chain == h->chain)
+            history_end_chain(s, now);
+    }
+    history_review(s, now);
+}
+
+bool storage_history_done(struct storage *s, struct disk_request *r, int status, struct moment now)
+{
+    if (r != &s->history.request)
+        return false;
+    if (r->operation == DISK_LINK)
+        history_linked(s, status, now);
+    else if (r->operation == DISK_MEASURE)
+        history_measured(s, status, now);
+    else if (status != 0)
+        history_warn(s, DISK_REMOVE, r->name, status);
+    return true;
+}
+
+/* Begins no request before the journal is open: claim() allows none. */
+void storage_history_step(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    char path[DISK_NAME_BYTES];
+    if (h == NULL || !(s->history.is_due || s->stopping) || s->history.request.busy ||
+        s->current.file == NULL)
+        return;
+    s->history.is_due = false;
+    if (h->chain == 0 && h->is_trusted && s->config.history_ms != 0 && !s->stopping &&
+        now.mono_ms >= h->retry_mono_ms)
+        history_begin_chain(s, now);
+    h->files.failed = false; /* the list is intact */
+    bool may_tidy = !s->stopping && !(history_is_linking(s) && history_base_is_due(h));
+    if (may_tidy && h->doomed > 0) {
+        history_take_doomed(h, path);
+        h->was_removed = false;
+        disk_begin(s->disk, &s->history.request, DISK_REMOVE, path, NULL);
+    } else if (may_tidy && h->must_measure) {
+        history_begin_measure(s, now);
+    } else if (storage_history_has_links(s)) {
+        if (buffer_reserve(&h->files, sizeof h->requested) != NULL)
+            history_begin_link(s, now);
+        else
+            history_end_chain(s, now);
+    }
+}
+
+void storage_history_tick(struct storage *s, struct moment now)
+{
+    struct history *h = s->history.state;
+    if (h == NULL)
+        return;
+    s->history.is_due = true;
+    if (now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS && !s->history.request.busy &&
+        (s->config.history_ms != 0 || buffer_size(&h->files) > 0))
+        h->must_measure = true;
+    if (history_is_linking(s) && !s->stopping && s->current.bytes > SEGMENT_HEADER_BYTES) {
+        if (h->segment != s->current.number)
+            h->segment_mono_ms = now.mono_ms;
+        h->segment = s->current.number;
+        if (now.mono_ms - h->segment_mono_ms >= history_segment_ms(s))
+            storage_end_early(s);
+    }
+    storage_history_step(s, now);
+}

@@ -1,0 +1,58 @@
+/* What history.c and history_limits.c share. */
+#ifndef KV_DISK_HISTORY_H
+#define KV_DISK_HISTORY_H
+
+#include "kv/disk/history_names.h"
+#include "storage_internal.h"
+
+struct history_file {
+    struct history_name name;
+    uint64_t bytes;
+    uint64_t since_ms; /* if a span begins with this file: Unix ms of its first moment */
+    bool is_missing;
+};
+
+struct history {
+    struct buffer
+        files; /* of struct history_file; by chain and number, a base before its segment */
+    size_t doomed; /* so many of the first files are being removed */
+    struct history_file requested; /* the file of the last DISK_LINK or DISK_MEASURE */
+    uint64_t last_origin; /* in the header of the last file that the start has found */
+
+    uint64_t chain; /* the current one; 0 = none */
+    uint64_t next; /* number of the next segment to link */
+    uint64_t based; /* number of the last snapshot that this chain has linked */
+    bool wants_base;
+    bool is_trusted; /* the files of the data directory can begin a chain */
+    uint64_t retry_mono_ms; /* no chain begins before this time */
+    uint64_t ended_ms; /* Unix ms at which the last chain with files has ended */
+
+    struct history_file snapshot; /* the one in the data directory; number 0 = none */
+    uint64_t segment, segment_mono_ms; /* the last segment that has got entries, and when */
+
+    uint64_t disk_bytes, free_bytes; /* disk_bytes 0 = unknown */
+    uint64_t measured_mono_ms;
+    bool must_measure;
+    bool
+        probes_chain; /* the last measurement has looked for the current chain, not for the oldest */
+    bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
+    bool was_shortened;
+    uint32_t warned; /* a bit for each operation that has failed */
+};
+
+static inline struct history_file *history_files(const struct history *h, size_t *count)
+{
+    *count = buffer_size(&h->files) / sizeof(struct history_file);
+    return (struct history_file *)(void *)(uintptr_t)buffer_bytes(&h->files).data;
+}
+
+/* Decides what to remove, and if a base is due. Updates the numbers for INFO. No file may be doomed. */
+void history_review(struct storage *s, struct moment now);
+
+/* Dooms the oldest span, unless the data directory has its files, too. Returns true if it has. */
+bool history_shorten(struct storage *s);
+
+/* Forgets the next doomed file, and writes its path. */
+void history_take_doomed(struct history *h, char path[DISK_NAME_BYTES]);
+
+#endif
