@@ -43,6 +43,7 @@ struct arrivals_note {
     uint64_t
         given_hash; /* of the last dump that a start has found, and that was not the node's own */
     struct arrivals_dump dump, next; /* next: the dump that a save is about to rename */
+    uint64_t linked_ns; /* the ctime of the last segment, after the history has changed its links */
 };
 
 struct arrivals {
@@ -51,7 +52,7 @@ struct arrivals {
     bool has_note;
     bool is_in_place; /* the directory was not copied since the note */
     bool is_untouched; /* nor were its files moved, or given to another owner */
-    uint64_t written_ns, origin; /* of the last segment of the journal */
+    uint64_t written_ns, changed_ns, origin; /* of the last segment of the journal */
     bool has_stopped; /* the last run has ended with a clean stop */
 };
 
@@ -73,6 +74,9 @@ bool arrivals_has_members(int directory);
 
 /* Notes the present files as known. Like the next function, it returns 0 or an error. */
 int arrivals_note_start(int directory, const char *dump_name, bool is_own);
+
+/* Call it after the history has linked the last segment, or has removed that link: either changes its ctime. */
+void arrivals_note_link(struct file_disk *d);
 
 /* Reserves the blocks after the end of a complete dump, if the file system can. dump: a descriptor. */
 void arrivals_mark_saved(int dump);

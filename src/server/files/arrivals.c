@@ -123,7 +123,9 @@ static void find_last_write(struct arrivals *a, struct file_disk *d)
         a->written_ns = ns_of(status.st_mtim);
         a->origin = header.origin;
         a->has_stopped = ends_with_stop(a->directory, name, status.st_size);
-        a->is_untouched = a->is_in_place && ns_of(status.st_ctim) == a->written_ns;
+        a->changed_ns = ns_of(status.st_ctim);
+        a->is_untouched = a->is_in_place &&
+                          (a->changed_ns == a->written_ns || a->changed_ns == a->note.linked_ns);
     }
     buffer_close(&names);
 }
@@ -246,6 +248,16 @@ int arrivals_note_start(int directory, const char *dump_name, bool is_own)
     if (clock_gettime(CLOCK_REALTIME, &now) == 0 && ns_of(now) > note.started_ns)
         note.started_ns = ns_of(now);
     return write_in_place(directory, ARRIVALS_NOTE, &note, sizeof note);
+}
+
+/* If this fails, the next start takes the files for touched. */
+void arrivals_note_link(struct file_disk *d)
+{
+    struct arrivals a;
+    arrivals_read(&a, d);
+    a.note.linked_ns = a.changed_ns;
+    if (a.is_in_place && !a.is_untouched)
+        (void)write_in_place(d->directory, ARRIVALS_NOTE, &a.note, sizeof a.note);
 }
 
 void arrivals_mark_saved(int dump)

@@ -3,6 +3,7 @@
 
 #include "kv/disk/dump.h"
 #include "kv/disk/set_aside.h"
+#include "kv/disk/storage.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -114,6 +115,8 @@ static int aside_save(struct loop *l)
     if (directory < 0)
         return errno;
     int error = aside_publish(l, directory, name);
+    while (l->node->storage != NULL && disk_made_room(l->node->storage->disk, -error))
+        error = aside_publish(l, directory, name);
     close(directory);
     if (error == 0)
         aside_note_path(l, name);

@@ -4,6 +4,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/shard_view.h"
+#include "kv/disk/storage.h"
 #include "kv/peer/barrier.h"
 
 #include <errno.h>
@@ -142,6 +143,15 @@ static int take_listing(struct periodic *p, const struct buffer *listing)
 
 static void backups_on_done(struct file_disk *disk, struct disk_request *r, int status);
 
+/* The history gives way to a backup on the same file system. */
+static bool backups_make_room(void *periodic)
+{
+    const struct periodic *p = periodic;
+    const struct storage *s = p->loop->node->storage;
+    return s != NULL && container_of(s->disk, struct file_disk, disk)->device == p->disk.device &&
+           disk_made_room(s->disk, -ENOSPC);
+}
+
 bool periodic_open(struct periodic *p, struct loop *l)
 {
     p->loop = l;
@@ -158,6 +168,8 @@ bool periodic_open(struct periodic *p, struct loop *l)
         log_write(&p->loop->log, LOG_LEVEL_WARN, "--backup-dir: %s", reason);
     p->open = true;
     p->disk.done = backups_on_done;
+    p->disk.disk.make_room = backups_make_room;
+    p->disk.disk.owner = p;
     dump_file_init(&p->dump, &p->disk.disk, &p->loop->allocator);
     buffer_init(&p->names, &p->loop->allocator);
     buffer_init(&listing, &p->loop->allocator);
@@ -316,6 +328,8 @@ static void backups_removed(struct periodic *p, int status)
 static void backups_on_done(struct file_disk *disk, struct disk_request *r, int status)
 {
     struct periodic *p = container_of(disk, struct periodic, disk);
+    if (disk_begins_again(&disk->disk, r, status))
+        return;
     r->busy = false;
     if (r == &p->removal) {
         backups_removed(p, status);

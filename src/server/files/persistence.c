@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/restore_entry.h"
+#include "kv/disk/history_names.h"
 #include "kv/server/arrivals.h"
 #include "kv/server/given_file.h"
 #include "kv/server/own_dump.h"
@@ -15,6 +16,46 @@
 
 #define MIB (1024.0 * 1024.0)
 
+/* make_room() of the disk until it has a storage. Removes the whole history. */
+static bool persistence_drop_history(void *persistence)
+{
+    struct persistence *p = persistence;
+    struct disk *d = &p->disk.disk;
+    struct arrivals before;
+    struct buffer files;
+    struct disk_listed file;
+    struct history_name name;
+    bool has_removed = false;
+    arrivals_read(&before, &p->disk);
+    buffer_init(&files, &p->loop->allocator);
+    (void)d->list_history(d, &files);
+    for (; buffer_size(&files) > 0; buffer_consume(&files, sizeof file)) {
+        memcpy(&file, buffer_bytes(&files).data, sizeof file);
+        has_removed |= history_path_parse(&name, file.name) && d->remove_now(d, file.name) == 0;
+    }
+    buffer_close(&files);
+    if (before.is_untouched)
+        arrivals_note_link(&p->disk);
+    d->make_room = has_removed ? NULL : d->make_room;
+    return has_removed;
+}
+
+/* Unpacks a backup, or converts a dump. If the disk is full, tries again without the history. */
+static bool persistence_prepare(struct persistence *p, const struct shard_map *map,
+                                struct progress *progress)
+{
+    struct disk *d = &p->disk.disk;
+    d->make_room = persistence_drop_history;
+    d->owner = p;
+    bool is_prepared = initial_backup_prepare(&p->disk, p->loop->options, map, progress);
+    if (!is_prepared && d->make_room == NULL) {
+        log_write(&p->loop->log, LOG_LEVEL_WARN, "removed the history to make room; trying again");
+        is_prepared = initial_backup_prepare(&p->disk, p->loop->options, map, progress);
+    }
+    d->make_room = NULL;
+    return is_prepared;
+}
+
 bool persistence_open(struct persistence *p, struct loop *l, const struct shard_map *map,
                       struct progress *progress)
 {
@@ -26,7 +67,7 @@ bool persistence_open(struct persistence *p, struct loop *l, const struct shard_
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
-    if (error == 0 && !initial_backup_prepare(&p->disk, p->loop->options, map, progress)) {
+    if (error == 0 && !persistence_prepare(p, map, progress)) {
         file_disk_close(&p->disk);
         error = -EINVAL;
     }
@@ -58,6 +99,8 @@ bool persistence_begin(struct persistence *p)
         .expects_peers = o->peer_count > 0 || o->discover[0] != '\0',
         .salvage = o->salvage,
         .look_ms = PERSISTENCE_LOOK_MS,
+        .history_ms = o->history_ms,
+        .history_bytes = o->history_bytes == OPTIONS_NO_NUMBER ? 0 : o->history_bytes,
     };
     if (o->data_dir[0] == '\0')
         return true;
@@ -176,6 +219,10 @@ bool persistence_stop(struct persistence *p)
                   "files of the data directory were deleted or changed: writing all data again "
                   "before the node stops; a second signal ends it at once, without this data");
     }
+    if (stopped && !p->has_stopped && p->loop->options->history_ms != 0 &&
+        p->storage->stopped_synced)
+        arrivals_note_link(&p->disk);
+    p->has_stopped |= stopped;
     p->incomplete = lost && stopped;
     if (p->incomplete)
         log_write(&p->loop->log, LOG_LEVEL_ERROR,

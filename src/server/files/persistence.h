@@ -24,6 +24,7 @@ struct persistence {
     struct storage *storage; /* NULL = memory only; owned */
     FILE *dump; /* what a node in memory only starts from, until it is restored; owned, or NULL */
     bool stopping; /* storage_stop was called */
+    bool has_stopped; /* the storage has finished its stop */
     bool rewriting; /* the stop writes lost files again */
     bool incomplete; /* it could not: the process must not exit with status 0 */
     uint64_t begun_mono_ms;

@@ -168,6 +168,20 @@ static void feed_backup(struct rdb_saver *s)
         end_feeding(s);
 }
 
+/* If the disk was full, and the history has given way, the same save begins again. */
+static bool repeats_save(struct rdb_saver *s)
+{
+    const struct storage *storage = s->host->loop->node->storage;
+    bool is_full =
+        strstr(s->answer, strerror(ENOSPC)) != NULL || strstr(s->answer, strerror(EDQUOT)) != NULL;
+    if (!is_full || storage == NULL || !disk_made_room(storage->disk, -ENOSPC))
+        return false;
+    converter_processes.close(s->converter);
+    s->converter = NULL;
+    s->saves->begun--;
+    return true;
+}
+
 static void read_answer(struct rdb_saver *s)
 {
     size_t used = strlen(s->answer);
@@ -180,7 +194,7 @@ static void read_answer(struct rdb_saver *s)
         *rest++ = '\0';
     if (s->answer[0] == '+')
         finish_save(s, s->answer + 1, rest);
-    else
+    else if (!repeats_save(s))
         fail_save(s,
                   used > 0 ? s->answer + 1 : "its process has ended early, perhaps out of memory");
 }

@@ -2,6 +2,9 @@
 #define _GNU_SOURCE /* setgroups */
 #include "volume_user.h"
 
+#include "kv/disk/history_names.h"
+#include "kv/disk/storage.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,11 +17,30 @@
 #define VOLUME_MODE       0750
 #define VOLUME_GROUPS_MAX 256
 
+struct gift {
+    int volume;
+    uid_t user;
+};
+
+/* Another name of the file could be outside the volume. But a file of the history may have a second one in the volume. */
+static bool has_no_other_name(const struct gift *g, const char *name, const struct stat *status)
+{
+    struct history_name n;
+    struct stat live;
+    char live_name[DISK_NAME_BYTES];
+    if (status->st_nlink != 2 || !history_name_parse(&n, name))
+        return status->st_nlink == 1;
+    storage_file_name(n.is_base ? STORAGE_SNAPSHOT : STORAGE_JOURNAL, n.number, live_name);
+    return fstatat(g->volume, live_name, &live, AT_SYMLINK_NOFOLLOW) == 0 &&
+           live.st_ino == status->st_ino && live.st_dev == status->st_dev;
+}
+
 /* Follows no link, because it could lead out of the volume. Errors do not matter here: the node names each file
- * that it needs and cannot use. */
-static void give_directory(int parent, const char *name, uid_t user)
+ * that it needs and cannot use. depth: levels of folders to enter. */
+static void give_directory(const struct gift *g, int parent, const char *name, unsigned depth)
 {
     struct stat status;
+    const bool is_volume = strcmp(name, ".") == 0;
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return;
@@ -28,10 +50,15 @@ static void give_directory(int parent, const char *name, uid_t user)
         return;
     }
     for (const struct dirent *file; (file = readdir(files)) != NULL;) {
-        if (fstatat(fd, file->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 || status.st_uid == user)
+        if (depth > 0 && file->d_name[0] != '.')
+            give_directory(g, fd, file->d_name, depth - 1);
+        if (fstatat(fd, file->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
+            status.st_uid == g->user)
             continue;
-        if ((S_ISREG(status.st_mode) && status.st_nlink == 1) || strcmp(file->d_name, ".") == 0)
-            (void)!fchownat(fd, file->d_name, user, (gid_t)-1, AT_SYMLINK_NOFOLLOW);
+        bool is_inside =
+            is_volume ? status.st_nlink == 1 : has_no_other_name(g, file->d_name, &status);
+        if ((S_ISREG(status.st_mode) && is_inside) || strcmp(file->d_name, ".") == 0)
+            (void)!fchownat(fd, file->d_name, g->user, (gid_t)-1, AT_SYMLINK_NOFOLLOW);
     }
     closedir(files);
 }
@@ -41,8 +68,10 @@ static void give_volume(const struct options *o, uid_t user)
     int volume = open(options_dump_dir(o), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (volume < 0)
         return;
-    give_directory(volume, o->append_dir[0] != '\0' ? o->append_dir : "appendonlydir", user);
-    give_directory(volume, ".", user);
+    const struct gift g = {volume, user};
+    give_directory(&g, volume, o->append_dir[0] != '\0' ? o->append_dir : "appendonlydir", 0);
+    give_directory(&g, volume, HISTORY_DIRECTORY, 1);
+    give_directory(&g, volume, ".", 0);
     close(volume);
 }
 

@@ -360,6 +360,7 @@ static int make_plain(const struct finding *f, const char **what)
         error = d->disk.rename_now(&d->disk, INITIAL_BACKUP_NAME, name);
     if (error == 0 && strcmp(name, f->backup) != 0 && type_of(d, f->backup) != 0)
         error = d->disk.remove_now(&d->disk, f->backup);
+    (void)disk_made_room(&d->disk, error);
     if (error != 0)
         unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return error;

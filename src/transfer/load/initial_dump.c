@@ -228,6 +228,7 @@ bool initial_dump_convert(struct file_disk *d, struct initial_source from, const
         return true;
     log_write(progress->log, LOG_LEVEL_ERROR, "cannot start from %s in the data directory: %s",
               from.name, r.reason[0] != 0 ? r.reason : strerror(-error));
+    (void)disk_made_room(&d->disk, error);
     unlinkat(d->directory, INITIAL_BACKUP_NAME, 0);
     return false;
 }
@@ -267,6 +268,8 @@ bool initial_dump_convert_aof(struct file_disk *d, struct aof_list *aof, const s
     bool converted =
         dump != NULL && aof_replay(aof, dump, o, progress) &&
         (fseeko(dump, 0, SEEK_SET) == 0 || aof_list_refuse(aof, "%s", strerror(errno)));
+    if (dump != NULL && ferror(dump))
+        (void)disk_made_room(&d->disk, -errno);
     malloc_trim(0); /* the store has its own heap, and would not use this memory again */
     if (converted)
         converted = initial_dump_convert(
