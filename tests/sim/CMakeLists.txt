@@ -1,5 +1,5 @@
 # The disk in memory; the unit tests of the storage use it too.
-add_library(memory_disk STATIC memory_disk.c memory_file.c)
+add_library(memory_disk STATIC memory_disk.c memory_file.c memory_links.c)
 target_include_directories(memory_disk PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(memory_disk PUBLIC kv_base)
 

@@ -28,6 +28,10 @@ static bool happens(struct memory_disk *d, uint32_t one_in)
 
 struct memory_file *memory_disk_find(const struct memory_disk *d, const char *name)
 {
+    if (strchr(name, '/') != NULL) {
+        const struct memory_link *l = find_link(d, name);
+        return l == NULL ? NULL : l->file;
+    }
     for (uint32_t i = 0; i < d->file_count; i++) {
         if (strcmp(d->files[i]->name, name) == 0)
             return d->files[i];
@@ -40,14 +44,15 @@ static struct memory_file *new_file(struct memory_disk *d, const char *name)
     struct memory_file *f = calloc(1, sizeof *f);
     CHECK(f != NULL && d->file_count < MEMORY_DISK_FILES_MAX);
     snprintf(f->name, sizeof f->name, "%s", name);
+    f->written_ms = d->wall_ms;
     d->files[d->file_count++] = f;
     return f;
 }
 
-static void free_if_unused(struct memory_disk *d, struct memory_file *f)
+void free_if_unused(struct memory_disk *d, struct memory_file *f)
 {
     uint32_t i = 0;
-    if (f->name[0] != 0 || f->handles > 0)
+    if (f->name[0] != 0 || f->handles > 0 || f->links > 0)
         return;
     while (d->files[i] != f)
         i++;
@@ -64,6 +69,11 @@ static void unlink_file(struct memory_disk *d, const char *name)
     struct memory_file *f = memory_disk_find(d, name);
     if (f == NULL)
         return;
+    if (strchr(name, '/') != NULL) {
+        sync_links(d, name);
+        remove_link(d, find_link(d, name));
+        return;
+    }
     f->name[0] = 0;
     free_if_unused(d, f);
 }
@@ -197,6 +207,7 @@ static int64_t disk_write(struct disk *disk, struct disk_file *handle, uint64_t 
     if (size > 1 && happens(d, d->dials.short_one_in))
         size = 1 + (size_t)random_below(&d->random, size - 1);
     change_bytes(f, offset, bytes.data, size);
+    f->written_ms = d->wall_ms;
     return (int64_t)size;
 }
 
@@ -237,9 +248,8 @@ static int disk_list(struct disk *disk, struct buffer *names)
 
 static int disk_list_history(struct disk *disk, struct buffer *files)
 {
-    (void)disk;
-    (void)files;
-    return 0;
+    struct memory_disk *d = memory_of(disk);
+    return happens(d, d->dials.read_error_one_in) ? -EIO : list_links(d, files);
 }
 
 static int disk_open(struct disk *disk, const char *name, struct disk_file **handle, uint64_t *size)
@@ -362,6 +372,32 @@ static int look(const struct memory_disk *d, struct disk_request *r)
     return 0;
 }
 
+/* synced: false if the process dies before it has synced the folder. */
+static int link_file(struct memory_disk *d, const struct disk_request *r, bool synced)
+{
+    struct memory_file *f = memory_disk_find(d, r->name), *there = memory_disk_find(d, r->new_name);
+    if (f == NULL || f->now.size < r->bytes)
+        return -ENOENT;
+    if (r->bytes != 0 && r->bytes != f->now.size)
+        change_size(f, r->bytes);
+    int error = sync_file(d, f, f->change_count);
+    if (error != 0)
+        return error;
+    if (there == NULL)
+        add_link(d, r->new_name, f, false);
+    if (synced)
+        sync_links(d, r->new_name);
+    return there == NULL || there == f ? 0 : -EEXIST;
+}
+
+static int measure(const struct memory_disk *d, struct disk_request *r)
+{
+    uint64_t used = memory_disk_used(d);
+    r->bytes = d->dials.capacity_bytes;
+    r->free_bytes = used < r->bytes ? r->bytes - used : 0;
+    return r->name[0] != 0 && memory_disk_find(d, r->name) == NULL ? -ENOENT : 0;
+}
+
 static int perform(struct memory_disk *d, const struct memory_request *m)
 {
     struct disk_request *r = m->request;
@@ -391,8 +427,10 @@ static int perform(struct memory_disk *d, const struct memory_request *m)
         status = look(d, r);
         break;
     case DISK_LINK:
+        status = link_file(d, r, true);
+        break;
     case DISK_MEASURE:
-        status = -EOPNOTSUPP;
+        status = measure(d, r);
         break;
     }
     return status;
@@ -444,8 +482,10 @@ static void interrupt(struct memory_disk *d, const struct memory_request *m, boo
     case DISK_RENAME:
         rename_file(d, r->name, r->new_name);
         break;
-    case DISK_LOOK:
     case DISK_LINK:
+        link_file(d, r, false);
+        break;
+    case DISK_LOOK:
     case DISK_MEASURE:
         break;
     }
@@ -474,6 +514,7 @@ void memory_disk_crash(struct memory_disk *d, enum memory_crash how)
         r->busy = false;
         m->request = NULL;
     }
+    lose_unsynced_links(d, how);
     for (uint32_t i = 0; i < d->file_count; i++)
         lose_unsynced(d, d->files[i], how);
     d->life++;
@@ -498,20 +539,23 @@ struct memory_file *memory_disk_add(struct memory_disk *d, const char *name, str
 
 /* --- copies -------------------------------------------------------------------------------- */
 
-static void empty_disk(struct memory_disk *d)
+void memory_disk_wipe(struct memory_disk *d)
 {
+    while (d->link_count > 0)
+        remove_link(d, &d->links[d->link_count - 1]);
     for (uint32_t i = d->file_count; i > 0; i--) {
         d->files[i - 1]->name[0] = 0;
         free_if_unused(d, d->files[i - 1]);
     }
 }
 
-static void copy_file(struct memory_disk *into, const struct memory_file *from)
+static struct memory_file *copy_file(struct memory_disk *into, const struct memory_file *from)
 {
     struct memory_file *f = new_file(into, from->name);
     content_copy(&f->now, &from->now);
     content_copy(&f->synced, &from->synced);
     f->sync_failed = from->sync_failed;
+    f->written_ms = from->written_ms;
     for (uint32_t i = 0; i < from->change_count; i++) {
         struct memory_change c = from->changes[i];
         if (c.bytes != NULL) {
@@ -520,14 +564,21 @@ static void copy_file(struct memory_disk *into, const struct memory_file *from)
         }
         add_change(f, c);
     }
+    return f;
 }
 
 void memory_disk_copy(struct memory_disk *into, const struct memory_disk *from)
 {
-    empty_disk(into);
+    memory_disk_wipe(into);
     for (uint32_t i = 0; i < from->file_count; i++) {
-        if (from->files[i]->name[0] != 0)
-            copy_file(into, from->files[i]);
+        const struct memory_file *f = from->files[i];
+        if (f->name[0] == 0 && f->links == 0)
+            continue;
+        struct memory_file *copy = copy_file(into, f);
+        for (const struct memory_link *l = from->links; copy->links < f->links; l++) {
+            if (l->file == f)
+                add_link(into, l->name, copy, l->synced);
+        }
     }
     memset(into->requests, 0, sizeof into->requests);
     for (uint32_t i = 0; i < MEMORY_DISK_REQUESTS_MAX; i++) {
@@ -561,6 +612,8 @@ void memory_disk_init(struct memory_disk *d, uint64_t seed)
 void memory_disk_close(struct memory_disk *d)
 {
     CHECK(d->handles == 0);
-    empty_disk(d);
+    memory_disk_wipe(d);
     CHECK(d->file_count == 0);
+    free(d->links);
+    d->links = NULL;
 }

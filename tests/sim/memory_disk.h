@@ -4,7 +4,7 @@
  * sees it, the content as of its last sync, and the list of changes between the two. What a power cut
  * leaves of those is drawn sector by sector: each sector is as it was after any number of them, and so is
  * the file's size. Creating, renaming and removing are requests; one that is not done when the process
- * dies has happened, or has not.
+ * dies has happened, or has not. A link that it has made then is not synced: a power cut can still take it.
  *
  * Everything is drawn from the seed. It is no part of a node's memory: it uses the C library's, and ends the
  * program when there is none. */
@@ -15,7 +15,7 @@
 #include "kv/disk/disk.h"
 
 #define MEMORY_DISK_SECTOR_BYTES 512u
-#define MEMORY_DISK_FILES_MAX    1024u /* after a failed snapshot, segments pile up for a minute */
+#define MEMORY_DISK_FILES_MAX    4096u /* after a failed snapshot, segments pile up for a minute */
 #define MEMORY_DISK_REQUESTS_MAX 8u
 #define MEMORY_DISK_NEVER        UINT64_MAX
 
@@ -33,12 +33,21 @@ struct memory_change {
 };
 
 struct memory_file {
-    char name[DISK_NAME_BYTES]; /* "" = it is in no directory any more */
+    char name[DISK_NAME_BYTES]; /* "" = it is not in the directory any more */
     struct memory_content now, synced;
     struct memory_change *changes; /* owned: from `synced` to `now` */
     uint32_t change_count, change_capacity;
     uint32_t handles; /* that are open */
+    uint32_t links; /* its names in the history */
+    uint64_t written_ms; /* memory_disk.wall_ms at its last change */
     bool sync_failed; /* the kernel may show what it will never write */
+};
+
+/* A name in a folder of the history. */
+struct memory_link {
+    char name[DISK_NAME_BYTES];
+    struct memory_file *file;
+    bool synced;
 };
 
 struct memory_request {
@@ -65,9 +74,12 @@ struct memory_disk {
     struct disk disk; /* what is handed to the code under test */
     struct memory_dials dials;
     uint64_t now_ms; /* the owner's: when requests are begun */
+    uint64_t wall_ms; /* the owner's, too: when files are changed */
     struct random random;
     struct memory_file *files[MEMORY_DISK_FILES_MAX]; /* owned */
     uint32_t file_count;
+    struct memory_link *links; /* owned */
+    uint32_t link_count;
     struct memory_request requests[MEMORY_DISK_REQUESTS_MAX];
     struct disk_request copies[MEMORY_DISK_REQUESTS_MAX]; /* of a copy: the requests themselves */
     uint64_t begun; /* requests */
@@ -78,6 +90,13 @@ struct memory_disk {
     struct memory_disk *copy; /* where to copy it … */
     uint64_t copy_at; /* … before the step of that number */
     bool copied; /* done */
+};
+
+/* A folder of the history as a disk that can only be read. */
+struct memory_folder {
+    struct disk disk;
+    struct memory_disk *of; /* borrowed */
+    char path[DISK_NAME_BYTES]; /* with the last slash */
 };
 
 /* What becomes of a disk when its process ends. */
@@ -112,9 +131,12 @@ void memory_disk_copy(struct memory_disk *into, const struct memory_disk *from);
  * be that step is in the copy in part. Until then nothing changes in `copy`. */
 void memory_disk_copy_at(struct memory_disk *d, uint64_t step, struct memory_disk *copy);
 
+/* Opens the folder in which the file with this path is. Needs no close. */
+void memory_folder_init(struct memory_folder *f, struct memory_disk *of, const char *path);
+
 /* --- for tests, on a disk that nobody uses at the time ------------------------------------- */
 
-/* The file of that name; NULL = none. */
+/* The file of that name or path; NULL = none. */
 struct memory_file *memory_disk_find(const struct memory_disk *d, const char *name);
 
 /* How many bytes of it were ever written. */
@@ -129,8 +151,14 @@ struct bytes memory_file_bytes(const struct memory_file *f); /* these; borrowed 
 /* Of all files' sizes. */
 uint64_t memory_disk_used(const struct memory_disk *d);
 
-/* The file is no more. */
+/* Of the files that only the history has. */
+uint64_t memory_disk_history_bytes(const struct memory_disk *d);
+
+/* The name or path is no more, nor its file if that has no other one. */
 void memory_disk_lose(struct memory_disk *d, const char *name);
+
+/* Loses all files. */
+void memory_disk_wipe(struct memory_disk *d);
 
 /* A new file, synced. Its bytes are copied. */
 struct memory_file *memory_disk_add(struct memory_disk *d, const char *name, struct bytes bytes);

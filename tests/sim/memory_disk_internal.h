@@ -7,6 +7,19 @@
 /* Returned, as of realloc; the program ends when there is none. */
 void *must_resize(void *pointer, size_t size);
 
+/* memory_disk.c: frees the file if it has no name and no handle. */
+void free_if_unused(struct memory_disk *d, struct memory_file *f);
+
+/* memory_links.c */
+struct memory_link *find_link(const struct memory_disk *d, const char *path);
+void add_link(struct memory_disk *d, const char *path, struct memory_file *f, bool synced);
+void remove_link(struct memory_disk *d, struct memory_link *l);
+/* Syncs the folder in which this path is. */
+void sync_links(struct memory_disk *d, const char *path);
+void lose_unsynced_links(struct memory_disk *d, enum memory_crash how);
+int list_links(const struct memory_disk *d, struct buffer *files);
+
+/* memory_file.c */
 void content_resize(struct memory_content *c, uint64_t size);
 void content_write(struct memory_content *c, uint64_t offset, const uint8_t *bytes, size_t size);
 void content_copy(struct memory_content *into, const struct memory_content *from);

@@ -73,11 +73,9 @@ void operator_restart(struct sim *s, struct sim_node *n, enum memory_crash how, 
 
 void operator_wipe(struct sim *s, struct sim_node *n, uint32_t down_ms)
 {
-    struct memory_disk *disk = &n->disk.memory;
     operator_restart(s, n, MEMORY_KILL, down_ms);
     sim_tell(s, "%s: is wiped", n->name);
-    while (disk->file_count > 0)
-        memory_disk_lose(disk, disk->files[0]->name);
+    memory_disk_wipe(&n->disk.memory);
     n->disk.older_taken = false;
     checker_disk_void(s, n);
     leader_disk_void(s, n);
