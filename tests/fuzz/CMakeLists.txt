@@ -8,7 +8,7 @@ set(sim ${PROJECT_SOURCE_DIR}/tests/sim)
 add_library(fuzz STATIC
     input.c repair.c
     ${unit}/failing_allocator.c ${unit}/pair.c ${unit}/peer.c ${unit}/situation.c ${unit}/stored.c
-    ${unit}/unit.c ${sim}/memory_disk.c ${sim}/memory_file.c)
+    ${unit}/unit.c ${sim}/memory_disk.c ${sim}/memory_file.c ${sim}/memory_links.c)
 target_include_directories(fuzz PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${unit} ${sim})
 target_link_libraries(fuzz PUBLIC kv_server PkgConfig::CMOCKA)
 
