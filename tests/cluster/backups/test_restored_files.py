@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from disktest import Faults
+from disktest import Faults, contents
 from kvtest import BINARY, Cluster, eventually
 from leadertest import prepare_nodes
 from olddata import backup_of
@@ -37,7 +37,7 @@ def order_after_start(node):
 
 def refusal(kv, node):
     def files():
-        return {path.name: path.read_bytes() for path in node.options["data_dir"].iterdir() if path.name != "lock"}
+        return {path: data for path, data in contents(node.options["data_dir"]).items() if path.name != "lock"}
     before, done = files(), kv.run(*node.arguments())
     assert done.returncode == 1 and files() == before, done.stderr
     return done.stderr
@@ -184,7 +184,7 @@ def test_a_member_of_a_cluster_stops_even_without_its_peers_option(kv):
         assert "move it elsewhere, start the node, and use ./kv-cli.sh restore" in refusal(kv, node)
 
 
-@pytest.mark.parametrize("command", ["cp -r data copy", "cp -a data copy", "mkdir copy; cp data/* copy",
+@pytest.mark.parametrize("command", ["cp -r data copy", "cp -a data copy", "mkdir copy; cp data/[!h]* copy",
                                      "mkdir copy; mv data/* data/.[a-z]* copy", "chmod -R g+w data; mv data copy",
                                      "cp -r data old; cp -r old/. data; mv data copy"])
 def test_a_directory_that_was_copied_starts_as_it_was(kv, command):

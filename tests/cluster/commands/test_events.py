@@ -335,7 +335,7 @@ def test_a_setting_on_disk_does_not_make_a_lone_node_expect_help_from_peers(kv):
     configure(client(node), "Egx")
     node.write_many((f"key{number}", "value") for number in range(100))
     node.stop()
-    for path in directory.iterdir():
+    for path in directory.glob("journal-*"):
         if b"key50" in path.read_bytes():
             path.write_bytes(path.read_bytes().replace(b"key50", b"key5x"))
     assert "no --peers" in str(kv.run("--port", "0", "--data-dir", str(directory)).stderr)

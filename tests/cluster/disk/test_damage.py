@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 
-from disktest import TINY, check, names, ready, restarted
+from disktest import TINY, check, contents, names, ready, restarted
 from kvtest import SLOWNESS, Cluster, always, eventually
 from seeds import one_seed
 
@@ -173,11 +173,11 @@ def test_without_peers_a_damaged_node_starts_only_to_salvage(kv, tmp_path, numbe
         if "torn tail" not in check(directory).stdout:
             break
     assert_check_names(damage, directory)
-    before = {name: (directory / name).read_bytes() for name in names(directory)}
+    before = contents(directory)
     done = kv.run("--port", node.port, "--data-dir", directory, deadline_s=20)
     assert done.returncode == 1, f"{damage}: {done.stderr}"
     assert damage.name in done.stderr and "--salvage" in done.stderr, done.stderr
-    assert {name: (directory / name).read_bytes() for name in names(directory)} == before
+    assert contents(directory) == before
     node.options["salvage"] = True
     restarted(node)
     node.wait_log("is damaged at offset .*--salvage")

@@ -43,7 +43,7 @@ def remove_with_parents(directory):
 
 
 def empty(directory):
-    for path in directory.iterdir():
+    for path in filter(os.path.isfile, directory.iterdir()):
         path.unlink()
 
 
@@ -53,7 +53,7 @@ def put_another_in_its_place(directory):
 
 
 def make_files_empty(directory):
-    for path in directory.iterdir():
+    for path in filter(os.path.isfile, directory.iterdir()):
         path.write_bytes(b"")
 
 

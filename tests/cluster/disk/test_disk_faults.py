@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from disktest import TINY, Faults, Ledger, Writer, names, ready, restarted
+from disktest import TINY, Faults, Ledger, Writer, contents, names, ready, restarted
 from kvtest import SLOWNESS, Closed, Cluster, eventually
 from shortrun import skip_in_short_run
 
@@ -395,7 +395,7 @@ def test_a_directory_that_another_process_has_taken_meanwhile(kv, faults, tmp_pa
     node = faulty_node(kv, faults, tmp_path)
     pairs = fill(node, 10)
     node.stop()
-    files = {path.name: path.read_bytes() for path in data.iterdir()}
+    files = contents(data)
     faults.set("openat:lock EROFS")  # if it may be created; opening what is there succeeds
     with open(data / "lock", "rb") as lock:
         # As one has it that found the file system read-only, too. Beside that nobody may write.
@@ -404,7 +404,7 @@ def test_a_directory_that_another_process_has_taken_meanwhile(kv, faults, tmp_pa
     assert done.returncode == 1
     assert "another process uses the data directory now" in done.stderr
     assert "trying again" not in done.stderr
-    assert {path.name: path.read_bytes() for path in data.iterdir()} == files
+    assert contents(data) == files
     ready(node.start())
     assert_holds(node, pairs)
     assert writes(node)

@@ -67,6 +67,11 @@ def names(directory, prefix="", suffix=""):
                   if path.name.startswith(prefix) and path.name.endswith(suffix))
 
 
+def contents(directory):
+    """The bytes of all files, also those of the history."""
+    return {path: path.read_bytes() for path in Path(directory).rglob("*") if path.is_file()}
+
+
 def file_number(name):
     return int(re.search(r"-([0-9a-f]{16})", name).group(1), 16)
 

@@ -1,0 +1,160 @@
+"""The files that a node keeps for rewinds: which stay, which go, and that they never harm the node."""
+
+import os
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from disktest import TINY, file_number, fill, names, ready
+from kvtest import always, eventually
+
+WITHIN_S = 30
+VALUE = "x" * 4000
+
+
+def kept(data):
+    return sorted(data.glob("history/*/*"))
+
+
+def has_text(data, text):
+    """Is it in any file? The node may remove one meanwhile."""
+    return subprocess.run(["grep", "-rqsF", text, data], check=False).returncode == 0
+
+
+def snapshot(node):
+    count = node.number("snapshots")
+    eventually(lambda: node.cmd("SNAPSHOT") == "OK", WITHIN_S, "a snapshot begins")
+    eventually(lambda: node.number("snapshots") > count, WITHIN_S, "the snapshot is written")
+
+
+def flush(node):
+    """Afterwards, only the history has the keys."""
+    data = node.options["data_dir"]
+    last = names(data, "journal-")[0]
+    assert node.cmd("FLUSHALL") == "OK"
+    snapshot(node)
+    eventually(lambda: not (data / last).exists(), WITHIN_S, "the covered files are removed")
+
+
+def write_mib(node, mib):
+    node.write_many((f"k{i}", VALUE) for i in range(int(mib * 256)))
+
+
+def assert_one_whole_chain(data):
+    (chain,) = (data / "history").iterdir()
+    numbers = [file_number(name) for name in names(chain, "journal-")]
+    assert numbers == list(range(1, file_number(names(data, "journal-")[-1]) + 1))
+
+
+@pytest.fixture
+def disk(small_disk):
+    subprocess.run(["mount", "-o", "remount,size=32m", small_disk], check=True)
+    return small_disk
+
+
+def test_one_chain_goes_on_after_kills_stops_and_a_copy(kv, tmp_path):
+    data, began_ms = tmp_path / "data", time.time() * 1000 - 1000
+    node = ready(kv.node(data_dir=data, **TINY))
+    seen = {}
+    for end in node.kill, node.stop, node.kill, node.stop:
+        write_mib(node, 0.1)
+        end()
+        seen = {**{path: path.read_bytes() for path in kept(data)}, **seen}
+        shutil.rmtree(tmp_path / "old", ignore_errors=True)
+        shutil.copytree(data.rename(tmp_path / "old"), data)
+        ready(node.start())
+    eventually(lambda: began_ms < node.number("history_oldest_ms") < time.time() * 1000, WITHIN_S, "INFO has the range")
+    node.stop()
+    assert_one_whole_chain(data)
+    assert all(path.read_bytes() == content for path, content in seen.items())
+    ready(kv.node(data_dir=data, history=0))
+    eventually(lambda: not (data / "history").exists(), WITHIN_S, "--history 0 removes it")
+
+
+def test_deleted_data_leaves_the_disk_of_an_idle_node(kv, tmp_path):
+    data = tmp_path / "data"
+    node = ready(kv.node(data_dir=data, history="1s"))
+    node.write_many([("gone", "the-secret"), ("other", "value")])
+    eventually(lambda: has_text(data / "history", "the-secret"), WITHIN_S, "the segment ends by itself")
+    assert node.cmd("DEL", "gone") == "1"
+    eventually(lambda: not has_text(data, "the-secret"), WITHIN_S, "no file has the value")
+
+
+@pytest.mark.parametrize("harm", ["deleted", "symlink"])
+def test_a_broken_history_warns_once(kv, tmp_path, harm):
+    data, other = tmp_path / "data", tmp_path / "other"
+    data.mkdir()
+    other.mkdir()
+    if harm == "symlink":
+        (data / "history").symlink_to(other)
+    node = ready(kv.node(data_dir=data, history="1m", **TINY))
+    write_mib(node, 0.2)
+    if harm == "deleted":
+        assert node.stop() and kept(data)
+        ready(node.start())
+        (data / "history").rename(tmp_path / "moved")
+    node.wait_log("rewinds may fail", WITHIN_S)
+    flush(node)
+    write_mib(node, 0.2)
+    if harm == "deleted":
+        eventually(lambda: list(data.glob("history/*b/base-*")), WITHIN_S, "a new chain begins")
+    node.stop()
+    assert node.log().count("rewinds may fail") == 1 and os.listdir(other) == []
+
+
+def test_flushed_data_stays_although_it_takes_a_third_of_the_disk(disk, kv):
+    node = ready(kv.node(data_dir=disk / "data"))
+    assert node.cmd("SET", "first", "the-first-value") == "OK"
+    write_mib(node, 11)
+    flush(node)
+    eventually(lambda: node.number("history_bytes") > 10 << 20, WITHIN_S, "INFO counts the files")
+    always(lambda: has_text(disk / "data/history", "the-first-value"), 1.5, "the data stays")
+    (disk / "ballast").write_bytes(bytes(16 << 20))
+    eventually(lambda: node.number("history_bytes") == 0, WITHIN_S, "the history leaves a fifth free")
+    assert node.number("history_oldest_ms") > 0
+
+
+@pytest.mark.parametrize("need", ["write", "snapshot", "save", "start", "dump"])
+def test_the_history_gives_way_on_a_disk_that_fills_suddenly(disk, kv, need):
+    data = disk / "data"
+    node = ready(kv.node(data_dir=data, save=""))
+    write_mib(node, 8)
+    flush(node)
+    assert node.cmd("SET", "key", "value") == "OK"
+    if need == "dump":
+        assert node.cmd("SAVE") == "OK" and node.cmd("SET", "key", "later") == "OK"
+    if need in ("start", "dump"):
+        node.stop()
+    if need == "dump":
+        shutil.copy(data / "dump.rdb", data / "copy")
+        (data / "copy").replace(data / "dump.rdb")
+    fill(disk / "ballast")
+    if need == "write":
+        write_mib(node, 2)
+    elif need == "snapshot":
+        snapshot(node)
+    elif need == "save":
+        assert node.cmd("SAVE") == "OK" and (data / "dump.rdb").exists()
+    else:
+        assert ready(node.start()).cmd("SET", "later", "value") == "OK"
+    assert node.cmd("GET", "key") == "value"
+    assert node.number("disk_write_errors") == node.number("snapshots_failed") == 0
+    assert (data / "replaced-1").exists() == (need == "dump")
+
+
+def test_the_history_gives_way_to_a_periodic_backup(disk, kv):
+    node = ready(kv.node(data_dir=disk / "data"))
+    write_mib(node, 8)
+    flush(node)
+    write_mib(node, 1)
+    node.stop()
+    node = ready(kv.node(data_dir=disk / "data", backup_dir=disk / "backups", backup_interval="1s"))
+    eventually(lambda: names(disk / "backups", suffix=".backup"), WITHIN_S, "there is a backup")
+    node.pause()
+    fill(disk / "ballast")
+    time.sleep(1)  # the next backup is due in the first turn, before the node measures the free space
+    node.resume()
+    eventually(lambda: len(names(disk / "backups", suffix=".backup")) > 1, WITHIN_S, "there is another")
+    assert node.number("backups_failed") == 0
