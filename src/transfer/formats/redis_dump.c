@@ -71,7 +71,7 @@ static int64_t read_plain(void *context, uint8_t *at, size_t size)
 static int after_writing(struct converting *c, int error)
 {
     return error == 0 || error == -ENOMEM ? error
-                                          : refuse(c, -EIO, "cannot write: %s", strerror(-error));
+                                          : refuse(c, error, "cannot write: %s", strerror(-error));
 }
 
 /* The header waits for the first key, so that nothing is written for a file that is no dump. */
