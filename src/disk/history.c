@@ -28,7 +28,7 @@ static uint64_t history_segment_ms(const struct storage *s)
 static void history_warn(struct storage *s, enum disk_operation operation, const char *path,
                          int error)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     const char *doing = operation == DISK_LINK     ? "create the hard link"
                         : operation == DISK_REMOVE ? "remove"
                                                    : "find";
@@ -36,7 +36,7 @@ static void history_warn(struct storage *s, enum disk_operation operation, const
         notice_add(&s->replica->notices, NOTICE_WARN, "disk: cannot %s %s: %s; %s", doing, path,
                    s->disk->error_text(s->disk, error),
                    operation == DISK_REMOVE
-                       ? "the next start tries again"
+                       ? "the node tries again"
                        : "the data is safe, but rewinds may fail; --history 0 turns them off");
     h->warned |= 1u << operation;
 }
@@ -51,7 +51,7 @@ static int history_compare(const void *a, const void *b)
     return (int)y->is_base - (int)x->is_base;
 }
 
-static const struct history_file *history_last(const struct history *h)
+static const struct history_file *history_last(const struct history_state *h)
 {
     size_t count;
     const struct history_file *files = history_files(h, &count);
@@ -75,7 +75,7 @@ static const struct storage_file *history_find_live(const struct storage *s, boo
 
 static void history_end_chain(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     const struct history_file *last = history_last(h);
     if (last != NULL && last->name.chain == h->chain)
         h->ended_ms = now.wall_ms;
@@ -86,7 +86,7 @@ static void history_end_chain(struct storage *s, struct moment now)
 /* The names of chains rise, even if the clock has gone back. */
 static void history_begin_chain(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     const struct history_file *last = history_last(h);
     uint64_t after_ms = last == NULL ? 0 : last->name.chain >> HISTORY_CHAIN_TIME_SHIFT;
     uint64_t ms = now.wall_ms > after_ms ? now.wall_ms : after_ms + 1;
@@ -102,11 +102,11 @@ static void history_begin_chain(struct storage *s, struct moment now)
 /* True if the files of the data directory follow this one. Inodes would not do: a copy of the directory has others. */
 static bool history_is_continued(const struct storage *s, const struct history_file *last)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     uint64_t number = last->name.number, first = h->snapshot.name.number;
     if (!last->name.is_base && number + 1 == first) {
         const struct storage_file *snapshot = history_find_live(s, true, first);
-        return snapshot->origin == h->last_origin;
+        return snapshot != NULL && snapshot->origin == h->last_origin;
     }
     const struct storage_file *f = history_find_live(s, last->name.is_base, number);
     return f != NULL && number >= first && f->origin == h->last_origin && f->bytes == last->bytes;
@@ -115,7 +115,7 @@ static bool history_is_continued(const struct storage *s, const struct history_f
 /* Goes on with the last chain, unless its last span has a gap. */
 static void history_continue_chain(struct storage *s)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     size_t count;
     const struct history_file *files = history_files(h, &count);
     if (count == 0 || !history_is_continued(s, &files[count - 1]))
@@ -136,7 +136,7 @@ static void history_continue_chain(struct storage *s)
 
 /* --- a start ------------------------------------------------------------------------------- */
 
-static void history_take_listed(struct history *h, struct bytes listed, struct moment now)
+static void history_take_listed(struct history_state *h, struct bytes listed, struct moment now)
 {
     size_t count;
     struct disk_listed l;
@@ -148,6 +148,7 @@ static void history_take_listed(struct history *h, struct bytes listed, struct m
         uint64_t chain_ms = f.name.chain >> HISTORY_CHAIN_TIME_SHIFT;
         if (chain_ms <= now.wall_ms && (!f.name.is_base || chain_ms > f.since_ms))
             f.since_ms = chain_ms;
+        f.stamp_ms = f.since_ms;
         buffer_append(&h->files, bytes_of(&f, sizeof f));
     }
     struct history_file *files = history_files(h, &count);
@@ -174,25 +175,47 @@ static uint64_t history_read_origin(struct disk *d, const struct history_file *f
     return segment_header_decode(&header, bytes_of(at, size)) > 0 ? header.origin : UINT64_MAX;
 }
 
+/* path: of DISK_NAME_BYTES. Without memory, the next start tries again. */
+static void history_removed(struct storage *s, const char *path, int error)
+{
+    struct buffer *stuck = &s->history.state->stuck;
+    if (error == 0)
+        return;
+    history_warn(s, DISK_REMOVE, path, error);
+    buffer_append(stuck, bytes_of(path, DISK_NAME_BYTES));
+    stuck->failed = false;
+}
+
+static void history_take_stuck(struct history_state *h, char path[DISK_NAME_BYTES])
+{
+    memcpy(path, buffer_bytes(&h->stuck).data, DISK_NAME_BYTES);
+    buffer_consume(&h->stuck, DISK_NAME_BYTES);
+}
+
 /* Blocks, but only while the disk accepts no writes. */
 static bool history_make_room(void *storage)
 {
     struct storage *s = storage;
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     const struct disk_request *r = &s->history.request;
-    char path[DISK_NAME_BYTES];
+    char path[DISK_NAME_BYTES] = "";
+    size_t stuck_bytes = buffer_size(&h->stuck);
     if (r->busy && r->operation == DISK_REMOVE && !h->was_removed) {
         h->was_removed = true;
         (void)s->disk->remove_now(s->disk, r->name);
         return true;
     }
+    for (size_t at = 0; at < stuck_bytes; at += DISK_NAME_BYTES) {
+        history_take_stuck(h, path);
+        history_removed(s, path, s->disk->remove_now(s->disk, path));
+    }
+    if (buffer_size(&h->stuck) < stuck_bytes)
+        return true;
     if (h->doomed == 0 && !history_shorten(s))
         return false;
     while (h->doomed > 0) {
         history_take_doomed(h, path);
-        int error = s->disk->remove_now(s->disk, path);
-        if (error != 0)
-            history_warn(s, DISK_REMOVE, path, error);
+        history_removed(s, path, s->disk->remove_now(s->disk, path));
     }
     return true;
 }
@@ -200,12 +223,13 @@ static bool history_make_room(void *storage)
 void storage_history_open(struct storage *s)
 {
     struct buffer listed;
-    struct history *h = NULL;
+    struct history_state *h = NULL;
     buffer_init(&listed, s->allocator);
     int error = s->disk->list_history(s->disk, &listed);
     bool is_needed = s->config.history_ms != 0 || buffer_size(&listed) > 0;
     if (is_needed && (h = allocator_zalloc(s->allocator, sizeof *h)) != NULL) {
         buffer_init(&h->files, s->allocator);
+        buffer_init(&h->stuck, s->allocator);
         history_take_listed(h, buffer_bytes(&listed), s->recovery.begun);
         if (history_last(h) != NULL)
             h->last_origin = history_read_origin(s->disk, history_last(h));
@@ -229,23 +253,25 @@ void storage_history_close(struct storage *s)
         return;
     s->disk->make_room = NULL;
     buffer_close(&s->history.state->files);
+    buffer_close(&s->history.state->stuck);
     allocator_free(s->allocator, s->history.state);
 }
 
 static void history_note_snapshot(struct storage *s, uint64_t needed, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     const struct storage_file *f = history_find_live(s, true, s->snapshot.number);
     h->snapshot = (struct history_file){
         .name = {.number = s->snapshot.number, .needed = needed, .is_base = true},
         .bytes = f == NULL ? 0 : f->bytes,
-        .since_ms = now.wall_ms};
+        .since_ms = now.wall_ms,
+        .stamp_ms = history_stamp_ms(s, now)};
     h->is_trusted = h->must_measure = s->history.is_due = true;
 }
 
 void storage_history_resume(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     if (h == NULL)
         return;
     history_end_chain(s, now);
@@ -270,11 +296,11 @@ void storage_history_published(struct storage *s, struct moment now)
 
 static bool history_is_linking(const struct storage *s)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     return h != NULL && h->chain != 0 && s->lost.stage == STORAGE_WHOLE;
 }
 
-static bool history_base_is_due(const struct history *h)
+static bool history_base_is_due(const struct history_state *h)
 {
     return h->wants_base && h->based != h->snapshot.name.number &&
            h->next >= h->snapshot.name.number;
@@ -282,7 +308,7 @@ static bool history_base_is_due(const struct history *h)
 
 bool storage_history_has_links(const struct storage *s)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     if (!history_is_linking(s))
         return false;
     uint64_t unfinished = s->ended.file != NULL                      ? s->ended.number
@@ -300,9 +326,9 @@ bool storage_history_awaits(const struct storage *s, const struct storage_file *
            f->number >= s->history.state->next;
 }
 
-static void history_begin_link(struct storage *s, struct moment now)
+static void history_begin_link(struct storage *s)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     struct history_file *f = &h->requested;
     char name[DISK_NAME_BYTES], path[DISK_NAME_BYTES];
     if (history_base_is_due(h)) {
@@ -315,7 +341,8 @@ static void history_begin_link(struct storage *s, struct moment now)
                                    .bytes = h->next == s->current.number ? s->current.bytes
                                             : live == NULL               ? 0
                                                                          : live->bytes,
-                                   .since_ms = h->next == 1 ? h->snapshot.since_ms : now.wall_ms};
+                                   .since_ms = h->snapshot.since_ms,
+                                   .stamp_ms = h->snapshot.stamp_ms};
         h->next++;
     }
     f->name.chain = h->chain;
@@ -327,7 +354,7 @@ static void history_begin_link(struct storage *s, struct moment now)
 
 static void history_linked(struct storage *s, int status, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     size_t count;
     if (status != 0) {
         history_warn(s, DISK_LINK, s->history.request.new_name, status);
@@ -346,7 +373,7 @@ static void history_linked(struct storage *s, int status, struct moment now)
 /* Also looks if an operator has deleted files: in turn the oldest one, and the oldest of the current chain. */
 static void history_begin_measure(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     char path[DISK_NAME_BYTES] = "";
     size_t count, i = 0;
     const struct history_file *files = history_files(h, &count);
@@ -365,7 +392,7 @@ static void history_begin_measure(struct storage *s, struct moment now)
 
 static void history_measured(struct storage *s, int status, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     size_t count;
     struct history_file *files = history_files(h, &count);
     if (h->must_measure) /* files have changed meanwhile */
@@ -390,15 +417,17 @@ bool storage_history_done(struct storage *s, struct disk_request *r, int status,
         history_linked(s, status, now);
     else if (r->operation == DISK_MEASURE)
         history_measured(s, status, now);
-    else if (status != 0)
-        history_warn(s, DISK_REMOVE, r->name, status);
+    else
+        history_removed(s, r->name, status);
+    if (r->operation == DISK_REMOVE && status != 0)
+        s->history.state->stuck_mono_ms = now.mono_ms + STORAGE_RETRY_MS;
     return true;
 }
 
 /* Begins no request before the journal is open: claim() allows none. */
 void storage_history_step(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     char path[DISK_NAME_BYTES];
     if (h == NULL || !(s->history.is_due || s->stopping) || s->history.request.busy ||
         s->current.file == NULL)
@@ -409,15 +438,16 @@ void storage_history_step(struct storage *s, struct moment now)
         history_begin_chain(s, now);
     h->files.failed = false; /* the list is intact */
     bool may_tidy = !s->stopping && !(history_is_linking(s) && history_base_is_due(h));
-    if (may_tidy && h->doomed > 0) {
-        history_take_doomed(h, path);
+    bool retries = buffer_size(&h->stuck) > 0 && now.mono_ms >= h->stuck_mono_ms;
+    if (may_tidy && (h->doomed > 0 || retries)) {
+        (h->doomed > 0 ? history_take_doomed : history_take_stuck)(h, path);
         h->was_removed = false;
         disk_begin(s->disk, &s->history.request, DISK_REMOVE, path, NULL);
     } else if (may_tidy && h->must_measure) {
         history_begin_measure(s, now);
     } else if (storage_history_has_links(s)) {
         if (buffer_reserve(&h->files, sizeof h->requested) != NULL)
-            history_begin_link(s, now);
+            history_begin_link(s);
         else
             history_end_chain(s, now);
     }
@@ -425,7 +455,7 @@ void storage_history_step(struct storage *s, struct moment now)
 
 void storage_history_tick(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     if (h == NULL)
         return;
     s->history.is_due = true;

@@ -8,14 +8,17 @@
 struct history_file {
     struct history_name name;
     uint64_t bytes;
-    uint64_t since_ms; /* if a span begins with this file: Unix ms of its first moment */
+    /* If a span begins with this file: Unix ms of its first moment by the wall clock, for its age, and by the stamps. */
+    uint64_t since_ms, stamp_ms;
     bool is_missing;
 };
 
-struct history {
+struct history_state {
     struct buffer
         files; /* of struct history_file; by chain and number, a base before its segment */
     size_t doomed; /* so many of the first files are being removed */
+    struct buffer stuck; /* paths of DISK_NAME_BYTES whose removal has failed */
+    uint64_t stuck_mono_ms; /* when to try the first one again */
     struct history_file requested; /* the file of the last DISK_LINK or DISK_MEASURE */
     uint64_t last_origin; /* in the header of the last file that the start has found */
 
@@ -40,11 +43,14 @@ struct history {
     uint32_t warned; /* a bit for each operation that has failed */
 };
 
-static inline struct history_file *history_files(const struct history *h, size_t *count)
+static inline struct history_file *history_files(const struct history_state *h, size_t *count)
 {
     *count = buffer_size(&h->files) / sizeof(struct history_file);
     return (struct history_file *)(void *)(uintptr_t)buffer_bytes(&h->files).data;
 }
+
+/* Returns the Unix ms of the newest stamps. A rewind goes by them, and they can be ahead of the wall clock. */
+uint64_t history_stamp_ms(const struct storage *s, struct moment now);
 
 /* Decides what to remove, and if a base is due. Updates the numbers for INFO. No file may be doomed. */
 void history_review(struct storage *s, struct moment now);
@@ -53,6 +59,6 @@ void history_review(struct storage *s, struct moment now);
 bool history_shorten(struct storage *s);
 
 /* Forgets the next doomed file, and writes its path. */
-void history_take_doomed(struct history *h, char path[DISK_NAME_BYTES]);
+void history_take_doomed(struct history_state *h, char path[DISK_NAME_BYTES]);
 
 #endif

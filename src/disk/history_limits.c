@@ -25,15 +25,14 @@
 /* More segments than this make a snapshot due: the node looks at each of them every second. */
 #define LIVE_FILES_MAX 256u
 
-struct history_totals {
+struct history_sums {
     uint64_t own_bytes,
         largest_bytes; /* of the files that only the history has: all, and of one span */
-    const struct history_file *oldest,
-        *newest; /* that begin a usable span; newest: in the current chain */
+    const struct history_file *newest; /* begins the last span, if that is of the current chain */
     uint64_t newest_bytes; /* of its segments before the snapshot of the data directory */
 };
 
-static bool is_only_in_history(const struct history *h, const struct history_file *f)
+static bool is_only_in_history(const struct history_state *h, const struct history_file *f)
 {
     return f->name.chain != h->chain || f->name.number < h->snapshot.name.number;
 }
@@ -63,22 +62,18 @@ static size_t first_span_files(const struct history_file *files, size_t count)
     return end;
 }
 
-static struct history_totals history_add_up(struct history *h, struct moment now)
+static struct history_sums history_add_up(const struct history_state *h)
 {
     size_t count;
     struct history_file *files = history_files(h, &count);
-    struct history_totals t = {0};
+    struct history_sums t = {0};
     uint64_t span_bytes = 0;
     for (size_t i = 0; i < count; i++) {
         struct history_file *f = &files[i];
-        if (f->since_ms > now.wall_ms)
-            f->since_ms = now.wall_ms; /* the clock was ahead */
         if (begins_span(files, i))
             span_bytes = t.newest_bytes = 0;
-        if (begins_span(files, i) && span_is_usable(files, count, i)) {
-            t.oldest = t.oldest == NULL ? f : t.oldest;
+        if (begins_span(files, i) && span_is_usable(files, count, i))
             t.newest = f->name.chain == h->chain ? f : NULL;
-        }
         uint64_t bytes = is_only_in_history(h, f) ? f->bytes : 0;
         t.own_bytes += bytes;
         t.newest_bytes += f->name.is_base ? 0 : bytes;
@@ -86,6 +81,20 @@ static struct history_totals history_add_up(struct history *h, struct moment now
         t.largest_bytes = span_bytes > t.largest_bytes ? span_bytes : t.largest_bytes;
     }
     return t;
+}
+
+/* Without a span, a rewind has the files of the data directory. */
+static void history_note_oldest(struct storage *s)
+{
+    const struct history_state *h = s->history.state;
+    size_t count, i = h->doomed;
+    const struct history_file *files = history_files(h, &count);
+    while (i < count && !(begins_span(files, i) && span_is_usable(files, count, i)))
+        i++;
+    s->history.oldest_ms = s->config.history_ms == 0 ? 0
+                           : i < count               ? files[i].stamp_ms
+                           : h->chain != 0           ? h->snapshot.stamp_ms
+                                                     : 0;
 }
 
 /* --- space --------------------------------------------------------------------------------- */
@@ -104,7 +113,7 @@ static uint64_t history_reserve(const struct storage *s)
 /* Returns the bytes that the history may have. extra_bytes: for the automatic limit. */
 static uint64_t history_allowance(const struct storage *s, uint64_t extra_bytes)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     uint64_t limit = s->config.history_bytes, reserve = history_reserve(s);
     if (h->disk_bytes == 0)
         return limit == 0 ? UINT64_MAX : limit;
@@ -116,7 +125,7 @@ static uint64_t history_allowance(const struct storage *s, uint64_t extra_bytes)
 }
 
 /* If the span reaches into the files of the data directory, its snapshot becomes the next base. */
-static void doom_first_span(struct history *h)
+static void doom_first_span(struct history_state *h)
 {
     size_t count;
     const struct history_file *files = history_files(h, &count);
@@ -132,19 +141,20 @@ static void doom_first_span(struct history *h)
 
 bool history_shorten(struct storage *s)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     if (buffer_size(&h->files) > 0)
         doom_first_span(h);
     if (h->doomed > 0 && !h->was_shortened)
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the history is shorter than --history, because of --history-size or the "
                    "free space of the disk; ./kv-cli.sh status shows how far it goes back");
+    history_note_oldest(s);
     h->was_shortened |= h->doomed > 0;
     return h->doomed > 0;
 }
 
 /* The base goes last, so that the segment after it never looks like the beginning of a chain. */
-void history_take_doomed(struct history *h, char path[DISK_NAME_BYTES])
+void history_take_doomed(struct history_state *h, char path[DISK_NAME_BYTES])
 {
     size_t count;
     struct history_file *files = history_files(h, &count);
@@ -159,6 +169,28 @@ void history_take_doomed(struct history *h, char path[DISK_NAME_BYTES])
 
 /* --- time ---------------------------------------------------------------------------------- */
 
+uint64_t history_stamp_ms(const struct storage *s, struct moment now)
+{
+    const struct replica *r = s->replica;
+    uint64_t ms = now.wall_ms + r->clock.lead_ms, last_ms = stamp_wall_ms(r->clock.stamps.last);
+    return ms > last_ms ? ms : last_ms;
+}
+
+/* After a clock that was ahead, nothing may stay in the future. */
+static void history_correct_times(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    size_t count;
+    struct history_file *files = history_files(h, &count);
+    uint64_t stamp_ms = history_stamp_ms(s, now);
+    for (size_t i = 0; i <= count; i++) {
+        struct history_file *f = i < count ? &files[i] : &h->snapshot;
+        f->since_ms = f->since_ms < now.wall_ms ? f->since_ms : now.wall_ms;
+        f->stamp_ms = f->stamp_ms < stamp_ms ? f->stamp_ms : stamp_ms;
+    }
+    h->ended_ms = h->ended_ms < now.wall_ms ? h->ended_ms : now.wall_ms;
+}
+
 static bool is_a_period_ago(const struct storage *s, uint64_t wall_ms, struct moment now)
 {
     return now.wall_ms >= wall_ms && now.wall_ms - wall_ms >= s->config.history_ms;
@@ -167,7 +199,7 @@ static bool is_a_period_ago(const struct storage *s, uint64_t wall_ms, struct mo
 /* A span is needed until the next one covers the whole period. */
 static bool first_span_is_needless(const struct storage *s, struct moment now)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     size_t count;
     const struct history_file *files = history_files(h, &count);
     size_t end = first_span_files(files, count);
@@ -181,7 +213,7 @@ static bool first_span_is_needless(const struct storage *s, struct moment now)
 /* A snapshot that only the history needs must not fill the disk. Meanwhile, the journal grows by a third of the data. */
 static bool history_may_request_snapshot(const struct storage *s)
 {
-    const struct history *h = s->history.state;
+    const struct history_state *h = s->history.state;
     uint64_t live = store_live_bytes(s->replica->store);
     uint64_t segments = 2 * STORAGE_SEGMENT_BYTES_FIRST;
     return s->snapshot.dump.stage == DUMP_FILE_NONE && !s->snapshot.cleaning && !s->stopping &&
@@ -191,9 +223,9 @@ static bool history_may_request_snapshot(const struct storage *s)
 
 /* Deleted data leaves the disk only with its span. So a node with changes needs a new base in each period. The snapshot of
  * an earlier run will not do, because the end of its walk is unknown. */
-static void history_plan_base(struct storage *s, const struct history_totals *t, struct moment now)
+static void history_plan_base(struct storage *s, const struct history_sums *t, struct moment now)
 {
-    struct history *h = s->history.state;
+    struct history_state *h = s->history.state;
     struct storage_snapshot *p = &s->snapshot;
     size_t live_files;
     (void)storage_files(s, &live_files);
@@ -213,21 +245,15 @@ static void history_plan_base(struct storage *s, const struct history_totals *t,
 
 void history_review(struct storage *s, struct moment now)
 {
-    struct history *h = s->history.state;
-    if (h->snapshot.since_ms > now.wall_ms)
-        h->snapshot.since_ms = now.wall_ms;
-    if (h->ended_ms > now.wall_ms)
-        h->ended_ms = now.wall_ms;
-    struct history_totals t = history_add_up(h, now);
+    struct history_state *h = s->history.state;
+    history_correct_times(s, now);
+    struct history_sums t = history_add_up(h);
     s->history.bytes = t.own_bytes;
-    s->history.oldest_ms = s->config.history_ms == 0 ? 0
-                           : t.oldest != NULL        ? t.oldest->since_ms
-                           : h->chain != 0           ? h->snapshot.since_ms
-                                                     : 0;
     if (buffer_size(&h->files) > 0 && first_span_is_needless(s, now))
         doom_first_span(h);
     else if (t.own_bytes > history_allowance(s, LIMIT_SPANS * t.largest_bytes))
         (void)history_shorten(s);
+    history_note_oldest(s);
     if (h->chain != 0)
         history_plan_base(s, &t, now);
 }

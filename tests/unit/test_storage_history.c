@@ -66,7 +66,7 @@ static uint32_t newest_chain(const struct stored *t, uint64_t *chain)
     return files;
 }
 
-TEST(history_always_covers_its_period_and_never_two_more)
+TEST(storage_history_always_covers_its_period_and_never_two_more)
 {
     struct stored t;
     open_with_history(&t, PERIOD_MS);
@@ -84,7 +84,7 @@ TEST(history_always_covers_its_period_and_never_two_more)
     stored_close(&t);
 }
 
-TEST(history_of_an_idle_node_loses_an_overwritten_value_and_then_rests)
+TEST(storage_history_of_an_idle_node_loses_an_overwritten_value_and_then_rests)
 {
     for (int has_snapshot = 0; has_snapshot <= 1; has_snapshot++) {
         struct stored t;
@@ -107,7 +107,7 @@ TEST(history_of_an_idle_node_loses_an_overwritten_value_and_then_rests)
     }
 }
 
-TEST(history_shrinks_in_steps_at_its_size_limit)
+TEST(storage_history_shrinks_in_steps_at_its_size_limit)
 {
     struct stored t;
     static const uint8_t value[2000];
@@ -126,7 +126,7 @@ TEST(history_shrinks_in_steps_at_its_size_limit)
     stored_close(&t);
 }
 
-TEST(history_begins_at_once_with_the_files_that_a_start_finds)
+TEST(storage_history_begins_at_once_with_the_files_that_a_start_finds)
 {
     struct stored t;
     uint64_t chain;
@@ -145,7 +145,7 @@ TEST(history_begins_at_once_with_the_files_that_a_start_finds)
     stored_close(&t);
 }
 
-TEST(history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
+TEST(storage_history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
 {
     struct stored t;
     uint64_t old_chain, chain;
@@ -161,5 +161,22 @@ TEST(history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
     assert_true(newest_chain(&t, &chain) > 0 && chain > old_chain);
     live_for(&t, 10000);
     assert_false(disk_has_text(&t, "the secret"));
+    stored_close(&t);
+}
+
+TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
+{
+    struct stored t;
+    open_with_history(&t, PERIOD_MS);
+    put_value(&t, "key", bytes_text("value"));
+    stored_stop(&t);
+    t.config.history_ms = 0;
+    assert_int_equal(stored_start(&t), 0);
+    t.disk.dials.request_error_one_in = 1;
+    live_for(&t, 5000);
+    assert_int_equal(stored_told(&t, "cannot remove history/"), 1);
+    t.disk.dials.request_error_one_in = 0;
+    live_for(&t, 2000);
+    assert_int_equal(t.disk.link_count, 0);
     stored_close(&t);
 }

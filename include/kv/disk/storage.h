@@ -67,7 +67,7 @@
 
 #define STORAGE_MEMBERS_NAME "members"
 
-struct history;
+struct history_state;
 struct replica;
 
 struct storage_config {
@@ -230,7 +230,7 @@ struct storage_lost {
 
 /* See history.c. */
 struct storage_history {
-    struct history *state; /* owned; NULL = not listed yet */
+    struct history_state *state; /* owned; NULL = not listed yet */
     struct disk_request request;
     bool is_due; /* the next step has work */
     uint64_t oldest_ms; /* Unix ms of the oldest moment that a rewind can reach; 0 = none */
