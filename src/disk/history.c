@@ -282,8 +282,13 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->recovery.pass == RECOVERY_SALVAGE)
         return;
     history_note_snapshot(s, s->current.start, now);
-    if (s->config.history_ms != 0)
-        history_continue_chain(s);
+    if (s->config.history_ms == 0)
+        return;
+    history_continue_chain(s);
+    if (h->chain == 0 && history_last(h) != NULL)
+        notice_add(&s->replica->notices, NOTICE_INFO,
+                   "disk: the folder " HISTORY_DIRECTORY " has earlier data, which is not loaded; "
+                   "./kv-cli.sh rewind can restore it until --history has passed");
 }
 
 void storage_history_published(struct storage *s, struct moment now)

@@ -158,3 +158,15 @@ def test_the_history_gives_way_to_a_periodic_backup(disk, kv):
     node.resume()
     eventually(lambda: len(names(disk / "backups", suffix=".backup")) > 1, WITHIN_S, "there is another")
     assert node.number("backups_failed") == 0
+
+
+def test_the_image_for_redis_gives_linked_files_to_its_user(disk, kv):
+    data = disk / "data"
+    node = ready(kv.node(data_dir=data))
+    assert node.cmd("SET", "key", "value") == "OK"
+    node.stop()
+    os.link(shutil.copy(kept(data)[0], disk / "foreign"), kept(data)[0].with_name("journal-" + "f" * 16))
+    kv.run("--port", 0, "--data-dir", data, "--tls-cert", "missing", "--tls-key", "missing",
+           env={"SIMPLE_KV_REDIS_IMAGE": "1"})
+    owners = [path.stat().st_uid for path in (data / "history", kept(data)[0].parent, *kept(data))]
+    assert owners == [999, 999, 999, 0]
