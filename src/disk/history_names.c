@@ -21,11 +21,12 @@ static const char *history_take_number(const char *text, const char *prefix, uin
     if (text == NULL || strncmp(text, prefix, strlen(prefix)) != 0)
         return NULL;
     text += strlen(prefix);
-    if (strspn(text, "0123456789abcdef") != 16)
-        return NULL;
     *number = 0;
-    for (int i = 0; i < 16; i++)
-        *number = *number << 4 | (uint64_t)(text[i] <= '9' ? text[i] - '0' : text[i] - 'a' + 10);
+    for (const char *c = text; c - text < 16; c++) {
+        if ((*c < '0' || *c > '9') && (*c < 'a' || *c > 'f'))
+            return NULL;
+        *number = *number << 4 | (uint64_t)(*c <= '9' ? *c - '0' : *c - 'a' + 10);
+    }
     return text + 16;
 }
 
