@@ -1,0 +1,92 @@
+/* Rewinding: finds an earlier state in one chain of a node's history, and loads it. docs/internals/rewind.md has the rules.
+ *
+ * Call rewind_init() and rewind_scan(). Then give one of the cuts that the scan has found to rewind_load(), and write the
+ * replica with dump.h. The functions block, and only list, open and read files. The node may run meanwhile. */
+#ifndef KV_DISK_REWIND_H
+#define KV_DISK_REWIND_H
+
+#include "kv/base/moment.h"
+#include "kv/data/vector.h"
+#include "kv/disk/disk.h"
+
+#define REWIND_REASON_BYTES 384u
+#define REWIND_SHARD_BYTES  72u
+
+/* As a target: the end of the history. */
+#define REWIND_LATEST UINT64_MAX
+
+struct replica;
+
+/* A place in the journal up to which the files can be replayed. Its stamps are corrected by all later shifts. */
+struct rewind_cut {
+    bool found;
+    bool exact; /* the vector covers all earlier records */
+    uint32_t base, last; /* indexes of the first and the last file to read */
+    uint64_t position; /* in the journal, after a mark or a header */
+    uint64_t stamp; /* the greatest one so far, in records and in vectors */
+    uint64_t written; /* the stamp of the newest write */
+    uint64_t left_out; /* records from before the target or the flush that follow the cut */
+};
+
+/* One FLUSHDB or FLUSHALL. */
+struct rewind_flush {
+    uint64_t origin, stamp; /* of its first record */
+    uint64_t databases[4]; /* a bit for each */
+    uint64_t ended; /* records that these databases have got since their last flush */
+    uint64_t records; /* of the whole chain before it, without flushes */
+    struct rewind_cut before;
+};
+
+/* Unix ms between which the files have no gap. */
+struct rewind_span {
+    uint64_t oldest_ms, newest_ms; /* newest_ms is REWIND_LATEST if the span ends with the node's present state */
+};
+
+/* A file that interrupts the history. */
+struct rewind_fault {
+    char name[DISK_NAME_BYTES];
+    const char *what; /* a literal, such as "is damaged" */
+};
+
+struct rewind {
+    struct allocator *allocator; /* borrowed */
+    struct disk *history, *live; /* borrowed */
+    bool inexact; /* the caller may set it before the scan: cuts need not be exact */
+    /* The caller may set it. Called after each read, with the bytes of the current scan or load. */
+    void (*on_progress)(struct rewind *r, uint64_t done, uint64_t total);
+
+    /* Results of rewind_scan(), oldest first. */
+    struct rewind_cut at; /* for the target; not found if the target is in no span */
+    struct buffer spans, flushes, faults; /* of the structs above */
+    struct vector vector; /* at the end of the chain */
+    uint64_t begun_ms, ended_ms; /* the first and the last time in the files */
+    char shard[REWIND_SHARD_BYTES]; /* its name; "" = unknown */
+
+    struct buffer files; /* private */
+    char reason[REWIND_REASON_BYTES]; /* after an error */
+};
+
+/* history  the folder of one chain, or NULL
+ * live     the data directory, if its journal continues this chain or there is no chain; otherwise NULL */
+void rewind_init(struct rewind *r, struct allocator *allocator, struct disk *history,
+                 struct disk *live);
+void rewind_close(struct rewind *r);
+
+/* Lists and reads all files, and sets the results. Can be called again.
+ *
+ * target_ms  Unix ms, or REWIND_LATEST. Writes of this millisecond are included.
+ * Returns    0, also with gaps and damage. -ENOENT if the node has removed a file meanwhile: scan again. Or another
+ *            error. */
+int rewind_scan(struct rewind *r, uint64_t target_ms);
+
+/* Returns the flush that "before-flush" means, or NULL if none has deleted anything. Borrowed until the next scan. */
+const struct rewind_flush *rewind_meant_flush(const struct rewind *r);
+
+/* Loads the state at a cut of the last scan.
+ *
+ * replica  fresh from replica_init(). It gets the data and the vectors that the node had.
+ * Returns  0; -ENOENT if the node has removed a file meanwhile: scan again; or another error. */
+int rewind_load(struct rewind *r, const struct rewind_cut *cut, struct replica *replica,
+                struct moment now);
+
+#endif
