@@ -285,7 +285,8 @@ static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
     if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->reshard[0] != '\0' ||
-        p->o->export_json || p->o->export_rdb || p->o->import_json || p->o->unpack)
+        p->o->export_json || p->o->export_rdb || p->o->import_json || p->o->unpack ||
+        p->o->rewind[0] != '\0')
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED || misspells_safeguard(p, *env, text))
@@ -407,7 +408,11 @@ static int check_disk_options(struct parser *p)
     char from[OPTIONS_TEXT_MAX];
     if (o->repair_tail && o->check[0] == '\0')
         return fail(p, "--repair-tail without --check: expected --check with a data directory");
-    if (o->data_dir[0] != '\0' || o->check[0] != '\0' || o->healthcheck)
+    if (o->rewind_to[0] != '\0' && o->rewind[0] == '\0')
+        return fail(p, "--to without --rewind: expected --rewind with a data directory");
+    if (o->inexact && o->rewind_to[0] == '\0')
+        return fail(p, "--inexact without --to: expected --rewind and --to");
+    if (o->data_dir[0] != '\0' || o->check[0] != '\0' || o->rewind[0] != '\0' || o->healthcheck)
         return 0;
     if (o->salvage)
         return fail(p, "--salvage without --data-dir: expected --data-dir with a damaged one");
@@ -549,7 +554,7 @@ static int check_conflicts(struct parser *p)
         return fail(p,
                     "--healthcheck with --port \"0\": expected the port that the node listens on");
     int result = 0;
-    if (!o->healthcheck && o->check[0] == '\0')
+    if (!o->healthcheck && o->check[0] == '\0' && o->rewind[0] == '\0')
         result = check_credentials(p) != 0 || check_shards(p) != 0 ? -EINVAL : check_discover(p);
     return result != 0 ? result : check_disk_options(p);
 }

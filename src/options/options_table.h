@@ -193,6 +193,12 @@ enum option_kind {
       "verify a data directory or backup; exit 0 intact, 1 damaged, 2 error")                      \
     X(REPAIR_TAIL, "repair-tail", SWITCH, 0, 0, OPTION_AT(repair_tail), NULL, "",                  \
       "with --check: truncate a journal write that a crash left incomplete")                       \
+    X(REWIND, "rewind", PATH, 1, 0, OPTION_AT(rewind), NULL, "PATH",                               \
+      "list the times and flushes in a data directory or a copy of its history")                   \
+    X(TO, "to", PATH, 1, 0, OPTION_AT(rewind_to), NULL, "WHEN",                                    \
+      "with --rewind: write a backup as of before-flush, 10m, 14:15 or latest")                    \
+    X(INEXACT, "inexact", SWITCH, 0, 0, OPTION_AT(inexact), NULL, "",                              \
+      "with --to: also accept a state that may have parts of requests")                            \
     X(HEALTHCHECK, "healthcheck", SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",                  \
       "exit 0 if the node at --bind and --port is ready, otherwise 1")                             \
     X(EXPORT, "export", SWITCH, 0, 0, OPTION_AT(export_json), NULL, "",                            \

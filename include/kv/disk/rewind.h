@@ -39,7 +39,8 @@ struct rewind_flush {
 
 /* Unix ms between which the files have no gap. */
 struct rewind_span {
-    uint64_t oldest_ms, newest_ms; /* newest_ms is REWIND_LATEST if the span ends with the node's present state */
+    uint64_t oldest_ms,
+        newest_ms; /* newest_ms is REWIND_LATEST if the span ends with the node's present state */
 };
 
 /* A file that interrupts the history. */
@@ -48,10 +49,14 @@ struct rewind_fault {
     const char *what; /* a literal, such as "is damaged" */
 };
 
+/* What was before segment 1. The name of a chain says it. */
+enum rewind_start { REWIND_START_UNKNOWN, REWIND_START_EMPTY, REWIND_START_BASE };
+
 struct rewind {
     struct allocator *allocator; /* borrowed */
     struct disk *history, *live; /* borrowed */
     bool inexact; /* the caller may set it before the scan: cuts need not be exact */
+    enum rewind_start start; /* the caller may set it before the scan */
     /* The caller may set it. Called after each read, with the bytes of the current scan or load. */
     void (*on_progress)(struct rewind *r, uint64_t done, uint64_t total);
 
@@ -67,7 +72,7 @@ struct rewind {
 };
 
 /* history  the folder of one chain, or NULL
- * live     the data directory, if its journal continues this chain or there is no chain; otherwise NULL */
+ * live     the data directory, or NULL. Give it only with the newest chain, or alone */
 void rewind_init(struct rewind *r, struct allocator *allocator, struct disk *history,
                  struct disk *live);
 void rewind_close(struct rewind *r);
@@ -75,8 +80,8 @@ void rewind_close(struct rewind *r);
 /* Lists and reads all files, and sets the results. Can be called again.
  *
  * target_ms  Unix ms, or REWIND_LATEST. Writes of this millisecond are included.
- * Returns    0, also with gaps and damage. -ENOENT if the node has removed a file meanwhile: scan again. Or another
- *            error. */
+ * Returns    0, also with gaps and damage. -ENOENT if the node has removed a file meanwhile: scan again. -EXDEV if the
+ *            journal in `live` does not continue this chain: scan each alone. Or another error. */
 int rewind_scan(struct rewind *r, uint64_t target_ms);
 
 /* Returns the flush that "before-flush" means, or NULL if none has deleted anything. Borrowed until the next scan. */

@@ -1,0 +1,487 @@
+/* Reads a chain without merging it, and finds its cuts, flushes and gaps. */
+#include "rewind_reader.h"
+
+#include "kv/data/cluster_records.h"
+#include "kv/data/replica_log.h"
+#include "kv/data/restore_entry.h"
+#include "kv/data/shift.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+/* "before-flush" passes an earlier flush if it is so recent, and has deleted so many times what was written since. */
+#define SERIES_MS    60000u
+#define SERIES_TIMES 10u
+
+#define NO_FILE UINT32_MAX
+
+struct known_shift {
+    uint64_t position; /* of its mark; UINT64_MAX = it is still due */
+    struct stamp_shift shift;
+};
+
+/* Segments that follow each other without a gap. */
+struct stretch {
+    bool begun;
+    uint64_t position; /* after the last mark or header */
+    uint32_t first, base, waiting; /* its first base, the newest usable one, and the next one */
+    uint64_t stamp, written; /* as in a cut */
+    uint64_t newest_ms; /* the node is known to have run until then */
+    uint64_t restored; /* older records come from a backup, whose vector need not cover them */
+    struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
+    uint64_t newest_records, at_early; /* the scan's `records` and `early` at these cuts */
+};
+
+struct scan {
+    struct rewind *r;
+    struct rewind_file *files;
+    struct rewind_reader reader;
+    uint64_t target; /* a stamp */
+    struct buffer shifts; /* of struct known_shift */
+    struct stamp_shift due;
+    bool again; /* the pass has learned something that changes its earlier results */
+
+    struct stretch s;
+    struct vector dropped;
+    struct vector pending, first_pending; /* records of the journal and of the first base */
+    struct vector base_records, base_vector, base_dropped; /* of the waiting base */
+    uint64_t base_stamp;
+    struct vector mark_vector, mark_dropped;
+    struct replica *follower; /* only its log is used */
+    struct buffer entry;
+
+    uint64_t records, early; /* early: those up to the target */
+    uint64_t at_early;
+    uint64_t in_database[STORE_DATABASES]; /* records since its last flush */
+    bool has_old_record; /* from before the header of this file */
+    size_t marked_flushes; /* bytes of r->flushes that a mark follows */
+};
+
+/* --- time ---------------------------------------------------------------------------------- */
+
+/* Applies the shifts after the current position. */
+static uint64_t scan_corrected(const struct scan *c, uint64_t stamp)
+{
+    const struct known_shift *all = (const void *)buffer_bytes(&c->shifts).data;
+    for (size_t i = 0; i < buffer_size(&c->shifts) / sizeof *all; i++)
+        stamp = all[i].position >= c->s.position ? stamp_shifted(&all[i].shift, stamp) : stamp;
+    return stamp;
+}
+
+static void scan_learn_shift(struct scan *c, uint64_t position, const struct stamp_shift *shift)
+{
+    const struct known_shift *all = (const void *)buffer_bytes(&c->shifts).data;
+    size_t count = buffer_size(&c->shifts) / sizeof *all;
+    struct known_shift known = {position, *shift};
+    if (count > 0 && all[count - 1].position >= position)
+        return;
+    buffer_append(&c->shifts, bytes_of(&known, sizeof known));
+    c->again = !buffer_failed(&c->shifts);
+}
+
+static uint64_t scan_greatest(const struct scan *c, const struct vector *v, uint64_t least)
+{
+    for (uint32_t i = 0; i < v->count; i++)
+        least = stamp_greater(least, scan_corrected(c, v->entries[i].stamp));
+    return least;
+}
+
+static void scan_note_time(struct scan *c, uint64_t stamp)
+{
+    uint64_t ms = stamp_wall_ms(scan_corrected(c, stamp));
+    c->s.newest_ms = stamp_greater(c->s.newest_ms, ms);
+    if (c->r->begun_ms == 0)
+        c->r->begun_ms = ms;
+}
+
+/* --- cuts ---------------------------------------------------------------------------------- */
+
+/* Empties `records` if the node's vector covers them. */
+static bool scan_covers(const struct scan *c, struct vector *records)
+{
+    for (uint32_t i = 0; i < records->count; i++) {
+        const struct vector_entry *e = &records->entries[i];
+        if (e->stamp > c->s.restored && !vector_covers(&c->r->vector, e->origin, e->stamp))
+            return false;
+    }
+    records->count = records->advanced = 0;
+    return true;
+}
+
+/* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
+static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
+{
+    if (!base->is_snapshot || base->header.kind == SEGMENT_BACKUP)
+        return c->s.position >= base->needed;
+    return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
+           (scan_covers(c, &c->base_records) || base->is_forgiven || c->r->inexact);
+}
+
+/* Call after each mark and header. */
+static void scan_offer_cut(struct scan *c, uint32_t index)
+{
+    struct stretch *s = &c->s;
+    if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
+        s->base = s->waiting;
+        s->waiting = NO_FILE;
+    }
+    bool exact = scan_covers(c, &c->pending);
+    if (s->base == NO_FILE)
+        return;
+    exact = (scan_covers(c, &c->first_pending) || c->files[s->first].is_forgiven) && exact;
+    /* Before its first record, a node may be one that has not fetched the cluster's data yet. */
+    if (s->written == 0 || (!exact && !c->r->inexact))
+        return;
+    s->newest = (struct rewind_cut){.found = true,
+                                    .exact = exact,
+                                    .base = s->base,
+                                    .last = index,
+                                    .position = s->position,
+                                    .stamp = s->stamp,
+                                    .written = s->written};
+    s->newest_records = c->records;
+    if (!s->oldest.found)
+        s->oldest = s->newest;
+    if (s->stamp <= c->target) {
+        s->at = s->newest;
+        s->at_early = c->early;
+    }
+}
+
+static void scan_begin_stretch(struct scan *c, uint64_t position)
+{
+    c->s = (struct stretch){
+        .begun = true, .position = position, .first = NO_FILE, .base = NO_FILE, .waiting = NO_FILE};
+    c->dropped.count = c->pending.count = c->first_pending.count = 0;
+    c->dropped.advanced = c->pending.advanced = c->first_pending.advanced = 0;
+    vector_close(&c->r->vector);
+    vector_init(&c->r->vector, c->r->allocator);
+    oplog_close(&c->follower->log);
+    oplog_init(&c->follower->log, c->r->allocator);
+    buffer_close(&c->entry);
+}
+
+static void scan_end_stretch(struct scan *c, bool is_present)
+{
+    struct rewind *r = c->r;
+    struct stretch *s = &c->s;
+    if (!s->begun)
+        return;
+    s->begun = false;
+    struct rewind_span span = {stamp_wall_ms(s->oldest.stamp),
+                               stamp_greater(s->newest_ms, stamp_wall_ms(s->stamp))};
+    r->ended_ms = stamp_greater(r->ended_ms, span.newest_ms);
+    /* No catch-up runs, so the base has the last records of a dead node. They must not spoil all later history. */
+    if (s->first != NO_FILE && !c->files[s->first].is_forgiven && r->vector.count > 1 &&
+        scan_covers(c, &c->pending) && !scan_covers(c, &c->first_pending) &&
+        s->stamp >= c->base_stamp && s->position >= c->files[s->first].needed)
+        c->again = c->files[s->first].is_forgiven = true;
+    if (!s->oldest.found)
+        return;
+    span.newest_ms = is_present ? REWIND_LATEST : span.newest_ms;
+    buffer_append(&r->spans, bytes_of(&span, sizeof span));
+    if (s->at.found && (c->target == UINT64_MAX || stamp_wall_ms(c->target) <= span.newest_ms)) {
+        r->at = s->at;
+        c->at_early = s->at_early;
+    }
+}
+
+static void scan_note_fault(struct scan *c, const struct rewind_file *f, const char *what)
+{
+    struct rewind_fault fault = {.what = what};
+    memcpy(fault.name, f->name, sizeof fault.name);
+    buffer_append(&c->r->faults, bytes_of(&fault, sizeof fault));
+}
+
+/* --- entries ------------------------------------------------------------------------------- */
+
+/* FLUSHALL writes a record for each database, in their order and at once. */
+static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t stamp)
+{
+    struct buffer *all = &c->r->flushes;
+    uint64_t bit = UINT64_C(1) << rec->database % 64;
+    struct rewind_flush f = {0};
+    if (buffer_size(all) > c->marked_flushes)
+        memcpy(&f, buffer_bytes(all).data + buffer_size(all) - sizeof f, sizeof f);
+    if (f.origin == rec->origin && f.records == c->records &&
+        (f.databases[rec->database / 64] & bit) == 0) {
+        buffer_truncate(all, buffer_size(all) - sizeof f);
+    } else {
+        f = (struct rewind_flush){
+            .origin = rec->origin, .stamp = stamp, .records = c->records, .before = c->s.newest};
+        f.before.left_out = c->records - c->s.newest_records;
+    }
+    f.databases[rec->database / 64] |= bit;
+    /* Without a base, the database may have had anything. */
+    f.ended += c->in_database[rec->database] + (c->s.first == NO_FILE);
+    c->in_database[rec->database] = 0;
+    buffer_append(all, bytes_of(&f, sizeof f));
+}
+
+static void scan_note_shard(struct scan *c, const struct record *rec)
+{
+    if (rec->kind == RECORD_CLUSTER && rec->value.size > 0 &&
+        bytes_equal(rec->part, bytes_text(CLUSTER_RECORD_SHARD)))
+        snprintf(c->r->shard, sizeof c->r->shard, "%.*s", (int)rec->value.size,
+                 (const char *)rec->value.data);
+}
+
+static int scan_take_record(void *scan, const struct record *rec)
+{
+    struct scan *c = scan;
+    if (rec->origin == REPLICA_NOTE_ORIGIN)
+        return replica_restore_note(c->follower, rec, &c->entry, scan_take_record, c);
+    uint64_t stamp = scan_corrected(c, rec->stamp);
+    c->s.written = stamp_greater(c->s.written, stamp);
+    /* A node without peers writes the removal of a part only as a drop. */
+    if (rec->drop && vector_covers(&c->r->vector, rec->origin, rec->stamp))
+        return 0;
+    c->has_old_record |= stamp_wall_ms(rec->stamp) < c->reader.file->header.created_ms;
+    if (rec->flush) {
+        scan_take_flush(c, rec, stamp);
+    } else {
+        c->records++;
+        c->early += stamp <= c->target;
+        c->in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
+        scan_note_shard(c, rec);
+    }
+    return rec->drop ? 0 : vector_advance(&c->pending, rec->origin, rec->stamp);
+}
+
+static int scan_take_vectors(struct scan *c, const struct vector *vector,
+                             const struct vector *dropped)
+{
+    struct stretch *s = &c->s;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        if (restore_is_entry(&vector->entries[i]))
+            s->restored = stamp_greater(
+                s->restored, stamp_of_wall(vector->entries[i].origin & RESTORE_TIME_MASK));
+    }
+    s->written = scan_greatest(c, dropped, s->written);
+    s->stamp = scan_greatest(c, vector, stamp_greater(s->stamp, s->written));
+    int error = vector_merge(&c->r->vector, vector);
+    return error != 0 ? error : vector_merge(&c->dropped, dropped);
+}
+
+static int scan_take_shift(struct scan *c, const struct mark *m)
+{
+    if (!mark_ends(m->type))
+        c->due = m->shift.origin == 0 ? m->shift : (struct stamp_shift){0};
+    if (m->shift.origin == 0)
+        return 0;
+    scan_learn_shift(c, m->position, &m->shift);
+    shift_vector(&c->r->vector, &m->shift);
+    shift_vector(&c->pending, &m->shift);
+    shift_vector(&c->first_pending, &m->shift);
+    shift_vector(&c->base_records, &m->shift);
+    int error = shift_dropped(&c->base_dropped, &m->shift);
+    return error != 0 ? error : shift_dropped(&c->dropped, &m->shift);
+}
+
+static int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
+{
+    const struct rewind_file *f = &c->files[index];
+    bool is_first = c->s.position == SEGMENT_HEADER_BYTES && c->s.first == index;
+    int error = mark_vectors(m, &c->mark_vector, &c->mark_dropped);
+    if (error != 0)
+        return error;
+    c->s.position = f->header.position + c->reader.offset;
+    c->marked_flushes = buffer_size(&c->r->flushes);
+    error = scan_take_shift(c, m);
+    if (error == 0)
+        error = scan_take_vectors(c, &c->mark_vector, &c->mark_dropped);
+    /* This node has started from a backup, and has not fetched it from a peer. */
+    if (is_first && c->r->start == REWIND_START_UNKNOWN && c->s.restored != 0 &&
+        !c->has_old_record) {
+        c->s.first = c->s.base = NO_FILE;
+        scan_note_fault(c, f, "lacks its base");
+    }
+    scan_offer_cut(c, index);
+    return error;
+}
+
+/* --- files --------------------------------------------------------------------------------- */
+
+static int scan_segment(struct scan *c, uint32_t index)
+{
+    struct rewind_file *f = &c->files[index];
+    struct segment_entry e;
+    bool follows_base = c->s.position == f->header.position + SEGMENT_HEADER_BYTES && index > 0 &&
+                        c->s.first == index - 1 && c->files[index - 1].is_base;
+    if (!c->s.begun || (c->s.position != f->header.position && !follows_base)) {
+        if (c->s.begun)
+            scan_note_fault(c, f, "does not follow the file before it");
+        scan_end_stretch(c, false);
+        scan_begin_stretch(c, f->header.position);
+        if (f->number == 1 && f->header.position == 0 && index == 0 &&
+            c->r->start != REWIND_START_BASE)
+            c->s.first = c->s.base = index;
+    }
+    c->s.position = f->header.position + SEGMENT_HEADER_BYTES;
+    c->has_old_record = false;
+    scan_note_time(c, stamp_of_wall(f->header.created_ms));
+    scan_offer_cut(c, index);
+    int outcome;
+    while ((outcome = rewind_reader_next(&c->reader, &e)) > 0) {
+        outcome = e.kind == ENTRY_MARK ? scan_take_mark(c, &e.mark, index)
+                                       : scan_take_record(c, &e.record);
+        if (outcome != 0 || (e.kind == ENTRY_MARK && mark_ends(e.mark.type)))
+            break;
+    }
+    f->bytes = c->s.position - f->header.position;
+    /* The node has not acknowledged a flush in a torn tail. */
+    if (outcome == 0)
+        buffer_truncate(&c->r->flushes, c->marked_flushes);
+    c->marked_flushes = buffer_size(&c->r->flushes);
+    return outcome;
+}
+
+/* Reads the waiting base. *first_dropped: of its first mark. */
+static int scan_read_base(struct scan *c, uint64_t *in_database, struct vector *first_dropped)
+{
+    struct segment_entry e;
+    int outcome;
+    for (bool is_first = true; (outcome = rewind_reader_next(&c->reader, &e)) > 0;) {
+        const struct record *rec = &e.record;
+        if (e.kind == ENTRY_RECORD) {
+            in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
+            scan_note_shard(c, rec);
+            outcome = vector_advance(&c->base_records, rec->origin, rec->stamp);
+        } else if (is_first) {
+            outcome = mark_vectors(&e.mark, &c->base_vector, first_dropped);
+            is_first = false;
+        } else {
+            outcome = mark_vectors(&e.mark, &c->mark_vector, &c->base_dropped);
+        }
+        if (outcome != 0 || (e.kind == ENTRY_MARK && mark_ends(e.mark.type)))
+            return outcome;
+    }
+    return outcome == 0 ? -EBADMSG : outcome;
+}
+
+static int scan_base(struct scan *c, uint32_t index)
+{
+    struct rewind_file *f = &c->files[index];
+    struct stretch *s = &c->s;
+    uint64_t in_database[STORE_DATABASES] = {0};
+    s->waiting = NO_FILE;
+    c->base_records.count = c->base_records.advanced = 0;
+    int error = scan_read_base(c, in_database, &c->mark_dropped);
+    if (error != 0)
+        return error;
+    f->bytes = c->reader.offset;
+    bool follows = s->begun && s->position == f->header.position;
+    if (s->begun && !follows)
+        scan_note_fault(c, f, "does not follow the file before it");
+    if (!follows || s->first == NO_FILE) {
+        scan_end_stretch(c, false);
+        /* Its segment may be missing. That does no harm if the walk ended before the first entry. */
+        scan_begin_stretch(c, f->header.position + SEGMENT_HEADER_BYTES);
+        s->first = index;
+    }
+    s->waiting = index;
+    c->base_stamp = scan_greatest(c, &c->base_records, 0);
+    scan_note_time(c, stamp_of_wall(f->header.created_ms));
+    if (s->first != index)
+        return 0;
+    memcpy(c->in_database, in_database, sizeof in_database);
+    s->written = c->base_stamp;
+    if (f->header.kind == SEGMENT_BACKUP) /* the stamps of a converted dump are no times */
+        s->written = stamp_greater(s->written, stamp_of_wall(f->header.created_ms));
+    error = scan_take_vectors(c, &c->base_vector, &c->mark_dropped);
+    if (error == 0 && f->header.kind != SEGMENT_BACKUP)
+        error = vector_copy(&c->first_pending, &c->base_records);
+    scan_offer_cut(c, index);
+    return error;
+}
+
+static int scan_file(struct scan *c, uint32_t index)
+{
+    struct rewind_file *f = &c->files[index];
+    int error = f->header.kind == 0 ? -EBADMSG : rewind_open_file(c->r, f);
+    rewind_reader_begin(&c->reader, f);
+    if (error == 0)
+        error = f->is_base ? scan_base(c, index) : scan_segment(c, index);
+    rewind_close_file(f);
+    if (error != -EBADMSG)
+        return error == 0 ? 0 : rewind_fail(c->r, error, f->name);
+    scan_note_fault(c, f, "is damaged");
+    if (!f->is_base)
+        scan_end_stretch(c, false);
+    return 0;
+}
+
+static int scan_pass(struct scan *c, uint32_t count)
+{
+    struct rewind *r = c->r;
+    int error = 0;
+    buffer_close(&r->spans);
+    buffer_close(&r->flushes);
+    buffer_close(&r->faults);
+    r->at = (struct rewind_cut){0};
+    r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
+    c->marked_flushes = 0;
+    c->again = false;
+    memset(c->in_database, 0, sizeof c->in_database);
+    for (uint32_t i = 0; i < count; i++)
+        c->reader.total += c->files[i].bytes;
+    for (uint32_t i = 0; i < count && error == 0; i++)
+        error = scan_file(c, i);
+    scan_end_stretch(c, count > 0 && c->files[count - 1].is_live);
+    if (c->due.by != 0)
+        scan_learn_shift(c, UINT64_MAX, &c->due);
+    r->at.left_out = r->at.found ? c->early - c->at_early : 0;
+    if (error == 0 && (buffer_failed(&r->spans) || buffer_failed(&r->flushes) ||
+                       buffer_failed(&r->faults) || buffer_failed(&c->shifts)))
+        error = rewind_fail(r, -ENOMEM, "the history");
+    return error;
+}
+
+int rewind_scan(struct rewind *r, uint64_t target_ms)
+{
+    uint32_t count;
+    struct scan c = {.r = r, .reader.rewind = r, .again = true};
+    struct vector *vectors[] = {&c.dropped,     &c.pending,      &c.first_pending, &c.base_records,
+                                &c.base_vector, &c.base_dropped, &c.mark_vector,   &c.mark_dropped};
+    int error = rewind_list(r);
+    if (error != 0)
+        return error;
+    c.files = rewind_files(r, &count);
+    c.target = target_ms == REWIND_LATEST ? UINT64_MAX : stamp_of_wall(target_ms + 1) - 1;
+    c.follower = allocator_zalloc(r->allocator, sizeof *c.follower);
+    if (c.follower == NULL)
+        return rewind_fail(r, -ENOMEM, "the history");
+    oplog_init(&c.follower->log, r->allocator);
+    buffer_init(&c.reader.in, r->allocator);
+    buffer_init(&c.shifts, r->allocator);
+    buffer_init(&c.entry, r->allocator);
+    for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
+        vector_init(vectors[i], r->allocator);
+    while (error == 0 && c.again)
+        error = scan_pass(&c, count);
+    for (size_t i = 0; i < sizeof vectors / sizeof(struct vector *); i++)
+        vector_close(vectors[i]);
+    buffer_close(&c.entry);
+    buffer_close(&c.shifts);
+    buffer_close(&c.reader.in);
+    oplog_close(&c.follower->log);
+    allocator_free(r->allocator, c.follower);
+    return error;
+}
+
+const struct rewind_flush *rewind_meant_flush(const struct rewind *r)
+{
+    const struct rewind_flush *all = (const void *)buffer_bytes(&r->flushes).data, *meant = NULL;
+    const struct rewind_flush *last = NULL;
+    for (size_t i = buffer_size(&r->flushes) / sizeof *all; i-- > 0;) {
+        const struct rewind_flush *f = &all[i];
+        if (f->ended == 0)
+            continue;
+        last = last == NULL ? f : last;
+        uint64_t since = last->records - f->records;
+        bool is_recent = stamp_wall_ms(f->stamp) + SERIES_MS >= stamp_wall_ms(last->stamp);
+        if (since == 0 || (is_recent && since * SERIES_TIMES <= f->ended))
+            meant = f;
+    }
+    return meant;
+}
