@@ -9,6 +9,7 @@
 #include "kv/transfer/fetch.h"
 #include "kv/transfer/move.h"
 #include "kv/transfer/reshard.h"
+#include "kv/transfer/rewind_run.h"
 #include "kv/transfer/route.h"
 #include "kv/transfer/sync_answer.h"
 #include "kv/transfer/unpack.h"
@@ -59,6 +60,8 @@ static int run(int argc, char **argv)
     }
     if (options.check[0] != '\0')
         return verify_run(&options);
+    if (options.rewind[0] != '\0')
+        return rewind_run(&options);
     if (options.export_json)
         return exchange_export(stdin, stdout, stderr);
     if (options.export_rdb)

@@ -5,6 +5,7 @@
 #include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 #include "kv/server/file_disk.h"
+#include "kv/transfer/rewind_run.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -73,6 +74,7 @@ static int verify_report(const struct storage *s, const char *path, bool in_use)
            r->damaged ? ", of what is intact" : "");
     printf("tombstones %" PRIu64 "\n", store_tombstone_count(s->replica->store));
     verify_print_vector("vector", &r->vector);
+    rewind_print_history(path);
     return print_damage(s);
 }
 

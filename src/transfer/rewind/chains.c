@@ -1,0 +1,229 @@
+/* Walks a tree of folders. Each folder with segments or bases is a chain, and a data directory continues its newest one. */
+#define _GNU_SOURCE /* scandir */
+#include "chains.h"
+
+#include "kv/base/check.h"
+#include "kv/data/restore_entry.h"
+#include "kv/disk/history_names.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Enough for BUCKET/SHARD/NODE/history/CHAIN. It also ends loops of symbolic links. */
+#define CHAINS_DEPTH_MAX 6
+
+/* Between two lines of progress. */
+#define CHAINS_TERMINAL_MS 250u
+#define CHAINS_LOG_MS      2000u
+
+static int chains_fail(struct chains *all, int error, const char *path)
+{
+    snprintf(all->reason, sizeof all->reason, "cannot read \"%.400s\": %s", path, strerror(-error));
+    return error;
+}
+
+static int chains_add(struct chains *all, const char *folder, const char *directory)
+{
+    struct chain **end = &all->first, *c = allocator_zalloc(&all->allocator, sizeof *c);
+    if (c == NULL)
+        return chains_fail(all, -ENOMEM, all->path);
+    while (*end != NULL)
+        end = &(*end)->next;
+    *end = c;
+    c->all = all;
+    snprintf(c->folder, sizeof c->folder, "%s", folder);
+    snprintf(c->directory, sizeof c->directory, "%s", directory);
+    rewind_init(&c->rewind, &all->allocator, NULL, NULL);
+    return 0;
+}
+
+static bool chains_is_folder(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+/* Lets the data directory continue the last of the chains that were found in it. */
+static int chains_add_directory(struct chains *all, const char *path)
+{
+    char history[FILE_DISK_PATH_BYTES];
+    struct chain *last = all->first;
+    int size = snprintf(history, sizeof history, "%s/" HISTORY_DIRECTORY "/", path);
+    while (last != NULL && last->next != NULL)
+        last = last->next;
+    if (last == NULL || strncmp(last->folder, history, (size_t)size) != 0)
+        return chains_add(all, "", path);
+    snprintf(last->directory, sizeof last->directory, "%s", path);
+    return 0;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): up to CHAINS_DEPTH_MAX */
+static int chains_find(struct chains *all, const char *path, int depth)
+{
+    struct dirent **entries;
+    struct history_name parsed;
+    bool is_directory = false, is_chain = false;
+    int error = 0, count = scandir(path, &entries, NULL, alphasort);
+    if (count < 0)
+        return chains_fail(all, -errno, path);
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        is_chain = is_chain || history_name_parse(&parsed, name);
+        is_directory = is_directory || strcmp(name, FILE_DISK_LOCK) == 0 ||
+                       strcmp(name, HISTORY_DIRECTORY) == 0 || strncmp(name, "snapshot-", 9) == 0;
+    }
+    is_directory = is_directory && is_chain;
+    for (int i = 0; i < count; i++) {
+        char below[FILE_DISK_PATH_BYTES];
+        const char *name = entries[i]->d_name;
+        bool may_have_chains = is_chain ? strcmp(name, HISTORY_DIRECTORY) == 0
+                                        : name[0] != '.' && strcmp(name, "lost+found") != 0;
+        if (error == 0 && may_have_chains && depth < CHAINS_DEPTH_MAX &&
+            snprintf(below, sizeof below, "%s/%s", path, name) < (int)sizeof below &&
+            chains_is_folder(below))
+            error = chains_find(all, below, depth + 1);
+        free(entries[i]);
+    }
+    free((void *)entries);
+    if (error != 0 || !is_chain)
+        return error;
+    return is_directory ? chains_add_directory(all, path) : chains_add(all, path, "");
+}
+
+void chains_clear_progress(struct chains *all)
+{
+    if (all->shows_progress)
+        fputs("\033[K", stderr);
+    all->shows_progress = false;
+}
+
+static enum rewind_start chain_start(const struct chain *c)
+{
+    const char *slash = strrchr(c->folder, '/'), *name = slash == NULL ? c->folder : slash + 1;
+    if (strlen(name) != 16 || strspn(name, "0123456789abcdef") != 16)
+        return c->folder[0] == 0 ? REWIND_START_EMPTY : REWIND_START_UNKNOWN;
+    return strtoul(name + 15, NULL, 16) == HISTORY_CHAIN_HAS_BASE ? REWIND_START_BASE
+                                                                  : REWIND_START_EMPTY;
+}
+
+static int chain_open_disk(struct chain *c, struct file_disk *d, const char *path,
+                           struct disk **disk)
+{
+    struct chains *all = c->all;
+    int error = path[0] == 0
+                    ? 0
+                    : file_disk_open(d, path, FILE_DISK_LOOK, &all->allocator, NULL, all->reason);
+    *disk = path[0] == 0 || error != 0 ? NULL : &d->disk;
+    return error;
+}
+
+static int chain_open(struct chain *c)
+{
+    int error = chain_open_disk(c, &c->history, c->folder, &c->rewind.history);
+    c->rewind.reason[0] = 0;
+    return error != 0 ? error : chain_open_disk(c, &c->live, c->directory, &c->rewind.live);
+}
+
+/* Returns the error. */
+static int chain_close(struct chain *c, int error)
+{
+    struct rewind *r = &c->rewind;
+    chains_clear_progress(c->all);
+    c->is_running = r->live != NULL && c->live.in_use;
+    if (r->history != NULL)
+        file_disk_close(&c->history);
+    if (r->live != NULL)
+        file_disk_close(&c->live);
+    r->history = r->live = NULL;
+    if (r->reason[0] != 0)
+        snprintf(c->all->reason, sizeof c->all->reason, "%.120s: %s",
+                 c->directory[0] != 0 ? c->directory : c->folder, r->reason);
+    return error;
+}
+
+void chains_show_progress(struct chains *all, unsigned percent)
+{
+    uint64_t now_ms = uv_hrtime() / 1000000;
+    if (now_ms < all->progress_mono_ms)
+        return;
+    bool is_first = all->progress_mono_ms == 0, is_terminal = isatty(STDERR_FILENO);
+    /* On a terminal, the next line overwrites this one. */
+    if (!is_first)
+        fprintf(stderr, is_terminal ? "simple-kv: %s: %u%%\033[K\r" : "simple-kv: %s: %u%%\n",
+                all->doing, percent);
+    all->shows_progress = !is_first && is_terminal;
+    all->progress_mono_ms = now_ms + (all->shows_progress ? CHAINS_TERMINAL_MS : CHAINS_LOG_MS);
+}
+
+static void chain_on_progress(struct rewind *r, uint64_t done, uint64_t total)
+{
+    chains_show_progress(container_of(r, struct chain, rewind)->all,
+                         done < total ? (unsigned)(done * 100 / total) : 100);
+}
+
+int chain_scan(struct chain *c, uint64_t target_ms)
+{
+    c->all->doing = "searching the history";
+    c->rewind.inexact = c->all->inexact;
+    c->rewind.on_progress = chain_on_progress;
+    c->rewind.start = chain_start(c);
+    int error = chain_open(c);
+    return chain_close(c, error != 0 ? error : rewind_scan(&c->rewind, target_ms));
+}
+
+int chain_load(struct chain *c, const struct rewind_cut *cut, struct replica *r, struct moment now)
+{
+    c->all->doing = "loading the data";
+    int error = chain_open(c);
+    return chain_close(c, error != 0 ? error : rewind_load(&c->rewind, cut, r, now));
+}
+
+int chains_scan(struct chains *all, uint64_t target_ms)
+{
+    chains_close(all);
+    int error = chains_find(all, all->path, 0);
+    for (struct chain *c = all->first; c != NULL && error == 0; c = c->next) {
+        error = chain_scan(c, target_ms);
+        if (error == -EXDEV) {
+            error = chains_add(all, "", c->directory);
+            c->directory[0] = 0;
+            error = error != 0 ? error : chain_scan(c, target_ms);
+        }
+    }
+    return error;
+}
+
+void chains_close(struct chains *all)
+{
+    while (all->first != NULL) {
+        struct chain *c = all->first;
+        all->first = c->next;
+        rewind_close(&c->rewind);
+        allocator_free(&all->allocator, c);
+    }
+}
+
+const char *chain_name(const struct chain *c)
+{
+    const char *path = c->folder[0] != 0 ? c->folder : c->directory;
+    const char *rest = path + strlen(c->all->path);
+    return *rest == 0 ? path : rest + strspn(rest, "/");
+}
+
+bool chains_are_related(const struct chain *a, const struct chain *b)
+{
+    const struct rewind *x = &a->rewind, *y = &b->rewind;
+    if (x->shard[0] != 0 && y->shard[0] != 0 && strcmp(x->shard, y->shard) != 0)
+        return false;
+    for (uint32_t i = 0; i < x->vector.count; i++) {
+        const struct vector_entry *e = &x->vector.entries[i];
+        if (!restore_is_entry(e) && vector_get(&y->vector, e->origin) != 0)
+            return true;
+    }
+    return a == b;
+}

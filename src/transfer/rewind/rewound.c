@@ -1,0 +1,187 @@
+/* Loads a replica without clients and peers, and dumps it. */
+#include "rewound.h"
+
+#include "kv/client/backup_slots.h"
+#include "kv/data/cluster_records.h"
+#include "kv/data/replica.h"
+#include "kv/disk/dump.h"
+#include "kv/transfer/when.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define REWOUND_BACKLOG_BYTES (1u << 20) /* the minimum; the backlog stays empty */
+#define REWOUND_SLICE_BYTES   (256u << 10)
+
+/* For the keys that --inexact names. */
+#define REWOUND_KEYS_SHOWN      20u
+#define REWOUND_KEY_BYTES_SHOWN 100u
+
+/* --- the slots of a shard ------------------------------------------------------------------ */
+
+static bool rewound_name_slots(struct dump_view *v, struct record *rec, struct buffer *text)
+{
+    const struct backup_slots *slots = v->clients;
+    *rec = backup_slots_record(slots->named, text);
+    return true;
+}
+
+static bool rewound_hides(const struct dump_view *v, const struct record *rec)
+{
+    return !rec->flush && backup_slots_hide(v->clients, rec);
+}
+
+static bool rewound_holds(struct dump_view *v, bool is_last)
+{
+    (void)v;
+    (void)is_last;
+    return true;
+}
+
+/* Like shard_view_apply(), with the map that the shard had stored. */
+static void rewound_apply_slots(struct dump *d, struct backup_slots *slots)
+{
+    const struct store *store = d->replica->store;
+    struct record map = {.kind = RECORD_CLUSTER,
+                         .part = bytes_text(CLUSTER_RECORD_BACKUP_MAP),
+                         .value = cluster_records_get(store, CLUSTER_RECORD_MAP)};
+    if (map.value.size == 0)
+        return;
+    backup_slots_note(slots, &map);
+    uint32_t own = shard_map_index(&slots->map, cluster_records_get(store, CLUSTER_RECORD_SHARD));
+    if (own == slots->map.shard_count)
+        return;
+    for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
+        slots->named[slot] = slots->map.owners[slot] == own;
+    d->view = (struct dump_view){.clients = slots,
+                                 .name_slots = rewound_name_slots,
+                                 .hides = rewound_hides,
+                                 .holds = rewound_holds};
+}
+
+/* --- the backup ---------------------------------------------------------------------------- */
+
+static int rewound_dump(struct chains *all, struct replica *r, const struct rewind_cut *cut)
+{
+    struct segment_header header = {.kind = SEGMENT_BACKUP,
+                                    .created_ms = stamp_wall_ms(cut->stamp),
+                                    .origin = r->last_origin != 0 ? r->last_origin : r->origin};
+    struct backup_slots *slots = allocator_zalloc(r->allocator, sizeof *slots);
+    struct buffer out;
+    struct dump d;
+    int error = 0;
+    if (slots == NULL)
+        return -ENOMEM;
+    buffer_init(&out, r->allocator);
+    dump_begin(&d, r, &header);
+    d.header.may_have_changes = false; /* so readers need only one pass */
+    rewound_apply_slots(&d, slots);
+    all->doing = "writing the backup";
+    for (bool more = true; more && error == 0; buffer_truncate(&out, 0)) {
+        more = dump_read(&d, REWOUND_SLICE_BYTES, &out);
+        error = buffer_failed(&out) ? -ENOMEM : d.walk.error;
+        if (error == 0 && buffer_size(&out) > 0 &&
+            fwrite(buffer_bytes(&out).data, buffer_size(&out), 1, stdout) != 1)
+            error = -errno;
+        chains_show_progress(all, dump_percent(&d));
+    }
+    /* Some file systems report a full disk only at the sync. Pipes have none. */
+    if (error == 0 && (fflush(stdout) != 0 || (fsync(STDOUT_FILENO) != 0 && errno != EINVAL &&
+                                               errno != EROFS && errno != ENOTSUP)))
+        error = -errno;
+    chains_clear_progress(all);
+    dump_end(&d);
+    buffer_close(&out);
+    allocator_free(r->allocator, slots);
+    return error;
+}
+
+/* --- what it has --------------------------------------------------------------------------- */
+
+/* Returns false after the last record. */
+static bool rewound_next(struct store_cursor *cursor, struct record *rec)
+{
+    for (uint32_t work = 0; cursor->open; work = 0) {
+        if (store_pass_next(cursor, &work, DUMP_SLICE_ENTRIES, rec))
+            return true;
+    }
+    return false;
+}
+
+static void rewound_print_keys(struct store *store, uint64_t now_ms)
+{
+    struct store_cursor cursor;
+    struct record rec;
+    uint64_t expired = 0;
+    if (store_expiring_count(store) > 0) {
+        store_pass_begin(&cursor, store, STORE_KEYS, 0, STORE_PARTITIONS);
+        while (rewound_next(&cursor, &rec))
+            expired += !rec.tombstone && record_expired(&rec, now_ms);
+    }
+    fprintf(stderr, "keys       %" PRIu64, store_live_count(store) - expired);
+    if (expired > 0)
+        fprintf(stderr, ", without %" PRIu64 " that %s expired since", expired,
+                expired == 1 ? "has" : "have");
+    fputc('\n', stderr);
+}
+
+static void rewound_print_inexact(struct replica *r)
+{
+    struct store_cursor cursor;
+    struct record rec;
+    uint64_t count = 0, last = 0;
+    fputs("warning    inexact: the node may have lacked a part of the requests for these keys\n",
+          stderr);
+    store_pass_begin(&cursor, r->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    while (rewound_next(&cursor, &rec)) {
+        if (vector_covers(&r->vector, rec.origin, rec.stamp) ||
+            record_hash(rec.database, rec.key) == last)
+            continue;
+        last = record_hash(rec.database, rec.key);
+        if (++count > REWOUND_KEYS_SHOWN)
+            continue;
+        fprintf(stderr, "warning      database %u: ", rec.database);
+        for (size_t i = 0; i < rec.key.size && i < REWOUND_KEY_BYTES_SHOWN; i++) {
+            uint8_t byte = rec.key.data[i];
+            fprintf(stderr, byte >= ' ' && byte < 0x7f && byte != '\\' ? "%c" : "\\x%02x", byte);
+        }
+        fputc('\n', stderr);
+    }
+    if (count > REWOUND_KEYS_SHOWN)
+        fprintf(stderr, "warning      and %" PRIu64 " more\n", count - REWOUND_KEYS_SHOWN);
+}
+
+int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment now)
+{
+    struct chains *all = c->all;
+    struct node_config config = {.name = "rewind",
+                                 .cluster = "rewind",
+                                 .version = "",
+                                 .advertise_host = "",
+                                 .origin = 1,
+                                 .max_clock_drift_ms = 1,
+                                 .max_value_bytes = RECORD_VALUE_BYTES_MAX,
+                                 .backlog_bytes = REWOUND_BACKLOG_BYTES};
+    char text[WHEN_TEXT_BYTES];
+    struct replica r = {0};
+    snprintf(all->reason, sizeof all->reason, "out of memory");
+    int error = replica_init(&r, &config, &all->allocator, now);
+    if (error == 0)
+        error = chain_load(c, cut, &r, now);
+    if (error == 0 && (error = rewound_dump(all, &r, cut)) != 0) {
+        snprintf(all->reason, sizeof all->reason, "cannot write the backup: %s; it is incomplete",
+                 strerror(-error));
+        error = -EIO;
+    }
+    if (error == 0) {
+        fprintf(stderr, "reached    %s\n", when_text(stamp_wall_ms(cut->written), text));
+        rewound_print_keys(r.store, now.wall_ms);
+    }
+    if (error == 0 && !cut->exact)
+        rewound_print_inexact(&r);
+    replica_close(&r);
+    return error;
+}
