@@ -7,6 +7,7 @@
 #include "kv/client/shards.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
+#include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
 
 #include <inttypes.h>
@@ -251,6 +252,25 @@ bool gate_state_allows(struct command_call *call, unsigned flags)
     return state_allows(call, flags);
 }
 
+/* --- flushes --------------------------------------------------------------------------------- */
+
+/* A rewind can stop only at a mark, so earlier requests get theirs before a flush runs or is queued. Returns false if the call
+ * must wait: on the leader port, the client's earlier writes could share an entry of the log with the flush. */
+static inline bool marks_before_flush(struct command_call *call)
+{
+    const unsigned flushes = COMMAND_WRITE | COMMAND_ALL_KEYS;
+    const struct replica *r = call->replica;
+    const struct session *s = call->session;
+    /* Within a request, a failed write would refuse its rest. */
+    if ((call->command->flags & (flushes | COMMAND_TAKES_OVER)) != flushes || call->in_exec ||
+        call->clients->storage == NULL || r->request.open || r->loading)
+        return true;
+    if (s->wrote_log && r->log.term != 0 && s->last_write >= oplog_tail_stamp(&r->log))
+        return false;
+    (void)storage_write(call->clients->storage, call->now); /* state_allows() sees a failure */
+    return true;
+}
+
 /* --- the verdict ----------------------------------------------------------------------------- */
 
 enum gate_verdict gate_check(struct command_call *call)
@@ -276,8 +296,11 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_WAITS_FOR_SCRIPT;
     if (clients->store_removes && !call->in_exec && waits_for_trim(call))
         return GATE_WAITS_FOR_TRIM;
-    if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call) ||
-        !state_allows(call, call->command->flags))
+    if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call))
+        return GATE_REFUSED;
+    if (!marks_before_flush(call))
+        return GATE_WAITS_FOR_JOURNAL;
+    if (!state_allows(call, call->command->flags))
         return GATE_REFUSED;
     if (!closing_is_idle(&clients->closing, call->session) && !closing_allows(call))
         return GATE_REFUSED;
