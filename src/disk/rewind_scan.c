@@ -13,6 +13,9 @@
 #define SERIES_MS    60000u
 #define SERIES_TIMES 10u
 
+/* A flush that arrives later has not come by the stream. */
+#define LATE_MS 1000u
+
 #define NO_FILE UINT32_MAX
 
 struct known_shift {
@@ -26,6 +29,8 @@ struct stretch {
     uint64_t position; /* after the last mark or header */
     uint32_t first, base, waiting; /* its first base, the newest usable one, and the next one */
     uint64_t stamp, written; /* as in a cut */
+    uint64_t origin; /* of the run that has written the last segment */
+    bool was_down; /* at the target */
     uint64_t newest_ms; /* the node is known to have run until then */
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
     struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
@@ -51,7 +56,7 @@ struct scan {
     struct buffer entry;
 
     uint64_t records, early; /* early: those up to the target */
-    uint64_t at_early;
+    uint64_t marked_early, at_early; /* `early` at the last mark, and at r->at */
     uint64_t in_database[STORE_DATABASES]; /* records since its last flush */
     bool has_old_record; /* from before the header of this file */
     size_t marked_flushes; /* bytes of r->flushes that a mark follows */
@@ -182,6 +187,7 @@ static void scan_end_stretch(struct scan *c, bool is_present)
     buffer_append(&r->spans, bytes_of(&span, sizeof span));
     if (s->at.found && (c->target == UINT64_MAX || stamp_wall_ms(c->target) <= span.newest_ms)) {
         r->at = s->at;
+        r->at.was_away = s->was_down;
         c->at_early = s->at_early;
     }
 }
@@ -258,7 +264,9 @@ static int scan_take_vectors(struct scan *c, const struct vector *vector,
                 s->restored, stamp_of_wall(vector->entries[i].origin & RESTORE_TIME_MASK));
     }
     s->written = scan_greatest(c, dropped, s->written);
-    s->stamp = scan_greatest(c, vector, stamp_greater(s->stamp, s->written));
+    /* The entries of peers follow their clocks. */
+    uint64_t own = scan_corrected(c, vector_get(vector, c->reader.file->header.origin));
+    s->stamp = stamp_greater(own, stamp_greater(s->stamp, s->written));
     int error = vector_merge(&c->r->vector, vector);
     return error != 0 ? error : vector_merge(&c->dropped, dropped);
 }
@@ -278,6 +286,18 @@ static int scan_take_shift(struct scan *c, const struct mark *m)
     return error != 0 ? error : shift_dropped(&c->dropped, &m->shift);
 }
 
+/* A catch-up begins with the flush, so the journal never gets the writes that the node has missed before it. */
+static void scan_mark_flushes(struct scan *c, uint64_t own_origin)
+{
+    struct buffer *all = &c->r->flushes;
+    for (; c->marked_flushes < buffer_size(all); c->marked_flushes += sizeof(struct rewind_flush)) {
+        struct rewind_flush *f = (void *)(all->data + all->start + c->marked_flushes);
+        f->before.was_away = f->origin != own_origin &&
+                             (stamp_wall_ms(f->stamp) + LATE_MS < stamp_wall_ms(c->s.stamp) ||
+                              !scan_covers(c, &c->pending));
+    }
+}
+
 static int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
 {
     const struct rewind_file *f = &c->files[index];
@@ -286,10 +306,11 @@ static int scan_take_mark(struct scan *c, const struct mark *m, uint32_t index)
     if (error != 0)
         return error;
     c->s.position = f->header.position + c->reader.offset;
-    c->marked_flushes = buffer_size(&c->r->flushes);
+    c->marked_early = c->early;
     error = scan_take_shift(c, m);
     if (error == 0)
         error = scan_take_vectors(c, &c->mark_vector, &c->mark_dropped);
+    scan_mark_flushes(c, f->header.origin);
     /* This node has started from a backup, and has not fetched it from a peer. */
     if (is_first && c->r->start == REWIND_START_UNKNOWN && c->s.restored != 0 &&
         !c->has_old_record) {
@@ -319,6 +340,10 @@ static int scan_segment(struct scan *c, uint32_t index)
     }
     c->s.position = f->header.position + SEGMENT_HEADER_BYTES;
     c->has_old_record = false;
+    c->s.was_down |= c->s.origin != 0 && c->s.origin != f->header.origin &&
+                     c->s.stamp <= c->target &&
+                     c->target < scan_corrected(c, stamp_of_wall(f->header.created_ms));
+    c->s.origin = f->header.origin;
     scan_note_time(c, stamp_of_wall(f->header.created_ms));
     scan_offer_cut(c, index);
     int outcome;
@@ -333,6 +358,7 @@ static int scan_segment(struct scan *c, uint32_t index)
     if (outcome == 0)
         buffer_truncate(&c->r->flushes, c->marked_flushes);
     c->marked_flushes = buffer_size(&c->r->flushes);
+    c->early = c->marked_early;
     return outcome;
 }
 
@@ -420,7 +446,7 @@ static int scan_pass(struct scan *c, uint32_t count)
     buffer_close(&r->faults);
     r->at = (struct rewind_cut){0};
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
-    c->marked_flushes = 0;
+    c->marked_flushes = c->marked_early = 0;
     c->again = false;
     memset(c->in_database, 0, sizeof c->in_database);
     for (uint32_t i = 0; i < count; i++)

@@ -21,6 +21,7 @@ struct replica;
 struct rewind_cut {
     bool found;
     bool exact; /* the vector covers all earlier records */
+    bool was_away; /* the node was down at the target, or has got the flush late */
     uint32_t base, last; /* indexes of the first and the last file to read */
     uint64_t position; /* in the journal, after a mark or a header */
     uint64_t stamp; /* the greatest one so far, in records and in vectors */

@@ -176,7 +176,8 @@ static void choose_chain(struct rewind_job *j)
          c = c->next) {
         struct rewind_cut cut = wanted_cut(j, &c->rewind);
         if (cut.found && (j->chain == NULL || cut.written > j->cut.written ||
-                          (cut.written == j->cut.written && cut.left_out < j->cut.left_out))) {
+                          (cut.written == j->cut.written &&
+                           cut.left_out + cut.was_away < j->cut.left_out + j->cut.was_away))) {
             j->chain = c;
             j->cut = cut;
         }
@@ -240,6 +241,9 @@ static void print_warnings(const struct rewind_job *j)
             "no exact state between; another node%s may come closer\n",
             wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, j->cut.left_out,
             j->cut.left_out == 1 ? "" : "s", j->all.inexact ? "" : " or --inexact");
+    if (j->cut.was_away)
+        fprintf(stderr, "warning    the node %s; another node may have later writes\n",
+                j->flush != NULL ? "has got the flush late" : "was not running at that time");
     if (!j->chain->is_running && wanted_ms > r->ended_ms)
         fprintf(stderr, "warning    the node is not running; its files end at %s\n",
                 when_text(r->ended_ms, text));
