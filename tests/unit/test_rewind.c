@@ -1,0 +1,187 @@
+/* Rewinding a data directory: which mark is chosen, and what is refused. */
+#include "stored.h"
+#include "unit.h"
+
+#include "kv/disk/rewind.h"
+
+#include <errno.h>
+
+#define PEER 77u
+
+struct past {
+    struct stored t;
+    struct rewind rewind;
+};
+
+static int set_up(void **state)
+{
+    struct past *p = *state = test_malloc(sizeof *p);
+    stored_open(&p->t, STORAGE_SYNC_ALWAYS);
+    rewind_init(&p->rewind, &p->t.allocator.allocator, NULL, &p->t.disk.disk);
+    return stored_start(&p->t);
+}
+
+static int tear_down(void **state)
+{
+    struct past *p = *state;
+    rewind_close(&p->rewind);
+    stored_close(&p->t);
+    test_free(p);
+    return 0;
+}
+
+/* Ends the batch, and lets a second pass. Returns the time before. */
+static uint64_t end_batch(struct past *p)
+{
+    uint64_t ms = p->t.now.wall_ms;
+    stored_turn(&p->t);
+    stored_pass(&p->t, 1000);
+    stored_settle(&p->t);
+    return ms;
+}
+
+static uint64_t set(struct past *p, uint32_t key)
+{
+    assert_int_equal(stored_write(&p->t, key), 0);
+    return end_batch(p);
+}
+
+static void flush(struct past *p, uint8_t database)
+{
+    struct record rec = {.database = database, .tombstone = true, .flush = true};
+    assert_int_equal(replica_write(&p->t.node->replica, p->t.now, &rec), 0);
+    end_batch(p);
+}
+
+/* As in a delta, the vector does not cover the record. */
+static void receive(struct past *p, const char *key, uint64_t ms)
+{
+    struct record rec = {.key = bytes_text(key), .stamp = stamp_of_wall(ms), .origin = PEER};
+    assert_int_equal(replica_receive(&p->t.node->replica, &rec), 0);
+}
+
+static int try_load(struct past *p, const struct rewind_cut *cut, uint64_t *keys)
+{
+    struct node_config config = p->t.node->replica.config;
+    struct replica r = {0};
+    assert_int_equal(replica_init(&r, &config, &p->t.allocator.allocator, p->t.now), 0);
+    int error = rewind_load(&p->rewind, cut, &r, p->t.now);
+    *keys = store_live_count(r.store);
+    replica_close(&r);
+    return error;
+}
+
+/* Returns -1 if the time is outside the history. */
+static int64_t keys_at(struct past *p, uint64_t ms)
+{
+    uint64_t keys;
+    assert_int_equal(rewind_scan(&p->rewind, ms), 0);
+    if (!p->rewind.at.found)
+        return -1;
+    assert_int_equal(try_load(p, &p->rewind.at, &keys), 0);
+    return (int64_t)keys;
+}
+
+static uint64_t keys_before_flush(struct past *p)
+{
+    uint64_t keys;
+    assert_int_equal(rewind_scan(&p->rewind, REWIND_LATEST), 0);
+    assert_non_null(rewind_meant_flush(&p->rewind));
+    assert_int_equal(try_load(p, &rewind_meant_flush(&p->rewind)->before, &keys), 0);
+    return keys;
+}
+
+FIXTURE_TEST(rewind_gives_the_state_of_each_time_across_a_crash)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0), second = set(p, 1);
+    stored_crash(&p->t, MEMORY_KILL);
+    assert_int_equal(stored_start(&p->t), 0);
+    uint64_t third = set(p, 2);
+    assert_int_equal(keys_at(p, first - 1), -1);
+    assert_int_equal(keys_at(p, second - 1), 1);
+    assert_int_equal(keys_at(p, second), 2);
+    assert_true(p->rewind.at.was_away);
+    assert_int_equal(keys_at(p, third + 3600000), 3);
+    assert_false(p->rewind.at.was_away);
+}
+
+FIXTURE_TEST(rewind_steps_back_from_a_catch_up_unless_it_is_inexact)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    receive(p, "half", first);
+    uint64_t during = end_batch(p);
+    assert_int_equal(keys_at(p, during), 1);
+    assert_int_equal(p->rewind.at.left_out, 1);
+    p->rewind.inexact = true;
+    assert_int_equal(keys_at(p, during), 2);
+    assert_false(p->rewind.at.exact);
+    p->rewind.inexact = false;
+    receive(p, "other half", first);
+    assert_int_equal(vector_advance(&p->t.node->replica.vector, PEER, stamp_of_wall(first)), 0);
+    end_batch(p);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 3);
+}
+
+FIXTURE_TEST(rewind_refuses_a_time_during_the_walk_of_its_only_base)
+{
+    struct past *p = *state;
+    set(p, 0);
+    assert_int_equal(storage_snapshot(p->t.storage), 0);
+    while (p->t.storage->snapshot.dump.stage != DUMP_FILE_CREATING) {
+        stored_finish(&p->t);
+        stored_turn(&p->t);
+    }
+    uint64_t begun = p->t.now.wall_ms;
+    p->t.now.wall_ms += 10;
+    p->t.now.mono_ms += 10;
+    uint64_t written = set(p, 1);
+    assert_int_equal(keys_at(p, begun), -1);
+    assert_int_equal(keys_at(p, written), 2);
+}
+
+FIXTURE_TEST(rewind_corrects_the_stamps_of_a_clock_that_was_ahead)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    p->t.now.wall_ms += 3600000;
+    uint64_t second = set(p, 1) - 3600000;
+    p->t.now.wall_ms -= 3600000;
+    uint64_t third = set(p, 2);
+    assert_int_equal(keys_at(p, first), 1);
+    assert_int_equal(keys_at(p, second), 2);
+    assert_int_equal(keys_at(p, third), 3);
+}
+
+FIXTURE_TEST(rewind_goes_before_the_flush_that_has_done_the_harm)
+{
+    struct past *p = *state;
+    for (uint32_t i = 0; i < 12; i++)
+        set(p, i % 3);
+    flush(p, 0);
+    flush(p, 0);
+    flush(p, 1);
+    assert_int_equal(keys_before_flush(p), 3);
+    set(p, 0);
+    flush(p, 0);
+    assert_int_equal(keys_before_flush(p), 3);
+    stored_pass(&p->t, 60000);
+    set(p, 0);
+    flush(p, 0);
+    assert_int_equal(keys_before_flush(p), 1);
+}
+
+FIXTURE_TEST(rewind_ends_at_damage_and_asks_for_a_new_scan_if_a_file_goes)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0), offset = p->t.storage->current.bytes, keys;
+    uint64_t second = set(p, 1);
+    set(p, 2);
+    memory_file_flip(stored_file(&p->t, "journal", 1), (offset + 20) * 8);
+    assert_int_equal(keys_at(p, second), -1);
+    assert_int_equal(buffer_size(&p->rewind.faults), sizeof(struct rewind_fault));
+    assert_int_equal(keys_at(p, first), 1);
+    memory_disk_lose(&p->t.disk, "journal-0000000000000001");
+    assert_int_equal(try_load(p, &p->rewind.at, &keys), -ENOENT);
+}
