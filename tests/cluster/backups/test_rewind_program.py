@@ -37,7 +37,7 @@ def refusal(directory, when):
 def moment():
     """A time after all earlier writes, and before all later ones."""
     ms = time.time_ns() // 10**6 + 1
-    eventually(lambda: time.time_ns() // 10**6 > ms)
+    eventually(lambda: time.time_ns() // 10**6 > ms, 5, "the next millisecond")
     return f"@{ms}"
 
 
