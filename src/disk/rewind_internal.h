@@ -11,7 +11,6 @@ struct rewind_file {
     bool is_base;
     bool is_snapshot; /* a base of the data directory: its name does not say where its walk ended */
     bool is_live; /* it was listed in the data directory */
-    bool is_forgiven; /* a base with records that no vector ever covers */
     uint64_t number;
     uint64_t needed; /* of a base: its walk has ended before this position */
     struct segment_header header; /* kind 0 = damaged */

@@ -44,7 +44,7 @@ struct scan {
     uint64_t target; /* a stamp */
     struct buffer shifts; /* of struct known_shift */
     struct stamp_shift due;
-    bool again; /* the pass has learned something that changes its earlier results */
+    bool again; /* the pass has found a shift, which changes its earlier results */
 
     struct stretch s;
     struct vector dropped;
@@ -119,7 +119,7 @@ static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
     if (!base->is_snapshot || base->header.kind == SEGMENT_BACKUP)
         return c->s.position >= base->needed;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
-           (scan_covers(c, &c->base_records) || base->is_forgiven || c->r->inexact);
+           (scan_covers(c, &c->base_records) || c->r->inexact);
 }
 
 /* Call after each mark and header. */
@@ -133,7 +133,8 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
     bool exact = scan_covers(c, &c->pending);
     if (s->base == NO_FILE)
         return;
-    exact = (scan_covers(c, &c->first_pending) || c->files[s->first].is_forgiven) && exact;
+    exact = scan_covers(c, &c->first_pending) && exact;
+    c->r->has_inexact |= !exact;
     /* Before its first record, a node may be one that has not fetched the cluster's data yet. */
     if (s->written == 0 || (!exact && !c->r->inexact))
         return;
@@ -176,11 +177,6 @@ static void scan_end_stretch(struct scan *c, bool is_present)
     struct rewind_span span = {stamp_wall_ms(s->oldest.stamp),
                                stamp_greater(s->newest_ms, stamp_wall_ms(s->stamp))};
     r->ended_ms = stamp_greater(r->ended_ms, span.newest_ms);
-    /* No catch-up runs, so the base has the last records of a dead node. They must not spoil all later history. */
-    if (s->first != NO_FILE && !c->files[s->first].is_forgiven && r->vector.count > 1 &&
-        scan_covers(c, &c->pending) && !scan_covers(c, &c->first_pending) &&
-        s->stamp >= c->base_stamp && s->position >= c->files[s->first].needed)
-        c->again = c->files[s->first].is_forgiven = true;
     if (!s->oldest.found)
         return;
     span.newest_ms = is_present ? REWIND_LATEST : span.newest_ms;
@@ -194,7 +190,7 @@ static void scan_end_stretch(struct scan *c, bool is_present)
 
 static void scan_note_fault(struct scan *c, const struct rewind_file *f, const char *what)
 {
-    struct rewind_fault fault = {.what = what};
+    struct rewind_fault fault = {.what = what, .position = c->s.position};
     memcpy(fault.name, f->name, sizeof fault.name);
     buffer_append(&c->r->faults, bytes_of(&fault, sizeof fault));
 }
@@ -447,7 +443,7 @@ static int scan_pass(struct scan *c, uint32_t count)
     r->at = (struct rewind_cut){0};
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
     c->marked_flushes = c->marked_early = 0;
-    c->again = false;
+    c->again = r->has_inexact = false;
     memset(c->in_database, 0, sizeof c->in_database);
     for (uint32_t i = 0; i < count; i++)
         c->reader.total += c->files[i].bytes;

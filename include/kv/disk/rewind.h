@@ -48,6 +48,7 @@ struct rewind_span {
 struct rewind_fault {
     char name[DISK_NAME_BYTES];
     const char *what; /* a literal, such as "is damaged" */
+    uint64_t position; /* up to which the journal before it was read */
 };
 
 /* What was before segment 1. The name of a chain says it. */
@@ -64,6 +65,7 @@ struct rewind {
     /* Results of rewind_scan(), oldest first. */
     struct rewind_cut at; /* for the target; not found if the target is in no span */
     struct buffer spans, flushes, faults; /* of the structs above */
+    bool has_inexact; /* some marks are cuts only with `inexact` */
     struct vector vector; /* at the end of the chain */
     uint64_t begun_ms, ended_ms; /* the first and the last time in the files */
     char shard[REWIND_SHARD_BYTES]; /* its name; "" = unknown */

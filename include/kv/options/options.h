@@ -125,7 +125,7 @@ struct options {
     char reshard[OPTIONS_TEXT_MAX]; /* the step; "" = no --reshard */
     char rewind[OPTIONS_TEXT_MAX]; /* the directory; "" = no --rewind */
     char rewind_to[OPTIONS_TEXT_MAX]; /* "" = only list */
-    bool inexact; /* only with rewind_to */
+    bool inexact, rewind_try; /* only with rewind_to */
     bool repair_tail; /* only with check */
     uint32_t min_acks; /* at most OPTIONS_PEERS_MAX */
     uint64_t script_timeout_ms; /* at least 1 */
