@@ -29,6 +29,7 @@
 struct rewind_job {
     struct chains all;
     struct moment now;
+    bool only_tries; /* --try */
     bool wants_flush; /* before-flush */
     uint64_t target_ms;
     const struct rewind_flush *flush; /* before which the rewind stops; NULL = none */
@@ -110,7 +111,10 @@ static bool print_chains(FILE *out, const struct chains *all)
             has_state = true;
         }
         if (buffer_size(&r->spans) == 0)
-            fputs("history    none\n", out);
+            fputs(r->has_inexact
+                      ? "history    none that is exact; --inexact accepts parts of requests\n"
+                      : "history    none\n",
+                  out);
         results_for_each (struct rewind_flush, f, &r->flushes)
             print_flush(out, f,
                         f->ended == 0             ? "  (was empty)"
@@ -248,7 +252,7 @@ static void print_warnings(const struct rewind_job *j)
         fprintf(stderr, "warning    the node is not running; its files end at %s\n",
                 when_text(r->ended_ms, text));
     results_for_each (struct rewind_fault, f, &r->faults) {
-        if (j->target_ms == REWIND_LATEST)
+        if (j->target_ms == REWIND_LATEST && j->flush == NULL && f->position >= j->cut.position)
             fprintf(stderr, "warning    %s %s\n", f->name, f->what);
     }
     if (stranger != NULL)
@@ -267,9 +271,10 @@ static int try_rewind(struct rewind_job *j)
     choose_chain(j);
     if (j->chain == NULL || find_stranger(j, true) != NULL)
         return refuse_rewind(j);
-    error = rewound_write(j->chain, &j->cut, j->now);
+    error = j->only_tries ? 0 : rewound_write(j->chain, &j->cut, j->now);
     if (error != 0)
         return error;
+    fprintf(stderr, "reached    %s\n", when_text(stamp_wall_ms(j->cut.written), text));
     if (j->target_ms != REWIND_LATEST)
         fprintf(stderr, "target     %s\n", when_text(j->target_ms, text));
     if (j->flush != NULL)
@@ -301,7 +306,7 @@ static int write_rewound(struct rewind_job *j, const char *to)
         fprintf(stderr, "simple-kv: --to \"%s\": %s\n", to, expected);
         return REWIND_FAILED;
     }
-    if (isatty(STDOUT_FILENO)) {
+    if (!j->only_tries && isatty(STDOUT_FILENO)) {
         fputs("simple-kv: a backup is binary; redirect it to a file, as in >then.backup\n", stderr);
         return REWIND_FAILED;
     }
@@ -320,6 +325,7 @@ int rewind_run(const struct options *o)
         .all = {.path = o->rewind, .allocator = allocator_of_c_library(), .inexact = o->inexact},
         .now = {.wall_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000,
                 .mono_ms = 1},
+        .only_tries = o->rewind_try,
         .target_ms = REWIND_LATEST};
     int error = stat(o->rewind, &status) != 0 ? errno : S_ISDIR(status.st_mode) ? 0 : ENOTDIR;
     if (error != 0) {

@@ -5,7 +5,6 @@
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/disk/dump.h"
-#include "kv/transfer/when.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -165,7 +164,6 @@ int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment n
                                  .max_clock_drift_ms = 1,
                                  .max_value_bytes = RECORD_VALUE_BYTES_MAX,
                                  .backlog_bytes = REWOUND_BACKLOG_BYTES};
-    char text[WHEN_TEXT_BYTES];
     struct replica r = {0};
     snprintf(all->reason, sizeof all->reason, "out of memory");
     int error = replica_init(&r, &config, &all->allocator, now);
@@ -176,10 +174,8 @@ int rewound_write(struct chain *c, const struct rewind_cut *cut, struct moment n
                  strerror(-error));
         error = -EIO;
     }
-    if (error == 0) {
-        fprintf(stderr, "reached    %s\n", when_text(stamp_wall_ms(cut->written), text));
+    if (error == 0)
         rewound_print_keys(r.store, now.wall_ms);
-    }
     if (error == 0 && !cut->exact)
         rewound_print_inexact(&r);
     replica_close(&r);
