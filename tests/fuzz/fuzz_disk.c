@@ -12,6 +12,8 @@
 #include "repair.h"
 #include "stored.h"
 
+#include "kv/disk/rewind.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -84,6 +86,27 @@ static void check_next_start(struct stored *t)
     CHECK(!covered || t->node->replica.vector.count > 0);
 }
 
+/* A rewind survives the same files, and says why when it fails. */
+static void try_rewind(struct stored *t, bool inexact)
+{
+    struct allocator *allocator = &t->allocator.allocator;
+    struct node_config config = {
+        .name = "rewind", .origin = 1, .max_clock_drift_ms = 1, .backlog_bytes = BACKLOG_BYTES_MIN};
+    struct replica replica = {0};
+    struct rewind r;
+    t->allocator.limit_bytes = MEMORY_BYTES;
+    rewind_init(&r, allocator, NULL, &t->disk.disk);
+    r.inexact = inexact;
+    int error = rewind_scan(&r, REWIND_LATEST);
+    if (error == 0 && r.at.found) {
+        CHECK(replica_init(&replica, &config, allocator, t->now) == 0);
+        error = rewind_load(&r, &r.at, &replica, t->now);
+        replica_close(&replica);
+    }
+    CHECK(error == 0 || r.reason[0] != 0);
+    rewind_close(&r);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz_input in;
@@ -97,6 +120,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     t.config.expects_peers = (in.choices & ALONE) == 0;
     add_files(&t, &in);
     uint64_t steps = t.disk.steps;
+    try_rewind(&t, (in.choices & ALONE) != 0);
     int outcome = start(&t);
     CHECK(!t.config.read_only || t.config.repair_tail || t.disk.steps == steps);
     if (outcome == 0 && !t.config.read_only && !t.storage->recovery.damaged)

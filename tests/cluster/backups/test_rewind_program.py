@@ -13,6 +13,7 @@ import leadertest
 from disktest import check, names
 from kvtest import BINARY, SLOWNESS, eventually
 from resp import encode
+from shardbackuptest import HALVES, OF_A, Installation
 
 
 def run(*arguments, **options):
@@ -53,6 +54,8 @@ def test_a_running_node_is_rewound_to_a_time_and_to_before_a_pipelined_flush(kv,
     assert rewound(data, "latest")[0] == {}
     keys, report = rewound(data, "before-flush")
     assert keys == {"a": "2", "b": "2"} and "warning" not in report
+    tried = run("--rewind", data, "--to", "before-flush", "--try")
+    assert tried.stdout == b"" and tried.stderr.startswith(b"reached") and tried.stderr.decode() in report
     listing = run("--rewind", data).stdout.decode()
     assert " to now\n" in listing and "databases 0-15  (before-flush)" in listing and listing in check(data).stdout
     assert " to now\n" in refusal(data, "1h")
@@ -103,3 +106,14 @@ def test_of_several_copies_the_closest_one_counts_and_gaps_and_strangers_are_ref
     assert "outside the history" in refusal(copies, moment())
     shutil.copytree(tmp_path / "stranger" / "history", copies / "stranger")
     assert "different shards or clusters" in refusal(copies, "latest")
+
+
+def test_the_backup_of_a_shard_names_its_slots(kv):
+    shards = Installation(kv, HALVES)
+    shards.fill("good")
+    data, then = shards["a"][0].options["data_dir"], kv.directory / "then.backup"
+    eventually(lambda: b"backup-slots1 8192 0 16384" in run("--rewind", data, "--to", "latest").stdout, 20, "a stored map")
+    shards.flush()
+    then.write_bytes(run("--rewind", data, "--to", "before-flush").stdout)
+    shards.must("restore", "--yes", "--shard", "a", then)
+    assert shards.values(OF_A) == {b"good"}
