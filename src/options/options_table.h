@@ -261,7 +261,8 @@ extern const struct option OPTION_TABLE[OPTION_COUNT];
 /* True if neither a variable nor the configuration file can set the option. */
 static inline bool option_is_only_flag(const struct option *option)
 {
-    return option->kind == OPTION_SWITCH || option == &OPTION_TABLE[OPTION_FETCH_ID];
+    return option->kind == OPTION_SWITCH || option == &OPTION_TABLE[OPTION_FETCH_ID] ||
+           option == &OPTION_TABLE[OPTION_REWIND_ID] || option == &OPTION_TABLE[OPTION_TO_ID];
 }
 
 /* Finds an option by its name without dashes. NULL if there is none. */
