@@ -252,8 +252,9 @@ static void print_warnings(const struct rewind_job *j)
         fprintf(stderr, "warning    the node is not running; its files end at %s\n",
                 when_text(r->ended_ms, text));
     results_for_each (struct rewind_fault, f, &r->faults) {
-        if (j->target_ms == REWIND_LATEST && j->flush == NULL && f->position >= j->cut.position)
-            fprintf(stderr, "warning    %s %s\n", f->name, f->what);
+        if (j->target_ms == REWIND_LATEST && f->position >= j->cut.position)
+            fprintf(stderr, "warning    %s %s, so later writes or flushes may be unknown\n",
+                    f->name, f->what);
     }
     if (stranger != NULL)
         fprintf(stderr,
