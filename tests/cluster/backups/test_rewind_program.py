@@ -112,7 +112,8 @@ def test_the_backup_of_a_shard_names_its_slots(kv):
     shards = Installation(kv, HALVES)
     shards.fill("good")
     data, then = shards["a"][0].options["data_dir"], kv.directory / "then.backup"
-    eventually(lambda: b"backup-slots1 8192 0 16384" in run("--rewind", data, "--to", "latest").stdout, 20, "a stored map")
+    eventually(lambda: b"backup-slots1 8192 0 16384" in run("--rewind", data, "--to", "latest").stdout, 20,
+               "a stored map")
     shards.flush()
     then.write_bytes(run("--rewind", data, "--to", "before-flush").stdout)
     shards.must("restore", "--yes", "--shard", "a", then)
