@@ -124,7 +124,7 @@ FIXTURE_TEST(rewind_steps_back_from_a_catch_up_unless_it_is_inexact)
     assert_int_equal(keys_at(p, REWIND_LATEST), 3);
 }
 
-FIXTURE_TEST(rewind_refuses_a_time_during_the_walk_of_its_only_base)
+FIXTURE_TEST(rewind_uses_no_base_for_a_time_during_its_walk)
 {
     struct past *p = *state;
     set(p, 0);
@@ -133,12 +133,19 @@ FIXTURE_TEST(rewind_refuses_a_time_during_the_walk_of_its_only_base)
         stored_finish(&p->t);
         stored_turn(&p->t);
     }
+    struct memory_disk history;
+    memory_disk_init(&history, 1);
+    memory_disk_add(&history, "journal-0000000000000001",
+                    memory_file_bytes(stored_file(&p->t, "journal", 1)));
     uint64_t begun = p->t.now.wall_ms;
     p->t.now.wall_ms += 10;
     p->t.now.mono_ms += 10;
     uint64_t written = set(p, 1);
     assert_int_equal(keys_at(p, begun), -1);
     assert_int_equal(keys_at(p, written), 2);
+    p->rewind.history = &history.disk;
+    assert_int_equal(keys_at(p, begun), 1);
+    memory_disk_close(&history);
 }
 
 FIXTURE_TEST(rewind_corrects_the_stamps_of_a_clock_that_was_ahead)
