@@ -4,6 +4,7 @@
 #include "kv/server/converter.h"
 #include "kv/server/healthcheck.h"
 #include "kv/server/server.h"
+#include "kv/transfer/changes.h"
 #include "kv/transfer/exchange.h"
 #include "kv/transfer/export_rdb.h"
 #include "kv/transfer/fetch.h"
@@ -44,6 +45,8 @@ static int run(int argc, char **argv)
         return move_run(argv + 2);
     if (argc > 1 && strcmp(argv[1], "--route") == 0)
         return route_run(argv + 2);
+    if (argc > 1 && strcmp(argv[1], "--changes") == 0)
+        return changes_run(argv + 2, stdin, stdout, stderr);
     struct options options;
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(&options, argc, argv, environ, error, sizeof error) != 0) {

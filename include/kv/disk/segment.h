@@ -14,7 +14,7 @@
  *         32      8  created, Unix ms
  *         40      8  origin of the run that wrote the file
  *         48      8  share_run (replica.h), only in a segment
- *         56      4  flags: 1 = a backup that may have changes (dump.h); 2 = is_unsharded
+ *         56      4  flags: 1 = a backup that may have changes (dump.h); 2 = is_unsharded; 4 = has_deletes
  *         60      4  checksum: hash_checksum() of the 60 bytes before it
  *
  * Mark:
@@ -74,6 +74,8 @@ struct segment_header {
     uint64_t origin;
     uint64_t share_run;
     bool may_have_changes;
+    bool
+        has_deletes; /* of a backup: RESTORE deletes each of its keys and libraries that has no value */
     bool is_unsharded; /* of a segment: the data has been served without --shards */
 };
 

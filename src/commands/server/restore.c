@@ -4,6 +4,7 @@
 #include "kv/base/check.h"
 #include "kv/client/clients.h"
 #include "kv/client/problems.h"
+#include "kv/client/user.h"
 #include "kv/commands/table.h"
 #include "kv/data/libraries.h"
 #include "kv/data/replica.h"
@@ -31,6 +32,7 @@ static void restore_close_job(struct job *j, struct session *s)
     byte_queue_close(&b->kept);
     flatten_close(&b->flatten);
     buffer_close(&b->libraries);
+    buffer_close(&b->key);
     barrier_close(&b->majority.barrier);
     trial_close(&b->trial);
     s->clients->replica->eviction.watchers -= b->first_write != 0;
@@ -47,6 +49,7 @@ static struct restore *restore_begin_job(struct session *s, const struct job_kin
     byte_queue_init(&b->kept, s->clients->replica->allocator);
     flatten_init(&b->flatten, s->clients->replica->allocator);
     buffer_init(&b->libraries, s->clients->replica->allocator);
+    buffer_init(&b->key, s->clients->replica->allocator);
     barrier_init(&b->majority.barrier, s->clients->mesh);
     trial_init(&b->trial, s->clients->replica, s->clients->mesh);
     job_begin(s, &b->job, kind);
@@ -146,6 +149,15 @@ static void await_majority(struct restore *b, struct moment now)
         b->state = RESTORE_READING;
 }
 
+static void check_right_to_delete(struct restore *b)
+{
+    const struct bytes words[] = {bytes_text("DEL"), bytes_text("key")};
+    const struct command *del = command_find_original(&b->clients->commands, words[0]);
+    if (user_check(b->job.session->user, del, words, 2).refusal != ACCESS_GRANTED)
+        object(b, "this file deletes keys, and the user has no permission to run DEL");
+    b->trial.has_deletes = true;
+}
+
 static size_t restore_read_header(struct restore *b, struct moment now, struct bytes from)
 {
     const struct bytes line = bytes_text(TRIAL_LINE);
@@ -159,6 +171,8 @@ static size_t restore_read_header(struct restore *b, struct moment now, struct b
         fail(b, "the backup is of another format version than %u", SEGMENT_VERSION);
     else if (size < 0 || (size > 0 && b->reader.header.kind == SEGMENT_JOURNAL))
         fail(b, "this is not a backup, or its beginning is damaged");
+    else if (size > 0 && b->reader.header.has_deletes)
+        check_right_to_delete(b);
     if (b->state == RESTORE_FAILED || size == 0)
         return 0;
     b->reader.offset = (uint64_t)size;
@@ -228,6 +242,12 @@ static bool make_room_for(struct replica *r, const struct record *rec)
     return replica_fits_memory(r, rec);
 }
 
+static bool frees_memory(struct restore *b, struct moment now, const struct record *rec)
+{
+    return b->reader.header.has_deletes && (!b->begun || rec->kind == RECORD_CLUSTER) &&
+           restore_shrinks_key(b->clients->replica, now, rec);
+}
+
 static void write_shown(struct restore *b, struct moment now, struct record rec)
 {
     struct clients *clients = b->clients;
@@ -248,7 +268,7 @@ static void write_shown(struct restore *b, struct moment now, struct record rec)
              (unsigned)rec.database);
     } else if (!versions_allow(clients->mesh, record_format(&rec), reason, sizeof reason)) {
         fail(b, "%s", reason);
-    } else if (!make_room_for(clients->replica, &rec)) {
+    } else if (!make_room_for(clients->replica, &rec) && !frees_memory(b, now, &rec)) {
         fail(b, "memory is full at %" PRIu64 " bytes (--max-memory) at offset %" PRIu64,
              clients->replica->config.max_memory_bytes, b->reader.offset);
     } else {
@@ -334,15 +354,44 @@ static void write_libraries(struct restore *b, struct moment now)
     }
 }
 
+/* Deletes the current key if it has shown no value. It may also have expired since the backup was made. */
+static void end_key(struct restore *b, struct moment now)
+{
+    struct bytes key = buffer_bytes(&b->key);
+    if (key.size == 0 || b->begun)
+        return;
+    struct record rec = {.key = bytes_after(key, 1), .database = key.data[0], .tombstone = true};
+    if (restore_slots_admit(&b->slots, b->clients, &rec))
+        write_shown(b, now, rec);
+    if (b->state == RESTORE_FAILED)
+        name_key(b, rec.key, rec.database);
+}
+
+/* False if the restore has failed. */
+static bool begin_key(struct restore *b, struct moment now, const struct record *read)
+{
+    end_key(b, now);
+    b->begun = false;
+    if (b->reader.header.has_deletes && b->state != RESTORE_FAILED) {
+        buffer_truncate(&b->key, 0);
+        buffer_append(&b->key, bytes_of(&read->database, 1));
+        buffer_append(&b->key, read->key);
+        if (buffer_failed(&b->key))
+            fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
+    }
+    return b->state != RESTORE_FAILED;
+}
+
 static void take_record(struct restore *b, struct moment now, const struct record *read)
 {
     if (!write_counter(b, now, read))
         return;
     int step = shown_follow(&b->shown, read);
-    b->begun = b->begun && step != SHOWN_NEW_KEY;
+    if (step == SHOWN_NEW_KEY && !begin_key(b, now, read))
+        return;
     if (step < 0 || restore_slots_follow(&b->slots, b->clients, read, step == SHOWN_NEW_KEY) != 0)
         fail(b, "out of memory at offset %" PRIu64, b->reader.offset);
-    else if (library_is_live(read))
+    else if (b->reader.header.has_deletes ? record_is_library(read) : library_is_live(read))
         keep_library(b, read);
     else if (shown_is_visible(&b->shown, read, now.wall_ms) &&
              restore_slots_admit(&b->slots, b->clients, read))
@@ -532,6 +581,9 @@ static void check_keys(struct restore *b)
 static void finish_writing(struct restore *b, struct moment now)
 {
     if (!write_counter(b, now, NULL))
+        return;
+    end_key(b, now);
+    if (b->state == RESTORE_FAILED)
         return;
     write_libraries(b, now);
     char text[RESTORE_SLOTS_TEXT_BYTES];

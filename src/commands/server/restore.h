@@ -1,7 +1,8 @@
 /* RESTORE: a job that takes over a client's connection and then closes it.
  *
  * It reads the format of segment.h, and writes each live record as a new write of this node. So the backup's value
- * replaces any value written before. It ignores tombstones.
+ * replaces any value written before. It ignores tombstones, unless the header says `has_deletes`: then it deletes each key of
+ * the backup that shows no value, and each library without code.
  *
  * If the backup may have changes (dump.h), no key is final before the end mark. Then RESTORE keeps all entries in memory
  * until the end mark, and writes the keys in a second pass (flatten.h).
@@ -48,6 +49,7 @@ struct restore {
     struct byte_queue kept; /* entries for the second pass */
     struct flatten flatten;
     bool begun; /* something of the current key was written */
+    struct buffer key; /* only with deletes: the database and the name of the current key */
     struct shown shown;
     struct restore_slots slots;
     struct buffer libraries; /* the name and the code of each: they are written last */

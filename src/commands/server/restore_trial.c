@@ -95,6 +95,16 @@ bool restore_free_some(struct replica *r)
            (store_free_removed(r->store, FREE_STEP_PAGES) || store_memory_bytes(r->store) < before);
 }
 
+bool restore_shrinks_key(struct replica *r, struct moment now, const struct record *rec)
+{
+    struct record old;
+    if (rec->kind == RECORD_CLUSTER || rec->tombstone)
+        return rec->value.size == 0;
+    return store_get_in(r->store, rec->database, rec->key, now.wall_ms, &old) &&
+           store_entry_bytes(rec->key.size, rec->value.size, rec->expires_ms != 0) <=
+               store_key_entry_bytes(r->store, &old);
+}
+
 static int trial_make_scratch(struct restore_trial *t, struct moment now)
 {
     struct node_config config = t->replica->config;
@@ -111,7 +121,10 @@ static int trial_make_scratch(struct restore_trial *t, struct moment now)
 static uint64_t trial_used_bytes(const struct restore_trial *t)
 {
     uint64_t keys = store_live_count(t->replica->store);
-    uint64_t tables = store_chunks_estimate(keys + t->added_keys) - store_chunks_estimate(keys);
+    uint64_t later =
+        keys + t->added_keys > t->deleted_keys ? keys + t->added_keys - t->deleted_keys : 0;
+    uint64_t tables =
+        store_chunks_estimate(later) - store_chunks_estimate(keys); /* also if it is less */
     uint64_t all =
         eviction_counted_bytes(t->replica) + t->added_bytes + tables + t->parts_bytes / MARGIN_PART;
     return all > t->freed_bytes ? all - t->freed_bytes : 0;
@@ -148,11 +161,16 @@ int trial_take(struct restore_trial *t, struct moment now, const struct record *
                     !bytes_equal(old.value, rec->value);
     if (t->limit_bytes == UINT64_MAX)
         return 0;
-    trial_check_memory(t, rec, is_first);
-    if (is_first && store_get_in(s, rec->database, rec->key, now.wall_ms, &old))
-        t->freed_bytes += store_key_entry_bytes(s, &old);
-    else
-        t->added_keys += is_first;
+    if (!t->has_deletes || !(is_first || rec->kind == RECORD_CLUSTER) ||
+        !restore_shrinks_key(t->replica, now, rec))
+        trial_check_memory(t, rec, is_first);
+    bool exists = is_first && store_get_in(s, rec->database, rec->key, now.wall_ms, &old);
+    t->freed_bytes += exists ? store_key_entry_bytes(s, &old) : 0;
+    if (rec->tombstone) {
+        t->deleted_keys += exists;
+        return 0;
+    }
+    t->added_keys += is_first && !exists;
     if (is_first && t->scratch_bytes > SCRATCH_BYTES)
         trial_drop_scratch(t);
     if (t->scratch_bytes >

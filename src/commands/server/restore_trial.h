@@ -15,6 +15,7 @@ struct restore_trial {
     struct replica *replica; /* borrowed */
     struct buffer obstacles; /* lines of the reply */
     unsigned named; /* enum trial_limit */
+    bool has_deletes; /* the backup; set by the caller */
     unsigned databases; /* that the records need */
     uint64_t overwritten, newer; /* keys; those of them that were written after the backup */
     uint64_t libraries; /* that would be replaced */
@@ -26,7 +27,7 @@ struct restore_trial {
     /* Only with a limit. The size of a collection depends on its pages, so each key is built and measured. */
     struct replica *scratch; /* owned; NULL = none yet */
     uint64_t scratch_bytes; /* of its entries, after the last record */
-    uint64_t added_bytes, freed_bytes, added_keys;
+    uint64_t added_bytes, freed_bytes, added_keys, deleted_keys;
     uint64_t parts_bytes; /* those of added_bytes that collections take */
     uint64_t needed_bytes; /* the greatest memory that did not fit; 0 = all fits */
 };
@@ -62,6 +63,9 @@ void trial_answer(const struct restore_trial *t, uint64_t keys, struct reply *re
 
 /* Frees some of the data that is deleted or overwritten, but still counts for --max-memory. False if there is none. */
 bool restore_free_some(struct replica *r);
+
+/* True for a delete, and for the first record of a key if it is no larger than all that it replaces. */
+bool restore_shrinks_key(struct replica *r, struct moment now, const struct record *rec);
 
 /* Writes `"KEY" in database N` for a terminal, and returns `text`. */
 const char *restore_key_text(struct bytes key, uint8_t database, char text[RESTORE_KEY_TEXT_BYTES]);

@@ -70,16 +70,18 @@ static int export_counter(struct exchange *x, const struct record *next,
 static int export_record(struct exchange *x, const struct record *rec,
                          const struct export_format *format)
 {
-    if (library_is_live(rec))
+    if (library_is_live(rec) && format->library != NULL)
         return format->library(x, rec->value);
     int step = shown_follow(&x->shown, rec), error = 0;
     if (step < 0)
         return exchange_out_of_memory(x);
-    if (step == SHOWN_NEW_KEY) {
+    if (step == SHOWN_NEW_KEY && format->end_key != NULL) {
         error = format->end_key(x);
         buffer_truncate(&x->string, 0);
     }
-    if (error != 0 || !shown_is_visible(&x->shown, rec, x->now_ms))
+    if (error == 0 && format->record != NULL)
+        error = format->record(x, rec, step == SHOWN_NEW_KEY);
+    if (error != 0 || format->add == NULL || !shown_is_visible(&x->shown, rec, x->now_ms))
         return error;
     x->database = rec->database;
     x->expires_ms = x->shown.expires_ms;
@@ -110,7 +112,7 @@ static int export_records(struct exchange *x, const struct export_format *format
             return error;
     }
     int error = more == 0 ? export_counter(x, NULL, format) : export_unreadable(x, more);
-    return error != 0 ? error : format->end_key(x);
+    return error != 0 || format->end_key == NULL ? error : format->end_key(x);
 }
 
 int export_keys(struct exchange *x, const struct export_format *format)

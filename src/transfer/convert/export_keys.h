@@ -1,11 +1,14 @@
-/* Reads a backup key by key, as clients see the data: for --export and --export-rdb. */
+/* Reads a backup key by key, as clients see the data: for --export, --export-rdb and --changes. */
 #ifndef KV_TRANSFER_CONVERT_EXPORT_KEYS_H
 #define KV_TRANSFER_CONVERT_EXPORT_KEYS_H
 
 #include "exchange_internal.h"
 
-/* The functions return 0, or an error that they have written to x->messages. */
+/* The functions return 0, or an error that they have written to x->messages. Each may be NULL, but `add` and `end_key`
+ * only together. */
 struct export_format {
+    /* Takes each record as it is in the backup: after `end_key` of the key before, and before `add`. */
+    int (*record)(struct exchange *x, const struct record *rec, bool is_new_key);
     /* Takes the key's own value, a change of its string, or an element. x->database and x->expires_ms are those of the
      * key. For a string, x->string has all of it so far. value: from shown_next(). */
     int (*add)(struct exchange *x, const struct record *rec, struct bytes value);

@@ -44,13 +44,17 @@ bool steps_take_failure(struct steps *s, const struct remote *r, const char *adv
     return r->status == 0;
 }
 
+bool steps_shrinks(uint64_t keys, uint64_t replacements)
+{
+    return replacements == 0 || (keys >= MANY_KEYS && replacements < keys / 10);
+}
+
 void steps_would_delete(struct steps *s, const struct deletion *d)
 {
     char text[LINE_BYTES];
     if (d->keys == 0)
         return;
-    bool shrinks = d->replacements == 0 || (d->keys >= MANY_KEYS && d->replacements < d->keys / 10);
-    if (shrinks && !d->is_outdated) {
+    if (steps_shrinks(d->keys, d->replacements) && !d->is_outdated) {
         steps_object(s, STATUS_FAILED, d->who,
                      "it would lose its data (keys: %" PRIu64
                      "), and get almost none (keys: %" PRIu64 "). %s",

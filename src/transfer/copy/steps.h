@@ -42,6 +42,9 @@ __attribute__((format(printf, 4, 5))) int steps_object(struct steps *s, int stat
 /* Notes the failure of a remote, if it has one. advice: NULL = none. Returns true if the remote can still be asked. */
 bool steps_take_failure(struct steps *s, const struct remote *r, const char *advice);
 
+/* True if almost no keys would replace these. */
+bool steps_shrinks(uint64_t keys, uint64_t replacements);
+
 /* A deletion needs the user's consent. Not even that allows to replace many keys by almost none: the sides are probably
  * swapped, and a user who means it can delete them first. */
 void steps_would_delete(struct steps *s, const struct deletion *d);

@@ -56,8 +56,10 @@ int new_backup_begin(struct new_backup *b, uint64_t origin, uint64_t created_ms)
 {
     b->origin = origin == 0 ? 1 : origin;
     b->created_ms = created_ms;
-    struct segment_header header = {
-        .kind = SEGMENT_BACKUP, .created_ms = created_ms, .origin = b->origin};
+    struct segment_header header = {.kind = SEGMENT_BACKUP,
+                                    .created_ms = created_ms,
+                                    .origin = b->origin,
+                                    .has_deletes = b->has_deletes};
     uint8_t *at = buffer_reserve(&b->buffer, SEGMENT_HEADER_BYTES);
     if (at == NULL)
         return -ENOMEM;

@@ -15,6 +15,7 @@ struct new_backup {
     /* The caller may set it before the header: all records get this stamp, and the vector covers them. For a dump in a
      * data directory: see kv/data/rdb_origin.h. */
     uint64_t dump_stamp;
+    bool has_deletes; /* the caller may set it before the header: see segment.h */
     uint64_t items; /* of the list that is being added */
     uint64_t offset; /* bytes written */
     uint64_t records;

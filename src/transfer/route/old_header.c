@@ -13,6 +13,8 @@ int routing_print_old_header(struct routing *r)
     unsigned format = OLDEST_FORMAT;
     int more = segment_file_open(&f, stdin, &r->allocator);
     more = more != 0 ? more : segment_file_header(&f);
+    if (more == 0 && f.reader.header.has_deletes) /* older nodes would ignore the deletes */
+        format = SEGMENT_VERSION;
     while (more >= 0 && (more = segment_file_next(&f, &e)) > 0) {
         if (e.kind == ENTRY_RECORD && record_format(&e.record) > format)
             format = record_format(&e.record);

@@ -20,10 +20,15 @@ static int open_source(struct flat_file *f, const struct source *s, struct alloc
     return error != 0 ? error : segment_file_header(&f->file);
 }
 
+static bool is_library_to_pour(const struct source *s, const struct record *rec)
+{
+    return s->has_deletes ? record_is_library(rec) : library_is_live(rec);
+}
+
 static bool is_value_of_key(const struct source *s, const struct record *rec)
 {
-    return rec->kind != RECORD_CLUSTER && rec->kind != RECORD_EXPIRY && !rec->tombstone &&
-           !backup_slots_hide(&s->slots, rec);
+    return rec->kind != RECORD_CLUSTER && rec->kind != RECORD_EXPIRY &&
+           (!rec->tombstone || s->has_deletes) && !backup_slots_hide(&s->slots, rec);
 }
 
 /* Returns its hash. */
@@ -42,12 +47,13 @@ int pour_survey(struct source *s, struct allocator *allocator)
     uint64_t counted = 0, strays = 0;
     age_init(&s->age, allocator);
     int more = open_source(&f, s, allocator);
+    s->has_deletes = f.file.reader.header.has_deletes;
     if (more == 0 && (more = flat_file_survey(&f, &first)) > 0)
         more = first.kind == ENTRY_MARK ? age_note_mark(&s->age, &first.mark) : -EBADMSG;
     while (more >= 0 && (more = flat_file_next(&f, &rec)) > 0) {
         backup_slots_note(&s->slots, &rec);
         more = age_note_record(&s->age, &rec);
-        if (library_is_live(&rec))
+        if (is_library_to_pour(s, &rec))
             memset(s->gives, 1, SHARD_SLOTS);
         else if (is_value_of_key(s, &rec) && rec.database != 0)
             s->database = rec.database;
@@ -93,6 +99,7 @@ int pour_begin(struct sink *k, FILE *out, const uint8_t slots[SHARD_SLOTS], uint
                struct allocator *allocator)
 {
     new_backup_init(&k->made, out, allocator);
+    k->made.has_deletes = k->has_deletes;
     buffer_init(&k->libraries, allocator);
     struct record rec = backup_slots_record(slots, &k->libraries);
     int error = new_backup_begin(&k->made, hash_mix(created_ms, 1), created_ms);
@@ -123,12 +130,12 @@ int pour(const struct source *s, const uint8_t owners[SHARD_SLOTS], struct sink 
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++)
         is_served[owners[slot]] |= s->gives[slot] != 0;
     /* Files that name no slots can have the same key. A tombstone between them keeps its two values apart. */
-    for (uint32_t i = 0; i < SHARDS_MAX && more == 0 && !s->slots.are_named; i++)
+    for (uint32_t i = 0; i < SHARDS_MAX && more == 0 && !s->slots.are_named && !s->has_deletes; i++)
         more = is_served[i] ? new_backup_add_collection(&sinks[i].made,
                                                         &(struct record){.key = bytes_text("-")})
                             : 0;
     while (more >= 0 && (more = flat_file_next(&f, &rec)) > 0) {
-        if (library_is_live(&rec))
+        if (is_library_to_pour(s, &rec))
             keep_library(&rec, is_served, sinks);
         /* A flush has taken effect in its own file, and must not reach the keys of another one. */
         if (rec.kind == RECORD_CLUSTER || rec.flush || backup_slots_hide(&s->slots, &rec))

@@ -10,6 +10,7 @@ struct source {
     FILE *file; /* can seek */
     /* Set by pour_survey(): */
     uint64_t created_ms;
+    bool has_deletes;
     struct age age;
     struct backup_slots slots;
     uint64_t strays; /* keys outside the slots that it names */
@@ -25,6 +26,7 @@ struct source {
 struct sink {
     struct new_backup made;
     struct buffer libraries; /* encoded records, which come last */
+    bool has_deletes; /* set by the caller before pour_begin() */
     bool is_quiet; /* about libraries with the same name */
 };
 

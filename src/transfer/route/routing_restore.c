@@ -36,6 +36,7 @@ static void pour_all(struct routing *r, const char *mode)
                 fopencookie(&r->leaders[i], "w", (cookie_io_functions_t){.write = send_to_shard});
         }
         r->sinks[i].is_quiet = r->entrance != NULL && mode[0] == '\0'; /* the trial has said it */
+        r->sinks[i].has_deletes = r->sources->has_deletes;
         int begun = pour_begin(&r->sinks[i], streams[i], r->wanted, created_ms, &r->allocator);
         error = begun != 0 || (r->is_concerned[i] && streams[i] == NULL) ? -ENOMEM : error;
     }
@@ -76,13 +77,13 @@ static void try_shards(struct routing *r)
         struct bytes lines =
             r->is_concerned[n - r->leaders] ? remote_read(n, '$').text : bytes_text("");
         uint64_t overwritten = info_text_number(lines, "overwritten_keys");
-        if (overwritten > 0)
+        if (overwritten > 0 && !r->sources->has_deletes)
             fprintf(stderr,
                     "%s: keys that are overwritten: %" PRIu64
                     "; written after the backup was made: %" PRIu64 "\n",
                     n->name, overwritten, info_text_number(lines, "newer_keys"));
         if (is_empty[n - r->leaders] && n->status == 0 && r->sources->slots.are_named &&
-            info_text_number(lines, "keys") == 0)
+            !r->sources->has_deletes && info_text_number(lines, "keys") == 0)
             fprintf(stderr,
                     "%s: warning: it is empty, and the backup has no keys for it. If it has lost "
                     "its data, restore an older backup\n",
@@ -140,6 +141,8 @@ int routing_restore(struct routing *r, char **words)
         *s = (struct source){.name = words[0], .file = fopen(words[1], "rbe")};
         routing_object_to_error(r, s->name,
                                 s->file == NULL ? -errno : pour_survey(s, &r->allocator));
+        if (s->has_deletes && (r->source_count > 1 || words[2] != NULL))
+            steps_object(&r->steps, STATUS_FAILED, s->name, "it deletes keys; restore it alone");
     }
     if (r->source_count == 0)
         steps_object(&r->steps, STATUS_USAGE, NULL, "expected -- NAME PATH");
