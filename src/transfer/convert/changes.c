@@ -98,46 +98,42 @@ static bool side_has_slot(const struct changes *c, enum changes_side side, unsig
     return !c->slots[side].are_named || c->slots[side].named[slot] != 0;
 }
 
-/* then_has_all: slots of the present. Only then it also has all libraries, and all keys of the other databases. */
+/* then_has_more: slots. In the other databases, it then does not show whose key it has. */
 static enum fate fate_of_key(const struct changes *c, const struct compared_key *k,
-                             bool then_has_all)
+                             bool then_has_more)
 {
-    unsigned slot = shard_slot_of(compared_name(k));
-    if (k->database == 0 && !side_has_slot(c, SIDE_THEN, slot))
+    if (k->database == 0
+            ? !side_has_slot(c, SIDE_PRESENT, shard_slot_of(compared_name(k)))
+            : then_has_more && k->database != CHANGES_LIBRARIES && k->digest[SIDE_PRESENT] == 0)
         return FATE_OUTSIDE;
-    if (k->database == 0 && !side_has_slot(c, SIDE_PRESENT, slot))
-        return k->digest[SIDE_THEN] != 0 ? FATE_UNKNOWN : FATE_OUTSIDE;
     if (k->digest[SIDE_THEN] == k->digest[SIDE_PRESENT])
         return FATE_EQUAL;
     if (k->digest[SIDE_THEN] != 0)
         return k->digest[SIDE_PRESENT] != 0 ? FATE_REVERTS : FATE_RETURNS;
-    if (k->database != 0 && !then_has_all)
-        return FATE_OUTSIDE;
     return c->keeps_new ? FATE_KEPT : FATE_DELETED;
 }
 
-/* slots: out, those that both backups have. */
-static int decide_fates(struct changes *c, uint8_t slots[SHARD_SLOTS])
+static int decide_fates(struct changes *c)
 {
-    bool then_has_all = true;
-    uint64_t unknown = 0;
+    uint8_t missing[SHARD_SLOTS];
+    bool then_has_more = false;
     for (unsigned slot = 0; slot < SHARD_SLOTS; slot++) {
-        slots[slot] = side_has_slot(c, SIDE_PRESENT, slot) && side_has_slot(c, SIDE_THEN, slot);
-        then_has_all &= slots[slot] == side_has_slot(c, SIDE_PRESENT, slot);
+        bool now = side_has_slot(c, SIDE_PRESENT, slot), then = side_has_slot(c, SIDE_THEN, slot);
+        missing[slot] = now && !then;
+        then_has_more |= then && !now;
+    }
+    if (memchr(missing, 1, SHARD_SLOTS) != NULL) {
+        fprintf(c->x.messages,
+                "simple-kv: the earlier data lacks the slots %s: it is of another shard, or from "
+                "before a reshard. Use a backup of all shards\n",
+                backup_slots_text(missing, (char[BACKUP_SLOTS_TEXT_BYTES]){0}));
+        return -EINVAL;
     }
     for (size_t i = 0; i < c->capacity; i++) {
-        struct compared_key *k = c->table[i];
-        if (k == NULL)
-            continue;
-        k->fate = (uint8_t)fate_of_key(c, k, then_has_all);
-        unknown += k->fate == FATE_UNKNOWN;
+        if (c->table[i] != NULL)
+            c->table[i]->fate = (uint8_t)fate_of_key(c, c->table[i], then_has_more);
     }
-    if (unknown > 0)
-        fprintf(c->x.messages,
-                "simple-kv: %" PRIu64 " keys of the earlier data belong to other shards now; "
-                "compare it with a backup of all shards\n",
-                unknown);
-    return unknown > 0 ? -EINVAL : 0;
+    return 0;
 }
 
 /* --- output ---------------------------------------------------------------------------------- */
@@ -150,13 +146,13 @@ static int report_write(const struct changes *c, int error)
     return error == -ENOMEM ? exchange_out_of_memory(&c->x) : export_cannot_write(&c->x);
 }
 
-static int write_head(struct changes *c, const uint8_t slots[SHARD_SLOTS])
+static int write_head(struct changes *c)
 {
     c->x.made.has_deletes = true;
     int error = new_backup_begin(&c->x.made, c->seed, c->x.now_ms);
-    if (error != 0 || (!c->slots[SIDE_PRESENT].are_named && !c->slots[SIDE_THEN].are_named))
+    if (error != 0 || !c->slots[SIDE_PRESENT].are_named)
         return error;
-    struct record rec = backup_slots_record(slots, &c->x.text);
+    struct record rec = backup_slots_record(c->slots[SIDE_PRESENT].named, &c->x.text);
     return buffer_failed(&c->x.text) ? -ENOMEM : new_backup_add(&c->x.made, &rec);
 }
 
@@ -214,13 +210,12 @@ static int copy_changed_keys(struct changes *c, off_t start, bool growing)
 /* The changes that free memory come first. So a node needs no more memory on the way than before or afterwards. */
 static int write_changes(struct changes *c, FILE *present, FILE *then)
 {
-    uint8_t slots[SHARD_SLOTS];
     off_t start = ftello(then);
     c->total_bytes = size_of_stream(present) + READINGS_OF_THEN * size_of_stream(then);
     if (read_side(c, SIDE_PRESENT, present) != 0 || read_side(c, SIDE_THEN, then) != 0 ||
-        decide_fates(c, slots) != 0)
+        decide_fates(c) != 0)
         return -EINVAL;
-    int error = write_head(c, slots);
+    int error = write_head(c);
     for (size_t i = 0; i < c->capacity && error == 0; i++) {
         if (c->table[i] != NULL && c->table[i]->fate == FATE_DELETED)
             error = write_delete(c, c->table[i]);

@@ -20,8 +20,7 @@ enum fate {
     FATE_DELETED,
     FATE_KEPT, /* by --keep-new */
     FATE_EQUAL,
-    FATE_OUTSIDE, /* of the slots that "then" names */
-    FATE_UNKNOWN, /* "then" has the key, and the present does not name its slot */
+    FATE_OUTSIDE, /* of the slots of the present */
     FATES
 };
 

@@ -76,8 +76,7 @@ void changes_print_report(const struct changes *c)
         [FATE_DELETED] = "that are deleted, because they were created since",
         [FATE_KEPT] = "that were created since, and stay",
         [FATE_EQUAL] = "that are equal, and stay",
-        [FATE_OUTSIDE] = "that stay, because the earlier data is of other shards",
-        [FATE_UNKNOWN] = "of other shards"};
+        [FATE_OUTSIDE] = "that are left out, because they belong to other shards"};
     struct fate_count keys[FATES] = {0}, libraries[FATES] = {0};
     FILE *to = c->x.messages;
     uint64_t matched = 0;
