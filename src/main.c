@@ -75,9 +75,11 @@ static int run(int argc, char **argv)
         return fetch_run(options.fetch, stdin, stdout, stderr);
     if (options.reshard[0] != '\0')
         return reshard_run(options.reshard, stdin, stdout, stderr);
-    if (options.move || options.route) {
+    if (options.move || options.route || options.changes) {
         fprintf(stderr, "simple-kv: --%s must be the first argument\n",
-                options.move ? "move" : "route");
+                options.move    ? "move"
+                : options.route ? "route"
+                                : "changes");
         return 2;
     }
     if (options.healthcheck)

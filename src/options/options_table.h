@@ -221,6 +221,8 @@ enum option_kind {
       "move keys for the map on standard input, as kv-cli.sh reshard does")                        \
     X(ROUTE, "route", SWITCH, 0, 0, OPTION_AT(route), NULL, "",                                    \
       "with arguments after it: back up or restore all shards, for kv-cli.sh")                     \
+    X(CHANGES, "changes", SWITCH, 0, 0, OPTION_AT(changes), NULL, "",                              \
+      "with arguments after it: compare two backups, for kv-cli.sh")                               \
     X(VERSION, "version", SWITCH, 0, 0, OPTION_AT(show_version), NULL, "", "print the version")    \
     X(HELP, "help", SWITCH, 0, 0, OPTION_AT(show_help), NULL, "", "print this text")
 

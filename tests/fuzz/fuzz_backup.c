@@ -7,6 +7,7 @@
 #include "kv/client/job.h"
 #include "kv/disk/segment.h"
 
+#include "kv/transfer/changes.h"
 #include "kv/transfer/exchange.h"
 #include "kv/transfer/verify.h"
 
@@ -98,6 +99,27 @@ static bool export(struct bytes bytes)
     return status == 0;
 }
 
+/* A backup does not differ from itself. */
+static void compare(struct bytes bytes, bool is_exported)
+{
+    char path[FUZZ_PATH_BYTES], *changes = NULL, *messages = NULL;
+    size_t changes_bytes, messages_bytes;
+    int fd = fuzz_file(bytes, path);
+    FILE *in = fmemopen((void *)(uintptr_t)bytes.data, bytes.size, "r");
+    FILE *out = open_memstream(&changes, &changes_bytes);
+    FILE *said = open_memstream(&messages, &messages_bytes);
+    CHECK(in != NULL && out != NULL && said != NULL);
+    int status = changes_run((char *[]){path, NULL}, in, out, said);
+    fclose(in);
+    fclose(out);
+    fclose(said);
+    CHECK(status == 0 ? strstr(messages, "summary: changes=0 ") != NULL
+                      : !is_exported || strstr(messages, "only changes") != NULL);
+    free(changes);
+    free(messages);
+    close(fd);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz_input in;
@@ -111,6 +133,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if ((in.choices & PLAIN) != 0) {
         bool exported = export(in.rest), clean = check(in.rest);
         CHECK(clean || !exported || !vectors_are_sound(in.rest));
+        compare(in.rest, exported);
     } else if (restore(in)) {
         CHECK(check(in.rest) || !vectors_are_sound(in.rest));
     }

@@ -121,7 +121,7 @@ struct options {
     uint32_t backup_keep; /* at least 1 */
     char check[OPTIONS_TEXT_MAX]; /* path to verify; "" = no --check */
     char fetch[OPTIONS_TEXT_MAX]; /* the address; "" = no --fetch */
-    bool move, route; /* which have their own arguments */
+    bool move, route, changes; /* which have their own arguments */
     char reshard[OPTIONS_TEXT_MAX]; /* the step; "" = no --reshard */
     char rewind[OPTIONS_TEXT_MAX]; /* the directory; "" = no --rewind */
     char rewind_to[OPTIONS_TEXT_MAX]; /* "" = only list */
