@@ -126,3 +126,10 @@ TEST(changes_obey_their_options)
     assert_int_equal(compare(A, A, "--match").status, 2);
     assert_int_equal(compare(A, A, "second").status, 2);
 }
+
+TEST(changes_put_keys_that_shrink_before_those_that_grow)
+{
+    (void)state;
+    struct outcome o = compare("{\"key\":\"b\",\"value\":\"long\"}\n", A B, NULL);
+    assert_string_equal(o.lines, B A);
+}
