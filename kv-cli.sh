@@ -21,7 +21,7 @@ export LC_ALL=C # keys and values are bytes, not characters of somebody's locale
 readonly EXIT_MISSING=1 EXIT_USAGE=2 EXIT_CONNECT=3 EXIT_SERVER=4
 readonly DATA=(set get del exists ttl expire persist incr keys call subscribe backup restore export import)
 readonly COLLECTIONS=(hset hget hgetall hdel sadd srem smembers rpush lpush lpop rpop lrange zadd zrem zrange)
-readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" status top test failover forget move reshard
+readonly COMMANDS=("${DATA[@]}" "${COLLECTIONS[@]}" rewind status top test failover forget move reshard
     safe-to-stop up down restart logs secret help)
 readonly JOIN_WAIT_S=30
 readonly JOIN_QUIET_S=3 # every start takes a moment, which needs no explanation
@@ -95,6 +95,20 @@ Data (on node1 unless -n names another node):
                       of the reply on a line
   subscribe CHANNEL…  print the messages of PUBLISH as they come: the channel, then the message
 
+Undo an accident (run it on a machine that has a node):
+  rewind              show how far back the nodes' history goes, and its flushes
+  rewind WHEN|FILE    make the data as it was then, or as it is in a backup. WHEN is before-flush,
+                      latest, 10m, 14:15 or '2026-12-28 14:15:07 UTC'. Shows what would change,
+                      asks unless --yes, and saves the present data, so that you can undo it
+    --match PATTERN     only the keys that match, such as 'user:*'; may be repeated
+    --keep-new          do not delete keys that were created since
+    --try               only show what would change
+    --output FILE       only write a backup of that moment; needs no running node
+    --from DIRECTORY    read this data directory, or copy of a history; repeat it for each shard
+    --save FILE         save the present data there (default: before-rewind-TIME.backup)
+    --force             go on even if almost no key would be left
+    --inexact           get closer to WHEN, even if some keys are then incomplete
+
 All data (from node1 unless -n names another node; of the whole cluster, since all have it):
   backup FILE|-       into a file, verified; packed if its name ends in .zst; - is stdout
     --all-shards        of all shards, not only of the node's own; also for export
@@ -127,7 +141,8 @@ Cluster:
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
                       clients, or not this password) or down. Then the problems of each node,
-                      the voters, and how many may fail. With --region, also the links of each node
+                      how far back each can rewind, the voters, and how many may fail. With
+                      --region, also the links of each node
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
@@ -182,9 +197,9 @@ Environment:
                     nodes need one
   KV_CERT_KEY       the private key of KV_CERT, if it is in another file
   KV_TIMEOUT        seconds that a node may take to answer (default: 5)
-  KV_BINARY         the program simple-kv, for up, export, import, move and reshard (default: the
-                    build of the source tree, else the installed program). backup and restore of
-                    one cluster also work without it
+  KV_BINARY         the program simple-kv, for up, export, import, rewind, move and reshard
+                    (default: the build of the source tree, else the installed program). backup and
+                    restore of one cluster also work without it
   REDIS_PASSWORD    for an ADDRESS: the password, if the address has none
   REDIS_CA          for rediss://…: like KV_CA (default: the authorities of this machine)
   REDIS_CERT        for rediss://…: like KV_CERT
@@ -812,6 +827,20 @@ print_voters() { # for each shard, the best view
     [[ ! -e ${views[0]} ]] || sort -s -u -t $'\t' -k 1,1 "${views[@]}" | cut -f 2
 }
 
+note_history() { # NODE, whose fields are in INFO
+    local oldest=${INFO[history_oldest_ms]:-0} now
+    ((oldest > 0)) || return 0
+    printf -v now '%(%s)T' -1
+    shorten $((now > oldest / 1000 ? now - oldest / 1000 : 0)) 60 ' s' ' min' ' h'
+    echo "$SHORT" >"$WORK/history.$1"
+}
+
+print_histories() { # in the order of the table, since this line must not name a node either
+    local node list=''
+    for node in "${SELECTED[@]}"; do list+=", $(cat "$WORK/history.$node" 2>/dev/null || echo -)"; done
+    [[ $list != *[0-9]* ]] || echo "history: ${list#, }"
+}
+
 # Only for a node with --region: scripts from before that option expect one line for each node.
 describe_links() { # NODE, whose fields are in INFO
     local line pattern='^name=([^ ]+) .* region=([^ ]+) round_trip_ms=([0-9]+) compressed=([01]) '
@@ -857,6 +886,7 @@ status_row() { # NODE: its row, fields parted by tabs; then a line for each prob
         [[ ${INFO[state]}:$leader != up:*'(no leader)' ]] ||
             ((INFO[leader_nodes_reached] < INFO[leader_nodes_needed])) || : >"$WORK/election"
         note_voters "$1"
+        note_history "$1"
         describe_links "$1"
         print_problems "$1"
     else
@@ -925,6 +955,7 @@ print_status() { # a table of SELECTED; false if one of them is not up
         print_row "$width" "$colour" "${fields[@]:0:7}" "${leader:+${fields[9]}}"
     done
     ((${#reasons[@]} == 0)) || printf '%s\n' "${reasons[@]}"
+    print_histories
     print_voters
     printf '%s of %s up' "${counts[up]}" "${#SELECTED[@]}"
     for state in joining readonly refused down; do
@@ -1279,6 +1310,7 @@ cmd_backup() { part transfer.sh && part backup.sh && part shards.sh && save_shar
 cmd_restore() { part transfer.sh && part restore.sh && part shards.sh && restore_shards "$@"; }
 cmd_export() { part transfer.sh && part backup.sh && part shards.sh && save_shards export_keys "$@"; }
 cmd_import() { part transfer.sh && part restore.sh && part shards.sh && import_shards "$@"; }
+cmd_rewind() { part transfer.sh && part rewind.sh && rewind "$@"; }
 cmd_move() { part transfer.sh && part move.sh && move "$@"; }
 cmd_reshard() { part transfer.sh && part reshard.sh && reshard "$@"; }
 cmd_test() { part test.sh && test_cluster "$@"; }
@@ -1329,6 +1361,7 @@ nearest_command() { # WORD
         watch) nearest=top ;;
         dump | save) nearest=backup ;;
         load) nearest=restore ;;
+        undo | rollback | history) nearest=rewind ;;
         password | passwd) nearest=secret ;;
     esac
     [[ -z $nearest ]] || { printf '%s' "$nearest"; return; }

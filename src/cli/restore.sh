@@ -89,7 +89,7 @@ describe_overwrites() { # to a person; scripts take any message for a failure
         say "Libraries of functions that get other code: ${TRIAL[overwritten_libraries]}"
 }
 
-check_first() { # [ASKS]: ends the script unless SOURCE can be restored; says what it would overwrite
+check_first() { # [asks|quietly]: ends the script unless SOURCE can be restored; says what it would overwrite
     [[ -z ${ROUTES-} ]] || return 0 # push_to_shards checks each shard
     local ASKS=${1-} size
     size=$(stat -c %s "$SOURCE")
@@ -100,7 +100,7 @@ check_first() { # [ASKS]: ends the script unless SOURCE can be restored; says wh
         complain "$NODE" "$EXIT_CONNECT"
     fi
     ((${#OBSTACLES[@]} == 0)) || { name_obstacles && die "$EXIT_SERVER" "nothing was written"; }
-    describe_overwrites
+    [[ $ASKS == quietly ]] || describe_overwrites
 }
 
 # A peer has the keys if it lacks no write, or only writes that came later. The 6 s allow for whole

@@ -36,7 +36,10 @@ _kv_cli() {
     done
     case $prev:$command:$cur in
         -n:* | --node:* | *:status:* | *:failover:* | *:forget:* | *:safe-to-stop:* | *:move: | *:move:[!-]*) _simple_kv_offer "$(_kv_cli_nodes)" ;;
-        *:*:-*) _simple_kv_offer "-n $(grep -oP -- '--[a-z]+(?![a-z-])' <<<"$help")" ;;
+        *:*:-*) _simple_kv_offer "-n $(grep -oP -- '--[a-z][-a-z]*' <<<"$help")" ;;
+        --from:rewind:*) _filedir -d ;;
+        --output:rewind:* | --save:rewind:*) _filedir ;;
+        *:rewind:*) _simple_kv_offer 'before-flush latest' && _filedir ;;
         *::*) _simple_kv_offer "$commands" ;;
         *:backup:* | *:restore:* | *:export:* | *:import:* | *:reshard:* | *:secret:*) _filedir ;;
     esac

@@ -75,6 +75,7 @@ def test_a_mac_runs_the_script_in_a_container(kv, mac, tmp_path):
 def test_a_mac_says_what_it_needs(mac, tmp_path):
     fails(mac("get", "key"), 1, "bash 4.4", "or else Docker")
     fails(mac("-n", "node2", "BACKUP", "file"), 1, "backup needs bash 4.4")
+    fails(mac("rewind"), 1, "rewind needs bash 4.4", "run: docker run ")
     fails(mac("up"), 1, "run: docker compose up -d\n")
     fails(mac("down", "--docker", "node3"), 1, "run: docker compose stop kv-node3\n")
     fails(mac("get", "key", env={"KV_NODES": "localhost:1"}), 1, "KV_NODES needs bash 4.4")

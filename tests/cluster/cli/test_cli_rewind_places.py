@@ -1,0 +1,142 @@
+"""kv-cli.sh rewind finds the right history, and writes to the right nodes."""
+
+import os
+import re
+import shutil
+
+import pytest
+
+from clitest import USAGE
+from kvtest import eventually
+from released import released_program
+from rewindcli import Rewinder, cluster_with_disks, moment
+from securitytest import PASSWORD, Authority, SafeLab, password_of, user_line
+from shardbackuptest import HALVES, OF_A, OF_B, ONLY_A, Installation
+
+
+def test_a_node_that_was_away_or_is_new_does_not_decide(kv, tmp_path):
+    away, new, witness = cluster = cluster_with_disks(kv)
+    away.cmd("SET", "k", "stale")
+    cluster.wait_equal()
+    away.stop()
+    witness.cmd("SET", "k", "good")
+    then = moment()
+    witness.cmd("SET", "k", "wrong")
+    away.start().wait_ready()
+    cluster.wait_equal()
+    shutil.rmtree(new.stop().options["data_dir"])
+    new.start().wait_ready()
+    cluster.wait_linked().wait_equal()
+    assert re.search(r"node +node3", Rewinder(cluster, tmp_path).rewind(then, "--yes"))
+    cluster.wait_everywhere("k", "good")
+
+
+@pytest.mark.parametrize("options, why", [({"data_dir": None}, "in memory only"), ({"history": 0}, "--history 0"),
+                                          ({"binary": "0.4.0"}, "only 0.5.0 or later")])
+def test_a_node_without_history_says_why(kv, tmp_path, options, why):
+    if "binary" in options:
+        options = {"binary": released_program()}
+    node = kv.node(**{"data_dir": kv.directory / "data", **options})
+    assert why in Rewinder([node], tmp_path).rewind("before-flush", "--yes", status=1)
+
+
+def test_the_directory_of_another_cluster_is_never_taken(kv, tmp_path):
+    """The node's own directory is out of reach, as on another machine. Another one is at its path, and at that of `up`."""
+    path = kv.directory / "a.data"
+    other, node = kv.node("other", data_dir=kv.directory / "other.data"), kv.node("a", data_dir=path)
+    other.cmd("SET", "foreign", "v")
+    other.cmd("FLUSHALL")
+    path.rename(kv.directory / "elsewhere")
+    shutil.copytree(other.options["data_dir"], path)
+    cli = Rewinder([node], tmp_path, KV_RUN_DIR=str(kv.directory))
+    assert "found no history" in cli.rewind("before-flush", "--yes", status=1)
+    assert node.number("keys") == 0
+
+
+def test_stopped_local_nodes_give_a_backup_and_their_history_fills_an_empty_cluster(kv, tree, tmp_path):
+    tree.run("./kv-cli.sh up && ./kv-cli.sh set k v")
+    tree.everywhere("k", "v")
+    tree.run("./kv-cli.sh down")
+    assert "found no history" in tree.type("./kv-cli.sh rewind"), "KV_NODES may name another cluster"
+    assert '"k"' in tree.run("KV_RUN_DIR=.run ./kv-cli.sh rewind latest --output - | build/simple-kv --export")
+    shutil.copytree(tree.root / ".run/node2.data/history", tmp_path / "copies/node2")
+    empty = kv.node()
+    Rewinder([empty], tmp_path).rewind("latest", "--from", tmp_path / "copies", "--yes")
+    assert empty.cmd("GET", "k") == "v"
+
+
+def test_mistakes_change_nothing(kv, tmp_path):
+    node = kv.node(data_dir=kv.directory / "data")
+    node.cmd("SET", "k", "v")
+    node.cmd("FLUSHALL")
+    cli = Rewinder([node], tmp_path)
+    (cli.home / "taken").write_text("mine")
+    for words in ["soonish"], ["10m", "--match"], ["--yes"], ["10m", "--from", "nowhere"], ["10m", "--flush"]:
+        cli.rewind(*words, status=USAGE)
+    assert "cannot read" in cli.rewind("gone.backup", "--yes", status=1)
+    assert "cannot rewind" in cli.rewind("2001-01-01", "10:00", "--yes", status=1)
+    assert "overwrites no file" in cli.rewind("before-flush", "--yes", "--save", "taken", status=1)
+    assert node.number("keys") == 0 and [path.read_text() for path in cli.saved()] == ["mine"]
+
+
+def test_a_failed_rewind_says_how_to_complete_it(kv, tmp_path):
+    """The node dies after the present is saved: the script syncs that file with a program of this test."""
+    node = kv.node(data_dir=kv.directory / "data", fsync="always")
+    node.cmd("SET", "k", "v")
+    node.cmd("FLUSHALL")
+    (tmp_path / "sync").write_text(f"#!/bin/sh\n[ -d \"$1\" ] || kill -KILL {node.pid}\n")
+    (tmp_path / "sync").chmod(0o755)
+    shown = Rewinder([node], tmp_path, PATH=f"{tmp_path}:{os.environ['PATH']}").rewind("before-flush", "-y", status=3)
+    assert "To undo the rewind" in shown
+    node.kill()
+    node.options["port"] = node.port
+    node.start().wait_ready()
+    Rewinder([node], tmp_path).paste(re.search(r"To complete it, run:\n(.*)", shown)[1] + " --yes")
+    assert node.cmd("GET", "k") == "v"
+
+
+def test_a_user_rewinds_over_tls(tmp_path):
+    authority = Authority(tmp_path, "authority")
+    certificate, key = authority.sign("node")
+    (tmp_path / "ops.secret").write_text(password_of("ops"))
+    with SafeLab(tmp_path) as lab:
+        node = lab.node("a", users=user_line("ops", "admin"), tls_cert=certificate, tls_key=key,
+                        data_dir=tmp_path / "a.data")
+        cli = Rewinder([node], tmp_path, KV_CA=str(authority.certificate), KV_USER="ops",
+                       KV_PASSWORD_FILE=str(tmp_path / "ops.secret"))
+        cli.out("set", "k", "v")
+        cli.out("call", "FLUSHALL")
+        shown = cli.rewind("before-flush", "--yes")
+        assert cli.out("get", "k") == b"v\n" and password_of("ops") not in shown and PASSWORD not in shown
+        cli.undo(shown)
+        assert cli.out("keys") == b""
+
+
+def test_only_the_flushed_shard_goes_back_unless_a_time_is_named(kv, tmp_path):
+    shards = Installation(kv, HALVES)
+    cli = Rewinder(shards.nodes, tmp_path)
+    shards.fill("first")
+    then = moment()
+    shards.fill("second")
+    shards.run("b", "FLUSHALL")
+    shards.ask("SET", OF_A[0], "third")
+    assert "shard a stays as it is" in cli.rewind("before-flush", "--yes")
+    assert (shards.values(OF_A[:1]), shards.values(OF_B)) == ({b"third"}, {b"second"})
+    shown = cli.rewind(then, "--yes")
+    assert shards.values() == {b"first"} and shards.stored() == 100
+    cli.undo(shown)
+    assert (shards.values(OF_A[:1]), shards.values(OF_B)) == ({b"third"}, {b"second"})
+
+
+def test_keys_from_before_a_reshard_go_to_their_new_owners(kv, tmp_path):
+    shards = Installation(kv, ONLY_A)
+    cli = Rewinder(shards.nodes, tmp_path)
+    shards.fill("good")
+    then = moment()
+    shards.reshard(HALVES)
+    shards.fill("bad")
+    assert "unchanged" in cli.rewind(then, "-n", "b1", "--yes", status=1)
+    assert shards.values() == {b"bad"}
+    cli.rewind(then, "--yes")
+    assert shards.values() == {b"good"}
+    eventually(lambda: shards.stored() == 100, 30, "no shard has keys of the other")
