@@ -119,3 +119,21 @@ def test_another_project_may_have_the_addresses(monkeypatch):
         kv.compose("down")
     finally:
         kv.docker("network", "rm", OTHER_NETWORK)
+
+
+def test_rewind_reads_the_volumes_of_running_stopped_and_removed_containers(tmp_path):
+    """The copy of the script finds no program beside it."""
+    shutil.copy(kv.REPOSITORY / "kv-cli.sh", tmp_path)
+    shutil.copytree(kv.REPOSITORY / "src/cli", tmp_path / "src/cli")
+
+    def rewind(words):
+        return kv.run("sh", "-c", f"cd {tmp_path} && TZ=Asia/Kolkata ./kv-cli.sh rewind {words} 2>&1", timeout_s=300)
+
+    kv.cli("set", "precious", "value")
+    kv.cli("call", "FLUSHALL")
+    assert "+05:30" in rewind("before-flush --yes")
+    kv.wait_value("node3", "precious", "value")
+    for end in "stop", "down":
+        kv.compose(end)
+        rewind(f"before-flush --output {end}.backup")
+        assert b"precious" in (tmp_path / f"{end}.backup").read_bytes()

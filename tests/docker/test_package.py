@@ -59,6 +59,13 @@ def test_kv_cli_needs_no_source_tree():
     assert "kv-cli.sh" not in help_text and "docker" not in help_text
 
 
+def test_kv_cli_undoes_a_flush_as_root():
+    on_machine("kv-cli call FLUSHALL")
+    assert "use sudo" in on_machine("runuser -u nobody kv-cli rewind 2>&1", 1)
+    assert "undo the rewind: kv-cli rewind /root/" in on_machine("cd /root && kv-cli rewind before-flush --yes 2>&1")
+    assert on_machine("kv-cli get fruit") == "a ripe apple\n"
+
+
 def test_the_shell_completes_options_commands_and_nodes():
     script = """
         . /usr/share/bash-completion/bash_completion

@@ -75,7 +75,8 @@ def squeezed(text):
 
 
 def without_chance(text):
-    """Without what differs between two true tables of `status`: which node leads, and the lag."""
+    """Without what differs between two true tables of `status`: which node leads, the lag, and the nodes' age."""
+    text = re.sub(r"(?m)^history: .*", lambda line: re.sub(r"\d+ \w+", "some", line[0]), text)
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
@@ -94,6 +95,14 @@ def test_commands_show_what_the_page_says(tree, page, at_least):
             found = tree.type(command)
             assert without_chance(found).endswith(without_chance(shown)), (command, found, shown)
             assert "(leads)" not in shown or found.count("(leads)") == 1, found
+
+
+def test_the_readme_undoes_a_flushall(tree):
+    [block] = re.findall(r"^```bash\n(.*?)^```", (REPOSITORY / "README.md").read_text(), re.M | re.S)
+    tree.run("./kv-cli.sh up && ./kv-cli.sh set greeting hello")
+    tree.everywhere("greeting", "hello")
+    assert "\nOK 1 key" in tree.type(block.replace("before-flush ", "before-flush --yes "))
+    tree.everywhere("greeting", "hello")
 
 
 class Reader:

@@ -20,7 +20,7 @@ def test_every_step_does_what_it_says(tree):
     todo = steps()
 
     def step(heading):
-        return tree.run(todo.pop(heading))
+        return tree.run(todo.pop(heading).replace("before-flush\n", "before-flush --yes\n"))
 
     assert "3 of 3 up" in step("On one machine")
     with Conn("127.0.0.1", tree.ports["node1"]) as conn:
@@ -31,6 +31,11 @@ def test_every_step_does_what_it_says(tree):
     tree.everywhere("key6", "old6")
     assert "node2 leads" in step("Move the lead")
 
+    tree.ask("node1", "FLUSHALL")
+    tree.everywhere("key7", "NOT_FOUND")
+    assert "OK 2000 keys" in step("Undo an accident")
+    tree.everywhere("key7", "old7")
+
     assert "2000" in step("Make a backup")
     step("Make backups periodically")
     assert (tree.root / "backups").is_dir() and tree.ask("node3", "GET", "key1") == "old1"
@@ -39,13 +44,13 @@ def test_every_step_does_what_it_says(tree):
     tree.ask("node2", "SET", "key2", "wrong")
     tree.ask("node2", "SET", "since", "kept")
     tree.everywhere("since", "kept")
-    assert "OK 2000 keys" in step("Keys were deleted or overwritten by mistake")
+    assert "OK 2000 keys" in step("Restore all keys")
     for key, value in (("key1", "old1"), ("key2", "old2"), ("since", "kept")):
         tree.everywhere(key, value)
 
     tree.ask("node1", "DEL", "key1", "key2")
     tree.everywhere("key2", "NOT_FOUND")
-    assert "OK 1111 keys" in step("Restore only some keys")
+    assert "OK 1 key" in step("Restore only some keys")
     tree.everywhere("key1", "old1")
     assert tree.ask("node1", "GET", "key2") == "NOT_FOUND"
     tree.ask("node1", "SET", "key2", "old2")
