@@ -13,6 +13,7 @@ YES='' TRY='' FORCE='' KEEP_NEW='' INEXACT='' SKIP=''
 FROM=() MATCH=() OBSTACLES=()
 THEN=$WORK/then PAIRS=()    # the name and the backup of each shard, or of the cluster
 ONE_SHARD=''                # set if only the shard of NODE is rewound
+MOVED=''                    # set if a shard had no slots then: its keys come from the others
 STAGE=''                    # see tell_stage
 declare -gA SUMMARY=()      # of the last comparison
 
@@ -129,11 +130,11 @@ time_in() { # FILE LABEL LINE: prints the Unix ms of the time in this line (1, o
 
 # Keeps the messages of the program in a file, and shows its progress.
 follow() { # FILE
-    local line word count total
+    local line word count total begun=$SECONDS
     while IFS= read -r line; do
         read -r word count total <<<"$line"
         if [[ $word == progress ]]; then
-            ((total == 0 || count == total)) || say "    $((100 * count / total)) %"
+            ((count >= total || SECONDS - begun < 2)) || say "    $((100 * count / total)) %"
         elif [[ $line =~ ^simple-kv:\ .*[0-9]\ ?% ]]; then
             say "    ${line#simple-kv: }"
         else
@@ -171,45 +172,60 @@ list_group() { # NAME NODE…: shows the history with the latest flush; of sever
 }
 
 list_histories() {
-    local next=10m
+    local next=10m how='Name a time before the accident, such as 90s, 10m or 14:15.'
     each_group list_group
     [[ -z ${FROM[*]} ]] || next=latest
-    ! grep -q '(before-flush)' "$WORK/lists" || next=before-flush
-    printf '\nThis shows what would change, and asks. You can also name a time, such as 90s or 14:15:\n  %s\n' \
-        "$(command_with_options "$next")"
+    ! grep -q '(before-flush)' "$WORK/lists" || next=before-flush how='Go back to before the flush, or name a time such as 10m or 14:15.'
+    printf '\n%s The command shows what would change, and asks:\n  %s\n' "$how" "$(command_with_options "$next")"
 }
 
-# If a node was away at that moment, it got the missing writes later, and the program warns that it leaves them out.
-rewind_group() { # NAME NODE…: adds the backup of the node that gets closest to WHEN to PAIRS
-    local node reached best='' latest=-1 file=$WORK/then.${#PAIRS[@]} refusals='' target
-    for node in "${@:2}"; do
-        step "Reading the history of $node"
-        if ! run_into "$WORK/next" read_history "${PLACE[$node]}" --to "$WHEN" ${INEXACT:+"$INEXACT"}; then
-            [[ $REASON != --to* ]] || misused "rewind${REASON#--to}"
-            refusals+=$node:\ $REASON$'\n'
-            continue
-        fi
-        target=$(sed -n 's/^target  *//p' "$WORK/messages")
-        WHEN=${target:-$WHEN} # 10m must mean the same moment for the next node, and for a second attempt
-        reached=$(time_in "$WORK/messages" reached 1)
-        if ((reached > latest)); then
-            latest=$reached best=$node
-            mv "$WORK/next" "$file" && mv "$WORK/messages" "$WORK/report" || exit
-        fi
-        [[ $best != "$node" ]] || grep -q '^warning' "$WORK/report" || ! has_all_writes "$node" || break
+cut_history() { # NODE FILE [--try]: adds to REFUSALS if it fails
+    local target
+    if ! run_into "$2" read_history "${PLACE[$1]}" --to "$WHEN" ${INEXACT:+"$INEXACT"} "${@:3}"; then
+        [[ $REASON != --to* ]] || misused "rewind${REASON#--to}"
+        REFUSALS+=$1:$'\n'$(sed 's/^/  /' <<<"$REASON")$'\n'
+        return 1
+    fi
+    target=$(sed -n 's/^target  *//p' "$WORK/messages")
+    WHEN=${target:-$WHEN} # 10m must mean the same moment for the next node, and for a second attempt
+}
+
+# A node that was away cannot know what it has missed. Only a comparison with the others shows that.
+rank_nodes() { # NODE…: sets RANKED to those that can reach WHEN; first the one that has the newest write
+    local node
+    RANKED=("$@")
+    (($# > 1)) || return 0
+    step "Comparing the histories of the nodes"
+    : >"$WORK/ranks"
+    for node in "$@"; do
+        cut_history "$node" "$WORK/list" --try || continue
+        echo "$(time_in "$WORK/messages" reached 1) $(grep -c '^warning' "$WORK/messages") $node" >>"$WORK/ranks"
     done
-    rm -f "$WORK/next"
+    mapfile -t RANKED < <(sort -s -k 1,1nr -k 2,2n "$WORK/ranks" | cut -d ' ' -f 3)
+}
+
+rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
+    local node best='' file=$WORK/then.${#PAIRS[@]} REFUSALS=''
+    rank_nodes "${@:2}"
+    for node in "${RANKED[@]}"; do
+        step "Reading the history of $node${SHARD_OF[$node]:+ ($1)}"
+        cut_history "$node" "$file" && best=$node && break
+    done
     if [[ -z $best ]]; then
-        printf '%s' "$refusals" >&2
-        [[ -n $1 && $WHEN == before-flush && $refusals == *'no flush'* ]] || die 1 "cannot rewind ${1:+$1 }to $WHEN"
+        printf '%s' "$REFUSALS" >&2
+        [[ -n $1 && $WHEN == before-flush && $REFUSALS == *'no flush'* ]] || die 1 "cannot rewind ${1:+$1 }to $WHEN"
         say "So $1 stays as it is."
         return
     fi
-    [[ $1 != 'shard '* || -n $OUTPUT ]] || head -c 4096 "$file" | grep -aq backup-slots ||
-        die 1 "$best had no slots at that time. Choose a later time, or write a backup with -n NODE --output FILE"
-    [[ $best == "${FROM[0]-}" && ${#FROM[@]} == 1 ]] || say "node       $best${SHARD_OF[$best]:+ ($1)}"
-    grep -v '^target' "$WORK/report" >&2
-    has_all_writes "$best" || say "warning    $best is stopped or cut off, so it may lack writes of the other nodes"
+    # A backup that names no slots stands for all of them.
+    if [[ $1 == 'shard '* ]] && ! grep -aq backup-slots < <(head -c 4096 "$file"); then
+        grep -qE '^keys +0$' "$WORK/messages" || [[ -n $OUTPUT && -n $NODE_NAMED ]] ||
+            die 1 "$best was no shard at that time. Write its data with -n $best --output FILE, and run rewind FILE"
+        [[ -n $OUTPUT && -n $NODE_NAMED ]] || { say "$best had no slots at that time." && MOVED=yes && return; }
+    fi
+    grep -v '^target' "$WORK/messages" >&2
+    [[ -z ${SHARD_OF[$best]+runs} ]] || has_all_writes "$best" ||
+        say "warning    $best does not reach a majority of the nodes, so it may lack their writes"
     PAIRS+=("$best" "$file")
 }
 
@@ -268,7 +284,7 @@ choose_node() { # sets NODE; ends the script unless the cluster can take changes
 # One shard needs no other, unless it has got slots since. The program refuses that.
 choose_route() { # sets ONE_SHARD, or ALL_SHARDS and ROUTES, if there are shards
     local shards
-    if [[ ${#PAIRS[@]} == 2 && -n ${SHARD_OF[${PAIRS[0]}]-} ]]; then
+    if [[ ${#PAIRS[@]} == 2 && -z $MOVED && -n ${SHARD_OF[${PAIRS[0]}]-} ]]; then
         NODE=${PAIRS[0]} ONE_SHARD=yes
         choose_current_node
     fi
@@ -290,6 +306,7 @@ compare() { # with the present, which stays in $WORK/present; ends the script if
     pull program --unpack >"$WORK/present"
     step "Comparing"
     compare_with "$WORK/present"
+    step "Checking that the cluster accepts the changes"
     if [[ -n $ROUTES ]]; then
         run_into "$WORK/reply" route restore "${ADDR[$NODE]}" --try -- changes "$SOURCE" ||
             die "$EXIT_SERVER" "$REASON"

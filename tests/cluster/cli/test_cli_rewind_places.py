@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from clitest import USAGE
+from clitest import CONNECT, USAGE
 from kvtest import eventually
 from released import released_program
 from rewindcli import Rewinder, cluster_with_disks, moment
@@ -27,7 +27,7 @@ def test_a_node_that_was_away_or_is_new_does_not_decide(kv, tmp_path):
     shutil.rmtree(new.stop().options["data_dir"])
     new.start().wait_ready()
     cluster.wait_linked().wait_equal()
-    assert re.search(r"node +node3", Rewinder(cluster, tmp_path).rewind(then, "--yes"))
+    assert "the history of node3" in Rewinder(cluster, tmp_path).rewind(then, "--yes")
     cluster.wait_everywhere("k", "good")
 
 
@@ -51,6 +51,7 @@ def test_the_directory_of_another_cluster_is_never_taken(kv, tmp_path):
     cli = Rewinder([node], tmp_path, KV_RUN_DIR=str(kv.directory))
     assert "found no history" in cli.rewind("before-flush", "--yes", status=1)
     assert node.number("keys") == 0
+    node.kill()  # it cannot end in order without its directory
 
 
 def test_stopped_local_nodes_give_a_backup_and_their_history_fills_an_empty_cluster(kv, tree, tmp_path):
@@ -80,19 +81,24 @@ def test_mistakes_change_nothing(kv, tmp_path):
 
 
 def test_a_failed_rewind_says_how_to_complete_it(kv, tmp_path):
-    """The node dies after the present is saved: the script syncs that file with a program of this test."""
-    node = kv.node(data_dir=kv.directory / "data", fsync="always")
+    """The node stops after the present is saved: the script syncs that file with a program of this test."""
+    node = kv.node(data_dir=kv.directory / "data")
     node.cmd("SET", "k", "v")
-    node.cmd("FLUSHALL")
-    (tmp_path / "sync").write_text(f"#!/bin/sh\n[ -d \"$1\" ] || kill -KILL {node.pid}\n")
+    then = moment()
+    node.cmd("SET", "k", "wrong")
+    cli = Rewinder([node], tmp_path, PATH=f"{tmp_path}:{os.environ['PATH']}")
+    (tmp_path / "sync").write_text('#!/bin/sh\necho waiting for the test; read -r line\n')
     (tmp_path / "sync").chmod(0o755)
-    shown = Rewinder([node], tmp_path, PATH=f"{tmp_path}:{os.environ['PATH']}").rewind("before-flush", "-y", status=3)
-    assert "To undo the rewind" in shown
-    node.kill()
+    with cli.terminal(then, "--yes") as terminal:
+        terminal.wait("waiting for the test")
+        node.stop()
+        terminal.type("\n")  # for the file, and for its directory
+        assert terminal.end() == CONNECT and "To undo the rewind" in terminal.shown
+    (tmp_path / "sync").unlink()
     node.options["port"] = node.port
     node.start().wait_ready()
-    Rewinder([node], tmp_path).paste(re.search(r"To complete it, run:\n(.*)", shown)[1] + " --yes")
-    assert node.cmd("GET", "k") == "v"
+    cli.paste(re.search(r"To complete it, run:\n(.*)", terminal.shown)[1] + " --yes")
+    assert node.cmd("GET", "k") == "v" and len(cli.saved()) == 2
 
 
 def test_a_user_rewinds_over_tls(tmp_path):
@@ -122,6 +128,7 @@ def test_only_the_flushed_shard_goes_back_unless_a_time_is_named(kv, tmp_path):
     shards.ask("SET", OF_A[0], "third")
     assert "shard a stays as it is" in cli.rewind("before-flush", "--yes")
     assert (shards.values(OF_A[:1]), shards.values(OF_B)) == ({b"third"}, {b"second"})
+    assert re.search(r"matching +1\n", cli.rewind(then, "-n", "b1", "--match", OF_B[0], "--output", "one.backup"))
     shown = cli.rewind(then, "--yes")
     assert shards.values() == {b"first"} and shards.stored() == 100
     cli.undo(shown)
