@@ -179,6 +179,8 @@ list_histories() {
     printf '\n%s The command shows what would change, and asks:\n  %s\n' "$how" "$(command_with_options "$next")"
 }
 
+names_slots() { grep -aq backup-slots < <(head -c 4096 "$1"); } # BACKUP
+
 cut_history() { # NODE FILE [--try]: adds to REFUSALS if it fails
     local target
     if ! run_into "$2" read_history "${PLACE[$1]}" --to "$WHEN" ${INEXACT:+"$INEXACT"} "${@:3}"; then
@@ -218,7 +220,7 @@ rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
         return
     fi
     # A backup that names no slots stands for all of them.
-    if [[ $1 == 'shard '* ]] && ! grep -aq backup-slots < <(head -c 4096 "$file"); then
+    if [[ $1 == 'shard '* ]] && ! names_slots "$file"; then
         grep -qE '^keys +0$' "$WORK/messages" || [[ -n $OUTPUT && -n $NODE_NAMED ]] ||
             die 1 "$best was no shard at that time. Write its data with -n $best --output FILE, and run rewind FILE"
         [[ -n $OUTPUT && -n $NODE_NAMED ]] || { say "$best had no slots at that time." && MOVED=yes && return; }
@@ -260,12 +262,17 @@ compare_with() { # PRESENT: sets SOURCE to the changes, and SUMMARY; the report 
     head -n -1 "$WORK/messages" >"$WORK/report"
 }
 
+as_plain_keys() { # BACKUP NAME: sets THEN to a copy that names no slots and is no list of changes
+    THEN=$WORK/$2
+    program --export <"$1" | program --import >"$THEN" || die 1 "cannot write $FILE"
+}
+
 write_output() {
     if ((${#MATCH[@]} > 0)); then # the matching keys are what an empty cluster lacks
         program --import </dev/null >"$WORK/present" 2>/dev/null
+        ! names_slots "$THEN" || as_plain_keys "$THEN" whole
         compare_with "$WORK/present"
-        THEN=$WORK/matching
-        program --export <"$SOURCE" | program --import >"$THEN" || die 1 "cannot write $FILE"
+        as_plain_keys "$SOURCE" matching
         say "matching   ${SUMMARY[matched]}"
     fi
     meter "$(stat -c %s "$THEN")" <"$THEN" | save || die 1 "cannot write $FILE"
