@@ -8,6 +8,8 @@
 # shellcheck disable=SC2153,SC2034,SC2004,SC2094
 part backup.sh && part restore.sh && part shards.sh && part history.sh
 
+readonly WRITERS='A write during the rewind may stay, or be overwritten without being saved.'
+
 WHEN='' GIVEN='' OUTPUT='' SAVED='' # GIVEN is a backup that stands for WHEN; SAVED gets the present
 YES='' TRY='' FORCE='' KEEP_NEW='' INEXACT='' SKIP=''
 FROM=() MATCH=() OBSTACLES=()
@@ -334,8 +336,7 @@ show_changes() { # ends the script if there are none
 ask_to_rewind() {
     local answer
     [[ -t 0 ]] || misused "rewind writes over what the cluster holds now; --yes says that it may"
-    say "The present data is saved first. If you can, stop your applications now: a write during the rewind" \
-        "may stay, or be overwritten without being saved."
+    say "The present data is saved first. If you can, stop your applications now. $WRITERS"
     if [[ ${SUMMARY[shrinks]} == 1 && -z $FORCE ]]; then
         read -r -p "This deletes keys (${SUMMARY[deleted]}), and leaves almost none. To go on, type delete: " answer
         [[ $answer == delete ]] && FORCE=yes
@@ -402,7 +403,7 @@ change_cluster() {
     compare
     show_changes
     [[ -z $TRY ]] || return 0
-    [[ -n $YES ]] || { ask_to_rewind && compare_again; }
+    if [[ -n $YES ]]; then say "$WRITERS"; else ask_to_rewind && compare_again; fi
     [[ ${SUMMARY[shrinks]} == 0 || -n $FORCE ]] ||
         die 1 "this would delete keys (${SUMMARY[deleted]}), and leave almost none. If you mean that, add --force"
     save_present
