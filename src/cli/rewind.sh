@@ -177,7 +177,8 @@ list_histories() {
     local next=10m how='Name a time before the accident, such as 90s, 10m or 14:15.'
     each_group list_group
     [[ -z ${FROM[*]} ]] || next=latest
-    ! grep -q '(before-flush)' "$WORK/lists" || next=before-flush how='Go back to before the flush, or name a time such as 10m or 14:15.'
+    ! grep -q '(before-flush)' "$WORK/lists" ||
+        next=before-flush how='Go back to before the flush, or name a time such as 10m or 14:15.'
     printf '\n%s The command shows what would change, and asks:\n  %s\n' "$how" "$(command_with_options "$next")"
 }
 
@@ -187,7 +188,7 @@ cut_history() { # NODE FILE [--try]: adds to REFUSALS if it fails
     local target
     if ! run_into "$2" read_history "${PLACE[$1]}" --to "$WHEN" ${INEXACT:+"$INEXACT"} "${@:3}"; then
         [[ $REASON != --to* ]] || misused "rewind${REASON#--to}"
-        REFUSALS+=$1:$'\n'$(sed 's/^/  /' <<<"$REASON")$'\n'
+        REFUSALS+=$1:$'\n  '${REASON//$'\n'/$'\n  '}$'\n'
         return 1
     fi
     target=$(sed -n 's/^target  *//p' "$WORK/messages")

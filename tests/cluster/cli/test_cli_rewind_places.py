@@ -41,7 +41,7 @@ def test_a_node_without_history_says_why(kv, tmp_path, options, why):
 
 
 def test_the_directory_of_another_cluster_is_never_taken(kv, tmp_path):
-    """The node's own directory is out of reach, as on another machine. Another one is at its path, and at that of `up`."""
+    """The node's directory is out of reach, as on another machine. Another one is at its path, and at that of `up`."""
     path = kv.directory / "a.data"
     other, node = kv.node("other", data_dir=kv.directory / "other.data"), kv.node("a", data_dir=path)
     other.cmd("SET", "foreign", "v")
