@@ -122,6 +122,8 @@ enum option_kind {
       OPTION_AT(backup_interval_ms), "1d", "TIME", "time between two periodic backups")            \
     X(BACKUP_KEEP, "backup-keep", NUMBER, 1, 1000000, OPTION_AT(backup_keep), "7", "N",            \
       "number of this node's periodic backups to keep")                                            \
+    X(OFFSITE_FILE, "offsite-file", PATH, 0, 0, OPTION_AT(offsite_file), NULL, "PATH",             \
+      "file that each off-site copy touches, for the metric")                                      \
     X(MIN_ACKS, "min-acks", NUMBER, 0, OPTIONS_PEERS_MAX, OPTION_AT(min_acks), "0", "N",           \
       "number of peers that must confirm a write before its reply")                                \
     X(ACK_TIMEOUT, "ack-timeout", TIME, 1, OPTIONS_DAY_MS, OPTION_AT(ack_timeout_ms), "1000ms",    \

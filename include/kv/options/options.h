@@ -119,6 +119,7 @@ struct options {
     char backup_dir[OPTIONS_TEXT_MAX]; /* "" = no periodic backups */
     uint64_t backup_interval_ms; /* at least 1000 */
     uint32_t backup_keep; /* at least 1 */
+    char offsite_file[OPTIONS_TEXT_MAX]; /* "" = none */
     char check[OPTIONS_TEXT_MAX]; /* path to verify; "" = no --check */
     char fetch[OPTIONS_TEXT_MAX]; /* the address; "" = no --fetch */
     bool move, route, changes; /* which have their own arguments */

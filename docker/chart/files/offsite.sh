@@ -1,0 +1,111 @@
+#!/bin/sh
+# Copies a node's history to a bucket, with rclone. The chart, the compose file and the Debian package all run this
+# script, so it must work with busybox. It never changes or deletes a file in the bucket. See docs/guide/offsite.md.
+#
+#   OFFSITE_REMOTE   where to, such as s3:bucket/production. The files go to REMOTE/SHARD/NODE/
+#   OFFSITE_SHARD    default: none
+#   OFFSITE_NODE     default: the host's name
+#   OFFSITE_DATA     the node's --data-dir, which may be read-only; default: /data
+#   OFFSITE_BACKUPS  only for a node without history: its --backup-dir, to copy instead
+#   OFFSITE_FILE     the node's --offsite-file. Its time says up to when the copy is complete. The script keeps its
+#                    lists beside it
+#   OFFSITE_PERIOD   seconds between two copies. With it, only a signal ends the script. Without it, the script copies
+#                    once, and exits with 0 if the copy is complete
+#
+# rclone reads its own variables, such as RCLONE_CONFIG and RCLONE_BWLIMIT.
+set -u
+remote=${OFFSITE_REMOTE:-}
+target=${remote%/}/${OFFSITE_SHARD:+$OFFSITE_SHARD/}${OFFSITE_NODE:-$(uname -n)}
+folder=${OFFSITE_BACKUPS:-${OFFSITE_DATA:-/data}/history}
+mark=${OFFSITE_FILE:?name the file that records the last complete copy}
+period=${OFFSITE_PERIOD:-}
+large='/base-|\.backup$'
+small_pid='' large_pid='' sleep_pid=''
+
+# The next round is the retry. The keys need no right to create a bucket.
+export RCLONE_RETRIES="${RCLONE_RETRIES:-1}" RCLONE_LOW_LEVEL_RETRIES="${RCLONE_LOW_LEVEL_RETRIES:-3}" \
+    RCLONE_CONTIMEOUT="${RCLONE_CONTIMEOUT:-15s}" RCLONE_TIMEOUT="${RCLONE_TIMEOUT:-1m}" \
+    RCLONE_S3_NO_CHECK_BUCKET="${RCLONE_S3_NO_CHECK_BUCKET:-true}"
+
+fail() {
+    echo "offsite: $*" >&2
+    return 1
+}
+
+pause() { # SECONDS. A shell handles a signal at once only in `wait`.
+    sleep "$1" &
+    sleep_pid=$!
+    wait "$sleep_pid"
+    sleep_pid=''
+}
+
+# Lists the finished files. The time of the list becomes that of the mark, so a slow copy does not look fresh.
+list_files() {
+    touch "$mark.next" || return
+    for file in "$folder"/*/base-* "$folder"/*/journal-* "$folder"/simple-kv-*.backup; do
+        [ ! -f "$file" ] || echo "${file#"$folder"/}"
+    done >"$mark.files"
+    [ -s "$mark.files" ] || fail "nothing to copy in $folder: the node has no data yet, or keeps no history"
+}
+
+unsent() { grep -vxFf "$mark.sent"; }
+
+# Starts rclone for the files in a list. It asks for each file by name, because the bucket may hold very many.
+start_copy() { # LIST ORDER
+    rclone copy --immutable --size-only --no-traverse --files-from-raw "$1" --order-by "$2" -- "$folder" "$target" &
+}
+
+# rclone skips a file that the node has removed meanwhile, so only the files that still exist count as sent.
+finish_copy() { # LIST PID
+    wait "$2" || fail "rclone could not copy all files to $target" || return
+    while read -r file; do
+        [ ! -f "$folder/$file" ] || echo "$file"
+    done <"$1" >>"$mark.sent"
+}
+
+copy_segments() {
+    grep -Ev "$large" "$mark.files" | unsent >"$mark.small" || return 0
+    start_copy "$mark.small" name
+    small_pid=$!
+    finish_copy "$mark.small" "$small_pid"
+    small_pid=''
+}
+
+# A recovery needs all segments of a chain, but only its first base.
+mark_if_complete() {
+    ! awk -F/ '!/\/base-/ || !bases[$1]++' "$mark.files" | unsent >/dev/null && mv -f "$mark.next" "$mark"
+}
+
+round() {
+    case $remote in
+        *,*:*) fail "the remote has options, which logs would show: move them to rclone's configuration" ;;
+        *:* | /*) ;;
+        *) fail "no remote is set: name one like s3:bucket/production" ;;
+    esac || return
+    # Every ten minutes, ask the bucket about all files again: its lifecycle rule may have removed some.
+    heading="$target $(($(date +%s) / 600))"
+    grep -qsxF -- "$heading" "$mark.sent" || echo "$heading" >"$mark.sent" || return
+    list_files || return
+    if grep -E "$large" "$mark.files" | unsent >"$mark.large"; then
+        start_copy "$mark.large" name,descending
+        large_pid=$!
+    fi
+    copy_segments
+    [ -n "$large_pid" ] || { mark_if_complete; return; }
+    # A base can take long, and new segments must not wait for it.
+    while pause 1 && kill -0 "$large_pid" 2>/dev/null; do
+        mark_if_complete
+        list_files && copy_segments
+    done
+    finish_copy "$mark.large" "$large_pid"
+    large_pid=''
+    list_files && copy_segments && mark_if_complete
+}
+
+trap 'kill $small_pid $large_pid $sleep_pid 2>/dev/null; [ -n "$period" ]; exit $?' TERM INT
+mkdir -p "$(dirname "$mark")" # from now on, the node reports the metric
+while [ -n "$period" ]; do
+    round
+    pause "$period"
+done
+round
