@@ -283,6 +283,55 @@ tests:
               summary: node2 has made no backup for 1h 41m 0s
               runbook: docs/guide/runbook.md#a-backup-is-missing
 
+  - name: off-site copies stop on node1, and never work on node2; node3 is empty, node4 copies, node5 has none
+    interval: 1m
+    input_series:
+      - series: simplekv_keys{job="simple-kv", instance="node1"}
+        values: 1+0x60
+      - series: process_start_time_seconds{job="simple-kv", instance="node1"}
+        values: 300x60
+      - series: simplekv_offsite_last_timestamp_seconds{job="simple-kv", instance="node1"}
+        values: 600x60
+      - series: simplekv_keys{job="simple-kv", instance="node2"}
+        values: 1+0x60
+      - series: process_start_time_seconds{job="simple-kv", instance="node2"}
+        values: 300x60
+      - series: simplekv_offsite_last_timestamp_seconds{job="simple-kv", instance="node2"}
+        values: 0+0x60
+      - series: simplekv_keys{job="simple-kv", instance="node3"}
+        values: 0+0x60
+      - series: process_start_time_seconds{job="simple-kv", instance="node3"}
+        values: 300x60
+      - series: simplekv_offsite_last_timestamp_seconds{job="simple-kv", instance="node3"}
+        values: 0+0x60
+      - series: simplekv_keys{job="simple-kv", instance="node4"}
+        values: 1+0x60
+      - series: process_start_time_seconds{job="simple-kv", instance="node4"}
+        values: 300x60
+      - series: simplekv_offsite_last_timestamp_seconds{job="simple-kv", instance="node4"}
+        values: 0+60x60
+      - series: simplekv_keys{job="simple-kv", instance="node5"}
+        values: 1+0x60
+      - series: process_start_time_seconds{job="simple-kv", instance="node5"}
+        values: 300x60
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+      - expr: ALERTS{alertname="SimpleKvBackupOld"}
+        eval_time: 60m
+    alert_rule_test:
+      - alertname: SimpleKvOffsiteOld
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: node1}
+            exp_annotations:
+              summary: node1 has no off-site copy of the last 16m 0s
+              runbook: docs/guide/runbook.md#off-site-copies-have-stopped
+          - exp_labels: {severity: warning, job: simple-kv, instance: node2}
+            exp_annotations:
+              summary: node2 has no off-site copy of the last 21m 0s
+              runbook: docs/guide/runbook.md#off-site-copies-have-stopped
+
   - name: the certificate of node1 expires in 14 days, that of node2 later
     interval: 1m
     input_series:

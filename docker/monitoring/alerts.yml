@@ -192,6 +192,18 @@ groups:
           summary: "{{ $labels.instance }} has made no backup for {{ $value | humanizeDuration }}"
           runbook: docs/guide/runbook.md#a-backup-is-missing
 
+      # Without any copy (0), a node counts from its start. A new, empty node has no files to copy.
+      - alert: SimpleKvOffsiteOld
+        expr: >-
+          time() - (simplekv_offsite_last_timestamp_seconds > 0 or process_start_time_seconds) > 600
+          and simplekv_offsite_last_timestamp_seconds and simplekv_keys > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has no off-site copy of the last {{ $value | humanizeDuration }}"
+          runbook: docs/guide/runbook.md#off-site-copies-have-stopped
+
       # Tools renew certificates 30 days before they expire. After 16 days without success, ask why.
       - alert: SimpleKvCertificateExpires
         expr: 0 < simplekv_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -4,6 +4,7 @@
 #include "discover/discover.h"
 #include "files/aside.h"
 #include "files/backups.h"
+#include "files/offsite.h"
 #include "files/persistence.h"
 #include "files/rdb_saver.h"
 #include "kv/base/check.h"
@@ -72,6 +73,7 @@ struct server {
     struct daemon daemon;
     struct persistence persistence;
     struct periodic periodic;
+    struct offsite offsite;
     struct rdb_saver saver;
     struct credentials credentials;
     struct discover discover;
@@ -276,6 +278,7 @@ static void on_tick(uv_timer_t *timer)
     daemon_tick(&s->daemon);
     aside_tick(&s->loop, s->argv);
     rdb_saver_tick(&s->saver);
+    offsite_tick(&s->offsite, &s->loop, now.mono_ms);
     discover_tick(&s->discover);
     probes_tick(&s->loop);
     list_for_each (dialing, &s->loop.dials) {
@@ -673,7 +676,7 @@ static int run_loop(struct server *s)
     daemon_close(&s->daemon);
     bool backups_closed = periodic_close(&s->periodic);
     if (!list_is_empty(&s->loop.dials) || !list_is_empty(&s->loop.probes) || !backups_closed ||
-        s->credentials.deriving || !persistence_close(&s->persistence))
+        s->credentials.deriving || s->offsite.is_looking || !persistence_close(&s->persistence))
         _exit(s->status); /* a thread still uses the memory */
     backlog_close(&s->loop.node->replica.backlog); /* a search for leaks would read all of it */
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */

@@ -63,6 +63,7 @@ struct clients {
     bool script_is_late; /* … for longer than --script-timeout */
     struct node_host host; /* set by the server before the first session; zero in unit tests */
     struct node_periodic periodic;
+    struct node_offsite offsite;
     struct list sessions, waiting; /* struct session: all; those with pending replies */
     struct list monitors; /* struct subscriber: see monitor.h */
     uint32_t observers; /* monitors and trackers: without them, commands take a shorter way */

@@ -23,6 +23,12 @@ struct node_periodic {
     char error[64]; /* of the last attempt; "" = success */
 };
 
+/* State of the off-site copies, which another program makes. The server keeps it up to date. */
+struct node_offsite {
+    bool is_on;
+    uint64_t last_s; /* start of the last complete copy, Unix time; 0 = none */
+};
+
 /* The server's process, for INFO. */
 struct node_process {
     uint32_t pid;

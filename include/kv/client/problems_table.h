@@ -120,6 +120,8 @@
       "{detail}. Check {path}, and whether it has enough room. The node tries again by itself.")   \
     X(BACKUP_OLD, WARNING, BOTH, "a-backup-is-missing", "The last backup is too old", "",          \
       "The next one is overdue (`--backup-interval`). The log of this node says why.")             \
+    X(OFFSITE_OLD, WARNING, BOTH, "off-site-copies-have-stopped", "Off-site copies have stopped",  \
+      "", "No copy has succeeded for more than {n} minutes. The log of the copier says why.")      \
     X(CERTIFICATE_EARLY, ERRORS, BOTH, "", "The certificate is not valid yet", "",                 \
       "Clients refuse to connect with TLS. Check the clock of this machine, and the dates in "     \
       "the file {path}.")                                                                          \

@@ -488,6 +488,10 @@ static void tell_backups(const struct facts *f)
 {
     const struct node_periodic *p = &f->clients->periodic;
     fact_info(f, "backups_running", f->clients->backups);
+    if (f->clients->offsite.is_on)
+        fact_number(f, "last_offsite_copy", f->clients->offsite.last_s,
+                    "offsite_last_timestamp_seconds",
+                    "Unix time of the last complete off-site copy, 0 = none yet");
     if (!p->wanted)
         return;
     fact_time(f, NULL, p->interval_ms, "backup_interval_seconds",

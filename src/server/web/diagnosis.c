@@ -17,6 +17,7 @@
 #define CLOCK_DRIFT_MS   1000u /* that is reported */
 #define DAY_S            86400u
 #define CERTIFICATE_DAYS 14u
+#define OFFSITE_OLD_S    600u
 
 struct diagnosis {
     struct loop *loop;
@@ -257,6 +258,15 @@ static void check_backups(struct diagnosis *g, const struct node *n)
         report(g, PROBLEM_BACKUP_OLD, &d);
 }
 
+static void check_offsite(struct diagnosis *g, const struct node *n)
+{
+    uint64_t last_s = n->clients.offsite.last_s;
+    uint64_t since_s = last_s != 0 ? last_s : n->replica.started.wall_ms / 1000;
+    if (g->view.now.wall_ms / 1000 > since_s + OFFSITE_OLD_S &&
+        store_live_count(n->replica.store) > 0) /* a new node has no files to copy */
+        report(g, PROBLEM_OFFSITE_OLD, &(struct problem_details){.n = OFFSITE_OLD_S / 60});
+}
+
 static void check_certificate(struct diagnosis *g, const struct loop *l)
 {
     uint64_t now_s = g->view.now.wall_ms / 1000, expires_s = tls_expiry_s(l->tls.clients);
@@ -306,6 +316,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
     check_data(&g, &n->replica);
     if (n->clients.periodic.wanted)
         check_backups(&g, n);
+    if (n->clients.offsite.is_on)
+        check_offsite(&g, n);
     check_certificate(&g, l);
     check_settings(&g, l);
 }

@@ -226,6 +226,12 @@ static void print_backup(struct page *p)
 static void print_backup_note(struct page *p)
 {
     const struct node_periodic *backups = &p->loop->node->clients.periodic;
+    const struct node_offsite *offsite = &p->loop->node->clients.offsite;
+    if (offsite->last_s != 0) {
+        buffer_append_text(p->out, "off-site copy ");
+        print_ago(p, offsite->last_s * 1000);
+        return;
+    }
     if (!backups->wanted) {
         buffer_append_text(p->out, "--backup-dir makes them regularly");
         return;
