@@ -71,8 +71,16 @@ copy_segments() {
     small_pid=''
 }
 
+# The newest chain needs a base, unless it has begun with an empty node: see include/kv/disk/history_names.h.
+has_beginning() {
+    awk -F/ 'NF > 1 && $1 "" > newest { newest = $1 "" }
+        /\/base-/ || /[^b]\/journal-0*1$/ { begins[$1] = 1 }
+        END { exit newest != "" && !begins[newest] }' "$mark.files"
+}
+
 # A recovery needs all segments of a chain, but only its first base.
 mark_if_complete() {
+    has_beginning || fail "the history in $folder has no base yet" || return
     ! awk -F/ '!/\/base-/ || !bases[$1]++' "$mark.files" | unsent >/dev/null && mv -f "$mark.next" "$mark"
 }
 
