@@ -28,7 +28,8 @@ install(CODE "if(NOT CMAKE_INSTALL_PREFIX STREQUAL \"/usr\" OR \"\$ENV{DESTDIR}\
                       file(INSTALL \"${CMAKE_CURRENT_SOURCE_DIR}/simple-kv.conf\" DESTINATION /etc/simple-kv)
                   endif()
               endif()")
-install(FILES simple-kv.service DESTINATION lib/systemd/system)
+install(FILES simple-kv.service simple-kv-offsite.service simple-kv-offsite.timer DESTINATION lib/systemd/system)
+install(PROGRAMS ${PROJECT_SOURCE_DIR}/docker/chart/files/offsite.sh DESTINATION share/simple-kv)
 install(FILES simple-kv.sysusers DESTINATION lib/sysusers.d RENAME simple-kv.conf)
 # The scripts of the package do this by themselves.
 install(CODE "if(\"\$ENV{DESTDIR}\" STREQUAL \"\")
@@ -47,6 +48,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4, systemd | systemd-standalone-sysusers") # and the linked libraries:
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS rclone)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
     ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CMAKE_CURRENT_SOURCE_DIR}/prerm ${CMAKE_CURRENT_SOURCE_DIR}/postrm)
