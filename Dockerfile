@@ -102,6 +102,9 @@ EXPOSE 6379 8080 8090
 # The status page, metrics and health checks.
 ENV KV_HTTP_PORT=8090
 
+# The profile offsite of docker-compose.yml creates this directory, which turns the metric on.
+ENV KV_OFFSITE_FILE=/offsite/on/copied
+
 # A node that reads its data from the disk is not healthy yet: a lot of it takes its time.
 HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s \
     CMD ["simple-kv", "--healthcheck"]

@@ -33,6 +33,8 @@
 # docker-compose --profile monitoring up -d also starts Prometheus and Grafana: see
 # docs/guide/monitoring.md.
 #
+# docker-compose --profile offsite up -d copies the data to a bucket: see docs/guide/offsite.md.
+#
 # For docker-compose 1.29 and for Compose v2. All names are fixed, so that they are the same whatever
 # the directory is called.
 
@@ -98,6 +100,33 @@ x-users: &users
   target: /run/secrets/kv-users
   read_only: true
 
+x-offsite: &offsite
+  <<: *node
+  profiles: [offsite]
+  image: simple-kv-offsite
+  depends_on: [kv-node1, kv-node2, kv-node3] # a new volume gets its owner from their image
+  healthcheck:
+    disable: true
+
+x-offsite-environment: &offsite-environment
+  OFFSITE_REMOTE: ${OFFSITE_REMOTE:-}
+  OFFSITE_PERIOD: ${OFFSITE_PERIOD:-15}
+  OFFSITE_FILE: /offsite/on/copied # the image's KV_OFFSITE_FILE
+  RCLONE_CONFIG: /run/secrets/rclone.conf
+
+x-rclone: &rclone
+  type: bind
+  source: ${OFFSITE_CONFIG_FILE:-./rclone.conf}
+  target: /run/secrets/rclone.conf
+  read_only: true
+
+# Here a node reads the time of its last off-site copy. The volume is in memory, and empty without the profile.
+x-offsite-volume: &offsite-volume
+  driver_opts:
+    type: tmpfs
+    device: tmpfs
+    o: size=16m,mode=1777
+
 services:
   # The only one with `build`, so that `docker-compose build` builds the one image once.
   kv-node1:
@@ -118,6 +147,7 @@ services:
       - "${KV_PUBLISH:-127.0.0.1}:8091:8090"
     volumes:
       - node1-data:/data
+      - node1-offsite:/offsite:ro
       - *password
       - *client-password
       - *acl
@@ -137,6 +167,7 @@ services:
       - "${KV_PUBLISH:-127.0.0.1}:8092:8090"
     volumes:
       - node2-data:/data
+      - node2-offsite:/offsite:ro
       - *password
       - *client-password
       - *acl
@@ -156,6 +187,7 @@ services:
       - "${KV_PUBLISH:-127.0.0.1}:8093:8090"
     volumes:
       - node3-data:/data
+      - node3-offsite:/offsite:ro
       - *password
       - *client-password
       - *acl
@@ -219,6 +251,44 @@ services:
       - "${KV_PUBLISH:-127.0.0.1}:8070:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8080:8080"
 
+  kv-offsite1:
+    <<: *offsite
+    build:
+      context: docker
+      dockerfile: offsite/Dockerfile
+      args:
+        BASE_IMAGE: ${BASE_IMAGE:-debian:bookworm-slim}
+    container_name: simple-kv-offsite1
+    environment:
+      <<: *offsite-environment
+      OFFSITE_NODE: node1
+    volumes:
+      - node1-data:/data:ro
+      - node1-offsite:/offsite
+      - *rclone
+
+  kv-offsite2:
+    <<: *offsite
+    container_name: simple-kv-offsite2
+    environment:
+      <<: *offsite-environment
+      OFFSITE_NODE: node2
+    volumes:
+      - node2-data:/data:ro
+      - node2-offsite:/offsite
+      - *rclone
+
+  kv-offsite3:
+    <<: *offsite
+    container_name: simple-kv-offsite3
+    environment:
+      <<: *offsite-environment
+      OFFSITE_NODE: node3
+    volumes:
+      - node3-data:/data:ro
+      - node3-offsite:/offsite
+      - *rclone
+
 networks:
   kv-cluster:
     name: simple-kv_kv-cluster
@@ -237,3 +307,12 @@ volumes:
     name: simple-kv_node2-data
   node3-data:
     name: simple-kv_node3-data
+  node1-offsite:
+    <<: *offsite-volume
+    name: simple-kv_node1-offsite
+  node2-offsite:
+    <<: *offsite-volume
+    name: simple-kv_node2-offsite
+  node3-offsite:
+    <<: *offsite-volume
+    name: simple-kv_node3-offsite
