@@ -108,6 +108,7 @@ needed_packages() {
 install_programs() {
     [ "$long" = 0 ] || install_kubernetes
     if wanted cluster || wanted races; then install_reference; fi
+    if wanted cluster; then install_seaweedfs; fi
     export KV_TEST_PROGRAMS=$PWD/$out/programs/bin
     ! ls "$KV_TEST_PROGRAMS"/{consul,docker-compose,helm} >/dev/null 2>&1 || return 0
     command -v micromamba >/dev/null || return 0
@@ -123,6 +124,16 @@ install_reference() {
     say "installing Redis 7.2 from conda-forge"
     micromamba create -q -y -p "$out/redis-7.2" --override-channels -c conda-forge redis-server=7.2.11 ||
         say "it could not be installed: the comparisons with it are skipped"
+}
+
+# The bucket for the tests of off-site copies.
+install_seaweedfs() {
+    export KV_TEST_SEAWEEDFS=$PWD/$out/seaweedfs/bin
+    [ ! -x "$KV_TEST_SEAWEEDFS/weed" ] || return 0
+    command -v micromamba >/dev/null || return 0
+    say "installing SeaweedFS from conda-forge"
+    micromamba create -q -y -p "$out/seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ||
+        say "it could not be installed: the tests of off-site copies are skipped"
 }
 
 install_kubernetes() {
