@@ -41,7 +41,8 @@ class Bucket:
         self.directory = directory
         self.configuration = directory / "rclone.conf"
         self.configuration.write_text(CONFIGURATION)
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(directory), "RCLONE_CONFIG": str(self.configuration)}
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(directory),
+                            "RCLONE_CONFIG": str(self.configuration)}
         self.namespace = subprocess.Popen(["unshare", "-n", "sh", "-c", "ip link set lo up && echo up && exec cat"],
                                           stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self.namespace.stdout.readline() == b"up\n"
@@ -71,8 +72,8 @@ class Bucket:
 
     def refuse(self, refuses):
         """Makes connections fail at once, as if the server were down. A real restart would take many seconds."""
-        rules = ("table ip down { chain in { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }; }"
-                 if refuses else "delete table ip down")
+        chain = "chain in { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }"
+        rules = f"table ip down {{ {chain}; }}" if refuses else "delete table ip down"
         subprocess.run([*self.inside, "nft", rules], check=True)
 
     def freeze(self, is_frozen):

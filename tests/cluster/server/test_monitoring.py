@@ -4,6 +4,7 @@ import base64
 import http.client
 import json
 import math
+import os
 import re
 import shutil
 import subprocess
@@ -94,7 +95,7 @@ def watched(tmp_path_factory):
                              peers=",".join(f"127.0.0.1:{port}" for port in ports[:3]),
                              users=user_line("metrics", "monitor"), tls_cert=certificate, tls_key=key,
                              data_dir=directory / f"data{i}", backup_dir=directory / "backups",
-                             max_memory="1GiB") for i in range(3)]
+                             offsite_file=directory / f"copied{i}", max_memory="1GiB") for i in range(3)]
         prometheus = Prometheus(directory, nodes)  # first, since it asks nobody for 5 s
         try:
             Cluster([node.start() for node in nodes]).wait_linked()
@@ -170,6 +171,17 @@ def test_every_metric_of_the_alerts_exists(watched, rules):
     names = {name for rule in rules for name in re.findall(r"\b(?:simplekv|process)_\w+", rule["query"])}
     assert len(names) > 10
     assert [name for name in names if not watched.prometheus.query(name)] == []
+
+
+def test_an_old_off_site_copy_raises_an_alert(watched):
+    node = watched.nodes[0]
+    assert node.cmd("SET", "key", "value") == "OK"
+    node.options["offsite_file"].touch()
+    os.utime(node.options["offsite_file"], (1000, 1000))
+    alert = ("SimpleKvOffsiteOld", f"127.0.0.1:{node.options['http_port']}")
+    eventually(lambda: alert in watched.prometheus.alerts(), 10, "the alert")
+    node.options["offsite_file"].touch()
+    eventually(lambda: alert not in watched.prometheus.alerts(), 10, "the end of the alert")
 
 
 def test_only_a_node_that_is_down_raises_an_alert(watched):
