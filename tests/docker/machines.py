@@ -13,8 +13,10 @@ BUILD = kv.REPOSITORY / "build-test" / "package"
 DOCKERFILE = """
 FROM {base}
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive \
-    apt-get install -y --no-install-recommends systemd-sysv bash-completion openssh-server openssl sudo curl {packages} && \
-    apt-get install -y --no-install-recommends --download-only haproxy prometheus && rm -f /etc/apt/apt.conf.d/docker-clean
+    apt-get install -y --no-install-recommends systemd-sysv bash-completion openssh-server openssl sudo curl \
+        rclone {packages} && \
+    apt-get install -y --no-install-recommends --download-only haproxy prometheus && \
+    rm -f /etc/apt/apt.conf.d/docker-clean
 CMD mount -o remount,rw /sys/fs/cgroup; exec /sbin/init
 """
 
