@@ -1,6 +1,6 @@
 #!/bin/sh
 # Copies a node's history to a bucket, with rclone. The chart, the compose file and the Debian package all run this
-# script, so it must work with busybox. It never changes or deletes a file in the bucket. See docs/guide/offsite.md.
+# script, so it must work with busybox. It deletes nothing in the bucket. See docs/guide/offsite.md.
 #
 #   OFFSITE_REMOTE   where to, such as s3:bucket/production. The files go to REMOTE/SHARD/NODE/
 #   OFFSITE_SHARD    default: none
@@ -80,6 +80,7 @@ has_beginning() {
 
 # A recovery needs all segments of a chain, but only its first base.
 mark_if_complete() {
+    [ -s "$mark.files" ] || return
     has_beginning || fail "the history in $folder has no base yet" || return
     ! awk -F/ '!/\/base-/ || !bases[$1]++' "$mark.files" | unsent >/dev/null && mv -f "$mark.next" "$mark"
 }
