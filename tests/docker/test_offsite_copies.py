@@ -24,6 +24,7 @@ services:
   kv-node3: *small
 networks:
   kv-cluster:
+    name: simple-kv_kv-cluster
     internal: true
 """
 

@@ -12,7 +12,7 @@ import pytest
 
 from bucket import SECRET, Bucket, Copier
 from clitest import Cli
-from kvtest import REPOSITORY, eventually, free_ports
+from kvtest import BINARY, REPOSITORY, eventually, free_ports
 
 GUIDE = (REPOSITORY / "docs/guide/offsite.md").read_text()
 
@@ -149,6 +149,14 @@ def test_segments_do_not_wait_for_a_base_and_only_the_first_base_is_needed(copie
     assert len(copied(copier)) == 6
 
 
+def test_a_history_that_gives_way_during_a_slow_copy_is_no_success(copiers, put, tmp_path):
+    put(numbered("base", 1, 1))
+    log = tmp_path / "node1-offsite.log"
+    slow = f"rm -f {tmp_path}/node1/history/*/*; until [ $(grep -c nothing {log}) -gt 1 ]; do sleep 0.1; done"
+    copier = copiers(PATH=wrapped_rclone(tmp_path, slow))
+    assert copier.once() == 1 and not copier.mark.exists()
+
+
 # -- with nodes
 
 
@@ -189,7 +197,8 @@ def recover(bucket, nodes, remote, tmp_path):
     download, rewind = map(shlex.split, commands.replace("s3:bucket/production", remote).splitlines())
     shutil.copy(bucket.configuration, tmp_path)
     bucket.rclone(*download[1:], cwd=tmp_path)
-    done = subprocess.run([REPOSITORY / rewind[0], *rewind[1:], "--yes"], cwd=tmp_path, env=Cli(nodes).environment(),
+    environment = Cli(nodes, KV_BINARY=BINARY).environment()
+    done = subprocess.run([REPOSITORY / rewind[0], *rewind[1:], "--yes"], cwd=tmp_path, env=environment,
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=240, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -201,7 +210,11 @@ def test_all_disks_are_lost_under_load(kv, bucket, copiers, tmp_path):
     with open(bucket.configuration, "a", encoding="utf-8") as file:
         file.write(f"[encrypted]\ntype = crypt\nremote = s3:bucket/encrypted\npassword = {password}\n")
     names = ["node1", "node2", "node3"]
-    nodes = start_nodes(kv, tmp_path, names, **({} if seconds else {"history": "1m", "snapshot_size": "64KiB"}))
+    nodes = start_nodes(kv, tmp_path, names, history=None if seconds else "1m")  # each second ends a segment
+    if not seconds:
+        nodes[0].write_many(("0", "v" * 1000) for _ in range(100))
+        assert nodes[0].cmd("SNAPSHOT") == "OK"
+        eventually(lambda: list(tmp_path.glob("node1/history/*/base-*")), 20, "a base")
     running = [copiers(name, OFFSITE_REMOTE="encrypted:production").start(OFFSITE_PERIOD=15 if seconds else 1)
                for name in names]
     writer = Writer(nodes[0])
@@ -217,9 +230,8 @@ def test_all_disks_are_lost_under_load(kv, bucket, copiers, tmp_path):
 
     # The empty replacements have the same names, and their copiers run before the recovery.
     before = copied(running[0])
-    nodes = start_nodes(kv, tmp_path, names)
+    nodes = start_nodes(kv, tmp_path, names, history="1m")
     running[0].once()
-    assert copied(running[0]) >= before
     recover(bucket, nodes, "encrypted:production", tmp_path)
     count = nodes[0].number("keys")
     assert count > 0
@@ -227,6 +239,8 @@ def test_all_disks_are_lost_under_load(kv, bucket, copiers, tmp_path):
         eventually(lambda node=node: node.number("keys") == count, 20, f"{node.name} has the keys")
         with node.connect() as conn:
             assert conn.pipeline(b"GET %d" % i for i in range(count)) == [b"plain-value-%d" % i for i in range(count)]
+    eventually(lambda: running[0].once() == 0, 30, "a copy of the replacement")
+    assert copied(running[0]) > before
     lost_s = writer.times[-1] - writer.times[min(count, len(writer.times)) - 1]
     print(f"lost the last {len(writer.times) - count} of {len(writer.times)} writes: {lost_s:.1f} s")
     assert lost_s < 120
