@@ -1,4 +1,4 @@
-# The simple-kv image: the server, redis-cli, a shell and nc, on Debian's slim base.
+# The simple-kv image: the server, kv-cli, redis-cli, a shell and nc, on Debian's slim base.
 #
 #   docker build -t simple-kv .
 #   docker build -t simple-kv:redis --target redis .     for a service that was written for Redis
@@ -24,6 +24,9 @@ RUN cmake -S . -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DBUILD_TESTS=OFF \
     && cmake --build /build --target simple-kv --parallel "$(nproc)" \
     && strip /build/simple-kv
 
+COPY LICENSE kv-cli.sh ./
+RUN cmake --install /build --prefix /installed
+
 # ---- what both images have
 FROM ${BASE_IMAGE} AS common
 
@@ -37,11 +40,12 @@ RUN groupadd --gid 10001 kv \
         --shell /usr/sbin/nologin redis \
     && install -d -o kv -g redis -m 0770 /data
 
-# redis-tools has redis-cli, which most health checks of Redis services call.
+# redis-tools has redis-cli, which most health checks of Redis services call. kv-cli needs openssl for TLS,
+# and zstd for packed backups.
 COPY docker/packages-run.txt /tmp/packages.txt
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive xargs -a /tmp/packages.txt \
-        apt-get install -y --no-install-recommends redis-tools \
+        apt-get install -y --no-install-recommends redis-tools openssl zstd \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /tmp/packages.txt
 
 # The names that the `command:` and `healthcheck:` of a Redis or Valkey service use.
@@ -68,7 +72,8 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["docker-entrypoint.sh"]
 
 COPY docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
-COPY --from=build /build/simple-kv /usr/local/bin/simple-kv
+COPY --from=build /installed/share/simple-kv /usr/local/share/simple-kv
+COPY --from=build /installed/bin /usr/local/bin
 
 # Late, so that another version or revision installs nothing again. VERSION is that of CMakeLists.txt.
 ARG VERSION=0.5.0
