@@ -25,10 +25,10 @@ service:
 # The disk of each node. Kubernetes refuses to change these values after the installation.
 storage:
   enabled: true           # false: a node loses its data with its pod, and fetches the data from the others
-  size: 10Gi
+  size: 10Gi              # five times the data leaves room for the history
   className: ""           # the default class of the Kubernetes cluster
 
-# The requests and limits of each container. With limits.memory, the chart sets --max-memory to (limit - 25 MiB) / 1.25.
+# The requests and limits of each node. With limits.memory, the chart sets --max-memory to (limit - 25 MiB) / 1.25.
 resources: {}
 
 # The password of clients and nodes, with at least 16 characters. Or the name of your own secret with the key
@@ -49,6 +49,35 @@ tls:
 # Further options of the nodes, such as "fsync: always". docs/reference/options.md explains them.
 options: {}
 
+# Off-site backups: a second container in each pod copies the node's history to a bucket.
+backup:
+  remote: ""              # as rclone names it, such as s3:bucket/production
+  existingSecret: ""      # a secret with the key "rclone.conf". Without it, s3: uses the role of the service account
+  interval: ""            # only with "history: 0" in options: the time between backups. The default is 1h
+  image: rclone/rclone:1.71.2
+  resources: {}           # the default requests 128Mi, and allows 512Mi
+
+# Of the pods. With annotations, the chart creates the account; its default name is that of the service.
+serviceAccount:
+  name: ""
+  annotations: {}
+
+# The job that rewinds the data. Only `helm template -a rewind` renders it: see docs/guide/kubernetes.md.
+rewind:
+  to: ""                  # before-flush, 10m, a time or latest. Without it, the job lists the range and the flushes
+  confirm: false          # false: the job only shows what would change
+  match: ""               # only the keys of this pattern
+  keepNew: false          # as the options --keep-new, --force and --inexact of kv-cli rewind
+  force: false
+  inexact: false
+  shard: ""               # the default is one job for each shard
+  node: null              # the number of the pod whose history is read. The default is 0; from the bucket, all
+  from: ""                # bucket: read backup.remote instead of a node's disk
+  overwrite: false        # from the bucket: also restore into a cluster that has keys
+  maxAge: ""              # from the bucket: download only newer files, such as 2d
+  claim: ""               # your PersistentVolumeClaim, in which the job saves the present data for an undo
+  resources: {}           # the default requests little, and allows twice the memory of a node
+
 # Further volumes of each pod, such as one for the option backup-dir.
 extraVolumes: []
 extraVolumeMounts: []
@@ -62,7 +91,7 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 
-# Of the container.
+# Of each container.
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

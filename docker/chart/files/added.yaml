@@ -21,3 +21,26 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+backup:
+  remote: ""
+  existingSecret: ""
+  interval: ""
+  image: rclone/rclone:1.71.2
+  resources: {}
+serviceAccount:
+  name: ""
+  annotations: {}
+rewind:
+  to: ""
+  confirm: false
+  match: ""
+  keepNew: false
+  force: false
+  inexact: false
+  shard: ""
+  node: null
+  from: ""
+  overwrite: false
+  maxAge: ""
+  claim: ""
+  resources: {}

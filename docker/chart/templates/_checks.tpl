@@ -1,4 +1,4 @@
-{{/* Each of these templates prints a line for each value with which a node would not start. */}}
+{{/* Each of these templates prints a line for each value with which a node or a job would not work. */}}
 
 {{- define "simple-kv.checkNumbers" -}}
 {{- $options := include "simple-kv.options" (dict "root" . "name" "" "shard" "") | fromJson -}}
@@ -93,5 +93,69 @@ podSecurityContext.fsGroup lets the user read the password and write to the disk
 {{- end -}}
 {{- if and (regexMatch "[:@][^/]*$" .image.repository) .image.tag }}
 image.repository has a tag already; remove it there, or remove image.tag
+{{- end -}}
+{{- end -}}
+
+{{/* Takes a list: the root, and the feature that needs 0.5.0. A tag that is no version passes. */}}
+{{- define "simple-kv.checkImage" -}}
+{{- $image := include "simple-kv.image" (first .) -}}
+{{- if regexMatch ":v?0\\.[0-4](\\.[0-9]+)?([-_@][^/]*)?$" $image }}
+{{ last . }} needs simple-kv 0.5.0 or later, but the image is {{ $image }}; change image.tag
+{{- end -}}
+{{- end -}}
+
+{{- define "simple-kv.checkBackup" -}}
+{{- $backup := .Values.backup | default dict -}}
+{{- if $backup.remote -}}
+{{- include "simple-kv.checkImage" (list . "backup.remote") -}}
+{{- if not .Values.storage.enabled }}
+backup.remote needs storage.enabled: true, because it copies the files of each node's disk
+{{- end -}}
+{{- if not (or $backup.existingSecret (hasPrefix "s3:" $backup.remote)) }}
+backup.remote needs backup.existingSecret, whose rclone.conf defines the remote; only s3: works without it
+{{- end -}}
+{{- end -}}
+{{- if and $backup.interval (not (include "simple-kv.copiedBackups" .)) }}
+backup.interval has an effect only with backup.remote and options.history: 0. The history is copied every minute
+{{- else if and $backup.interval (hasKey (.Values.options | default dict) "backup-interval") }}
+set either backup.interval or options.backup-interval, not both
+{{- end -}}
+{{- end -}}
+
+{{- define "simple-kv.checkRewind" -}}
+{{- $rewind := .Values.rewind | default dict -}}
+{{- $shards := include "simple-kv.clusters" . | fromJson | values -}}
+{{- if not (.Capabilities.APIVersions.Has "rewind") -}}
+{{- /* A release would store these values, and a later job would get an old consent from `helm get values`. */ -}}
+{{- range $key, $value := omit $rewind "claim" "resources" }}{{ if $value }}
+rewind.{{ $key }} is only for the job that `helm template -a rewind` renders; see docs/guide/kubernetes.md
+{{- end }}{{ end -}}
+{{- else -}}
+{{- include "simple-kv.checkImage" (list . "rewind") -}}
+{{- if and $rewind.from (not (include "simple-kv.remote" .)) }}
+rewind.from: bucket needs backup.remote
+{{- end -}}
+{{- if not .Values.storage.enabled }}
+rewind needs storage.enabled: true, because the job reads a node's disk. Run kv-cli rewind in a node's pod instead
+{{- end -}}
+{{- range $key, $value := pick $rewind "confirm" "match" "keepNew" "force" "inexact" }}{{ if and $value (not $rewind.to) }}
+rewind.{{ $key }} needs rewind.to
+{{- end }}{{ end -}}
+{{- range $key, $value := pick $rewind "overwrite" "maxAge" }}{{ if and $value (not $rewind.from) }}
+rewind.{{ $key }} needs rewind.from: bucket
+{{- end }}{{ end -}}
+{{- if and (not $rewind.from) (ge (int $rewind.node) (int .Values.nodes)) }}
+rewind.node counts from 0, so it must be less than nodes
+{{- end -}}
+{{- if and $rewind.shard (not (has $rewind.shard $shards)) }}
+rewind.shard is {{ $rewind.shard }}, which is not in shards
+{{- end -}}
+{{- $isFile := hasSuffix ".backup" (toString $rewind.to) -}}
+{{- if and $isFile (not (or $rewind.claim $rewind.from)) }}
+rewind.to names a file, so set rewind.claim or rewind.from
+{{- end -}}
+{{- if and (not $rewind.shard) (gt (len $shards) 1) (or $rewind.claim $isFile) }}
+rewind.claim, or a file in rewind.to, serves one job; set rewind.shard
+{{- end -}}
 {{- end -}}
 {{- end -}}

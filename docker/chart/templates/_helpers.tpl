@@ -73,6 +73,33 @@ without shards. */}}
 {{- get (.Values.acl | default dict) "existingSecret" | default "" -}}
 {{- end -}}
 
+{{/* The name of the pods' service account, or nothing. */}}
+{{- define "simple-kv.account" -}}
+{{- with .Values.serviceAccount }}{{ .name | default (empty .annotations | ternary "" (include "simple-kv.name" $)) }}{{ end -}}
+{{- end -}}
+
+{{/* The labels of a job's pod. The network policy admits it, and no service selects it. */}}
+{{- define "simple-kv.jobLabels" -}}
+{{- merge (dict (print (include "simple-kv.name" .) "-client") "true") (.Values.podLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{/* The lines that the specs of all jobs' pods have. */}}
+{{- define "simple-kv.jobPod" -}}
+restartPolicy: Never
+securityContext: {{- include "simple-kv.withoutNulls" .Values.podSecurityContext | nindent 2 }}
+{{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ dict $key . | toYaml }}
+{{- end }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
 {{/* JSON: {option: value} for the nodes of one StatefulSet. Takes a dict with root, name and shard. */}}
 {{- define "simple-kv.options" -}}
 {{- $values := .root.Values -}}
@@ -100,6 +127,12 @@ without shards. */}}
 {{- end -}}
 {{- if $values.tls.clientCertificates -}}
 {{- $_ := set $options "tls-ca" "/run/secrets/simple-kv-tls/ca.crt" -}}
+{{- end -}}
+{{- if include "simple-kv.remote" .root -}}
+{{- $_ := set $options "offsite-file" "/run/simple-kv-offsite/copied" -}}
+{{- with include "simple-kv.copiedBackups" .root -}}
+{{- $_ := merge $options (dict "backup-dir" . "backup-keep" 2 "backup-interval" ($values.backup.interval | default "1h")) -}}
+{{- end -}}
 {{- end -}}
 {{- if .shard -}}
 {{- $_ := set $options "shard" .shard -}}

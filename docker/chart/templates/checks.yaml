@@ -29,6 +29,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) }}
+{{- with print (include "simple-kv.checkNumbers" .) (include "simple-kv.checkLogins" .) (include "simple-kv.checkPaths" .Values) (include "simple-kv.checkContainer" .Values) (include "simple-kv.checkBackup" .) (include "simple-kv.checkRewind" .) }}
 {{- fail . }}
 {{- end }}

@@ -3,6 +3,9 @@
 {{- $values := .Values }}
 {{- $users := include "simple-kv.users" . }}
 {{- $acl := include "simple-kv.aclSecret" . }}
+{{- $remote := include "simple-kv.remote" . }}
+{{- $annotations := $values.podAnnotations | default dict | deepCopy }}
+{{- if $remote }}{{ $_ := merge $annotations (dict "kubectl.kubernetes.io/default-container" "simple-kv") }}{{ end }}
 {{- $shutdown := get ($values.options | default dict) "shutdown-timeout" | default "5s" | include "simple-kv.text" }}
 ---
 # The number of nodes; it must equal "replicas". It is in a file, so that a change restarts no pod.
@@ -45,11 +48,14 @@ spec:
         {{- with $values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with $values.podAnnotations }}
+      {{- with $annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       enableServiceLinks: false   # for a service called "kv", Kubernetes would set KV_PORT
+      {{- with include "simple-kv.account" $ }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       # preStop, --shutdown-timeout, and a reserve
       terminationGracePeriodSeconds: {{ divf (include "simple-kv.amount" (list "time" $shutdown)) 1000 | ceil | add 295 }}
       securityContext: {{- include "simple-kv.withoutNulls" $values.podSecurityContext | nindent 8 }}
@@ -145,10 +151,26 @@ spec:
             {{- end }}
             - name: nodes
               mountPath: /etc/simple-kv-nodes
+            {{- if $remote }}
+            - name: simple-kv-offsite
+              mountPath: /run/simple-kv-offsite
+              readOnly: true
+            {{- end }}
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- if $remote }}
+        {{- include "simple-kv.sidecar" (dict "root" $ "shard" $shard) | nindent 8 }}
+        {{- end }}
       volumes:
+        {{- if $remote }}
+        - name: simple-kv-offsite
+          emptyDir: {}
+        {{- with $values.backup.existingSecret }}
+        - name: simple-kv-rclone   # optional, because the node must also start without it
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: true}
+        {{- end }}
+        {{- end }}
         {{- with $values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

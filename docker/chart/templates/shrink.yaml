@@ -22,23 +22,11 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: {{- merge (dict (print $name "-client") "true") (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      labels: {{- include "simple-kv.jobLabels" . | nindent 8 }}
     spec:
-      restartPolicy: Never
-      securityContext: {{- include "simple-kv.withoutNulls" .Values.podSecurityContext | nindent 8 }}
-      {{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
-      {{- with get $.Values $key }}
-      {{- dict $key . | toYaml | nindent 6 }}
-      {{- end }}
-      {{- end }}
+      {{- include "simple-kv.jobPod" . | nindent 6 }}
       {{- with get (.Values.affinity | default dict) "nodeAffinity" }}
       affinity: {{- dict "nodeAffinity" . | toYaml | nindent 8 }}
-      {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
       {{- end }}
       containers:
         - name: shrink

@@ -1,0 +1,96 @@
+#!/bin/bash
+# Runs `kv-cli rewind` for one shard, and prints the values of the job that undoes it.
+#
+# Arguments: options of kv-cli rewind. WHEN, MATCH, CONFIRM: the values. FROM: the history. HOSTS: names of a node and of
+# its service. UNDO: the undo's values, except the time. SAVED: a volume that outlives the job. TLS_DIR: the mounted secret.
+# DOWNLOAD: see download.sh. ONLY_EMPTY: refuse a cluster with keys.
+set -eo pipefail
+
+refuse() {
+    echo "$*; nothing was written" >&2
+    exit 1
+}
+
+field() { kv-cli call INFO all | tr -d '\r' | sed -n "s/^$1://p"; }
+seconds() { kv-cli call TIME | sed -n 1p; }
+
+# kv-cli checks the name in the certificate, which may have only one of the service's names.
+choose_host() {
+    local name host=${HOSTS%% *}
+    if [[ -n $TLS_DIR ]]; then
+        export KV_CA=$TLS_DIR/ca.crt KV_CERT=$TLS_DIR/tls.crt KV_CERT_KEY=$TLS_DIR/tls.key
+        [[ -s $KV_CA ]] || KV_CA=$KV_CERT
+        for name in $HOSTS; do
+            [[ $(openssl x509 -in "$KV_CERT" -noout -checkhost "$name") == *'does match'* ]] && host=$name && break
+        done
+    fi
+    export KV_NODES=${host%%.*}=$host:8080
+}
+
+history_reaches() { # SECONDS
+    local oldest
+    oldest=$(field history_oldest_ms) && ((oldest > 0 && oldest <= $1 * 1000))
+}
+
+# The pod's files go with it. So without SAVED, the undo is a rewind to a moment before the first write.
+prepare_undo() { # sets SAVE and HINT, and MOMENT if the undo needs the history
+    local now
+    now=$(seconds)
+    SAVE=${SAVED:-$TMPDIR}/before-rewind-$now.backup
+    if [[ -n $SAVED ]]; then
+        HINT="To undo: rewind $UNDO,rewind.to=${SAVE##*/}"
+    elif history_reaches "$((now + 1))"; then
+        MOMENT=$((now + 1))
+        until ((now > MOMENT)); do
+            sleep 1
+            now=$(seconds)
+        done
+        HINT="To undo, while the history lasts: rewind $UNDO,rewind.to=$(date -u -d "@$MOMENT" +%FT%TZ)"
+    elif ((KEYS == 0)); then
+        HINT="The cluster has no keys, so FLUSHALL undoes this job."
+    else
+        refuse "the node has no history for an undo: set rewind.claim to a volume that can keep the present data"
+    fi
+}
+
+# Replaces the advice of kv-cli, which is for a terminal. The undo comes before the writes, because the pod can be killed.
+rewind() { # ARGUMENT…
+    local line
+    [[ $WHEN == *.backup ]] || set -- "$@" --from "$FROM"
+    kv-cli -n "${KV_NODES%%=*}" rewind "$@" ${MATCH:+--match "$MATCH"} 2>&1 | while IFS= read -r line; do
+        case $line in
+            '==> Writing the changes') printf '%s\n' "$HINT" "$line" ;;
+            '==> Saving the present'*) [[ -z $SAVED ]] || echo "$line" ;;
+            'The rewind may be incomplete'*) echo "The rewind may be incomplete. Run the job again, with the time in this log." ;;
+            'To undo the rewind: '* | 'This shows what would change'* | '  KV_NODES='*) ;;
+            kv-cli:*) printf '%s\n' "${line/add --force/add rewind.force=true}" ;;
+            *) printf '%s\n' "$line" ;;
+        esac
+    done
+}
+
+list() {
+    if [[ -s $DOWNLOAD/backups ]]; then
+        echo "Periodic backups, for rewind.to:"
+        cat "$DOWNLOAD/backups"
+        compgen -G "$FROM/*" >/dev/null || return 0
+    fi
+    rewind
+}
+
+cd "$TMPDIR"
+choose_host
+[[ ! -e $DOWNLOAD/errors ]] || refuse "$(<"$DOWNLOAD/errors")"$'\n'"the download has failed"
+if [[ -z $WHEN ]]; then
+    list
+elif [[ -z $CONFIRM ]]; then
+    rewind "$WHEN" --try "$@"
+    echo "Nothing was written. To write these changes, add rewind.confirm=true."
+else
+    KEYS=$(field keys)
+    [[ -z $ONLY_EMPTY || $KEYS == 0 ]] || refuse "the cluster has $KEYS keys; rewind.overwrite=true replaces them"
+    prepare_undo
+    rewind "$WHEN" --yes --save "$SAVE" "$@"
+    [[ -z $MOMENT ]] || history_reaches "$MOMENT" ||
+        echo "warning: the history was too small for these writes, so this rewind can no longer be undone"
+fi
