@@ -89,6 +89,12 @@ def test_the_image_holds_a_shell_and_nc_but_no_compiler():
     assert inside("sh", "-c", script).split() == ["/usr/bin/nc", "/usr/bin/sh"]
 
 
+def test_kv_cli_works_in_the_read_only_container_and_has_its_programs():
+    assert "1 of 1 up" in inside("kv-cli", "status")
+    assert "history" in inside("kv-cli", "rewind", "--from", "/data")
+    inside("sh", "-c", "kv-cli backup /dev/shm/all.zst && rm /dev/shm/all.zst && openssl version")
+
+
 def test_options_can_be_given_to_docker_run():
     assert kv.docker("run", "--rm", "simple-kv", "--version").startswith("simple-kv ")
     assert "--peers" in kv.docker("run", "--rm", "simple-kv", "--help")

@@ -1,13 +1,16 @@
-"""docker/kubernetes.yml in a real Kubernetes: what its first lines and docs/guide/kubernetes.md tell a reader to do."""
+"""docker/kubernetes.yml and the chart's rewind job in a real Kubernetes, with the commands of
+docs/guide/kubernetes.md."""
 
+import json
 import os
 import re
 import shlex
+import shutil
 
 import pytest
 
 import compose_cluster as kv
-from kubernetes import Kubernetes
+from kubernetes import GATEWAY, Kubernetes
 
 PROGRAMS = os.environ.get("KV_TEST_KUBERNETES")  # set by tests/run.sh --long
 MANIFEST = kv.REPOSITORY / "docker/kubernetes.yml"
@@ -120,3 +123,64 @@ def test_nodes_are_replaced_one_by_one_while_clients_write(kubernetes, tmp_path)
     kubernetes.kubectl("wait", "--for=delete", "pod/simple-kv-2")
     assert "voters_count:2" in kubernetes.run("env", f"REDISCLI_AUTH={secret.read_text().strip()}", "redis-cli", "-h",
                                               addresses(kubernetes)[NODES[0]], "-p", "8080", "INFO", "all")
+
+
+def load_rclone(kubernetes, directory):
+    """Stands in for the public image, which needs a registry."""
+    directory.mkdir()
+    shutil.copy(shutil.which("rclone"), directory)
+    (directory / "Dockerfile").write_text(f"FROM {os.environ['BASE_IMAGE']}\nCOPY rclone /usr/bin/\n")
+    kv.run("docker", "build", "-q", "-t", "localhost/rclone:1", str(directory), timeout_s=kv.BUILD_TIMEOUT_S)
+    kubernetes.load("localhost/rclone:1")
+    return "localhost/rclone:1"
+
+
+def test_jobs_of_the_chart_undo_a_flush_from_a_disk_and_from_the_bucket(kubernetes, tmp_path):
+    values, bucket = tmp_path / "values.yaml", tmp_path / "bucket"
+    values.write_text(json.dumps({
+        "password": "sixteen-or-more-letters", "options": {"history": "10m"},
+        "resources": {"limits": {"memory": "256Mi"}},
+        "backup": {"remote": "far:kv", "existingSecret": "rclone",
+                   "image": load_rclone(kubernetes, tmp_path / "image")}}))
+    bucket.mkdir()
+    kubernetes.begin("bucket", "rclone", "serve", "webdav", "--config=/dev/null", f"--addr={GATEWAY}:9000", bucket)
+    kubernetes.kubectl("create", "secret", "generic", "rclone",
+                       f"--from-literal=rclone.conf=[far]\ntype = webdav\nurl = http://{GATEWAY}:9000\n")
+    function = re.search(r"^rewind\(\) \{.*?^\}", DOCUMENT, re.MULTILINE | re.DOTALL).group()
+
+    def shell(command):
+        path = f"{PROGRAMS}/bin:{os.environ['KV_TEST_PROGRAMS']}:{os.environ['PATH']}"
+        return kubernetes.run("env", f"PATH={path}", f"KUBECONFIG={tmp_path}/config", "bash", "-ec",
+                              f"{function}\n{command}".replace("values.yaml", str(values)))
+
+    def rewind(options, outcome="Complete"):
+        job = shell(f"rewind {options}").split()[0]
+        ended = kv.until("the job to end", lambda: re.search("Complete|Failed", kubernetes.kubectl(
+            "get", job, "-o", "jsonpath={.status.conditions[*].type}")), ROLL_TIMEOUT_S)
+        log = kubernetes.kubectl("logs", job)
+        print(log)
+        assert ended.group() == outcome
+        return log
+
+    def call(*words):
+        return kubernetes.kubectl("exec", NODES[0], "--", "kv-cli", "call", *words).strip()
+
+    shell("helm install simple-kv docker/chart --values values.yaml")
+    roll(kubernetes)
+    call("SET", "fruit", "apple")
+    call("FLUSHALL")
+    assert "before-flush" in rewind("")
+    log = rewind("--set rewind.to=before-flush,rewind.confirm=true")
+    assert call("GET", "fruit") == "apple"
+    restore = "--set rewind.from=bucket,rewind.to=before-flush,rewind.confirm=true"
+    assert "rewind.overwrite" in rewind(restore, "Failed")
+    rewind(re.search(r"^To undo.*?: rewind (.*)", log, re.MULTILINE).group(1))
+    assert call("DBSIZE") == "0"
+
+    now_ms = 1000 * int(call("TIME").split()[0])
+    kv.until("the flush to be in the bucket",
+             lambda: int(re.search(r"offsite_last_ms:(\d+)", call("INFO", "all")).group(1)) > now_ms + 10_000,
+             ROLL_TIMEOUT_S)
+    rewind(restore)
+    assert call("GET", "fruit") == "apple"
+    kubernetes.kubectl("delete", "pod", NODES[2], "--timeout=60s", timeout_s=70)  # the grace period is 300 s

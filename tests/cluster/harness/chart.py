@@ -112,7 +112,7 @@ class Pod(Node):
 
     def __init__(self, directory, name, stateful_set, namespace=NAMESPACE, **options):
         self.stateful_set, self.root = stateful_set, directory / name
-        self.container, = pod_of(stateful_set)["containers"]
+        self.container = pod_of(stateful_set)["containers"][0]
         assert "command" not in self.container or stateful_set["kind"] == "Job"
         variables = {**IMAGE_VARIABLES, **variables_of(stateful_set, name, namespace)}
         # Every path leads into a directory that has only the volumes of this pod.
@@ -234,6 +234,7 @@ class Pods:
             assert spec["clusterIP"] == "None"
             assert spec["selector"].items() <= pod.stateful_set["spec"]["template"]["metadata"]["labels"].items()
             names = service, f"{pod.name}.{service}", f"{pod.name}.{service}.{NAMESPACE}.svc.cluster.local"
+            names += (f"{pod.stateful_set['metadata']['name']}.{NAMESPACE}",)  # the service for clients
             lines += [f"{pod.host} {name}\n" for name in names]
         (self.lab.directory / "hosts").write_text("".join(lines))
 

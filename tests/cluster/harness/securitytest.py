@@ -140,13 +140,13 @@ class Authority:
         return ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", path,
                 "-subj", f"/CN={name}")
 
-    def sign(self, name, days=30, clock="+0"):
+    def sign(self, name, days=30, clock="+0", host="localhost"):
         """A certificate and its key for this machine. days: -1 = it expired yesterday. clock: +2d = it begins
         in two days."""
         certificate, key = self._paths(f"{self.name}-{name}")
         request = certificate.with_suffix(".csr")
         self._run("req", *self._new_key(name, key), "-out", request, "-addext",
-                  "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:127.0.0.2")
+                  f"subjectAltName=DNS:{host},IP:127.0.0.1,IP:127.0.0.2")
         self._run("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-days",
                   days, "-copy_extensions", "copy", "-out", certificate, clock=clock)
         return certificate, key
