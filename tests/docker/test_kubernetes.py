@@ -177,9 +177,9 @@ def test_jobs_of_the_chart_undo_a_flush_from_a_disk_and_from_the_bucket(kubernet
     rewind(re.search(r"^To undo.*?: rewind (.*)", log, re.MULTILINE).group(1))
     assert call("DBSIZE") == "0"
 
-    now_ms = 1000 * int(call("TIME").split()[0])
+    now = int(call("TIME").split()[0])
     kv.until("the flush to be in the bucket",
-             lambda: int(re.search(r"offsite_last_ms:(\d+)", call("INFO", "all")).group(1)) > now_ms + 10_000,
+             lambda: int(re.search(r"last_offsite_copy:(\d+)", call("INFO", "all")).group(1)) > now + 10,
              ROLL_TIMEOUT_S)
     rewind(restore)
     assert call("GET", "fruit") == "apple"

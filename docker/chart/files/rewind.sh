@@ -62,7 +62,7 @@ rewind() { # ARGUMENT…
             '==> Writing the changes') printf '%s\n' "$HINT" "$line" ;;
             '==> Saving the present'*) [[ -z $SAVED ]] || echo "$line" ;;
             'The rewind may be incomplete'*) echo "The rewind may be incomplete. Run the job again, with the time in this log." ;;
-            'To undo the rewind: '* | 'This shows what would change'* | '  KV_NODES='*) ;;
+            'To undo the rewind: '* | '  KV_NODES='*) ;;
             kv-cli:*) printf '%s\n' "${line/add --force/add rewind.force=true}" ;;
             *) printf '%s\n' "$line" ;;
         esac
@@ -75,7 +75,8 @@ list() {
         cat "$DOWNLOAD/backups"
         compgen -G "$FROM/*" >/dev/null || return 0
     fi
-    rewind
+    rewind | sed '/^$/,$d' # the advice follows an empty line
+    echo "To see what a rewind would change, set rewind.to."
 }
 
 cd "$TMPDIR"

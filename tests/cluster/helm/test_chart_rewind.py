@@ -55,7 +55,7 @@ class Installed:
         """A stop finishes the journal's segment, which would otherwise take a minute."""
         self.pods[pod].stop()
         if wipe:
-            shutil.rmtree(self.pods[pod].root / "data")
+            shutil.rmtree(self.pods[pod].root)
             self.pods[pod].mount(self.objects)
         self.pods[pod].start()
         self.pods.wait_ready(pod)
@@ -63,8 +63,7 @@ class Installed:
     def copy(self, pod=FIRST):
         """Runs the sidecar until the node reports a complete copy."""
         with self.containers.sidecar(pod) as log:
-            eventually(lambda: int(self.pods.info(pod)["offsite_last_ms"]) > 0 or print(log.read_text()), WAIT_S,
-                       "the node reports a copy")
+            eventually(lambda: int(self.pods.info(pod).get("last_offsite_copy", 0)) > 0, WAIT_S, f"a copy; see {log}")
 
 
 def test_the_sidecar_has_no_probe_and_cannot_write_the_data():
@@ -151,7 +150,8 @@ def test_the_job_undoes_a_flush_and_its_log_undoes_the_job(network, kv):
     release.ask("MSET", "fruit", "apple", "undo", "pear")
     release.ask("FLUSHALL")
     release.ask("SET", "new", "1")
-    assert "before-flush" in release.rewind()
+    listed = release.rewind()
+    assert "before-flush" in listed and "asks" not in listed
     assert "Nothing was written" in release.rewind("--set rewind.to=before-flush")
     release.rewind("--set rewind.to=2001-01-01T00:00:00Z,rewind.confirm=true", succeeds=False)
     assert release.data() == {"new": "1"}
@@ -184,11 +184,14 @@ def test_a_release_that_lost_its_disks_is_restored_from_the_bucket(network, kv, 
     bucket.refuse(True)
     with release.containers.sidecar(FIRST) as log:
         eventually(lambda: "could not copy" in log.read_text(), WAIT_S, "the sidecar has tried")
-        assert release.pods.passes(FIRST, "readinessProbe") and release.pods.info(FIRST)["offsite_last_ms"] == "0"
+        assert release.pods.passes(FIRST, "readinessProbe")
+        eventually(lambda: release.pods.info(FIRST).get("last_offsite_copy") == "0", WAIT_S, "the node reports no copy")
     bucket.refuse(False)
     release.copy()
 
     release.restart(wipe=True)
+    release.restart()
+    release.copy()  # the newest files in the bucket are now those of an empty node
     assert "download has failed" in release.rewind("--set rewind.from=bucket,backup.remote=no:x", succeeds=False)
     assert "history" in release.rewind("--set rewind.from=bucket")
     restore = "--set rewind.from=bucket,rewind.to=latest,rewind.confirm=true"
@@ -207,6 +210,8 @@ def test_without_history_backups_go_off_site_and_an_undo_needs_a_claim(network, 
     release = Installed(kv, network, {"nodes": 1, "options": {"history": 0},
                                       "backup": {**OFFSITE["backup"], "interval": "1s"}})
     release.ask("SET", "fruit", "apple")
+    release.pods[FIRST].wait_log("periodic backup .* 1 records", WAIT_S)
+    release.ask("DEL", "fruit")  # an empty node makes no further backups, which would outrun the copy
     release.copy()
     release.ask("SET", "fruit", "pear")
     name = re.search(r"^simple-kv-0/.*\.backup$", release.rewind("--set rewind.from=bucket"), re.M).group()
