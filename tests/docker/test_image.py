@@ -91,6 +91,7 @@ def test_the_image_holds_a_shell_and_nc_but_no_compiler():
 
 def test_kv_cli_works_in_the_read_only_container_and_has_its_programs():
     assert "1 of 1 up" in inside("kv-cli", "status")
+    inside("sh", "-c", "kv-cli set probe 1 && kv-cli del probe")
     assert "history" in inside("kv-cli", "rewind", "--from", "/data")
     inside("sh", "-c", "kv-cli backup /dev/shm/all.zst && rm /dev/shm/all.zst && openssl version")
 

@@ -39,17 +39,17 @@ prepare_undo() { # sets SAVE and HINT, and MOMENT if the undo needs the history
     SAVE=${SAVED:-$TMPDIR}/before-rewind-$now.backup
     if [[ -n $SAVED ]]; then
         HINT="To undo: rewind $UNDO,rewind.to=${SAVE##*/}"
-    elif history_reaches "$((now + 1))"; then
+    elif [[ $KEYS == 0 && -n $DOWNLOAD ]] || ! history_reaches "$((now + 1))"; then
+        # The history of a new cluster begins only with this job's writes.
+        ((KEYS == 0)) || refuse "the node has no history for an undo: set rewind.claim to a volume for the present data"
+        HINT="The cluster has no keys, so FLUSHALL undoes this job."
+    else
         MOMENT=$((now + 1))
         until ((now > MOMENT)); do
             sleep 1
             now=$(seconds)
         done
         HINT="To undo, while the history lasts: rewind $UNDO,rewind.to=$(date -u -d "@$MOMENT" +%FT%TZ)"
-    elif ((KEYS == 0)); then
-        HINT="The cluster has no keys, so FLUSHALL undoes this job."
-    else
-        refuse "the node has no history for an undo: set rewind.claim to a volume that can keep the present data"
     fi
 }
 

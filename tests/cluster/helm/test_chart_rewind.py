@@ -195,7 +195,7 @@ def test_a_release_that_lost_its_disks_is_restored_from_the_bucket(network, kv, 
     assert "download has failed" in release.rewind("--set rewind.from=bucket,backup.remote=no:x", succeeds=False)
     assert "history" in release.rewind("--set rewind.from=bucket")
     restore = "--set rewind.from=bucket,rewind.to=latest,rewind.confirm=true"
-    release.rewind(restore)
+    assert "FLUSHALL undoes" in release.rewind(restore)
     assert release.data() == {"fruit": "apple", "tree": "oak"}
 
     release.ask("SET", "fruit", "pear")
