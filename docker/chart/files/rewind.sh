@@ -88,6 +88,7 @@ elif [[ -z $CONFIRM ]]; then
     rewind "$WHEN" --try "$@"
     echo "Nothing was written. To write these changes, add rewind.confirm=true."
 else
+    kv-cli call DBSIZE >/dev/null # fails while the node joins, when it may not have the keys yet
     KEYS=$(field keys)
     [[ -z $ONLY_EMPTY || $KEYS == 0 ]] || refuse "the cluster has $KEYS keys; rewind.overwrite=true replaces them"
     prepare_undo
