@@ -1,5 +1,5 @@
 /* Walks a tree of folders. Each folder with segments or bases is a chain, and a data directory continues its newest one. */
-#define _GNU_SOURCE /* scandir */
+#define _GNU_SOURCE /* realpath, scandir */
 #include "chains.h"
 
 #include "kv/base/check.h"
@@ -8,6 +8,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,9 +103,11 @@ void chains_clear_progress(struct chains *all)
     all->shows_progress = false;
 }
 
+/* The path may end with a slash or a dot, or be a link. */
 static enum rewind_start chain_start(const struct chain *c)
 {
-    const char *slash = strrchr(c->folder, '/'), *name = slash == NULL ? c->folder : slash + 1;
+    char path[PATH_MAX];
+    const char *name = realpath(c->folder, path) == NULL ? "" : strrchr(path, '/') + 1;
     if (strlen(name) != 16 || strspn(name, "0123456789abcdef") != 16)
         return c->folder[0] == 0 ? REWIND_START_EMPTY : REWIND_START_UNKNOWN;
     return strtoul(name + 15, NULL, 16) == HISTORY_CHAIN_HAS_BASE ? REWIND_START_BASE

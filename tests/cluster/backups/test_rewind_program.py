@@ -108,6 +108,16 @@ def test_of_several_copies_the_closest_one_counts_and_gaps_and_strangers_are_ref
     assert "different shards or clusters" in refusal(copies, "latest")
 
 
+def test_a_chain_that_has_lost_its_base_is_refused_by_any_path(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data")
+    node.cmd("SET", "a", "1")
+    node.stop()
+    chain, = (tmp_path / "data" / "history").iterdir()
+    chain = chain.rename(tmp_path / (chain.name[:-1] + "b"))  # it has not begun empty
+    for path in chain, f"{chain}/", f"{chain}/.":
+        assert "no exact state" in refusal(path, "latest")
+
+
 def test_the_backup_of_a_shard_names_its_slots(kv):
     shards = Installation(kv, HALVES)
     shards.fill("good")
