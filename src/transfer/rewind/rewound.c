@@ -5,6 +5,7 @@
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
 #include "kv/disk/dump.h"
+#include "kv/options/escape.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -142,12 +143,9 @@ static void rewound_print_inexact(struct replica *r)
         last = record_hash(rec.database, rec.key);
         if (++count > REWOUND_KEYS_SHOWN)
             continue;
-        fprintf(stderr, "warning      database %u: ", rec.database);
-        for (size_t i = 0; i < rec.key.size && i < REWOUND_KEY_BYTES_SHOWN; i++) {
-            uint8_t byte = rec.key.data[i];
-            fprintf(stderr, byte >= ' ' && byte < 0x7f && byte != '\\' ? "%c" : "\\x%02x", byte);
-        }
-        fputc('\n', stderr);
+        char key[REWOUND_KEY_BYTES_SHOWN];
+        escape_text(key, sizeof key, (const char *)rec.key.data, rec.key.size, ESCAPE_TEXT);
+        fprintf(stderr, "warning      database %u: %s\n", rec.database, key);
     }
     if (count > REWOUND_KEYS_SHOWN)
         fprintf(stderr, "warning      and %" PRIu64 " more\n", count - REWOUND_KEYS_SHOWN);
