@@ -14,8 +14,8 @@ struct history_file {
 };
 
 struct history_state {
-    struct buffer
-        files; /* of struct history_file; by chain and number, a base before its segment */
+    /* Of struct history_file; by chain and number, a base before its segment. */
+    struct buffer files;
     size_t doomed; /* so many of the first files are being removed */
     struct buffer stuck; /* paths of DISK_NAME_BYTES whose removal has failed */
     uint64_t stuck_mono_ms; /* when to try the first one again */
@@ -36,8 +36,7 @@ struct history_state {
     uint64_t disk_bytes, free_bytes; /* disk_bytes 0 = unknown */
     uint64_t measured_mono_ms;
     bool must_measure;
-    bool
-        probes_chain; /* the last measurement has looked for the current chain, not for the oldest */
+    bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */
     bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
     bool was_shortened;
     uint32_t warned; /* a bit for each operation that has failed */

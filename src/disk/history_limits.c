@@ -26,8 +26,8 @@
 #define LIVE_FILES_MAX 256u
 
 struct history_sums {
-    uint64_t own_bytes,
-        largest_bytes; /* of the files that only the history has: all, and of one span */
+    uint64_t own_bytes; /* of the files that only the history has */
+    uint64_t largest_bytes; /* the most of these in one span */
     const struct history_file *newest; /* begins the last span, if that is of the current chain */
     uint64_t newest_bytes; /* of its segments before the snapshot of the data directory */
 };

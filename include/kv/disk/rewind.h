@@ -40,8 +40,8 @@ struct rewind_flush {
 
 /* Unix ms between which the files have no gap. */
 struct rewind_span {
-    uint64_t oldest_ms,
-        newest_ms; /* newest_ms is REWIND_LATEST if the span ends with the node's present state */
+    uint64_t oldest_ms;
+    uint64_t newest_ms; /* REWIND_LATEST if the span ends with the node's present state */
 };
 
 /* A file that interrupts the history. */

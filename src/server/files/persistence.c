@@ -16,7 +16,8 @@
 
 #define MIB (1024.0 * 1024.0)
 
-/* make_room() of the disk until it has a storage. Removes the whole history. */
+/* make_room() of the disk until it has a storage. Removes the whole history. If there was one, it unsets itself, which tells
+ * persistence_prepare() to try again. */
 static bool persistence_drop_history(void *persistence)
 {
     struct persistence *p = persistence;

@@ -26,8 +26,8 @@ enum fate {
 
 struct compared_key {
     uint64_t digest[SIDES]; /* of the value and the expiry; 0 = the key is absent */
-    uint64_t
-        number; /* its place in "then". A joined backup can have a key twice: the last one counts */
+    /* Its place in "then". A joined backup can have a key twice: the last one counts. */
+    uint64_t number;
     int64_t growth_bytes; /* roughly, if "then" replaces the present */
     uint16_t database, name_bytes;
     uint8_t fate;
