@@ -263,10 +263,14 @@ static inline bool marks_before_flush(struct command_call *call)
     const struct session *s = call->session;
     /* Within a request, a failed write would refuse its rest. */
     if ((call->command->flags & (flushes | COMMAND_TAKES_OVER)) != flushes || call->in_exec ||
-        call->clients->storage == NULL || r->request.open || r->loading)
+        call->clients->storage == NULL || call->clients->storage->config.history_ms == 0 ||
+        r->request.open || r->loading)
         return true;
-    if (s->wrote_log && r->log.term != 0 && s->last_write >= oplog_tail_stamp(&r->log))
+    if (s->route != NULL && s->wrote_log && r->log.term != 0 &&
+        s->last_write >= oplog_tail_stamp(&r->log)) {
+        route_wait_for_step(call->session);
         return false;
+    }
     (void)storage_write(call->clients->storage, call->now); /* state_allows() sees a failure */
     return true;
 }
@@ -299,7 +303,7 @@ enum gate_verdict gate_check(struct command_call *call)
     if (!is_well_formed(call) || !access_allows(call) || !subscriber_may_run(call))
         return GATE_REFUSED;
     if (!marks_before_flush(call))
-        return GATE_WAITS_FOR_JOURNAL;
+        return GATE_WAITS_FOR_LEADER;
     if (!state_allows(call, call->command->flags))
         return GATE_REFUSED;
     if (!closing_is_idle(&clients->closing, call->session) && !closing_allows(call))

@@ -11,7 +11,7 @@ enum gate_verdict {
     /* After the verdicts below, nothing was replied, and the caller asks again in a later turn. */
     GATE_WAITS_FOR_MEMORY, /* clients must first read their replies: clients_limit_replies() */
     GATE_WAITS_FOR_SUBSCRIBERS, /* many messages were published in this turn */
-    GATE_WAITS_FOR_JOURNAL, /* much was written in this turn: outbox_is_full(). Or a flush needs a mark */
+    GATE_WAITS_FOR_JOURNAL, /* much was written in this turn: outbox_is_full() */
     GATE_WAITS_FOR_HEADROOM, /* writes come faster than their memory is freed: throttle.h */
     GATE_WAITS_FOR_LEADER, /* on the leader port: a majority must first answer this node */
     GATE_WAITS_FOR_SCRIPT, /* it has paused, and --script-timeout is not over yet */

@@ -72,6 +72,9 @@ static inline bool route_is_remote(const struct session *s)
 /* For the gate: returns true if a command may run now. If not, the session is woken when it is worth asking again. */
 bool route_may_run(struct session *s, struct moment now);
 
+/* For the gate: the next command waits, and the session is woken after a step of the election, such as a commit. */
+void route_wait_for_step(struct session *s);
+
 /* The same for a script of the leader port that has paused before its first command. */
 bool route_may_continue(const struct clients *clients, struct moment now);
 

@@ -202,14 +202,19 @@ static void route_claim(struct route *r)
     route_wait(r);
 }
 
+void route_wait_for_step(struct session *s)
+{
+    s->waits_for_leader = true;
+    route_wait(s->route);
+}
+
 bool route_may_run(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct mesh *mesh = s->clients->mesh;
     bool gone = s->is_proxied && r->tunnel->link == NULL; /* it must not take an item with it */
     if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
-        s->waits_for_leader = true;
-        route_wait(r);
+        route_wait_for_step(s);
         return false;
     }
     /* BUSY, and the reply to SCRIPT KILL, must not wait for the end of the script. */
