@@ -351,6 +351,20 @@ sim_with_features() {
         --seed $((first + 1000000)) --seeds 2
 }
 
+# Nodes that keep a history, which the checker rewinds.
+sim_with_history() {
+    local first=$((KV_FIRST_SEED + 5000000)) mode amount=(--seeds 10)
+    [ "$long" = 0 ] || amount=(--seconds "$(long_amount 600 1)")
+    check "sim with history" "$out/gcc/tests/sim/simple-kv-sim" --with history --seed "$first" "${amount[@]}"
+    check "sim with history sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --with history \
+        --seed $((first + 1000000)) --seeds 2
+    [ "$long" = 1 ] || amount=(--seeds 3)
+    for mode in bank leader operator cache fields; do
+        check "sim $mode with history" "$out/gcc/tests/sim/simple-kv-sim" --with history --mode "$mode" \
+            --seed "$first" "${amount[@]}"
+    done
+}
+
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
     local first=$KV_FIRST_SEED amount=(--seeds 400) extra_amount=(--seeds 80)
@@ -379,6 +393,7 @@ run_sim() {
             --seed $((first + 1000000)) --seeds 3
     done
     sim_with_features
+    sim_with_history
     check "sim compilers" sim_compilers
 }
 

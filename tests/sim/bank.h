@@ -15,6 +15,9 @@ void bank_step(struct sim *s, struct sim_node *n);
 void bank_open(struct sim *s, struct sim_node *n);
 void bank_close(struct sim_node *n);
 
+/* Returns the sum of all amounts, which whole requests leave at 0. */
+int64_t bank_sum(struct store *store);
+
 /* After each turn: checks the sum on the node, and now and then on its disk and in a backup. */
 void bank_audit(struct sim *s, struct sim_node *n);
 

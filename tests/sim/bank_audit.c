@@ -24,16 +24,16 @@ static int64_t amount_of(const struct record *rec)
     return strtoll(text, NULL, 10);
 }
 
-static int64_t add_up(struct node *node)
+int64_t bank_sum(struct store *store)
 {
     int64_t sum = 0;
     struct store_cursor c;
     struct record rec;
     for (uint32_t p = 0; p < STORE_PARTITIONS; p++) {
-        if (store_partition_stamp_max(node->replica.store, p) == 0)
+        if (store_partition_stamp_max(store, p) == 0)
             continue;
         uint32_t work = 0;
-        store_pass_begin(&c, node->replica.store, STORE_RECORDS, p, p + 1);
+        store_pass_begin(&c, store, STORE_RECORDS, p, p + 1);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec))
             sum += amount_of(&rec);
     }
@@ -51,7 +51,7 @@ static void audit_files(struct sim *s, const struct sim_node *n, struct memory_d
     CHECK(other != NULL && node_open_storage(other, &disk->disk, &config));
     while ((left = storage_recover(other->storage, sim_now(s, n))) > 0) {
     }
-    int64_t sum = add_up(other);
+    int64_t sum = bank_sum(other->replica.store);
     if (left != 0)
         sim_fail(s, 27, "%s of %s cannot be loaded: %s", what, n->name, other->storage->reason);
     else if (sum != 0)
@@ -100,7 +100,7 @@ static void audit_node(struct sim *s, struct sim_node *n)
     if (n->mixed.store || n->bank.digest == digest)
         return;
     n->bank.digest = digest;
-    int64_t sum = add_up(n->node);
+    int64_t sum = bank_sum(n->node->replica.store);
     if (sum != 0)
         sim_fail(s, 27, "%s has half of a request: the sum is %lld", n->name, (long long)sum);
 }

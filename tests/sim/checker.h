@@ -49,6 +49,12 @@
  *  46 a node runs the newest version of a library that it has had; in the end, all nodes run the same functions
  *  47 each node has the stored users of a committed change, and never goes back to earlier ones: users.c
  *
+ * With a history (keeping.h):
+ *  48 a rewind gives a state that the node had, with whole requests, also from files with gaps; before a flush, one without it
+ *  49 it names the moment of this state, which is neither after the wanted one nor needlessly early; it refuses no time in
+ *     the range that the node reports
+ *  50 the history keeps its bounds, its files never change, and it never makes the node refuse a write
+ *
  * With a leader port (leader.h):
  *  28 the requests that count form one sequence that respects real time. A request without a reply takes effect before
  *     the next leader's first reply, or never; a refused one never runs

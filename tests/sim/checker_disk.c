@@ -7,6 +7,7 @@
  * unless the disk itself was harmed or replaced by an older image since. Such a disk owes nothing any more, but
  * what comes from it still has to be true: invariants 4, 8 and 10 go on. */
 #include "checker_internal.h"
+#include "keeping.h"
 
 #include "kv/base/check.h"
 
@@ -39,6 +40,7 @@ void checker_disk_void(struct sim *s, const struct sim_node *n)
 {
     struct node_view *v = view_of(s, n);
     v->disk_void = true;
+    keeping_void(s, &s->nodes[n->index]);
     CHECK(vector_copy(&v->durable, &s->checker->nothing) == 0);
     for (uint32_t k = 0; k < s->plan.keys; k++) {
         struct key_history *h = &s->checker->keys[k];

@@ -126,12 +126,18 @@ static void let_dials_end(const struct sim *s, struct sim_node *n)
         d->trouble_ms = s->now_ms;
 }
 
+static void tell_time(const struct sim *s, struct sim_node *n)
+{
+    n->disk.memory.now_ms = s->now_ms;
+    n->disk.memory.wall_ms = sim_now(s, n).wall_ms;
+}
+
 bool disk_start(struct sim *s, struct sim_node *n)
 {
     struct sim_disk *d = &n->disk;
     int left;
     let_dials_end(s, n);
-    d->memory.now_ms = s->now_ms;
+    tell_time(s, n);
     if (!node_open_storage(n->node, &d->memory.disk, &d->config))
         return false;
     d->storage = n->node->storage;
@@ -161,7 +167,7 @@ void disk_begin_turn(struct sim *s, struct sim_node *n)
     if (n->disk.storage == NULL)
         return;
     let_dials_end(s, n);
-    n->disk.memory.now_ms = s->now_ms;
+    tell_time(s, n);
 }
 
 bool disk_survives(struct sim *s, struct sim_node *n)
@@ -190,7 +196,7 @@ uint64_t disk_next(const struct sim_node *n)
 
 void disk_happen(struct sim *s, struct sim_node *n)
 {
-    n->disk.memory.now_ms = s->now_ms;
+    tell_time(s, n);
     sim_trace(s, n->disk.memory.steps);
     finish_request(s, n);
 }
@@ -249,9 +255,16 @@ static void fail_for_a_while(struct sim *s, struct sim_node *n)
 static void fill(struct sim *s, struct sim_node *n)
 {
     struct memory_disk *d = &n->disk.memory;
+    if (d->dials.other_bytes != 0)
+        return;
     d->dials.capacity_bytes = memory_disk_used(d) + 1 + draw(s, 3000);
+    /* Segments still fit, but the history must give way. */
+    if (plan_uses(&s->plan, FEATURE_HISTORY) && draw(s, 3) == 0) {
+        d->dials.capacity_bytes += 1u << 20;
+        d->dials.other_bytes = 16u << 20;
+    }
     fail_for_a_while(s, n);
-    sim_tell(s, "%s: its disk is full", n->name);
+    sim_tell(s, "%s: its disk is %sfull", n->name, d->dials.other_bytes != 0 ? "nearly " : "");
 }
 
 void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms)
@@ -311,8 +324,14 @@ static void flip_a_bit(struct sim *s, struct memory_disk *d)
 static void lose_files(struct sim *s, struct memory_disk *d)
 {
     bool all = draw(s, 4) == 0;
+    for (uint32_t i = d->link_count; i > 0; i--) {
+        if (draw(s, d->link_count) != 0)
+            continue;
+        sim_tell(s, "  %s is lost", d->links[i - 1].name);
+        memory_disk_lose(d, d->links[i - 1].name);
+    }
     for (uint32_t i = d->file_count; i > 0; i--) {
-        if (!all && draw(s, d->file_count) != 0)
+        if (d->files[i - 1]->name[0] == 0 || (!all && draw(s, d->file_count) != 0))
             continue;
         sim_tell(s, "  %s is lost", d->files[i - 1]->name);
         memory_disk_lose(d, d->files[i - 1]->name);

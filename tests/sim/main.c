@@ -48,6 +48,7 @@ static int usage(void)
           "  --with NAME,…     what the nodes also do, in any mode; fails if they never did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
           "      compression     compress their links\n"
+          "      history         keep a history on a disk, which the checker rewinds\n"
           "  --events N        of the phase under faults [10000]\n"
           "  --nodes N, --keys N, --clients N, --min-acks N\n"
           "                    use these numbers instead of those that the seed draws\n"
@@ -142,7 +143,8 @@ static double seconds_now(void)
 /* Returns false if the seeds have not used a feature that they were to test. */
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
-    static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed"};
+    static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed",
+                                                    "rewinds were checked"};
     bool all_used = true;
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))

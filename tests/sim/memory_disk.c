@@ -249,7 +249,7 @@ static int disk_list(struct disk *disk, struct buffer *names)
 static int disk_list_history(struct disk *disk, struct buffer *files)
 {
     struct memory_disk *d = memory_of(disk);
-    return happens(d, d->dials.read_error_one_in) ? -EIO : list_links(d, files);
+    return d->link_count > 0 && happens(d, d->dials.read_error_one_in) ? -EIO : list_links(d, files);
 }
 
 static int disk_open(struct disk *disk, const char *name, struct disk_file **handle, uint64_t *size)
@@ -393,8 +393,8 @@ static int link_file(struct memory_disk *d, const struct disk_request *r, bool s
 static int measure(const struct memory_disk *d, struct disk_request *r)
 {
     uint64_t used = memory_disk_used(d);
-    r->bytes = d->dials.capacity_bytes;
-    r->free_bytes = used < r->bytes ? r->bytes - used : 0;
+    r->bytes = d->dials.capacity_bytes + d->dials.other_bytes;
+    r->free_bytes = used < d->dials.capacity_bytes ? d->dials.capacity_bytes - used : 0;
     return r->name[0] != 0 && memory_disk_find(d, r->name) == NULL ? -ENOENT : 0;
 }
 

@@ -62,6 +62,7 @@ struct memory_dials {
     uint64_t latency_ms; /* how long a request takes, at most */
     uint64_t
         capacity_bytes; /* of all files' sizes; 0 = no limit. Beyond it: ENOSPC, or a short write */
+    uint64_t other_bytes; /* that other programs use, beyond the capacity */
     uint32_t short_one_in; /* writes take less than was given */
     uint32_t write_error_one_in; /* EIO */
     uint32_t read_error_one_in;

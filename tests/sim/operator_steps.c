@@ -2,6 +2,7 @@
 #include "leader_internal.h"
 
 #include "checker.h"
+#include "keeping.h"
 #include "leader.h"
 
 #include "kv/leader/orders.h"
@@ -110,6 +111,7 @@ void operator_copy(struct sim *s, struct sim_node *n, const struct sim_node *of)
     sim_tell(s, "%s: gets a copy of the disk of %s", n->name, of->name);
     memory_disk_copy(&n->disk.memory, &of->disk.memory);
     memory_disk_crash(&n->disk.memory, MEMORY_KILL);
+    keeping_copied(s, n, of);
     checker_disk_void(s, n);
     leader_disk_void(s, n);
     operator_add(s, n);

@@ -73,7 +73,7 @@ enum fault {
 };
 
 /* What the server does around the core, as bits. A run has these only with --with, in any mode. */
-enum feature { FEATURE_COMPACTION, FEATURE_COMPRESSION, FEATURE_COUNT };
+enum feature { FEATURE_COMPACTION, FEATURE_COMPRESSION, FEATURE_HISTORY, FEATURE_COUNT };
 
 /* What a run is made of; all of it is drawn from the seed unless it is given. */
 struct sim_plan {
@@ -189,6 +189,26 @@ struct sim_bank {
     struct buffer backup;
 };
 
+/* What the checker knows of a node's history: keeping.h. */
+struct sim_history {
+    struct sim *sim;
+    struct random random;
+    /* The disk's own function, which pasts.c has replaced. */
+    int64_t (*write)(struct disk *d, struct disk_file *f, uint64_t offset, struct bytes bytes);
+    bool writes_end; /* the journal is getting an end mark, and no batch */
+    bool is_crowded_out; /* the last write has failed only because of the history */
+    bool was_void; /* the disk was ever damaged or replaced */
+    struct buffer pasts; /* of struct past */
+    struct vector merged; /* covers all records that any run has given to the journal */
+    struct buffer files; /* of struct kept_file */
+    uint64_t lead_ms,
+        earlier_lead_ms; /* of stamps over the clock: the greatest, and of earlier runs */
+    uint64_t looked_ms; /* the last check of the bounds */
+    uint32_t links; /* how many files the history had then */
+    uint64_t synced; /* position of the journal after the last turn */
+    uint64_t excess_ms; /* when it last was within its bounds, or on its way there */
+};
+
 struct sim_node {
     struct node *node; /* NULL while it is down */
     struct node_config config;
@@ -209,6 +229,7 @@ struct sim_node {
     struct sim_heap *heap; /* owned; NULL = the store uses the node's allocator: heaps.c */
     struct sim_mixed mixed;
     struct sim_bank bank;
+    struct sim_history history;
     struct sim_client clients[SIM_CLIENTS_MAX];
     struct sim_client lazy; /* sends, and does not read what is answered */
     bool talks; /* has the next two clients: messages.c */
@@ -276,7 +297,7 @@ struct sim {
     struct buffer hashes; /* fields.c */
     struct buffer libraries; /* libraries.c */
     struct excuse_counts excuses;
-    uint64_t uses[FEATURE_COUNT]; /* blocks that were moved, and compressed frames */
+    uint64_t uses[FEATURE_COUNT]; /* blocks that were moved, compressed frames, and rewinds */
     uint64_t trace; /* hash of all that happened */
     FILE *story; /* NULL = silent */
     char failure[512]; /* "" = none */

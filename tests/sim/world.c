@@ -4,6 +4,7 @@
 #include "bank.h"
 #include "checker.h"
 #include "fields.h"
+#include "keeping.h"
 #include "leader.h"
 #include "lives.h"
 #include "parts.h"
@@ -131,6 +132,7 @@ bool sim_start_node(struct sim *s, struct sim_node *n)
              : n->disk.storage->error != 0 ? "from its disk, which takes no writes"
                                            : "from its disk");
     checker_started(s, n);
+    keeping_started(s, n);
     workload_open(s, n);
     leader_started(s, n);
     return true;
@@ -146,6 +148,7 @@ void sim_stop_node(struct sim *s, struct sim_node *n, enum memory_crash how)
     workload_close(n);
     network_drop_node(s, n);
     disk_stop(s, n, how);
+    keeping_stopped(s, n);
     free_node(n);
 }
 
@@ -224,6 +227,7 @@ void sim_turn(struct sim *s, struct sim_node *n)
     tell_notices(s, n);
     checker_look(s, n);
     bank_audit(s, n);
+    keeping_look(s, n);
     fields_turn(s, n);
     if (n->node->mesh.wiped.sets_aside)
         leader_set_aside(s, n);
@@ -280,6 +284,7 @@ static void tick_node(struct sim *s, struct sim_node *n)
         parts_shifted(s, n);
         lives_shifted(s, n);
         fields_shifted(s, n);
+        keeping_shifted(s, n);
         checker_shifted(s, n, agreed);
     }
     uint64_t in_ms = due > now.mono_ms ? due - now.mono_ms : 1;
@@ -340,6 +345,7 @@ static void init_node(struct sim *s, uint32_t index)
     snprintf(n->name, sizeof n->name, "node%u", index + 1);
     snprintf(n->host, sizeof n->host, "10.0.0.%u", index + 1);
     disk_open(s, n);
+    keeping_open(s, n);
     n->config = (struct node_config){.name = n->name,
                                      .cluster = "sim",
                                      .version = "0",
@@ -392,6 +398,7 @@ void sim_close(struct sim *s)
         struct sim_node *n = &s->nodes[i];
         if (n->node != NULL)
             sim_stop_node(s, n, MEMORY_KILL);
+        keeping_close(s, n);
         disk_close(n);
     }
     CHECK(list_is_empty(&s->wires));

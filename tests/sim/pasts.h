@@ -1,0 +1,44 @@
+/* The states that a node has had, for --with history. The checker notes one for each batch that the node gives to its disk.
+ * It reads them from the node's store, so it shares no code with the history or the rewind. */
+#ifndef PASTS_H
+#define PASTS_H
+
+#include "sim.h"
+
+#define PAST_DATABASES 4u /* that clients of the simulator use */
+
+struct past {
+    uint64_t position; /* in the journal, where its batch begins */
+    uint64_t wall_ms; /* by the clock of the node's stamps */
+    uint64_t expired_ms; /* `sum` leaves out what expires by then */
+    uint64_t sum; /* over the living records */
+    uint64_t written; /* the greatest stamp in the store */
+    uint64_t seen; /* the greatest stamp that the node knew of */
+    uint64_t flushed[PAST_DATABASES];
+    struct stamp_shift shift; /* that has led to it; by = 0: none */
+    bool is_ahead; /* the node knows that it must move its stamps */
+    bool is_covered; /* the vector covers what the store has */
+    bool is_settled; /* … and all that the node has ever merged */
+    bool is_owed; /* the present journal has led through it: no crash or damage has undone it */
+};
+
+void pasts_open(struct sim *s, struct sim_node *n);
+void pasts_close(struct sim_node *n);
+
+/* The node has started, or moved its stamps. */
+void pasts_started(struct sim *s, struct sim_node *n);
+void pasts_shifted(struct sim *s, struct sim_node *n);
+
+/* The disk was damaged or replaced. */
+void pasts_void(struct sim_node *n);
+
+/* Returns the states, oldest first. Borrowed until the next turn. */
+struct past *pasts_of(const struct sim_node *n, size_t *count);
+
+/* Appends a struct past_record for each living record. Sets what *p says about the store. */
+void pasts_read(struct replica *r, struct past *p, struct buffer *records);
+
+/* Returns past.sum for records from pasts_read(). */
+uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms);
+
+#endif

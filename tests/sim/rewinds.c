@@ -1,0 +1,296 @@
+/* Invariants 48 and 49: rewinds a node's files, and looks for the result among the states that the node has had. */
+#include "keeping.h"
+
+#include "bank.h"
+#include "parts.h"
+#include "pasts.h"
+
+#include "kv/base/check.h"
+#include "kv/disk/history_names.h"
+#include "kv/disk/rewind.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+/* One rewind. */
+struct trial {
+    struct sim *sim;
+    struct sim_node *node;
+    const struct rewound *files;
+    struct past *pasts; /* owned. Their stamps are corrected by later shifts */
+    size_t count;
+    bool has_times; /* the checker knows which shifts the rewind finds */
+    struct rewind rewind;
+    char what[96]; /* for messages */
+};
+
+static uint64_t draw(const struct trial *t, uint64_t bound)
+{
+    return random_below(&t->node->history.random, bound);
+}
+
+static bool is_in_files(const struct trial *t, const struct past *p)
+{
+    return p->is_owed && p->position < t->files->position;
+}
+
+static void correct(struct past *p, const struct stamp_shift *shift)
+{
+    p->written = stamp_shifted(shift, p->written);
+    p->seen = stamp_shifted(shift, p->seen);
+    for (uint32_t i = 0; i < PAST_DATABASES; i++)
+        p->flushed[i] = stamp_shifted(shift, p->flushed[i]);
+}
+
+/* Returns false if the files may or may not have a shift, or end while one is due. */
+static bool correct_times(struct trial *t)
+{
+    bool is_ahead = false;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct past *p = &t->pasts[i];
+        bool is_sure = is_in_files(t, p) && !t->files->has_gap;
+        if (p->is_owed)
+            is_ahead = p->is_ahead || (is_ahead && !is_sure);
+        if (!p->is_owed || p->shift.by == 0)
+            continue;
+        if (!is_sure)
+            return false;
+        for (size_t k = 0; k < i; k++)
+            correct(&t->pasts[k], &p->shift);
+    }
+    return !is_ahead;
+}
+
+static bool follows_flush(const struct past *p, const struct rewind_flush *flush)
+{
+    for (uint32_t i = 0; i < PAST_DATABASES && flush != NULL; i++) {
+        if ((flush->databases[0] >> i & 1) != 0 && p->flushed[i] >= flush->stamp)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the last state that is surely whole, and before the time and the flush; 0 if there is none. */
+static size_t least_state(const struct trial *t, uint64_t wanted_ms,
+                          const struct rewind_flush *flush)
+{
+    size_t least = 0;
+    /* A gap that the rewind reports can hide the end of the history, and writes that have arrived late. */
+    bool tells_gap =
+        (t->files->has_gap || t->node->history.was_void) && buffer_size(&t->rewind.faults) > 0;
+    if (!t->has_times || (tells_gap && wanted_ms == REWIND_LATEST))
+        return 0;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct past *p = &t->pasts[i];
+        if (!is_in_files(t, p))
+            continue;
+        if (stamp_wall_ms(p->seen) > wanted_ms || follows_flush(p, flush))
+            break;
+        if (tells_gap && stamp_greater(stamp_wall_ms(p->seen), p->wall_ms) >= wanted_ms)
+            break;
+        least = p->is_settled ? i : least;
+    }
+    return least;
+}
+
+/* Returns t->count after the last one. */
+static size_t next_state(const struct trial *t, size_t i)
+{
+    for (i++; i < t->count && !t->pasts[i].is_owed; i++) {
+    }
+    return i;
+}
+
+/* True if the state has no later write than the cut says, and the node had not left it by the time of the cut. */
+static bool is_of_its_time(const struct trial *t, size_t i, const struct rewind_cut *cut)
+{
+    size_t next = next_state(t, i);
+    uint64_t until =
+        next < t->count ? stamp_greater(t->pasts[i].seen, t->pasts[next].seen) : UINT64_MAX;
+    return stamp_wall_ms(t->pasts[i].written) <= stamp_wall_ms(cut->written) &&
+           stamp_wall_ms(cut->stamp) <= stamp_wall_ms(until);
+}
+
+/* Several states can have the same data. One of them must meet all demands. */
+static void find_state(struct trial *t, const struct buffer *records, const struct rewind_cut *cut,
+                       size_t least, const struct rewind_flush *flush)
+{
+    static const char *const faults[] = {
+        "gives a state that the node never had", "gives a state from the middle of a catch-up",
+        "gives a state after the flush", "names a wrong moment", "goes further back than needed"};
+    uint32_t best = 0;
+    for (size_t i = t->count; i > 0 && best < 5; i--) {
+        const struct past *p = &t->pasts[i - 1];
+        if (p->sum != pasts_sum(records, p->expired_ms))
+            continue;
+        bool has_time = p->is_owed && t->has_times;
+        uint32_t met = !p->is_covered                               ? 1
+                       : has_time && follows_flush(p, flush)        ? 2
+                       : has_time && !is_of_its_time(t, i - 1, cut) ? 3
+                       : i - 1 < least                              ? 4
+                                                                    : 5;
+        best = met > best ? met : best;
+    }
+    if (best < 5)
+        sim_fail(t->sim, best < 3 ? 48 : 49, "%s %s: to position %llu, and %llu was whole", t->what,
+                 faults[best], (unsigned long long)cut->position,
+                 (unsigned long long)t->pasts[least].position);
+}
+
+static void check_cut(struct trial *t, const struct rewind_cut *cut, uint64_t wanted_ms,
+                      const struct rewind_flush *flush)
+{
+    struct sim *s = t->sim;
+    struct moment now = sim_now(s, t->node);
+    struct replica replica = {0};
+    struct past result = {0};
+    struct buffer records;
+    buffer_init(&records, &s->plain);
+    CHECK(replica_init(&replica, &t->node->config, &s->plain, now) == 0);
+    if (rewind_load(&t->rewind, cut, &replica, now) != 0)
+        sim_fail(s, 49, "%s fails: %s", t->what, t->rewind.reason);
+    if (stamp_wall_ms(cut->stamp) > wanted_ms || cut->written > cut->stamp)
+        sim_fail(s, 49, "%s names a later moment", t->what);
+    if (s->plan.parts == PARTS_BANK && bank_sum(replica.store) != 0)
+        sim_fail(s, 48, "%s has half of a request (at position %llu)", t->what,
+                 (unsigned long long)cut->position);
+    pasts_read(&replica, &result, &records);
+    find_state(t, &records, cut, least_state(t, wanted_ms, flush), flush);
+    s->uses[FEATURE_HISTORY]++;
+    buffer_close(&records);
+    replica_close(&replica);
+}
+
+/* Mostly near the time of a state, and now and then the oldest time that the node reports. */
+static uint64_t draw_time(const struct trial *t)
+{
+    uint64_t way = draw(t, 8), among = way < 4 && t->count > 200 ? 200 : t->count;
+    if (way == 7)
+        return REWIND_LATEST;
+    if (way == 6 && t->files->oldest_ms != 0)
+        return t->files->oldest_ms;
+    uint64_t seen_ms = stamp_wall_ms(t->pasts[t->count - 1 - draw(t, among)].seen);
+    return stamp_greater(seen_ms, 1) - 1 + draw(t, way % 2 == 0 ? 3 : 300);
+}
+
+static bool is_in_range(const struct trial *t, uint64_t wanted_ms)
+{
+    const struct rewind_span *spans = (const void *)buffer_bytes(&t->rewind.spans).data;
+    for (size_t i = 0; i < buffer_size(&t->rewind.spans) / sizeof *spans; i++) {
+        if (spans[i].oldest_ms <= wanted_ms && wanted_ms <= spans[i].newest_ms)
+            return true;
+    }
+    if (t->files->oldest_ms == 0 || wanted_ms < t->files->oldest_ms)
+        return false;
+    /* From the reported time up to the wanted one, the node may only have been empty, or catching up. */
+    size_t least = least_state(t, wanted_ms, NULL), next = next_state(t, least);
+    return least > 0 && t->pasts[least].written != 0 &&
+           (next == t->count || t->pasts[next].wall_ms > t->files->oldest_ms);
+}
+
+/* For --verbose. */
+static void tell_trial(const struct trial *t)
+{
+    FILE *to = t->sim->story;
+    const struct memory_disk *d = t->files->disk;
+    for (const struct past *p = t->pasts; p < t->pasts + t->count; p++)
+        fprintf(to,
+                "  state at %" PRIu64 ", %" PRIu64 " ms: sum %04x, written %" PRIu64
+                ", seen %" PRIu64 "%s%s%s\n",
+                p->position, p->wall_ms, (uint16_t)p->sum, stamp_wall_ms(p->written),
+                stamp_wall_ms(p->seen),
+                p->is_settled   ? ", settled"
+                : p->is_covered ? ", covered"
+                                : "",
+                p->is_owed ? "" : ", undone", p->shift.by != 0 ? ", shifted" : "");
+    for (uint32_t i = 0; i < d->link_count; i++)
+        fprintf(to, "  file %s\n", d->links[i].name);
+    for (uint32_t i = 0; i < d->file_count; i++) {
+        if (d->files[i]->name[0] != 0)
+            fprintf(to, "  file %s\n", d->files[i]->name);
+    }
+    fprintf(to,
+            "  cut at %" PRIu64 ": written %" PRIu64 ", seen %" PRIu64 "; files up to %" PRIu64
+            "%s%s\n",
+            t->rewind.at.position, stamp_wall_ms(t->rewind.at.written),
+            stamp_wall_ms(t->rewind.at.stamp), t->files->position,
+            t->files->has_gap ? ", with a gap" : "",
+            t->rewind.live == NULL ? ", only the history" : "");
+}
+
+static void check_flush(struct trial *t)
+{
+    const struct rewind_flush *flush = (const void *)buffer_bytes(&t->rewind.flushes).data;
+    size_t count = buffer_size(&t->rewind.flushes) / sizeof *flush;
+    if (count == 0 || !(flush += draw(t, count))->before.found)
+        return;
+    snprintf(t->what, sizeof t->what, "a rewind of %s before the flush %" PRIx64, t->node->name,
+             flush->stamp);
+    check_cut(t, &flush->before, REWIND_LATEST, flush);
+}
+
+/* path: of a file in the chain, or NULL. Returns false if the data directory does not continue the chain. */
+static bool check_chain(struct trial *t, const char *path, struct disk *live)
+{
+    struct rewind *r = &t->rewind;
+    struct memory_folder folder;
+    struct history_name name;
+    uint64_t wanted_ms = draw_time(t);
+    snprintf(t->what, sizeof t->what, "a rewind of %s to %" PRIu64, t->node->name, wanted_ms);
+    rewind_init(r, &t->sim->plain, path != NULL ? &folder.disk : NULL, live);
+    if (path != NULL) {
+        memory_folder_init(&folder, t->files->disk, path);
+        CHECK(history_path_parse(&name, path));
+        r->start =
+            (name.chain & 0xf) == HISTORY_CHAIN_HAS_BASE ? REWIND_START_BASE : REWIND_START_EMPTY;
+    }
+    int error = rewind_scan(r, wanted_ms);
+    if (error != 0 && error != -EXDEV)
+        sim_fail(t->sim, 49, "%s fails: %s", t->what, r->reason);
+    else if (error == 0 && r->at.found)
+        check_cut(t, &r->at, wanted_ms, NULL);
+    else if (error == 0 && is_in_range(t, wanted_ms))
+        sim_fail(t->sim, 49, "%s is refused, though the node reports %" PRIu64, t->what,
+                 t->files->oldest_ms);
+    if (error == 0)
+        check_flush(t);
+    if (t->sim->story != NULL && t->sim->failed_invariant >= 48)
+        tell_trial(t);
+    rewind_close(r);
+    return error != -EXDEV;
+}
+
+/* Returns the path of a file in the newest chain, or NULL. */
+static const char *newest_chain(const struct memory_disk *d)
+{
+    const char *newest = NULL;
+    for (uint32_t i = 0; i < d->link_count; i++)
+        newest = newest == NULL || strcmp(d->links[i].name, newest) > 0 ? d->links[i].name : newest;
+    return newest;
+}
+
+void rewinds_check(struct sim *s, struct sim_node *n, const struct rewound *files)
+{
+    struct memory_disk *d = files->disk;
+    struct memory_dials dials = d->dials;
+    struct trial t = {.sim = s, .node = n, .files = files};
+    struct buffer copy;
+    uint64_t steps = d->steps;
+    buffer_init(&copy, &s->plain);
+    buffer_append(&copy, buffer_bytes(&n->history.pasts));
+    t.pasts = (void *)copy.data;
+    t.count = buffer_size(&copy) / sizeof *t.pasts;
+    d->dials = (struct memory_dials){0};
+    if (t.count > 0) {
+        t.has_times = correct_times(&t);
+        if (!check_chain(&t, newest_chain(d), &d->disk))
+            check_chain(&t, NULL, &d->disk);
+        t.has_times = false; /* as from a copy on another machine */
+        if (d->link_count > 0 && draw(&t, 4) == 0)
+            check_chain(&t, d->links[draw(&t, d->link_count)].name, NULL);
+    }
+    if (d->steps != steps)
+        sim_fail(s, 50, "a rewind of %s changes its files", n->name);
+    d->dials = dials;
+    buffer_close(&copy);
+}
