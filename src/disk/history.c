@@ -1,6 +1,6 @@
 /* Keeps the history for rewinds: gives finished segments, and some snapshots, a second name (history_names.h).
  *
- * No start reads these files, and nothing but the removal of a covered file waits for them. After any failure, the chain
+ * No start reads these files, and only the end of a snapshot waits for them. After any failure, the chain
  * ends, and a new one begins later with the files of the data directory. history_limits.c decides what is removed. */
 #include "history.h"
 

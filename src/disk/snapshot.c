@@ -130,12 +130,20 @@ static void await_journal(struct storage *s, struct moment now)
         s->snapshot.journal_needed = storage_end_of(&s->current);
 }
 
+/* A start does not read covered segments, so it could not add them to the history. */
+static bool history_lacks_covered(const struct storage *s)
+{
+    struct storage_file last = {.kind = STORAGE_JOURNAL, .number = s->snapshot.number - 1};
+    storage_file_name(last.kind, last.number, last.name);
+    return storage_history_awaits(s, &last);
+}
+
 static void publish_when_synced(struct storage *s, struct moment now)
 {
-    if (s->synced >= s->snapshot.journal_needed)
-        dump_file_publish(&s->snapshot.dump);
-    else
+    if (s->synced < s->snapshot.journal_needed)
         storage_begin_sync(s, now);
+    else if (!history_lacks_covered(s))
+        dump_file_publish(&s->snapshot.dump);
 }
 
 /* Returns the approximate bytes for this step. */
