@@ -249,7 +249,8 @@ static int disk_list(struct disk *disk, struct buffer *names)
 static int disk_list_history(struct disk *disk, struct buffer *files)
 {
     struct memory_disk *d = memory_of(disk);
-    return d->link_count > 0 && happens(d, d->dials.read_error_one_in) ? -EIO : list_links(d, files);
+    return d->link_count > 0 && happens(d, d->dials.read_error_one_in) ? -EIO
+                                                                       : list_links(d, files);
 }
 
 static int disk_open(struct disk *disk, const char *name, struct disk_file **handle, uint64_t *size)
