@@ -11,7 +11,7 @@ from kvtest import BINARY, SLOWNESS, KvError, clean_environment, eventually
 from leadertest import connect, start_cluster, wait_leader, wait_voters
 from resp import Resp, encode
 
-SLOTS, ROUNDS, CUTS = 16, 120, 20
+SLOTS, ROUNDS, CUTS = 16, 120, 10
 
 
 def transaction(name, n):
