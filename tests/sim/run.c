@@ -7,6 +7,7 @@
 #include "stories.h"
 
 #include "kv/data/deadlines.h"
+#include "kv/data/expiry.h"
 
 #include <string.h>
 
@@ -80,6 +81,47 @@ static bool is_silent(struct sim *s)
     return records_received(s) == before;
 }
 
+/* Counts the parts that no vector covers, in keys with an expiry. */
+static uint64_t uncovered_expiring_parts(struct sim *s)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].node == NULL)
+            continue;
+        struct replica *r = &s->nodes[i].node->replica;
+        struct store_cursor c;
+        struct record rec;
+        struct expiry x;
+        uint32_t work = 0;
+        store_pass_begin(&c, r->store, STORE_RECORDS, 0, STORE_PARTITIONS);
+        while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
+            count += rec.kind != RECORD_KEY && rec.kind != RECORD_EXPIRY && !rec.tombstone &&
+                     !vector_covers(&r->vector, rec.origin, rec.stamp) &&
+                     store_find_expiry(r->store, &rec, &x) && x.expires_ms != 0;
+        }
+        store_cursor_close(&c);
+    }
+    return count;
+}
+
+/* A node deletes the uncovered parts of an expired key by tombstones (orphans.h), however late the key expires. So the
+ * second try is repeated as long as such parts become fewer. */
+static bool falls_silent(struct sim *s)
+{
+    if (is_silent(s))
+        return true;
+    uint64_t before = uncovered_expiring_parts(s);
+    while (!is_silent(s)) {
+        uint64_t left = uncovered_expiring_parts(s);
+        if (left >= before)
+            return false;
+        sim_tell(s, "uncovered parts of keys with an expiry: %llu of %llu are left",
+                 (unsigned long long)left, (unsigned long long)before);
+        before = left;
+    }
+    return true;
+}
+
 static bool has_no_deadlines(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
@@ -106,7 +148,7 @@ static void run_calm(struct sim *s)
     if (s->plan.parts == PARTS_LEADER_FIELDS)
         run_until_true(s, has_no_deadlines, SWEEP_MS, "due fields are kept");
     run_until_true(s, checker_is_swept, SWEEP_MS, "tombstones are kept");
-    if (!failed(s) && !is_silent(s) && !is_silent(s))
+    if (!failed(s) && !falls_silent(s))
         sim_fail(s, 15, "records still flow though nothing is written");
     /* What expired meanwhile did so by several clocks. */
     run_until_true(s, checker_is_converged, CONVERGE_MS, "the nodes have not stayed equal");
