@@ -92,10 +92,24 @@ static const char *when_unix(const char *at, uint64_t *ms)
                : "expected a Unix time in seconds (10 digits) or in ms (13 digits)";
 }
 
-/* Reads the rest of the text. False if it is no zone. */
-static bool when_zone(const char *at, long *offset_s)
+/* Reads "am" or "pm", if it follows. */
+static const char *when_half_day(const char *at, struct tm *clock)
+{
+    bool is_pm = strncasecmp(at, "pm", 2) == 0;
+    if ((!is_pm && strncasecmp(at, "am", 2) != 0) || (at[2] != 0 && at[2] != ' ') ||
+        clock->tm_hour < 1 || clock->tm_hour > 12)
+        return at;
+    clock->tm_hour = clock->tm_hour % 12 + (is_pm ? 12 : 0);
+    return when_skip_spaces(at + 2);
+}
+
+/* Reads the rest of the text. False if it is no zone. Names such as IST are ambiguous, except the machine's present one. */
+static bool when_zone(const char *at, const struct tm *local, long *offset_s)
 {
     struct tm zone = {0};
+    *offset_s = local->tm_gmtoff;
+    if (local->tm_zone != NULL && strcasecmp(at, local->tm_zone) == 0)
+        return true;
     if (strncasecmp(at, "UTC", 3) == 0 || strncasecmp(at, "GMT", 3) == 0)
         at += 3;
     else if (*at == 'z')
@@ -135,12 +149,12 @@ static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint6
             return WHEN_EXPECTED;
         fraction = when_fraction(&at);
     }
-    at = when_skip_spaces(at);
-    bool has_zone = *at != 0;
-    if (has_zone && !when_zone(at, &offset_s))
-        return "expected a time of 24 hours, and after it nothing, Z, UTC or an offset such as "
-               "+01:00";
+    at = when_half_day(when_skip_spaces(at), &clock);
     localtime_r(&now, &local);
+    bool has_zone = *at != 0;
+    if (has_zone && !when_zone(at, &local, &offset_s))
+        return "expected after the time nothing, UTC, the zone of this machine, or an offset such "
+               "as +01:00";
     time_t shown =
         (day >= 0 ? day : (now + (has_zone ? offset_s : local.tm_gmtoff)) / DAY_S * DAY_S) +
         (time_t)clock.tm_hour * 3600 + (time_t)clock.tm_min * 60 + clock.tm_sec;
@@ -161,11 +175,24 @@ static const char *when_clock(const char *at, time_t day, uint64_t now_ms, uint6
     return found[0] < 0 ? "this is before 1970" : NULL;
 }
 
+/* Turns "Mon Dec 28 14:15:07 CET 2026", as date(1) prints it, into "2026-12-28 14:15:07 CET". Returns other texts as they are. */
+static const char *when_reorder(const char *text, char ordered[WHEN_TEXT_BYTES])
+{
+    struct tm date = {0};
+    const char *clock = strptime(text, "%a %b %d ", &date), *year = strrchr(text, ' ');
+    if (clock == NULL || year == NULL || year <= clock)
+        return text;
+    int size = snprintf(ordered, WHEN_TEXT_BYTES, "%s-%d-%d %.*s", year + 1, date.tm_mon + 1,
+                        date.tm_mday, (int)(year - clock), clock);
+    return size < (int)WHEN_TEXT_BYTES ? ordered : text;
+}
+
 const char *when_parse(const char *text, uint64_t now_ms, uint64_t *ms)
 {
     struct tm date = {0};
+    char ordered[WHEN_TEXT_BYTES];
     tzset();
-    text = when_skip_spaces(text);
+    text = when_reorder(when_skip_spaces(text), ordered);
     if (*text == '@' || strspn(text, "0123456789") >= UNIX_S_DIGITS)
         return when_unix(text + (*text == '@'), ms);
     const char *rest = strptime(text, "%Y-%m-%d", &date);
