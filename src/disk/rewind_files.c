@@ -14,6 +14,8 @@ void rewind_init(struct rewind *r, struct allocator *allocator, struct disk *his
     buffer_init(&r->spans, allocator);
     buffer_init(&r->flushes, allocator);
     buffer_init(&r->faults, allocator);
+    buffer_init(&r->at_sources, allocator);
+    buffer_init(&r->flush_sources, allocator);
     buffer_init(&r->files, allocator);
     vector_init(&r->vector, allocator);
 }
@@ -23,6 +25,8 @@ void rewind_close(struct rewind *r)
     buffer_close(&r->spans);
     buffer_close(&r->flushes);
     buffer_close(&r->faults);
+    buffer_close(&r->at_sources);
+    buffer_close(&r->flush_sources);
     buffer_close(&r->files);
     vector_close(&r->vector);
 }

@@ -48,6 +48,7 @@ struct scan {
 
     struct stretch s;
     struct vector dropped;
+    struct vector writers; /* the newest record of each origin so far, with its corrected stamp */
     struct vector pending, first_pending; /* records of the journal and of the first base */
     struct vector base_records, base_vector, base_dropped; /* of the waiting base */
     uint64_t base_stamp;
@@ -122,6 +123,18 @@ static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
            (scan_covers(c, &c->base_records) || c->r->inexact);
 }
 
+static void scan_list_sources(const struct scan *c, struct buffer *out)
+{
+    const struct vector *known = &c->r->vector;
+    for (uint32_t i = 0; i < known->count; i++) {
+        const struct vector_entry *e = &known->entries[i];
+        struct rewind_source s = {.origin = e->origin,
+                                  .written = vector_get(&c->writers, e->origin)};
+        s.known = stamp_greater(s.written, scan_corrected(c, e->stamp));
+        buffer_append(out, bytes_of(&s, sizeof s));
+    }
+}
+
 /* Call after each mark and header. */
 static void scan_offer_cut(struct scan *c, uint32_t index)
 {
@@ -145,12 +158,17 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
                                     .position = s->position,
                                     .stamp = s->stamp,
                                     .written = s->written};
+    /* The stamps of a converted dump are no times, also on the nodes that have fetched it. */
+    if (s->restored <= s->stamp)
+        s->newest.written = stamp_greater(s->written, s->restored);
     s->newest_records = c->records;
     if (!s->oldest.found)
         s->oldest = s->newest;
     if (s->stamp <= c->target) {
         s->at = s->newest;
         s->at_early = c->early;
+        buffer_truncate(&c->r->at_sources, 0);
+        scan_list_sources(c, &c->r->at_sources);
     }
 }
 
@@ -158,6 +176,7 @@ static void scan_begin_stretch(struct scan *c, uint64_t position)
 {
     c->s = (struct stretch){
         .begun = true, .position = position, .first = NO_FILE, .base = NO_FILE, .waiting = NO_FILE};
+    c->writers.count = c->writers.advanced = 0;
     c->dropped.count = c->pending.count = c->first_pending.count = 0;
     c->dropped.advanced = c->pending.advanced = c->first_pending.advanced = 0;
     vector_close(&c->r->vector);
@@ -212,6 +231,9 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
         f = (struct rewind_flush){
             .origin = rec->origin, .stamp = stamp, .records = c->records, .before = c->s.newest};
         f.before.left_out = c->records - c->s.newest_records;
+        f.sources_at = buffer_size(&c->r->flush_sources);
+        scan_list_sources(c, &c->r->flush_sources);
+        f.sources_bytes = buffer_size(&c->r->flush_sources) - f.sources_at;
     }
     f.databases[rec->database / 64] |= bit;
     /* Without a base, the database may have had anything. */
@@ -246,6 +268,10 @@ static int scan_take_record(void *scan, const struct record *rec)
         c->early += stamp <= c->target;
         c->in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
         scan_note_shard(c, rec);
+        int error =
+            rec->kind == RECORD_CLUSTER ? 0 : vector_advance(&c->writers, rec->origin, stamp);
+        if (error != 0)
+            return error;
     }
     return rec->drop ? 0 : vector_advance(&c->pending, rec->origin, rec->stamp);
 }
@@ -440,6 +466,8 @@ static int scan_pass(struct scan *c, uint32_t count)
     buffer_close(&r->spans);
     buffer_close(&r->flushes);
     buffer_close(&r->faults);
+    buffer_close(&r->at_sources);
+    buffer_close(&r->flush_sources);
     r->at = (struct rewind_cut){0};
     r->begun_ms = r->ended_ms = c->records = c->early = c->reader.done = c->reader.total = 0;
     c->marked_flushes = c->marked_early = 0;
@@ -454,7 +482,8 @@ static int scan_pass(struct scan *c, uint32_t count)
         scan_learn_shift(c, UINT64_MAX, &c->due);
     r->at.left_out = r->at.found ? c->early - c->at_early : 0;
     if (error == 0 && (buffer_failed(&r->spans) || buffer_failed(&r->flushes) ||
-                       buffer_failed(&r->faults) || buffer_failed(&c->shifts)))
+                       buffer_failed(&r->faults) || buffer_failed(&r->at_sources) ||
+                       buffer_failed(&r->flush_sources) || buffer_failed(&c->shifts)))
         error = rewind_fail(r, -ENOMEM, "the history");
     return error;
 }
@@ -463,8 +492,9 @@ int rewind_scan(struct rewind *r, uint64_t target_ms)
 {
     uint32_t count;
     struct scan c = {.r = r, .reader.rewind = r, .again = true};
-    struct vector *vectors[] = {&c.dropped,     &c.pending,      &c.first_pending, &c.base_records,
-                                &c.base_vector, &c.base_dropped, &c.mark_vector,   &c.mark_dropped};
+    struct vector *vectors[] = {&c.dropped,      &c.pending,      &c.first_pending,
+                                &c.base_records, &c.base_vector,  &c.base_dropped,
+                                &c.mark_vector,  &c.mark_dropped, &c.writers};
     int error = rewind_list(r);
     if (error != 0)
         return error;

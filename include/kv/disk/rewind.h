@@ -29,6 +29,13 @@ struct rewind_cut {
     uint64_t left_out; /* records from before the target or the flush that follow the cut */
 };
 
+/* How far a node had the writes of one origin. Comparing these shows which nodes were cut off from each other. */
+struct rewind_source {
+    uint64_t origin;
+    uint64_t known; /* the greater one of `written` and the entry of the vector */
+    uint64_t written; /* the stamp of its newest record in the files; 0 = none */
+};
+
 /* One FLUSHDB or FLUSHALL. */
 struct rewind_flush {
     uint64_t origin, stamp; /* of its first record */
@@ -36,6 +43,8 @@ struct rewind_flush {
     uint64_t ended; /* records that these databases have got since their last flush */
     uint64_t records; /* of the whole chain before it, without flushes */
     struct rewind_cut before;
+    size_t sources_at,
+        sources_bytes; /* in `flush_sources`: what the node had when the flush came */
 };
 
 /* Unix ms between which the files have no gap. */
@@ -65,6 +74,7 @@ struct rewind {
     /* Results of rewind_scan(), oldest first. */
     struct rewind_cut at; /* for the target; not found if the target is in no span */
     struct buffer spans, flushes, faults; /* of the structs above */
+    struct buffer at_sources, flush_sources; /* of struct rewind_source */
     bool has_inexact; /* some marks are cuts only with `inexact` */
     struct vector vector; /* at the end of the chain */
     uint64_t begun_ms, ended_ms; /* the first and the last time in the files */
