@@ -9,6 +9,9 @@
 part backup.sh && part restore.sh && part shards.sh && part history.sh
 
 readonly WRITERS='A write during the rewind may stay, or be overwritten without being saved.'
+readonly EXACT_WITHIN_MS=5000  # see only_inexact_is_close
+readonly CUT_OFF_MS=1000       # a node that has not heard of another one for so long was cut off from it
+readonly ONE_ACCIDENT_MS=10000 # between the flushes of shards
 
 WHEN='' GIVEN='' OUTPUT='' SAVED='' # GIVEN is a backup that stands for WHEN; SAVED gets the present
 YES='' TRY='' FORCE='' KEEP_NEW='' INEXACT='' SKIP=''
@@ -18,6 +21,8 @@ ONE_SHARD=''                # set if only the shard of NODE is rewound
 MOVED=''                    # set if a shard had no slots then: its keys come from the others
 STAGE=''                    # see tell_stage
 declare -gA SUMMARY=()      # of the last comparison
+declare -gA MISSED=()       # for each node, the others that had writes which it lacked
+declare -gA FLUSHED=()      # for each shard, the Unix ms of the flush that before-flush means
 
 parse_rewind() { # ARGUMENT…
     local option
@@ -160,7 +165,7 @@ list_group() { # NAME NODE…: shows the history with the latest flush; of sever
     local node best
     : >"$WORK/ranks"
     for node in "${@:2}"; do
-        if run_into "$WORK/list" read_history "${PLACE[$node]}"; then
+        if run_into "$WORK/list" read_history "${PLACE[$node]}" --inexact; then
             best=$(wc -l <"$WORK/ranks") && mv "$WORK/list" "$WORK/list.$best"
             echo "$(time_in "$WORK/list.$best" flush \$) $(has_all_writes "$node"; echo $?)" \
                 "$(time_in "$WORK/list.$best" history 1) $best $node" >>"$WORK/ranks"
@@ -195,27 +200,119 @@ cut_history() { # NODE FILE [--try]: adds to REFUSALS if it fails
     WHEN=${target:-$WHEN} # 10m must mean the same moment for the next node, and for a second attempt
 }
 
-# A node that was away cannot know what it has missed. Only a comparison with the others shows that.
-rank_nodes() { # NODE…: sets RANKED to those that can reach WHEN; first the one that has the newest write
-    local node
+lacks_writes() { # SOURCES OTHER_SOURCES MS: files from --try, and the wanted moment
+    local origin ms written
+    local -A known=()
+    while read -r origin ms _; do known[$origin]=$ms; done <"$1"
+    while read -r origin _ written; do
+        ms=${known[$origin]:-0}
+        ((written <= ms || ms + CUT_OFF_MS >= $3)) || return 0
+    done <"$2"
+    return 1
+}
+
+# A node that was away cannot know what it has missed. Only a comparison with the others shows that. If both sides of
+# a partition have written, the newest write says nothing: the greater side has the writes of the leader port.
+rank_nodes() { # NODE…: sets MISSED, and RANKED to those that can reach WHEN; first the one that lacks least
+    local node i j wanted
+    local -a nodes=() scores=() missed
     RANKED=("$@")
     (($# > 1)) || return 0
     step "Comparing the histories of the nodes"
-    : >"$WORK/ranks"
+    for node in "$@"; do
+        cut_history "$node" "$WORK/sources.${#nodes[@]}" --try || continue
+        nodes+=("$node") scores+=("$(time_in "$WORK/messages" reached 1) $(grep -c '^warning' "$WORK/messages")")
+        wanted=$(time_in "$WORK/messages" flush 1)
+        ((wanted > 0)) || wanted=$(time_in "$WORK/messages" target 1)
+        ((wanted > 0)) || wanted=$(date +%s%3N)
+    done
+    for i in "${!nodes[@]}"; do
+        missed=()
+        for j in "${!nodes[@]}"; do
+            ! lacks_writes "$WORK/sources.$i" "$WORK/sources.$j" "$wanted" || missed+=("${nodes[j]}")
+        done
+        MISSED[${nodes[i]}]=${missed[*]}
+        echo "${#missed[@]} ${scores[i]} ${nodes[i]}"
+    done >"$WORK/ranks"
+    mapfile -t RANKED < <(sort -s -k 1,1n -k 2,2nr -k 3,3n "$WORK/ranks" | cut -d ' ' -f 4)
+}
+
+tell_missed() { # NODE
+    local other
+    for other in ${MISSED[$1]-}; do
+        say "warning    $other was cut off from $1, and had writes that this rewind lacks. To get such keys afterwards:"
+        say "warning      $(NODE_NAMED=$other command_for "$WHEN" --keep-new --match PATTERN)"
+    done
+}
+
+find_flush() { # NAME NODE…: sets FLUSHED
+    local node ms REFUSALS='' INEXACT=--inexact
+    for node in "${@:2}"; do
+        cut_history "$node" "$WORK/list" --try || continue
+        ms=$(time_in "$WORK/messages" flush 1)
+        ((ms <= ${FLUSHED[$1]:-0})) || FLUSHED[$1]=$ms
+    done
+}
+
+# A shard's last flush may have been meant, or been undone long ago. To rewind it would lose its good writes.
+has_older_flush() { # NAME
+    local ms
+    [[ -n $1 && -n ${FLUSHED[$1]-} ]] || return 1
+    for ms in "${FLUSHED[@]}"; do ((ms <= ${FLUSHED[$1]} + ONE_ACCIDENT_MS)) || return 0; done
+    return 1
+}
+
+count_shards() { printf '%s\n' "${SHARD_OF[@]}" | sort -u | wc -l; }
+
+read_best() { # NAME FILE NODE…: sets BEST to the node whose backup is in FILE; or empty
+    rank_nodes "${@:3}"
+    for BEST in "${RANKED[@]}"; do
+        step "Reading the history of $BEST${SHARD_OF[$BEST]:+ ($1)}"
+        ! cut_history "$BEST" "$2" || return 0
+    done
+    BEST=''
+}
+
+# If a node dies while the others catch up with it, they never learn whether they have its requests in whole. The
+# applications have gone on with that data, and must not lose all their later writes for it.
+only_inexact_is_close() { # NODE…: call after read_best
+    local node early reached=0 INEXACT=--inexact refusals=$REFUSALS REFUSALS=''
+    if [[ -n $BEST ]]; then
+        early=$(sed -nE 's/^warning +this is ([0-9]+)\..*/\1/p' "$WORK/messages")
+        ((${early:-0} * 1000 >= EXACT_WITHIN_MS)) || return 1
+        reached=$(time_in "$WORK/messages" reached 1)
+    else
+        [[ $refusals == *exact* ]] || return 1
+    fi
+    mv "$WORK/messages" "$WORK/exact"
     for node in "$@"; do
         cut_history "$node" "$WORK/list" --try || continue
-        echo "$(time_in "$WORK/messages" reached 1) $(grep -c '^warning' "$WORK/messages") $node" >>"$WORK/ranks"
+        (($(time_in "$WORK/messages" reached 1) < reached + EXACT_WITHIN_MS)) || return 0
     done
-    mapfile -t RANKED < <(sort -s -k 1,1nr -k 2,2n "$WORK/ranks" | cut -d ' ' -f 3)
+    mv "$WORK/exact" "$WORK/messages"
+    return 1
 }
 
 rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
-    local node best='' file=$WORK/then.${#PAIRS[@]} REFUSALS=''
-    rank_nodes "${@:2}"
-    for node in "${RANKED[@]}"; do
-        step "Reading the history of $node${SHARD_OF[$node]:+ ($1)}"
-        cut_history "$node" "$file" && best=$node && break
-    done
+    local best file=$WORK/then.${#PAIRS[@]} REFUSALS='' INEXACT=$INEXACT
+    if has_older_flush "$1"; then
+        say "The flush of $1, at $(date -d "@$((${FLUSHED[$1]} / 1000))" '+%F %T %Z'), is not the last one." \
+            "So $1 stays as it is. To undo that flush, too, run:"
+        if [[ -n ${FROM[*]} ]]; then
+            say "  $(command_for "$WHEN" --from "$2" "${MATCH[@]}")"
+        else
+            say "  $(NODE_NAMED=$2 command_with_options "$WHEN")"
+        fi
+        return
+    fi
+    read_best "$1" "$file" "${@:2}"
+    if [[ -z $INEXACT ]] && only_inexact_is_close "${@:2}"; then
+        say "No state near that moment is known to have only whole requests, as after the loss of a node." \
+            "So this takes the data as the applications saw it."
+        INEXACT=--inexact
+        read_best "$1" "$file" "${@:2}"
+    fi
+    best=$BEST
     if [[ -z $best ]]; then
         printf '%s' "$REFUSALS" >&2
         [[ -n $1 && $WHEN == before-flush && $REFUSALS == *'no flush'* ]] || die 1 "cannot rewind ${1:+$1 }to $WHEN"
@@ -231,6 +328,7 @@ rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
     grep -v '^target' "$WORK/messages" >&2
     [[ -z ${SHARD_OF[$best]+runs} ]] || has_all_writes "$best" ||
         say "warning    $best does not reach a majority of the nodes, so it may lack their writes"
+    tell_missed "$best"
     PAIRS+=("$best" "$file")
 }
 
@@ -240,6 +338,10 @@ make_then() { # sets THEN
         FILE=$GIVEN convert --unpack "$GIVEN"
         THEN=$SOURCE
         return
+    fi
+    if [[ $WHEN == before-flush ]] && ((${#FROM[@]} > 1 || (${#FROM[@]} == 0 && $(count_shards) > 1))); then
+        step "Looking for the last flush"
+        each_group find_flush
     fi
     each_group rewind_group
     case ${#PAIRS[@]} in
@@ -300,7 +402,7 @@ choose_route() { # sets ONE_SHARD, or ALL_SHARDS and ROUTES, if there are shards
     fi
     require_shard rewind
     [[ -n $SHARD ]] || return 0
-    shards=$(printf '%s\n' "${SHARD_OF[@]}" | sort -u | wc -l)
+    shards=$(count_shards)
     [[ -z $NODE_NAMED && (-n $GIVEN || $shards != 1 || ${#PAIRS[@]} -gt 2) ]] || ONE_SHARD=yes
     if [[ -n $ONE_SHARD ]]; then
         ROUTES='' NODE_NAMED=$NODE

@@ -410,9 +410,10 @@ static int check_disk_options(struct parser *p)
         return fail(p, "--repair-tail without --check: expected --check with a data directory");
     if (o->rewind_to[0] != '\0' && o->rewind[0] == '\0')
         return fail(p, "--to without --rewind: expected --rewind with a data directory");
-    if ((o->inexact || o->rewind_try) && o->rewind_to[0] == '\0')
-        return fail(p, "--%s without --to: expected --rewind and --to",
-                    o->inexact ? "inexact" : "try");
+    if (o->inexact && o->rewind[0] == '\0')
+        return fail(p, "--inexact without --rewind: expected --rewind with a data directory");
+    if (o->rewind_try && o->rewind_to[0] == '\0')
+        return fail(p, "--try without --to: expected --rewind and --to");
     if (o->data_dir[0] != '\0' || o->check[0] != '\0' || o->rewind[0] != '\0' || o->healthcheck)
         return 0;
     if (o->salvage)

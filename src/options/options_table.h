@@ -200,7 +200,7 @@ enum option_kind {
     X(TO, "to", PATH, 1, 0, OPTION_AT(rewind_to), NULL, "WHEN",                                    \
       "with --rewind: write a backup as of before-flush, 10m, 14:15 or latest")                    \
     X(INEXACT, "inexact", SWITCH, 0, 0, OPTION_AT(inexact), NULL, "",                              \
-      "with --to: also accept a state that may have parts of requests")                            \
+      "with --rewind: also accept a state that may have parts of requests")                        \
     X(TRY, "try", SWITCH, 0, 0, OPTION_AT(rewind_try), NULL, "",                                   \
       "with --to: only say which moment it would reach")                                           \
     X(HEALTHCHECK, "healthcheck", SWITCH, 0, 0, OPTION_AT(healthcheck), NULL, "",                  \

@@ -218,7 +218,9 @@ static int refuse_rewind(const struct rewind_job *j)
                 "another node, or a backup\n",
                 when_text(stamp_wall_ms(j->flush->stamp), text));
     else if (j->wants_flush)
-        fputs("simple-kv: the history has no flush that deleted anything; give a time\n", stderr);
+        fputs("simple-kv: the history has no flush that deleted anything; give a time, or use a "
+              "backup if the flush was before this range\n",
+              stderr);
     else if (j->target_ms == REWIND_LATEST)
         fputs("simple-kv: the history has no exact state; try another node, or --inexact\n",
               stderr);
@@ -262,6 +264,27 @@ static void print_warnings(const struct rewind_job *j)
                 chain_name(stranger));
 }
 
+/* For kv-cli.sh, which compares the nodes. */
+static void print_sources(const struct rewind_job *j)
+{
+    const struct rewind *r = &j->chain->rewind;
+    struct bytes all = buffer_bytes(&r->at_sources);
+    size_t at = 0, end = all.size;
+    results_for_each (struct rewind_flush, f, &r->flushes) {
+        if (is_same_flush(f, j->flush)) {
+            all = buffer_bytes(&r->flush_sources);
+            at = f->sources_at;
+            end = at + f->sources_bytes;
+            break;
+        }
+    }
+    for (struct rewind_source s; at < end; at += sizeof s) {
+        memcpy(&s, all.data + at, sizeof s);
+        printf("%016" PRIx64 " %" PRIu64 " %" PRIu64 "\n", s.origin, stamp_wall_ms(s.known),
+               stamp_wall_ms(s.written));
+    }
+}
+
 /* Returns an exit status, or an error. */
 static int try_rewind(struct rewind_job *j)
 {
@@ -283,6 +306,8 @@ static int try_rewind(struct rewind_job *j)
     if (j->all.first->next != NULL)
         fprintf(stderr, "chain      %s\n", chain_name(j->chain));
     print_warnings(j);
+    if (j->only_tries)
+        print_sources(j);
     return REWIND_DONE;
 }
 

@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import re
 import shutil
 import subprocess
 import time
@@ -55,7 +56,8 @@ def test_a_running_node_is_rewound_to_a_time_and_to_before_a_pipelined_flush(kv,
     keys, report = rewound(data, "before-flush")
     assert keys == {"a": "2", "b": "2"} and "warning" not in report
     tried = run("--rewind", data, "--to", "before-flush", "--try")
-    assert tried.stdout == b"" and tried.stderr.startswith(b"reached") and tried.stderr.decode() in report
+    assert re.fullmatch(rb"([0-9a-f]{16} \d+ \d+\n)+", tried.stdout)
+    assert tried.stderr.startswith(b"reached") and tried.stderr.decode() in report
     listing = run("--rewind", data).stdout.decode()
     assert " to now\n" in listing and "databases 0-15  (before-flush)" in listing and listing in check(data).stdout
     assert " to now\n" in refusal(data, "1h")
