@@ -19,6 +19,7 @@ FROM=() MATCH=() OBSTACLES=()
 THEN=$WORK/then PAIRS=()    # the name and the backup of each shard, or of the cluster
 ONE_SHARD=''                # set if only the shard of NODE is rewound
 MOVED=''                    # set if a shard had no slots then: its keys come from the others
+SPARED=''                   # set if a shard stays as it is
 STAGE=''                    # see tell_stage
 declare -gA SUMMARY=()      # of the last comparison
 declare -gA MISSED=()       # for each node, the others that had writes which it lacked
@@ -296,6 +297,7 @@ only_inexact_is_close() { # NODE…: call after read_best
 rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
     local best file=$WORK/then.${#PAIRS[@]} REFUSALS='' INEXACT=$INEXACT
     if has_older_flush "$1"; then
+        SPARED=yes
         say "The flush of $1, at $(date -d "@$((${FLUSHED[$1]} / 1000))" '+%F %T %Z'), is not the last one." \
             "So $1 stays as it is. To undo that flush, too, run:"
         if [[ -n ${FROM[*]} ]]; then
@@ -316,6 +318,7 @@ rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
     if [[ -z $best ]]; then
         printf '%s' "$REFUSALS" >&2
         [[ -n $1 && $WHEN == before-flush && $REFUSALS == *'no flush'* ]] || die 1 "cannot rewind ${1:+$1 }to $WHEN"
+        SPARED=yes
         say "So $1 stays as it is."
         return
     fi
@@ -355,10 +358,19 @@ make_then() { # sets THEN
 
 changes_from() { "${PROGRAM[@]}" --changes "$1" "${MATCH[@]}" ${KEEP_NEW:+"$KEEP_NEW"} <"$THEN"; } # PRESENT
 
+refuse_some_shards() {
+    local i commands=''
+    for ((i = 0; i < ${#PAIRS[@]}; i += 2)); do
+        commands+=$'\n  '$(NODE_NAMED=${PAIRS[i]} command_with_options "$WHEN")
+    done
+    die 1 "only some shards have this flush. Rewind them one by one:$commands"
+}
+
 compare_with() { # PRESENT: sets SOURCE to the changes, and SUMMARY; the report is in $WORK/report
     local field
     SOURCE=$WORK/changes
     if ! run_into "$SOURCE" changes_from "$1"; then
+        [[ $REASON != *slot* || -z $SPARED || -z $ALL_SHARDS || -n ${FROM[*]} ]] || refuse_some_shards
         [[ $REASON != *slot* || -z $ALL_SHARDS ]] || REASON+=' (-n NODE rewinds only the shard of that node)'
         [[ $REASON != *slot* || -z $ONE_SHARD ]] || REASON+=' (after a reshard, name the nodes of all shards in KV_NODES)'
         die 1 "$REASON"

@@ -82,6 +82,9 @@ static void choose_slots(struct routing *r)
     for (uint32_t slot = 0; slot < SHARD_SLOTS; slot++) {
         r->wanted[slot] = !only_some || is_named[r->map.owners[slot]];
         r->missing[slot] = r->wanted[slot] && covered[slot] == 0;
+        /* A joined file must not claim these slots: a rewind to it would delete their keys. */
+        if (r->entrance == NULL && are_named && r->missing[slot])
+            r->wanted[slot] = 0;
     }
     if (are_named && !r->is_partial && memchr(r->missing, 1, SHARD_SLOTS) != NULL)
         steps_object(&r->steps, STATUS_FAILED, NULL,

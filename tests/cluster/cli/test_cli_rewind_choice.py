@@ -6,7 +6,7 @@ import shutil
 import time
 
 from kvtest import Clock, eventually
-from rewindcli import Rewinder, cluster_with_disks
+from rewindcli import Rewinder, cluster_with_disks, moment
 from shardbackuptest import HALVES, OF_A, OF_B, Installation
 
 
@@ -68,7 +68,8 @@ def test_a_node_that_died_in_a_catch_up_does_not_cost_the_later_writes(kv, tmp_p
     shutil.rmtree(tmp_path / "node/history")  # it has links to the rest
     clock.set(0)
     node.start().cmd("FORGET", dead.address)
-    node.wait_ready().cmd("SET", "later", "v")
+    node.wait_ready().cmd("FORGET", "dead")
+    node.cmd("SET", "later", "v")
     count = node.number("keys")
     assert 1 < count < 8000
     node.cmd("FLUSHALL")
@@ -106,3 +107,19 @@ def test_a_shard_with_an_older_flush_keeps_its_writes(kv, tmp_path):
     assert shards.values() == {b"second"}
     cli.paste(re.search(r"To undo that flush, too, run:\n(.*)", shown)[1] + " --yes")
     assert (shards.values(OF_A), shards.values(OF_B)) == ({b"first"}, {b"second"})
+
+
+def test_a_shard_that_is_left_out_keeps_its_keys(kv, tmp_path):
+    shards = Installation(kv, {"a": "0-4999", "b": "5000-9999", "c": "10000-16383"})
+    shards.fill("v")
+    then = moment()
+    for shard in "ab":
+        shards.run(shard, "FLUSHALL")
+    left = shards.stored()
+    Rewinder([shards["a"][0], shards["b"][0]], tmp_path).rewind(then, "--yes", status=1)
+    cli = Rewinder(shards.nodes, tmp_path)
+    shown = cli.rewind("before-flush", "--yes", status=1)
+    assert shards.stored() == left
+    for command in re.findall(r"^  (.* -n .*)", shown, re.M):
+        cli.paste(command + " --yes")
+    assert shards.values() == {b"v"}
