@@ -99,7 +99,8 @@ def test_a_shard_with_an_older_flush_keeps_its_writes(kv, tmp_path):
     shards.fill("first")
     shards.run("a", "FLUSHALL")
     clock.set(0)
-    wait_past(time.time() + Clock.TAKEN_UP_S)
+    for node in shards.nodes:
+        node.wait_log("the clock was set ahead")
     shards.fill("second")
     shards.run("b", "FLUSHALL")
     cli = Rewinder(shards.nodes, tmp_path)
