@@ -838,7 +838,7 @@ note_history() { # NODE, whose fields are in INFO
 print_histories() { # in the order of the table, since this line must not name a node either
     local node list=''
     for node in "${SELECTED[@]}"; do list+=", $(cat "$WORK/history.$node" 2>/dev/null || echo -)"; done
-    [[ $list != *[0-9]* ]] || echo "history: ${list#, }"
+    [[ $list != *[0-9]* ]] || echo "history of ${list#, }" # only reasons and voters have a colon
 }
 
 # Only for a node with --region: scripts from before that option expect one line for each node.

@@ -29,7 +29,7 @@ def data(node):
 def test_the_printed_commands_undo_a_flush_and_then_the_rewind(node, cli):
     before = data(node)
     node.cmd("FLUSHALL")
-    assert re.search(rb"\nhistory: \d+ s\n", cli.out("status"))
+    assert re.search(rb"\nhistory of \d+ s\n", cli.out("status"))
     command = cli.rewind().splitlines()[-1]
     assert "--yes says that it may" in cli.paste(command, USAGE)
     assert "unchanged" in cli.paste(command + " --try")

@@ -76,7 +76,7 @@ def squeezed(text):
 
 def without_chance(text):
     """Without what differs between two true tables of `status`: which node leads, the lag, and the nodes' age."""
-    text = re.sub(r"(?m)^history: .*", lambda line: re.sub(r"\d+ \w+", "some", line[0]), text)
+    text = re.sub(r"(?m)^history of .*", lambda line: re.sub(r"\d+ \w+", "some", line[0]), text)
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
