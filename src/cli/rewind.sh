@@ -275,7 +275,7 @@ read_best() { # NAME FILE NODE…: sets BEST to the node whose backup is in FILE
 }
 
 # If a node dies while the others catch up with it, they never learn whether they have its requests in whole. The
-# applications have gone on with that data, and must not lose all their later writes for it.
+# applications have gone on with that data, and must not lose all their later writes for it. A person must agree, though.
 only_inexact_is_close() { # NODE…: call after read_best
     local node early reached=0 INEXACT=--inexact refusals=$REFUSALS REFUSALS=''
     if [[ -n $BEST ]]; then
@@ -309,8 +309,9 @@ rewind_group() { # NAME NODE…: adds the backup of the best node to PAIRS
     fi
     read_best "$1" "$file" "${@:2}"
     if [[ -z $INEXACT ]] && only_inexact_is_close "${@:2}"; then
-        say "No state near that moment is known to have only whole requests, as after the loss of a node." \
-            "So this takes the data as the applications saw it."
+        say "No state near that moment is known to have only whole requests, as after the loss of a node."
+        [[ -z $YES$OUTPUT || -n $TRY ]] || die 1 "to take the data as the applications saw it, add --inexact"
+        say "So this takes the data as the applications saw it."
         INEXACT=--inexact
         read_best "$1" "$file" "${@:2}"
     fi

@@ -75,7 +75,9 @@ def test_a_node_that_died_in_a_catch_up_does_not_cost_the_later_writes(kv, tmp_p
     node.cmd("FLUSHALL")
     cli = Rewinder([node], tmp_path)
     assert "(before-flush)" in cli.rewind()
-    assert "may have lacked a part" in cli.rewind("before-flush", "--yes")
+    assert "may have lacked a part" in cli.rewind("before-flush", "--try")
+    assert "add --inexact" in cli.rewind("before-flush", "--yes", status=1) and node.number("keys") == 0
+    assert "may have lacked a part" in cli.rewind("before-flush", "--yes", "--inexact")
     assert (node.cmd("GET", "later"), node.number("keys")) == ("v", count)
 
 
