@@ -203,6 +203,40 @@ static const struct chain *find_stranger(const struct rewind_job *j, bool at_onc
     return NULL;
 }
 
+/* After the loss of all disks, the new cluster sends copies, too, and has the latest writes. So "latest" is ambiguous. */
+static bool has_several_ends(const struct rewind_job *j)
+{
+    return j->target_ms == REWIND_LATEST && !j->wants_flush && j->chain->directory[0] == 0 &&
+           find_stranger(j, false) != NULL;
+}
+
+static bool ends_its_cluster(const struct chain *c)
+{
+    bool is_before = true;
+    for (const struct chain *o = c->all->first; o != NULL; o = o->next) {
+        is_before = is_before && o != c;
+        if (buffer_size(&o->rewind.spans) > 0 && chains_are_related(c, o) &&
+            o->rewind.ended_ms + is_before > c->rewind.ended_ms)
+            return false;
+    }
+    return buffer_size(&c->rewind.spans) > 0;
+}
+
+static int refuse_latest(const struct rewind_job *j)
+{
+    char from[WHEN_TEXT_BYTES], to[WHEN_TEXT_BYTES];
+    for (const struct chain *c = j->all.first; c != NULL; c = c->next) {
+        if (ends_its_cluster(c))
+            fprintf(stderr, "cluster    ends at '%s'; its files in %s begin at %s\n",
+                    when_text(c->rewind.ended_ms, to), chain_name(c),
+                    when_text(c->rewind.begun_ms, from));
+    }
+    fputs("simple-kv: the copies are of several clusters, as after a loss of all disks; instead of "
+          "latest, give the time at which the right one ends\n",
+          stderr);
+    return REWIND_REFUSED;
+}
+
 static int refuse_rewind(const struct rewind_job *j)
 {
     char text[WHEN_TEXT_BYTES];
@@ -295,6 +329,8 @@ static int try_rewind(struct rewind_job *j)
     choose_chain(j);
     if (j->chain == NULL || find_stranger(j, true) != NULL)
         return refuse_rewind(j);
+    if (has_several_ends(j))
+        return refuse_latest(j);
     error = j->only_tries ? 0 : rewound_write(j->chain, &j->cut, j->now);
     if (error != 0)
         return error;

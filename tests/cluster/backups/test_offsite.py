@@ -192,14 +192,21 @@ def last_copy(node):
 
 
 def recover(bucket, nodes, remote, tmp_path):
-    """With the commands of the guide."""
+    """With the commands of the guide. If they ask which cluster is meant, it takes the first."""
     commands = re.search(r"## Recover\n.*?```sh\n(.*?)```", GUIDE, re.S).group(1)
     download, rewind = map(shlex.split, commands.replace("s3:bucket/production", remote).splitlines())
     shutil.copy(bucket.configuration, tmp_path)
     bucket.rclone(*download[1:], cwd=tmp_path)
     environment = Cli(nodes, KV_BINARY=BINARY).environment()
-    done = subprocess.run([REPOSITORY / rewind[0], *rewind[1:], "--yes"], cwd=tmp_path, env=environment,
-                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=240, check=False)
+
+    def run(when):
+        return subprocess.run([REPOSITORY / rewind[0], rewind[1], when, *rewind[3:], "--yes"], cwd=tmp_path,
+                              env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              timeout=240, check=False)
+    done = run(rewind[2])
+    if ends := re.findall(r"ends at '(.*?)'", done.stdout + done.stderr):
+        assert done.returncode != 0 and len(ends) == 2
+        done = run(min(ends))
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -231,7 +238,10 @@ def test_all_disks_are_lost_under_load(kv, bucket, copiers, tmp_path):
     # The empty replacements have the same names, and their copiers run before the recovery.
     before = copied(running[0])
     nodes = start_nodes(kv, tmp_path, names, history="1m")
-    running[0].once()
+    assert nodes[0].cmd("SET", "early", "an application was too quick") == "OK"
+    eventually(lambda: any(b"early" in path.read_bytes() for path in tmp_path.glob("node1/history/*/*")), 20,
+               "the write is in the history")
+    assert running[0].once() == 0
     recover(bucket, nodes, "encrypted:production", tmp_path)
     count = nodes[0].number("keys")
     assert count > 0
