@@ -235,6 +235,7 @@ static void history_plan_base(struct storage *s, const struct history_sums *t, s
                     (t->newest_bytes / BASE_JOURNAL_TIMES >= h->snapshot.bytes ||
                      t->newest_bytes + t->newest->bytes >= history_allowance(s, 0) / SPAN_PART);
     bool has_changes = s->replica->changed_records != p->saved_records ||
+                       storage_lapses(s) != p->saved_lapses ||
                        (s->snapshots == 0 && s->recovery.records > 0);
     if (s->snapshots > 0 && h->based != h->snapshot.name.number && (is_old || is_large))
         h->wants_base = true;

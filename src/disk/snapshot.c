@@ -13,6 +13,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+uint64_t storage_lapses(const struct storage *s)
+{
+    const struct counters *c = &s->replica->counters;
+    return c->expired + c->expired_fields + c->tombstones_dropped;
+}
+
 void storage_snapshot_init(struct storage *s)
 {
     dump_file_init(&s->snapshot.dump, s->disk, s->allocator);
@@ -116,6 +122,7 @@ static void snapshot_begin(struct storage *s, struct moment now)
     p->position = s->current.start;
     p->begun = now;
     p->begun_records = s->replica->changed_records;
+    p->begun_lapses = storage_lapses(s);
     snapshot_create(s);
 }
 
@@ -189,6 +196,7 @@ static void snapshot_published(struct storage *s, struct moment now)
     p->retry_mono_ms = 0;
     p->last_saved_ms = p->begun.wall_ms;
     p->saved_records = p->begun_records;
+    p->saved_lapses = p->begun_lapses;
     p->last_bytes = p->dump.bytes;
     p->last_ms = now.mono_ms - p->begun.mono_ms;
     if (!storage_add_file(s, STORAGE_SNAPSHOT, p->number, p->dump.bytes))

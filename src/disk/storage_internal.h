@@ -69,6 +69,8 @@ void storage_snapshot_init(struct storage *s);
 void storage_snapshot_close(struct storage *s);
 void storage_snapshot_tick(struct storage *s, struct moment now);
 void storage_snapshot_step(struct storage *s, struct moment now);
+/* Counts what has left the store without a write: expired keys and fields, and dropped tombstones. */
+uint64_t storage_lapses(const struct storage *s);
 bool storage_snapshot_is_busy(const struct storage *s);
 /* True while a snapshot walks the store, or is about to. */
 bool storage_snapshot_is_dumping(const struct storage *s);

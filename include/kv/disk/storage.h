@@ -191,6 +191,7 @@ struct storage_snapshot {
     uint64_t last_bytes, last_ms; /* size and duration of the last complete snapshot */
     /* replica.changed_records when the current snapshot began, and when the last complete one did. */
     uint64_t begun_records, saved_records;
+    uint64_t begun_lapses, saved_lapses; /* the same for storage_lapses() */
 };
 
 /* The file with the list of members. */

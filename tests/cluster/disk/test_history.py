@@ -82,6 +82,13 @@ def test_deleted_data_leaves_the_disk_of_an_idle_node(kv, tmp_path):
     eventually(lambda: not has_text(data, "the-secret"), WITHIN_S, "no file has the value")
 
 
+def test_an_expired_value_leaves_the_disk_of_an_idle_node(kv, tmp_path):
+    data = tmp_path / "data"
+    node = ready(kv.node(data_dir=data, history="1s"))
+    assert node.cmd("SET", "session", "the-secret") == "OK" and node.cmd("EXPIRE", "session", 4) == "1"
+    eventually(lambda: not has_text(data, "the-secret"), WITHIN_S, "no file has the value")
+
+
 @pytest.mark.parametrize("harm", ["deleted", "symlink"])
 def test_a_broken_history_warns_once(kv, tmp_path, harm):
     data, other = tmp_path / "data", tmp_path / "other"
