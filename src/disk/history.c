@@ -373,6 +373,8 @@ static void history_linked(struct storage *s, int status, struct moment now)
     for (; i > h->doomed && history_compare(&files[i - 1], &h->requested) > 0; i--)
         files[i] = files[i - 1];
     files[i] = h->requested;
+    if (!h->requested.name.is_base && h->next >= s->current.number)
+        h->complete_mono_ms = now.mono_ms;
 }
 
 /* Also looks if an operator has deleted files: in turn the oldest one, and the oldest of the current chain. */
@@ -458,12 +460,25 @@ void storage_history_step(struct storage *s, struct moment now)
     }
 }
 
+/* If no segment can end or be linked, an off-site copy of all files still lacks the newest writes. */
+static void history_note_stall(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    bool has_all = history_is_linking(s) && h->next >= s->current.number &&
+                   s->current.bytes <= SEGMENT_HEADER_BYTES && buffer_size(&s->outbox->batch) == 0;
+    if (has_all || h->complete_mono_ms == 0 || s->config.history_ms == 0)
+        h->complete_mono_ms = now.mono_ms;
+    uint64_t age_ms = now.mono_ms - h->complete_mono_ms;
+    s->history.stalled_ms = age_ms > 2 * history_segment_ms(s) ? now.wall_ms - age_ms : 0;
+}
+
 void storage_history_tick(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     if (h == NULL)
         return;
     s->history.is_due = true;
+    history_note_stall(s, now);
     if (now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS && !s->history.request.busy &&
         (s->config.history_ms != 0 || buffer_size(&h->files) > 0))
         h->must_measure = true;

@@ -32,6 +32,7 @@ struct history_state {
 
     struct history_file snapshot; /* the one in the data directory; number 0 = none */
     uint64_t segment, segment_mono_ms; /* the last segment that has got entries, and when */
+    uint64_t complete_mono_ms; /* when the chain last had all writes; 0 = before the first tick */
 
     uint64_t disk_bytes, free_bytes; /* disk_bytes 0 = unknown */
     uint64_t measured_mono_ms;

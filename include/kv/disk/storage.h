@@ -236,6 +236,8 @@ struct storage_history {
     bool is_due; /* the next step has work */
     uint64_t oldest_ms; /* Unix ms of the oldest moment that a rewind can reach; 0 = none */
     uint64_t bytes; /* of the files that only the history has */
+    /* If the history should have newer writes by now: Unix ms up to which it has all. Otherwise 0. */
+    uint64_t stalled_ms;
 };
 
 struct storage {

@@ -1,6 +1,8 @@
 /* Reads the time of --offsite-file. */
 #include "offsite.h"
 
+#include "kv/disk/storage.h"
+
 #include <libgen.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -20,9 +22,13 @@ static void offsite_look(uv_work_t *work)
 static void offsite_on_looked(uv_work_t *work, int status)
 {
     struct offsite *o = container_of(work, struct offsite, work);
+    struct clients *clients = &o->loop->node->clients;
+    uint64_t stalled_s = clients->storage == NULL ? 0 : clients->storage->history.stalled_ms / 1000;
     o->is_looking = false;
+    if (stalled_s != 0 && stalled_s < o->found.last_s) /* the copier knows only the history */
+        o->found.last_s = stalled_s;
     if (status == 0)
-        o->loop->node->clients.offsite = o->found;
+        clients->offsite = o->found;
 }
 
 void offsite_tick(struct offsite *o, struct loop *l, uint64_t now_mono_ms)

@@ -306,6 +306,20 @@ def test_a_signal_ends_the_script_and_a_hanging_rclone(bucket, copiers, put):
         bucket.freeze(False)
 
 
+def test_a_copy_of_a_history_that_has_stalled_is_not_fresh(kv, tmp_path):
+    mark, data = tmp_path / "copied", tmp_path / "data"
+    data.mkdir()
+    (data / "history").symlink_to(tmp_path)  # every link fails
+    node = kv.node(data_dir=data, history="1m", offsite_file=mark)
+    assert node.cmd("SET", "key", "value") == "OK"
+    now_s = int(time.time())
+    mark.touch()
+    os.utime(mark, (now_s + 100, now_s + 100))
+    eventually(lambda: 0 < last_copy(node) < now_s + 100, 20, "the time of the stall")
+    (data / "history").unlink()
+    eventually(lambda: last_copy(node) == now_s + 100, 20, "the time of the file")
+
+
 def test_the_status_names_copies_that_have_stopped(kv, tmp_path):
     mark = tmp_path / "copied"
     mark.touch()
