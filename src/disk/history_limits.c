@@ -95,6 +95,9 @@ static void history_note_oldest(struct storage *s)
                            : i < count               ? files[i].stamp_ms
                            : h->chain != 0           ? h->snapshot.stamp_ms
                                                      : 0;
+    /* A rewind corrects the stamps of a clock that was ahead, also before the node does. */
+    s->history.oldest_ms =
+        stamp_wall_ms(stamp_shifted(&s->replica->clock.due, stamp_of_wall(s->history.oldest_ms)));
 }
 
 /* --- space --------------------------------------------------------------------------------- */
