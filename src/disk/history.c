@@ -17,6 +17,10 @@
 #define HISTORY_SEGMENT_MS_MIN 1000u
 #define HISTORY_SEGMENT_MS_MAX 60000u
 
+/* A start continues no chain whose last file is older. The disk may be an old image, and a bucket may then have only the later
+ * files of this chain, so that offsite.sh would find no repeated name. */
+#define HISTORY_CONTINUE_MS (UINT64_C(24) * 3600 * 1000)
+
 static uint64_t history_segment_ms(const struct storage *s)
 {
     uint64_t ms = s->config.history_ms / HISTORY_SEGMENT_PART;
@@ -113,12 +117,13 @@ static bool history_is_continued(const struct storage *s, const struct history_f
 }
 
 /* Goes on with the last chain, unless its last span has a gap. */
-static void history_continue_chain(struct storage *s)
+static void history_continue_chain(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     size_t count;
     const struct history_file *files = history_files(h, &count);
-    if (count == 0 || !history_is_continued(s, &files[count - 1]))
+    if (count == 0 || !history_is_continued(s, &files[count - 1]) ||
+        now.wall_ms > h->last_written_ms + HISTORY_CONTINUE_MS)
         return;
     const struct history_name *last = &files[count - 1].name;
     uint64_t next = last->number + !last->is_base, expected = next;
@@ -145,6 +150,7 @@ static void history_take_listed(struct history_state *h, struct bytes listed, st
         struct history_file f = {.bytes = l.bytes, .since_ms = l.written_ms};
         if (!history_path_parse(&f.name, l.name) || f.name.chain == 0 || f.name.chain > INT64_MAX)
             continue;
+        h->last_written_ms = l.written_ms > h->last_written_ms ? l.written_ms : h->last_written_ms;
         uint64_t chain_ms = f.name.chain >> HISTORY_CHAIN_TIME_SHIFT;
         if (chain_ms <= now.wall_ms && (!f.name.is_base || chain_ms > f.since_ms))
             f.since_ms = chain_ms;
@@ -284,8 +290,8 @@ void storage_history_resume(struct storage *s, struct moment now)
     history_note_snapshot(s, s->current.start, now);
     if (s->config.history_ms == 0)
         return;
-    history_continue_chain(s);
-    if (h->chain == 0 && history_last(h) != NULL)
+    history_continue_chain(s, now);
+    if (history_last(h) != NULL && !history_is_continued(s, history_last(h)))
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the folder " HISTORY_DIRECTORY " has earlier data, which is not loaded; "
                    "./kv-cli.sh rewind can restore it until --history has passed");

@@ -20,7 +20,8 @@ struct history_state {
     struct buffer stuck; /* paths of DISK_NAME_BYTES whose removal has failed */
     uint64_t stuck_mono_ms; /* when to try the first one again */
     struct history_file requested; /* the file of the last DISK_LINK or DISK_MEASURE */
-    uint64_t last_origin; /* in the header of the last file that the start has found */
+    /* Of the last file that the start has found: the origin in its header, and the Unix ms of its last change. */
+    uint64_t last_origin, last_written_ms;
 
     uint64_t chain; /* the current one; 0 = none */
     uint64_t next; /* number of the next segment to link */

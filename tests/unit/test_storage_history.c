@@ -164,6 +164,40 @@ TEST(storage_history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
     stored_close(&t);
 }
 
+TEST(storage_history_begins_a_new_chain_after_a_day_without_a_run)
+{
+    for (uint64_t hours = 23; hours <= 25; hours += 2) {
+        struct stored t;
+        uint64_t old_chain, chain;
+        open_with_history(&t, PERIOD_MS);
+        put_value(&t, "key", bytes_text("value"));
+        stored_stop(&t);
+        assert_int_equal(newest_chain(&t, &old_chain), 1);
+        t.disk.wall_ms = t.now.wall_ms += hours * 60 * MINUTE_MS;
+        assert_int_equal(stored_start(&t), 0);
+        live_for(&t, 5000);
+        assert_true(newest_chain(&t, &chain) > 0);
+        assert_int_equal(chain != old_chain, hours > 24);
+        assert_int_equal(stored_told(&t, "has earlier data"), 0);
+        stored_close(&t);
+    }
+}
+
+TEST(storage_history_reports_no_future_after_a_clock_that_was_ahead)
+{
+    struct stored t;
+    uint64_t year_ms = MINUTE_MS * 60 * 24 * 365;
+    open_with_history(&t, PERIOD_MS);
+    for (int minute = 0; minute < 30; minute++) {
+        t.now.wall_ms += minute == 1 ? year_ms : 0;
+        t.now.wall_ms -= minute == 25 ? year_ms : 0;
+        put_value(&t, "key", bytes_text("value"));
+        live_for(&t, MINUTE_MS);
+    }
+    assert_in_range(covered_ms(&t), PERIOD_MS, 3 * PERIOD_MS);
+    stored_close(&t);
+}
+
 TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
 {
     struct stored t;

@@ -8,9 +8,9 @@ download() {
     if [ -n "$FILE" ]; then
         rclone copyto -- "$REMOTE/$FILE" "$DOWNLOAD/files/$FILE"
     else
-        rclone lsf --recursive --files-only --max-age "$MAX_AGE" --include "/$NODES/*.backup" -- "$REMOTE" \
+        rclone lsf --recursive --files-only --max-age "$MAX_AGE" --include "/$NODES/**.backup" -- "$REMOTE" \
             >"$DOWNLOAD/backups" &&
-            rclone copy --max-age "$MAX_AGE" --include "/$NODES/*/{base,journal}-*" -- "$REMOTE" "$DOWNLOAD/files"
+            rclone copy --max-age "$MAX_AGE" --include "/$NODES/**/{base,journal}-*" -- "$REMOTE" "$DOWNLOAD/files"
     fi
 }
 

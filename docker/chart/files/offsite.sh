@@ -15,11 +15,11 @@
 # rclone reads its own variables, such as RCLONE_CONFIG and RCLONE_BWLIMIT.
 set -u
 remote=${OFFSITE_REMOTE:-}
-target=${remote%/}/${OFFSITE_SHARD:+$OFFSITE_SHARD/}${OFFSITE_NODE:-$(uname -n)}
+home=${remote%/}/${OFFSITE_SHARD:+$OFFSITE_SHARD/}${OFFSITE_NODE:-$(uname -n)}
 folder=${OFFSITE_BACKUPS:-${OFFSITE_DATA:-/data}/history}
 mark=${OFFSITE_FILE:?name the file that records the last complete copy}
 period=${OFFSITE_PERIOD:-}
-large='/base-|\.backup$'
+large='/base-|\.backup '
 small_pid='' large_pid='' sleep_pid=''
 
 # The next round is the retry. The keys need no right to create a bucket.
@@ -39,33 +39,66 @@ pause() { # SECONDS. A shell handles a signal at once only in `wait`.
     sleep_pid=''
 }
 
-# Lists the finished files. The time of the list becomes that of the mark, so a slow copy does not look fresh.
+# Lists the finished files, as NAME SIZE TIME. The time of the list becomes that of the mark, so a slow copy does not look fresh.
 list_files() {
     touch "$mark.next" || return
-    for file in "$folder"/*/base-* "$folder"/*/journal-* "$folder"/simple-kv-*.backup; do
-        [ ! -f "$file" ] || echo "${file#"$folder"/}"
-    done >"$mark.files"
+    (cd "$folder" && stat -c '%n %s %Y' -- */base-* */journal-* simple-kv-*.backup) >"$mark.files" 2>/dev/null
     [ -s "$mark.files" ] || fail "nothing to copy in $folder: the node has no data yet, or keeps no history"
 }
 
 unsent() { grep -vxFf "$mark.sent"; }
 
+# Sets the target, and forgets what was sent elsewhere. Every ten minutes, it forgets all: a lifecycle rule may have removed files.
+use_branch() { # NUMBER
+    branch=$1 target=$home
+    [ "$branch" = 1 ] || target=$home/branch-$branch
+    heading="$target $(($(date +%s) / 600))"
+    grep -qsxF -- "$heading" "$mark.sent" || { echo "$heading" >"$mark.sent" && echo "$branch" >"$mark.branch"; }
+}
+
 # Starts rclone for the files in a list. It asks for each file by name, because the bucket may hold very many.
-start_copy() { # LIST ORDER
-    rclone copy --immutable --size-only --no-traverse --files-from-raw "$1" --order-by "$2" -- "$folder" "$target" &
+start_copy() { # LIST OPTION
+    sed 's/ [0-9]* [0-9]*$//' "$1" >"$1.names"
+    rclone copy --immutable --no-traverse --files-from-raw "$1.names" "$2" -- "$folder" "$target" &
+}
+
+# A disk that was rolled back repeats the names of files, with other contents. The two histories must not share a folder.
+# Returns 2 if the target has a file of the list with another size or time.
+check_target() { # LIST
+    [ -s "$1" ] || return 0
+    start_copy "$1" --dry-run >"$mark.check" 2>&1
+    small_pid=$!
+    wait "$small_pid"
+    status=$? small_pid=''
+    [ "$status" != 0 ] || return 0
+    ! grep -q 'immutable file modified' "$mark.check" || return 2
+    grep -v 'dry-run' "$mark.check" >&2
+    fail "rclone could not copy all files to $target"
+}
+
+choose_target() {
+    read -r branch 2>/dev/null <"$mark.branch" || branch=1
+    while use_branch "$branch" || return; do
+        unsent <"$mark.files" >"$mark.new"
+        check_target "$mark.new" && return
+        [ $? = 2 ] || return
+        echo "offsite: $target has other files with the same names; the copies continue in a new folder" >&2
+        branch=$((branch + 1))
+    done
 }
 
 # rclone skips a file that the node has removed meanwhile, so only the files that still exist count as sent.
 finish_copy() { # LIST PID
     wait "$2" || fail "rclone could not copy all files to $target" || return
     while read -r file; do
-        [ ! -f "$folder/$file" ] || echo "$file"
+        [ ! -f "$folder/${file% * *}" ] || echo "$file"
     done <"$1" >>"$mark.sent"
 }
 
-copy_segments() {
+copy_segments() { # [checked]
     grep -Ev "$large" "$mark.files" | unsent >"$mark.small" || return 0
-    start_copy "$mark.small" name
+    [ $# = 1 ] || check_target "$mark.small" || return
+    start_copy "$mark.small" --order-by=name
     small_pid=$!
     finish_copy "$mark.small" "$small_pid"
     small_pid=''
@@ -74,7 +107,7 @@ copy_segments() {
 # The newest chain needs a base, unless it has begun with an empty node: see include/kv/disk/history_names.h.
 has_beginning() {
     awk -F/ 'NF > 1 && $1 "" > newest { newest = $1 "" }
-        /\/base-/ || /[^b]\/journal-0*1$/ { begins[$1] = 1 }
+        /\/base-/ || /[^b]\/journal-0*1 / { begins[$1] = 1 }
         END { exit newest != "" && !begins[newest] }' "$mark.files"
 }
 
@@ -91,15 +124,12 @@ round() {
         *:* | /*) ;;
         *) fail "no remote is set: name one like s3:bucket/production" ;;
     esac || return
-    # Every ten minutes, ask the bucket about all files again: its lifecycle rule may have removed some.
-    heading="$target $(($(date +%s) / 600))"
-    grep -qsxF -- "$heading" "$mark.sent" || echo "$heading" >"$mark.sent" || return
-    list_files || return
+    list_files && choose_target || return
     if grep -E "$large" "$mark.files" | unsent >"$mark.large"; then
-        start_copy "$mark.large" name,descending
+        start_copy "$mark.large" --order-by=name,descending
         large_pid=$!
     fi
-    copy_segments
+    copy_segments checked
     [ -n "$large_pid" ] || { mark_if_complete; return; }
     # A base can take long, and new segments must not wait for it.
     while pause 1 && kill -0 "$large_pid" 2>/dev/null; do

@@ -61,8 +61,9 @@ def copied(copier):
 
 
 def wrapped_rclone(tmp_path, before):
-    """A PATH in which rclone first runs a shell command."""
+    """A PATH in which rclone first runs a shell command. The check before a copy succeeds at once."""
     (tmp_path / "bin").mkdir()
+    before = f'case "$*" in *--dry-run*) exit 0; esac\n{before}'
     (tmp_path / "bin/rclone").write_text(f'#!/bin/sh\n{before}\nexec {shutil.which("rclone")} "$@"\n')
     (tmp_path / "bin/rclone").chmod(0o755)
     return f"{tmp_path}/bin:{os.environ['PATH']}"
@@ -113,13 +114,18 @@ def test_only_new_files_cost_requests_and_none_lists_or_deletes(copiers, put):
     assert sum(path.endswith("01") for _, path in requests) == sum(path.endswith("02") for _, path in requests)
 
 
-def test_a_file_in_the_bucket_is_never_replaced(copiers, put):
-    put(numbered("journal", 1))
-    assert copiers().once() == 0
-    put(numbered("journal", 1), size=50)
-    copier = copiers("other", OFFSITE_NODE="node1")
-    assert copier.once(OFFSITE_DATA=copier.mark.parents[1] / "node1") == 1
-    assert "immutable" in copier.log() and not copier.mark.exists()
+def test_the_history_of_a_disk_that_was_rolled_back_gets_its_own_folder(copiers, put):
+    first, second, third = (numbered("journal", number) for number in (1, 2, 3))
+    put(first)
+    os.utime(put(second), (1000, 1000))
+    copier = copiers()
+    assert copier.once() == 0
+    put(second)  # of the same size
+    put(third)
+    wanted = {f"node1/{first}", f"node1/{second}", *(f"node1/branch-2/{name}" for name in (first, second, third))}
+    assert copier.once() == 0 and copied(copier) == wanted
+    shutil.rmtree(copier.mark.parent)  # as after a reboot
+    assert copier.once() == 0 and copied(copier) == wanted
 
 
 def test_a_file_that_the_node_removes_during_the_copy_is_a_gap(copiers, put, tmp_path):
@@ -288,17 +294,19 @@ def test_clients_notice_no_outage_and_the_copies_catch_up(kv, bucket, copiers, t
     assert copied(copier) >= wanted
 
 
-def test_a_signal_ends_the_script_and_a_hanging_rclone(bucket, copiers, put):
+@pytest.mark.parametrize("hanging", ["check", "copies"])
+def test_a_signal_ends_the_script_and_a_hanging_rclone(bucket, copiers, put, tmp_path, hanging):
     put(numbered("base", 1, 1))
     put(numbered("journal", 1))
     bucket.freeze(True)
     try:
-        process = copiers().start(OFFSITE_PERIOD=3600, RCLONE_TIMEOUT="1h").process
+        path, count = (os.environ["PATH"], 1) if hanging == "check" else (wrapped_rclone(tmp_path, ""), 2)
+        process = copiers(PATH=path).start(OFFSITE_PERIOD=3600, RCLONE_TIMEOUT="1h").process
 
         def rclones():
             names = subprocess.run(["ps", "-o", "stat=,comm=", "-s", str(process.pid)], capture_output=True)
             return len(re.findall(rb"^[^Z]\S* +rclone$", names.stdout, re.M))
-        eventually(lambda: rclones() == 2, 20, "both copies run")
+        eventually(lambda: rclones() == count, 20, "rclone runs")
         process.terminate()
         assert process.wait(30) == 0
         eventually(lambda: rclones() == 0, 10, "rclone ends")
