@@ -36,6 +36,7 @@ history_reaches() { # SECONDS
 prepare_undo() { # sets SAVE and HINT, and MOMENT if the undo needs the history
     local now
     now=$(seconds)
+    while [[ -n $SAVED && -e $SAVED/before-rewind-$now.backup ]]; do now=$((now + 1)); done
     SAVE=${SAVED:-$TMPDIR}/before-rewind-$now.backup
     if [[ -n $SAVED ]]; then
         HINT="To undo: rewind $UNDO,rewind.to=${SAVE##*/}"
