@@ -6,6 +6,8 @@
 
 #include "kv/base/hash.h"
 #include "kv/data/replica.h"
+#include "kv/data/replica_log.h"
+#include "rewind_reader.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -162,23 +164,48 @@ static void history_take_listed(struct history_state *h, struct bytes listed, st
         qsort(files, count, sizeof *files, history_compare);
 }
 
-/* Returns UINT64_MAX if the file has no header. */
-static uint64_t history_read_origin(struct disk *d, const struct history_file *f)
+/* Returns false if the file has no header. */
+static bool history_read_header(struct disk *d, const struct history_file *f,
+                                struct segment_header *header)
 {
     char path[DISK_NAME_BYTES];
     uint8_t at[SEGMENT_HEADER_BYTES];
-    struct segment_header header;
     struct disk_file *file;
     uint64_t file_bytes;
     size_t size = 0;
     int64_t got;
     history_name_print(&f->name, path);
     if (d->open(d, path, &file, &file_bytes) != 0)
-        return UINT64_MAX;
+        return false;
     while (size < sizeof at && (got = d->read(d, file, size, at + size, sizeof at - size)) > 0)
         size += (size_t)got;
     d->close(d, file);
-    return segment_header_decode(&header, bytes_of(at, size)) > 0 ? header.origin : UINT64_MAX;
+    return segment_header_decode(header, bytes_of(at, size)) > 0;
+}
+
+/* Reads up to the first record of a key. A node that has run without data leaves only marks and empty notes. */
+static bool history_has_data(const struct storage *s)
+{
+    size_t count;
+    const struct history_file *files = history_files(s->history.state, &count);
+    struct rewind silent = {0};
+    struct rewind_reader reader = {.rewind = &silent};
+    struct segment_entry e;
+    bool has_data = false;
+    buffer_init(&reader.in, s->allocator);
+    for (size_t i = 0; i < count && !has_data; i++) {
+        struct rewind_file f = {.disk = s->disk, .is_base = files[i].name.is_base};
+        history_name_print(&files[i].name, f.name);
+        if (!history_read_header(s->disk, &files[i], &f.header) ||
+            s->disk->open(s->disk, f.name, &f.open, &f.bytes) != 0)
+            continue;
+        rewind_reader_begin(&reader, &f);
+        while (!has_data && rewind_reader_next(&reader, &e) > 0)
+            has_data = e.kind == ENTRY_RECORD && !replica_note_is_empty(&e.record);
+        s->disk->close(s->disk, f.open);
+    }
+    buffer_close(&reader.in);
+    return has_data;
 }
 
 /* path: of DISK_NAME_BYTES. Without memory, the next start tries again. */
@@ -229,6 +256,7 @@ static bool history_make_room(void *storage)
 void storage_history_open(struct storage *s)
 {
     struct buffer listed;
+    struct segment_header header;
     struct history_state *h = NULL;
     buffer_init(&listed, s->allocator);
     int error = s->disk->list_history(s->disk, &listed);
@@ -238,7 +266,8 @@ void storage_history_open(struct storage *s)
         buffer_init(&h->stuck, s->allocator);
         history_take_listed(h, buffer_bytes(&listed), s->recovery.begun);
         if (history_last(h) != NULL)
-            h->last_origin = history_read_origin(s->disk, history_last(h));
+            h->last_origin =
+                history_read_header(s->disk, history_last(h), &header) ? header.origin : UINT64_MAX;
         s->history.state = h;
         s->disk->make_room = history_make_room;
         s->disk->owner = s;
@@ -291,7 +320,7 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->config.history_ms == 0)
         return;
     history_continue_chain(s, now);
-    if (history_last(h) != NULL && !history_is_continued(s, history_last(h)))
+    if (history_last(h) != NULL && !history_is_continued(s, history_last(h)) && history_has_data(s))
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the folder " HISTORY_DIRECTORY " has earlier data, which is not loaded; "
                    "./kv-cli.sh rewind can restore it until --history has passed");

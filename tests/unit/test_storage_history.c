@@ -164,6 +164,21 @@ TEST(storage_history_of_deleted_files_stays_for_a_period_beside_a_new_chain)
     stored_close(&t);
 }
 
+TEST(storage_history_tells_of_earlier_data_only_if_it_has_some)
+{
+    for (int has_key = 0; has_key <= 1; has_key++) {
+        struct stored t;
+        open_with_history(&t, PERIOD_MS);
+        if (has_key)
+            put_value(&t, "key", bytes_text("value"));
+        stored_stop(&t);
+        memory_disk_lose(&t.disk, "journal-0000000000000001");
+        assert_int_equal(stored_start(&t), 0);
+        assert_int_equal(stored_told(&t, "has earlier data"), has_key);
+        stored_close(&t);
+    }
+}
+
 TEST(storage_history_begins_a_new_chain_after_a_day_without_a_run)
 {
     for (uint64_t hours = 23; hours <= 25; hours += 2) {
