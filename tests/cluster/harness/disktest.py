@@ -21,7 +21,8 @@ FAULTY = Path(BINARY).resolve().parent / "tests" / "cluster" / "faulty.so"
 TINY = {"segment_size": "64KiB", "snapshot_size": "64KiB", "snapshot_percent": 100}
 READY_WITHIN_S = 30
 KEYS, DEPTH_MAX, VALUE_BYTES_MAX = 400, 16, 900  # of a writer
-CALLS = ("openat", "fallocate", "pwrite", "ftruncate", "fdatasync", "fsync", "renameat", "unlinkat")
+CALLS = ("openat", "fallocate", "pwrite", "ftruncate", "fdatasync", "fsync", "renameat", "unlinkat",
+         "linkat", "mkdirat")
 
 
 class Faults:

@@ -13,7 +13,7 @@
  * KV_FAULT_KILL     … "before" it or "after" it; a pwrite has then written half of what it was given
  *
  * Calls: openat (only if it may create the file), pwrite, ftruncate, fallocate, fdatasync, fsync, renameat,
- * unlinkat, and fcntl (only if it locks a file). It makes system calls itself, and never looks libc's
+ * unlinkat, linkat, mkdirat, and fcntl (only if it locks a file). It makes system calls itself, and never looks libc's
  * functions up, so that it works below a sanitizer too. */
 #define _GNU_SOURCE /* system calls, and the names of what is stood between */
 #include <errno.h>
@@ -26,6 +26,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 #include <time.h>
@@ -296,4 +297,16 @@ int unlinkat(int directory, const char *name, int flags)
 {
     CALL("unlinkat", snprintf(c.file, sizeof c.file, "%s", name),
          syscall(SYS_unlinkat, directory, name, flags));
+}
+
+int linkat(int from, const char *name, int to, const char *new_name, int flags)
+{
+    CALL("linkat", snprintf(c.file, sizeof c.file, "%s", name),
+         syscall(SYS_linkat, from, name, to, new_name, flags));
+}
+
+int mkdirat(int directory, const char *name, mode_t mode)
+{
+    CALL("mkdirat", snprintf(c.file, sizeof c.file, "%s", name),
+         syscall(SYS_mkdirat, directory, name, mode));
 }
