@@ -62,15 +62,28 @@ start_copy() { # LIST OPTION
     rclone copy --immutable --no-traverse --files-from-raw "$1.names" "$2" -- "$folder" "$target" &
 }
 
+await_small() { # for the last process, which a signal then ends, too
+    small_pid=$!
+    wait "$small_pid"
+    status=$? small_pid=''
+    return "$status"
+}
+
+# A copy takes a timeout for a missing file, and goes on. With many files, it would wait for hours without a word.
+# Other errors are left to the copy: keys that may not list get one for each missing file.
+target_answers() { # LIST
+    sed 's/ [0-9]* [0-9]*$//;q' "$1" >"$mark.probe"
+    rclone lsf -R --no-traverse --files-from-raw "$mark.probe" -- "$target" >"$mark.check" 2>&1 &
+    await_small || ! grep -i timeout "$mark.check" >&2 || fail "rclone could not copy to $target, which does not answer"
+}
+
 # A disk that was rolled back repeats the names of files, with other contents. The two histories must not share a folder.
 # Returns 2 if the target has a file of the list with another size or time.
 check_target() { # LIST
     [ -s "$1" ] || return 0
+    target_answers "$1" || return
     start_copy "$1" --dry-run >"$mark.check" 2>&1
-    small_pid=$!
-    wait "$small_pid"
-    status=$? small_pid=''
-    [ "$status" != 0 ] || return 0
+    ! await_small || return 0
     ! grep -q 'immutable file modified' "$mark.check" || return 2
     grep -v 'dry-run' "$mark.check" >&2
     fail "rclone could not copy all files to $target"

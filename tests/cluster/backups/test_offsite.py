@@ -63,7 +63,7 @@ def copied(copier):
 def wrapped_rclone(tmp_path, before):
     """A PATH in which rclone first runs a shell command. The check before a copy succeeds at once."""
     (tmp_path / "bin").mkdir()
-    before = f'case "$*" in *--dry-run*) exit 0; esac\n{before}'
+    before = f'case "$*" in lsf* | *--dry-run*) exit 0; esac\n{before}'
     (tmp_path / "bin/rclone").write_text(f'#!/bin/sh\n{before}\nexec {shutil.which("rclone")} "$@"\n')
     (tmp_path / "bin/rclone").chmod(0o755)
     return f"{tmp_path}/bin:{os.environ['PATH']}"
@@ -264,7 +264,7 @@ def test_all_disks_are_lost_under_load(kv, bucket, copiers, tmp_path):
 
 @pytest.mark.parametrize("outage", [Bucket.refuse, Bucket.freeze])
 def test_clients_notice_no_outage_and_the_copies_catch_up(kv, bucket, copiers, tmp_path, outage):
-    node, = start_nodes(kv, tmp_path, ["node1"], segment_size="64KiB")
+    node, = start_nodes(kv, tmp_path, ["node1"], history="1m")  # each second ends a segment
     assert last_copy(node) == -1
     copier = copiers().start(OFFSITE_PERIOD=0.2, RCLONE_TIMEOUT="2s", RCLONE_LOW_LEVEL_RETRIES=1)
     eventually(lambda: last_copy(node) == 0, 10, "the node reports that it has no copy yet")
@@ -273,9 +273,10 @@ def test_clients_notice_no_outage_and_the_copies_catch_up(kv, bucket, copiers, t
         return {f"node1/{path.parent.name}/{path.name}" for path in tmp_path.glob("node1/history/*/journal-*")}
 
     def finish_a_segment():
+        """Only one: a copy that is under way when the outage begins waits for each of its files."""
         before = finished()
-        eventually(lambda: node.write_many((f"key{i}", "v" * 1000) for i in range(20)) and finished() - before, 20,
-                   "a new segment")
+        node.write_many((f"key{i}", "v" * 1000) for i in range(20))
+        eventually(lambda: finished() - before, 20, "a new segment")
     finish_a_segment()
     eventually(lambda: last_copy(node) > 0, 30, "a copy")
     outage(bucket, True)
@@ -292,6 +293,18 @@ def test_clients_notice_no_outage_and_the_copies_catch_up(kv, bucket, copiers, t
     wanted, now_s = finished(), time.time()
     eventually(lambda: last_copy(node) > now_s, 60, "the copies catch up")
     assert copied(copier) >= wanted
+
+
+def test_a_frozen_bucket_is_asked_for_only_one_of_many_files(bucket, copiers, put):
+    for number in range(1, 101):
+        put(numbered("journal", number))
+    copier = copiers(RCLONE_TIMEOUT="0.2s", RCLONE_LOW_LEVEL_RETRIES=1)
+    bucket.freeze(True)
+    try:
+        assert copier.once() == 1 and "does not answer" in copier.log()
+    finally:
+        bucket.freeze(False)
+    assert len(set(re.findall(r"journal-\w+", copier.log()))) == 1
 
 
 @pytest.mark.parametrize("hanging", ["check", "copies"])
