@@ -142,7 +142,7 @@ follow() { # FILE
     while IFS= read -r line; do
         read -r word count total <<<"$line"
         if [[ $word == progress ]]; then
-            ((count >= total || SECONDS - begun < 2)) || say "    $((100 * count / total)) %"
+            ((count >= total || SECONDS - begun < 2)) || say "    comparing the keys: $((100 * count / total))%"
         elif [[ $line =~ ^simple-kv:\ .*[0-9]\ ?% ]]; then
             say "    ${line#simple-kv: }"
         else
