@@ -278,9 +278,12 @@ static void print_warnings(const struct rewind_job *j)
         fprintf(
             stderr,
             "warning    this is %.3f s early, and lacks %" PRIu64 " earlier record%s: the node has "
-            "no exact state between; another node%s may come closer\n",
+            "no exact state between; another node%s may come closer%s\n",
             wanted_ms > reached_ms ? (double)(wanted_ms - reached_ms) / 1000 : 0, j->cut.left_out,
-            j->cut.left_out == 1 ? "" : "s", j->all.inexact ? "" : " or --inexact");
+            j->cut.left_out == 1 ? "" : "s", j->all.inexact ? "" : " or --inexact",
+            j->flush == NULL
+                ? ""
+                : ". Nothing is lost if only the flush's own MULTI or script is missing");
     if (j->cut.was_away)
         fprintf(stderr, "warning    the node %s; another node may have later writes\n",
                 j->flush != NULL ? "has got the flush late" : "was not running at that time");

@@ -130,3 +130,11 @@ def test_the_backup_of_a_shard_names_its_slots(kv):
     then.write_bytes(run("--rewind", data, "--to", "before-flush").stdout)
     shards.must("restore", "--yes", "--shard", "a", then)
     assert shards.values(OF_A) == {b"good"}
+
+
+def test_the_warning_says_that_a_missing_write_may_be_of_the_flush_itself(kv, tmp_path):
+    node = kv.node(data_dir=tmp_path / "data")
+    with node.connect() as conn:
+        conn.pipeline([b"SET a 1", b"MULTI", b"SET half 1", b"FLUSHALL", b"EXEC"])
+    keys, report = rewound(tmp_path / "data", "before-flush")
+    assert keys == {"a": "1"} and "own MULTI" in report
