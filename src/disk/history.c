@@ -143,14 +143,18 @@ static void history_continue_chain(struct storage *s, struct moment now)
 
 /* --- a start ------------------------------------------------------------------------------- */
 
+/* Adds the files that are not known yet. */
 static void history_take_listed(struct history_state *h, struct bytes listed, struct moment now)
 {
-    size_t count;
+    size_t count, known = buffer_size(&h->files) / sizeof(struct history_file);
     struct disk_listed l;
     for (; listed.size > 0; listed = bytes_after(listed, sizeof l)) {
         memcpy(&l, listed.data, sizeof l);
         struct history_file f = {.bytes = l.bytes, .since_ms = l.written_ms};
         if (!history_path_parse(&f.name, l.name) || f.name.chain == 0 || f.name.chain > INT64_MAX)
+            continue;
+        if (known > 0 &&
+            bsearch(&f, history_files(h, &count), known, sizeof f, history_compare) != NULL)
             continue;
         h->last_written_ms = l.written_ms > h->last_written_ms ? l.written_ms : h->last_written_ms;
         uint64_t chain_ms = f.name.chain >> HISTORY_CHAIN_TIME_SHIFT;
@@ -260,7 +264,7 @@ void storage_history_open(struct storage *s)
     struct history_state *h = NULL;
     buffer_init(&listed, s->allocator);
     int error = s->disk->list_history(s->disk, &listed);
-    bool is_needed = s->config.history_ms != 0 || buffer_size(&listed) > 0;
+    bool is_needed = s->config.history_ms != 0 || buffer_size(&listed) > 0 || error != 0;
     if (is_needed && (h = allocator_zalloc(s->allocator, sizeof *h)) != NULL) {
         buffer_init(&h->files, s->allocator);
         buffer_init(&h->stuck, s->allocator);
@@ -274,12 +278,30 @@ void storage_history_open(struct storage *s)
     }
     if (buffer_failed(&listed) || (is_needed && (h == NULL || buffer_failed(&h->files))))
         error = -ENOMEM;
+    if (h != NULL)
+        h->must_list = error != 0;
     if (error != 0)
         notice_add(&s->replica->notices, NOTICE_WARN,
-                   "disk: cannot list " HISTORY_DIRECTORY
-                   ": %s; its files stay until the next start",
-                   s->disk->error_text(s->disk, error));
+                   "disk: cannot list " HISTORY_DIRECTORY ": %s; %s",
+                   s->disk->error_text(s->disk, error),
+                   h != NULL ? "the node tries again" : "its files stay until the next start");
     buffer_close(&listed);
+}
+
+/* Blocks, but only after a start that could not list the files. They would keep deleted data, and their space. */
+static void history_list_again(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    struct buffer listed;
+    buffer_init(&listed, s->allocator);
+    int error = s->disk->list_history(s->disk, &listed);
+    history_take_listed(h, buffer_bytes(&listed), now);
+    h->must_list = error != 0 || buffer_failed(&listed) || buffer_failed(&h->files);
+    h->measured_mono_ms = now.mono_ms;
+    h->must_measure = true;
+    buffer_close(&listed);
+    if (h->chain != 0 && history_last(h) != NULL && history_last(h)->name.chain > h->chain)
+        history_end_chain(s, now); /* the current chain must be the last one */
 }
 
 void storage_history_close(struct storage *s)
@@ -514,6 +536,9 @@ void storage_history_tick(struct storage *s, struct moment now)
         return;
     s->history.is_due = true;
     history_note_stall(s, now);
+    if (h->must_list && now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS &&
+        !s->history.request.busy && h->doomed == 0)
+        history_list_again(s, now);
     if (now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS && !s->history.request.busy &&
         (s->config.history_ms != 0 || buffer_size(&h->files) > 0))
         h->must_measure = true;

@@ -41,6 +41,7 @@ struct history_state {
     bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */
     bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
     bool was_shortened;
+    bool must_list; /* `files` may lack some of earlier runs */
     uint32_t warned; /* a bit for each operation that has failed */
 };
 
