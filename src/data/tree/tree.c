@@ -160,6 +160,9 @@ static inline void pass_smaller(const struct target *target, struct tree_place *
     const struct tree_page *p = at->page;
     const uint8_t *cell = p->cells + at->offset;
     uint64_t number = target->order << (64 - PART_ORDER_BITS);
+    /* Many cells of the index can have one order. The first word of a name has 4 bits more. */
+    if (target->order >> PART_ORDER_BITS == CELL_INDEX && target->name.size >= sizeof number)
+        number = __builtin_bswap64(get_u64(target->name.data));
     unsigned slot = at->slot;
     while (cell_kind(cell) != RECORD_ITEM && cell_kind(cell) != RECORD_EXPIRY &&
            place_of_kind(cell) == target->order >> PART_ORDER_BITS) {
@@ -286,7 +289,7 @@ __attribute__((flatten)) static void find(const struct tree *t, const struct tar
     if (kind->is_sorted && at->height > 0) {
         prefetch_node(n);
         prefetch_node((const struct tree_node *)((const uint8_t *)n + PREFETCH_NODE_BYTES));
-    } else if (kind->holds == RECORD_PIECE && at->height > 0) {
+    } else if ((kind->holds == RECORD_PIECE || kind->holds == CELL_INDEX) && at->height > 0) {
         prefetch_node(n);
     }
     if (target->only_order && target->order << (64 - PART_ORDER_BITS) == 0)
@@ -346,7 +349,9 @@ static bool guess_order(const struct inner *root, struct bytes word, uint64_t *o
         word = piece_name(bit / 8, piece);
     else if (kind == RECORD_RANK)
         kind = RECORD_SCORE;
-    else if (kind_at_place(kind)->name_order || kind == CELL_INDEX)
+    else if (kind == CELL_INDEX)
+        kind = RECORD_FIELD;
+    else if (kind_at_place(kind)->name_order)
         return false;
     *order = part_order(kind, word);
     return true;
@@ -409,6 +414,20 @@ uint64_t tree_rank(const struct tree *t, const struct target *target)
     struct tree_place at;
     tree_find(t, target, &at);
     return tree_place_rank(&at);
+}
+
+uint64_t tree_count_kind(const struct tree *t, uint8_t kind, uint64_t enough)
+{
+    uint64_t first = part_order_of(kind, 0), count = 0;
+    if (t->root != NULL && t->root->level > 0 && tree_greatest_kind(t->root) == kind) {
+        struct inner *n = as_inner(t->root);
+        for (unsigned i = n->node.count - 1u; i > 0 && n->children[i].order >= first; i--) {
+            count += sums(n)[i].count;
+            if (count >= enough)
+                return count;
+        }
+    }
+    return tree_rank_from(t, part_order_after(kind)) - tree_rank_from(t, first);
 }
 
 uint64_t tree_bytes_before(const struct tree *t, uint64_t order)
