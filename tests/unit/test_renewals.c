@@ -61,7 +61,7 @@ static void renew(struct pair *p, uint32_t node, uint64_t for_ms)
 
 static void log_in(struct pair *p)
 {
-    each(p, A, "HSET s%u user 1 cart %01000u", "2");
+    each(p, A, "HSET s%u user 12345678901234567890 cart %01000u", "2");
     renew(p, A, TTL_MS);
 }
 

@@ -175,12 +175,14 @@ static void change_store(struct fixture *f)
 
 TEST(deadlines_hide_what_the_records_say_and_freeing_changes_nothing)
 {
+    /* With 72 names, the hash often crosses the size from which it has an index. */
+    static const uint64_t NAMES[] = {2, 72, FIELDS};
     struct fixture f = {.now_ms = 1000};
     failing_allocator_init(&f.allocator);
     random_init(&f.random, unit_seed(__func__));
-    for (uint64_t round = unit_rounds(20); round > 0; round--) {
+    for (uint64_t round = unit_rounds(30); round > 0; round--) {
         f.store = store_new(&f.allocator.allocator, round);
-        f.names = round % 2 == 0 ? 2 : FIELDS;
+        f.names = NAMES[round % 3];
         for (int turn = 0; turn < 60; turn++) {
             uint8_t values[FIELDS] = {0};
             change_store(&f);
@@ -196,4 +198,83 @@ TEST(deadlines_hide_what_the_records_say_and_freeing_changes_nothing)
         store_free(f.store);
     }
     assert_int_equal(f.allocator.live, 0);
+}
+
+static struct record numbered_field(const uint32_t *number, uint64_t expires_ms)
+{
+    return (struct record){.key = bytes_text("h"),
+                           .part = bytes_of(number, sizeof *number),
+                           .value = bytes_text("24 bytes of some value.."),
+                           .stamp = stamp_of_wall(1000) + 2 * *number,
+                           .expires_ms = expires_ms,
+                           .origin = 1,
+                           .kind = RECORD_FIELD};
+}
+
+static struct parts parts_at_time(struct store *s, uint64_t wall_ms)
+{
+    struct parts parts = {.store = s, .kind = RECORD_FIELD};
+    assert_true(parts_use(&parts, 0, bytes_text("h"), wall_ms));
+    return parts;
+}
+
+TEST(deadlines_take_little_memory)
+{
+    static const uint32_t LIMITS[][2] = {
+        {10, 70}, {60, 74}, {5000, 120}}; /* fields, bytes for each */
+    struct failing_allocator a;
+    failing_allocator_init(&a);
+    for (size_t i = 0; i < sizeof LIMITS / sizeof LIMITS[0]; i++) {
+        struct store *s = store_new(&a.allocator, 1);
+        uint64_t before = 0;
+        for (uint32_t n = 0; n <= LIMITS[i][0]; n++) {
+            struct record rec = numbered_field(&n, 5000 + n);
+            assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+            before = n == 0 ? store_memory_bytes(s) : before;
+        }
+        assert_in_range((store_memory_bytes(s) - before) / LIMITS[i][0], 0, LIMITS[i][1]);
+        store_free(s);
+    }
+}
+
+TEST(deadlines_of_any_size_are_kept)
+{
+    static const uint64_t BEYOND = UINT64_C(1) << 48;
+    const uint64_t times[] = {2000, BEYOND - 2, BEYOND - 1, BEYOND, RECORD_FIELD_NEVER};
+    static const uint8_t LONG_VALUE[300] = {7};
+    struct failing_allocator a;
+    struct stored_field found;
+    struct part part;
+    failing_allocator_init(&a);
+    struct store *s = store_new(&a.allocator, 1);
+    for (uint32_t n = 0; n < 2 * sizeof times / sizeof times[0]; n++) {
+        struct record rec = numbered_field(&n, times[n / 2]);
+        rec.value = bytes_of(LONG_VALUE, n % 2 == 0 ? 1 : sizeof LONG_VALUE);
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+        store_find_field(s, &rec, &found);
+        assert_int_equal(found.own.expires_ms, rec.expires_ms);
+        struct parts parts = parts_at_time(s, 1500);
+        assert_true(parts_find(&parts, rec.part, &part) && bytes_equal(part.value, rec.value));
+    }
+    store_free(s);
+}
+
+TEST(deadlines_of_a_small_hash_are_swept_after_a_lack_of_memory)
+{
+    struct failing_allocator a;
+    failing_allocator_init(&a);
+    struct store *s = store_new(&a.allocator, 1);
+    for (uint32_t n = 0; n < 5; n++) {
+        struct record rec = numbered_field(&n, n == 0 ? 9000 : 2000);
+        assert_int_equal(store_merge(s, &rec, false), STORE_MERGED);
+    }
+    failing_allocator_arm(&a, 1);
+    store_expire(s, 2000, UINT64_MAX);
+    failing_allocator_disarm(&a);
+    struct parts parts = parts_at_time(s, 2000);
+    assert_int_equal(parts_count(&parts), 1);
+    assert_int_equal(store_swept_fields(s), 0);
+    store_expire(s, 2001, UINT64_MAX);
+    assert_int_equal(store_swept_fields(s), 4);
+    store_free(s);
 }

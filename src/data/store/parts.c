@@ -67,8 +67,8 @@ bool parts_of(struct store *s, const struct record *key, enum record_kind kind, 
 
 static void note_due(struct parts *parts, struct tree t, uint64_t wall_ms)
 {
-    struct tree_place at;
-    if (parts->kind != RECORD_FIELD || deadline_at(&t, 0, &at) > wall_ms)
+    if (parts->kind != RECORD_FIELD || parts->store->due.earliest_ms > wall_ms ||
+        deadline_after(&t, 0) > wall_ms)
         return;
     parts->due_ms = wall_ms;
     parts->counted = false;
@@ -83,8 +83,7 @@ void parts_hide_due(struct parts *parts, uint64_t wall_ms)
 bool parts_have_deadlines(const struct parts *parts)
 {
     struct tree t = tree_of(parts);
-    return parts->kind == RECORD_FIELD && deadlines_due(&t, DEADLINES_ALL, UINT64_MAX) >
-                                              deadlines_due(&t, DEADLINES_ALL, parts->due_ms);
+    return parts->kind == RECORD_FIELD && deadline_after(&t, parts->due_ms) != UINT64_MAX;
 }
 
 uint64_t parts_deadline(const struct parts *parts, struct bytes name)
@@ -92,10 +91,11 @@ uint64_t parts_deadline(const struct parts *parts, struct bytes name)
     struct tree t = tree_of(parts);
     struct tree_place at;
     struct cell c;
-    if (parts->kind != RECORD_FIELD || t.root == NULL || tree_least_kind(t.root) == RECORD_FIELD)
+    /* find_root() leaves a trim unfinished only if no living field has a deadline. */
+    if (parts->kind != RECORD_FIELD || parts->ended != 0)
         return 0;
     struct target target = target_of(RECORD_FIELD, name);
-    if (deadline_at(&t, 0, &at) == UINT64_MAX || !tree_get(&t, &target, &at))
+    if (!tree_get(&t, &target, &at))
         return 0;
     cell_read(tree_cell(&at), &c);
     uint64_t ms = cell_deadline(&c).ms;
@@ -399,11 +399,11 @@ size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts whi
         do {
             struct bytes name = bytes_of(at + l.head, cell_name_size(at, &l));
             struct bytes value = bytes_of(name.data + name.size, cell_value_size(at, &l));
-            at = value.data + value.size;
             if ((which & PARTS_NAMES) != 0)
                 *text++ = bytes_of(name.data + skipped, name.size - skipped);
             if ((which & PARTS_VALUES) != 0)
-                *text++ = l.counted ? tally_shown(value) : value;
+                *text++ = cell_is_counted(at, &l) ? tally_shown(value) : value;
+            at = value.data + value.size;
         } while (--left > 0 && at < after && at[0] == first);
     }
     w->parts->store->steps += most - left;

@@ -3,14 +3,17 @@
  * Its cells (CELL_INDEX) are in the tree of the key, between the expiry and all other parts. The stamp of a cell is the
  * `since` of its deadline, so a trim ends both. Its name is:
  *
- *     +------+----------+--------------------+--------------------+-------+
- *     | list | deadline | order of the field | hash of its record | (sum) |
- *     +------+----------+--------------------+--------------------+-------+
- *        1        7               8                    8           0 … 20    bytes, big-endian
+ *     +---+------+----------+----------------------+--------------------+-------+
+ *     | 1 | list | deadline | hash of field's name | hash of its record | (sum) |
+ *     +---+------+----------+----------------------+--------------------+-------+
+ *       1     1       46               32                    48          0 … 160   bits, big-endian
  *
  * So counting the due fields takes O(log n). The origin of a cell in DEADLINES_ALL is a mark: 1 = the sweep has reported
  * the field. The marked cells come first. The value is the memory of the field (4), which the sums of the tree add up
- * for the marked cells: this memory counts like that of an expired key. */
+ * for the marked cells: this memory counts like that of an expired key.
+ *
+ * A hash with up to DEADLINES_SCANNED_MAX fields is scanned instead. Its list DEADLINES_ALL needs only the marked cells,
+ * which the sweep adds. It may have more, from a time when the hash was larger. */
 #ifndef KV_DATA_STORE_DEADLINES_H
 #define KV_DATA_STORE_DEADLINES_H
 
@@ -24,7 +27,10 @@ enum deadline_list {
     DEADLINE_LISTS
 };
 
-#define DEADLINE_NAME_BYTES 24u
+#define DEADLINE_NAME_BYTES 16u
+
+/* More would cost time for each command and each sweep, fewer would cost memory. */
+#define DEADLINES_SCANNED_MAX 64u
 
 /* The cells that one field has in the index. */
 struct deadline_cells {
@@ -52,7 +58,14 @@ static inline bool tree_holds_fields(const struct tree *t)
 
 void deadline_cells_of(const struct store *s, const struct cell *field, struct deadline_cells *d);
 
-/* Adds the cells that are missing. Returns 0, or -ENOMEM, perhaps after adding some. */
+/* Call it before a record is merged that can add a field. Completes the index of a hash that may become too large for a
+ * scan. Returns 0 or -ENOMEM. */
+int deadlines_prepare(struct merge *m);
+
+/* Call it before fields are marked. Adds the cells of the due fields. Returns 0 or -ENOMEM. */
+int deadlines_prepare_marks(struct merge *m, uint64_t wall_ms);
+
+/* Adds the cells that are needed and missing. Returns 0, or -ENOMEM, perhaps after adding some. */
 int deadlines_add(struct merge *m, const struct deadline_cells *d);
 
 /* Removes the cells of `gone` that `kept` does not have. Needs no memory. */
@@ -64,14 +77,26 @@ bool deadlines_exist(const struct tree *t);
 /* Returns how many deadlines of a list have passed. UINT64_MAX = counts all. */
 uint64_t deadlines_due(const struct tree *t, enum deadline_list list, uint64_t wall_ms);
 
+/* Returns how many cells the index has. */
+uint64_t deadlines_cell_count(const struct tree *t);
+
 /* Returns how many fields are hidden. */
 uint64_t deadlines_hidden(const struct tree *t, uint64_t wall_ms);
 
 /* Finds the cell of DEADLINES_ALL with so many before it. Returns its deadline; UINT64_MAX = there is none. */
 uint64_t deadline_at(const struct tree *t, uint64_t rank, struct tree_place *at);
 
-/* Finds the last deadline that has passed, and returns it; 0 = there is none. */
-uint64_t deadline_last_due(const struct tree *t, uint64_t wall_ms, struct tree_place *at);
+/* Returns the first deadline after wall_ms; UINT64_MAX = there is none. */
+uint64_t deadline_after(const struct tree *t, uint64_t wall_ms);
+
+struct due_deadline {
+    uint64_t ms; /* 0 = there is none */
+    uint64_t since;
+    bool is_marked;
+};
+
+/* Returns the last deadline that has passed. */
+struct due_deadline deadline_last_due(const struct tree *t, uint64_t wall_ms);
 
 /* Returns true if the key is a hash that has only due fields. */
 bool deadlines_hide_all(const struct tree *t, uint64_t wall_ms);

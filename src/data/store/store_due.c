@@ -10,13 +10,6 @@ static struct tree indexed_tree(struct store *s, const struct record *key)
     return entry_tree(s, is_indexed && entry_trim(e) == NULL ? e : NULL);
 }
 
-static uint64_t first_not_due(const struct tree *t, uint64_t wall_ms)
-{
-    struct tree_place at;
-    return t->root == NULL ? UINT64_MAX
-                           : deadline_at(t, deadlines_due(t, DEADLINES_ALL, wall_ms), &at);
-}
-
 bool store_entry_is_due(struct store *s, struct entry *e, uint64_t wall_ms)
 {
     struct tree t = entry_tree(s, e);
@@ -36,17 +29,16 @@ bool store_has_deadlines(struct store *s, const struct record *key)
 
 uint64_t store_all_due(struct store *s, const struct record *key, uint64_t wall_ms)
 {
-    struct tree_place at;
     if (s->due.earliest_ms > wall_ms)
         return 0;
     struct tree t = indexed_tree(s, key);
-    return deadlines_hide_all(&t, wall_ms) ? deadline_last_due(&t, wall_ms, &at) : 0;
+    return deadlines_hide_all(&t, wall_ms) ? deadline_last_due(&t, wall_ms).ms : 0;
 }
 
 uint64_t store_next_deadline(struct store *s, const struct record *key, uint64_t wall_ms)
 {
     struct tree t = indexed_tree(s, key);
-    return first_not_due(&t, wall_ms);
+    return deadline_after(&t, wall_ms);
 }
 
 /* Sets all but the names. */
@@ -144,16 +136,15 @@ struct unreported due_before_field(const struct merge *m, const struct record *r
 struct unreported due_before_key(struct store *s, const struct record *rec, uint64_t wall_ms)
 {
     struct merge m;
-    struct tree_place at;
     struct entry *e = store_find_entry(s, rec->database, rec->key);
     if (e == NULL || !entry_has_deadlines(e) || entry_trim(e) != NULL)
         return (struct unreported){0};
     merge_look(&m, s, e);
-    uint64_t deadline_ms = deadline_last_due(&m.tree, wall_ms, &at);
-    if (deadline_ms == 0 || deadline_is_marked(&at))
+    struct due_deadline last = deadline_last_due(&m.tree, wall_ms);
+    if (last.ms == 0 || last.is_marked)
         return (struct unreported){0};
-    struct unreported u = unreported_of(&m, deadline_ms, deadlines_hide_all(&m.tree, wall_ms));
-    u.since = cell_stamp(tree_cell(&at));
+    struct unreported u = unreported_of(&m, last.ms, deadlines_hide_all(&m.tree, wall_ms));
+    u.since = last.since;
     return u;
 }
 
@@ -181,7 +172,7 @@ static bool mark_due(struct merge *m, uint64_t wall_ms, uint64_t *budget)
         tree_next(&at);
     }
     if (rank == due)
-        report_fields(m, deadline_last_due(&m->tree, wall_ms, &at),
+        report_fields(m, deadline_last_due(&m->tree, wall_ms).ms,
                       deadlines_hide_all(&m->tree, wall_ms));
     return rank >= due;
 }
@@ -189,17 +180,22 @@ static bool mark_due(struct merge *m, uint64_t wall_ms, uint64_t *budget)
 uint64_t due_sweep(struct store *s, struct entry *e, uint64_t wall_ms, uint64_t *budget)
 {
     struct merge m;
-    struct tree_place at;
     struct tree t = entry_tree(s, e);
-    bool is_done = true;
     if (entry_trim(e) != NULL)
         return wall_ms + 1;
-    if (deadline_last_due(&t, wall_ms, &at) != 0 && !deadline_is_marked(&at)) {
-        merge_begin_entry(&m, s, e);
-        is_done = mark_due(&m, wall_ms, budget);
-        merge_end(&m);
-    }
-    return is_done ? first_not_due(&t, wall_ms) : 0;
+    uint64_t next_ms = deadline_after(&t, 0);
+    if (next_ms > wall_ms)
+        return next_ms;
+    next_ms = deadline_after(&t, wall_ms);
+    if (deadline_last_due(&t, wall_ms).is_marked)
+        return next_ms;
+    merge_begin_entry(&m, s, e);
+    if (deadlines_prepare_marks(&m, wall_ms) != 0)
+        next_ms = wall_ms + 1;
+    else if (!mark_due(&m, wall_ms, budget))
+        next_ms = 0;
+    merge_end(&m);
+    return next_ms;
 }
 
 uint64_t store_swept_fields(const struct store *s)
@@ -250,7 +246,7 @@ static bool due_in_key(struct store *s, struct entry *e, uint64_t until_ms, stru
     struct cell field;
     if (entry_trim(e) != NULL || deadline_at(&t, s->due.spared, &at) > until_ms ||
         !deadline_is_marked(&at)) {
-        store_note_deadline(s, s->due.cursor.partition, deadline_at(&t, 0, &at));
+        store_note_deadline(s, s->due.cursor.partition, deadline_after(&t, 0));
         return false;
     }
     CHECK(deadline_field(s, &t, tree_cell(&at), &field));

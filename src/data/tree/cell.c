@@ -56,7 +56,7 @@ static __attribute__((noinline)) struct sum sum_of_counted(struct packed cell, u
 struct sum cell_sum_at(struct packed cell, uint64_t order, const uint64_t *origins)
 {
     struct cell c;
-    if (cell_layout(cell.data[0])->counted)
+    if (cell_is_counted(cell.data, cell_layout(cell.data[0])))
         return sum_of_counted(cell, order, origins);
     cell_read(cell, &c);
     if (cell_is_record(c.kind))
@@ -130,7 +130,7 @@ uint64_t cell_shift(uint8_t *at, struct packed cell, const struct stamp_shift *s
         if (since)
             put_u64(stamps + 8, shifted_since(shift, c.since, get_u64(stamps)));
         if (c.expires_ms != 0 && c.expires_ms != RECORD_FIELD_NEVER)
-            put_u64(at + CELL_AT_DEADLINE, expiry_shifted(c.expires_ms, shift));
+            cell_set_expires_ms(at, expiry_shifted(c.expires_ms, shift));
         if (wide)
             put_u32(at + 9, origin);
         else if (origin <= UINT8_MAX)

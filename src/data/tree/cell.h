@@ -8,7 +8,8 @@
  *     +------------+-----------+------------+--------+-------+---------+
  *           1          1 (4)       1 (4)       1 (4)     8        8        bytes
  *
- * The head of a field with a deadline is wide, has a `since`, and ends with the deadline (8).
+ * The head of a field with a deadline has a `since`, and then the deadline: 6 bytes, or 8 in a wide head. A wide one ends
+ * with a byte that says whether the field is counted.
  *
  * A short head refers to the anchor of its page. It has the same origin, and only says how far its stamp is from there.
  *
@@ -31,21 +32,28 @@ enum cell_form {
     CELL_WIDE = 1, /* the origin and the sizes have 4 bytes */
     CELL_SINCE = 2, /* otherwise it is the stamp */
     CELL_COUNTED = 4,
-    CELL_DEADLINE = CELL_WIDE | CELL_COUNTED, /* not counted: wide tallies have CELL_SINCE */
-    /* From here on, a form has no flags. */
-    CELL_ONLY_SHARES = 8, /* counted, and without origin and stamp */
-    /* The short heads. The first three reach over one request. */
-    CELL_NAME,
+    /* Counted, and without origin and stamp. Not wide: wide tallies have CELL_SINCE. */
+    CELL_ONLY_SHARES = CELL_WIDE | CELL_COUNTED,
+    /* The short heads, which have no flags. The first three reach over one request. */
+    CELL_NAME = 8,
     CELL_SMALL_PAIR,
     CELL_PAIR,
     CELL_PUSHED, /* 128 ms */
     CELL_SECONDS, /* 32 s */
     CELL_DAYS, /* 24 days */
-    CELL_COUNTED_DEADLINE,
+    CELL_DEADLINE, /* never counted */
+    CELL_WIDE_DEADLINE,
     CELL_FORMS = 16
 };
-#define CELL_KIND_SHIFT  4
-#define CELL_AT_DEADLINE 29
+_Static_assert((CELL_DEADLINE & (CELL_WIDE | CELL_SINCE)) == CELL_SINCE &&
+                   CELL_WIDE_DEADLINE == (CELL_DEADLINE | CELL_WIDE),
+               "these two flags hold for the heads with a deadline");
+#define CELL_KIND_SHIFT 4
+
+enum { CELL_AT_DEADLINE = 20, CELL_AT_WIDE_DEADLINE = 29, CELL_AT_COUNTED = 37 };
+
+/* RECORD_FIELD_NEVER in 6 bytes. */
+#define CELL_NEVER ((UINT64_C(1) << 48) - 1)
 
 /* The kind of the cells that order fields by their deadlines. They share the place of the expiry, and are in the order
  * of their names. If such a cell has an origin and a value, the value (4) is its `bytes` in the sums. */
@@ -61,7 +69,7 @@ struct cell_layout {
     uint8_t head; /* bytes */
     uint8_t name_bits, value_bits, distance_bits; /* not for CELL_WIDE */
     uint8_t name_max, value_max;
-    bool wide, counted;
+    bool wide, counted; /* but see cell_is_counted() */
 };
 
 /* form: or the first byte of a cell. */
@@ -74,8 +82,8 @@ static inline const struct cell_layout *cell_layout(unsigned form)
         [CELL_COUNTED | CELL_SINCE] = {20, 8, 8, 0, 255, 255, .counted = true},
         [CELL_WIDE] = {21, .wide = true},
         [CELL_WIDE | CELL_SINCE] = {29, .wide = true},
-        [CELL_DEADLINE] = {37, .wide = true},
-        [CELL_COUNTED_DEADLINE] = {37, .wide = true, .counted = true},
+        [CELL_DEADLINE] = {26, 8, 8, 0, 255, 255},
+        [CELL_WIDE_DEADLINE] = {38, .wide = true, .counted = true},
         [CELL_WIDE | CELL_COUNTED | CELL_SINCE] = {29, .wide = true, .counted = true},
         [CELL_ONLY_SHARES] = {3, 8, 8, 0, 255, 255, .counted = true},
         [CELL_NAME] = {3, 7, 0, 9, 127, 0},
@@ -90,13 +98,38 @@ static inline const struct cell_layout *cell_layout(unsigned form)
 
 static inline bool cell_has_deadline(unsigned form)
 {
-    return cell_layout(form)->head > CELL_AT_DEADLINE;
+    return form % CELL_FORMS >= CELL_DEADLINE;
+}
+
+/* l: the layout of the cell. */
+static inline bool cell_is_counted(const uint8_t *at, const struct cell_layout *l)
+{
+    return l->counted && (!cell_has_deadline(at[0]) || at[CELL_AT_COUNTED] != 0);
+}
+
+/* These two are only for a head with a deadline. The new deadline must fit its form. */
+static inline uint64_t cell_expires_ms(const uint8_t *at)
+{
+    if ((at[0] & CELL_WIDE) != 0)
+        return get_u64(at + CELL_AT_WIDE_DEADLINE);
+    uint64_t ms = get_u64(at + CELL_AT_DEADLINE - 2) >> 16;
+    return ms == CELL_NEVER ? RECORD_FIELD_NEVER : ms;
+}
+
+static inline void cell_set_expires_ms(uint8_t *at, uint64_t ms)
+{
+    if ((at[0] & CELL_WIDE) != 0) {
+        put_u64(at + CELL_AT_WIDE_DEADLINE, ms);
+    } else {
+        put_u32(at + CELL_AT_DEADLINE, (uint32_t)ms);
+        put_u16(at + CELL_AT_DEADLINE + 4, (uint16_t)(ms >> 32));
+    }
 }
 
 /* Only for a long head. */
 static inline bool cell_has_since(unsigned form)
 {
-    return (form & CELL_SINCE) != 0 || form % CELL_FORMS == CELL_DEADLINE;
+    return (form & CELL_SINCE) != 0;
 }
 
 /* What the short heads in a page refer to. */
@@ -202,8 +235,11 @@ static inline unsigned cell_flags(const struct cell *c)
 {
     unsigned flags = (c->counted ? CELL_COUNTED : 0u) | (c->since != c->stamp ? CELL_SINCE : 0u) |
                      ((c->name.size | c->value.size | c->origin) > UINT8_MAX ? CELL_WIDE : 0u);
-    if (c->expires_ms != 0)
-        return c->counted ? CELL_COUNTED_DEADLINE : CELL_DEADLINE;
+    if (c->expires_ms != 0) {
+        bool fits = c->expires_ms < CELL_NEVER || c->expires_ms == RECORD_FIELD_NEVER;
+        return fits && (flags & (CELL_WIDE | CELL_COUNTED)) == 0 ? CELL_DEADLINE
+                                                                 : CELL_WIDE_DEADLINE;
+    }
     if (flags == (CELL_WIDE | CELL_COUNTED))
         return flags | CELL_SINCE;
     return flags == CELL_COUNTED && c->stamp == 0 ? CELL_ONLY_SHARES : flags;
@@ -336,7 +372,7 @@ __attribute__((always_inline)) static inline void cell_read(struct packed from, 
     c->value = value;
     c->expires_ms = c->origin = 0;
     c->kind = cell_kind(at);
-    c->counted = cell_layout(form)->counted;
+    c->counted = cell_is_counted(at, cell_layout(form));
     if (cell_layout(form)->distance_bits != 0) {
         c->origin = cell_anchor(from)->origin;
     } else if (form != CELL_ONLY_SHARES) {
@@ -344,7 +380,7 @@ __attribute__((always_inline)) static inline void cell_read(struct packed from, 
         if (cell_has_since(form))
             c->since = get_u64(at + cell_stamp_at(form) + 8);
         if (cell_has_deadline(form))
-            c->expires_ms = get_u64(at + CELL_AT_DEADLINE);
+            c->expires_ms = cell_expires_ms(at);
     }
 }
 
@@ -357,7 +393,7 @@ static inline void cell_write(const struct cell *c, uint8_t *at)
     bytes_copy(c->name, name);
     bytes_copy(c->value, name + c->name.size);
     at[0] = (uint8_t)((unsigned)c->kind << CELL_KIND_SHIFT | flags);
-    if ((flags & CELL_WIDE) != 0) {
+    if (cell_layout(flags)->wide) {
         put_u32(at + 1, (uint32_t)c->name.size);
         put_u32(at + 5, (uint32_t)c->value.size);
         put_u32(at + 9, c->origin);
@@ -372,7 +408,9 @@ static inline void cell_write(const struct cell *c, uint8_t *at)
     if (cell_has_since(flags))
         put_u64(at + cell_stamp_at(flags) + 8, c->since);
     if (c->expires_ms != 0)
-        put_u64(at + CELL_AT_DEADLINE, c->expires_ms);
+        cell_set_expires_ms(at, c->expires_ms);
+    if (flags == CELL_WIDE_DEADLINE)
+        at[CELL_AT_COUNTED] = c->counted;
 }
 
 /* Writes cell_bytes_as(c, form) bytes. form: from cell_shortest() or cell_flags(). */
