@@ -278,3 +278,28 @@ TEST(deadlines_of_a_small_hash_are_swept_after_a_lack_of_memory)
     assert_int_equal(store_swept_fields(s), 4);
     store_free(s);
 }
+
+/* One node runs DEL and HSETEX. Another one runs HPERSIST on the old counter. The delete arrives last. */
+TEST(deadlines_return_if_a_delete_ends_what_has_removed_them)
+{
+    struct failing_allocator a;
+    uint8_t never[RECORD_SHARE_BYTES];
+    uint32_t n = 5;
+    failing_allocator_init(&a);
+    struct store *s = store_new(&a.allocator, 1);
+    put_u64(never, 2000);
+    struct record set = numbered_field(&n, 0), persist = set;
+    set.value = persist.value = bytes_of(never, sizeof never);
+    set.share = record_deadline_share(5);
+    assert_int_equal(store_merge(s, &set, false), STORE_MERGED);
+    put_u64(never, RECORD_FIELD_NEVER);
+    persist.share = record_deadline_share(7);
+    persist.stamp = set.stamp + 2;
+    persist.since = set.stamp - 4;
+    assert_int_equal(store_merge(s, &persist, false), STORE_MERGED);
+    struct record gone = {.key = set.key, .stamp = set.stamp - 2, .origin = 1, .tombstone = true};
+    assert_int_equal(store_merge(s, &gone, false), STORE_MERGED);
+    struct parts parts = parts_at_time(s, 2000);
+    assert_int_equal(parts_count(&parts), 0);
+    store_free(s);
+}

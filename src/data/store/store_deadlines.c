@@ -457,7 +457,8 @@ int deadlines_reserve_trim(struct merge *m, struct packed cell)
 {
     struct deadline_cells d;
     struct cell field;
-    if (!m->has_deadlines || cell_kind(cell.data) != RECORD_FIELD)
+    /* Only a field with shares can have two deadlines. The last can be "never", which has_deadlines leaves out. */
+    if (cell_kind(cell.data) != RECORD_FIELD || !cell_layout(cell.data[0])->counted)
         return 0;
     cell_read(cell, &field);
     if (cell_deadline(&field).since >= m->trim->since)
