@@ -13,6 +13,23 @@ static struct record field_record(const struct db_elements *e, struct bytes name
         .key = e->key, .part = name, .database = e->call->database, .kind = RECORD_FIELD};
 }
 
+/* Their pages fit the first cache. */
+#define FIELDS_AHEAD 16u
+
+void db_fields_look_ahead(const struct db_elements *e, size_t index, struct db_range words,
+                          size_t step)
+{
+    struct bytes keys[FIELDS_AHEAD], names[FIELDS_AHEAD];
+    size_t count = 0;
+    if (index == words.first || (index - words.first) % (FIELDS_AHEAD * step) != 0)
+        return;
+    for (; count < FIELDS_AHEAD && index < words.end; count++, index += step) {
+        keys[count] = e->key;
+        names[count] = e->call->words[index];
+    }
+    store_prefetch(e->call->replica->store, e->call->database, keys, names, count);
+}
+
 uint64_t db_field_deadline(struct db_elements *e, struct bytes name)
 {
     return parts_deadline(elements_parts(e), name);
@@ -76,8 +93,6 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
     struct stored_field field;
     struct db_element shown;
     uint8_t deadline[RECORD_SHARE_BYTES];
-    if (!db_elements_get(e, name, &shown))
-        return elements_have_memory(e, !e->inside.failed);
     store_find_field(call->replica->store, &rec, &field);
     rec.expires_ms = expires_ms != 0 ? expires_ms : RECORD_FIELD_NEVER;
     share.share = record_deadline_share(replica_share(call->replica));
@@ -88,7 +103,8 @@ bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_
     }
     /* Nodes of 0.4.0 know no such share. The sum replaces all shares, also those that have not arrived. */
     if (!versions_allow(call->clients->mesh, record_format(&share), NULL, 0))
-        return write_own_record(e, &rec, shown.value);
+        return elements_have_memory(e, db_elements_get(e, name, &shown)) &&
+               write_own_record(e, &rec, shown.value);
     put_u64(deadline, rec.expires_ms);
     share.value = bytes_of(deadline, sizeof deadline);
     return elements_have_memory(e, replica_end_due_field(call->replica, call->now, &rec) == 0) &&

@@ -8,6 +8,11 @@
 
 #include "kv/db/elements.h"
 
+/* Call it before each field of a command that can have many. It prefetches the next fields, so that their cache misses
+ * overlap. words: those of the list of fields. step: words for each field. */
+void db_fields_look_ahead(const struct db_elements *e, size_t index, struct db_range words,
+                          size_t step);
+
 /* Returns the deadline of a field; 0 if it has none or is missing. Elements and walks stay valid. */
 uint64_t db_field_deadline(struct db_elements *e, struct bytes name);
 
@@ -15,7 +20,7 @@ uint64_t db_field_deadline(struct db_elements *e, struct bytes name);
  * field that was written after its time, which would return without a deadline. This deletes the key's expired life. */
 bool db_field_uncover(struct db_elements *e, struct bytes name);
 
-/* Sets or removes the deadline of a field that exists. */
+/* Sets or removes the deadline of a field that db_elements_get() has just found. */
 bool db_field_expire(struct db_elements *e, struct bytes name, uint64_t expires_ms);
 
 /* Like db_elements_put(), with a deadline. value: not in the store. */

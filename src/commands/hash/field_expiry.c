@@ -14,6 +14,12 @@ enum field_outcome {
     FIELD_DELETED = 2
 };
 
+static void look_ahead_of(const struct db_elements *hash, const struct field_words *w, size_t index,
+                          size_t step)
+{
+    db_fields_look_ahead(hash, index, (struct db_range){w->first, w->end}, step);
+}
+
 /* --- reading deadlines --------------------------------------------------------------------- */
 
 /* Like Redis, rounds up. */
@@ -26,6 +32,7 @@ static void reply_deadlines(struct command_call *call, uint64_t base_ms, uint64_
         return;
     reply_list(call->reply, w.end - w.first);
     for (size_t i = w.first; i < w.end; i++) {
+        look_ahead_of(&hash, &w, i, 1);
         uint64_t deadline_ms = db_field_deadline(&hash, call->words[i]);
         if (deadline_ms != 0)
             reply_number(call->reply, (int64_t)((deadline_ms - base_ms + unit_ms - 1) / unit_ms));
@@ -84,7 +91,8 @@ static bool deadline_may_change(const struct field_words *w, uint64_t old_ms)
 static enum field_outcome judge_field(struct db_elements *hash, const struct field_words *w,
                                       struct bytes name)
 {
-    uint64_t old_ms = db_field_deadline(hash, name);
+    bool depends = w->persists || w->condition != FIELD_ALWAYS;
+    uint64_t old_ms = depends ? db_field_deadline(hash, name) : 0;
     if (w->persists)
         return old_ms == 0 ? FIELD_HAS_NO_DEADLINE : FIELD_CHANGED;
     if (w->expires_ms == 0 || !deadline_may_change(w, old_ms))
@@ -109,6 +117,7 @@ static void change_deadlines(struct db_elements *hash, const struct field_words 
     reply_list(call->reply, w->end - w->first);
     for (size_t i = w->first; i < w->end; i++) {
         struct bytes name = call->words[i];
+        look_ahead_of(hash, w, i, 1);
         if (w->expires_ms != 0 && !db_field_uncover(hash, name))
             return;
         bool found = db_elements_get(hash, name, &field);
@@ -207,9 +216,11 @@ static bool hsetex_put(struct db_elements *hash, const struct field_words *w)
     call->word_count = w->end; /* options may follow the fields */
     bool done = db_elements_admit(hash, w->first, 2);
     call->word_count = word_count;
-    for (size_t i = w->first; done && i < w->end; i += 2)
+    for (size_t i = w->first; done && i < w->end; i += 2) {
+        look_ahead_of(hash, w, i, 2);
         done = db_field_put(hash, call->words[i], call->words[i + 1],
                             w->keeps ? db_field_deadline(hash, call->words[i]) : w->expires_ms);
+    }
     return done;
 }
 

@@ -2,6 +2,7 @@
 #include "field_words.h"
 
 #include "kv/data/type.h"
+#include "kv/db/fields.h"
 
 #define UNKNOWN_WORD_BYTES 128u
 
@@ -159,8 +160,10 @@ bool field_words_fit_reply(struct db_elements *hash, const struct field_words *w
 {
     struct db_element field;
     uint64_t bytes = 0;
-    for (size_t i = w->first; i < w->end; i++)
+    for (size_t i = w->first; i < w->end; i++) {
+        db_fields_look_ahead(hash, i, (struct db_range){w->first, w->end}, 1);
         bytes += db_elements_get(hash, hash->call->words[i], &field) ? field.value.size : 0;
+    }
     if (bytes <= command_reply_bytes_max(hash->call))
         return true;
     command_refuse_reply(hash->call);

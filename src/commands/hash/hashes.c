@@ -44,6 +44,7 @@ static void cmd_hmget(struct command_call *call)
         return;
     reply_list(call->reply, call->word_count - 2);
     for (size_t i = 2; i < call->word_count; i++) {
+        db_fields_look_ahead(&hash, i, (struct db_range){2, call->word_count}, 1);
         reply_field(&hash, i, &field);
         if (command_refuse_long_reply(call, &hash.begin))
             return;
@@ -234,6 +235,7 @@ static void cmd_hgetdel(struct command_call *call)
         return;
     reply_list(call->reply, w.end - w.first);
     for (size_t i = w.first; i < w.end; i++) {
+        db_fields_look_ahead(&hash, i, (struct db_range){w.first, w.end}, 1);
         bool found = reply_field(&hash, i, &field);
         if (!(found ? db_elements_remove(&hash, &field)
                     : db_field_remove_due(&hash, call->words[i])))

@@ -169,6 +169,8 @@ void command_remove_words(struct command_call *call, enum db_type type, enum eve
     if (!db_elements_open(call, call->words[1], type, &e))
         return;
     for (size_t i = 2; i < call->word_count; i++) {
+        if (type == DB_HASH)
+            db_fields_look_ahead(&e, i, (struct db_range){2, call->word_count}, 1);
         if (!db_elements_get(&e, call->words[i], &element)) {
             if (type == DB_HASH && !db_field_remove_due(&e, call->words[i]))
                 return;
