@@ -221,7 +221,7 @@ static struct parts parts_at_time(struct store *s, uint64_t wall_ms)
 TEST(deadlines_take_little_memory)
 {
     static const uint32_t LIMITS[][2] = {
-        {10, 70}, {60, 74}, {5000, 120}}; /* fields, bytes for each */
+        {10, 60}, {60, 74}, {5000, 120}}; /* fields, bytes for each */
     struct failing_allocator a;
     failing_allocator_init(&a);
     for (size_t i = 0; i < sizeof LIMITS / sizeof LIMITS[0]; i++) {

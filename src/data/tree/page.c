@@ -4,9 +4,10 @@
 #include "kv/base/check.h"
 
 /* A page that must grow gets room for this part more than it needs. Small ones do not: there can be many of them,
- * and they are soon copied. */
-#define PAGE_SPARE       8u
-#define PAGE_SMALL_BYTES (PAGE_BYTES / 2)
+ * and they are soon copied. Deadlines make a hash with as few fields larger. */
+#define PAGE_SPARE                 8u
+#define PAGE_SMALL_BYTES           (PAGE_BYTES / 2)
+#define PAGE_SMALL_DEADLINES_BYTES (PAGE_BYTES * 3 / 4)
 
 uint32_t page_offset(const struct tree_page *p, unsigned i)
 {
@@ -106,7 +107,10 @@ void page_splice(struct tree_page *p, uint32_t offset, bool old, size_t bytes)
 /* Returns the size of a page for cells like those of `p`, perhaps with a little more room than needed. */
 static size_t with_room(const struct tree_page *p, size_t bytes)
 {
-    size_t more = bytes + (bytes > PAGE_SMALL_BYTES && !page_is_sorted(p) ? bytes / PAGE_SPARE : 0);
+    bool is_small =
+        bytes <= PAGE_SMALL_BYTES || (bytes <= PAGE_SMALL_DEADLINES_BYTES && p->used > 0 &&
+                                      cell_has_deadline(p->cells[p->last]));
+    size_t more = bytes + (is_small || page_is_sorted(p) ? 0 : bytes / PAGE_SPARE);
     if (more > PAGE_BYTES)
         more = bytes > PAGE_BYTES ? bytes : PAGE_BYTES;
     return more;
