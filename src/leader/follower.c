@@ -31,7 +31,7 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
         (r->log.must_close && store_can_rollback(r->store) && !replica_take_store(r)))
         return;
     while (oplog_first(&r->log, &e) && !oplog_is_before(through, e.at)) {
-        if ((!r->log.is_open && merge_entry(mesh, now, &e) != 0) ||
+        if ((!replica_has_open_entry(r, &e) && merge_entry(mesh, now, &e) != 0) ||
             replica_commit_entry(r, &e) != 0) {
             oplog_note_unmerged(&r->log, through);
             break;

@@ -90,6 +90,9 @@ struct oplog_voters {
     struct roster roster;
 };
 
+/* The size of oplog.changed: one bit for each partition of the store. */
+#define OPLOG_CHANGED_WORDS 64u
+
 struct oplog {
     struct buffer entries;
     size_t tail_at, sealed_bytes;
@@ -110,6 +113,9 @@ struct oplog {
     bool is_open; /* the store has the tail: one span for each entry */
     bool must_close; /* the store could not roll the tail back yet */
     bool fatal; /* the store never can, so the process must exit */
+    bool is_partial; /* replica_reopen() has failed: the last span has only a part of its entry */
+    uint64_t reopens_mono_ms; /* replica_reopen() does nothing before this time */
+    uint64_t changed[OPLOG_CHANGED_WORDS]; /* the partitions that have changed since the rollback */
 
     uint64_t noted_term; /* while an entry is merged whose records are in the journal already */
     bool repeats; /* … and that clients of the leader port have seen before */

@@ -219,8 +219,8 @@ static inline bool replica_is_paused(const struct replica *r)
 /* The slow path of replica_take_store(). */
 bool replica_take_back(struct replica *r);
 
-/* Takes back what is open, so that the store has only whole, committed requests. Commands of the leader port then wait until
- * the tail is committed. Returns false if the caller must try again in a later turn: see replica_is_paused(). */
+/* Takes back what is open, so that the store has only whole, committed requests. Commands of the leader port then wait for
+ * replica_reopen(), or for the commit. Returns false if the caller must try again in a later turn: see replica_is_paused(). */
 static inline bool replica_take_store(struct replica *r)
 {
     return !r->request.paused && (!r->log.is_open || replica_take_back(r));

@@ -48,6 +48,16 @@ int replica_write_voters(struct replica *r, struct moment now, const struct rost
 /* Adds the requests that have run since the last call to the tail, as one entry. */
 int replica_seal(struct replica *r);
 
+/* Merges a tail that was rolled back into the store again, as open spans, so that commands need not wait for its commit. Does
+ * nothing if the result could differ from the store before the rollback, or if the last call was too recent. */
+void replica_reopen(struct replica *r, struct moment now);
+
+/* Notes that the store has changed the record's key while it lacks the tail. */
+void replica_note_beside_tail(struct replica *r, const struct record *rec);
+
+/* Call it when the tail's first entry is committed. Returns false if the caller must still merge the entry's records. */
+bool replica_has_open_entry(struct replica *r, const struct oplog_entry *e);
+
 /* Ends this node's term. Returns false if the store cannot roll the tail back yet, or if log.fatal is set. */
 bool replica_resign(struct replica *r);
 

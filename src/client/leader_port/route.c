@@ -6,6 +6,7 @@
 #include "kv/base/check.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/pubsub.h"
+#include "kv/data/replica_log.h"
 #include "kv/peer/link.h"
 #include "kv/peer/tunnel.h"
 
@@ -378,6 +379,21 @@ static void abandon_all(struct clients *clients, bool stalls)
     held_messages_discard(clients);
 }
 
+/* Only for a command that waits: otherwise the commit merges the tail. */
+static void reopen_tail(struct clients *clients, struct moment now)
+{
+    const struct election *e = &clients->mesh->election;
+    const struct oplog *log = &clients->replica->log;
+    if (log->is_open || !oplog_has_tail(log) || !leads(clients->mesh) || e->hides_tail)
+        return;
+    list_for_each (item, &clients->routes_waiting) {
+        if (container_of(item, struct route, waiting)->session->waits_for_leader) {
+            replica_reopen(clients->replica, now);
+            return;
+        }
+    }
+}
+
 bool routes_turn(struct clients *clients, struct moment now)
 {
     struct mesh *mesh = clients->mesh;
@@ -395,6 +411,7 @@ bool routes_turn(struct clients *clients, struct moment now)
         abandon_all(clients, stalls);
     clients->routes_began = e->began;
     pubsub_publish_held(clients, now);
+    reopen_tail(clients, now);
     bool may_run = election_may_run(mesh, now);
     list_for_each (item, &clients->routes_waiting) {
         struct route *r = container_of(item, struct route, waiting);

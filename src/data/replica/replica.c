@@ -5,6 +5,7 @@
 #include "kv/data/cluster_records.h"
 #include "kv/data/headroom.h"
 #include "kv/data/rdb_origin.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -164,6 +165,8 @@ bool replica_take_back(struct replica *r)
 {
     r->log.must_close = !store_can_rollback(r->store) || store_rollback(r->store) != 0;
     r->log.is_open = r->log.must_close;
+    r->log.is_partial = r->log.is_partial && r->log.is_open;
+    memset(r->log.changed, 0, sizeof r->log.changed);
     return !r->log.is_open;
 }
 
@@ -205,6 +208,8 @@ __attribute__((always_inline)) static inline int merge(struct replica *r, const 
         *encoded = outbox_append(&r->outbox, rec);
     if (!list_is_empty(&r->collectors))
         walks_note(r, rec);
+    if (r->log.term != 0 && rec->origin != r->log.noted_term)
+        replica_note_beside_tail(r, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
     return outcome;
 }
@@ -396,6 +401,8 @@ int replica_drop(struct replica *r, const struct record *tombstone)
     struct record dropped = *tombstone;
     dropped.drop = true;
     walks_note(r, &dropped);
+    if (r->log.term != 0 && dropped.expires_ms != 0) /* parts that the expiry hid may be left */
+        replica_note_beside_tail(r, &dropped);
     if (r->changes.listeners > 0 && drop_may_show(r, &dropped))
         changes_report(&r->changes, CHANGE_WRITTEN, &dropped);
     int error = drop_with_journal(r, tombstone);

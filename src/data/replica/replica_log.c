@@ -240,6 +240,15 @@ static void keep_open_entry(struct replica *r, struct bytes records)
     r->log.must_close = r->log.must_close && r->log.is_open;
 }
 
+bool replica_has_open_entry(struct replica *r, const struct oplog_entry *e)
+{
+    if (r->log.is_partial && store_open_spans(r->store) == 1) {
+        keep_open_entry(r, e->records);
+        r->log.is_partial = false;
+    }
+    return r->log.is_open;
+}
+
 bool replica_delta_covers(const struct replica *r, const struct oplog_entry *e)
 {
     return r->claim.vector != NULL && e->at.term != r->log.term &&

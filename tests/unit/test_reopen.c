@@ -1,0 +1,104 @@
+/* After a rollback, the leader opens its tail again. In these tests no follower gets the tail, so a command that runs has
+ * waited for no round trip. */
+#include "unit.h"
+#include "visitor.h"
+
+static void hold_commits(struct pair *p, bool holds)
+{
+    p->stalled[0][1] = p->stalled[0][2] = holds;
+}
+
+/* The visitor's first command stays in the tail. */
+static void begin_with_tail(struct pair *p, struct visitor *v, const char *line)
+{
+    pair_start_with_leader(p);
+    assert_true(visitor_open(v, p, 0));
+    hold_commits(p, true);
+    assert_string_equal(visitor_ask(v, line), "");
+}
+
+/* Lets enough time pass for one replica_reopen(). */
+static bool runs_at_once(struct visitor *v, const char *line)
+{
+    const struct replica *r = &visitor_node(v)->replica;
+    uint64_t commands = r->counters.commands;
+    assert_false(r->log.is_open);
+    v->pair->now.mono_ms += 2;
+    v->pair->now.wall_ms += 2;
+    assert_string_equal(visitor_ask(v, line), "");
+    return r->counters.commands > commands;
+}
+
+static void end_with_count(struct visitor *v, const char *count)
+{
+    hold_commits(v->pair, false);
+    visitor_wait(v);
+    pair_run(v->pair, NODE_TICK_MS);
+    for (uint32_t i = 0; i < v->pair->size; i++)
+        assert_string_equal(pair_command(v->pair, i, "GET n"), count);
+    assert_true(pair_is_equal(v->pair));
+    session_close(&v->session);
+}
+
+PAIR_TEST(3, reopen_follows_a_sweep_and_the_use_of_local_ports)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    begin_with_tail(p, &v, "INCR n\n");
+    pair_run(p, NODE_TICK_MS);
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    assert_string_equal(pair_command(p, 0, "GET n"), "NOT_FOUND");
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    assert_string_equal(pair_command(p, 0, "SET near 1"), "OK");
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    assert_string_equal(pair_command(p, 1, "SET far 1"), "OK");
+    pair_settle(p);
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    assert_string_equal(pair_command(p, 0, "GET n"), "NOT_FOUND");
+    end_with_count(&v, "5");
+}
+
+PAIR_TEST(3, reopen_waits_for_the_commit_if_a_key_of_the_tail_has_changed)
+{
+    struct visitor v;
+    begin_with_tail(*state, &v, "INCR n\n");
+    assert_string_equal(pair_command(*state, 0, "INCR n"), "1");
+    assert_false(runs_at_once(&v, "INCR n\n"));
+    end_with_count(&v, "3");
+}
+
+PAIR_TEST(3, reopen_waits_for_the_commit_after_a_flush)
+{
+    struct visitor v;
+    begin_with_tail(*state, &v, "SET k v\n");
+    assert_string_equal(pair_command(*state, 0, "FLUSHALL"), "OK");
+    assert_false(runs_at_once(&v, "INCR n\n"));
+    end_with_count(&v, "1");
+}
+
+PAIR_TEST(3, reopen_happens_at_most_once_in_a_millisecond)
+{
+    struct visitor v;
+    begin_with_tail(*state, &v, "INCR n\n");
+    pair_command(*state, 0, "GET n");
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    pair_command(*state, 0, "GET n");
+    visitor_ask(&v, "INCR n\n");
+    assert_false(visitor_node(&v)->replica.log.is_open);
+    end_with_count(&v, "3");
+}
+
+PAIR_TEST(3, reopen_aborts_a_local_transaction_that_has_read_without_the_tail)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    begin_with_tail(p, &v, "INCR n\n");
+    pair_command(p, 0, "WATCH n");
+    assert_true(runs_at_once(&v, "GET n\n"));
+    hold_commits(p, false);
+    visitor_wait(&v);
+    pair_command(p, 0, "MULTI");
+    pair_command(p, 0, "SET n 7");
+    pair_command(p, 0, "EXEC");
+    end_with_count(&v, "1");
+}
