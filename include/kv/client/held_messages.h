@@ -14,15 +14,13 @@ enum reach { REACH_NODE, REACH_PEERS, REACH_SHARDS };
 
 struct held_messages {
     struct buffer messages;
-    size_t claimed_bytes; /* the first ones, which wait for … */
-    struct election_claim claim;
-    uint64_t round; /* that was next when the last message came */
+    size_t claimed_bytes; /* the first ones, for which a confirmation was asked */
 };
 
 /* Keeps a copy of the message. If out of memory, the message is lost. */
 void held_messages_add(struct clients *clients, const struct message *m, enum reach reach);
 
-/* Asks for a confirmation of the messages, unless earlier ones still wait for theirs. */
+/* Asks for a confirmation of the messages that have come since the last call. */
 void held_messages_claim(struct clients *clients);
 
 /* Takes the first message if it is confirmed. It is borrowed until the next call of any of these functions. */

@@ -40,6 +40,7 @@ struct route {
     bool input_stopped; /* no more input comes */
     uint64_t began; /* election.began of the leader that runs it */
     uint64_t unlogged; /* election_unlogged() before its last command */
+    uint64_t published_round; /* the round that was next at its last message or event */
     bool is_beside; /* its last command has run while another request was paused */
     struct buffer held; /* the older replies; they count as session.unsent */
     struct route_batch older, newer; /* `held`, and session.out */

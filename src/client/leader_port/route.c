@@ -269,7 +269,7 @@ static bool may_delegate(const struct route *r, const struct route_batch *b)
 {
     const struct clients *clients = r->session->clients;
     return r->session->is_proxied && r->state == ROUTE_LED && !is_settled(b) &&
-           r->began == clients->mesh->election.began && b->claim.round > clients->held.round &&
+           r->began == clients->mesh->election.began && b->claim.round > r->published_round &&
            election_may_delegate(r->tunnel->link, &b->claim);
 }
 

@@ -2,6 +2,7 @@
 #include "kv/client/held_messages.h"
 
 #include "kv/client/clients.h"
+#include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/messages.h"
 
@@ -10,12 +11,13 @@ struct head {
     enum topic_kind kind;
     enum reach reach;
     size_t channel_bytes, text_bytes;
+    struct election_claim claim;
 };
 
 void held_messages_add(struct clients *clients, const struct message *m, enum reach reach)
 {
     struct buffer *all = &clients->held.messages;
-    struct head h = {m->kind, reach, m->channel.size, m->text.size};
+    struct head h = {m->kind, reach, m->channel.size, m->text.size, {0}};
     if (buffer_reserve(all, sizeof h + h.channel_bytes + h.text_bytes) == NULL) {
         all->failed = false; /* the earlier messages are intact */
         return;
@@ -23,17 +25,25 @@ void held_messages_add(struct clients *clients, const struct message *m, enum re
     buffer_append(all, bytes_of(&h, sizeof h));
     buffer_append(all, m->channel);
     buffer_append(all, m->text);
-    clients->held.round = clients->mesh->election.round + 1;
 }
 
+/* The end of a paused request in the log is not known yet. */
 void held_messages_claim(struct clients *clients)
 {
     struct held_messages *held = &clients->held;
-    if (held->claimed_bytes > 0 || buffer_size(&held->messages) == 0)
+    const struct replica_request *q = &clients->replica->request;
+    struct election_claim claim = {0};
+    struct head h;
+    if (held->claimed_bytes == buffer_size(&held->messages) || (q->paused && q->logged))
         return;
-    held->claimed_bytes = buffer_size(&held->messages);
-    held->claim = (struct election_claim){0};
-    election_claim(clients->mesh, &held->claim, false);
+    election_claim(clients->mesh, &claim, false);
+    while (held->claimed_bytes < buffer_size(&held->messages)) {
+        uint8_t *at = held->messages.data + held->messages.start + held->claimed_bytes;
+        memcpy(&h, at, sizeof h);
+        h.claim = claim;
+        memcpy(at, &h, sizeof h);
+        held->claimed_bytes += sizeof h + h.channel_bytes + h.text_bytes;
+    }
 }
 
 bool held_messages_next(struct clients *clients, struct message *m, enum reach *reach)
@@ -42,10 +52,12 @@ bool held_messages_next(struct clients *clients, struct message *m, enum reach *
     struct head h;
     if (buffer_size(&held->messages) == 0)
         buffer_close(&held->messages);
-    if (held->claimed_bytes == 0 || !election_confirms(clients->mesh, &held->claim))
+    if (held->claimed_bytes == 0)
         return false;
     const uint8_t *at = buffer_bytes(&held->messages).data;
     memcpy(&h, at, sizeof h);
+    if (!election_confirms(clients->mesh, &h.claim))
+        return false;
     *m = (struct message){.kind = h.kind,
                           .channel = bytes_of(at + sizeof h, h.channel_bytes),
                           .text = bytes_of(at + sizeof h + h.channel_bytes, h.text_bytes)};

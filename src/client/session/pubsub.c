@@ -361,6 +361,8 @@ static uint64_t publish(struct delivery *d, enum reach reach)
         return deliver_to_all(d) + send_to_others(clients, d->now, d->message, reach);
     d->audience = LEADER_PORT;
     held_messages_add(clients, d->message, reach);
+    if (d->publisher != NULL && d->publisher->route != NULL)
+        d->publisher->route->published_round = clients->mesh->election.round + 1;
     return deliver_to_all(d) + messages_audience(clients->mesh, d->message);
 }
 
