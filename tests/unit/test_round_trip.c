@@ -30,6 +30,77 @@ PAIR_TEST(3, round_trip_of_a_follower_is_enough_unless_the_request_publishes)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, round_trip_of_a_follower_is_enough_while_another_client_publishes)
+{
+    struct pair *p = *state;
+    struct visitor v, publisher;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, 1));
+    assert_true(visitor_open(&publisher, p, 0));
+    assert_string_equal(visitor_ask(&v, "SET k v\n"), "OK\n");
+    session_read(&v.session, pair_now(p, 1), bytes_text("GET k\n"));
+    pair_deliver(p);
+    session_read(&publisher.session, pair_now(p, 0), bytes_text("PUBLISH news hello\n"));
+    p->stalled[1][0] = p->stalled[2][0] = true;
+    assert_string_equal(visitor_wait(&v), "v\n");
+    session_close(&v.session);
+    session_close(&publisher.session);
+}
+
+/* The followers answer the rounds of two messages, and never hear of the third. */
+PAIR_TEST(3, round_trip_of_each_message_begins_when_it_is_published)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, 0));
+    pair_command(p, 0, "SUBSCRIBE news");
+    p->stalled[1][0] = p->stalled[2][0] = true;
+    visitor_ask(&v, "PUBLISH news one\n");
+    visitor_ask(&v, "PUBLISH news two\n");
+    p->stalled[0][1] = p->stalled[0][2] = true;
+    visitor_ask(&v, "PUBLISH news three\n");
+    assert_string_equal(pair_replies(p, 0), "");
+    p->stalled[1][0] = p->stalled[2][0] = false;
+    visitor_wait(&v);
+    const char *got = pair_replies(p, 0);
+    assert_non_null(strstr(got, "one"));
+    assert_non_null(strstr(strstr(got, "one"), "two"));
+    assert_null(strstr(got, "three"));
+    session_close(&v.session);
+}
+
+static void set_long_value(struct visitor *v)
+{
+    struct buffer request;
+    buffer_init(&request, visitor_node(v)->replica.allocator);
+    buffer_append_text(&request, "SET long ");
+    memset(buffer_reserve(&request, VISITOR_VALUE_BYTES), 'x', VISITOR_VALUE_BYTES);
+    buffer_added(&request, VISITOR_VALUE_BYTES);
+    buffer_append(&request, bytes_of("\n", 2));
+    assert_string_equal(visitor_ask(v, (const char *)buffer_bytes(&request).data), "OK\n");
+    buffer_close(&request);
+    v->got_bytes = 0;
+}
+
+PAIR_TEST(3, round_trip_of_a_long_value_is_one_and_never_none)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, 0));
+    set_long_value(&v);
+    uint64_t round = visitor_node(&v)->mesh.election.round;
+    p->stalled[1][0] = p->stalled[2][0] = true;
+    visitor_ask(&v, "GET long\n");
+    assert_int_equal(v.got_bytes, 0);
+    p->stalled[1][0] = p->stalled[2][0] = false;
+    visitor_wait(&v);
+    assert_int_equal(v.got_bytes, VISITOR_VALUE_BYTES + 1);
+    assert_int_equal(visitor_node(&v)->mesh.election.round, round + 1);
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, round_trips_of_an_idle_cluster_are_few)
 {
     struct pair *p = *state;

@@ -42,8 +42,9 @@ struct route {
     uint64_t unlogged; /* election_unlogged() before its last command */
     uint64_t published_round; /* the round that was next at its last message or event */
     bool is_beside; /* its last command has run while another request was paused */
+    bool is_unclaimed; /* no claim was made since its last command */
     struct buffer held; /* the older replies; they count as session.unsent */
-    struct route_batch older, newer; /* `held`, and session.out */
+    struct route_batch older, newer; /* `held`, and session.out. older.claim outlasts its bytes */
 };
 
 /* Makes a new session one of the leader port. False if out of memory. */
@@ -81,6 +82,10 @@ bool route_may_continue(const struct clients *clients, struct moment now);
 
 /* Returns the replies that may be sent now, like session_output(). The caller must take all of them. */
 struct buffer *route_output(struct session *s);
+
+/* Notes that the output after its first `before` bytes continues a reply, and shows nothing newer than the reply's beginning. So it
+ * needs no confirmation of its own. */
+void route_extend_reply(struct session *s, size_t before);
 
 /* Discards the replies that are held back. */
 void route_discard(struct session *s);

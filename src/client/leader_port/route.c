@@ -199,7 +199,7 @@ static void route_claim(struct route *r)
     r->newer.confirmed = false;
     r->newer.claim.unlogged = r->unlogged;
     election_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
-    r->is_beside = false;
+    r->is_beside = r->is_unclaimed = false;
     route_wait(r);
 }
 
@@ -223,6 +223,7 @@ bool route_may_run(struct session *s, struct moment now)
     if (is_beside && !r->is_beside)
         route_claim(r);
     r->is_beside = is_beside && !session_has_pending(s);
+    r->is_unclaimed = true;
     r->unlogged = stamp_greater(r->unlogged, election_unlogged(mesh));
     return true;
 }
@@ -235,6 +236,18 @@ bool route_may_continue(const struct clients *clients, struct moment now)
 static void judge(struct route_batch *b, const struct mesh *mesh)
 {
     b->confirmed = b->bytes > 0 && (b->confirmed || election_confirms(mesh, &b->claim));
+}
+
+void route_extend_reply(struct session *s, size_t before)
+{
+    struct route *r = s->route;
+    if (r->state != ROUTE_LED || r->is_unclaimed || r->newer.bytes != before)
+        return;
+    if (before == 0)
+        r->newer.claim = r->older.claim;
+    r->newer.bytes = buffer_size(&s->out);
+    judge(&r->newer, s->clients->mesh);
+    route_wait(r);
 }
 
 static bool is_settled(const struct route_batch *b)
@@ -322,7 +335,7 @@ struct buffer *route_output(struct session *s)
     else if (!r->older.confirmed)
         return none;
     s->unsent -= r->older.bytes;
-    r->older = (struct route_batch){0};
+    r->older = (struct route_batch){.claim = r->older.claim};
     if (buffer_size(&s->out) > 0)
         session_wake(s);
     return &r->held;

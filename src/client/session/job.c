@@ -144,6 +144,8 @@ static void send_piece(struct job *j, struct session *s, struct moment now)
     *rest = bytes_after(*rest, size);
     if (j->done)
         reply_end_value(&(struct reply){.out = &s->out, .form = j->form});
+    if (s->route != NULL)
+        route_extend_reply(s, used);
 }
 
 static void job_close_job(struct job *j, struct session *s)
