@@ -11,8 +11,10 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import redis
@@ -29,6 +31,8 @@ SESSION_BYTES = 468
 KEYS, MISSED_SESSIONS = 10_000, 29_000
 # The load lasts for 10 s, so it includes one comparison of the digests.
 WRITES, WRITES_A_SECOND, PIPELINE = 50_000, 5_000, 50
+# Requests are timed beside a mixed load, each of whose commands comes once in this time.
+MIX_PAUSE_S, REQUESTS, LONG_VALUE_BYTES = 0.01, 40, 4 << 20
 
 Command = Callable[[int], Sequence[object]]  # from the number of a key
 Figure = tuple[str, float, str]  # title, value, unit
@@ -104,23 +108,63 @@ class Regions:
             batch.execute()
             time.sleep(max(0, begin + first / WRITES_A_SECOND - time.monotonic()))
 
-    def request_ms(self, region: str, port: int, *words: object) -> float:
+    def connect(self, region: str, port: int) -> redis.Redis:
         """A client of Redis must go to the master."""
+        client = self.client(*((region, port) if self.is_ours else (HOME, PORT)))
+        with self.net[region].entered():
+            client.ping()
+        return self.stack.enter_context(client)
+
+    @contextlib.contextmanager
+    def mixed_load(self, home: str, other: str) -> Iterator[None]:
+        """Writes of keys that soon expire and messages on the leader port, and reads and writes on local ports."""
+        leader, near, far = (self.connect(*way).connection_pool.get_connection("PING")
+                             for way in ((home, LEADER_PORT), (home, PORT), (other, PORT)))
+        done = threading.Event()
+
+        def send() -> None:
+            count = 0
+            while not done.wait(MIX_PAUSE_S):  # the few replies fit into the sockets
+                count += 1
+                leader.send_command("SET", f"lock:{count}", 1, "PX", 500)
+                if count % 2 == 0:
+                    leader.send_command("PUBLISH", "news", count)
+                near.send_command("GET", f"lock:{count}")
+                far.send_command("SET", f"seen:{count}", 1, "PX", 500)
+
+        with ThreadPoolExecutor(1) as pool:
+            sender = pool.submit(send)
+            try:
+                yield
+            finally:
+                done.set()
+            sender.result()
+
+    def request_ms(self, client: redis.Redis, words: Sequence[object], count: int = REQUESTS) -> float:
+        """The mean: a median would hide the requests that take a second round trip."""
         times = []
-        with self.net[region].entered(), self.client(*((region, port) if self.is_ours else (HOME, PORT))) as client:
-            for _ in range(11):
-                begin = time.monotonic()
-                client.execute_command(*words)
-                times.append(time.monotonic() - begin)
-        return statistics.median(times) * 1000
+        for _ in range(max(1, count // self.scale)):
+            time.sleep(random.random() * 0.05)  # out of step with the servers' timers
+            begin = time.monotonic()
+            client.execute_command(*words)
+            times.append(time.monotonic() - begin)
+        return statistics.mean(times) * 1000
 
     def requests(self) -> Iterator[Figure]:
         home = self.leader_for(HOME) if self.is_ours else HOME
         other = max(set(NAMES) - {home})
-        yield "`SET` on the local port, in another region", self.request_ms(other, PORT, "SET", "k", 1), "ms"
-        yield "`SET` on the leader port, in another region", self.request_ms(other, LEADER_PORT, "SET", "l", 1), "ms"
-        yield "`GET` on the leader port, in another region", self.request_ms(other, LEADER_PORT, "GET", "l"), "ms"
-        yield "`SET` on the leader port, in its region", self.request_ms(home, LEADER_PORT, "SET", "l", 1), "ms"
+        rows = {"`SET` on the local port, in another region": (self.connect(other, PORT), ["SET", "k", 1]),
+                "`SET` on the leader port, in another region": (self.connect(other, LEADER_PORT), ["SET", "l", 1]),
+                "`GET` on the leader port, in another region": (self.connect(other, LEADER_PORT), ["GET", "l"]),
+                "`SET` on the leader port, in its region": (self.connect(home, LEADER_PORT), ["SET", "m", 1])}
+        with self.mixed_load(home, other), ThreadPoolExecutor(len(rows)) as pool:
+            means = list(pool.map(lambda row: self.request_ms(*row), rows.values()))
+        yield from ((title, mean, "ms") for title, mean in zip(rows, means))
+        client = self.connect(home, LEADER_PORT)
+        client.set("long", bytes(LONG_VALUE_BYTES))
+        self.await_copies([HOME], NAMES)
+        yield "`GET` of 4 MiB on the leader port, in its region", self.request_ms(client, ["GET", "long"], 3), "ms"
+        client.delete("long")
 
     def catch_up(self) -> Iterator[Figure]:
         self.servers[FAR].terminate()
