@@ -145,6 +145,22 @@ static void tell_hidden_tail(struct sim *s, struct sim_node *leader)
     callers_pass(s, 2 * (uint64_t)REPLY_MS);
 }
 
+/* A read waits at a leader that has just stalled with a write in its tail. A later read must not see less. */
+static void tell_read_in_stall(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *follower = after(s, leader, 1);
+    begin(s);
+    disk_refuse_writes(s, after(s, leader, 2), LONG_MS);
+    disk_hang(s, follower, LONG_MS);
+    ask_and_wait(s, follower, "SET value #");
+    disk_refuse_writes(s, leader, LONG_MS);
+    local_write(s, leader);
+    sim_turn(s, leader);
+    ask_and_wait(s, leader, "GET value");
+    callers_pass(s, REPLY_MS);
+    ask_and_wait(s, leader, "GET value");
+}
+
 /* Returns the leader's end of the only tunnel from the follower, or NULL. */
 static struct tunnel *tunnel_from(const struct sim_node *leader, const struct sim_node *follower)
 {
@@ -200,7 +216,8 @@ static const struct operator_story STORIES[] = {
     {"late reply", tell_late_reply, 3, 3, false},
     {"hidden tail", tell_hidden_tail, 3, 3, false},
     {"full tunnel", tell_full_tunnel, 3, 3, false},
-    {"last clock", tell_last_clock, 3, 3, false}};
+    {"last clock", tell_last_clock, 3, 3, false},
+    {"read in stall", tell_read_in_stall, 3, 3, false}};
 
 const struct operator_story *round_trip_story_at(uint64_t place)
 {
