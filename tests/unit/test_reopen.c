@@ -3,6 +3,10 @@
 #include "unit.h"
 #include "visitor.h"
 
+#include "kv/data/replica_log.h"
+
+#include <stdio.h>
+
 static void hold_commits(struct pair *p, bool holds)
 {
     p->stalled[0][1] = p->stalled[0][2] = holds;
@@ -101,4 +105,42 @@ PAIR_TEST(3, reopen_aborts_a_local_transaction_that_has_read_without_the_tail)
     pair_command(p, 0, "SET n 7");
     pair_command(p, 0, "EXEC");
     end_with_count(&v, "1");
+}
+
+static void *refuse_memory(struct allocator *allocator, void *pointer, size_t size)
+{
+    (void)allocator, (void)pointer, (void)size;
+    return NULL;
+}
+
+static void reopen_without_memory(struct pair *p)
+{
+    struct allocator before = p->allocator.allocator;
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "0");
+    p->allocator.allocator.resize = refuse_memory;
+    replica_reopen(&p->nodes[0].node->replica, pair_now(p, 0));
+    p->allocator.allocator = before;
+}
+
+/* The store keeps a small undo log after a rollback, and frees a large one. Without an undo log, it cannot roll back. */
+PAIR_TEST(3, reopen_without_memory_loses_no_record)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    char line[32];
+    begin_with_tail(p, &v, "INCR n\n");
+    const struct oplog *log = &visitor_node(&v)->replica.log;
+    reopen_without_memory(p);
+    assert_false(log->is_open);
+    assert_true(runs_at_once(&v, "INCR n\n"));
+    for (unsigned i = 0; i < 5000; i++) {
+        snprintf(line, sizeof line, "SET key%u v\n", i);
+        session_read(&v.session, pair_now(p, 0), bytes_text(line));
+    }
+    visitor_wait(&v);
+    pair_tick(p);
+    reopen_without_memory(p);
+    assert_true(log->is_partial && log->must_close);
+    end_with_count(&v, "2");
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "5001");
 }
