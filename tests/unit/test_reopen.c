@@ -92,18 +92,17 @@ PAIR_TEST(3, reopen_happens_at_most_once_in_a_millisecond)
     end_with_count(&v, "3");
 }
 
-PAIR_TEST(3, reopen_aborts_a_local_transaction_that_has_read_without_the_tail)
+PAIR_TEST(3, reopen_wakes_a_local_client_that_has_not_seen_the_tail)
 {
     struct pair *p = *state;
     struct visitor v;
-    begin_with_tail(p, &v, "INCR n\n");
-    pair_command(p, 0, "WATCH n");
-    assert_true(runs_at_once(&v, "GET n\n"));
+    begin_with_tail(p, &v, "RPUSH jobs first\n");
+    assert_string_equal(pair_command(p, 0, "BLPOP jobs 0"), "");
+    visitor_ask(&v, "INCR n\n");
+    assert_string_equal(pair_replies(p, 0), "");
     hold_commits(p, false);
     visitor_wait(&v);
-    pair_command(p, 0, "MULTI");
-    pair_command(p, 0, "SET n 7");
-    pair_command(p, 0, "EXEC");
+    assert_non_null(strstr(pair_replies(p, 0), "first"));
     end_with_count(&v, "1");
 }
 
@@ -128,7 +127,7 @@ PAIR_TEST(3, reopen_without_memory_loses_no_record)
     struct pair *p = *state;
     struct visitor v;
     char line[32];
-    begin_with_tail(p, &v, "INCR n\n");
+    begin_with_tail(p, &v, "SET first v\n");
     const struct oplog *log = &visitor_node(&v)->replica.log;
     reopen_without_memory(p);
     assert_false(log->is_open);
@@ -141,6 +140,6 @@ PAIR_TEST(3, reopen_without_memory_loses_no_record)
     pair_tick(p);
     reopen_without_memory(p);
     assert_true(log->is_partial && log->must_close);
-    end_with_count(&v, "2");
-    assert_string_equal(pair_command(p, 0, "DBSIZE"), "5001");
+    end_with_count(&v, "1");
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "5002");
 }
