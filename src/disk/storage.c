@@ -6,7 +6,7 @@
 
 #include <errno.h>
 
-/* A clean stop writes a snapshot only if there is less data than this. */
+/* A clean stop writes or finishes a snapshot only if there is less data than this. */
 #define CHEAP_SNAPSHOT_BYTES (16u << 20)
 
 struct storage *storage_new(struct replica *r, struct disk *d, const struct storage_config *config)
@@ -98,6 +98,14 @@ void storage_tick(struct storage *s, struct moment now)
     storage_history_tick(s, now);
 }
 
+/* The journal has all that the snapshot would have, and the end mark would wait for the snapshot. */
+static void abandon_long_snapshot(struct storage *s)
+{
+    if (s->snapshot.dump.stage == DUMP_FILE_WRITING && s->lost.stage == STORAGE_WHOLE &&
+        store_memory_bytes(s->replica->store) > CHEAP_SNAPSHOT_BYTES)
+        dump_file_abandon(&s->snapshot.dump);
+}
+
 void storage_step(struct storage *s, struct moment now)
 {
     if (s->recovery.stage != RECOVERY_DONE || s->fatal || s->config.read_only)
@@ -105,6 +113,8 @@ void storage_step(struct storage *s, struct moment now)
     if (storage_lost_step(s, now))
         return;
     storage_journal_step(s, now);
+    if (s->stopping)
+        abandon_long_snapshot(s);
     storage_snapshot_step(s, now);
     if (s->replica->members_urgent)
         storage_members_tick(s, now);
