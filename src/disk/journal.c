@@ -463,7 +463,8 @@ static void sync_when_due(struct storage *s, struct moment now)
     static const uint64_t pauses[] = {[STORAGE_SYNC_ALWAYS] = 0,
                                       [STORAGE_SYNC_EVERYSEC] = STORAGE_EVERYSEC_MS,
                                       [STORAGE_SYNC_NO] = STORAGE_LAZY_MS};
-    uint64_t pause_ms = s->stopping ? 0 : pauses[s->config.sync];
+    uint64_t pause_ms = s->stopping || s->sync_wanted ? 0 : pauses[s->config.sync];
+    s->sync_wanted = s->sync_wanted && (s->sync.busy || s->ended.file != NULL);
     if (s->ended.file != NULL || now.mono_ms - s->sync_mono_ms >= pause_ms)
         storage_begin_sync(s, now);
 }

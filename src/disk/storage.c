@@ -64,6 +64,11 @@ void storage_set_sync(struct storage *s, enum storage_sync sync)
     s->replica->acks_arrived = true; /* pending replies may be due */
 }
 
+void storage_sync_soon(struct storage *s)
+{
+    s->sync_wanted = true;
+}
+
 /* --- what is due --------------------------------------------------------------------------- */
 
 bool storage_may_shift(const struct storage *s)

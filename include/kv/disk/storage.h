@@ -288,6 +288,7 @@ struct storage {
     struct storage_members members;
     struct storage_lost lost;
     struct storage_history history;
+    bool sync_wanted; /* see storage_sync_soon() */
     bool stopping;
     bool stopped_synced; /* the last mark of a clean stop was written, or failed */
 
@@ -321,6 +322,9 @@ void storage_free(struct storage *s);
 /* Changes when the journal is synced. Does nothing in a run that began with STORAGE_SYNC_ALWAYS: its journal says that
  * a power cut loses nothing, and the next start relies on this. */
 void storage_set_sync(struct storage *s, enum storage_sync sync);
+
+/* Makes the next tick sync all writes so far, whatever config.sync is. */
+void storage_sync_soon(struct storage *s);
 
 /* Loads the files into the node, one step per call.
  *

@@ -88,13 +88,16 @@ static void cmd_snapshot(struct command_call *call)
         reply_started(call, storage_snapshot(call->clients->storage) == 0);
 }
 
-/* A node restarts from its own files, not from the dump. So a save also makes a snapshot. */
+/* A node restarts from its own files, not from the dump. A sync of the journal makes them durable, and costs much
+ * less than a snapshot beside the dump. */
 static bool begin_bgsave(struct command_call *call)
 {
+    struct storage *storage = call->clients->storage;
     if (dumps_are_under_way(call->session) ||
-        (call->clients->storage != NULL && storage_snapshot(call->clients->storage) != 0 &&
-         call->clients->rdb_saves.name == NULL))
+        (call->clients->rdb_saves.name == NULL && storage_snapshot(storage) != 0))
         return false;
+    if (storage != NULL && call->clients->rdb_saves.name != NULL)
+        storage_sync_soon(storage);
     ask_for_dumps(call->session, call->now);
     return true;
 }
