@@ -40,11 +40,14 @@ void rdb_writer_close(struct rdb_writer *w)
 void rdb_writer_reset(struct rdb_writer *w)
 {
     struct rdb_written_stream *s = &w->stream;
+    bool was_stream = w->type->value == TYPE_VALUE_STREAM;
     w->type = type_of_kind(RECORD_KEY);
     w->count = 0;
     buffer_truncate(&w->head, 0);
     buffer_truncate(&w->body, 0);
     buffer_truncate(&w->deadlines, 0);
+    if (!was_stream)
+        return;
     buffer_truncate(&s->node, 0);
     buffer_truncate(&s->group_parts, 0);
     *s = (struct rdb_written_stream){

@@ -17,6 +17,9 @@
 /* Redis does not start with a file that has keys in more databases than it has. */
 #define REDIS_DEFAULT_DATABASES 16u
 
+/* Output is collected up to this size. A value of this size is written without a copy. */
+#define RDB_PIECE_BYTES (256u << 10)
+
 #define WARNED_KEY_BYTES  100u
 #define WARNED_NAME_BYTES 64u
 
@@ -48,6 +51,17 @@ static int rdb_export_flush(struct rdb_export *e)
         buffer_failed(b) ? exchange_out_of_memory(&e->x) : rdb_export_send(e, buffer_bytes(b));
     buffer_truncate(b, 0);
     return result;
+}
+
+static int rdb_export_put(struct rdb_export *e, struct bytes bytes)
+{
+    if (bytes.size >= RDB_PIECE_BYTES) {
+        int result = rdb_export_flush(e);
+        return result != 0 ? result : rdb_export_send(e, bytes);
+    }
+    buffer_append(&e->x.buffer, bytes);
+    bool has_room = buffer_size(&e->x.buffer) < RDB_PIECE_BYTES && !buffer_failed(&e->x.buffer);
+    return has_room ? 0 : rdb_export_flush(e);
 }
 
 static int rdb_export_add(struct exchange *x, const struct record *rec, struct bytes value)
@@ -102,8 +116,7 @@ static int rdb_export_end_key(struct exchange *x)
         e->greatest_database = e->database;
     rdb_write_key(&x->buffer, &key, (uint8_t)type);
     buffer_append(&x->buffer, buffer_bytes(&e->writer.head));
-    int result = rdb_export_flush(e);
-    return result != 0 ? result : rdb_export_send(e, buffer_bytes(&e->writer.body));
+    return rdb_export_put(e, buffer_bytes(&e->writer.body));
 }
 
 static int warned_size(struct bytes name)

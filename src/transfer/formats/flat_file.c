@@ -9,6 +9,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+/* With the default of stdio, each page would take a system call. */
+#define COPY_BUFFER_BYTES (256u << 10)
+
 int flat_file_open(struct flat_file *f, FILE *in, struct allocator *allocator)
 {
     *f = (struct flat_file){.start = ftello(in), .outcome = 1};
@@ -21,9 +24,11 @@ void flat_file_close(struct flat_file *f)
     if (f->pass != FLAT_FIRST)
         segment_file_close(&f->again);
     segment_file_close(&f->file);
-    flatten_close(&f->flatten);
     if (f->copy != NULL)
         fclose(f->copy);
+    if (f->copy_buffer != NULL)
+        allocator_free(f->flatten.allocator, f->copy_buffer);
+    flatten_close(&f->flatten);
 }
 
 /* --- the first pass ------------------------------------------------------------------------ */
@@ -45,12 +50,21 @@ FILE *flat_file_temporary(void)
     return file;
 }
 
+static void open_copy(struct flat_file *f)
+{
+    f->copy = flat_file_temporary();
+    if (f->copy != NULL)
+        f->copy_buffer = allocator_alloc(f->flatten.allocator, COPY_BUFFER_BYTES);
+    if (f->copy_buffer != NULL)
+        (void)setvbuf(f->copy, f->copy_buffer, _IOFBF, COPY_BUFFER_BYTES);
+}
+
 /* Copies the header or entry that was read last. */
 static int copy_taken(struct flat_file *f)
 {
     size_t size = f->file.taken;
     if (f->copy == NULL)
-        f->copy = flat_file_temporary();
+        open_copy(f);
     f->copy_failed =
         f->copy == NULL || fwrite(buffer_bytes(&f->file.in).data, 1, size, f->copy) != size;
     return f->copy_failed ? -EIO : 0;

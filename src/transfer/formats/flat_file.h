@@ -17,6 +17,7 @@ struct flat_file {
     enum flat_pass pass;
     off_t start; /* of the backup in the stream; -1 = the stream cannot seek */
     FILE *copy; /* NULL = there is none */
+    char *copy_buffer; /* owned; for stdio */
     bool copy_failed; /* the last error is that of the copy */
     int outcome; /* of the first pass: 1 while it runs, then 0 or an error */
 };
