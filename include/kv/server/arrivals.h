@@ -72,6 +72,9 @@ bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
 /* True if the directory remembers other nodes. */
 bool arrivals_has_members(int directory);
 
+/* True if a save has renamed this dump, and was killed before its last note. */
+bool arrivals_is_save_unfinished(int directory, const char *name);
+
 /* Notes the present files as known. Like the next function, it returns 0 or an error. */
 int arrivals_note_start(int directory, const char *dump_name, bool is_own);
 

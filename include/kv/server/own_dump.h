@@ -2,7 +2,10 @@
  *
  * The node replaces only the dump that it has written last. Any other file of this name may be the only copy of its
  * keys, even a dump that the node has read: the node or its cluster may have left some out. Such a file is kept as
- * NAME.NUMBER.kept. To know its own dump, the node notes the last bytes, which are a checksum, in OWN_DUMP_NOTE. */
+ * NAME.NUMBER.kept. To know its own dump, the node notes the last bytes, which are a checksum, in OWN_DUMP_NOTE.
+ *
+ * A new dump has no name until it is complete, so a kill leaves nothing. If the file system cannot do that, the name is
+ * OWN_DUMP_UNFINISHED from the beginning. Nodes in memory only can share a directory, so the writer locks the file. */
 #ifndef KV_SERVER_OWN_DUMP_H
 #define KV_SERVER_OWN_DUMP_H
 
@@ -19,6 +22,7 @@
 struct own_dump {
     int directory;
     FILE *file; /* the caller writes the dump into it */
+    bool is_named; /* the file is OWN_DUMP_UNFINISHED */
     char kept[OWN_DUMP_NAME_BYTES]; /* the new name of the file that was in the way; "" = none */
 };
 
@@ -30,6 +34,10 @@ int own_dump_publish(struct own_dump *d, const char *name);
 
 /* Removes the file, unless it was published. */
 void own_dump_close(struct own_dump *d);
+
+/* At a start: removes the file of a save that was killed, or completes its notes. Ignores errors.
+ * is_alone: a lock keeps other nodes out of the directory. */
+void own_dump_tidy(const char *directory, const char *name, bool is_alone);
 
 /* True if the file is the dump that the node has written last. directory: a descriptor. */
 bool own_dump_is(int directory, const char *name);

@@ -230,6 +230,17 @@ static struct arrivals_note read_note(int directory)
                : (struct arrivals_note){0};
 }
 
+bool arrivals_is_save_unfinished(int directory, const char *name)
+{
+    struct stat status;
+    struct arrivals_dump next = read_note(directory).next;
+    if (next.hash == 0)
+        return false;
+    struct arrivals_dump found = look_at_dump(directory, name, &status);
+    return found.hash == next.hash && found.file.inode == next.file.inode &&
+           found.file.written_ns == next.file.written_ns;
+}
+
 /* A missing dump stays in the note, because an operator may put it back. */
 int arrivals_note_start(int directory, const char *dump_name, bool is_own)
 {

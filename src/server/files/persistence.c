@@ -62,12 +62,16 @@ bool persistence_open(struct persistence *p, struct loop *l, const struct shard_
 {
     p->loop = l;
     char reason[FILE_DISK_REASON_BYTES];
-    if (p->loop->options->data_dir[0] == '\0')
+    if (p->loop->options->data_dir[0] == '\0') {
+        own_dump_tidy(l->options->dump_dir, l->options->dump_name, false);
         return initial_backup_of_dump(&p->dump, l->options, map, progress);
+    }
     int error = file_disk_open(&p->disk, p->loop->options->data_dir, FILE_DISK_OWN,
                                &p->loop->allocator, &p->loop->uv, reason);
     if (reason[0] != '\0')
         log_write(&p->loop->log, error != 0 ? LOG_LEVEL_ERROR : LOG_LEVEL_WARN, "%s", reason);
+    if (error == 0)
+        own_dump_tidy(l->options->data_dir, l->options->dump_name, true);
     if (error == 0 && !persistence_prepare(p, map, progress)) {
         file_disk_close(&p->disk);
         error = -EINVAL;

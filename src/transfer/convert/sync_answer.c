@@ -8,10 +8,12 @@
 #include "kv/transfer/export_rdb.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #define MESSAGES_BYTES    4096u
 #define ANSWER_COPY_BYTES (64u << 10)
@@ -57,10 +59,13 @@ static const char *last_message(const char *messages)
     return messages;
 }
 
-static void prepare_process(const char *directory)
+static void prepare_process(FILE *in, const char *directory)
 {
     offer_to_oom_killer();
     prctl(PR_SET_PDEATHSIG, SIGKILL); /* it must not replace a dump of the node's next run */
+    struct pollfd node = {.fd = fileno(in)};
+    if (poll(&node, 1, 0) > 0 && (node.revents & POLLHUP) != 0) /* it has ended before that */
+        _exit(1);
     if (directory[0] != '\0')
         setenv("TMPDIR", directory, 0);
 }
@@ -80,7 +85,7 @@ static const char *convert_backup(FILE *in, FILE *dump, const char *repl_id,
 int sync_answer_run(FILE *in, FILE *out, const char *directory)
 {
     char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
-    prepare_process(directory);
+    prepare_process(in, directory);
     FILE *dump = flat_file_temporary();
     if (dump == NULL)
         return answer_error(out, strerror(errno));
@@ -98,7 +103,7 @@ int sync_answer_save(FILE *in, FILE *out, const char *directory, const char *nam
 {
     char text[MESSAGES_BYTES] = "", clash[EXPORT_RDB_CLASH_BYTES] = "";
     struct own_dump d;
-    prepare_process(directory);
+    prepare_process(in, directory);
     int error = own_dump_create(&d, directory);
     const char *reason =
         error != 0 ? strerror(-error) : convert_backup(in, d.file, SAVED_REPL_ID, text, clash);

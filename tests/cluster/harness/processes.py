@@ -40,3 +40,11 @@ def children(node):
         except OSError:
             continue
     return found
+
+
+def written_bytes(pid):
+    """To all files and sockets; 0 if the process is gone."""
+    try:
+        return int(pathlib.Path(f"/proc/{pid}/io").read_text().split("wchar:")[1].split()[0])
+    except OSError:
+        return 0

@@ -14,7 +14,7 @@ from disktest import Faults
 from kvtest import MIB, Cluster, eventually, free_ports
 from leadertest import ask, connect, followers, prepare_nodes, start_cluster, wait_voters
 from likeredis import commands, directory_with, dump_of, like_redis
-from processes import children
+from processes import children, written_bytes
 from redisdumps import contents, fill
 from resp import RedisServer, Resp, encode
 
@@ -138,8 +138,7 @@ def test_clients_work_during_a_save_and_the_file_is_always_whole(kv, tmp_path, n
             conn.ask("BGSAVE")
             for child in children(node):
                 os.kill(child, signal.SIGSTOP)
-                unfinished = dump.with_name(".dump-unfinished")
-                if unfinished.exists() and unfinished.stat().st_size < MIB:
+                if 0 < written_bytes(child) < 14 * MIB:  # it still copies the backup
                     return child
                 os.kill(child, signal.SIGCONT)
             return None
