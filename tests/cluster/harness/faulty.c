@@ -12,7 +12,8 @@
  *                   kills itself (SIGKILL), …
  * KV_FAULT_KILL     … "before" it or "after" it; a pwrite has then written half of what it was given
  *
- * Calls: openat (only if it may create the file), pwrite, ftruncate, fallocate, fdatasync, fsync, renameat,
+ * Calls: openat (only if it may create the file), tmpfile (an openat of a file without a name, which is
+ * then called "#…"), pwrite, ftruncate, fallocate, fdatasync, fsync, renameat,
  * unlinkat, linkat, mkdirat, and fcntl (only if it locks a file). It makes system calls itself, and never looks libc's
  * functions up, so that it works below a sanitizer too. */
 #define _GNU_SOURCE /* system calls, and the names of what is stood between */
@@ -195,11 +196,16 @@ ssize_t pwrite64(int fd, const void *data, size_t size, off64_t offset)
     return write_faulty(fd, data, size, offset);
 }
 
+static bool creates(int flags)
+{
+    return (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE;
+}
+
 static int open_faulty(int directory, const char *path, int flags, mode_t mode)
 {
-    if ((flags & O_CREAT) == 0)
+    if (!creates(flags))
         return (int)syscall(SYS_openat, directory, path, flags, mode);
-    CALL("openat", snprintf(c.file, sizeof c.file, "%s", path),
+    CALL((flags & O_CREAT) != 0 ? "openat" : "tmpfile", snprintf(c.file, sizeof c.file, "%s", path),
          syscall(SYS_openat, directory, path, flags, mode));
 }
 
@@ -207,7 +213,7 @@ int openat(int directory, const char *path, int flags, ...)
 {
     va_list rest;
     va_start(rest, flags);
-    mode_t mode = (flags & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0;
+    mode_t mode = creates(flags) ? va_arg(rest, mode_t) : 0;
     va_end(rest);
     return open_faulty(directory, path, flags, mode);
 }
@@ -216,7 +222,7 @@ int openat64(int directory, const char *path, int flags, ...)
 {
     va_list rest;
     va_start(rest, flags);
-    mode_t mode = (flags & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0;
+    mode_t mode = creates(flags) ? va_arg(rest, mode_t) : 0;
     va_end(rest);
     return open_faulty(directory, path, flags, mode);
 }
