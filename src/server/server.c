@@ -79,6 +79,7 @@ struct server {
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */
     bool has_warned_of_merging;
+    bool is_at_rest; /* see come_to_rest() */
     char **argv; /* borrowed */
     int status; /* exit status */
     uint64_t stop_mono_ms; /* deadline of the shutdown */
@@ -129,6 +130,7 @@ static void set_alarm(struct server *s)
 
 static void begin_stop(struct server *s, const char *cause);
 static void stop_step(struct server *s);
+static void last_save_step(struct server *s);
 static void end_loop(struct server *s, int status);
 
 static void dial_due(struct server *s, struct moment now)
@@ -177,6 +179,10 @@ static bool is_busy(const struct server *s)
 static void server_on_turn(uv_prepare_t *turn)
 {
     struct server *s = container_of(turn, struct server, turn);
+    if (s->is_at_rest) {
+        last_save_step(s);
+        return;
+    }
     loop_begin_turn(&s->loop);
     io_receive(&s->loop.io);
     socket_shake_hands(&s->loop.tls);
@@ -298,7 +304,8 @@ static void close_handles(struct server *s)
         dial_cancel(container_of(dialing, struct dial, all));
     }
     probes_cancel(&s->loop);
-    bus_links_close(&s->loop);
+    if (!s->is_at_rest)
+        bus_links_close(&s->loop);
     discover_close(&s->discover);
     listeners_close(&s->loop);
     http_close(&s->http);
@@ -338,6 +345,40 @@ static bool waits_for_bus(const struct server *s)
     return uv_now(&s->loop.uv) + rest_ms < s->stop_mono_ms && !bus_links_are_drained(&s->loop);
 }
 
+static void end_stop(struct server *s)
+{
+    end_loop(s, s->persistence.incomplete || rdb_saver_has_lost_writes(&s->saver) ? 1 : 0);
+}
+
+/* From now on, the node has no turns, ticks or connections. So nothing follows the journal's end mark, and the last save
+ * reads a store that does not change. */
+static void come_to_rest(struct server *s)
+{
+    s->is_at_rest = true;
+    uv_timer_stop(&s->tick);
+    uv_timer_stop(&s->alarm);
+    uv_idle_start(&s->busy, server_keep_awake);
+    list_for_each (item, &s->loop.conns) {
+        struct conn *c = container_of(item, struct conn, all);
+        if (!c->socket.lingering) /* otherwise the client may not have its last replies yet */
+            conn_close(c);
+    }
+    bus_links_close(&s->loop);
+}
+
+static void last_save_step(struct server *s)
+{
+    io_receive(&s->loop.io);
+    rdb_saver_step(&s->saver);
+    io_send(&s->loop.io);
+    if (rdb_saver_stop(&s->saver, true))
+        end_stop(s);
+    else if (rdb_saver_is_busy(&s->saver) || !io_may_wait(&s->loop.io))
+        uv_idle_start(&s->busy, server_keep_awake);
+    else
+        uv_idle_stop(&s->busy);
+}
+
 /* Continues the shutdown, once a turn. Clients stay connected until the peers have confirmed all
  * writes of this node, so that a client finds its writes when it connects to another node. */
 static void stop_step(struct server *s)
@@ -360,16 +401,17 @@ static void stop_step(struct server *s)
     bool stopped = (overdue || !owed) && persistence_stop(&s->persistence);
     if ((!overdue && (owed || !stopped)) || (!stopped && persistence_must_finish(&s->persistence)))
         return;
-    /* Once the journal is safe, it does no harm if the process is killed during the last save. */
-    if (!rdb_saver_stop(&s->saver, stopped))
-        return;
     if (owed || !stopped)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "stopping without waiting any longer (--shutdown-timeout): %" PRIu32
                   " clients still waited for replies, peers had%s confirmed every write%s",
                   waiting, mesh_is_drained(&s->loop.node->mesh) ? "" : " not",
                   stopped ? "" : ", the disk had not synced everything");
-    end_loop(s, s->persistence.incomplete || rdb_saver_has_lost_writes(&s->saver) ? 1 : 0);
+    /* Once the journal is safe, it does no harm if the process is killed during the last save. */
+    if (rdb_saver_stop(&s->saver, stopped))
+        end_stop(s);
+    else
+        come_to_rest(s);
 }
 
 static void begin_stop(struct server *s, const char *cause)

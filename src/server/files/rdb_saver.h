@@ -38,7 +38,8 @@ void rdb_saver_step(struct rdb_saver *s);
 /* True if rdb_saver_step() has more to do at once. */
 bool rdb_saver_is_busy(const struct rdb_saver *s);
 
-/* Makes the last save, if Redis would. Must be called every turn until it returns true.
+/* Makes the last save, if Redis would. Must be called every turn until it returns true. From the next
+ * rdb_saver_step() on, nothing may change the store.
  * may_wait: false if the disk may hang. The save then fails. */
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait);
 
