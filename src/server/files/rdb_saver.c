@@ -24,8 +24,6 @@ static void look_for_dump(struct rdb_saver *s, const struct options *o, int dire
     bool exists = fstatat(directory, o->dump_name, &status, 0) == 0;
     if (!o->writes_dump && !exists && faccessat(directory, OWN_DUMP_NOTE, F_OK, 0) != 0)
         return;
-    if (o->data_dir[0] != '\0') /* otherwise no lock keeps other nodes out of the directory */
-        unlinkat(directory, OWN_DUMP_UNFINISHED, 0);
     s->saves->name = o->dump_name;
     s->saves->may_be_old = o->data_dir[0] != '\0';
     s->saves->last_s = exists ? (uint64_t)status.st_mtime : 0;
@@ -147,6 +145,8 @@ static void begin_save(struct rdb_saver *s, struct moment now)
     memset(s->answer, 0, sizeof s->answer);
     buffer_init(&s->backup, n->replica.allocator);
     dump_begin(&s->dump, &n->replica, &header);
+    /* The store of a stopped node is at rest. So the converter needs no copy of the backup, and no second pass. */
+    s->dump.header.may_have_changes = !s->is_stopping;
     shard_view_apply(&s->dump, &n->clients);
 }
 
@@ -239,6 +239,12 @@ bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
         s->saves->wanted = s->saves->begun;
         if (by_rules || s->saves->at_stop == RDB_STOP_SAVE)
             s->last_save = rdb_saves_ask(s->saves, loop_now(l), (struct oplog_position){0, 0});
+        if (s->last_save != 0 && s->may_wait)
+            log_write(&l->log, LOG_LEVEL_INFO, "saving %s before the stop; %s", s->saves->name,
+                      l->node->storage != NULL
+                          ? "the journal is closed, so a kill now only leaves the earlier dump"
+                          : "there is no journal, so a kill now loses this node's writes since the "
+                            "last save");
     }
     bool is_done = s->saves->ended == s->saves->wanted;
     if (!is_done && !s->may_wait)
