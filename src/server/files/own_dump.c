@@ -51,6 +51,8 @@ static bool has_unfinished_name(int directory, int fd)
 static bool remove_unfinished(int directory, int how)
 {
     int fd = openat(directory, OWN_DUMP_UNFINISHED, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return true;
     bool is_in_use = fd >= 0 && flock(fd, how) != 0 && errno == EWOULDBLOCK;
     bool is_gone =
         !is_in_use && ((fd >= 0 && !has_unfinished_name(directory, fd)) ||
