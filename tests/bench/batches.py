@@ -40,10 +40,10 @@ class Clients:
                 self.await_replies(conn)
 
     def await_replies(self, conn: socket.socket) -> None:
-        replies = b"\n"
+        replies = b"\n"  # only their end is kept, because a reply can have megabytes
         while not replies.endswith(b"+PONG\r\n"):
             more = conn.recv(65536)
-            replies += more
+            replies = replies[-8:] + more
             if (error := replies.find(b"\n-")) >= 0:  # no load has a value that starts with a minus
                 raise Failed(f"{self.store.setup.title}: {replies[error + 1:error + 200]!r}")
             if not more:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import functools
+import itertools
 import os
 import random
 import subprocess
@@ -13,8 +13,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from batches import Commands, connected, pack
-from store import DEADLINE_S, Failed, Row, Store, cpu_us, find
+from batches import Clients, Commands, connected, pack
+from cpu import cpu_us
+from rounds import Figures, Plan, Series, in_turn
+from store import DEADLINE_S, Failed, Store, find
 
 sys.path.append(str(Path(__file__).parents[1] / "cluster" / "harness"))
 
@@ -24,16 +26,16 @@ PIPELINE, CONNECTIONS = 16, 50
 NOW_MS = 1_700_000_000_000
 JOB = "j" * 200
 WINDOWS, WINDOW_ENTRIES = 1_000, 20
-BULLMQ_JOBS = 2_000
+BULLMQ_JOBS, BULLMQ_WARM_UP_JOBS = 200, 500
 # A node keeps a tombstone for more than 5 s. The queue is steady once the node drops as many as it gets.
-STEADY_JOBS_A_SECOND, STEADY_AFTER_S, STEADY_FOR_S = 2_000, 7, 3
+STEADY_JOBS_A_SECOND, STEADY_AFTER_S, STEADY_ROUND_S = 2_000, 7, 0.5
 DRAW = random.Random(1)
 
 
 @dataclass(frozen=True)
 class Load:
     title: str
-    operations: int  # about a third of a second of load
+    operations: int  # in a round: about 30 ms of load
     operation: Callable[[int, int], Commands]  # from its number, and the number of a random key
     fill: Callable[[int], Commands] = lambda key: []  # writes this key before the measurement
     keys: int = 10_000
@@ -70,51 +72,54 @@ def waiting_jobs(key: int) -> Commands:
 
 # A load can use the keys that one above it has filled.
 LOADS = [
-    Load("counter: `INCR` + `EXPIRE`", 96_000,
+    Load("counter: `INCR` + `EXPIRE`", 12_000,
          lambda n, key: [["INCR", f"rate:{key}"], ["EXPIRE", f"rate:{key}", 3600]],
          lambda key: [["INCR", f"rate:{key}"]]),
-    Load("small hash: `HSET` of one field", 160_000,
+    Load("small hash: `HSET` of one field", 16_000,
          lambda n, key: [["HSET", f"user:{key}", f"field_{n % 10:02}", f"{n:016}"]],
          lambda key: [["HSET", f"user:{key}", *fields(key)]]),
-    Load("small hash: `HGETALL`", 80_000, lambda n, key: [["HGETALL", f"user:{key}"]], on_three_nodes=False),
-    Load("small hash: `HINCRBY`", 160_000, lambda n, key: [["HINCRBY", f"user:{key}", "visits", 1]],
+    Load("small hash: `HGETALL`", 8_000, lambda n, key: [["HGETALL", f"user:{key}"]], on_three_nodes=False),
+    Load("small hash: `HINCRBY`", 16_000, lambda n, key: [["HINCRBY", f"user:{key}", "visits", 1]],
          lambda key: [["HINCRBY", f"user:{key}", "visits", 1]]),
-    Load("new hash: `HSET` of 10 fields", 48_000, lambda n, key: [["HSET", f"new:{n}", *fields(n)]]),
-    Load("queue: `LPUSH` + `RPOP`", 80_000, queue_job, waiting_jobs, keys=1),
-    Load("stream: `XADD MAXLEN ~ 1000`", 80_000,
+    Load("new hash: `HSET` of 10 fields", 4_800, lambda n, key: [["HSET", f"new:{n}", *fields(n)]]),
+    Load("queue: `LPUSH` + `RPOP`", 8_000, queue_job, waiting_jobs, keys=1),
+    Load("stream: `XADD MAXLEN ~ 1000`", 8_000,
          lambda n, key: [["XADD", "events", "MAXLEN", "~", 1000, "*", "event", "added", "jobId", n]]),
-    Load("small set: `SADD`", 128_000, lambda n, key: [["SADD", f"tags:{key}", f"tag:{DRAW.randrange(40)}"]],
+    Load("small set: `SADD`", 8_000, lambda n, key: [["SADD", f"tags:{key}", f"tag:{n if n % 2 else n % 20}"]],
          lambda key: [["SADD", f"tags:{key}", *(f"tag:{tag}" for tag in range(20))]], on_three_nodes=False),
-    Load("small sorted set: `ZADD`", 80_000,
+    Load("small sorted set: `ZADD`", 8_000,
          lambda n, key: [["ZADD", f"top:{key}", DRAW.randrange(1000), f"member:{n % 20}"]],
          lambda key: [["ZADD", f"top:{key}", *members(key)]]),
-    Load("small sorted set: 10 members with scores", 48_000,
+    Load("small sorted set: 10 members with scores", 4_800,
          lambda n, key: [["ZRANGE", f"top:{key}", 0, 9, "WITHSCORES"]], on_three_nodes=False),
-    Load("sorted set of 100,000: `ZINCRBY`", 64_000, lambda n, key: [["ZINCRBY", "board", 100, f"player:{key}"]],
+    Load("sorted set of 100,000: `ZINCRBY`", 8_000, lambda n, key: [["ZINCRBY", "board", 100, f"player:{key}"]],
          lambda key: [["ZADD", "board", DRAW.randrange(10**6), f"player:{key}"]], keys=100_000, on_three_nodes=False),
-    Load("sliding window", 40_000, window, full_window, keys=WINDOWS),
-    Load("bitmap of 100 million: `SETBIT`", 128_000, lambda n, key: [["SETBIT", "seen", key * 10_000 + n % 10_000, 1]],
+    Load("sliding window", 4_800, window, full_window, keys=WINDOWS),
+    Load("bitmap of 100 million: `SETBIT`", 8_000, lambda n, key: [["SETBIT", "seen", key * 10_000 + n % 10_000, 1]],
          on_three_nodes=False),
-    Load("HyperLogLog: `PFADD`", 160_000, lambda n, key: [["PFADD", "visitors", f"user:{n}"]], on_three_nodes=False),
-    Load("HyperLogLog: `PFCOUNT`", 48_000, lambda n, key: [["PFCOUNT", "visitors"]], on_three_nodes=False),
+    Load("HyperLogLog: `PFADD`", 16_000, lambda n, key: [["PFADD", "visitors", f"user:{n}"]], on_three_nodes=False),
+    Load("HyperLogLog: `PFCOUNT`", 4_800, lambda n, key: [["PFCOUNT", "visitors"]], on_three_nodes=False),
 ]
 
 
-@functools.cache
-def encoded(load: Load, scale: int) -> tuple[list[bytes], list[bytes]]:
-    """Returns the batches that fill the keys, and those of the load. All servers get the same ones."""
-    keys = max(load.keys // scale, 1)
-    return (pack([commands for key in range(keys) if (commands := load.fill(key))], PIPELINE),
-            pack([load.operation(n, DRAW.randrange(keys)) for n in range(load.operations // scale)], PIPELINE))
+def measure_load(load: Load, clients: dict[Store, Clients], plan: Plan) -> Series:
+    keys, count = max(load.keys // plan.scale, 1), load.operations // plan.scale
+    batches = pack([commands for key in range(keys) if (commands := load.fill(key))], PIPELINE)
+    for its in clients.values():
+        its.send(batches)
+    numbers = itertools.count()
+
+    def prepare() -> None:
+        """All servers get the same operations. Each round has new ones, because a repeated write changes nothing."""
+        batches[:] = pack([load.operation(next(numbers), DRAW.randrange(keys)) for _ in range(count)], PIPELINE)
+
+    return Series(load.title, cpu_us(list(clients), plan, lambda store: clients[store].send(batches), count, prepare))
 
 
-def pipelined(loads: Sequence[Load], stores: list[Store], scale: int) -> Iterator[Row]:
+def pipelined(loads: Sequence[Load], stores: list[Store], plan: Plan) -> Iterator[Series]:
     with connected(stores, CONNECTIONS) as clients:
         for load in loads:
-            fill, batches = encoded(load, scale)
-            for store in stores:
-                clients[store].send(fill)
-            yield Row(load.title, cpu_us(stores, lambda store: clients[store].send(batches), load.operations // scale))
+            yield measure_load(load, clients, plan)
 
 
 @contextlib.contextmanager
@@ -135,37 +140,43 @@ def bullmq_process() -> Iterator[Callable[[Store, int], None]]:
             process.kill()
 
 
-def bullmq(stores: list[Store], scale: int) -> Iterator[Row]:
-    count = BULLMQ_JOBS // scale
+def bullmq(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    count = max(BULLMQ_JOBS // plan.scale, 2)
     possible = [store for store in stores if not store.setup.waits]  # BullMQ sends no WAIT
     with bullmq_process() as run_jobs:
         for store in possible:  # loads the scripts, and lets Node.js compile its code
-            run_jobs(store, count // 4)
-        figures = dict(zip(possible, cpu_us(possible, lambda store: run_jobs(store, count), count)))
-    yield Row("a job of BullMQ", [figures.get(store) for store in stores])
+            run_jobs(store, max(BULLMQ_WARM_UP_JOBS // plan.scale, 1))
+        rounds = cpu_us(possible, plan, lambda store: run_jobs(store, count), count)
+    yield Series("a job of BullMQ", [[dict(zip(possible, figures)).get(store) for store in stores]
+                                     for figures in rounds])
 
 
-def steady_queue(stores: list[Store], scale: int) -> Iterator[Row]:
-    """This load leaves the servers idle most of the time, so all of them get it at once."""
+def steady_queue(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    """This load leaves the servers idle most of the time, so all of them get it at once, and idle time counts."""
     batch = pack([queue_job(0, 0)] * PIPELINE, PIPELINE)
+    peers = [store.peers[0] for store in stores if store.peers]
+    on_peers: list[Figures] = []
     with connected(stores, 1) as clients:
         def run_for(seconds: float) -> int:
             """Returns the number of jobs."""
             jobs, begin = 0, time.monotonic()
             while jobs == 0 or time.monotonic() < begin + seconds:
-                for its in clients.values():
-                    its.send(batch)
+                for store in in_turn(stores, jobs // PIPELINE):
+                    clients[store].send(batch)
                 jobs += PIPELINE
                 time.sleep(max(0, begin + jobs / STEADY_JOBS_A_SECOND - time.monotonic()))
             return jobs
 
+        def one_round(number: int) -> Figures:
+            before = {node: node.cpu_ns() for node in stores + peers}
+            jobs = run_for(STEADY_ROUND_S / plan.scale)
+            figures = [(node.cpu_ns() - begin) / 1000 / jobs for node, begin in before.items()]
+            on_peers.append(figures[len(stores):])
+            return figures[:len(stores)]
+
         for its in clients.values():
             its.send(pack([waiting_jobs(0)], 1))
-        run_for(STEADY_AFTER_S / scale)
-        rows = {"a job of a steady queue": stores}
-        if stores[0].peers:
-            rows["the same job, on a peer or replica"] = [store.peers[0] for store in stores]
-        before = {node: node.cpu_ns() for nodes in rows.values() for node in nodes}
-        jobs = run_for(STEADY_FOR_S / scale)
-        yield from [Row(title, [(node.cpu_ns() - before[node]) / 1000 / jobs for node in nodes])
-                    for title, nodes in rows.items()]
+        run_for(STEADY_AFTER_S / plan.scale)
+        yield Series("a job of a steady queue", plan.repeat(one_round))
+    if peers:
+        yield Series("the same job, on a peer or replica", on_peers)

@@ -6,7 +6,9 @@ import contextlib
 import itertools
 import os
 import shutil
+import signal
 import socket
+import statistics
 import subprocess
 import tempfile
 import time
@@ -24,7 +26,8 @@ DEADLINE_S = 120
 PORTS = itertools.cycle(range(31000, 32700))  # above those of the cluster tests, below those that Linux hands out
 # A server is idle if it uses less than this part of a window.
 IDLE_PART = 0.03
-IDLE_WINDOW_S = 0.02
+IDLE_WINDOW_S = 0.01
+TIMER_S = 0.1  # an idle Redis wakes up once in this time
 
 # The options of simple-kv, and those of Redis and Valkey.
 FEATURES = {
@@ -35,6 +38,7 @@ FEATURES = {
                  "--appendonly yes --appendfsync everysec --auto-aof-rewrite-percentage 0"),
     "always": ("--data-dir {dir} --fsync always --snapshot-size 1024GiB",
                "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"),
+    "dumps": ("--dbfilename dump.rdb", ""),
     "TLS": ("--tls-cert {certificate} --tls-key {certificate}",
             "--port 0 --tls-port {port} --tls-auth-clients no "
             "--tls-cert-file {certificate} --tls-key-file {certificate}"),
@@ -109,12 +113,14 @@ class Store:
                  peer_of: Store | None = None) -> None:
         self.setup, self.quick = setup, quick
         self.peers: list[Store] = []
-        own = Path(tempfile.mkdtemp(dir=directory))
+        self.features, self.syncs_later = features, "everysec" in features
+        self.idle_part = 0.0  # of a core, which the server uses without clients
+        self.directory = own = Path(tempfile.mkdtemp(dir=directory))
         self.log_path = own.with_suffix(".log")
         self.port, leader_port = free_ports(2)
         self.clients_port = leader_port if setup.leads else self.port
         self.tls = "TLS" in features
-        is_ours = "simple-kv" in Path(setup.program).name
+        self.is_ours = is_ours = "simple-kv" in Path(setup.program).name
         self.command = [setup.program, "--port", str(self.port)]
         self.command += ["--max-memory", "4GiB"] if is_ours else ["--maxmemory", "4gb"]  # never reached
         if not is_ours:
@@ -127,11 +133,17 @@ class Store:
         if peer_of is not None:
             self.command += ["--peers", f"127.0.0.1:{peer_of.port}"] if is_ours else \
                 ["--replicaof", "127.0.0.1", str(peer_of.port)]
+        self.core = CLIENT_CORE if peer_of else SERVER_CORE
+        self.start()
+
+    def start(self) -> None:
         with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(
-                ["taskset", "-c", str(CLIENT_CORE if peer_of else SERVER_CORE), *self.command],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self.client = redis.Redis(port=self.port, ssl=self.tls, ssl_cert_reqs="none")
+            self.process = subprocess.Popen(["taskset", "-c", str(self.core), *self.command], process_group=0,
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.client = redis.Redis(port=self.port, ssl=self.tls, ssl_cert_reqs="none", socket_timeout=DEADLINE_S)
+
+    def new_peer(self) -> Store:
+        return Store(self.setup, self.features, self.directory.parent, self.quick, self)
 
     def fail_if_ended(self) -> None:
         if self.process.poll() is not None:
@@ -152,8 +164,15 @@ class Store:
         return bool(self.client.wait(len(self.peers), 20) == len(self.peers))
 
     def stop(self) -> None:
-        self.process.kill()
+        """Also ends the processes that the server has started."""
+        if self.process.returncode is None:
+            os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
+
+    def close(self) -> None:
+        """Removes the files, so that the kernel does not write them during a later measurement."""
+        self.stop()
+        shutil.rmtree(self.directory, ignore_errors=True)
 
     def memory_bytes(self) -> int:
         pages = Path(f"/proc/{self.process.pid}/statm").read_text().split()[1]
@@ -164,52 +183,54 @@ class Store:
         numbers it."""
         return time.clock_gettime_ns(~self.process.pid << 3 | 2)
 
-    def settle(self) -> None:
-        """Waits until the server is idle: work for peers and the disk goes on after a load."""
-        idle_windows = 0
-        while idle_windows < 2 and not self.quick:
-            before = self.cpu_ns()
+    def children_cpu_ns(self) -> int:
+        """User and system time of the server's child processes that have ended."""
+        ticks = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[13:15]
+        return sum(map(int, ticks)) * 10**9 // os.sysconf("SC_CLK_TCK")
+
+    def settle(self, windows: int = 4) -> None:
+        """Waits until the server and its peers are idle: work for peers and the disk goes on after a load."""
+        nodes, idle_windows = [self, *self.peers], 0
+
+        def is_idle() -> bool:
+            nonlocal idle_windows
+            before = [node.cpu_ns() for node in nodes]
             time.sleep(IDLE_WINDOW_S)
-            idle = self.cpu_ns() - before < IDLE_PART * IDLE_WINDOW_S * 1e9
-            idle_windows = idle_windows + 1 if idle else 0
+            used_ns = max(node.cpu_ns() - begin for node, begin in zip(nodes, before))
+            idle_windows = idle_windows + 1 if used_ns < IDLE_PART * IDLE_WINDOW_S * 1e9 else 0
+            return idle_windows >= windows
+
+        until(lambda: self.quick or is_idle(), f"{self.setup.title} is idle", 0)
 
     def await_end_of_tombstones(self) -> None:
         """Asks rarely, because INFO takes CPU time, too."""
         until(lambda: self.quick or not self.client.info().get("tombstones"), "the tombstones are dropped", 0.2)
 
 
-def cpu_us(stores: list[Store], work: Callable[[Store], object], operations: int) -> list[float]:
-    """Runs work() on one server after the other. Returns each server's CPU time for an operation.
-
-    The time includes the work that a server puts off, so it is taken for all servers over the same period."""
+def measure_idle_parts(stores: list[Store]) -> None:
+    """Takes the median of some periods, because a new server may still have work to do."""
+    parts: dict[Store, list[float]] = {store: [] for store in stores}
+    for _ in range(5):
+        begin_ns, before = time.monotonic_ns(), [store.cpu_ns() for store in stores]
+        time.sleep(TIMER_S)
+        for store, used_ns in zip(stores, before):
+            parts[store].append((store.cpu_ns() - used_ns) / (time.monotonic_ns() - begin_ns))
     for store in stores:
-        store.await_end_of_tombstones()
-    stores[-1].settle()  # the others had their last load earlier
-    before = [store.cpu_ns() for store in stores]
-    for store in stores:
-        work(store)
-        store.settle()
-    for store in stores:
-        store.await_end_of_tombstones()
-    return [(store.cpu_ns() - begin) / 1000 / operations for store, begin in zip(stores, before)]
+        store.idle_part = statistics.median(parts[store])
 
 
 @contextlib.contextmanager
 def running(setups: Sequence[Setup], features: Sequence[str], directory: Path, quick: bool) -> Iterator[list[Store]]:
     """Starts a server for each setup, with its peers."""
     with contextlib.ExitStack() as stack:
-        def start(setup: Setup, peer_of: Store | None = None) -> Store:
-            store = Store(setup, features, directory, quick, peer_of)
-            stack.callback(store.stop)
-            return store
-
-        stores = [start(setup) for setup in setups]
+        stores = [stack.enter_context(contextlib.closing(Store(setup, features, directory, quick)))
+                  for setup in setups]
         for store in stores:
             until(store.is_ready, f"{store.setup.title} answers")
         for count in range(max(setup.peers for setup in setups)):
             growing = [store for store in stores if store.setup.peers > count]
             for store in growing:
-                store.peers.append(start(store.setup, store))
+                store.peers.append(stack.enter_context(contextlib.closing(store.new_peer())))
             for store in growing:
                 until(store.is_copied, f"a new peer of {store.setup.title} has all data")
         yield stores

@@ -9,13 +9,17 @@ import time
 from collections.abc import Iterator
 
 from batches import encode
-from store import Failed, Row, Store, cpu_us, find, until
+from cpu import cpu_us
+from rounds import Figures, Plan, Series
+from store import Failed, Store, find, until
 
-REQUESTS = {1: 32_000, 16: 320_000, 64: 640_000}  # at each P: about half a second of load
+# In a round, at each P: about 0.1 s of load. In a shorter one, the 50 new connections would weigh too much.
+REQUESTS = {1: 6_400, 16: 80_000, 64: 192_000}
+TLS_REQUESTS = {1: 16_000, 16: 160_000}  # a new connection costs far more
 MANY_KEYS, FEW_KEYS = 1_000_000, 100_000
-LARGE_BYTES, LARGE_KEYS, LARGE_REQUESTS = 65536, 2_000, 10_000
-CONNECTIONS = 500
-SINGLE_REQUESTS = 1_000
+LARGE_BYTES, LARGE_KEYS, LARGE_REQUESTS = 65536, 2_000, 3_200
+CONNECTIONS = 100
+SINGLE_REQUESTS = 400
 WORDS = {"SET": ["SET", "key:__rand_int__", "v" * 16], "GET": ["GET", "key:__rand_int__"]}
 
 
@@ -28,7 +32,7 @@ def generate(store: Store, *arguments: str | int) -> float:
             store.fail_if_ended()  # valkey-benchmark would try forever
             return client.poll() is not None
         try:
-            until(has_ended, "the load generator ends")
+            until(has_ended, "the load generator ends", 0.005)
         finally:
             client.kill()
         output = client.communicate()[0]
@@ -55,45 +59,50 @@ def send(store: Store, command: str, pipeline: int, count: int, keys: int) -> fl
                     ";", "WAIT", 1, 0)
 
 
-def cpu(stores: list[Store], command: str, pipeline: int, count: int, keys: int) -> list[float]:
-    return cpu_us(stores, lambda store: send(store, command, pipeline, count, keys), count)
+def cpu(stores: list[Store], plan: Plan, command: str, pipeline: int, keys: int) -> list[Figures]:
+    count = (TLS_REQUESTS if stores[0].tls else REQUESTS)[pipeline] // plan.scale
+    return cpu_us(stores, plan, lambda store: send(store, command, pipeline, count, keys), count)
 
 
-def small(stores: list[Store], scale: int) -> Iterator[Row]:
-    fill(stores, MANY_KEYS // scale)
+def small(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    keys = MANY_KEYS // plan.scale
+    fill(stores, keys)
     for command in WORDS:
-        for pipeline, count in REQUESTS.items():
-            yield Row(f"`{command}`, P={pipeline}", cpu(stores, command, pipeline, count // scale, MANY_KEYS // scale))
+        for pipeline in REQUESTS:
+            yield Series(f"`{command}`, P={pipeline}", cpu(stores, plan, command, pipeline, keys))
 
 
-def large(stores: list[Store], scale: int) -> Iterator[Row]:
-    keys, count = LARGE_KEYS // scale, LARGE_REQUESTS // scale
+def large(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    keys, count = LARGE_KEYS // plan.scale, LARGE_REQUESTS // plan.scale
     fill(stores, keys, LARGE_BYTES)
     for command in WORDS:
         arguments = ["-t", command.lower(), "-r", str(keys), "-n", str(count), "-d", str(LARGE_BYTES)]
-        yield Row(f"`{command}` of 64 KiB, P=1", cpu_us(stores, lambda store: generate(store, *arguments), count))
+        yield Series(f"`{command}` of 64 KiB, P=1",
+                     cpu_us(stores, plan, lambda store: generate(store, *arguments), count))
 
 
-def sets(title: str, stores: list[Store], scale: int) -> Iterator[Row]:
+def sets(title: str, stores: list[Store], plan: Plan) -> Iterator[Series]:
     """`title` says what is special about the servers."""
-    fill(stores, FEW_KEYS // scale)
+    keys = FEW_KEYS // plan.scale
+    fill(stores, keys)
     for pipeline in (1, 16):
-        count = REQUESTS[pipeline] // 2 // scale
-        yield Row(f"{title}, P={pipeline}", cpu(stores, "SET", pipeline, count, FEW_KEYS // scale))
+        yield Series(f"{title}, P={pipeline}", cpu(stores, plan, "SET", pipeline, keys))
 
 
-def synced_sets(stores: list[Store], scale: int) -> Iterator[Row]:
+def synced_sets(stores: list[Store], plan: Plan) -> Iterator[Series]:
     """CPU time does not show how long the server waits for the disk."""
-    yield from sets("`always`", stores, scale)
-    count, keys = REQUESTS[16] // 2 // scale, FEW_KEYS // scale
-    yield Row("`always`, P=16: elapsed time", [1e6 / send(store, "SET", 16, count, keys) for store in stores])
+    yield from sets("`always`", stores, plan)
+    count, keys = REQUESTS[16] // plan.scale, FEW_KEYS // plan.scale
+    yield Series("`always`, P=16: elapsed time",
+                 plan.each(stores, lambda store: 1e6 / send(store, "SET", 16, count, keys)))
 
 
-def encrypted_sets(stores: list[Store], scale: int) -> Iterator[Row]:
-    yield from sets("TLS", stores, scale)
-    count = max(CONNECTIONS // scale, 2)
+def encrypted_sets(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    yield from sets("TLS", stores, plan)
+    count = max(CONNECTIONS // plan.scale, 2)
     arguments = ["-t", "ping_mbulk", "-k", "0", "-c", "2", "-n", str(count)]
-    yield Row("TLS: a new connection with one `PING`", cpu_us(stores, lambda store: generate(store, *arguments), count))
+    yield Series("TLS: a new connection with one `PING`",
+                 cpu_us(stores, plan, lambda store: generate(store, *arguments), count))
 
 
 def wait_us(store: Store, commands: list[str], reply_lines: int, count: int) -> float:
@@ -111,9 +120,13 @@ def wait_us(store: Store, commands: list[str], reply_lines: int, count: int) -> 
     return statistics.median(times) * 1e6
 
 
-def waits(stores: list[Store], scale: int) -> Iterator[Row]:
-    count = SINGLE_REQUESTS // scale
-    writes = [["SET k v", *(["WAIT 1 0"] if store.setup.waits else [])] for store in stores]
-    yield Row("a single client waits for `SET`",
-              [wait_us(store, write, len(write), count) for store, write in zip(stores, writes)])
-    yield Row("a single client waits for `GET`", [wait_us(store, ["GET k"], 2, count) for store in stores])
+def waits(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    count = SINGLE_REQUESTS // plan.scale
+
+    def set_us(store: Store) -> float:
+        commands = ["SET k v", *(["WAIT 1 0"] if store.setup.waits else [])]
+        return wait_us(store, commands, len(commands), count)
+
+    yield Series("a single client waits for `SET`", plan.each(stores, set_us))
+    yield Series("a single client waits for `GET`",
+                 plan.each(stores, lambda store: wait_us(store, ["GET k"], 2, count)))

@@ -1,0 +1,142 @@
+"""What takes long with much data: a snapshot, BGSAVE, a start, a join, and one HEXPIRE of many fields."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import random
+import socket
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import latency
+from batches import connected, encode
+from cpu import finish_work
+from rounds import Plan, Series
+from store import DEADLINE_S, Failed, Store, until
+
+KEYS, FIELDS = 500_000, 200_000
+AT_ONCE = 1_000  # keys in a batch
+STEADY_S = 0.5
+LEAD_IN_S = 0.01  # the client already sends when a snapshot begins
+POLL_S = 0.005
+RUNNING = ["snapshot_running", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"]
+DRAW = random.Random(1)
+
+
+def set_key(key: int) -> bytes:
+    """The value has 64 bytes. Half of it is random hex digits."""
+    return (b'*3\r\n$3\r\nSET\r\n$16\r\nkey:%012d\r\n$64\r\n{"user":"%010d","token":"%032x"}\r\n'
+            % (key, key, DRAW.getrandbits(128)))
+
+
+def fill(stores: list[Store], keys: int) -> None:
+    batches = [b"".join(map(set_key, range(first, min(first + AT_ONCE, keys)))) for first in range(0, keys, AT_ONCE)]
+    with connected(stores, 2) as clients:
+        for its in clients.values():
+            its.send(batches)
+
+
+def run_to_end(store: Store, command: str, *counters: str) -> None:
+    """Starts a command that works in the background. Waits until these counters of INFO grow, and nothing runs."""
+    before = store.client.info()
+
+    def has_ended() -> bool:
+        info = store.client.info()
+        if "err" in (info["rdb_last_bgsave_status"], info["aof_last_bgrewrite_status"]):
+            raise Failed(f"{command} has failed on {store.setup.title}: {store.log_path.read_text()[-1000:]}")
+        return all(info[name] > before[name] for name in counters) and \
+            all(info.get(name, 0) in (0, "no") for name in RUNNING)
+
+    store.client.execute_command(command)
+    until(has_ended, f"{command} ends on {store.setup.title}", POLL_S if store.quick else 0.05)
+
+
+def bgsave(store: Store) -> None:
+    run_to_end(store, "BGSAVE", "rdb_saves", *(["snapshots"] if store.is_ours else []))
+
+
+def snapshot(store: Store) -> None:
+    time.sleep(LEAD_IN_S)
+    run_to_end(store, *(("SNAPSHOT", "snapshots") if store.is_ours else ("BGSAVE", "rdb_saves")))
+
+
+def compact(store: Store) -> None:
+    """Afterwards, the server has no log to replay at its start."""
+    run_to_end(store, *(("SNAPSHOT", "snapshots") if store.is_ours else ("BGREWRITEAOF", "aof_rewrites")))
+
+
+def tail_ms(store: Store, requests: Iterator[bytes], meanwhile: Callable[[], object]) -> float:
+    """Returns the 99.9th percentile of the latency until meanwhile() returns."""
+    with socket.create_connection(("127.0.0.1", store.port)) as conn, ThreadPoolExecutor(1) as pool:
+        conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        conn.setblocking(False)
+        task = pool.submit(meanwhile)
+        waits = latency.waits_s(conn, requests, lambda: not task.done(), DEADLINE_S)
+        task.result()
+    store.settle()
+    return max(latency.percentile(waits, 0.999) * 1000, 0.001)  # the client cannot tell shorter waits apart
+
+
+def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
+    """Includes the processes that the server starts, and its work afterwards."""
+    store.settle()
+    before = store.cpu_ns() + store.children_cpu_ns()
+    work(store)
+    store.settle()
+    return (store.cpu_ns() + store.children_cpu_ns() - before) / 1e6
+
+
+def await_keys(store: Store, keys: int) -> None:
+    until(lambda: store.is_ready() and store.client.dbsize() == keys, f"{store.setup.title} has all keys", POLL_S)
+
+
+def start_ms(store: Store, keys: int) -> float:
+    store.stop()
+    begin = time.monotonic()
+    store.start()
+    await_keys(store, keys)
+    took_s = time.monotonic() - begin
+    store.settle()
+    return took_s * 1000
+
+
+def join_ms(store: Store, keys: int) -> float:
+    begin = time.monotonic()
+    with contextlib.closing(store.new_peer()) as peer:
+        await_keys(peer, keys)
+        took_s = time.monotonic() - begin
+    store.settle()
+    return took_s * 1000
+
+
+def many_keys(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    keys = KEYS // plan.scale
+    fill(stores, keys)
+    requests = itertools.cycle([set_key(DRAW.randrange(keys)) for _ in range(keys // 5)])
+    finish_work(stores)
+    yield Series("latency of `SET`, 99.9th percentile", plan.each(
+        stores, lambda store: tail_ms(store, requests, lambda: time.sleep(STEADY_S / plan.scale))), "ms")
+    yield Series("the same, during a snapshot", plan.each(
+        stores, lambda store: tail_ms(store, requests, lambda: snapshot(store))), "ms")
+    finish_work(stores)
+    yield Series("`BGSAVE`, CPU time", plan.each(stores, lambda store: cpu_ms(store, bgsave)), "ms")
+    for store in stores:
+        compact(store)
+    yield Series("a start", plan.each(stores, lambda store: start_ms(store, keys)), "ms")
+    yield Series("a new node or replica joins", plan.each(stores, lambda store: join_ms(store, keys)), "ms")
+
+
+def many_fields(stores: list[Store], plan: Plan) -> Iterator[Series]:
+    names = [f"field:{number:010}" for number in range(FIELDS // plan.scale)]
+    writes = [encode([["HSET", "hash", *(word for name in names[first:first + AT_ONCE] for word in (name, "v" * 16))]])
+              for first in range(0, len(names), AT_ONCE)]
+    expire = encode([["HEXPIRE", "hash", 86400, "FIELDS", len(names), *names]])
+    with connected(stores, 1) as clients:
+        def expire_ms(store: Store) -> float:
+            clients[store].send([encode([["DEL", "hash"]]), *writes])
+            store.await_end_of_tombstones()
+            return cpu_ms(store, lambda store: clients[store].send([expire]))
+
+        yield Series(f"one `HEXPIRE` of {FIELDS:,} fields, CPU time", plan.each(stores, expire_ms), "ms")

@@ -1,0 +1,172 @@
+"""The statistics and the accounting of tests/bench, on made-up servers and clocks."""
+
+import itertools
+import math
+import pathlib
+import random
+import sys
+
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "tests" / "bench"))
+
+import chart  # noqa: E402
+import cpu  # noqa: E402
+import latency  # noqa: E402
+import rounds  # noqa: E402
+
+TRUE_RATIO, RUNS = 1.5, 1000
+
+
+def plan_for(count):
+    """Its time is up after this many rounds."""
+    return rounds.Plan(1, count - 0.5, 1, clock=itertools.count(rounds.FEWEST - 1).__next__)
+
+
+def noisy_row(draw, noise, most):
+    """The speed of the machine drifts from round to round, and each figure has noise of its own."""
+    def one_round(number):
+        speed = 2 + math.sin(number / 3)
+        return [cost * speed * noise(draw) for cost in (1, TRUE_RATIO)]
+
+    return plan_for(most).repeat(one_round)
+
+
+@pytest.mark.parametrize("noise, most", [
+    (lambda draw: draw.lognormvariate(0, 0.02), 40),
+    (lambda draw: draw.lognormvariate(0, 0.05), 40),  # most rows end because of their interval, and some by chance
+    (lambda draw: draw.lognormvariate(0, 0.08), 40),
+    (lambda draw: draw.lognormvariate(0, 0.3), 5),
+    (lambda draw: draw.lognormvariate(0, 0.3), 20),
+    (lambda draw: draw.lognormvariate(0, 0.03) * (1.4 if draw.random() < 0.1 else 1), 40),
+], ids=["2%", "5%", "8%", "30% in 5 rounds", "30% in 20 rounds", "spikes"])
+def test_the_interval_covers_the_true_ratio(noise, most):
+    draw = random.Random(1)
+    results = [rounds.ratio(noisy_row(draw, noise, most), 1) for _ in range(RUNS)]
+    covered = sum(middle / factor <= TRUE_RATIO <= middle * factor for middle, factor in results)
+    assert 0.95 <= covered / RUNS < 0.995
+
+
+def test_a_row_ends_when_it_is_precise_or_its_time_is_up():
+    draw = random.Random(1)
+    assert len(noisy_row(draw, lambda draw: 1, 40)) == rounds.TRUSTED
+    assert len(noisy_row(draw, lambda draw: 1, 0)) == rounds.FEWEST
+    row = noisy_row(draw, lambda draw: draw.lognormvariate(0, 0.3), 20)
+    assert len(row) == 20 and rounds.ratio(row, 1)[1] > 1 + rounds.GOAL
+
+
+def test_rows_that_never_get_precise_share_the_time_of_the_run():
+    now = [0]
+
+    def one_round(number):
+        now[0] += 1
+        return [1, 1 + number % 2 * 9]
+
+    plan = rounds.Plan(1, 1000, 50, clock=lambda: now[0])
+    counts = [len(plan.repeat(one_round)) for _ in range(50)]
+    assert now[0] == 1000 and min(counts) > rounds.FEWEST
+
+
+@pytest.mark.parametrize("count", [2, 3, 5])
+def test_each_server_gets_each_place_equally_often(count):
+    orders = [rounds.in_turn(range(count), number) for number in range(2 * count)]
+    assert all(sorted(place) == sorted(2 * [*range(count)]) for place in zip(*orders))
+
+
+def test_the_chart_shows_the_interval_of_a_row():
+    cells = rounds.cells(rounds.Series("a", [[1, 2 + number % 2 / 5, None] for number in range(10)]))
+    assert cells == ["a", "1.00 µs", "× 2.10 (2.01–2.20)", "–", "10"]
+    assert chart.share(cells, 1, [2]) == [1 / 2.10, 1 / 2.01, 1 / 2.20]
+
+
+def test_the_chart_matches_the_tables():
+    pages = (ROOT / "docs/guide/performance.md").read_text() + (ROOT / "tests/bench/README.md").read_text()
+    assert chart.draw(pages) == (ROOT / "docs/performance.svg").read_text()
+
+
+class Machine:
+    """Stands in for the module `time`."""
+
+    now_ns = 0
+
+    def monotonic_ns(self):
+        return self.now_ns
+
+    def sleep(self, seconds):
+        self.now_ns += round(seconds * 1e9)
+
+
+class Server:
+    """A load takes 10 ms. It costs `later_ns` more after a second, and waiting costs `idle_part` of a core."""
+
+    quick, syncs_later = False, True
+
+    def __init__(self, machine, later_ns=0, idle_part=0):
+        self.machine, self.later_ns, self.idle_part, self.loads = machine, later_ns, idle_part, []
+
+    def load(self):
+        self.machine.sleep(0.01)
+        self.loads.append(self.machine.now_ns)
+
+    def cpu_ns(self):
+        now_ns, busy_ns = self.machine.now_ns, len(self.loads) * 10**7
+        return (busy_ns + (now_ns - busy_ns) * self.idle_part
+                + sum(self.later_ns for end_ns in self.loads if now_ns >= end_ns + 10**9))
+
+    def settle(self, windows=4):
+        self.machine.sleep(windows * 0.01)
+
+    def await_end_of_tombstones(self):
+        pass
+
+
+@pytest.mark.parametrize("count", [5, 50])
+def test_late_work_counts_and_idle_time_does_not(monkeypatch, count):
+    machine = Machine()
+    monkeypatch.setattr(cpu, "time", machine)
+    servers = [Server(machine), Server(machine, later_ns=5 * 10**6), Server(machine, idle_part=0.02)]
+    row = cpu.cpu_us(servers, rounds.Plan(1, 0, 1, exact_rounds=count), Server.load, 1000)
+    assert [rounds.ratio(row, index)[0] for index in (1, 2)] == pytest.approx([1.5, 1])
+
+
+class Connection:
+    """The server replies after 50 µs. From 0.5 s on, either the server or the client pauses for 0.1 s."""
+
+    def __init__(self, pausing):
+        self.pausing, self.now, self.replies_at = pausing, 0, []
+
+    def clock(self):
+        self.now += 5e-6
+        if self.pausing == "client" and 0.5 <= self.now < 0.6 and self.replies_at:
+            self.now += 0.1
+        return self.now
+
+    def send(self, request):
+        stalls = self.pausing == "server" and 0.5 <= self.now < 0.6
+        self.replies_at.append(0.6 if stalls else self.now + 50e-6)
+        return len(request)
+
+    def recv(self, size):
+        if not self.replies_at or self.replies_at[0] > self.now:
+            raise BlockingIOError
+        count = sum(at <= self.now for at in self.replies_at)
+        del self.replies_at[:count]
+        return latency.REPLY * count
+
+
+def waits_s(pausing):
+    conn = Connection(pausing)
+    return latency.waits_s(conn, itertools.repeat(b"SET"), lambda: conn.now < 1, 10, conn.clock)
+
+
+def test_a_pause_of_the_server_delays_all_requests_of_that_time():
+    waits = waits_s("server")
+    assert len(waits) == pytest.approx(latency.REQUESTS_A_SECOND, rel=0.001)
+    assert latency.percentile(waits, 0.999) == pytest.approx(0.099, rel=0.01)
+
+
+def test_a_pause_of_the_client_delays_no_request():
+    waits = waits_s("client")
+    assert len(waits) == pytest.approx(0.9 * latency.REQUESTS_A_SECOND, rel=0.001)
+    assert max(waits) <= 50e-6
