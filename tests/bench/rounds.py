@@ -16,7 +16,6 @@ MOST = 100
 # A row ends when its interval looks narrow, and noise is skewed. Both make an interval miss more often than its level
 # says. With a level of 98 %, it covers the true ratio in 95 % of the runs: see tests/unit/test_bench.py.
 LEVEL = 0.98
-OVERDRAFT = 1.2  # a row may exceed its share of the time, because other rows end early
 
 Figures = Sequence[float | None]  # of one round, for each server; None if the load is not possible there
 Server = TypeVar("Server")
@@ -70,7 +69,7 @@ def in_turn(servers: Sequence[Server], number: int) -> list[Server]:
 
 @dataclass
 class Plan:
-    """Shares the time of a run among its rows."""
+    """Shares the time of a run among its rows. If a row ends early, the later ones get its time."""
 
     scale: int  # times fewer keys and requests
     end: float  # of the run, by `clock`
@@ -83,7 +82,7 @@ class Plan:
         if self.exact_rounds:
             return [one_round(number) for number in range(self.exact_rounds)]
         now = self.clock()
-        end = now + (self.end - now) * OVERDRAFT / max(self.rows_left, OVERDRAFT)
+        end = now + (self.end - now) / max(self.rows_left, 1)
         self.rows_left -= 1
         rounds: list[Figures] = []
         while len(rounds) < FEWEST or (len(rounds) < MOST and self.clock() < end and not is_precise(rounds)):
