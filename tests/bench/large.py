@@ -10,6 +10,8 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import redis
+
 import latency
 from batches import connected, encode
 from cpu import finish_work
@@ -89,7 +91,12 @@ def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
 
 
 def await_keys(store: Store, keys: int) -> None:
-    until(lambda: store.is_ready() and store.client.dbsize() == keys, f"{store.setup.title} has all keys", POLL_S)
+    def has_all() -> bool:
+        with contextlib.suppress(redis.BusyLoadingError):  # a replica answers before it begins to load
+            return store.is_ready() and bool(store.client.dbsize() == keys)
+        return False
+
+    until(has_all, f"{store.setup.title} has all keys", POLL_S)
 
 
 def start_ms(store: Store, keys: int) -> float:
