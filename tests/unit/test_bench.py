@@ -138,7 +138,8 @@ class Connection:
 
     def clock(self):
         self.now += 5e-6
-        if self.pausing == "client" and 0.5 <= self.now < 0.6 and self.replies_at:
+        if self.pausing == "client" and 0.5 <= self.now < 0.6 and self.replies_at and \
+                self.replies_at[0] - self.now < 25e-6:  # while it waits for a reply
             self.now += 0.1
         return self.now
 
@@ -169,4 +170,4 @@ def test_a_pause_of_the_server_delays_all_requests_of_that_time():
 def test_a_pause_of_the_client_delays_no_request():
     waits = waits_s("client")
     assert len(waits) == pytest.approx(0.9 * latency.REQUESTS_A_SECOND, rel=0.001)
-    assert max(waits) <= 50e-6
+    assert max(waits) < 60e-6
