@@ -84,10 +84,10 @@ def tail_ms(store: Store, requests: Iterator[bytes], meanwhile: Callable[[], obj
 def cpu_ms(store: Store, work: Callable[[Store], object]) -> float:
     """Includes the processes that the server starts, and its work afterwards."""
     store.settle()
-    before = store.cpu_ns() + store.children_cpu_ns()
+    before = store.children_cpu_ns() + store.cpu_ns()
     work(store)
     store.settle()
-    return (store.cpu_ns() + store.children_cpu_ns() - before) / 1e6
+    return (store.children_cpu_ns() + store.cpu_ns() - before) / 1e6
 
 
 def await_keys(store: Store, keys: int) -> None:
