@@ -40,23 +40,22 @@ def fill(stores: list[Store], keys: int) -> None:
             its.send(batches)
 
 
-def run_to_end(store: Store, command: str, *counters: str) -> None:
-    """Starts a command that works in the background. Waits until these counters of INFO grow, and nothing runs."""
-    before = store.client.info()
+def run_to_end(store: Store, command: str, counter: str) -> None:
+    """Starts a command that works in the background. Waits until this counter of INFO grows, and nothing runs."""
+    before = store.client.info()[counter]
 
     def has_ended() -> bool:
         info = store.client.info()
         if "err" in (info["rdb_last_bgsave_status"], info["aof_last_bgrewrite_status"]):
             raise Failed(f"{command} has failed on {store.setup.title}: {store.log_path.read_text()[-1000:]}")
-        return all(info[name] > before[name] for name in counters) and \
-            all(info.get(name, 0) in (0, "no") for name in RUNNING)
+        return info[counter] > before and all(info.get(name, 0) in (0, "no") for name in RUNNING)
 
     store.client.execute_command(command)
     until(has_ended, f"{command} ends on {store.setup.title}", POLL_S if store.quick else 0.05)
 
 
 def bgsave(store: Store) -> None:
-    run_to_end(store, "BGSAVE", "rdb_saves", *(["snapshots"] if store.is_ours else []))
+    run_to_end(store, "BGSAVE", "rdb_saves")
 
 
 def snapshot(store: Store) -> None:

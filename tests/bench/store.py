@@ -184,7 +184,7 @@ class Store:
         return time.clock_gettime_ns(~self.process.pid << 3 | 2)
 
     def children_cpu_ns(self) -> int:
-        """User and system time of the server's child processes. Waits until it has reaped them: only then they count."""
+        """User and system time of the server's child processes. They count once it has reaped them."""
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         until(lambda: not children.read_text(), f"the child processes of {self.setup.title} end")
         ticks = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[13:15]
