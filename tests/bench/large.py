@@ -108,11 +108,19 @@ def start_ms(store: Store, keys: int) -> float:
     return took_s * 1000
 
 
+def forgets(store: Store, member: str) -> bool:
+    with contextlib.suppress(redis.ResponseError):  # the node still has a link to the member
+        return bool(store.client.execute_command("FORGET", member))
+    return False
+
+
 def join_ms(store: Store, keys: int) -> float:
     begin = time.monotonic()
     with contextlib.closing(store.new_peer()) as peer:
         await_keys(peer, keys)
         took_s = time.monotonic() - begin
+    if store.is_ours:  # otherwise the next new node would wait for this one
+        until(lambda: forgets(store, f"b{peer.port}"), "the node forgets its peer")
     store.settle()
     return took_s * 1000
 

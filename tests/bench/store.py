@@ -34,6 +34,7 @@ FEATURES = {
     # The first node by name leads. With this timeout, a busy core causes no election.
     "leader": ("--leader-port {leader_port} --leader-timeout 20s --name a", ""),
     "follower": ("--leader-port {leader_port} --leader-timeout 20s --name b{port}", ""),
+    "peer": ("--name b{port}", ""),
     "everysec": ("--data-dir {dir} --fsync everysec --snapshot-size 1024GiB",
                  "--appendonly yes --appendfsync everysec --auto-aof-rewrite-percentage 0"),
     "always": ("--data-dir {dir} --fsync always --snapshot-size 1024GiB",
@@ -125,7 +126,7 @@ class Store:
         self.command += ["--max-memory", "4GiB"] if is_ours else ["--maxmemory", "4gb"]  # never reached
         if not is_ours:
             self.command += ["--bind", "127.0.0.1", "--save", "", "--dir", str(own), "--repl-diskless-sync-delay", "0"]
-        role = ["follower" if peer_of else "leader"] if setup.leads else []
+        role = ["follower" if peer_of else "leader"] if setup.leads else ["peer"] if peer_of else []
         for feature in [*features, *role]:
             self.command += FEATURES[feature][0 if is_ours else 1].format(
                 dir=own, port=self.port, leader_port=leader_port, certificate=directory / "certificate",
