@@ -143,27 +143,45 @@ static bool is_large(const struct store *s, uint32_t p)
            LARGE_PARTITION_ENTRIES;
 }
 
+static bool has_due_tombstones(const struct store *s, uint32_t p, uint64_t below, uint64_t patience)
+{
+    uint64_t stamp = s->partitions[p].tombstone_min;
+    return stamp < below && (below - stamp > patience || !is_large(s, p));
+}
+
+/* Updates the group's bound, and prefetches the small partitions that the caller will visit. Otherwise, each of their
+ * few tombstones would wait for several cache misses in a row. */
+static void enter_group(struct store *s, uint32_t group, uint64_t below)
+{
+    uint64_t least = UINT64_MAX, small = 0;
+    for (uint32_t i = 0; i < STORE_GROUP_PARTITIONS; i++) {
+        uint32_t p = group * STORE_GROUP_PARTITIONS + i;
+        uint64_t stamp = s->partitions[p].tombstone_min;
+        least = stamp < least ? stamp : least;
+        small |= (uint64_t)(stamp < below && !is_large(s, p)) << i;
+    }
+    s->tombstone_min[group] = least;
+    store_prefetch_small(s, group, small);
+}
+
 uint32_t store_partitions_without_tombstones(struct store *s, uint32_t first, uint64_t below,
                                              uint64_t patience)
 {
-    uint64_t least = UINT64_MAX;
-    if (s->tombstone_min >= below)
-        return STORE_PARTITIONS - first;
-    for (uint32_t p = first; p < STORE_PARTITIONS; p++) {
-        uint64_t stamp = s->partitions[p].tombstone_min;
-        if (stamp < below && (below - stamp > patience || !is_large(s, p)))
-            return p == first && store_flushed_keys(s, p) > 0 ? 1 : p - first;
-        least = stamp < least ? stamp : least;
+    for (uint32_t p = first; p < STORE_PARTITIONS;) {
+        uint32_t group = p / STORE_GROUP_PARTITIONS, end = (group + 1) * STORE_GROUP_PARTITIONS;
+        if (p % STORE_GROUP_PARTITIONS == 0 && s->tombstone_min[group] < below)
+            enter_group(s, group, below);
+        for (; p < end && s->tombstone_min[group] < below; p++) {
+            if (has_due_tombstones(s, p, below, patience))
+                return p == first && store_flushed_keys(s, p) > 0 ? 1 : p - first;
+        }
+        p = end;
     }
-    if (first == 0) /* the next ticks need not look again */
-        s->tombstone_min = least;
     return STORE_PARTITIONS - first;
 }
 
 void store_partition_swept(struct store *s, uint32_t partition, uint64_t tombstone_min)
 {
     CHECK(partition < STORE_PARTITIONS);
-    s->partitions[partition].tombstone_min = tombstone_min;
-    if (tombstone_min < s->tombstone_min)
-        s->tombstone_min = tombstone_min;
+    store_set_tombstone_min(s, &s->partitions[partition], tombstone_min);
 }

@@ -4,6 +4,7 @@
 /* Key and value of most entries are in the first two cache lines. */
 static void prefetch_entry(const struct entry *e)
 {
+    __asm__ volatile(""); /* GCC drops the call of a function that only prefetches */
     __builtin_prefetch(e);
     __builtin_prefetch((const uint8_t *)e + 47);
 }
@@ -91,5 +92,31 @@ void store_prefetch_partition(const struct store *s, uint32_t partition)
     for (uint32_t i = 0; i < p->numbers; i++) {
         if (chunk_at(p, i) != NULL)
             store_prefetch_entries(chunk_at(p, i));
+    }
+}
+
+_Static_assert(STORE_GROUP_PARTITIONS <= 64, "a word has a bit for each partition of a group");
+
+/* A small table has only one chunk. A drop of its last entry also reads the head of the table. */
+void store_prefetch_small(const struct store *s, uint32_t group, uint64_t chosen)
+{
+    struct chunk *chunks[2 * STORE_GROUP_PARTITIONS];
+    size_t count = 0;
+    for (; chosen != 0; chosen &= chosen - 1) {
+        uint32_t p = group * STORE_GROUP_PARTITIONS + (uint32_t)__builtin_ctzll(chosen);
+        const struct partition *tables[] = {&s->partitions[p],
+                                            s->dead == NULL ? NULL : &s->dead[p]};
+        for (size_t i = 0; i < 2; i++) {
+            if (tables[i] == NULL || tables[i]->chunks == NULL)
+                continue;
+            chunks[count++] = tables[i]->chunks;
+            __builtin_prefetch(tables[i]->buckets);
+            __builtin_prefetch(tables[i]->chunks);
+            __builtin_prefetch(tables[i]->chunks->tags + CHUNK_STEP);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        __builtin_prefetch(chunks[i]->hh.tbl);
+        store_prefetch_entries(chunks[i]);
     }
 }
