@@ -22,6 +22,10 @@
 #define XID_TEXT_BYTES   42u /* two numbers, a dash and a NUL */
 #define XGROUP_KEY_BYTES 8u
 
+#define XENTRY_SIZE_GOES_ON 128u
+/* In memory, entries with a value of up to this size share the names of their fields. */
+#define XENTRY_SHARED_BYTES 1024u
+
 struct xid {
     uint64_t ms, sequence;
 };
@@ -70,8 +74,18 @@ static inline int xid_compare(struct xid a, struct xid b)
 bool xid_increment(struct xid *id);
 
 /* The functions that write return what they have written. Those that read take valid bytes. */
-struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES]);
-struct xid xid_read(const uint8_t *at);
+static inline struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES])
+{
+    put_u64(at, __builtin_bswap64(id.ms));
+    put_u64(at + 8, __builtin_bswap64(id.sequence));
+    return bytes_of(at, XID_BYTES);
+}
+
+static inline struct xid xid_read(const uint8_t *at)
+{
+    return (struct xid){__builtin_bswap64(get_u64(at)), __builtin_bswap64(get_u64(at + 8))};
+}
+
 /* Writes "ms-sequence". */
 struct bytes xid_text(struct xid id, char text[XID_TEXT_BYTES]);
 
@@ -97,8 +111,23 @@ struct bytes xowner_name(struct bytes pending, uint64_t consumer_key,
 
 /* Appends a field or a value to the value of an entry. */
 void xentry_append(struct buffer *value, struct bytes text);
+
+/* Only for xentry_next(). */
+bool xentry_next_of_any_size(struct bytes *value, struct bytes *text);
+
 /* Takes the next field or value, borrowed. False at the end, or if the rest is malformed. */
-bool xentry_next(struct bytes *value, struct bytes *text);
+static inline bool xentry_next(struct bytes *value, struct bytes *text)
+{
+    if (value->size == 0)
+        return false;
+    size_t size = value->data[0];
+    if (size >= XENTRY_SIZE_GOES_ON || size >= value->size)
+        return xentry_next_of_any_size(value, text);
+    *text = bytes_of(value->data + 1, size);
+    *value = bytes_after(*value, 1 + size);
+    return true;
+}
+
 /* Removes the mark that a leader of 0.2.0 has put at the end of an entry whose id it has chosen. */
 struct bytes xentry_without_mark(struct bytes value);
 

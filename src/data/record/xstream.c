@@ -7,10 +7,9 @@
 #include <stdio.h>
 
 #define SIZE_BYTES_MAX 5u
-#define SIZE_GOES_ON   128u
 
 /* It is the beginning of a size without an end, so xentry_next() stops before it. */
-static const uint8_t MOVABLE_MARK[] = {SIZE_GOES_ON};
+static const uint8_t MOVABLE_MARK[] = {XENTRY_SIZE_GOES_ON};
 
 bool xid_increment(struct xid *id)
 {
@@ -19,18 +18,6 @@ bool xid_increment(struct xid *id)
     *id = id->sequence < UINT64_MAX ? (struct xid){id->ms, id->sequence + 1}
                                     : (struct xid){id->ms + 1, 0};
     return true;
-}
-
-struct bytes xid_write(struct xid id, uint8_t at[XID_BYTES])
-{
-    put_u64(at, __builtin_bswap64(id.ms));
-    put_u64(at + 8, __builtin_bswap64(id.sequence));
-    return bytes_of(at, XID_BYTES);
-}
-
-struct xid xid_read(const uint8_t *at)
-{
-    return (struct xid){__builtin_bswap64(get_u64(at)), __builtin_bswap64(get_u64(at + 8))};
 }
 
 struct bytes xid_text(struct xid id, char text[XID_TEXT_BYTES])
@@ -119,20 +106,19 @@ void xentry_append(struct buffer *value, struct bytes text)
     size_t used = 0, size = text.size;
     if (at == NULL)
         return;
-    for (; size >= SIZE_GOES_ON; size /= SIZE_GOES_ON)
-        at[used++] = (uint8_t)(size % SIZE_GOES_ON + SIZE_GOES_ON);
+    for (; size >= XENTRY_SIZE_GOES_ON; size /= XENTRY_SIZE_GOES_ON)
+        at[used++] = (uint8_t)(size % XENTRY_SIZE_GOES_ON + XENTRY_SIZE_GOES_ON);
     at[used++] = (uint8_t)size;
-    if (text.size > 0)
-        memcpy(at + used, text.data, text.size);
+    bytes_copy(text, at + used);
     buffer_added(value, used + text.size);
 }
 
-bool xentry_next(struct bytes *value, struct bytes *text)
+bool xentry_next_of_any_size(struct bytes *value, struct bytes *text)
 {
     uint64_t size = 0;
     for (size_t i = 0; i < SIZE_BYTES_MAX && i < value->size; i++) {
-        size |= (uint64_t)(value->data[i] % SIZE_GOES_ON) << (7 * i);
-        if (value->data[i] >= SIZE_GOES_ON)
+        size |= (uint64_t)(value->data[i] % XENTRY_SIZE_GOES_ON) << (7 * i);
+        if (value->data[i] >= XENTRY_SIZE_GOES_ON)
             continue;
         if (size > value->size - i - 1)
             return false;
