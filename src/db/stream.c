@@ -14,6 +14,13 @@ bool db_stream_get(struct db_elements *s, struct xid id, struct db_element *entr
     return db_elements_get(s, xid_write(id, name), entry);
 }
 
+struct db_walk db_stream_walk_ids(struct db_elements *s, struct db_range range)
+{
+    struct db_walk w = db_elements_walk(s, range, DB_FORWARD);
+    w.inside.parts.only_ids = true;
+    return w;
+}
+
 uint64_t db_stream_before(struct db_elements *s, struct xid id)
 {
     uint8_t name[XID_BYTES];
@@ -115,7 +122,7 @@ int db_stream_remove(struct db_elements *s, struct xid id)
 bool db_stream_trim(struct db_elements *s, uint64_t count)
 {
     struct xstate state = db_stream_state(s);
-    struct db_walk w = db_elements_walk(s, (struct db_range){0, count}, DB_FORWARD);
+    struct db_walk w = db_stream_walk_ids(s, (struct db_range){0, count});
     struct db_element entry;
     struct buffer copies;
     buffer_init(&copies, s->call->replica->allocator);

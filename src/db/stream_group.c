@@ -108,8 +108,7 @@ void db_group_advance(struct db_group *g, struct db_range read)
     struct xcounts c = xcounts_of(g->stream);
     struct xgroup *at = &g->position;
     struct db_element entry;
-    for (struct db_walk w = db_elements_walk(g->stream, read, DB_FORWARD);
-         db_elements_next(&w, &entry);) {
+    for (struct db_walk w = db_stream_walk_ids(g->stream, read); db_elements_next(&w, &entry);) {
         bool counts = is_counting(&c, at);
         at->delivered = db_entry_id(&entry);
         at->read = counts ? (int64_t)((uint64_t)at->read + 1) : added_up_to(&c, at->delivered);

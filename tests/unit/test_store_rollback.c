@@ -90,6 +90,8 @@ static void name_part(struct fixture *f, struct script *c, struct written *w)
         rec->part.size = 0;
     if (rec->kind == RECORD_XPENDING)
         rec->part.size = XPENDING_NAME_BYTES;
+    if (rec->kind == RECORD_XENTRY)
+        rec->part.size = XID_BYTES;
     if (rec->kind != RECORD_ITEM || name % 4 == 3)
         return;
     uint8_t *pushed = c->pushed[name % PUSHES];
@@ -119,6 +121,9 @@ static void make_part(struct fixture *f, struct script *c, struct written *w, ui
     } else if (kind == RECORD_XPENDING) {
         memset(w->value, 0, XPENDING_HEAD_BYTES + 2);
         rec->value = bytes_of(w->value, XPENDING_HEAD_BYTES + pick(c, 3)); /* three consumers */
+    } else if (kind == RECORD_XENTRY && pick(c, 4) != 0) {
+        memcpy(w->value, (uint8_t[]){1, (uint8_t)pick(c, 3), 1, (uint8_t)pick(c, 9)}, 4);
+        rec->value = bytes_of(w->value, 4); /* one field, whose name others share */
     } else if (kind != RECORD_MEMBER) {
         rec->value = some_value(c, w);
     }

@@ -23,6 +23,7 @@ struct parts {
     /* The caller only uses parts_find(), so the store need not finish a trim first: see store_key_waits(). */
     bool by_name;
     bool no_touch; /* parts_use() does not note the use */
+    bool only_ids; /* the value of a stream entry has only its size, which is faster */
     /* With by_name: parts that began before this are deleted, but still in the tree. */
     uint64_t ended;
     uint64_t due_ms; /* fields that are due at this time are hidden; 0 = there are none */
@@ -31,9 +32,9 @@ struct parts {
     uint64_t count;
 };
 
-/* One part. */
+/* One part. The name of an item, and the name and value of a stream entry, are only valid until another part is read. */
 struct part {
-    struct bytes name; /* of an item: only valid until another part is read */
+    struct bytes name;
     struct bytes value; /* as clients see it; of a member of a sorted set: see score.h */
     uint64_t since; /* see record.h; 0 = only increments have made it */
 };
@@ -148,7 +149,7 @@ enum parts_texts { PARTS_NAMES = 1, PARTS_VALUES = 2, PARTS_PAIRS = PARTS_NAMES 
 #define PARTS_TEXTS_MAX 128u
 
 /* Like parts_next() for several parts, which together have a few KiB at most, or for one large part. Returns how many
- * texts it has read; 0 at the end. Only forward, and not for the names of items or the values of ranks.
+ * texts it has read; 0 at the end. Only forward, and not for the names of items, the values of ranks, or streams.
  * end: the rank at which the walk stops. */
 size_t parts_next_texts(struct parts_walk *w, uint64_t end, enum parts_texts which,
                         struct bytes texts[PARTS_TEXTS_MAX]);

@@ -1,5 +1,6 @@
 /* Streams: their ids, entries and consumer groups. elements.h opens a stream as DB_STREAM, and counts and walks its
- * entries. The value of an entry has its fields and values: xentry_next() reads them.
+ * entries. The value of an entry has its fields and values: xentry_next() reads them. An entry is valid until another
+ * element is read.
  *
  * A function that writes has replied with an error if it returns false or -1. No removal deletes the key. Names must not
  * point into the store. */
@@ -18,6 +19,9 @@ static inline struct xid db_entry_id(const struct db_element *entry)
 
 /* False if there is no such entry. */
 bool db_stream_get(struct db_elements *s, struct xid id, struct db_element *entry);
+
+/* Walks forward like db_elements_walk(), but faster: the value of an entry has only its size. */
+struct db_walk db_stream_walk_ids(struct db_elements *s, struct db_range range);
 
 /* Return how many entries have a smaller id, or one that is not greater. */
 uint64_t db_stream_before(struct db_elements *s, struct xid id);

@@ -98,7 +98,7 @@ static bool read_options(struct command_call *call, bool adds, struct options *o
 
 static bool fills_a_step(struct db_elements *s, struct db_range range)
 {
-    struct db_walk w = db_elements_walk(s, range, DB_FORWARD);
+    struct db_walk w = db_stream_walk_ids(s, range);
     struct db_element entry;
     uint64_t bytes = 0;
     while (bytes < TRIM_STEP_BYTES && db_elements_next(&w, &entry))

@@ -158,7 +158,7 @@ static void note_item(struct reading *r, struct item item, size_t value_bytes)
 static void note_new(struct reading *r, struct db_group *g, const struct batch *b)
 {
     struct db_range range = {b->first, b->first + b->count};
-    struct db_walk w = db_elements_walk(g->stream, range, DB_FORWARD);
+    struct db_walk w = db_stream_walk_ids(g->stream, range);
     struct db_element entry;
     while (db_elements_next(&w, &entry))
         note_item(r, (struct item){db_entry_id(&entry), 1}, entry.value.size);
