@@ -148,6 +148,12 @@ static inline void view(const struct parts *parts, struct packed cell, struct pa
         part->value = score_shortened(c.name.data);
         return;
     }
+    if (cell_is_xcell(c.kind, c.name)) {
+        part->name = xid_write(xcell_id(c.name, c.stamp), f->position);
+        part->value = parts->only_ids ? bytes_of(NULL, c.value.size + xcell_names_bytes(c.name))
+                                      : xcell_value(&f->xnames, c.name, c.value, f->xentry);
+        return;
+    }
     part->name = c.kind == RECORD_ITEM ? cell_full_name(cell, f->origins, f->position) : c.name;
     part->value = cell_shown(&c);
 }
@@ -446,7 +452,7 @@ struct xid parts_xid_at(struct parts *entries, uint64_t rank)
 static struct xid last_xid(struct parts *entries)
 {
     struct packed cell = tree_last_cell(entries->root);
-    return cell_kind(cell.data) == RECORD_XENTRY ? xid_read(cell_name(cell).data)
+    return cell_kind(cell.data) == RECORD_XENTRY ? cell_xid(cell)
                                                  : parts_xid_at(entries, entries->count - 1);
 }
 

@@ -27,6 +27,7 @@
 #include "kv/data/record.h"
 #include "kv/data/stamp.h"
 #include "tally.h"
+#include "xcell.h"
 
 enum cell_form {
     CELL_WIDE = 1, /* the origin and the sizes have 4 bytes */
@@ -333,15 +334,19 @@ static inline struct bytes cell_name(struct packed cell)
     return cell_name_at(cell.data);
 }
 
-static inline uint64_t cell_stamp(struct packed cell)
+static inline uint64_t cell_stamp_as(struct packed cell, const struct cell_layout *l)
 {
     const uint8_t *at = cell.data;
-    const struct cell_layout *l = cell_layout(at[0]);
     if (l->distance_bits == 0)
         return at[0] % CELL_FORMS == CELL_ONLY_SHARES ? 0 : get_u64(at + cell_stamp_at(at[0]));
     /* The word that ends with the head. It can begin before the cell, where there are always 8 bytes. */
     int64_t distance = (int64_t)get_u64(at + l->head - 8) >> (64 - l->distance_bits);
     return get_u64(cell_anchor(cell)->stamp) + (uint64_t)distance;
+}
+
+static inline uint64_t cell_stamp(struct packed cell)
+{
+    return cell_stamp_as(cell, cell_layout(cell.data[0]));
 }
 
 /* The name of an item that was pushed follows from its stamp and origin. Instead of it, the cell has a byte for each
@@ -351,12 +356,32 @@ static inline bool cell_is_pushed(struct packed cell, struct bytes name)
     return name.size < POSITION_BYTES && cell_kind(cell.data) == RECORD_ITEM;
 }
 
+/* See xcell.h. */
+static inline bool cell_is_xcell(uint8_t kind, struct bytes name)
+{
+    return kind == RECORD_XENTRY && name.size < XID_BYTES;
+}
+
+/* These are only for the entry of a stream. */
+static inline struct xid cell_xid_as(struct packed cell, const struct cell_layout *l)
+{
+    struct bytes name = bytes_of(cell.data + l->head, cell_name_size(cell.data, l));
+    return name.size < XID_BYTES ? xcell_id(name, cell_stamp_as(cell, l)) : xid_read(name.data);
+}
+
+static inline struct xid cell_xid(struct packed cell)
+{
+    return cell_xid_as(cell, cell_layout(cell.data[0]));
+}
+
 static inline uint64_t cell_order(struct packed cell)
 {
     uint8_t kind = cell_kind(cell.data);
     struct bytes name = cell_name(cell);
     if (cell_is_pushed(cell, name))
         return part_order_of(kind, position_number((enum position_end)name.size, cell_stamp(cell)));
+    if (kind == RECORD_XENTRY)
+        return part_order_of(kind, cell_xid(cell).ms);
     return part_order(kind, name);
 }
 
@@ -440,6 +465,13 @@ static inline void cell_write_as(const struct cell *c, unsigned form, const stru
 struct bytes cell_full_name(struct packed cell, const uint64_t *origins,
                             uint8_t made[POSITION_BYTES]);
 
+/* Returns the whole value. It may be written to `made`. c: from cell_read(). */
+static inline struct bytes cell_full_value(const struct cell *c, const struct xnames *names,
+                                           uint8_t made[XENTRY_SHARED_BYTES])
+{
+    return cell_is_xcell(c->kind, c->name) ? xcell_value(names, c->name, c->value, made) : c->value;
+}
+
 /* Leaves out the name of an item if it follows from the rest. */
 void cell_shorten_name(struct cell *c, const uint64_t *origins);
 
@@ -474,13 +506,25 @@ static inline void sum_subtract(struct sum *from, const struct sum *s)
     from->digest -= s->digest;
 }
 
+/* Returns cell_bytes() for the whole name and value. */
+static inline size_t cell_whole_bytes(const struct cell *c)
+{
+    if (c->kind == RECORD_ITEM && c->name.size < POSITION_BYTES)
+        return cell_bytes(c) + POSITION_BYTES - c->name.size;
+    if (!cell_is_xcell(c->kind, c->name))
+        return cell_bytes(c);
+    struct cell whole = *c;
+    whole.name.size = XID_BYTES;
+    whole.value.size += xcell_names_bytes(c->name);
+    return cell_bytes(&whole);
+}
+
 /* For a record that is not counted. Its bytes are those with a long head, so they do not depend on the page. */
 static inline struct sum cell_plain_sum(const struct cell *c, uint64_t order,
                                         const uint64_t *origins)
 {
-    bool pushed = c->kind == RECORD_ITEM && c->name.size < POSITION_BYTES;
     return (struct sum){.count = 1,
-                        .bytes = cell_bytes(c) + (pushed ? POSITION_BYTES - c->name.size : 0),
+                        .bytes = cell_whole_bytes(c),
                         .digest = hash_mix(order, hash_mix(origins[c->origin], c->stamp)),
                         .newest = c->stamp,
                         .oldest = c->since};
