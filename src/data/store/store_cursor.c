@@ -224,6 +224,7 @@ static bool next_part(struct store_cursor *c, struct record *rec)
             known = false;
             continue;
         }
+        cell.value = cell_full_value(&cell, &c->store->forest.xnames, c->xentry);
         cell.name = cell_full_name(page_cell(p, c->offset), c->store->forest.origins, c->position);
         c->entry = e;
         c->changes = c->store->changes;

@@ -1,14 +1,15 @@
 /* Prepares cells for a shift, which must need no memory. A short head has no room for the new stamp and origin, and the
- * position of a pushed item must no longer follow from them. */
+ * position of a pushed item or the id of a stream entry must no longer follow from them. */
 #include "store_deadlines.h"
 
-/* Writes the cell with a long head and its whole name. Returns 0 or -ENOMEM. */
+/* Writes the cell with a long head and its whole name and value. Returns 0 or -ENOMEM. */
 static int lengthen(struct merge *m, struct tree_place *at)
 {
     struct buffer *copy = &m->store->tally;
     uint8_t made[POSITION_BYTES];
     struct cell c;
     cell_read(tree_cell(at), &c);
+    c.value = cell_full_value(&c, &m->store->forest.xnames, m->store->forest.xcell);
     c.name = cell_full_name(tree_cell(at), m->store->forest.origins, made);
     if (cell_bytes(&c) <= tree_cell(at).size)
         return 0;

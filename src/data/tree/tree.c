@@ -65,7 +65,7 @@ static int tree_compare(const struct forest *f, const struct target *target, str
     if (target->only_order)
         return -1;
     struct bytes name = cell_name(cell);
-    if (cell_is_pushed(cell, name))
+    if (cell_is_pushed(cell, name) || cell_is_xcell(cell_kind(cell.data), name))
         name = cell_full_name(cell, f->origins, made);
     if (order >> PART_ORDER_BITS != RECORD_RANK)
         return compare_names(target->name, name);
@@ -165,6 +165,7 @@ static inline void pass_smaller(const struct target *target, struct tree_place *
         number = __builtin_bswap64(get_u64(target->name.data));
     unsigned slot = at->slot;
     while (cell_kind(cell) != RECORD_ITEM && cell_kind(cell) != RECORD_EXPIRY &&
+           cell_kind(cell) != RECORD_XENTRY &&
            place_of_kind(cell) == target->order >> PART_ORDER_BITS) {
         uint8_t flags = cell[0];
         const struct cell_layout *l = cell_layout(flags);
@@ -176,6 +177,50 @@ static inline void pass_smaller(const struct target *target, struct tree_place *
     }
     at->slot = slot;
     at->offset = (uint32_t)(cell - p->cells);
+}
+
+/* Like tree_compare() for a cell that is the entry of a stream, or of a later kind. */
+static inline int compare_xid(struct xid id, struct packed cell)
+{
+    return cell_kind(cell.data) == RECORD_XENTRY ? xid_compare(id, cell_xid(cell)) : -1;
+}
+
+/* Like pass_smaller() for the entries of a stream. It passes all that are before the id. */
+static inline void pass_smaller_xids(struct xid id, struct tree_place *at)
+{
+    const struct tree_page *p = at->page;
+    const uint8_t *cell = p->cells + at->offset, *anchor = p->cells + p->size;
+    unsigned slot = at->slot;
+    while (cell_kind(cell) == RECORD_XENTRY) {
+        uint8_t flags = cell[0];
+        const struct cell_layout l = *cell_layout(flags);
+        for (; cell[0] == flags; slot++, cell += cell_size_as(cell, &l)) {
+            struct xid other = cell_xid_as((struct packed){cell, 0, (int32_t)(anchor - cell)}, &l);
+            if (other.ms > id.ms || (other.ms == id.ms && other.sequence >= id.sequence))
+                break;
+        }
+        if (cell[0] == flags)
+            break;
+    }
+    at->slot = slot;
+    at->offset = (uint32_t)(cell - p->cells);
+}
+
+/* The same as find_in_order() for the entry of a stream, but makes no names from packed ids. */
+static void find_by_xid(struct xid id, struct tree_place *at)
+{
+    struct tree_page *p = at->page;
+    struct packed cell = page_cell(p, p->last);
+    int last = place_of_kind(cell.data) < RECORD_XENTRY ? 1 : compare_xid(id, cell);
+    if (last >= 0) {
+        at->found = last == 0;
+        at->slot = p->node.count - (unsigned)at->found;
+        at->offset = at->found ? p->last : p->used;
+        return;
+    }
+    pass_kinds(RECORD_XENTRY, at);
+    pass_smaller_xids(id, at);
+    at->found = compare_xid(id, tree_cell(at)) == 0;
 }
 
 /* The same as find_by_hash() for parts in the order of their names. Many are added and removed at an end. */
@@ -294,6 +339,8 @@ __attribute__((flatten)) static void find(const struct tree *t, const struct tar
     }
     if (target->only_order && target->order << (64 - PART_ORDER_BITS) == 0)
         pass_kinds(target->order >> PART_ORDER_BITS, at);
+    else if (kind == &record_kinds[RECORD_XENTRY] && target->name.size == XID_BYTES)
+        find_by_xid(xid_read(target->name.data), at);
     else if (kind->name_order || target->order >> PART_ORDER_BITS == CELL_INDEX)
         find_in_order(t->forest, target, at);
     else
