@@ -9,13 +9,33 @@ static void prefetch_entry(const struct entry *e)
     __builtin_prefetch((const uint8_t *)e + 47);
 }
 
-/* The part that searches read of a chunk with an average number of keys. */
-#define PREFETCH_CHUNK_BYTES 256u
+/* The tags and pointers of a chunk with an average number of keys. */
+#define PREFETCH_CHUNK_BYTES 320u
 
 static void prefetch_chunk(const struct chunk *c)
 {
     for (size_t i = 0; i < PREFETCH_CHUNK_BYTES; i += 64)
         __builtin_prefetch((const uint8_t *)&c->count + i);
+}
+
+/* The count and the tags of most chunks. A search then reads only one of the pointers. */
+static void prefetch_tags(const struct chunk *c)
+{
+    __builtin_prefetch(&c->count);
+    __builtin_prefetch(c->tags + 31);
+}
+
+/* Returns NULL if no key has the tag. c: or NULL. */
+static struct entry **first_slot_with(struct chunk *c, uint8_t tag)
+{
+    for (uint32_t first = 0; c != NULL && first < c->count; first += CHUNK_STEP) {
+        uint64_t matches = chunk_match(c->tags + first, tag);
+        if (matches == 0)
+            continue;
+        uint32_t match = first + chunk_first_match(matches);
+        return match < c->count ? &chunk_entries(c)[match] : NULL;
+    }
+    return NULL;
 }
 
 /* entries: NULL = none; perhaps of another key, which does no harm. */
@@ -33,39 +53,37 @@ static void prefetch_parts(struct entry *const *entries, const struct bytes *par
 void store_prefetch(const struct store *s, uint8_t database, const struct bytes *keys,
                     const struct bytes *parts, size_t count)
 {
+    const struct partition *partitions[STORE_PREFETCH_MAX];
     const struct UT_hash_bucket *buckets[STORE_PREFETCH_MAX];
     struct chunk *chunks[STORE_PREFETCH_MAX];
-    struct entry *entries[STORE_PREFETCH_MAX];
-    uint8_t tags[STORE_PREFETCH_MAX];
+    struct entry **slots[STORE_PREFETCH_MAX], *entries[STORE_PREFETCH_MAX];
+    uint64_t hashes[STORE_PREFETCH_MAX];
     CHECK(count <= STORE_PREFETCH_MAX);
     for (size_t i = 0; i < count; i++) {
-        const struct partition *p = &s->partitions[store_partition_in(database, keys[i])];
-        uint64_t hash = hash_seeded(keys[i], s->hash_seed);
-        tags[i] = chunk_tag(hash);
-        buckets[i] = &p->buckets[chunk_number(p, hash)];
+        partitions[i] = &s->partitions[store_partition_in(database, keys[i])];
+        __builtin_prefetch(partitions[i]);
+        __builtin_prefetch(&partitions[i]->digest); /* a write changes it */
+        hashes[i] = hash_seeded(keys[i], s->hash_seed);
+    }
+    for (size_t i = 0; i < count; i++) {
+        buckets[i] = &partitions[i]->buckets[chunk_number(partitions[i], hashes[i])];
         __builtin_prefetch(buckets[i]);
-        __builtin_prefetch(&p->digest); /* a write changes it */
     }
     for (size_t i = 0; i < count; i++) {
         struct UT_hash_handle *hh = buckets[i]->hh_head;
         chunks[i] = hh == NULL ? NULL : container_of(hh, struct chunk, hh);
         if (hh != NULL)
-            prefetch_chunk(chunks[i]);
+            prefetch_tags(chunks[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        struct chunk *c = chunks[i];
-        entries[i] = NULL;
-        for (uint32_t first = 0; c != NULL && first < c->count; first += CHUNK_STEP) {
-            uint64_t matches = chunk_match(c->tags + first, tags[i]);
-            if (matches == 0)
-                continue;
-            uint32_t match = first + chunk_first_match(matches);
-            if (match < c->count) {
-                entries[i] = chunk_entries(c)[match];
-                prefetch_entry(entries[i]);
-            }
-            break;
-        }
+        slots[i] = first_slot_with(chunks[i], chunk_tag(hashes[i]));
+        if (slots[i] != NULL)
+            __builtin_prefetch(slots[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        entries[i] = slots[i] == NULL ? NULL : *slots[i];
+        if (entries[i] != NULL)
+            prefetch_entry(entries[i]);
     }
     if (parts != NULL)
         prefetch_parts(entries, parts, count);
