@@ -109,7 +109,8 @@ void xentry_append(struct buffer *value, struct bytes text)
     for (; size >= XENTRY_SIZE_GOES_ON; size /= XENTRY_SIZE_GOES_ON)
         at[used++] = (uint8_t)(size % XENTRY_SIZE_GOES_ON + XENTRY_SIZE_GOES_ON);
     at[used++] = (uint8_t)size;
-    bytes_copy(text, at + used);
+    if (text.size > 0)
+        memcpy(at + used, text.data, text.size);
     buffer_added(value, used + text.size);
 }
 
