@@ -1,9 +1,10 @@
-/* Stories of an operator, like those of operator_stories.c, in which nodes lose their data or leave for good. */
+/* Stories of an operator, like those of operator_stories.c, in which nodes lose their data or are forgotten. */
 #include "leader_internal.h"
 
 #include "checker.h"
 
 #define SETTLE_MS 8000u /* for nodes to start, link and catch up, and for the voters to change */
+#define LONG_MS   100000u /* longer than a story */
 
 static void write_id(struct sim *s, struct sim_node *n, const char *id)
 {
@@ -93,6 +94,15 @@ static struct memory_file *first_data_file(const struct memory_disk *d)
     return found;
 }
 
+static void damage_first_file(struct sim *s, struct sim_node *n)
+{
+    memory_file_flip(first_data_file(&n->disk.memory), 8 * 100);
+    n->disk.harmed = true;
+    n->disk.harmed_origin = n->config.origin;
+    checker_disk_void(s, n);
+    leader_disk_void(s, n);
+}
+
 /* The disk of one node is damaged, the second is wiped, and the third is down for a while. */
 static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
 {
@@ -102,11 +112,7 @@ static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
     operator_restart(s, leader, MEMORY_KILL, 3 * SETTLE_MS);
     operator_wipe(s, after(s, leader, 2), 0);
     operator_restart(s, damaged, MEMORY_KILL, 0);
-    memory_file_flip(first_data_file(&damaged->disk.memory), 8 * 100);
-    damaged->disk.harmed = true;
-    damaged->disk.harmed_origin = damaged->config.origin;
-    checker_disk_void(s, damaged);
-    leader_disk_void(s, damaged);
+    damage_first_file(s, damaged);
     callers_pass(s, 2 * SETTLE_MS);
     if (damaged->node == NULL || !damaged->node->replica.refilling)
         sim_fail(s, 8, "%s takes an empty peer as its repair", damaged->name);
@@ -114,11 +120,55 @@ static void tell_damaged_and_empty(struct sim *s, struct sim_node *leader)
     expect_id(s, "100");
 }
 
+/* A node is killed before it has synced a promise. Its next start finds the promise behind a damage, and then the power
+ * fails. */
+static void tell_damaged_and_unsynced(struct sim *s, struct sim_node *leader)
+{
+    struct sim_node *damaged = after(s, leader, 1);
+    damaged->disk.storage->snapshot.wanted = true;
+    callers_pass(s, 2000);
+    leader_hush(s);
+    disk_hang(s, damaged, LONG_MS);
+    operator_restart(s, leader, MEMORY_KILL, 0);
+    callers_pass(s, SETTLE_MS);
+    leader_isolate(s, damaged);
+    operator_restart(s, damaged, MEMORY_KILL, 0);
+    damage_first_file(s, damaged);
+    callers_pass(s, 500);
+    operator_restart(s, damaged, MEMORY_POWER_CUT_LOSES, 0);
+    callers_pass(s, 500);
+    operator_calm(s);
+}
+
+/* Only the leader has the renewal of a field. The others forget it, but their disks let them elect no leader, so its tail
+ * is committed long after the old deadline. */
+static void tell_forgotten_tail(struct sim *s, struct sim_node *leader)
+{
+    leader_hush(s);
+    leader_ask(s, leader, "MULTI;DEL cart;HSET cart 1 #;HSETEX cart PX 1500 FIELDS 1 0 #;EXEC");
+    callers_pass(s, 500);
+    leader_cut_off(s, leader, NULL);
+    leader_ask(s, leader, "HPERSIST cart FIELDS 2 0 3");
+    for (uint32_t i = 1; i < s->size; i++) {
+        struct sim_node *n = after(s, leader, i);
+        n->node->replica.config.forget_after_ms = SETTLE_MS;
+        disk_hang(s, n, LONG_MS);
+    }
+    callers_pass(s, 3 * SETTLE_MS);
+    network_heal(s);
+    callers_pass(s, SETTLE_MS);
+    operator_calm(s);
+    s->leader->kinds = KIND_BIT(AUDIT);
+    callers_pass(s, 2000);
+}
+
 static const struct operator_story STORIES[] = {
     {"first wiped", tell_first_wiped, 3, 3, false},
     {"first of four wiped", tell_first_wiped, 4, 4, false},
     {"shrunk", tell_shrunk, 5, 5, false},
-    {"damaged and empty", tell_damaged_and_empty, 3, 3, false}};
+    {"damaged and empty", tell_damaged_and_empty, 3, 3, false},
+    {"damaged and unsynced", tell_damaged_and_unsynced, 3, 3, false},
+    {"forgotten tail", tell_forgotten_tail, 3, 3, false}};
 
 const struct operator_story *member_story_at(uint64_t place)
 {
