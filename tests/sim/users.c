@@ -9,6 +9,7 @@
 #define CHANGE_ONE_IN   3u /* steps of the node's other clients */
 #define LOGIN_ONE_IN    4u /* turns of a node */
 #define RECENT_CHANGES  8u /* logins use the passwords of these */
+#define SCARCE_MS       50u /* enough for a commit */
 #define LONG_RULE_BYTES (72u << 10) /* a reply can overtake an entry with two of them */
 
 static struct users_run *users_of(const struct sim *s)
@@ -182,6 +183,12 @@ void users_step(struct sim *s, struct sim_node *n)
     buffer_init(&text, &s->plain);
     write_change(s, un, &text);
     un->sent_ms = s->now_ms;
+    /* Chance rarely lets memory run out just when a node merges the change of its own client. */
+    if (plan_has(&s->plan, FAULT_ALLOCATION) && n->failing_until_ms <= s->now_ms &&
+        leader_draw(s, 2) == 0) {
+        sim_tell(s, "%s: allocations fail", n->name);
+        n->failing_until_ms = s->now_ms + SCARCE_MS;
+    }
     sim_tell(s, "%s: %.40s", n->name, (const char *)buffer_bytes(&text).data);
     local_send(s, n, &un->admin.session, (const char *)buffer_bytes(&text).data);
     buffer_close(&text);

@@ -274,10 +274,18 @@ static void consider_node(const struct sim *s, struct sim_node *n, struct next *
     }
 }
 
+/* A login shows a failed merge of the users only if the next tries fail, too. */
+static uint64_t failure_odds(const struct sim *s, const struct sim_node *n)
+{
+    if (n->failing_until_ms <= s->now_ms)
+        return 0;
+    return s->plan.parts == PARTS_USERS ? 5 : 50;
+}
+
 static void tick_node(struct sim *s, struct sim_node *n)
 {
     struct moment now = sim_now(s, n);
-    s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
+    s->allocator.fail_one_in = failure_odds(s, n);
     uint64_t agreed = n->node->replica.clock.due.after;
     uint64_t due = node_tick(n->node, now);
     if (n->node->replica.origin != n->config.origin) {
@@ -300,7 +308,7 @@ static void happen(struct sim *s, const struct next *next)
         if (!sim_start_node(s, n))
             return;
     }
-    s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
+    s->allocator.fail_one_in = failure_odds(s, n);
     if (next->client != NULL)
         workload_step(s, n, next->client);
     else if (next->disk)
