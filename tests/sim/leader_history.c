@@ -138,7 +138,8 @@ uint32_t history_last(const struct sim_node *n)
     return (uint32_t)(tag - TAG_FIRST);
 }
 
-/* A node with a clock that is ahead may have removed a key that lives by this node's clock. Only the store can say. */
+/* A node with a clock that is ahead may have removed a key that lives by this node's clock. Only the store can say.
+ * A hash with only due fields is not removed: they return if the clock goes back. */
 uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m)
 {
     uint64_t now_ms = sim_now(s, n).wall_ms, latest_ms = checker_latest_ms(s);
@@ -146,7 +147,7 @@ uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct mode
     struct record rec;
     for (uint32_t key = 0; key < MODEL_KEYS; key++) {
         if (m->expires_ms[key] > now_ms && m->expires_ms[key] <= latest_ms &&
-            !store_get_in(n->node->replica.store, 1, bytes_text(model_keys[key]), now_ms, &rec))
+            !store_get_in(n->node->replica.store, 1, bytes_text(model_keys[key]), 0, &rec))
             gone |= 1u << key;
     }
     return gone;
