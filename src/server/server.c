@@ -53,6 +53,9 @@
 
 _Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" on as it is");
 
+/* The disk gets at least this time at a stop, even if a peer or a client has used up --shutdown-timeout. */
+#define LAST_SYNC_MS 2000u
+
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
 
@@ -79,6 +82,7 @@ struct server {
     struct discover discover;
     uv_signal_t hangup; /* SIGHUP: read the credentials again */
     bool has_warned_of_merging;
+    bool has_left; /* see take_leave() */
     bool is_at_rest; /* see come_to_rest() */
     char **argv; /* borrowed */
     int status; /* exit status */
@@ -327,13 +331,13 @@ static void end_loop(struct server *s, int status)
     uv_stop(&s->loop.uv);
 }
 
-/* Closes the links: if peers kept sending records, the disk might never finish its syncs. The next
- * run gets these records when it catches up. */
-static void leave_peers(struct server *s)
+/* If peers or clients kept writing, the disk might never finish its syncs. The next run gets the records of peers
+ * when it catches up. */
+static void close_conns(struct server *s)
 {
     list_for_each (item, &s->loop.conns) {
         struct conn *c = container_of(item, struct conn, all);
-        if (c->kind == CONN_PEER)
+        if (!c->socket.lingering) /* otherwise the client may not have its last replies yet */
             conn_close(c);
     }
 }
@@ -358,11 +362,7 @@ static void come_to_rest(struct server *s)
     uv_timer_stop(&s->tick);
     uv_timer_stop(&s->alarm);
     uv_idle_start(&s->busy, server_keep_awake);
-    list_for_each (item, &s->loop.conns) {
-        struct conn *c = container_of(item, struct conn, all);
-        if (!c->socket.lingering) /* otherwise the client may not have its last replies yet */
-            conn_close(c);
-    }
+    close_conns(s);
     bus_links_close(&s->loop);
 }
 
@@ -379,13 +379,13 @@ static void last_save_step(struct server *s)
         uv_idle_stop(&s->busy);
 }
 
-/* Continues the shutdown, once a turn. Clients stay connected until the peers have confirmed all
- * writes of this node, so that a client finds its writes when it connects to another node. */
-static void stop_step(struct server *s)
+/* Returns false while the node still waits for its clients and peers. Clients stay connected until the peers have
+ * confirmed all writes of this node, so that a client finds its writes when it connects to another node. */
+static bool take_leave(struct server *s)
 {
     uint32_t waiting = 0;
-    bool overdue = uv_now(&s->loop.uv) >= s->stop_mono_ms,
-         drained = mesh_is_drained(&s->loop.node->mesh);
+    uint64_t now_ms = uv_now(&s->loop.uv);
+    bool overdue = now_ms >= s->stop_mono_ms, drained = mesh_is_drained(&s->loop.node->mesh);
     s->loop.node->replica.acks_wanted = s->loop.node->replica.last_write;
     list_for_each (item, &s->loop.conns) {
         struct conn *c = container_of(item, struct conn, all);
@@ -394,19 +394,34 @@ static void stop_step(struct server *s)
     }
     bool owed = waiting > 0 || !drained ||
                 !node_has_handed_over(s->loop.node, loop_now(&s->loop)) || waits_for_bus(s);
-    if (!owed || overdue) {
-        leave_peers(s);
-        node_abandon_script(s->loop.node);
-    }
-    bool stopped = (overdue || !owed) && persistence_stop(&s->persistence);
-    if ((!overdue && (owed || !stopped)) || (!stopped && persistence_must_finish(&s->persistence)))
-        return;
-    if (owed || !stopped)
+    if (owed && !overdue)
+        return false;
+    if (owed)
         log_write(&s->loop.log, LOG_LEVEL_WARN,
                   "stopping without waiting any longer (--shutdown-timeout): %" PRIu32
-                  " clients still waited for replies, peers had%s confirmed every write%s",
-                  waiting, mesh_is_drained(&s->loop.node->mesh) ? "" : " not",
-                  stopped ? "" : ", the disk had not synced everything");
+                  " clients still waited for replies, peers had%s confirmed every write",
+                  waiting, drained ? "" : " not");
+    node_abandon_script(s->loop.node);
+    close_conns(s);
+    if (s->stop_mono_ms < now_ms + LAST_SYNC_MS)
+        s->stop_mono_ms = now_ms + LAST_SYNC_MS;
+    return true;
+}
+
+/* Continues the shutdown, once a turn. */
+static void stop_step(struct server *s)
+{
+    s->has_left = s->has_left || take_leave(s);
+    if (!s->has_left)
+        return;
+    bool stopped = persistence_stop(&s->persistence);
+    if (!stopped &&
+        (uv_now(&s->loop.uv) < s->stop_mono_ms || persistence_must_finish(&s->persistence)))
+        return;
+    if (!stopped)
+        log_write(&s->loop.log, LOG_LEVEL_WARN,
+                  "stopping without waiting any longer (--shutdown-timeout): the disk had not "
+                  "synced everything");
     /* Once the journal is safe, it does no harm if the process is killed during the last save. */
     if (rdb_saver_stop(&s->saver, stopped))
         end_stop(s);

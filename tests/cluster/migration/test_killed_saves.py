@@ -89,6 +89,19 @@ def test_a_leader_saves_after_its_handover_its_journal_and_its_history(kv, tmp_p
     assert leader.start().wait_ready().cmd("GET", "local") == "v" and not (data / "dump.rdb").exists()
 
 
+def test_a_peer_that_hangs_does_not_take_the_time_of_the_journal_and_the_dump(kv, tmp_path):
+    nodes = kv.cluster(2, linked=False, shutdown_timeout="200ms")
+    node, peer = nodes
+    node.stop().options.update(data_dir=(data := tmp_path / "data"), save="1000 1")
+    node.start()
+    nodes.wait_linked()
+    peer.pause()
+    assert tell(node, "SET", "k", "v") == b"OK"
+    log = node.stop().log()
+    assert has_end_mark(data) and (data / "dump.rdb").exists() and "had not synced" not in log
+    assert "peers had not confirmed every write" in log
+
+
 @pytest.mark.parametrize("stage, victims, has_journal", [
     *((stage, victims, True) for stage in STAGES for victims in ("node", "converter")), ("written", "both", True),
     *((stage, "node", False) for stage in STAGES), ("written", "converter", False)])
