@@ -277,6 +277,11 @@ static inline bool marks_before_flush(struct command_call *call)
 
 /* --- the verdict ----------------------------------------------------------------------------- */
 
+static inline bool is_refused_by_closing(struct command_call *call)
+{
+    return !closing_is_idle(&call->clients->closing, call->session) && !closing_allows(call);
+}
+
 enum gate_verdict gate_check(struct command_call *call)
 {
     const struct clients *clients = call->clients;
@@ -306,7 +311,7 @@ enum gate_verdict gate_check(struct command_call *call)
         return GATE_WAITS_FOR_LEADER;
     if (!state_allows(call, call->command->flags))
         return GATE_REFUSED;
-    if (!closing_is_idle(&clients->closing, call->session) && !closing_allows(call))
+    if (is_refused_by_closing(call))
         return GATE_REFUSED;
     if (waits_for_pause(call))
         return GATE_WAITS_FOR_PAUSE;
