@@ -112,6 +112,13 @@ static size_t run_commands(struct session *s, struct moment now, struct bytes in
     return session_run_lines(s, now, input);
 }
 
+static void step_session_job(struct session *s, struct moment now)
+{
+    size_t before = buffer_size(&s->out), piece = job_step(s, now);
+    if (piece > 0 && s->route != NULL && before + piece <= buffer_size(&s->out))
+        route_extend_reply(s, before, piece);
+}
+
 static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
 {
     s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
@@ -128,7 +135,7 @@ static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
     struct bytes input = buffer_join(&s->in, bytes);
     size_t parsed = 0, taken = 1, most = bytes.size + TURN_INPUT_BYTES;
     if (s->job != NULL && !s->job->reads && session_input_is_long(s) && !session_has_pending(s))
-        job_step(s, now);
+        step_session_job(s, now);
     while (taken > 0 && parsed < input.size && parsed < most && session_may_run(s)) {
         taken = run_commands(s, now, bytes_after(input, parsed));
         parsed += taken;
@@ -213,7 +220,7 @@ void session_resume(struct session *s, struct moment now)
     if (!can_resume(s))
         return;
     if (s->job != NULL)
-        job_step(s, now);
+        step_session_job(s, now);
     if (s->job != NULL && !s->job->reads)
         return;
     session_read(s, now, bytes_of(NULL, 0));

@@ -30,6 +30,9 @@ struct job_kind {
 
     /* Frees the job. */
     void (*close)(struct job *j, struct session *s);
+
+    bool
+        sends_pieces; /* its steps only continue a reply, and show nothing newer than its beginning */
 };
 
 /* The first member of each kind's own struct. */
@@ -48,8 +51,9 @@ struct job {
 /* Starts a job; the session owns it. */
 void job_begin(struct session *s, struct job *j, const struct job_kind *kind);
 
-/* Call the job's step or read, and end the job if it is done. */
-void job_step(struct session *s, struct moment now);
+/* Call the job's step or read, and end the job if it is done. job_step returns the size of the piece that it has
+ * added to the output, or 0 unless the job sends_pieces. */
+size_t job_step(struct session *s, struct moment now);
 size_t job_read(struct session *s, struct moment now, struct bytes from);
 
 /* Continues a job that has set `reads` or `sleeps` to wait for the server. */

@@ -83,9 +83,9 @@ bool route_may_continue(const struct clients *clients, struct moment now);
 /* Returns the replies that may be sent now, like session_output(). The caller must take all of them. */
 struct buffer *route_output(struct session *s);
 
-/* Notes that the output after its first `before` bytes continues a reply, and shows nothing newer than the reply's beginning. So it
- * needs no confirmation of its own. */
-void route_extend_reply(struct session *s, size_t before);
+/* Notes that `piece` bytes of the output, after its first `before` ones, continue a reply, and show nothing newer than the reply's
+ * beginning. So they need no confirmation of their own. */
+void route_extend_reply(struct session *s, size_t before, size_t piece);
 
 /* Discards the replies that are held back. */
 void route_discard(struct session *s);

@@ -238,14 +238,14 @@ static void judge(struct route_batch *b, const struct mesh *mesh)
     b->confirmed = b->bytes > 0 && (b->confirmed || election_confirms(mesh, &b->claim));
 }
 
-void route_extend_reply(struct session *s, size_t before)
+void route_extend_reply(struct session *s, size_t before, size_t piece)
 {
     struct route *r = s->route;
     if (r->state != ROUTE_LED || r->is_unclaimed || r->newer.bytes != before)
         return;
     if (before == 0)
         r->newer.claim = r->older.claim;
-    r->newer.bytes = buffer_size(&s->out);
+    r->newer.bytes += piece;
     judge(&r->newer, s->clients->mesh);
     route_wait(r);
 }

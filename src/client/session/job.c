@@ -50,12 +50,15 @@ static bool must_wait(struct session *s)
     return true;
 }
 
-void job_step(struct session *s, struct moment now)
+size_t job_step(struct session *s, struct moment now)
 {
     if (must_wait(s))
-        return;
+        return 0;
+    size_t before = buffer_size(&s->out);
     s->job->kind->step(s->job, s, now);
+    size_t piece = s->job->kind->sends_pieces ? buffer_size(&s->out) - before : 0;
     end_if_done(s, now);
+    return piece;
 }
 
 size_t job_read(struct session *s, struct moment now, struct bytes from)
@@ -144,8 +147,6 @@ static void send_piece(struct job *j, struct session *s, struct moment now)
     *rest = bytes_after(*rest, size);
     if (j->done)
         reply_end_value(&(struct reply){.out = &s->out, .form = j->form});
-    if (s->route != NULL)
-        route_extend_reply(s, used);
 }
 
 static void job_close_job(struct job *j, struct session *s)
@@ -155,7 +156,8 @@ static void job_close_job(struct job *j, struct session *s)
     allocator_free(s->clients->replica->allocator, job_of_job(j));
 }
 
-static const struct job_kind VALUE = {.step = send_piece, .close = job_close_job};
+static const struct job_kind VALUE = {
+    .step = send_piece, .close = job_close_job, .sends_pieces = true};
 
 bool session_begin_value(const struct command_call *call, const struct record *rec)
 {
