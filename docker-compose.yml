@@ -41,7 +41,7 @@
 x-node: &node
   image: simple-kv
   restart: unless-stopped
-  stop_grace_period: 10s        # the server itself stops within 5 s (KV_SHUTDOWN_TIMEOUT)
+  stop_grace_period: 10s        # the server itself stops within 7 s (KV_SHUTDOWN_TIMEOUT, and 2 s for the disk)
   networks:
     - kv-cluster
   healthcheck:
