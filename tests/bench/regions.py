@@ -167,13 +167,15 @@ class Regions:
         client.delete("long")
 
     def catch_up(self) -> Iterator[Figure]:
+        # After a restart, DBSIZE would count the expired keys of the mixed load for some seconds.
+        until(lambda: not any(self.clients[name].info("keyspace")["db0"]["expires"] for name in NAMES), "keys expire")
         self.servers[FAR].terminate()
         self.servers[FAR].wait()
         self.write(set_session, range(MISSED_SESSIONS // self.scale))
         self.await_copies([HOME], [HOME, THIRD])
-        before, begin = self.net.carried_bytes(FAR), time.monotonic()
+        keys, before, begin = self.ask(HOME, "DBSIZE"), self.net.carried_bytes(FAR), time.monotonic()
         self.start(FAR)
-        until(lambda: self.ask(FAR, "DBSIZE") == self.ask(HOME, "DBSIZE"), "the server has caught up")
+        until(lambda: self.ask(FAR, "DBSIZE") == keys, "the server has caught up")
         yield "catching up on 13.9 MB of sessions", time.monotonic() - begin, "s"
         self.await_copies(NAMES, NAMES)  # so that data counts which comes twice
         yield "the same, on the wire", (self.net.carried_bytes(FAR) - before) / 1e6, "MB"
