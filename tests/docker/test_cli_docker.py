@@ -129,6 +129,7 @@ def test_rewind_reads_the_volumes_of_running_stopped_and_removed_containers(tmp_
     def rewind(words):
         return kv.run("sh", "-c", f"cd {tmp_path} && TZ=Asia/Kolkata ./kv-cli.sh rewind {words} 2>&1", timeout_s=300)
 
+    kv.cli("up", "--docker", timeout_s=kv.BUILD_TIMEOUT_S)
     kv.cli("set", "precious", "value")
     kv.cli("call", "FLUSHALL")
     assert "+05:30" in rewind("before-flush --yes")
