@@ -141,8 +141,8 @@ Cluster:
                       slowest peer is behind it, version, leader port and whether it leads;
                       and why, if it is not up: joining, readonly, refused (it takes no more
                       clients, or not this password) or down. Then the problems of each node,
-                      how far back each can rewind, the voters, and how many may fail. With
-                      --region, also the links of each node
+                      how far back each can rewind (in a script, add --history), the voters, and
+                      how many may fail. With --region, also the links of each node
   top [NODE…]         what the nodes do, live: commands per second, how long half of the requests
                       took at most, and 99 % of them, memory, clients, peers, lag; q ends it
   test                test the running cluster from all sides; removes its keys afterwards
@@ -835,10 +835,12 @@ note_history() { # NODE, whose fields are in INFO
     echo "$SHORT" >"$WORK/history.$1"
 }
 
-print_histories() { # in the order of the table, since this line must not name a node either
+# Only to a person, or if asked: scripts take each line below the table for a node or a problem.
+print_histories() { # in the order of the table
     local node list=''
+    [[ -t 1 || -n ${SHOWS_HISTORY-} ]] || return 0
     for node in "${SELECTED[@]}"; do list+=", $(cat "$WORK/history.$node" 2>/dev/null || echo -)"; done
-    [[ $list != *[0-9]* ]] || echo "history of ${list#, }" # only reasons and voters have a colon
+    [[ $list != *[0-9]* ]] || echo "history: ${list#, }"
 }
 
 # Only for a node with --region: scripts from before that option expect one line for each node.
@@ -972,8 +974,13 @@ print_status() { # a table of SELECTED; false if one of them is not up
     ((counts[up] == ${#SELECTED[@]}))
 }
 
-cmd_status() {
-    select_nodes "$@"
+cmd_status() { # [--history] [NODE…]
+    local word SHOWS_HISTORY=''
+    local -a named=()
+    for word in "$@"; do
+        if [[ $word == --history ]]; then SHOWS_HISTORY=yes; else named+=("$word"); fi
+    done
+    select_nodes "${named[@]}"
     print_status
 }
 

@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import subprocess
 
 import pytest
 
@@ -26,10 +27,17 @@ def data(node):
     return {key: node.cmd("GET", key) for key in node.lines("KEYS", "*")}
 
 
+def test_status_shows_the_history_to_a_person_but_to_no_older_script(node, cli):
+    on_terminal = subprocess.run(["script", "-qec", f"{cli.script} status", "/dev/null"], env=cli.environment(),
+                                 stdin=subprocess.DEVNULL, capture_output=True, check=True)
+    assert re.search(rb"\nhistory: \d+ s\r\n", on_terminal.stdout)
+    assert re.search(rb"\nhistory: \d+ s\n", cli.out("status", "--history"))
+    assert b"history" not in cli.out("status")
+
+
 def test_the_printed_commands_undo_a_flush_and_then_the_rewind(node, cli):
     before = data(node)
     node.cmd("FLUSHALL")
-    assert re.search(rb"\nhistory of \d+ s\n", cli.out("status"))
     command = cli.rewind().splitlines()[-1]
     assert "--yes says that it may" in cli.paste(command, USAGE)
     assert "unchanged" in cli.paste(command + " --try")

@@ -75,8 +75,8 @@ def squeezed(text):
 
 
 def without_chance(text):
-    """Without what differs between two true tables of `status`: which node leads, the lag, and the nodes' age."""
-    text = re.sub(r"(?m)^history of .*", lambda line: re.sub(r"\d+ \w+", "some", line[0]), text)
+    """Without what differs between two true tables of `status`: which node leads, the lag, and a terminal's line."""
+    text = re.sub(r"(?m)^history: .*\n", "", text)
     return re.sub(r" \d+ ms ", " some ms ", squeezed(text)).replace(" (leads)", "")
 
 
