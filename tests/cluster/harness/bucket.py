@@ -70,14 +70,18 @@ class Bucket:
             self.rclone("copyto", self.directory / "s3.json", f"s3:bucket/{name}")
         return self
 
-    def refuse(self, refuses):
-        """Makes connections fail at once, as if the server were down. A real restart would take many seconds."""
-        chain = "chain in { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }"
-        rules = f"table ip down {{ {chain}; }}" if refuses else "delete table ip down"
+    def _filter(self, rule, is_on):
+        chain = f"chain in {{ type filter hook input priority 0; {rule}; }}"
+        rules = f"table ip down {{ {chain}; }}" if is_on else "delete table ip down"
         subprocess.run([*self.inside, "nft", rules], check=True)
 
+    def refuse(self, refuses):
+        """Makes connections fail at once, as if the server were down. A real restart would take many seconds."""
+        self._filter("tcp dport 8333 reject with tcp reset", refuses)
+
     def freeze(self, is_frozen):
-        self.server.send_signal(signal.SIGSTOP if is_frozen else signal.SIGCONT)
+        """Connections succeed, but no request reaches the server."""
+        self._filter("tcp dport 8333 tcp flags & psh == psh drop", is_frozen)
 
     def rclone(self, *arguments, cwd=None):
         done = subprocess.run([*self.inside, "rclone", *map(str, arguments)], env=self.environment, cwd=cwd, text=True,
