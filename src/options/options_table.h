@@ -182,7 +182,7 @@ enum option_kind {
       "60s", "TIME", "time after which a client that reads no replies is disconnected")            \
     X(SHUTDOWN_TIMEOUT, "shutdown-timeout", TIME, 0, OPTIONS_DAY_MS,                               \
       OPTION_AT(shutdown_timeout_ms), "5s", "TIME",                                                \
-      "time to send replies and sync writes before exiting; the disk may get 2s more")             \
+      "time to send replies and sync writes before exiting")                                       \
     X(LOG_LEVEL, "log-level", CHOICE, 0, 0, OPTION_AT(log_level), "info", "debug|info|warn|error", \
       "lowest severity that is logged")                                                            \
     X(LOG_FORMAT, "log-format", CHOICE, 0, 0, OPTION_AT(log_format), "text", "text|json",          \
