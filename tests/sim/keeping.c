@@ -111,7 +111,8 @@ static bool has_needless_file(const struct sim_node *n)
 {
     const struct memory_disk *d = &n->disk.memory;
     struct history_name base, other;
-    for (const struct memory_link *l = d->links; l < d->links + d->link_count; l++) {
+    for (uint32_t at = 0; at < d->link_count; at++) {
+        const struct memory_link *l = &d->links[at];
         if (l->file->written_ms + n->disk.config.history_ms > d->wall_ms ||
             strstr(l->name, "base") == NULL || !history_path_parse(&base, l->name))
             continue;
