@@ -13,12 +13,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-uint64_t storage_lapses(const struct storage *s)
-{
-    const struct counters *c = &s->replica->counters;
-    return c->expired + c->expired_fields + c->tombstones_dropped;
-}
-
 void storage_snapshot_init(struct storage *s)
 {
     dump_file_init(&s->snapshot.dump, s->disk, s->allocator);

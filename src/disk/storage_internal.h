@@ -2,6 +2,7 @@
 #ifndef KV_DISK_STORAGE_INTERNAL_H
 #define KV_DISK_STORAGE_INTERNAL_H
 
+#include "kv/data/replica.h"
 #include "kv/disk/storage.h"
 
 /* files.c */
@@ -70,7 +71,11 @@ void storage_snapshot_close(struct storage *s);
 void storage_snapshot_tick(struct storage *s, struct moment now);
 void storage_snapshot_step(struct storage *s, struct moment now);
 /* Counts what has left the store without a write: expired keys and fields, and dropped tombstones. */
-uint64_t storage_lapses(const struct storage *s);
+static inline uint64_t storage_lapses(const struct storage *s)
+{
+    const struct counters *c = &s->replica->counters;
+    return c->expired + c->expired_fields + c->tombstones_dropped;
+}
 bool storage_snapshot_is_busy(const struct storage *s);
 /* True while a snapshot walks the store, or is about to. */
 bool storage_snapshot_is_dumping(const struct storage *s);

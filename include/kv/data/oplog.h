@@ -191,6 +191,14 @@ void oplog_pass(struct oplog *log, struct oplog_position merged);
 /* Removes all entries. */
 void oplog_clear(struct oplog *log);
 
+struct record;
+
+/* Notes that the store has changed the record's key while it lacks the tail. */
+void oplog_note_beside_tail(struct oplog *log, const struct record *rec);
+
+/* True if a record of the tail concerns only its key, and no change beside the tail may have touched that key. */
+bool oplog_may_merge_again(const struct oplog *log, const struct record *rec);
+
 /* --- for peers --- */
 
 /* Returns the offset of the first entry after a position, as far as the log still has entries. */

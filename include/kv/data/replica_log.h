@@ -52,9 +52,6 @@ int replica_seal(struct replica *r);
  * nothing if the result could differ from the store before the rollback, or if the last call was too recent. */
 void replica_reopen(struct replica *r, struct moment now);
 
-/* Notes that the store has changed the record's key while it lacks the tail. */
-void replica_note_beside_tail(struct replica *r, const struct record *rec);
-
 /* Call it when the tail's first entry is committed. Returns false if the caller must still merge the entry's records. */
 bool replica_has_open_entry(struct replica *r, const struct oplog_entry *e);
 

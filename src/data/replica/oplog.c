@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/record.h"
+#include "kv/data/store.h"
 
 #include <errno.h>
 
@@ -329,4 +330,34 @@ void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes)
     if (log->entries.capacity > CAPACITY_KEPT_BYTES &&
         buffer_size(&log->entries) < log->entries.capacity / 8)
         shrink(&log->entries);
+}
+
+/* --- changes beside a tail that was rolled back ------------------------------------------------ */
+
+_Static_assert(OPLOG_CHANGED_WORDS * 64 == STORE_PARTITIONS, "one bit for each partition");
+
+static bool concerns_all_keys(const struct record *rec)
+{
+    return rec->flush || rec->kind == RECORD_CLUSTER;
+}
+
+void oplog_note_beside_tail(struct oplog *log, const struct record *rec)
+{
+    if (!oplog_has_tail(log))
+        return;
+    uint32_t partition = store_partition_in(rec->database, rec->key);
+    log->changed[partition / 64] |= UINT64_C(1) << partition % 64;
+    if (concerns_all_keys(rec))
+        memset(log->changed, 0xff, sizeof log->changed);
+}
+
+static bool has_changed_beside(const struct oplog *log, const struct record *rec)
+{
+    uint32_t partition = store_partition_in(rec->database, rec->key);
+    return (log->changed[partition / 64] >> partition % 64 & 1) != 0;
+}
+
+bool oplog_may_merge_again(const struct oplog *log, const struct record *rec)
+{
+    return !concerns_all_keys(rec) && !has_changed_beside(log, rec);
 }

@@ -12,29 +12,6 @@
 #define REOPEN_RECORDS_PER_MS 128u
 #define REOPEN_BYTES_PER_MS   (256u << 10)
 
-_Static_assert(OPLOG_CHANGED_WORDS * 64 == STORE_PARTITIONS, "one bit for each partition");
-
-static bool concerns_all_keys(const struct record *rec)
-{
-    return rec->flush || rec->kind == RECORD_CLUSTER;
-}
-
-void replica_note_beside_tail(struct replica *r, const struct record *rec)
-{
-    if (!oplog_has_tail(&r->log))
-        return;
-    uint32_t partition = store_partition_in(rec->database, rec->key);
-    r->log.changed[partition / 64] |= UINT64_C(1) << partition % 64;
-    if (concerns_all_keys(rec))
-        memset(r->log.changed, 0xff, sizeof r->log.changed);
-}
-
-static bool has_changed_beside(const struct oplog *log, const struct record *rec)
-{
-    uint32_t partition = store_partition_in(rec->database, rec->key);
-    return (log->changed[partition / 64] >> partition % 64 & 1) != 0;
-}
-
 /* Commands must wait for the commit of new voters and of stored users. *records: counts those that it has read. */
 static bool may_reopen(const struct oplog *log, struct bytes tail, uint64_t *records)
 {
@@ -45,7 +22,7 @@ static bool may_reopen(const struct oplog *log, struct bytes tail, uint64_t *rec
             return false;
         for (struct bytes rest = e.records; rest.size > 0; ++*records) {
             rest = bytes_after(rest, (size_t)record_read(&rec, rest));
-            if (concerns_all_keys(&rec) || has_changed_beside(log, &rec))
+            if (!oplog_may_merge_again(log, &rec))
                 return false;
         }
     }

@@ -5,7 +5,6 @@
 #include "kv/data/cluster_records.h"
 #include "kv/data/headroom.h"
 #include "kv/data/rdb_origin.h"
-#include "kv/data/replica_log.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -209,7 +208,7 @@ __attribute__((always_inline)) static inline int merge(struct replica *r, const 
     if (!list_is_empty(&r->collectors))
         walks_note(r, rec);
     if (r->log.term != 0 && rec->origin != r->log.noted_term)
-        replica_note_beside_tail(r, rec);
+        oplog_note_beside_tail(&r->log, rec);
     changes_report(&r->changes, CHANGE_WRITTEN, rec);
     return outcome;
 }
@@ -402,7 +401,7 @@ int replica_drop(struct replica *r, const struct record *tombstone)
     dropped.drop = true;
     walks_note(r, &dropped);
     if (r->log.term != 0 && dropped.expires_ms != 0) /* parts that the expiry hid may be left */
-        replica_note_beside_tail(r, &dropped);
+        oplog_note_beside_tail(&r->log, &dropped);
     if (r->changes.listeners > 0 && drop_may_show(r, &dropped))
         changes_report(&r->changes, CHANGE_WRITTEN, &dropped);
     int error = drop_with_journal(r, tombstone);
