@@ -167,8 +167,6 @@ class Regions:
         client.delete("long")
 
     def catch_up(self) -> Iterator[Figure]:
-        # After a restart, DBSIZE would count the expired keys of the mixed load for some seconds.
-        until(lambda: not any(self.clients[name].info("keyspace")["db0"]["expires"] for name in NAMES), "keys expire")
         self.servers[FAR].terminate()
         self.servers[FAR].wait()
         self.write(set_session, range(MISSED_SESSIONS // self.scale))
@@ -191,7 +189,9 @@ class Regions:
 def figures(setup: Setup, directory: Path, scale: int) -> list[Figure]:
     with contextlib.ExitStack() as stack:
         regions = Regions(stack, setup.program, Path(tempfile.mkdtemp(dir=directory)), scale)
-        found = [*regions.requests(), *regions.catch_up(), *regions.bytes_a_write()]
+        # The mixed load comes last: a restarted node would count its expired keys for some seconds.
+        traffic = [*regions.catch_up(), *regions.bytes_a_write()]
+        found = [*regions.requests(), *traffic]
     return found
 
 
