@@ -142,7 +142,7 @@ struct buffer *node_reply(struct node *n, struct session *s, struct moment now)
         write_journal(n, now);
     if (n->storage != NULL && !s->wrote_log && !storage_has_written(n->storage, s->last_write))
         refuse_unwritten(n, s);
-    return s->route == NULL ? session_output(s) : route_output(s);
+    return s->route == NULL ? session_output(s) : route_output(s, now);
 }
 
 /* Those that become ready meanwhile wait one turn. */
@@ -399,7 +399,7 @@ void node_begin_stop(struct node *n, struct moment now)
 
 bool node_has_handed_over(const struct node *n, struct moment now)
 {
-    return election_is_handed_over(&n->mesh, now) && !tunnels_have_proxied_sessions(&n->mesh);
+    return election_is_handed_over(&n->mesh, now) && !proxied_have_tunnels(&n->clients);
 }
 
 void node_abandon_script(struct node *n)

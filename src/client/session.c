@@ -119,6 +119,12 @@ static void step_session_job(struct session *s, struct moment now)
         route_extend_reply(s, before, piece);
 }
 
+static struct bytes last_command(const struct session *s, struct bytes parsed)
+{
+    return bytes_after(parsed,
+                       parsed.size - (s->command_bytes > 0 ? s->command_bytes : s->line_bytes));
+}
+
 static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
 {
     s->active_mono_ms = bytes.size > 0 ? now.mono_ms : s->active_mono_ms;
@@ -140,12 +146,16 @@ static void take_bytes(struct session *s, struct moment now, struct bytes bytes)
         taken = run_commands(s, now, bytes_after(input, parsed));
         parsed += taken;
     }
+    if (s->job != NULL && s->job->waits && parsed > 0 && s->route != NULL)
+        route_note_blocked(s, now, last_command(s, bytes_of(input.data, parsed)));
     if (s->job != NULL)
         parsed += job_read(s, now, bytes_after(input, parsed));
     buffer_keep_rest(&s->in, input, parsed);
     session_note_failure(s);
     if (s->closing)
         buffer_close(&s->in);
+    if (s->route != NULL)
+        route_end_read(s);
 }
 
 /* Holds back the first bytes until they show which protocol the client wants. Returns the bytes after them. */

@@ -139,6 +139,7 @@ size_t session_run_lines(struct session *s, struct moment now, struct bytes inpu
             return parsed;
         }
         parsed += taken;
+        s->line_bytes = taken;
     }
     return parsed;
 }
@@ -163,15 +164,6 @@ struct batch {
     int64_t stopped_by; /* last result of resp_read; > 0 = there may be more */
     size_t end; /* offset after the last command */
 };
-
-void session_forget_partial(struct session *s)
-{
-    if (s->reader == NULL)
-        return;
-    buffer_close(&s->reader->words);
-    allocator_free(s->clients->replica->allocator, s->reader);
-    s->reader = NULL;
-}
 
 /* Keeps what was parsed of an incomplete array at the end of the input. */
 static void keep_partial(struct session *s, struct resp_reader *reader)
@@ -412,5 +404,6 @@ size_t session_run_inline(struct session *s, struct moment now, struct bytes inp
     }
     if (taken == 0)
         return s->input_ended ? input.size : 0; /* Redis ignores a line without an end, too */
+    s->line_bytes = taken;
     return run_inline(s, now, line) ? taken : 0;
 }

@@ -66,8 +66,8 @@ static const struct rule rules[] = {
     {FRAME_SUBSCRIBERS, TO_RECEIVER, LINKED, 8, 8 + TOPIC_NAME_BYTES_MAX, link_on_subscribers},
     {FRAME_MESSAGE, TO_RECEIVER, LINKED, 4, 4 + TOPIC_NAME_BYTES_MAX + RECORD_VALUE_BYTES_MAX,
      link_on_message},
-    {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, 12 + 2 * TUNNEL_ADDRESS_BYTES, link_on_tunnel_open},
-    {FRAME_TUNNEL, BOTH, LINKED, 14, 38 + TUNNEL_PIECE_BYTES, link_on_tunnel},
+    {FRAME_TUNNEL_OPEN, TO_SENDER, LINKED, 12, TUNNEL_OPEN_BYTES_MAX, link_on_tunnel_open},
+    {FRAME_TUNNEL, BOTH, LINKED, 14, TUNNEL_FRAME_BYTES_MAX, link_on_tunnel},
     {FRAME_SETTING, BOTH, LINKED, 12, 12 + 2 * SETTING_TEXT_BYTES, link_on_setting},
     {FRAME_FREQUENCIES, TO_RECEIVER, LINKED, 4, STORE_RISEN_BYTES + 3 + RECORD_KEY_BYTES_MAX,
      link_on_frequencies},
@@ -77,6 +77,7 @@ static const struct rule rules[] = {
     {FRAME_ENTRIES, BOTH, LINKED, 11, 10 + LINK_FRAME_BYTES, link_on_entries},
     {FRAME_PROFILE, BOTH, LINKED, 58, PROFILE_BYTES_MAX, link_on_profile},
     {FRAME_COMPRESSED, BOTH, LINKED, 4, COMPRESSION_PAYLOAD_BYTES, link_on_compressed},
+    {FRAME_PROGRESS, TO_RECEIVER, LINKED, 16, TUNNEL_PROGRESS_BYTES_MAX, link_on_progress},
 };
 
 _Static_assert(FRAME_TYPE_LAST < 64, "IN() has a bit for each type");
@@ -125,8 +126,8 @@ void link_open(struct link *l, struct mesh *mesh, struct moment now, struct addr
     buffer_init(&l->messages, allocator);
     buffer_init(&l->unfinished, allocator);
     topics_init(&l->topics, allocator, mesh->topics.seed);
-    list_init(&l->tunnels.sending);
-    list_init(&l->tunnels.holding);
+    tunnels_init(&l->tunnels, &l->out, &mesh->tunnels_changed, l->role == LINK_SENDER);
+    l->tunnels.link = l;
     vector_init(&l->vote.vector, allocator);
     vector_init(&l->candidacy.after_gap, allocator);
     buffer_init(&l->entries.in, allocator);
@@ -223,7 +224,7 @@ static void leave_election(struct link *l)
     e->leader_link = e->leader_link == l ? NULL : e->leader_link;
     e->due = e->quorum.is_stale = true;
     buffer_close(&l->profile.voters);
-    tunnels_cut_all(l);
+    tunnels_cut_all(&l->tunnels);
     vector_close(&l->vote.vector);
     follower_reset(l);
 }
@@ -571,7 +572,7 @@ struct buffer *link_output(struct link *l, struct moment now)
         if (voter_may_have_news(l))
             voter_answer(l);
         while (tunnels_can_step(l) && link_has_room(l))
-            tunnels_step(l);
+            tunnels_step(&l->tunnels, now.wall_ms);
     }
     if (buffer_failed(&l->out)) {
         link_fail(l, "out of memory");

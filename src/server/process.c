@@ -176,6 +176,12 @@ static void tell_addresses(void *owner, const struct session *s, char *theirs, c
     socket_name_self(&c->socket, ours, host, size < sizeof host ? size : sizeof host);
 }
 
+static bool has_ended(void *owner, const struct session *s)
+{
+    (void)owner;
+    return socket_has_ended(&container_of(s, struct conn, session)->socket);
+}
+
 /* --- turns ---------------------------------------------------------------------------------- */
 
 void host_begin(struct host *h, struct loop *loop, uint16_t port)
@@ -192,6 +198,7 @@ void host_begin(struct host *h, struct loop *loop, uint16_t port)
                                                   .monotonic_us = monotonic_us,
                                                   .wall_us = wall_us,
                                                   .addresses = tell_addresses,
+                                                  .has_ended = has_ended,
                                                   .is_neighbour = neighbour_is,
                                                   .random = process_random,
                                                   .make_room = process_make_room,

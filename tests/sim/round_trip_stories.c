@@ -201,7 +201,7 @@ static void tell_last_clock(struct sim *s, struct sim_node *leader)
 {
     begin(s);
     const struct tunnel *t = tunnel_from(leader, after(s, leader, 1));
-    struct sim_node *follower = after(s, leader, t != NULL && t->link->vote.is_near ? 2 : 1);
+    struct sim_node *follower = after(s, leader, t != NULL && tunnel_link(t)->vote.is_near ? 2 : 1);
     leader_cut_off(s, leader, follower);
     leader->clock.offset_ms += (int64_t)leader->config.max_clock_drift_ms * 3 / 4;
     ask_and_wait(s, follower, "GET value");

@@ -119,6 +119,11 @@ static void send_frame(struct peer *x, enum frame_type type)
     case FRAME_TUNNEL:
         peer_tunnel(x, 1, "");
         break;
+    case FRAME_PROGRESS:
+        frame_put_u64(peer_begin(x), oplog_next_term(0, 0));
+        frame_put_u64(&x->frame, 7);
+        peer_send(x, FRAME_PROGRESS);
+        break;
     case FRAME_SETTING:
         frame_put_u64(peer_begin(x), 7);
         frame_put_text(&x->frame, bytes_text("notify-keyspace-events"));
@@ -169,6 +174,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_SUBSCRIBERS:
     case FRAME_MESSAGE:
     case FRAME_CANDIDATE:
+    case FRAME_PROGRESS:
         return receiver && situation_state(s) != LINK_HELLO;
     case FRAME_DELTA_REQUEST:
     case FRAME_VOTE:
@@ -244,8 +250,8 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_LIVE, FRAME_MESSAGE, 600u << 20},
                  {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
-                 {SENDER_LIVE, FRAME_TUNNEL_OPEN, 1024},
-                 {SENDER_LIVE, FRAME_TUNNEL, 39 + TUNNEL_PIECE_BYTES},
+                 {SENDER_LIVE, FRAME_TUNNEL_OPEN, TUNNEL_OPEN_BYTES_MAX + 1},
+                 {SENDER_LIVE, FRAME_TUNNEL, TUNNEL_FRAME_BYTES_MAX + 1},
                  {SENDER_LIVE, FRAME_SETTING, 13 + 2 * SETTING_TEXT_BYTES},
                  {RECEIVER_LIVE, FRAME_FREQUENCIES, 1u << 20}};
     for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {

@@ -64,7 +64,8 @@ PAIR_TEST(3, tunnel_of_a_client_that_does_not_read_fills_up_and_delays_no_other)
     visitor_ask(&other, line);
     slow.reads = false;
     visitor_ask(&slow, "GET large\nGET large\nPING\n");
-    size_t held = buffer_size(&slow.session.out) + buffer_size(&slow.session.route->tunnel->in);
+    size_t held =
+        buffer_size(&slow.session.out) + buffer_size(&slow.session.route->passage.tunnel->in);
     assert_in_range(held, TUNNEL_WINDOW_BYTES, 3 * TUNNEL_WINDOW_BYTES);
     assert_string_equal(visitor_ask(&other, "PING\n"), "+PONG\n");
     slow.reads = true;

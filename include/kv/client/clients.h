@@ -75,6 +75,9 @@ struct clients {
     struct list proxied_ready; /* the same for proxied sessions; the node empties it */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
+    struct oplog_position routes_position; /* the end of the log in that term */
+    struct resume_counts resumes; /* of the connections that this node has taken */
+    uint64_t last_passage;
     struct held_messages held;
     struct bus bus;
     struct buffer no_output; /* always empty: for route_output() */

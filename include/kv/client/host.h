@@ -79,6 +79,8 @@ struct node_host {
     uint64_t (*wall_us)(void *owner); /* Unix time */
     /* Writes the client's and the node's address as "IP:port", with at most `size` bytes each. */
     void (*addresses)(void *owner, const struct session *s, char *theirs, char *ours, size_t size);
+    /* True if the client has closed its sending side, also if the node has not read that far. */
+    bool (*has_ended)(void *owner, const struct session *s);
     /* True if a client with this IP address is in the node's own network: see --leader-publish. */
     bool (*is_neighbour)(const char *ip);
     /* Fills the bytes with secure random numbers. False if the system has none. */

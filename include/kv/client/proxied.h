@@ -15,8 +15,11 @@ bool proxied_has_room(const struct session *s);
 /* Sends the session's replies, and frees the session if it has finished. out: from node_reply(); NULL = there is no room. */
 void proxied_send(struct session *s, struct buffer *out);
 
-/* Runs the timeouts of all proxied sessions. */
+/* Runs the timeouts of all proxied sessions, and tells their entrances how far the log has come. */
 void proxied_tick(struct clients *clients, struct moment now);
+
+/* True if a client of another node is still connected to this one. */
+bool proxied_have_tunnels(const struct clients *clients);
 
 /* Frees all proxied sessions. */
 void proxied_close_all(struct clients *clients);

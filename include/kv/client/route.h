@@ -1,10 +1,13 @@
 /* Routes: how the commands of a client of the leader port reach the leader, and when its replies may leave.
  *
- *                            this node leads
- *     ROUTE_WAITS ----------------------------------> ROUTE_LED ------+
- *          |       another node leads                                 |  that node leads no more
- *          +----------------------------------------> ROUTE_PASSED ---+--> ROUTE_ENDED
- *          +------ there is no leader: an error -------------------------->
+ *                          this node leads
+ *     ROUTE_WAITS -----------------------------> ROUTE_LED ------+
+ *          |                                       ^   |         |  the connection cannot be resumed
+ *          |       another node leads              |   v         +--> ROUTE_ENDED
+ *          +-----------------------------------> ROUTE_PASSED ---+
+ *          +------ there is no leader: an error -------------------->
+ *
+ * When the leader changes, a route goes to the next one if it can: docs/internals/failover.md.
  *
  * A session that is passed on runs nothing: its bytes go through a tunnel. At the leader, a *proxied session*, which has
  * no socket, stands for it (proxied.h).
@@ -14,12 +17,19 @@
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 
+#include "kv/client/receipts.h"
 #include "kv/client/session.h"
+#include "kv/client/session_state.h"
 #include "kv/leader/election.h"
+#include "kv/peer/passage.h"
 
-struct tunnel;
-
-enum route_state { ROUTE_WAITS, ROUTE_LED, ROUTE_PASSED, ROUTE_ENDED };
+enum route_state {
+    ROUTE_WAITS,
+    ROUTE_LED,
+    ROUTE_PASSED, /* also between two leaders */
+    ROUTE_RESUMES, /* a proxied session whose ticket waits until this leader may run commands */
+    ROUTE_ENDED
+};
 
 /* Replies that leave together. */
 struct route_batch {
@@ -33,7 +43,8 @@ struct route {
     enum route_state state;
     struct list all; /* in clients.routes */
     struct list waiting; /* in clients.routes_waiting: for the next step of the election */
-    struct tunnel *tunnel; /* of a session that is passed on, or is proxied; owned; NULL = none */
+    struct tunnel *tunnel; /* of a proxied session; owned; NULL = none */
+    struct passage passage; /* of a session that is passed on */
     const struct member *passed_to; /* the leader at the other end of the tunnel */
     uint64_t cut_mono_ms; /* when sentinel.h has seen that the tunnel has ended; 0 = not yet */
     uint64_t waits_mono_ms; /* since when its first command waits for a leader */
@@ -45,17 +56,49 @@ struct route {
     bool is_unclaimed; /* no claim was made since its last command */
     struct buffer held; /* the older replies; they count as session.unsent */
     struct route_batch older, newer; /* `held`, and session.out. older.claim outlasts its bytes */
+
+    /* for the next leader */
+    uint64_t id; /* of a proxied session's ticket */
+    bool has_checkpoints; /* it is proxied, and its entrance takes them */
+    bool
+        is_reading; /* between route_read() and route_end_read(): the offset of its input is unknown */
+    uint64_t input, output; /* bytes that it has got; that have left session.out */
+    uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
+    uint64_t repeated; /* as in its ticket; 0 once it has got past that input */
+    uint64_t published; /* stamp of its last message or event in the log; 0 = none */
+    uint32_t waited_ms,
+        commands; /* of its ticket; those that have passed the gate since, up to 2 */
+    size_t blocked_bytes; /* of the command that waits for an item, like the next two */
+    struct buffer blocked; /* only if it is not proxied */
+    uint64_t blocked_mono_ms;
+    struct checkpoint_news checkpoint; /* follows `held`; a final one follows all output */
+    struct checkpoint told; /* the last one */
+    bool has_told;
+    struct session_state state_notes;
+    struct receipts receipts;
 };
 
 /* Makes a new session one of the leader port. False if out of memory. */
 bool route_begin(struct session *s);
 void route_close(struct session *s);
 
-/* Lets this node run the session's commands. It must lead. */
-void route_lead(struct session *s);
-
 /* Returns true if this node runs the session's commands. Otherwise the route has taken the bytes. */
 bool route_read(struct session *s, struct moment now, struct bytes bytes);
+
+/* Call it after the commands of route_read(), when session.in has the rest. */
+void route_end_read(struct session *s);
+
+/* Notes that this command has begun to wait for an item. It still counts as input. */
+void route_note_blocked(struct session *s, struct moment now, struct bytes command);
+
+/* Returns for how long the command that runs now has waited on earlier leaders. s->route may be NULL. */
+static inline uint64_t route_waited_ms(const struct session *s)
+{
+    return s->route != NULL && s->route->commands == 1 ? s->route->waited_ms : 0;
+}
+
+/* Counts the connection as one that could not be resumed. The caller closes it. */
+void route_note_refusal(struct session *s, enum obstacle obstacle);
 
 /* Tells the leader that no more input comes. */
 void route_stop_input(struct session *s);
@@ -81,7 +124,7 @@ void route_wait_for_step(struct session *s);
 bool route_may_continue(const struct clients *clients, struct moment now);
 
 /* Returns the replies that may be sent now, like session_output(). The caller must take all of them. */
-struct buffer *route_output(struct session *s);
+struct buffer *route_output(struct session *s, struct moment now);
 
 /* Notes that `piece` bytes of the output, after its first `before` ones, continue a reply, and show nothing newer than the reply's
  * beginning. So they need no confirmation of their own. */
@@ -91,7 +134,7 @@ void route_extend_reply(struct session *s, size_t before, size_t piece);
 void route_discard(struct session *s);
 
 /* Moves what the leader has sent to the output of a session that is passed on. */
-void route_receive(struct session *s);
+void route_receive(struct session *s, struct moment now);
 
 /* Runs a step of the election, and lets the routes act on it. Call it once a turn, after the commands and the journal.
  * Returns false if nothing can have changed. */

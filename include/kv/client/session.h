@@ -49,6 +49,7 @@ struct session {
     struct buffer in; /* an incomplete command, or commands that wait */
     size_t in_searched; /* bytes of `in` that contain no complete command */
     size_t command_bytes; /* size of the last command, if it was an array */
+    size_t line_bytes; /* the same, if it was a line */
     struct buffer out; /* replies that may be sent */
     struct buffer pending_text; /* text of the first pending reply and of all later ones */
     struct buffer pending; /* struct pending_reply, oldest first */

@@ -53,9 +53,10 @@ enum frame_type {
     FRAME_VOTE,
     FRAME_ENTRIES,
     FRAME_PROFILE,
-    FRAME_COMPRESSED
+    FRAME_COMPRESSED,
+    FRAME_PROGRESS
 };
-#define FRAME_TYPE_LAST FRAME_COMPRESSED
+#define FRAME_TYPE_LAST FRAME_PROGRESS
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {

@@ -67,17 +67,14 @@ link_handler link_on_profile;
 /* frequencies.c */
 link_handler link_on_frequencies;
 
-/* tunnel.c */
-link_handler link_on_tunnel_open, link_on_tunnel;
+/* delegation.c */
+link_handler link_on_tunnel_open, link_on_tunnel, link_on_progress;
 static inline bool tunnels_can_step(const struct link *l)
 {
-    return !list_is_empty(&l->tunnels.sending) && l->state != LINK_CLOSED;
+    return tunnels_have_output(&l->tunnels) && l->state != LINK_CLOSED;
 }
-/* Sends one frame of the tunnel whose turn it is. */
-void tunnels_step(struct link *l);
 /* Delivers the held frames whose condition is met. */
 void tunnels_release_held(struct link *l);
-void tunnels_cut_all(struct link *l);
 
 /* settings.c */
 link_handler link_on_setting;

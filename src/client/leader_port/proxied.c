@@ -1,11 +1,10 @@
 /* Moves bytes between tunnels and sessions. */
 #include "kv/client/proxied.h"
 
-#include "../session/session_internal.h"
+#include "route_internal.h"
 
 #include "kv/base/check.h"
-#include "kv/client/route.h"
-#include "kv/peer/tunnel.h"
+#include "kv/peer/link.h"
 
 struct proxied_session {
     struct session session;
@@ -26,10 +25,14 @@ static void proxied_free(struct session *s)
 
 /* --- input ----------------------------------------------------------------------------------- */
 
-static void proxied_refuse(struct clients *clients, struct tunnel *t, struct moment now)
+/* A resumed client has not asked for anything, so it gets no error. */
+static void proxied_refuse(struct clients *clients, struct tunnel *t, struct moment now,
+                           bool resumes)
 {
     bool speaks_resp = buffer_size(&t->in) == 0 || buffer_bytes(&t->in).data[0] == '*';
-    buffer_append(&t->out, clients_refuse_one_more(clients, now, speaks_resp));
+    struct bytes error = clients_refuse_one_more(clients, now, speaks_resp);
+    if (!resumes)
+        buffer_append(&t->out, error);
     clients->replica->counters.sessions_refused++;
     tunnel_release(t);
 }
@@ -37,13 +40,19 @@ static void proxied_refuse(struct clients *clients, struct tunnel *t, struct mom
 /* Returns the new session, or NULL after closing the tunnel. */
 static struct session *proxied_open(struct clients *clients, struct tunnel *t, struct moment now)
 {
-    if (clients->session_count >= clients->replica->config.max_clients) {
-        proxied_refuse(clients, t, now);
+    const struct election *e = &clients->mesh->election;
+    bool has_ticket = buffer_size(&t->ticket) > 0;
+    struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
+    if (e->began == 0 || (has_ticket && ticket.term != e->term)) {
+        t->yields = true;
+        tunnel_release(t);
         return NULL;
     }
-    struct proxied_session *p = clients->mesh->election.began == 0
-                                    ? NULL
-                                    : allocator_zalloc(clients->replica->allocator, sizeof *p);
+    if (clients->session_count >= clients->replica->config.max_clients) {
+        proxied_refuse(clients, t, now, ticket.resumes);
+        return NULL;
+    }
+    struct proxied_session *p = allocator_zalloc(clients->replica->allocator, sizeof *p);
     if (p == NULL) {
         tunnel_release(t);
         return NULL;
@@ -51,7 +60,7 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
     struct session *s = &p->session;
     session_init(s, clients);
     s->is_proxied = true;
-    s->may_ask = false; /* the client's own node has chosen: route_open_tunnel() */
+    s->may_ask = false; /* the client's own node has chosen: passed_begin() */
     s->form = REPLY_LINE;
     s->opened_mono_ms = s->active_mono_ms = s->stranger_mono_ms = now.mono_ms;
     if (!route_begin(s)) {
@@ -59,23 +68,38 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
         tunnel_release(t);
         return NULL;
     }
-    s->route->tunnel = t;
-    t->owner = s->route;
-    route_lead(s);
+    struct route *r = t->owner = s->route;
+    r->tunnel = t;
+    r->id = ticket.id;
+    r->has_checkpoints = has_ticket;
+    route_lead(r);
+    if (!ticket.resumes) {
+        buffer_close(&t->ticket);
+        return s;
+    }
+    r->state = ROUTE_RESUMES;
+    if (!resumption_of_guest(r, now))
+        route_wait(r);
     return s;
 }
 
 /* What follows the last command of a closing session is discarded, so that the client can go on to read. */
 static bool proxied_can_read(const struct session *s)
 {
-    return buffer_size(&s->route->tunnel->in) > 0 && (session_wants_input(s) || s->closing);
+    return buffer_size(&s->route->tunnel->in) > 0 && s->route->state != ROUTE_RESUMES &&
+           (session_wants_input(s) || s->closing);
 }
 
 static void proxied_read(struct session *s, struct moment now)
 {
-    struct tunnel *t = s->route->tunnel;
+    struct route *r = s->route;
+    struct tunnel *t = r->tunnel;
+    if (r->state == ROUTE_RESUMES)
+        return;
     if (proxied_can_read(s)) {
-        session_read(s, now, buffer_bytes(&t->in));
+        size_t skipped = r->skips < buffer_size(&t->in) ? (size_t)r->skips : buffer_size(&t->in);
+        r->skips -= skipped;
+        session_read(s, now, bytes_after(buffer_bytes(&t->in), skipped));
         tunnel_take(t);
     }
     if (t->ended && buffer_size(&t->in) == 0 && !s->input_ended)
@@ -92,7 +116,7 @@ static void proxied_note_sent(struct session *s)
 void proxied_read_all(struct clients *clients, struct moment now)
 {
     struct tunnel *t;
-    while ((t = tunnels_next_changed(clients->mesh)) != NULL) {
+    while ((t = tunnels_next_changed(&clients->mesh->tunnels_changed)) != NULL) {
         struct route *r = t->owner;
         struct session *s = r != NULL ? r->session : proxied_open(clients, t, now);
         if (s == NULL)
@@ -100,8 +124,8 @@ void proxied_read_all(struct clients *clients, struct moment now)
         session_wake(s);
         if (!s->is_proxied) {
             if (s->route->state == ROUTE_PASSED)
-                route_receive(s);
-        } else if (t->link == NULL) {
+                route_receive(s, now);
+        } else if (t->carrier == NULL) {
             proxied_free(s);
         } else {
             proxied_note_sent(s);
@@ -114,7 +138,8 @@ void proxied_read_all(struct clients *clients, struct moment now)
 
 bool proxied_has_room(const struct session *s)
 {
-    return buffer_size(&s->route->tunnel->out) == 0;
+    const struct tunnel *t = s->route->tunnel;
+    return buffer_size(&t->out) == 0 && (!t->checkpoint.is_set || t->carrier == NULL);
 }
 
 void proxied_send(struct session *s, struct buffer *out)
@@ -123,6 +148,8 @@ void proxied_send(struct session *s, struct buffer *out)
     proxied_note_sent(s);
     if (out != NULL && buffer_size(out) > 0) {
         s->clients->replica->counters.client_bytes_sent += buffer_size(out);
+        if (s->route->has_checkpoints)
+            receipts_note_sent(s, buffer_bytes(out));
         s->unsent += buffer_size(out);
         s->unsent_capacity = out->capacity;
         proxied_of(s)->sending_bytes = buffer_size(out);
@@ -130,6 +157,8 @@ void proxied_send(struct session *s, struct buffer *out)
         t->awaits_room = true;
         tunnel_send(t);
     }
+    if (proxied_has_room(s) && s->route->has_checkpoints)
+        (void)checkpoints_catch_up(s->route);
     if (proxied_has_room(s))
         session_ask_turn(s);
     if (session_finished(s))
@@ -140,14 +169,42 @@ void proxied_send(struct session *s, struct buffer *out)
 
 /* --- all proxied sessions -------------------------------------------------------------------- */
 
+static void guest_tick(struct session *s, struct moment now)
+{
+    struct route *r = s->route;
+    if (s->user == NULL &&
+        now.mono_ms - s->stranger_mono_ms >= s->clients->replica->config.login_timeout_ms) {
+        proxied_free(s);
+    } else if (r->has_checkpoints) {
+        r->tunnel->lags = !proxied_has_room(s) || !checkpoints_catch_up(r);
+        receipts_tick(s, now);
+    }
+}
+
 void proxied_tick(struct clients *clients, struct moment now)
 {
+    const struct oplog *log = &clients->replica->log;
     list_for_each (item, &clients->routes) {
         struct session *s = container_of(item, struct route, all)->session;
-        if (s->is_proxied && s->user == NULL &&
-            now.mono_ms - s->stranger_mono_ms >= clients->replica->config.login_timeout_ms)
-            proxied_free(s);
+        if (s->is_proxied)
+            guest_tick(s, now);
     }
+    list_for_each (item, &clients->mesh->links) {
+        struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_SENDER && l->state != LINK_CLOSED && l->tunnels.all != NULL &&
+            log->term != 0)
+            tunnels_tell_progress(&l->tunnels, log->merged);
+    }
+}
+
+bool proxied_have_tunnels(const struct clients *clients)
+{
+    list_for_each (item, &clients->mesh->links) {
+        const struct link *l = container_of(item, struct link, all);
+        if (l->role == LINK_SENDER && l->tunnels.all != NULL)
+            return true;
+    }
+    return false;
 }
 
 void proxied_close_all(struct clients *clients)

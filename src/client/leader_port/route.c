@@ -1,7 +1,5 @@
-/* Decides who runs a session of the leader port, passes its bytes on, and holds back the leader's replies. */
-#include "kv/client/route.h"
-
-#include "../session/session_internal.h"
+/* Decides who runs a session of the leader port, and holds back the leader's replies. */
+#include "route_internal.h"
 
 #include "kv/base/check.h"
 #include "kv/client/held_messages.h"
@@ -10,31 +8,51 @@
 #include "kv/peer/link.h"
 #include "kv/peer/tunnel.h"
 
-/* Input that may wait for a leader. Beyond it, the client is not read. */
-#define WAITING_INPUT_BYTES (16u << 10)
-
 bool route_begin(struct session *s)
 {
-    struct route *r = allocator_zalloc(s->clients->replica->allocator, sizeof *r);
+    struct allocator *allocator = s->clients->replica->allocator;
+    struct route *r = allocator_zalloc(allocator, sizeof *r);
     if (r == NULL)
         return false;
     r->session = s;
     list_init(&r->waiting);
     list_push_back(&s->clients->routes, &r->all);
     buffer_init(&r->held, s->out.allocator);
+    buffer_init(&r->blocked, allocator);
+    buffer_init(&r->checkpoint.state, allocator);
+    passage_init(&r->passage, allocator, &s->clients->resumes, 0);
+    session_state_init(&r->state_notes, allocator);
+    receipts_init(&r->receipts, allocator);
     s->route = r;
     s->of_leader_port = true;
     s->is_sharded = s->clients->shards != NULL;
     return true;
 }
 
+/* A checkpoint must not follow output that has a hole. */
+static void release_tunnel(struct route *r)
+{
+    const struct session *s = r->session;
+    struct tunnel *t = r->tunnel;
+    if (r->checkpoint.is_set && r->checkpoint.point.is_final)
+        checkpoints_hand_over(r);
+    if (s->failed)
+        buffer_close(&t->out);
+    if (s->failed || s->killed)
+        t->checkpoint.is_set = t->yields = false;
+    tunnel_release(t);
+}
+
 void route_close(struct session *s)
 {
     struct route *r = s->route;
-    if (r->tunnel != NULL && s->failed)
-        buffer_close(&r->tunnel->out);
+    receipts_close(s);
+    session_state_close(&r->state_notes);
     if (r->tunnel != NULL)
-        tunnel_release(r->tunnel);
+        release_tunnel(r);
+    passage_close(&r->passage, s->failed);
+    buffer_close(&r->blocked);
+    buffer_close(&r->checkpoint.state);
     list_remove(&r->all);
     list_remove(&r->waiting);
     buffer_close(&r->held);
@@ -42,84 +60,20 @@ void route_close(struct session *s)
     s->route = NULL;
 }
 
-static void route_wait(struct route *r)
-{
-    if (list_is_empty(&r->waiting))
-        list_push_back(&r->session->clients->routes_waiting, &r->waiting);
-}
-
-/* The connection ends once the output that may leave has left. */
-static void route_end(struct route *r)
-{
-    struct session *s = r->session;
-    r->state = ROUTE_ENDED;
-    list_remove(&r->waiting);
-    buffer_close(&s->in);
-    s->closing = true;
-    session_wake(s);
-}
-
-/* --- a session that is passed on -------------------------------------------------------------- */
-
-static void route_pass(struct route *r, struct bytes bytes)
-{
-    struct tunnel *t = r->tunnel;
-    buffer_append(&t->out, bytes);
-    r->session->failed = r->session->failed || buffer_failed(&t->out);
-    t->ends = r->input_stopped;
-    t->awaits_room = buffer_size(&t->out) >= TUNNEL_WINDOW_BYTES;
-    tunnel_send(t);
-}
-
-static void route_open_tunnel(struct route *r, struct link *to_leader)
-{
-    struct session *s = r->session;
-    r->tunnel = tunnel_open(to_leader);
-    if (r->tunnel == NULL) {
-        s->failed = true;
-        return;
-    }
-    r->tunnel->owner = r;
-    r->state = ROUTE_PASSED;
-    r->passed_to = to_leader->member;
-    session_addresses(s, r->tunnel->client, r->tunnel->entrance, TUNNEL_ADDRESS_BYTES);
-    /* This node's --inline counts. An empty array makes a leader of any version speak RESP, and gets no reply. */
-    if (s->form != REPLY_LINE)
-        buffer_append_text(&r->tunnel->out, "*0\r\n");
-    route_pass(r, buffer_bytes(&s->in));
-    buffer_close(&s->in);
-}
-
-void route_receive(struct session *s)
-{
-    struct tunnel *t = s->route->tunnel;
-    if (session_unsent_bytes(s) < TUNNEL_WINDOW_BYTES || t->link == NULL) {
-        buffer_append(&s->out, buffer_bytes(&t->in));
-        tunnel_take(t);
-        session_note_failure(s);
-    }
-    if (t->link == NULL && t->marked == 0) {
-        route_end(s->route);
-    } else if (t->link == NULL) {
-        list_remove(&s->route->waiting);
-        list_push_back(&s->clients->routes_uninformed, &s->route->waiting);
-    }
-}
-
 void route_stop_input(struct session *s)
 {
     struct route *r = s->route;
     r->input_stopped = true;
     if (r->state == ROUTE_PASSED)
-        route_pass(r, bytes_of(NULL, 0));
+        passed_end_input(r);
 }
 
 bool route_wants_input(const struct session *s)
 {
     const struct route *r = s->route;
     if (r->state == ROUTE_PASSED)
-        return buffer_size(&r->tunnel->out) < TUNNEL_WINDOW_BYTES;
-    return buffer_size(&s->in) < WAITING_INPUT_BYTES;
+        return passage_wants_input(&r->passage);
+    return buffer_size(&s->in) < PASSAGE_WAITING_BYTES;
 }
 
 /* --- a session that waits for a leader -------------------------------------------------------- */
@@ -137,25 +91,14 @@ static void route_refuse(struct route *r, struct moment now)
     route_end(r);
 }
 
-void route_lead(struct session *s)
-{
-    s->route->state = ROUTE_LED;
-    s->route->began = s->clients->mesh->election.began;
-}
-
-static bool leads(const struct mesh *mesh)
-{
-    return mesh->election.began != 0 && mesh->election.stage == ELECTION_RUNS;
-}
-
 static void route_decide(struct route *r, struct moment now)
 {
     struct mesh *mesh = r->session->clients->mesh;
     struct link *to_leader = election_way_to_leader(mesh, now);
-    if (leads(mesh))
-        route_lead(r->session);
+    if (routes_lead(mesh))
+        route_lead(r);
     else if (to_leader != NULL)
-        route_open_tunnel(r, to_leader);
+        passed_begin(r, now, to_leader);
     else if (election_is_hopeless(mesh, now, r->waits_mono_ms) ||
              (r->input_stopped && mesh->election.stage == ELECTION_RETIRED &&
               election_is_handed_over(mesh, now)))
@@ -167,10 +110,10 @@ static void route_decide(struct route *r, struct moment now)
 bool route_read(struct session *s, struct moment now, struct bytes bytes)
 {
     struct route *r = s->route;
-    if (r->state == ROUTE_WAITS && leads(s->clients->mesh))
-        route_lead(s);
+    if (r->state == ROUTE_WAITS && routes_lead(s->clients->mesh))
+        route_lead(r);
     if (r->state == ROUTE_PASSED) {
-        route_pass(r, bytes);
+        passed_send(r, now, bytes);
     } else if (r->state == ROUTE_WAITS && bytes.size > 0) {
         r->waits_mono_ms = buffer_size(&s->in) == 0 ? now.mono_ms : r->waits_mono_ms;
         buffer_append(&s->in, bytes);
@@ -178,16 +121,34 @@ bool route_read(struct session *s, struct moment now, struct bytes bytes)
         if (!s->failed)
             route_decide(r, now);
     }
-    return r->state == ROUTE_LED;
+    r->is_reading = r->state == ROUTE_LED;
+    r->input += bytes.size;
+    return r->is_reading;
+}
+
+void route_end_read(struct session *s)
+{
+    struct route *r = s->route;
+    r->is_reading = false;
+    if (r->repeated != 0 && checkpoints_input(r) >= r->repeated)
+        r->repeated = 0;
+    if (r->has_checkpoints)
+        receipts_end_read(s);
+}
+
+void route_note_blocked(struct session *s, struct moment now, struct bytes command)
+{
+    struct route *r = s->route;
+    r->blocked_bytes = command.size;
+    r->blocked_mono_ms = now.mono_ms - route_waited_ms(s);
+    if (s->is_proxied)
+        return;
+    buffer_truncate(&r->blocked, 0);
+    session_trim(&r->blocked);
+    buffer_append(&r->blocked, command);
 }
 
 /* --- a session that this node runs ------------------------------------------------------------ */
-
-/* True if a command has run, and its reply is not complete yet. */
-static bool is_in_command(const struct session *s)
-{
-    return session_has_pending(s) || (s->job != NULL && !s->job->waits);
-}
 
 /* Asks for a confirmation of what the session has written since the last call. */
 static void route_claim(struct route *r)
@@ -213,7 +174,7 @@ bool route_may_run(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct mesh *mesh = s->clients->mesh;
-    bool gone = s->is_proxied && r->tunnel->link == NULL; /* it must not take an item with it */
+    bool gone = s->is_proxied && r->tunnel->carrier == NULL; /* it must not take an item with it */
     if (gone || r->began != mesh->election.began || !election_may_run(mesh, now)) {
         route_wait_for_step(s);
         return false;
@@ -224,6 +185,7 @@ bool route_may_run(struct session *s, struct moment now)
         route_claim(r);
     r->is_beside = is_beside && !session_has_pending(s);
     r->is_unclaimed = true;
+    r->commands += r->commands < 2;
     r->unlogged = stamp_greater(r->unlogged, election_unlogged(mesh));
     return true;
 }
@@ -261,6 +223,7 @@ void route_discard(struct session *s)
     s->unsent -= buffer_size(&r->held);
     buffer_close(&r->held);
     r->older = r->newer = (struct route_batch){0};
+    r->checkpoint.is_set = false;
 }
 
 /* Closes the connection. Only confirmed replies still leave. */
@@ -277,13 +240,33 @@ static void route_abandon(struct route *r)
     route_end(r);
 }
 
+/* The term is over. The entrance takes the connection to the next leader if it can. */
+static void route_yield(struct route *r, struct moment now)
+{
+    struct session *s = r->session;
+    bool goes_on = !s->closing && !s->failed && !s->killed;
+    bool is_final = r->state == ROUTE_LED && is_settled(&r->older) && is_settled(&r->newer) &&
+                    r->newer.bytes == buffer_size(&s->out) && checkpoints_are_true(r);
+    if (s->is_proxied) {
+        r->tunnel->yields = goes_on;
+        if (goes_on && is_final && r->has_checkpoints)
+            checkpoints_make(r, true);
+    } else if (goes_on && !s->input_ended && !r->input_stopped) {
+        enum obstacle obstacle = is_final ? passed_take_over(r, now) : OBSTACLE_DOUBT;
+        if (obstacle == OBSTACLE_NONE)
+            return;
+        route_note_refusal(s, obstacle);
+    }
+    route_abandon(r);
+}
+
 /* If the requests may have published messages, these must reach their subscribers before the client can go on. */
 static bool may_delegate(const struct route *r, const struct route_batch *b)
 {
     const struct clients *clients = r->session->clients;
     return r->session->is_proxied && r->state == ROUTE_LED && !is_settled(b) &&
            r->began == clients->mesh->election.began && b->claim.round > r->published_round &&
-           election_may_delegate(r->tunnel->link, &b->claim);
+           election_may_delegate(tunnel_link(r->tunnel), &b->claim);
 }
 
 /* Acts on a step of the election. */
@@ -312,16 +295,19 @@ static void route_hold(struct route *r)
     s->unsent += r->newer.bytes;
     s->unsent_capacity = s->out.capacity;
     buffer_move(&r->held, &s->out);
+    r->output += r->newer.bytes;
     r->older = r->newer;
     r->newer = (struct route_batch){0};
+    if (r->has_checkpoints)
+        checkpoints_make(r, false);
 }
 
-struct buffer *route_output(struct session *s)
+struct buffer *route_output(struct session *s, struct moment now)
 {
     struct route *r = s->route;
     struct buffer *none = &s->clients->no_output;
     if (r->state == ROUTE_PASSED)
-        route_receive(s);
+        route_receive(s, now);
     if (r->state != ROUTE_LED && buffer_size(&r->held) == 0)
         return &s->out;
     if (s->failed)
@@ -331,9 +317,11 @@ struct buffer *route_output(struct session *s)
         route_hold(r);
     }
     if (may_delegate(r, &r->older))
-        r->tunnel->condition = election_delegate(r->tunnel->link, &r->older.claim);
+        r->tunnel->condition = election_delegate(tunnel_link(r->tunnel), &r->older.claim);
     else if (!r->older.confirmed)
         return none;
+    if (r->checkpoint.is_set && !r->checkpoint.point.is_final)
+        checkpoints_hand_over(r);
     s->unsent -= r->older.bytes;
     r->older = (struct route_batch){.claim = r->older.claim};
     if (buffer_size(&s->out) > 0)
@@ -357,7 +345,7 @@ static bool owes_replies(const struct clients *clients)
     list_for_each (item, &clients->routes) {
         const struct route *r = container_of(item, struct route, all);
         if (r->state == ROUTE_LED &&
-            (!is_settled(&r->older) || !is_settled(&r->newer) || is_in_command(r->session) ||
+            (!is_settled(&r->older) || !is_settled(&r->newer) || route_is_in_command(r->session) ||
              (r->tunnel != NULL && r->tunnel->condition.term != 0)))
             return true;
     }
@@ -377,16 +365,18 @@ static bool has_unsent_tail(const struct route *r, const struct oplog *log)
 
 /* Ends the sessions of a time in which this node has led. If nothing can be committed any more, also ends those that may
  * have seen the tail, also by a WATCH. */
-static void abandon_all(struct clients *clients, bool stalls)
+static void abandon_all(struct clients *clients, struct moment now, bool stalls)
 {
     const struct oplog *log = &clients->replica->log;
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
-                             has_unsent_tail(r, log) || is_in_command(r->session) ||
+                             has_unsent_tail(r, log) || route_is_in_command(r->session) ||
                              r->session->transaction != NULL;
-        if (r->state == ROUTE_LED &&
-            (r->began != clients->mesh->election.began || (stalls && has_seen_tail)))
+        bool is_run_here = r->state == ROUTE_LED || r->state == ROUTE_RESUMES;
+        if (is_run_here && r->began != clients->mesh->election.began)
+            route_yield(r, now);
+        else if (r->state == ROUTE_LED && stalls && has_seen_tail)
             route_abandon(r);
     }
     held_messages_discard(clients);
@@ -397,13 +387,35 @@ static void reopen_tail(struct clients *clients, struct moment now)
 {
     const struct election *e = &clients->mesh->election;
     const struct oplog *log = &clients->replica->log;
-    if (log->is_open || !oplog_has_tail(log) || !leads(clients->mesh) || e->hides_tail)
+    if (log->is_open || !oplog_has_tail(log) || !routes_lead(clients->mesh) || e->hides_tail)
         return;
     list_for_each (item, &clients->routes_waiting) {
         if (container_of(item, struct route, waiting)->session->waits_for_leader) {
             replica_reopen(clients->replica, now);
             return;
         }
+    }
+}
+
+static void route_step(struct route *r, struct moment now, bool may_run)
+{
+    struct session *s = r->session;
+    bool waits = false;
+    if (r->state == ROUTE_LED) {
+        route_settle(r, may_run);
+        return;
+    }
+    if (r->state == ROUTE_WAITS && !s->failed) {
+        route_decide(r, now);
+        waits = r->state == ROUTE_WAITS;
+    } else if (r->state == ROUTE_PASSED && !s->failed) {
+        waits = !passed_resume(r, now);
+    } else if (r->state == ROUTE_RESUMES) {
+        waits = !resumption_of_guest(r, now);
+    }
+    if (!waits || s->failed) {
+        list_remove(&r->waiting);
+        session_wake(s);
     }
 }
 
@@ -417,27 +429,21 @@ bool routes_turn(struct clients *clients, struct moment now)
         claim_ready(&clients->proxied_ready);
     }
     held_messages_claim(clients);
+    if (e->began != 0 && e->began == clients->routes_began)
+        clients->routes_position = checkpoints_position(clients);
     if (!election_step(mesh, now))
         return false;
     bool stalls = e->hides_tail && !hid_tail && oplog_has_tail(&clients->replica->log);
     if (clients->routes_began != e->began || stalls)
-        abandon_all(clients, stalls);
+        abandon_all(clients, now, stalls);
+    if (clients->routes_began != e->began && e->began != 0)
+        clients->routes_position = checkpoints_position(clients);
     clients->routes_began = e->began;
     pubsub_publish_held(clients, now);
     reopen_tail(clients, now);
     bool may_run = election_may_run(mesh, now);
     list_for_each (item, &clients->routes_waiting) {
-        struct route *r = container_of(item, struct route, waiting);
-        if (r->state == ROUTE_LED) {
-            route_settle(r, may_run);
-            continue;
-        }
-        if (r->state == ROUTE_WAITS && !r->session->failed)
-            route_decide(r, now);
-        if (r->state != ROUTE_WAITS || r->session->failed) {
-            list_remove(&r->waiting);
-            session_wake(r->session);
-        }
+        route_step(container_of(item, struct route, waiting), now, may_run);
     }
     if ((e->stage == ELECTION_RESIGNS || e->stage == ELECTION_YIELDS) && !owes_replies(clients))
         election_retire(mesh, now);

@@ -92,7 +92,7 @@ static uint32_t confirmations(const struct session *s, const struct pending_repl
 /* A reply can overtake a large entry on the link. The news of the commit never comes after the reply. */
 static bool is_at_entrance(const struct session *s, const struct pending_reply *p)
 {
-    const struct link *l = p->wait.at_entrance ? s->route->tunnel->link : NULL;
+    const struct link *l = p->wait.at_entrance ? tunnel_link(s->route->tunnel) : NULL;
     return l == NULL || l->vote.answer.kept >= p->wait.stamp ||
            vector_covers(&l->member->confirmed, s->clients->replica->log.term, p->wait.stamp);
 }

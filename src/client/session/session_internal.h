@@ -50,7 +50,14 @@ size_t session_run_inline(struct session *s, struct moment now, struct bytes inp
 bool session_array_key(struct session *s, struct bytes input, struct bytes *key);
 
 /* Frees the reader of an incomplete array, if there is one. */
-void session_forget_partial(struct session *s);
+static inline void session_forget_partial(struct session *s)
+{
+    if (s->reader == NULL)
+        return;
+    buffer_close(&s->reader->words);
+    allocator_free(s->clients->replica->allocator, s->reader);
+    s->reader = NULL;
+}
 
 /* text_pipe.c: log a warning if the client of the line protocol seems to be redis-cli --pipe. */
 /* rest: the input after the first line. */

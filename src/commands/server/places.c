@@ -32,8 +32,9 @@ static bool is_loopback(const char *host)
 static const char *host_nearby(const struct session *s, const struct member *m, const char *used)
 {
     const char *known = m->host;
-    if (s->is_proxied && known[0] == 0)
-        known = s->route->tunnel->link == NULL ? "" : s->route->tunnel->link->own_host;
+    const struct link *l = s->is_proxied ? tunnel_link(s->route->tunnel) : NULL;
+    if (l != NULL && known[0] == 0)
+        known = l->own_host;
     return known[0] == 0 || (is_loopback(known) && !is_loopback(used)) ? used : known;
 }
 
@@ -56,6 +57,6 @@ struct place place_of(const struct session *s, const struct member *m)
 
 const struct member *place_entrance(const struct session *s)
 {
-    const struct link *l = s->is_proxied ? s->route->tunnel->link : NULL;
+    const struct link *l = s->is_proxied ? tunnel_link(s->route->tunnel) : NULL;
     return l != NULL ? l->member : &s->clients->mesh->election.self;
 }

@@ -251,7 +251,7 @@ void sentinel_mark(struct session *s, const struct buffer *out)
 /* Tells a subscriber whose tunnel has ended. */
 static void announce_marked(struct session *s, struct moment now, const struct member *is)
 {
-    unsigned mark = s->route->tunnel->marked, form = mark >> MARKED_COUNT;
+    unsigned mark = s->route->passage.marked, form = mark >> MARKED_COUNT;
     if (form > REPLY_RESP3)
         return;
     s->form = (enum reply_form)form;
@@ -274,8 +274,8 @@ static void inform(struct route *r, struct moment now)
     else if (!r->input_stopped && election_way_to_leader(mesh, now) == NULL &&
              !election_is_hopeless(mesh, now, r->cut_mono_ms))
         return;
-    r->tunnel->marked = 0;
-    route_receive(r->session);
+    r->passage.marked = 0;
+    route_receive(r->session, now);
 }
 
 void sentinel_turn(struct clients *clients, struct moment now)

@@ -270,6 +270,7 @@ static bool handshake_admit(struct link *l, struct moment now, const struct hell
         m->refusals = 0;
         mesh_note_newcomer(mesh, m, now);
     }
+    l->tunnels.resumes = handshake_format(h) >= CHECKPOINT_FORMAT;
     if (m->run != h->origin || m->format != handshake_format(h)) {
         members_meet_run(&mesh->members, m, h->origin, vector_get(&l->vector, h->origin));
         m->format = handshake_format(h);

@@ -171,7 +171,7 @@ void link_sender_fill(struct link *l)
         more = stream_step(l);
         more = messages_step(l) || more;
         if (tunnels_can_step(l)) {
-            tunnels_step(l);
+            tunnels_step(&l->tunnels, l->now.wall_ms);
             more = true;
         }
         if (l->delta_out.active && entries < LINK_TURN_ENTRIES && link_has_room(l) &&

@@ -603,6 +603,11 @@ static int hang_ups(int fd)
     return poll(&one, 1, 0) == 1 ? one.revents : 0;
 }
 
+bool socket_has_ended(const struct socket *s)
+{
+    return hang_ups(fd_of(s)) != 0;
+}
+
 /* In TCP, both ways to close look the same until data arrives: only a closed socket answers it with a reset. An urgent
  * byte is such data, and the other kernel keeps it out of the stream. A second one could push the first into the stream. */
 bool socket_is_abandoned(struct socket *s)

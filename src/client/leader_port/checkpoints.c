@@ -1,0 +1,82 @@
+/* Makes the checkpoints of the sessions that this node runs. */
+#include "route_internal.h"
+
+struct oplog_position checkpoints_position(const struct clients *clients)
+{
+    const struct oplog *log = &clients->replica->log;
+    return log->term != 0 ? (struct oplog_position){log->term, log->last} : log->merged;
+}
+
+uint64_t checkpoints_input(const struct route *r)
+{
+    const struct session *s = r->session;
+    return r->input - buffer_size(&s->in) -
+           (s->job != NULL && s->job->waits ? r->blocked_bytes : 0);
+}
+
+enum obstacle checkpoints_obstacle(const struct route *r)
+{
+    const struct session *s = r->session;
+    if (s->closing || s->killed || s->failed || s->input_ended)
+        return OBSTACLE_ENDED;
+    enum obstacle obstacle = session_state_obstacle(s);
+    return obstacle == OBSTACLE_NONE && route_is_in_command(s) ? OBSTACLE_UNFINISHED : obstacle;
+}
+
+/* After CLIENT REPLY OFF, a write has no reply that would wait for its commit. */
+bool checkpoints_are_true(const struct route *r)
+{
+    const struct session *s = r->session;
+    uint64_t effect = stamp_greater(s->wrote_log ? s->last_write : 0, r->published);
+    return effect <= r->older.claim.written ||
+           vector_covers(&s->clients->replica->vector, s->clients->routes_position.term, effect);
+}
+
+void checkpoints_make(struct route *r, bool is_final)
+{
+    struct session *s = r->session;
+    struct checkpoint_news *news = &r->checkpoint;
+    if (!checkpoints_are_true(r))
+        return;
+    session_state_write_news(s, news);
+    s->failed = s->failed || buffer_failed(&news->state);
+    news->is_set = r->has_told = true;
+    news->point = r->told = (struct checkpoint){
+        .input = checkpoints_input(r),
+        .output = r->output + buffer_size(&s->out),
+        .position = is_final ? s->clients->routes_position : checkpoints_position(s->clients),
+        .state = session_state_number(s),
+        .obstacle = checkpoints_obstacle(r),
+        .is_final = is_final};
+}
+
+void checkpoints_hand_over(struct route *r)
+{
+    struct checkpoint_news *next = &r->tunnel->checkpoint;
+    checkpoint_news_move(next, &r->checkpoint);
+    if (buffer_failed(&next->state)) {
+        next->is_set = false;
+        r->session->failed = true;
+    }
+}
+
+static bool is_quiet(const struct route *r)
+{
+    return r->state == ROUTE_LED && r->older.bytes == 0 && buffer_size(&r->session->out) == 0 &&
+           !route_is_in_command(r->session) && checkpoints_are_true(r) &&
+           r->began == r->session->clients->mesh->election.began;
+}
+
+bool checkpoints_catch_up(struct route *r)
+{
+    if (!is_quiet(r))
+        return false;
+    if (r->has_told && r->told.input == checkpoints_input(r) && r->told.output == r->output &&
+        r->told.obstacle == checkpoints_obstacle(r))
+        return true;
+    checkpoints_make(r, false);
+    checkpoints_hand_over(r);
+    r->tunnel->awaits_room = true;
+    tunnel_send(r->tunnel);
+    return false;
+}

@@ -1,0 +1,78 @@
+/* At the next leader: finds out from a ticket and the log where a connection stands, and lets it go on from there. */
+#include "route_internal.h"
+
+/* The first entry of the term commits all that earlier terms will ever commit. */
+bool resumption_may_begin(const struct clients *clients, struct moment now)
+{
+    const struct oplog *log = &clients->replica->log;
+    return election_may_run(clients->mesh, now) && !clients->replica->request.paused &&
+           (log->term == 0 || log->merged.term == log->term || clients->mesh->election.hides_tail);
+}
+
+void route_note_refusal(struct session *s, enum obstacle obstacle)
+{
+    if (s->is_proxied)
+        s->route->tunnel->refusal = obstacle;
+    else
+        s->clients->resumes.closed[obstacle]++;
+}
+
+/* Appends the replies that the client lacks, and moves the point past their commands. */
+static enum obstacle catch_up_with_log(struct route *r, const struct ticket *ticket,
+                                       struct receipts_found *found)
+{
+    struct session *s = r->session;
+    const struct oplog *log = &s->clients->replica->log;
+    size_t before = buffer_size(&s->out);
+    bool is_fenced = log->term > ticket->doubt_term && log->merged.term == log->term;
+    enum obstacle obstacle = ticket->doubt_term == 0 ? OBSTACLE_NONE
+                             : is_fenced             ? receipts_find(s, ticket, found)
+                                                     : OBSTACLE_DOUBT;
+    if (obstacle == OBSTACLE_NONE)
+        obstacle = found->point.obstacle;
+    if (obstacle == OBSTACLE_NONE &&
+        found->point.output != ticket->output + (buffer_size(&s->out) - before))
+        return OBSTACLE_REPLY;
+    return obstacle;
+}
+
+enum obstacle resumption_apply(struct route *r, struct moment now, const struct ticket *ticket)
+{
+    struct session *s = r->session;
+    struct receipts_found found = {.point = ticket->point};
+    route_lead(r);
+    enum obstacle obstacle = catch_up_with_log(r, ticket, &found);
+    size_t committed_bytes = buffer_size(&s->out);
+    if (obstacle == OBSTACLE_NONE)
+        obstacle = session_state_restore(s, now, ticket, &found);
+    if (obstacle == OBSTACLE_NONE)
+        obstacle = receipts_resume(s, now, &found);
+    session_note_failure(s);
+    if (obstacle != OBSTACLE_NONE) {
+        buffer_truncate(&s->out, committed_bytes);
+        session_state_reset(s);
+        route_note_refusal(s, obstacle);
+        route_end(r);
+        return obstacle;
+    }
+    r->input = found.point.input;
+    r->output = ticket->output;
+    r->skips = found.point.input - ticket->point.input;
+    r->repeated = ticket->repeated > r->input ? ticket->repeated : 0;
+    r->waited_ms = r->skips == 0 ? ticket->waited_ms : 0;
+    r->commands = 0;
+    return OBSTACLE_NONE;
+}
+
+bool resumption_of_guest(struct route *r, struct moment now)
+{
+    struct tunnel *t = r->tunnel;
+    if (!resumption_may_begin(r->session->clients, now))
+        return false;
+    struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
+    ticket.id = r->id;
+    (void)resumption_apply(r, now, &ticket);
+    buffer_close(&t->ticket);
+    tunnel_note_change(t); /* its input has waited */
+    return true;
+}
