@@ -1,0 +1,182 @@
+/* The gateway without its sockets: it takes its clients to the leader, and on to the next one. src/gateway/README.md.
+ *
+ * It has a *line* to each address of a node. The line that the leader accepts is the carrier of all tunnels (tunnel.h).
+ *
+ * A turn of the caller:
+ *   1. pass in what has happened to lines and clients, and call gateway_tick() if it is due
+ *   2. gateway_turn()
+ *   3. for each gateway_next_client(): send its output; close it if it is finished; stop or resume reading
+ *   4. for each line that has an owner: send its output; close it if it is finished
+ *   5. dial each gateway_next_dial(), and log `notices`
+ * If gateway_is_busy(), the next turn follows at once. No function here calls the caller back, except has_ended(). */
+#ifndef KV_GATEWAY_GATEWAY_H
+#define KV_GATEWAY_GATEWAY_H
+
+#include "kv/base/notice.h"
+#include "kv/base/random.h"
+#include "kv/peer/members.h"
+#include "kv/peer/passage.h"
+
+#define GATEWAY_ADDRESSES_MAX 32u /* that the caller gives */
+#define GATEWAY_LINES_MAX     (2 * GATEWAY_ADDRESSES_MAX) /* with those that nodes have named */
+#define GATEWAY_SECRET_BYTES  32u
+#define GATEWAY_TEXT_BYTES    200u
+
+struct gateway_client;
+
+struct gateway_config {
+    /* Borrowed, and read at each dial. password: NULL = no login. user: NULL = "default". */
+    const char *user, *password;
+    uint8_t secret[GATEWAY_SECRET_BYTES]; /* secure random bytes, new at each start */
+    uint32_t max_clients; /* one more gets an error; 0 = no limit */
+    /* True if the client has closed its sending side, also if the caller has not read that far. May be NULL. */
+    bool (*has_ended)(const struct gateway_client *c);
+};
+
+enum gateway_line_state {
+    GATEWAY_LINE_IDLE, /* no connection */
+    GATEWAY_LINE_DIALS,
+    GATEWAY_LINE_ASKS, /* a node answers when there is a leader */
+    GATEWAY_LINE_CARRIES,
+    GATEWAY_LINE_FINISHED /* the caller must close the connection, or give up the dial */
+};
+
+struct gateway_line {
+    struct gateway *gateway;
+    void *owner; /* set by the caller to find the connection; NULL while it is idle */
+    enum gateway_line_state state;
+    char host[ADDRESS_HOST_BYTES + 1];
+    uint16_t port;
+    uint32_t dials; /* of a name with n addresses, the caller dials the one at dials % n */
+    bool is_given; /* by gateway_add_address(); otherwise a node has named it */
+    char problem[GATEWAY_TEXT_BYTES]; /* of the last attempt; "" = none */
+    size_t unsent; /* bytes that the caller took from the output and has not sent yet */
+
+    /* only for the core */
+    struct buffer in, out;
+    bool logs_in; /* the reply to AUTH is still to come */
+    bool is_misfit; /* `problem` will not pass by itself */
+    uint32_t failures; /* in a row */
+    uint64_t due_mono_ms; /* of the next dial, or the end of this attempt */
+    uint64_t dialled_mono_ms, named_mono_ms;
+};
+
+/* The memory is the caller's. */
+struct gateway_client {
+    struct gateway *gateway;
+    void *owner; /* the caller's */
+    size_t unsent; /* bytes that the caller took from the output and has not sent yet */
+
+    /* only for the core */
+    struct list all, ready, waiting;
+    struct passage passage;
+    struct buffer out;
+    bool is_refused; /* it is one too many */
+    bool failed; /* out of memory */
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+};
+
+struct gateway_counts {
+    struct resume_counts resumes;
+    uint64_t clients_opened;
+    uint64_t clients_refused; /* over max_clients */
+    uint64_t clients_without_leader; /* they have got LOADING */
+    uint64_t carriers; /* so often a leader has accepted the gateway */
+    uint64_t received_bytes, sent_bytes; /* from and to clients */
+};
+
+/* The caller may read all of it, but takes only from `notices`, and changes only the login in `config`. */
+struct gateway {
+    struct gateway_config config;
+    struct allocator *allocator;
+    struct notices notices;
+    struct gateway_counts counts;
+    uint32_t client_count;
+    struct gateway_line lines[GATEWAY_LINES_MAX]; /* the first line_count are used */
+    uint32_t line_count;
+    struct gateway_line *carrier; /* NULL = there is none */
+    uint64_t term; /* of the last carrier; 0 = a lone node */
+
+    /* only for the core */
+    struct tunnels tunnels;
+    struct list clients, ready, waiting, changed;
+    struct random random;
+    uint64_t last_id;
+    uint64_t cluster; /* of the last carrier; 0 = unknown */
+    struct oplog_position committed;
+    uint64_t leader_timeout_ms, election_ms; /* as the last leader has told them */
+    bool speaks_lines; /* --inline of the last leader */
+    bool waiting_is_due;
+    uint64_t tick_mono_ms, heard_mono_ms, leaderless_mono_ms;
+};
+
+/* config: copied. allocator: borrowed. Returns NULL if out of memory. */
+struct gateway *gateway_new(const struct gateway_config *config, struct allocator *allocator,
+                            struct moment now);
+
+/* The caller has closed all clients. Lines need not be closed. */
+void gateway_free(struct gateway *g);
+
+/* Adds the leader port of a node. host: copied. False if it is invalid, or there are too many. */
+bool gateway_add_address(struct gateway *g, const char *host, uint16_t port);
+
+/* Runs the timeouts. Returns when it is due again, in monotonic ms. Closing a line can make it due earlier, so call it in
+ * every turn: that is cheap. */
+uint64_t gateway_tick(struct gateway *g, struct moment now);
+
+void gateway_turn(struct gateway *g, struct moment now);
+bool gateway_is_busy(const struct gateway *g);
+
+/* True if a leader serves the gateway now. The text names it, or says why there is none. */
+bool gateway_is_healthy(const struct gateway *g, struct moment now, char text[NOTICE_TEXT_BYTES]);
+
+/* --- lines --- */
+
+/* Returns a line whose host and port the caller must dial now, or NULL. The core has a timeout for that. */
+struct gateway_line *gateway_next_dial(struct gateway *g, struct moment now);
+
+/* The connection stands, with TLS if that is wanted. */
+void gateway_line_open(struct gateway_line *l, struct moment now);
+
+/* The dial has failed, or the connection has ended, or the line is finished. reason: copied; ignored if it is finished. */
+void gateway_line_close(struct gateway_line *l, struct moment now, const char *reason);
+
+/* bytes: borrowed. A line always takes input. */
+void gateway_line_read(struct gateway_line *l, struct moment now, struct bytes bytes);
+
+/* The caller sends and consumes the output. Or it moves the buffer away, adds its size to `unsent`, and subtracts what
+ * has been sent. */
+struct buffer *gateway_line_output(struct gateway_line *l);
+
+static inline bool gateway_line_is_finished(const struct gateway_line *l)
+{
+    return l->state == GATEWAY_LINE_FINISHED;
+}
+
+/* --- clients --- */
+
+/* theirs, ours: the addresses of the connection as "IP:port"; copied. */
+void gateway_client_open(struct gateway_client *c, struct gateway *g, const char *theirs,
+                         const char *ours);
+
+/* Call it when the connection has ended, or the client is finished. */
+void gateway_client_close(struct gateway_client *c);
+
+/* bytes: borrowed. */
+void gateway_client_read(struct gateway_client *c, struct moment now, struct bytes bytes);
+
+/* The client has closed its sending side. It still gets its replies. */
+void gateway_client_read_end(struct gateway_client *c);
+
+/* Returns the next client that has output, is finished, or whose wish for input may have changed. NULL if there is none. */
+struct gateway_client *gateway_next_client(struct gateway *g);
+
+/* As gateway_line_output(). Call it again whenever the client has taken replies: more may wait. */
+struct buffer *gateway_client_output(struct gateway_client *c, struct moment now);
+
+bool gateway_client_wants_input(const struct gateway_client *c);
+
+/* True if the caller must close the connection. Unless memory ran out, all output has been sent. */
+bool gateway_client_is_finished(const struct gateway_client *c);
+
+#endif
