@@ -23,6 +23,7 @@ static void caller_close(struct sim *s, struct caller *c)
     while (c->waiting_count > 0) {
         uint32_t number = take_oldest(c);
         sim_tell(s, "request %u gets no reply", number);
+        s->leader->history.requests[number].closed = s->leader->elections;
         history_no_answer(s, number, s->leader->owes_all ? REQUEST_SKIPPED : REQUEST_UNANSWERED);
     }
     session_close(&c->session);

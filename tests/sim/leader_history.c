@@ -7,7 +7,11 @@
  * A request *counts* once a client has its reply or has seen one of its writes, and then its parent counts, too. The
  * requests that count, in the order in which they ran, must be the sequence: none may skip a write that counts. Each has
  * run between its sending and its reply, so the sequence respects real time. A wrong LAST_KEY hides nothing, because the
- * model then gives other replies than the clients get. */
+ * model then gives other replies than the clients get.
+ *
+ * While its client waits, a request may run on several leaders. All of the above then holds for each *run*, and at most one
+ * run may count. The reply must be that of the run in the last term. No leader that was elected after the end of a
+ * connection may write for it. */
 #include "leader_internal.h"
 
 #include "checker.h"
@@ -17,6 +21,8 @@
 #include "kv/client/blocking.h"
 
 #include <stdlib.h>
+
+#define TRANSFER_WORDS 6u
 
 void history_open(struct sim *s)
 {
@@ -30,7 +36,64 @@ void history_close(struct history *h)
 {
     for (uint32_t i = 0; i <= h->count; i++)
         free(h->requests[i].after);
+    for (uint32_t i = 0; i < h->further_runs; i++)
+        free(h->requests[REQUESTS_MAX + i].after);
     buffer_close(&h->texts);
+}
+
+/* --- the runs of a request ------------------------------------------------------------------- */
+
+/* A deposed leader can run a request after its successor has. A stand-in has no term. */
+static bool is_later(const struct request *a, const struct request *b)
+{
+    return a->term != 0 && b->term != 0 ? a->term > b->term : a->election > b->election;
+}
+
+static uint32_t last_run(const struct history *h, uint32_t number, bool only_writes)
+{
+    uint32_t last = number;
+    for (uint32_t run = number; (run = h->requests[run].next_run) != 0;) {
+        const struct request *r = &h->requests[run], *best = &h->requests[last];
+        if (!only_writes ? is_later(r, best)
+                         : r->after != NULL && (best->after == NULL || is_later(r, best)))
+            last = run;
+    }
+    return last;
+}
+
+/* Returns 0 if the request has not run since this election. */
+static uint32_t run_since(const struct history *h, uint32_t number, uint32_t election)
+{
+    while (number != 0 && h->requests[number].election != election)
+        number = h->requests[number].next_run;
+    return number;
+}
+
+static uint32_t add_run(struct history *h, uint32_t number)
+{
+    struct request *first = &h->requests[number];
+    if (first->place == 0)
+        return number;
+    uint32_t run = REQUESTS_MAX + h->further_runs++;
+    CHECK(run < RUNS_MAX);
+    h->requests[run] = (struct request){.of = number,
+                                        .next_run = first->next_run,
+                                        .commands = first->commands,
+                                        .watch = first->watch};
+    return first->next_run = run;
+}
+
+uint32_t history_run_of_tag(const struct history *h, uint64_t tag)
+{
+    return tag >= RUN_TAG_FIRST ? (uint32_t)(tag - RUN_TAG_FIRST)
+                                : last_run(h, (uint32_t)(tag - TAG_FIRST), true);
+}
+
+static bool has_run_that_counts(const struct history *h, uint32_t number)
+{
+    while (number != 0 && !h->requests[number].counts)
+        number = h->requests[number].next_run;
+    return number != 0;
 }
 
 /* --- the sequence ---------------------------------------------------------------------------- */
@@ -45,11 +108,12 @@ static void note_skipped(struct sim *s, uint32_t number)
     for (uint32_t at = h->requests[r->parent].place + 1; at < r->place; at++) {
         struct request *other = &h->requests[h->order[at]];
         if (other->after == NULL || other->place != at ||
-            (r->hides_tail && (other->reign == r->reign || r->by_stand_in) && at > r->floor))
+            (r->hides_tail && (other->reign == r->reign || r->by_stand_in) &&
+             at > h->requests[r->of].floor))
             continue;
         if (other->counts)
-            sim_fail(s, 28, "request %u has not seen request %u", number, h->order[at]);
-        other->skipped_by = number;
+            sim_fail(s, 28, "request %u has not seen request %u", r->of, other->of);
+        other->skipped_by = r->of;
     }
 }
 
@@ -61,11 +125,13 @@ void history_count(struct sim *s, uint32_t number)
     for (struct request *r; !(r = &h->requests[number])->counts; number = r->parent) {
         if (r->place == 0)
             sim_fail(s, 28, "request %u counts, and no leader has run it", number);
+        else if (has_run_that_counts(h, r->of))
+            sim_fail(s, 28, "two runs of request %u count", r->of);
         else if (r->skipped_by != 0)
-            sim_fail(s, 28, "request %u counts, and request %u has not seen it", number,
+            sim_fail(s, 28, "request %u counts, and request %u has not seen it", r->of,
                      r->skipped_by);
         else if (r->reign < h->reign && r->place > h->reign_counts)
-            sim_fail(s, 28, "request %u takes effect after a reply of the next leader", number);
+            sim_fail(s, 28, "request %u takes effect after a reply of the next leader", r->of);
         if (r->reign > h->reign && !r->by_stand_in) {
             h->reign = r->reign;
             h->reign_counts = r->place;
@@ -77,19 +143,27 @@ void history_count(struct sim *s, uint32_t number)
     }
 }
 
+/* A node of 0.3.0 names no term when it passes a connection on. */
 static void check_may_run(struct sim *s, uint32_t number)
 {
-    const struct request *r = &s->leader->history.requests[number];
-    if (r->after != NULL && r->state == REQUEST_REFUSED)
-        sim_fail(s, 28, "request %u was refused, and has run", number);
-    else if (r->after != NULL && r->state == REQUEST_SKIPPED)
-        sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it", number);
+    const struct request *run = &s->leader->history.requests[number];
+    const struct request *r = &s->leader->history.requests[run->of];
+    if (run->after == NULL)
+        return;
+    if (r->state == REQUEST_REFUSED)
+        sim_fail(s, 28, "request %u was refused, and has run", r->of);
+    else if (r->state == REQUEST_SKIPPED)
+        sim_fail(s, 32, "a leader that stopped has run request %u, and not answered it", r->of);
+    else if (r->closed != 0 && run->election > r->closed && !s->leader->upgrades)
+        sim_fail(s, 28, "request %u runs on a leader that came after its connection had ended",
+                 r->of);
 }
 
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state)
 {
-    s->leader->history.requests[number].state = state;
-    check_may_run(s, number);
+    struct history *h = &s->leader->history;
+    h->requests[number].state = state;
+    check_may_run(s, last_run(h, number, state == REQUEST_REFUSED));
 }
 
 static void raise_floor(const struct history *h, uint32_t *floor, const struct request *answered)
@@ -101,27 +175,28 @@ static void raise_floor(const struct history *h, uint32_t *floor, const struct r
 
 void history_follows(struct history *h, uint32_t number, uint32_t answered)
 {
-    raise_floor(h, &h->requests[number].floor, &h->requests[answered]);
+    raise_floor(h, &h->requests[number].floor, &h->requests[last_run(h, answered, false)]);
 }
 
 void history_answer(struct sim *s, uint32_t number, const char *text)
 {
     struct history *h = &s->leader->history;
-    struct request *r = &h->requests[number];
-    r->state = REQUEST_ANSWERED;
+    uint32_t run = last_run(h, number, false);
+    const struct request *r = &h->requests[run];
+    h->requests[number].state = REQUEST_ANSWERED;
     h->answers++;
     h->served = number > h->served ? number : h->served;
     h->written_ms = r->after != NULL ? s->now_ms : h->written_ms;
-    history_count(s, number);
+    history_count(s, run);
     if (s->leader->excused || r->place == 0)
         return;
     raise_floor(h, &h->floor, r);
     const struct request *before = &h->requests[h->answered];
     if (r->reign > before->reign && r->clock_ms < before->clock_ms &&
-        h->answered > h->clocks_since && !plan_has(&s->plan, FAULT_CLOCK))
+        before->of > h->clocks_since && !plan_has(&s->plan, FAULT_CLOCK))
         sim_fail(s, 28, "request %u runs at an earlier time than request %u of the last leader",
-                 number, h->answered);
-    h->answered = number;
+                 number, before->of);
+    h->answered = run;
     if (strcmp(text, history_text(h, r->reply)) != 0)
         sim_fail(s, 29, "request %u, %.60s, gets '%.180s' and not '%.180s'", number,
                  history_text(h, r->commands), text, history_text(h, r->reply));
@@ -132,10 +207,10 @@ void history_answer(struct sim *s, uint32_t number, const char *text)
 uint32_t history_last(const struct sim_node *n)
 {
     struct record rec;
-    uint64_t tag = TAG_FIRST;
+    uint64_t tag = RUN_TAG_FIRST;
     if (store_get(n->node->replica.store, bytes_text(LAST_KEY), 0, &rec))
         CHECK(bytes_parse_u64(rec.value, &tag));
-    return (uint32_t)(tag - TAG_FIRST);
+    return (uint32_t)(tag - RUN_TAG_FIRST);
 }
 
 /* A node with a clock that is ahead may have removed a key that lives by this node's clock. Only the store can say.
@@ -189,6 +264,8 @@ static void take_place(struct sim *s, const struct sim_node *n, uint32_t number)
     h->order[h->places] = number;
     h->requests[number].place = h->places;
     h->requests[number].reign = ln->reign;
+    h->requests[number].election = ln->election;
+    h->requests[number].term = n->node->mesh.election.term;
     h->requests[number].parent = history_last(n);
     h->requests[number].clock_ms = sim_now(s, n).wall_ms;
     h->requests[number].hides_tail = n->node->mesh.election.hides_tail;
@@ -196,9 +273,16 @@ static void take_place(struct sim *s, const struct sim_node *n, uint32_t number)
     local_check_imports(s, n);
 }
 
+/* If the WATCH has not run on this leader, the model still demands its effect. */
+static uint32_t last_watch(const struct history *h, const struct request *r)
+{
+    uint32_t here = run_since(h, r->watch, r->election);
+    return here != 0 ? here : last_run(h, r->watch, false);
+}
+
 static void run_in_model(struct history *h, struct request *r, struct model_call *call)
 {
-    const struct request *watch = &h->requests[r->watch];
+    const struct request *watch = &h->requests[last_watch(h, r)];
     const char *commands = history_text(h, r->commands);
     r->reply = (uint32_t)buffer_size(&h->texts);
     if (strstr(commands, "WATCH ") == commands)
@@ -217,8 +301,8 @@ static void keep_write(struct sim *s, struct command_call *call, uint32_t number
     struct history *h = &s->leader->history;
     char tag[16];
     if (h->requests[number].by_stand_in)
-        sim_fail(s, 28, "request %u writes on a stand-in", number);
-    snprintf(tag, sizeof tag, "%u", TAG_FIRST + number);
+        sim_fail(s, 28, "request %u writes on a stand-in", h->requests[number].of);
+    snprintf(tag, sizeof tag, "%u", RUN_TAG_FIRST + number);
     struct record rec = {.key = bytes_text(LAST_KEY), .value = bytes_text(tag)};
     CHECK(call->replica->request.paused || replica_write(call->replica, call->now, &rec) == 0);
     h->requests[number].after = malloc(sizeof *after);
@@ -246,16 +330,35 @@ static struct xid id_in_reply(struct bytes reply)
     return (struct xid){ms, strtoull(end + 1, NULL, 10)};
 }
 
+/* The script of a transfer writes LAST_KEY itself, so it gets the tag of the run. */
+static void run_with_tag(struct command_call *call, void (*run)(struct command_call *),
+                         uint32_t number)
+{
+    const struct bytes *sent = call->words;
+    struct bytes words[TRANSFER_WORDS];
+    char tag[16];
+    if (call->word_count == TRANSFER_WORDS && strcmp(call->command->name, "EVAL") == 0) {
+        snprintf(tag, sizeof tag, "%u", RUN_TAG_FIRST + number);
+        memcpy(words, sent, sizeof words);
+        words[TRANSFER_WORDS - 1] = bytes_text(tag);
+        call->words = words;
+    }
+    run(call);
+    call->words = sent;
+}
+
 static void run_request(struct sim *s, struct command_call *call,
                         void (*run)(struct command_call *), uint64_t fail_one_in)
 {
     struct history *h = &s->leader->history;
     const struct sim_node *n = &s->nodes[leader_index_of(call->replica->config.name)];
     struct buffer *out = call->reply->out;
-    uint32_t number = request_of(call->session);
+    uint32_t request = request_of(call->session);
+    uint32_t number = run_since(h, request, s->leader->nodes[n->index].election);
+    number = number != 0 ? number : add_run(h, request);
     struct request *r = &h->requests[number];
     if (r->after != NULL || (r->place != 0 && call->served == NULL)) {
-        sim_fail(s, 28, "request %u runs twice", number);
+        sim_fail(s, 28, "request %u runs twice", request);
         return;
     }
     take_place(s, n, number);
@@ -268,7 +371,7 @@ static void run_request(struct sim *s, struct command_call *call,
         check_none_sleeps(s, call->clients, modelled);
     size_t before = buffer_size(out);
     s->allocator.fail_one_in = buffer_reserve(out, 256) != NULL && may_fail(call) ? fail_one_in : 0;
-    run(call);
+    run_with_tag(call, run, number);
     s->allocator.fail_one_in = 0;
     struct bytes reply = bytes_after(buffer_bytes(out), before);
     if ((reply.size > 0 && reply.data[0] == '-') ||
@@ -281,7 +384,7 @@ static void run_request(struct sim *s, struct command_call *call,
         model.version != history_model(h, r->parent)->version ||
         memcmp(model.changes, history_model(h, r->parent)->changes, sizeof model.changes) != 0)
         keep_write(s, call, number, &model);
-    sim_tell(s, "%s: runs request %u after %u", n->name, number, r->parent);
+    sim_tell(s, "%s: runs request %u after %u", n->name, request, h->requests[r->parent].of);
 }
 
 /* Stands for the function of every command. */
@@ -320,7 +423,7 @@ void history_started(struct sim *s, struct sim_node *n)
 {
     struct command_index *index = &n->node->clients.commands;
     mixed_open(n);
-    s->leader->nodes[n->index].began = 0;
+    s->leader->nodes[n->index].began = s->leader->nodes[n->index].elected = 0;
     s->leader->history.clocks_since = s->leader->history.count;
     for (size_t i = 0; i < index->row_count; i++) {
         s->leader->history.functions[i] = index->rows[i].run;

@@ -16,13 +16,15 @@
 #define MEMBER_SEED     44u /* those of member_stories.c begin here */
 #define PIPELINE_MAX    3u
 #define REQUESTS_MAX    20000u
+#define RUNS_MAX        (2 * REQUESTS_MAX)
 #define PLACES_MAX      (4 * REQUESTS_MAX) /* a command that waits can run several times */
 #define FAULT_BIT(of)   (1u << FAULT_##of)
 #define KIND_BIT(of)    (1u << REQUEST_##of)
 
-/* What a request stores or publishes is its *tag*: its number plus TAG_FIRST. */
-#define TAG_FIRST 1000000u
-#define TAG_BYTES 7u
+/* What a request stores or publishes is its *tag*: its number plus TAG_FIRST. A run has a tag, too. */
+#define TAG_FIRST     1000000u
+#define RUN_TAG_FIRST 2000000u
+#define TAG_BYTES     7u
 
 /* In database 0, like the keys of the local ports. The keys of the model are in database 1. */
 #define LAST_KEY "last"
@@ -60,8 +62,14 @@ enum request_state {
     REQUEST_SKIPPED /* a leader that stopped in order did not answer it, so it must not have run */
 };
 
-/* Requests have numbers from 1. Request 0 has left the empty database. leader_history.c explains the words. */
+/* Requests have numbers from 1. Request 0 has left the empty database. leader_history.c explains the words.
+ *
+ * A request also stands for its first run. Each further run is a copy, with a number from REQUESTS_MAX on. */
 struct request {
+    uint32_t of, next_run; /* the request, and another of its runs; 0 = none */
+    uint32_t closed; /* leader_run.elections when its connection was closed; 0 = it was not */
+    uint32_t election; /* leader_node.election of the leader that ran it, and … */
+    uint64_t term; /* … its term */
     enum request_state state;
     uint64_t sent_ms;
     uint32_t commands, reply; /* in history.texts: what it sends, and what the model replies */
@@ -83,13 +91,13 @@ struct request {
 };
 
 struct history {
-    struct request requests[REQUESTS_MAX];
-    uint32_t count, answers;
-    uint32_t order[PLACES_MAX], places; /* the requests as leaders have run them, from 1 */
+    struct request requests[RUNS_MAX];
+    uint32_t count, answers, further_runs;
+    uint32_t order[PLACES_MAX], places; /* the runs, from 1 */
     uint32_t reign, reign_counts; /* the last reign with a request that counts, and its place */
     uint32_t floor; /* for the next request */
     uint32_t clocks_since; /* the last request before a node was started, or a clock was set */
-    uint32_t answered, written, last_lock; /* the last such requests */
+    uint32_t answered, written, last_lock; /* the last such runs, and request */
     uint32_t served; /* the newest request that was answered */
     uint64_t written_ms; /* when a write was last answered */
     struct buffer texts; /* each ends with a 0 */
@@ -136,6 +144,8 @@ struct leader_node {
     uint64_t minority_ms, alone_ms; /* since when it is cut off so; 0 = it is not */
     uint64_t began; /* election.began, when it last ran a request, … */
     uint32_t reign; /* … and the reign of that request */
+    uint64_t elected; /* election.began at the last look, and … */
+    uint32_t election; /* … leader_run.elections when it changed */
     struct import import;
     bool listens; /* its local port has the next two clients */
     struct session subscriber, follower;
@@ -181,6 +191,7 @@ struct leader_run {
     struct users_run users;
     struct leader_node nodes[SIM_NODES_MAX];
     uint32_t timeout_ms;
+    uint32_t elections; /* how often a node has begun to lead */
     uint32_t kinds; /* bits of enum request_kind: what clients send … */
     uint32_t kinds_drawn; /* … unless a story wants something else */
     uint32_t think_ms, pipeline;
@@ -274,9 +285,11 @@ void history_answer(struct sim *s, uint32_t number, const char *text);
 /* The request is behind an answered one on its connection, and must see what that one has shown. */
 void history_follows(struct history *h, uint32_t number, uint32_t answered);
 void history_no_answer(struct sim *s, uint32_t number, enum request_state state);
-/* A client has seen a write or a message of the request. */
+/* Returns the run whose write or message a client has seen with this tag. */
+uint32_t history_run_of_tag(const struct history *h, uint64_t tag);
+/* A client has seen a write or a message of the run. */
 void history_count(struct sim *s, uint32_t number);
-/* Returns the last request whose writes are in the node's store. */
+/* Returns the last run whose writes are in the node's store. */
 uint32_t history_last(const struct sim_node *n);
 /* Returns model_call.gone for a request on this node. */
 uint32_t history_gone(struct sim *s, const struct sim_node *n, const struct model *m);

@@ -294,11 +294,21 @@ static void note_limit(struct sim *s, const struct sim_node *n)
     }
 }
 
+static void note_election(struct leader_run *l, const struct sim_node *n)
+{
+    struct leader_node *ln = &l->nodes[n->index];
+    uint64_t began = n->node->mesh.election.began;
+    if (began != 0 && began != ln->elected)
+        ln->election = ++l->elections;
+    ln->elected = began;
+}
+
 /* At a limit, the check goes on unless a leader lacks a committed entry. The danger is over once all nodes vote again. */
 void limits_look_at_leader(struct sim *s, const struct sim_node *n)
 {
     struct leader_run *l = s->leader;
     const struct replica *r = &n->node->replica;
+    note_election(l, n);
     if (n->node->mesh.election.began == 0 || l->excused != 0)
         return;
     note_limit(s, n);

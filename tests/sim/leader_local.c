@@ -32,12 +32,13 @@ static void take_tags(struct sim *s, const struct sim_node *n, struct session *c
         if (text.data[at] != '\n' || text.data[at + TAG_BYTES + 1] != '\r' ||
             !bytes_parse_u64(bytes_of(text.data + at + 1, TAG_BYTES), &tag))
             continue;
-        if (s->leader->history.requests[tag - TAG_FIRST].unlogged.stamp != 0)
+        uint32_t run = history_run_of_tag(&s->leader->history, tag);
+        const struct request *r = &s->leader->history.requests[run];
+        if (r->unlogged.stamp != 0)
             continue; /* a lone node has no commit: its local port shows each write at once */
-        if (!s->leader->history.requests[tag - TAG_FIRST].counts)
-            sim_tell(s, "%s: its local port shows request %u", n->name,
-                     (unsigned)(tag - TAG_FIRST));
-        history_count(s, (uint32_t)(tag - TAG_FIRST));
+        if (!r->counts)
+            sim_tell(s, "%s: its local port shows request %u", n->name, r->of);
+        history_count(s, run);
     }
     s->failed_invariant = !failed && s->failed_invariant != 0 ? 34 : s->failed_invariant;
     buffer_consume(out, text.size);

@@ -7,7 +7,7 @@
 
 #define JOBS_MAX 24u /* cells of the model, beyond which clients push no more */
 
-/* It writes LAST_KEY itself, because it can pause in its loop. Subscribers get its tag twice: as a message, and as the key of
+/* It writes LAST_KEY itself, because it can pause in its loop. Subscribers get the tag of its run twice: as a message, and as the key of
  * an event. */
 #define TRANSFER_SCRIPT                                                                            \
     "if tonumber(redis.call('GET',KEYS[1])or 0)<0 then return nil end "                            \
@@ -176,8 +176,10 @@ uint32_t requests_draw(struct sim *s, struct caller *c, uint32_t kinds, struct b
         form = "BLPOP active 0.1";
     uint32_t number = ++h->count;
     struct request *r = &h->requests[number];
-    *r = (struct request){
-        .sent_ms = s->now_ms, .floor = h->floor, .commands = (uint32_t)buffer_size(&h->texts)};
+    *r = (struct request){.of = number,
+                          .sent_ms = s->now_ms,
+                          .floor = h->floor,
+                          .commands = (uint32_t)buffer_size(&h->texts)};
     fill_in(s, form, number, &h->texts);
     h->last_lock = strstr(form, "SET lock") == form ? number : h->last_lock;
     r->watch = strstr(form, "MULTI") == form ? c->watch : 0;
