@@ -341,6 +341,7 @@ static void tick(struct node *n, struct moment now)
     }
     election_tick(&n->mesh, now);
     proxied_tick(&n->clients, now);
+    resume_report_tick(&n->resume_report, &n->clients.resumes, &n->replica.notices, now.mono_ms);
     if (replica_is_paused(&n->replica))
         return;
     link_tidy_backlog(&n->mesh);

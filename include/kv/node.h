@@ -11,6 +11,7 @@
 #include "kv/disk/storage.h"
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/resume_report.h"
 
 /* Pause between the parts of a sweep. */
 #define NODE_SWEEP_MS 2u
@@ -20,6 +21,7 @@ struct node {
     struct mesh mesh;
     struct storage *storage; /* owned; NULL = memory only */
     struct clients clients;
+    struct resume_report resume_report;
     uint64_t tick_mono_ms; /* time of the last tick */
     uint64_t heartbeat_mono_ms;
     uint64_t heartbeat_tombstones; /* tombstone_gc_made() at that time */

@@ -12,4 +12,10 @@ bool leader_port_serves(const struct mesh *mesh);
 void leader_port_describe(const struct mesh *mesh, struct moment now, bool names,
                           char text[ELECTION_TEXT_BYTES]);
 
+struct buffer;
+struct resume_counts;
+
+/* Prints the counts as metrics, for a node or a gateway. */
+void leader_port_print_resumes(struct buffer *out, const struct resume_counts *counts);
+
 #endif

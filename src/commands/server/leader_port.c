@@ -6,7 +6,9 @@
 #include "kv/data/replica.h"
 #include "kv/leader/health.h"
 #include "kv/peer/mesh.h"
+#include "kv/peer/resume_report.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 /* A node that does not vote yet could pass clients on, but the cluster might not survive the loss of another node. */
@@ -66,6 +68,34 @@ static void tell_voters(const struct facts *f)
                 "1 if the other nodes keep a leader when this node stops");
 }
 
+void leader_port_print_resumes(struct buffer *out, const struct resume_counts *counts)
+{
+    metric_begin(out, "connections_resumed_total", "Connections that have outlived their leader",
+                 NULL);
+    buffer_printf(out, "simplekv_connections_resumed_total %" PRIu64 "\n", counts->resumed);
+    metric_begin(out, "connections_not_resumed_total",
+                 "Connections closed because they could not outlive their leader", NULL);
+    for (enum obstacle o = OBSTACLE_NONE + 1; o < OBSTACLES; o++) {
+        buffer_append_text(out, "simplekv_connections_not_resumed_total");
+        metric_labels(out, "reason", obstacle_name(o), NULL, NULL);
+        buffer_printf(out, " %" PRIu64 "\n", counts->closed[o]);
+    }
+}
+
+static void tell_resumes(const struct facts *f)
+{
+    const struct resume_counts *counts = &f->clients->resumes;
+    char reasons[RESUME_REASONS_BYTES];
+    if (f->metrics) {
+        leader_port_print_resumes(f->out, counts);
+        return;
+    }
+    fact_info(f, "connections_resumed", counts->resumed);
+    fact_info(f, "connections_not_resumed", resume_report_reasons(counts, reasons));
+    /* Not fact_text(): clients may split these pairs. */
+    buffer_printf(f->out, "not_resumed_reasons:%s\n", reasons);
+}
+
 void leader_port_tell(const struct facts *f)
 {
     const struct election *e = &f->clients->mesh->election;
@@ -82,8 +112,10 @@ void leader_port_tell(const struct facts *f)
                 "Times that this node has seen a new leader");
     fact_number(f, "leader_port", e->self.leader_port, "leader_port",
                 "The leader port of this node (--leader-port), 0 = none");
-    if (e->self.leader_port != 0)
+    if (e->self.leader_port != 0) {
         tell_own_port(f);
+        tell_resumes(f);
+    }
     if (mesh_has_leader_ports(f->clients->mesh))
         tell_voters(f);
 }

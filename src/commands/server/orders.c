@@ -172,7 +172,7 @@ static void cmd_forget(struct command_call *call)
 
 /* --- FAILOVER -------------------------------------------------------------------------------- */
 
-/* A failover closes the connections of the leader port. So there, as in Redis, OK means that it has begun. */
+/* On the leader port, a command that waits would hold up the handover. So there, as in Redis, OK means that it has begun. */
 void command_failover(struct command_call *call, const struct member *to, uint64_t timeout_ms)
 {
     if (!may_wait(call))
