@@ -5,7 +5,6 @@
     histories.check()
 """
 
-import bisect
 import itertools
 import math
 import random
@@ -60,13 +59,16 @@ def ask(conn, *words):
 
 
 class Session:
-    """One connection. All its requests go to one leader, in one term."""
+    """The requests of one connection. Only the last one can lack its reply."""
 
-    def __init__(self, conn):
-        info = fields(ask(conn, "INFO").splitlines())
-        self.term = tuple(info.get(name) for name in ("name", "process_id", "leader_changes"))
-        self.begin_s = time.monotonic()
-        self.requests = []
+    def __init__(self):
+        self.requests, self.end_s = [], math.inf
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.end_s = time.monotonic()
 
 
 class Client(threading.Thread):
@@ -99,14 +101,18 @@ class Recorder(Client):
     def connect(self):
         return connect(self.node)
 
+    def _begin_session(self, conn):
+        ask(conn, "PING")
+        self.sessions.append(Session())
+        return self.sessions[-1]
+
     def serve(self, conn):
-        self.sessions.append(Session(conn))
-        while self.goes_on():
-            self.send(conn, self.random.choice(FORMS[self.group[0]]))
+        with self._begin_session(conn):
+            while self.goes_on():
+                self.send(conn, self.random.choice(FORMS[self.group[0]]))
 
     def read_all(self):
-        with self.connect() as conn:
-            self.sessions.append(Session(conn))
+        with self.connect() as conn, self._begin_session(conn):
             return self.send(conn, FORMS[self.group[0]][0])
 
     def send(self, conn, form):
@@ -151,25 +157,42 @@ class LocalCounter(Client):
             self.least = value
 
 
-def set_deadlines(sessions):
-    """A request without a reply takes effect before the first reply of a later leader, or never."""
-    answered = sorted(((request.end_s, request.sent_s, session.term) for session in sessions
-                       for request in session.requests if request.replies is not None))
+class Observer(Client):
+    """Notes when the leader of which term has answered."""
+
+    def __init__(self, node, **options):
+        super().__init__(f"observer:{node.name}", node, **options)
+        self.terms = []
+
+    def connect(self):
+        return connect(self.node)
+
+    def serve(self, conn):
+        while self.goes_on():
+            info = fields(ask(conn, "INFO").splitlines())
+            self.terms.append((time.monotonic(), tuple(map(info.get, ("name", "process_id", "leader_changes")))))
+            self.answered += 1
+
+
+def set_deadlines(sessions, terms):
+    """Once its connection has ended, a request without a reply takes effect before the first reply of the next
+    leader, or never. terms: as an Observer notes them."""
+    firsts = sorted({term: seen_s for seen_s, term in sorted(terms, key=lambda one: -one[0])}.values())
     for session in sessions:
         if session.requests and session.requests[-1].replies is None:
-            later = answered[bisect.bisect(answered, (session.begin_s,)):]
-            session.requests[-1].end_s = next(
-                (end_s for end_s, sent_s, term in later if term != session.term and sent_s > session.begin_s), math.inf)
+            session.requests[-1].end_s = next((seen_s for seen_s in firsts if seen_s > session.end_s), math.inf)
 
 
 class Histories:
-    """Each node has a Recorder for each group of keys, and a LocalCounter."""
+    """Each node has a Recorder for each group of keys, a LocalCounter and an Observer."""
 
     def __init__(self, nodes, seed):
         self.nodes, numbers = list(nodes), itertools.count(1)
         options = {"pause_s": len(nodes) * (len(GROUPS) + 1) / REQUESTS_PER_S, "seed": seed}
         self.recorders = [Recorder(group, node, numbers, **options) for node in nodes for group in GROUPS]
-        self.clients = self.recorders + [LocalCounter(f"local:{node.name}", node, **options) for node in nodes]
+        self.observers = [Observer(node, **options) for node in nodes]
+        self.clients = [*self.recorders, *self.observers,
+                        *(LocalCounter(f"local:{node.name}", node, **options) for node in nodes)]
 
     def __enter__(self):
         for key in (key for kind, key in GROUPS if kind == "stream"):
@@ -192,8 +215,8 @@ class Histories:
                 raise client.failure
 
     def wait_progress(self, nodes, count=4):
-        """Waits until each Recorder of these nodes has got `count` more replies."""
-        for one, goal in [(one, one.answered + count) for one in self.recorders if one.node in nodes]:
+        """Waits until each Recorder and Observer of these nodes has got `count` more replies."""
+        for one, goal in [(one, one.answered + count) for one in self.recorders + self.observers if one.node in nodes]:
             eventually(lambda one=one, goal=goal: self._raise_failures() or one.answered >= goal, 30,
                        f"{one.name} gets replies")
 
@@ -205,10 +228,11 @@ class Histories:
         for recorder in (one for one in self.recorders if one.node.running):
             eventually(recorder.read_all, 30, f"{recorder.name} reads all keys")
         sessions = [session for recorder in self.recorders for session in recorder.sessions]
-        set_deadlines(sessions)
+        terms = [noted for observer in self.observers for noted in observer.terms]
+        set_deadlines(sessions, terms)
         requests = [request for session in sessions for request in session.requests]
         print(f"{len(requests)} requests, {sum(request.replies is None for request in requests)} without a reply, "
-              f"{len({session.term for session in sessions})} terms")
+              f"{len({term for _, term in terms})} terms")
         found = [violation([request for recorder in self.recorders if recorder.group == group
                             for session in recorder.sessions for request in session.requests]) for group in GROUPS]
         assert not any(found), f"{sum(map(bool, found))} groups of keys fail:\n" + "\n\n".join(filter(None, found))

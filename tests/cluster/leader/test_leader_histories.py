@@ -46,11 +46,10 @@ def test_the_checker_tells_right_from_wrong(is_linearizable, history):
     assert (violation([request(*words) for words in history]) is None) == is_linearizable
 
 
-def test_a_request_without_a_reply_is_over_at_the_first_reply_of_a_later_leader():
-    unanswered = request("SET a 1", 3, float("inf"))
-    set_deadlines([SimpleNamespace(term=term, begin_s=begin_s, requests=[one]) for term, begin_s, one in (
-        ("earlier", 0, request("GET a", 1, 4, None)), ("own", 2, unanswered), ("own", 2, request("GET a", 4, 5, None)),
-        ("later", 6, request("GET a", 7, 8, None)), ("later", 6, request("GET a", 7, 9, None)))])
+def test_a_request_of_a_closed_connection_is_over_at_the_first_reply_of_the_next_leader():
+    unanswered = request("SET a 1", 1, float("inf"))
+    set_deadlines([SimpleNamespace(end_s=5, requests=[unanswered])],
+                  [(0, "own"), (3, "resumed"), (6, "own"), (7, "resumed"), (9, "next"), (8, "next")])
     assert unanswered.end_s == 8
 
 
