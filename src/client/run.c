@@ -157,7 +157,7 @@ bool session_run(struct session *s, struct moment now, const struct command *com
     s->last_command = command;
     replica_begin(call.replica);
     if (s->route != NULL)
-        replica_use_log(call.replica);
+        replica_use_log(call.replica, s->route->id);
     if (s->transaction != NULL && transaction_takes(&call))
         queue_call(&call, verdict);
     else

@@ -4,6 +4,7 @@
 #include "kv/leader/voting.h"
 
 #include "kv/base/check.h"
+#include "kv/peer/versions.h"
 
 /* An idle leader asks its voters four times in each --leader-timeout, but at least this often. */
 #define BEAT_MS_MAX 500u
@@ -153,6 +154,7 @@ static void look_around(struct mesh *mesh, struct moment now)
     health_count_voters(mesh, now);
     if (e->self.leader_port == 0)
         return;
+    r->log.writes_memos = versions_allow(mesh, OPLOG_MEMOS_FORMAT, NULL, 0);
     candidate_count_voters(mesh, now);
     rank_update(mesh, now);
 }

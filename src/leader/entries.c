@@ -33,6 +33,37 @@ bool entries_can_step(const struct link *l)
     return l->entries.session != 0 && l->state != LINK_CLOSED && has_more(l);
 }
 
+static void put_entries(struct link *l)
+{
+    struct bytes piece = oplog_bytes_from(&l->replica->log, l->entries.offset);
+    piece.size = piece.size < LINK_FRAME_BYTES ? piece.size : LINK_FRAME_BYTES;
+    buffer_append(&l->out, piece);
+    l->entries.offset += piece.size;
+}
+
+/* An older node has joined, or is back. It gets the entries without their memos, so its copies are not complete. */
+static void put_plain_entries(struct link *l)
+{
+    struct entry_flow *f = &l->entries;
+    struct oplog_entry e;
+    uint8_t head[OPLOG_HEAD_BYTES];
+    for (size_t room = LINK_FRAME_BYTES; room > sizeof head && has_more(l);) {
+        struct bytes rest = oplog_bytes_from(&l->replica->log, f->offset);
+        if (f->offset >= f->entry_end) {
+            CHECK(oplog_read(rest, &e));
+            oplog_plain_head(&e, head);
+            f->entry_end = f->offset + e.whole.size;
+            f->body_end = f->offset + sizeof head + e.records.size + e.roster.size;
+            rest = bytes_of(head, sizeof head);
+        } else {
+            rest.size = f->body_end - f->offset < room ? (size_t)(f->body_end - f->offset) : room;
+        }
+        buffer_append(&l->out, rest);
+        room -= rest.size;
+        f->offset = f->offset + rest.size == f->body_end ? f->entry_end : f->offset + rest.size;
+    }
+}
+
 bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_position after)
 {
     const struct oplog *log = &l->replica->log;
@@ -40,23 +71,47 @@ bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_p
     if (f->session != session_of(term, number) || f->offset < log->offset) {
         f->session = session_of(term, number);
         f->offset = oplog_seek(log, after);
+        f->entry_end = 0;
         f->begins = true;
     }
     while (has_more(l) && has_room(l)) {
-        struct bytes piece = oplog_bytes_from(log, f->offset);
-        piece.size = piece.size < LINK_FRAME_BYTES ? piece.size : LINK_FRAME_BYTES;
         size_t begun = frame_begin(&l->out);
         frame_put_u64(&l->out, f->session);
         frame_put_u16(&l->out, f->begins);
-        buffer_append(&l->out, piece);
+        if (l->member->format >= OPLOG_MEMOS_FORMAT)
+            put_entries(l);
+        else
+            put_plain_entries(l);
         frame_end(&l->out, begun, FRAME_ENTRIES);
-        f->offset += piece.size;
         f->begins = false;
     }
     return !has_more(l);
 }
 
-void entries_trim(struct mesh *mesh)
+/* --- keeping --------------------------------------------------------------------------------- */
+
+void entries_hold(struct replica *r, struct moment now)
+{
+    if (r->log.keeps_mono_ms != 0)
+        r->log.keeps_mono_ms = r->log.holds_mono_ms = now.mono_ms + replica_resume_ms(r);
+}
+
+/* Returns the stamp after which guests may need the entries. The log's own time counts, which stands still with a frozen leader. */
+static uint64_t kept_for_guests(struct replica *r, struct moment now)
+{
+    struct oplog *log = &r->log;
+    uint64_t kept = stamp_of_wall(OPLOG_KEPT_MS);
+    if (log->now.promised > log->merged.term)
+        entries_hold(r, now);
+    if (now.mono_ms >= log->keeps_mono_ms) {
+        log->keeps_mono_ms = 0;
+        return UINT64_MAX;
+    }
+    return now.mono_ms < log->holds_mono_ms || log->merged.stamp < kept ? 0
+                                                                        : log->merged.stamp - kept;
+}
+
+void entries_trim(struct mesh *mesh, struct moment now)
 {
     struct replica *r = mesh->replica;
     uint64_t needed = UINT64_MAX;
@@ -65,7 +120,7 @@ void entries_trim(struct mesh *mesh)
         if (f->session != 0 && f->offset < needed)
             needed = f->offset;
     }
-    oplog_trim(&r->log, needed, headroom_backlog_bytes(&r->config));
+    oplog_trim(&r->log, needed, kept_for_guests(r, now), headroom_backlog_bytes(&r->config));
 }
 
 /* --- receiving ------------------------------------------------------------------------------- */

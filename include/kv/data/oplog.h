@@ -14,8 +14,10 @@
  *     offset  bytes
  *          0     16  after: the position of the entry before it: term (8), stamp (8)
  *         16     16  its own position. The stamp is that of its last record, or a later one
- *         32      8  the number of bytes that follow. The highest bit is set in a voters entry
- *         40         records (record.h), whose origin is the term; in a voters entry, a roster (roster.h) */
+ *         32      8  the number of bytes that follow. Bit 63: it is a voters entry. Since format 7, bit 62: it is
+ *                    complete, and bit 61: it has memos
+ *         40         records (record.h), whose origin is the term; in a voters entry, a roster (roster.h)
+ *                    with bit 61: memos (memos.h), and their size (4) */
 #ifndef KV_DATA_OPLOG_H
 #define KV_DATA_OPLOG_H
 
@@ -30,6 +32,12 @@
 
 /* Every node keeps so much of what it has merged. So most elections need no delta. */
 #define OPLOG_KEPT_BYTES (1u << 20)
+
+/* While the leader has guests, every node also keeps the entries of so much time. Their positions are a tick and a delay old. */
+#define OPLOG_KEPT_MS 500u
+
+/* Older nodes cannot read the bits 62 and 61. */
+#define OPLOG_MEMOS_FORMAT 7u
 
 /* A term: 16 bits that mark it (all 1), a count (28), and random bits that tell two candidates apart (20). */
 #define OPLOG_TERM_MARK   (UINT64_MAX << 48)
@@ -68,7 +76,9 @@ struct oplog_position oplog_position_of(const struct vector *v);
 
 struct oplog_entry {
     struct oplog_position after, at;
-    struct bytes records, roster, whole; /* borrowed. Only a voters entry has a roster */
+    struct bytes records, roster, memos, whole; /* borrowed. Only a voters entry has a roster */
+    bool is_complete; /* its memos name every guest that has written or published in it */
+    bool has_memos; /* also with 0 bytes of them: then its leader only has guests */
 };
 
 /* Reads the entry at the front of `from`. Returns false if it is not complete. */
@@ -76,6 +86,9 @@ bool oplog_read(struct bytes from, struct oplog_entry *e);
 
 /* Checks an entry from a peer or a disk. Does not verify the checksums of its records. */
 bool oplog_is_valid(const struct oplog_entry *e);
+
+/* Writes the head that the entry has for nodes before OPLOG_MEMOS_FORMAT. Only its records or its roster follow that head. */
+void oplog_plain_head(const struct oplog_entry *e, uint8_t head[OPLOG_HEAD_BYTES]);
 
 /* What a node must not forget in a crash. */
 struct oplog_state {
@@ -106,10 +119,18 @@ struct oplog {
     bool is_intact; /* for these rules: the node has all that it has promised and acknowledged */
     bool is_unnoted; /* the state has changed: see replica_note_state() */
     uint64_t generation; /* rises if `is_legacy`, the identity or the voters change */
+    uint64_t shifted_term; /* stamps have moved, so positions up to this term mean nothing */
+    uint64_t keeps_mono_ms; /* until then, there may be guests; 0 = there are none */
+    uint64_t holds_mono_ms; /* until then, they may resume after an election */
 
     /* only on the leader */
     uint64_t term; /* 0 = this node does not lead */
     uint64_t last; /* stamp of its last write, or of its first entry */
+    struct buffer memos; /* of the entry that is being written, like the next two */
+    uint64_t author; /* the guest that they name last, if no receipt has followed */
+    bool lacks_memos; /* it will not be complete */
+    bool writes_memos; /* all members can read them */
+    bool has_guests;
     bool is_open; /* the store has the tail: one span for each entry */
     bool must_close; /* the store could not roll the tail back yet */
     bool fatal; /* the store never can, so the process must exit */
@@ -170,9 +191,14 @@ bool oplog_has(const struct oplog *log, struct oplog_position at);
  * memory. After writing the record, call buffer_added() on log->entries. */
 uint8_t *oplog_reserve(struct oplog *log, size_t bytes);
 
-/* Completes the head of the entry that is being written, and returns the entry. oplog_sealed() then adds it to the tail. */
-struct bytes oplog_finish(struct oplog *log);
-void oplog_sealed(struct oplog *log);
+/* Returns the most bytes that the entry that is being written can have after oplog_seal(). */
+size_t oplog_unsealed_bytes(const struct oplog *log);
+
+/* Adds the entry that is being written to the tail, and returns it. */
+struct bytes oplog_seal(struct oplog *log);
+
+/* Removes the entry that is being written. */
+void oplog_discard_unsealed(struct oplog *log);
 
 /* Adds a voters entry at the position log->term, log->last, and returns it. All other entries must be sealed.
  * Returns no bytes if out of memory. */
@@ -210,7 +236,8 @@ struct bytes oplog_bytes_from(const struct oplog *log, uint64_t offset);
 /* Counts the records of the entries after a position. Clears *all if the log no longer has them all. */
 uint64_t oplog_count_after(const struct oplog *log, struct oplog_position after, bool *all);
 
-/* Frees the oldest merged entries. Keeps those from the offset `needed` on, unless they take more than most_bytes. */
-void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes);
+/* Frees the oldest merged entries. Keeps those from the offset `needed` on, and those with a stamp above
+ * `after`, unless they take more than most_bytes. */
+void oplog_trim(struct oplog *log, uint64_t needed, uint64_t after, uint64_t most_bytes);
 
 #endif

@@ -68,6 +68,7 @@ struct replica_request {
     bool paused; /* see replica_pause() */
     bool logged; /* its writes go to the log */
     bool deletes_due; /* the current write deletes a due field, so clients see no change */
+    uint64_t author; /* the id of the guest whose request it is; 0 = none: memos.h */
     uint64_t written; /* stamp of its last write; 0 = none */
     uint64_t records, bytes; /* what it has written, encoded */
     uint64_t removal_bytes; /* the part of `bytes` for tombstones of parts */
@@ -171,11 +172,13 @@ static inline void replica_begin(struct replica *r)
 }
 
 /* Sends the following writes to the log, if this node leads with one, until replica_commit(). The store must be open, or
- * there must be no tail. */
-static inline void replica_use_log(struct replica *r)
+ * there must be no tail. author: as in struct replica_request. */
+static inline void replica_use_log(struct replica *r, uint64_t author)
 {
-    if (!r->request.paused)
-        r->request.logged = r->log.term != 0;
+    if (r->request.paused)
+        return;
+    r->request.logged = r->log.term != 0;
+    r->request.author = author;
 }
 
 /* Return the origin and the share that a write gets now. */

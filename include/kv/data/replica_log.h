@@ -45,6 +45,13 @@ int replica_lead(struct replica *r, struct moment now, const struct roster *rost
 /* Adds a voters entry. Commands of the leader port wait until it is committed. */
 int replica_write_voters(struct replica *r, struct moment now, const struct roster *roster);
 
+/* For a request that uses the log, but has no record to write: gives the entry that is being written a new stamp, and names the
+ * request's author in it. Begins an entry if there is none. */
+int replica_extend_entry(struct replica *r, struct moment now);
+
+/* Before receipts: gives the entry that is being written a new stamp. Later writes name their authors again. False if there is no such entry. */
+bool replica_close_requests(struct replica *r, struct moment now);
+
 /* Adds the requests that have run since the last call to the tail, as one entry. */
 int replica_seal(struct replica *r);
 
@@ -59,6 +66,12 @@ bool replica_has_open_entry(struct replica *r, const struct oplog_entry *e);
 bool replica_resign(struct replica *r);
 
 /* --- every node --- */
+
+/* Returns within what time the guests of a leader that has failed come to the next one. An entrance may notice a frozen leader late. */
+static inline uint64_t replica_resume_ms(const struct replica *r)
+{
+    return 3 * r->config.leader_timeout_ms;
+}
 
 /* Adds a valid entry to the tail, unless the log has it. Also returns -ENOENT if the node lacks what comes before it. */
 int replica_accept(struct replica *r, const struct oplog_entry *e);

@@ -209,6 +209,8 @@ bool entries_can_step(const struct link *l);
  * the link has failed. */
 bool entries_read(struct link *l, struct moment now, struct bytes from, struct oplog_entry *e);
 /* Frees merged entries that no link has to send. */
-void entries_trim(struct mesh *mesh);
+void entries_trim(struct mesh *mesh, struct moment now);
+/* If there have been guests, keeps all entries until they have had the time to resume. */
+void entries_hold(struct replica *r, struct moment now);
 
 #endif

@@ -26,6 +26,7 @@ struct mesh;
 struct message {
     enum topic_kind kind; /* TOPIC_CHANNEL or TOPIC_SHARD */
     struct bytes channel, text;
+    bool of_log; /* subscribers of the leader port get it from its leader or from the log */
 };
 
 /* Sends the message to all linked peers. Returns how many of their clients will get it. */

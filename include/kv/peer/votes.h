@@ -70,6 +70,7 @@ struct vote_answer {
 struct entry_flow {
     uint64_t session; /* of what this end sends; 0 = it sends nothing */
     uint64_t offset; /* in the log, of the next byte to send */
+    uint64_t body_end, entry_end; /* for a node that gets no memos: of the entry at `offset` */
     bool begins; /* the next frame begins the flow, or begins it again */
     struct buffer in; /* entries that have arrived. The last one can be incomplete */
 };

@@ -140,7 +140,7 @@ bool evict_some(struct clients *clients, struct moment now, struct session *runn
     if (!eviction_is_due(r) || !may_write(clients))
         return more;
     if (running != NULL && running->route != NULL)
-        replica_use_log(r); /* the request of the leader port and its evictions count together */
+        replica_use_log(r, 0); /* the request of the leader port and its evictions count together */
     else if (!replica_take_store(r))
         return more;
     struct eviction_run run = {.now = now,

@@ -126,6 +126,7 @@ void events_send_expired(struct clients *clients, struct moment now, struct sess
         e.database = rest.data[0];
         e.name = bytes_text(NOTED_EVENTS[rest.data[1]].name);
         e.key = bytes_of(rest.data + NOTE_HEAD_BYTES, get_u32(rest.data + 2));
+        clients->logged.expired_mono_ms = now.mono_ms;
         send_event(&e);
     }
     buffer_close(&clients->expired);

@@ -175,6 +175,8 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
         s->route != NULL && r->log.term != 0 && (s->job == NULL || s->job->kind->read == NULL);
     bool synced = !s->wrote_log && !replica_is_durable(r, written);
     s->last_write = written;
+    if (s->is_proxied)
+        route_owe_receipt(s);
     s->owed_bytes = session_unsent_bytes(s);
     if (peers > 0 || synced)
         *wait = (struct command_wait){.wanted = true,

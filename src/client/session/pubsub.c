@@ -99,6 +99,7 @@ static void pubsub_remove(struct session *s, struct subscription *subscription)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     struct topic *topic = subscription->topic;
+    s->clients->logged.has_lost_subscription |= s->is_proxied;
     HASH_DEL(s->subscriber->all[topic->kind], subscription);
     list_remove(&subscription->of_topic);
     allocator_free(allocator, subscription);
@@ -137,6 +138,13 @@ uint32_t pubsub_count(const struct session *s, enum topic_kind kind)
 const struct topic *pubsub_first(const struct session *s, enum topic_kind kind)
 {
     return pubsub_count(s, kind) == 0 ? NULL : s->subscriber->all[kind]->topic;
+}
+
+const struct topic *pubsub_next(const struct session *s, enum topic_kind kind,
+                                const struct subscription **at)
+{
+    *at = *at != NULL ? (*at)->hh.next : s->subscriber != NULL ? s->subscriber->all[kind] : NULL;
+    return *at == NULL ? NULL : (*at)->topic;
 }
 
 bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name)
@@ -190,6 +198,7 @@ struct delivery {
     struct moment now;
     struct session *publisher;
     enum audience audience;
+    bool reaches_guest;
     uint32_t age_ms; /* of a message from another shard */
     const struct message *message;
     const struct topic *topic;
@@ -301,6 +310,7 @@ static bool is_newer_than_message(const struct delivery *d, const struct session
 
 static void push(struct delivery *d, struct session *s)
 {
+    d->reaches_guest |= s->is_proxied;
     if (d->audience != (s->route != NULL ? LOCAL_PORT : LEADER_PORT) &&
         !pubsub_hides(s->user, d->message) && !is_newer_than_message(d, s))
         push_text(d, s, text_of(d, s->form));
@@ -363,7 +373,9 @@ static uint64_t publish(struct delivery *d, enum reach reach)
     held_messages_add(clients, d->message, reach);
     if (d->publisher != NULL && d->publisher->route != NULL)
         d->publisher->route->published_round = clients->mesh->election.round + 1;
-    return deliver_to_all(d) + messages_audience(clients->mesh, d->message);
+    uint64_t sent = deliver_to_all(d);
+    logged_messages_add(clients, d->now, d->publisher, d->message, d->reaches_guest);
+    return sent + messages_audience(clients->mesh, d->message);
 }
 
 uint64_t pubsub_publish(struct clients *clients, struct moment now, struct session *publisher,
@@ -386,6 +398,7 @@ void pubsub_publish_held(struct clients *clients, struct moment now)
     struct message m;
     enum reach reach;
     while (held_messages_next(clients, &m, &reach)) {
+        m.of_log = true;
         deliver_to_all(&(struct delivery){
             .clients = clients, .now = now, .audience = LOCAL_PORT, .message = &m});
         send_to_others(clients, now, &m, reach);
@@ -404,6 +417,20 @@ void pubsub_tell(struct session *s, struct moment now, const struct message *m)
     }
 }
 
+void pubsub_repeat(struct session *s, struct moment now, const struct message *m)
+{
+    struct delivery d = {.clients = s->clients, .now = now, .message = m};
+    struct topic *named = topics_find(&s->clients->mesh->topics, m->kind, m->channel);
+    const struct subscription *at = NULL;
+    if (pubsub_find(s, named) != NULL)
+        deliver(&d, named, s);
+    for (const struct topic *t;
+         m->kind == TOPIC_CHANNEL && (t = pubsub_next(s, TOPIC_PATTERN, &at)) != NULL;) {
+        if (glob_matches(&t->glob, m->channel))
+            deliver(&d, t, s);
+    }
+}
+
 void pubsub_turn(struct clients *clients, struct moment now)
 {
     struct buffer *arrived = &clients->mesh->arrived;
@@ -413,6 +440,7 @@ void pubsub_turn(struct clients *clients, struct moment now)
     while (!pubsub_waits(clients->pushed_bytes) &&
            (size = messages_read(buffer_bytes(arrived), &m)) > 0) {
         struct delivery d = {.clients = clients, .now = now, .message = &m};
+        d.audience = m.of_log ? LOCAL_PORT : BOTH_PORTS;
         if (save_round_owns(&m))
             save_round_receive(clients, now, m.text);
         else if (!bus_is_envelope(&m) || bus_unwrap(&clients->bus, now, &m, &d.age_ms))

@@ -505,7 +505,7 @@ void migration_turn(struct clients *clients, struct moment now)
     if (!(stores || m->plan_counts) || r->outbox.blocked || clients->mesh->clock_disagrees)
         return;
     replica_begin(r);
-    replica_use_log(r);
+    replica_use_log(r, 0);
     migration_write(clients, now, stores ? MIGRATION_FIRST : MIGRATION_COMPLETE, bytes_of(NULL, 0));
     replica_commit(r);
 }

@@ -155,6 +155,8 @@ static void publish(struct command_call *call, enum topic_kind kind)
         reply_error(call->reply, "the nodes use this shard channel; choose another name");
         return;
     }
+    if (!logged_messages_admit(call))
+        return;
     struct session *caller = call->session->caller; /* of a script */
     uint64_t clients =
         pubsub_publish(call->clients, call->now, caller != NULL ? caller : call->session, &m);

@@ -299,7 +299,7 @@ static void transfer_step(struct job *j, struct session *s, struct moment now)
         .clients = s->clients, .replica = r, .session = s, .now = now, .reply = &reply};
     replica_begin(r);
     if (s->route != NULL)
-        replica_use_log(r);
+        replica_use_log(r, s->route->id);
     transfer_run_stage(t, &call, outcome);
     j->written = stamp_greater(j->written, replica_commit(r));
     j->done = buffer_size(&t->reply) > 0 || buffer_failed(&t->reply);

@@ -11,7 +11,14 @@
 #define CAPACITY_KEPT_BYTES (8 * (size_t)OPLOG_KEPT_BYTES)
 
 /* In the size of an entry. */
-#define VOTERS_MARK (UINT64_C(1) << 63)
+#define VOTERS_MARK   (UINT64_C(1) << 63)
+#define COMPLETE_MARK (UINT64_C(1) << 62)
+#define MEMOS_MARK    (UINT64_C(1) << 61)
+
+#define MEMOS_SIZE_BYTES 4u
+
+/* After an entry, a larger buffer of memos is freed. */
+#define MEMOS_KEPT_BYTES (256u << 10)
 
 /* --- terms and positions ------------------------------------------------------------------- */
 
@@ -33,18 +40,42 @@ struct oplog_position oplog_position_of(const struct vector *v)
 
 /* --- entries ------------------------------------------------------------------------------- */
 
+/* Returns what precedes the memos. If their size is wrong, the entry gets a position that is not valid. */
+static struct bytes split_memos(struct oplog_entry *e, struct bytes body)
+{
+    size_t end = body.size - MEMOS_SIZE_BYTES;
+    if (body.size < MEMOS_SIZE_BYTES || get_u32(body.data + end) > end) {
+        e->at.stamp = 0;
+        return bytes_of(body.data, 0);
+    }
+    size_t size = get_u32(body.data + end);
+    e->memos = bytes_of(body.data + end - size, size);
+    return bytes_of(body.data, end - size);
+}
+
 bool oplog_read(struct bytes from, struct oplog_entry *e)
 {
     if (from.size < OPLOG_HEAD_BYTES)
         return false;
-    uint64_t marked = get_u64(from.data + 32), size = marked & ~VOTERS_MARK;
+    uint64_t marked = get_u64(from.data + 32);
+    uint64_t size = marked & ~(VOTERS_MARK | COMPLETE_MARK | MEMOS_MARK);
     if (from.size - OPLOG_HEAD_BYTES < size)
         return false;
     *e = (struct oplog_entry){.after = {get_u64(from.data), get_u64(from.data + 8)},
                               .at = {get_u64(from.data + 16), get_u64(from.data + 24)},
-                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + (size_t)size)};
-    *(marked == size ? &e->records : &e->roster) = bytes_after(e->whole, OPLOG_HEAD_BYTES);
+                              .whole = bytes_of(from.data, OPLOG_HEAD_BYTES + (size_t)size),
+                              .is_complete = (marked & COMPLETE_MARK) != 0,
+                              .has_memos = (marked & MEMOS_MARK) != 0};
+    struct bytes body = bytes_after(e->whole, OPLOG_HEAD_BYTES);
+    *((marked & VOTERS_MARK) == 0 ? &e->records : &e->roster) =
+        e->has_memos ? split_memos(e, body) : body;
     return true;
+}
+
+void oplog_plain_head(const struct oplog_entry *e, uint8_t head[OPLOG_HEAD_BYTES])
+{
+    memcpy(head, e->whole.data, OPLOG_HEAD_BYTES);
+    put_u64(head + 32, e->roster.size > 0 ? e->roster.size | VOTERS_MARK : e->records.size);
 }
 
 bool oplog_is_valid(const struct oplog_entry *e)
@@ -66,11 +97,13 @@ void oplog_init(struct oplog *log, struct allocator *allocator)
 {
     *log = (struct oplog){.offset = 1};
     buffer_init(&log->entries, allocator);
+    buffer_init(&log->memos, allocator);
 }
 
 void oplog_close(struct oplog *log)
 {
     buffer_close(&log->entries);
+    buffer_close(&log->memos);
 }
 
 /* Reads the sealed entry that begins at this byte. */
@@ -187,7 +220,40 @@ uint8_t *oplog_reserve(struct oplog *log, size_t bytes)
     return at + head;
 }
 
-struct bytes oplog_finish(struct oplog *log)
+size_t oplog_unsealed_bytes(const struct oplog *log)
+{
+    return buffer_size(&log->entries) - log->sealed_bytes + buffer_size(&log->memos) +
+           MEMOS_SIZE_BYTES;
+}
+
+static void forget_memos(struct oplog *log)
+{
+    buffer_truncate(&log->memos, 0);
+    if (log->memos.capacity > MEMOS_KEPT_BYTES || buffer_failed(&log->memos))
+        buffer_close(&log->memos);
+    log->author = 0;
+    log->lacks_memos = false;
+}
+
+/* Appends the memos to the entry. Returns the marks for its size. */
+static uint64_t append_memos(struct oplog *log)
+{
+    struct bytes memos = buffer_bytes(&log->memos);
+    if (!log->writes_memos || log->lacks_memos)
+        return 0;
+    if (memos.size == 0 && !log->has_guests)
+        return COMPLETE_MARK;
+    uint8_t *at = reserve_in_log(log, memos.size + MEMOS_SIZE_BYTES);
+    if (at == NULL)
+        return 0;
+    if (memos.size > 0)
+        memcpy(at, memos.data, memos.size);
+    put_u32(at + memos.size, (uint32_t)memos.size);
+    buffer_added(&log->entries, memos.size + MEMOS_SIZE_BYTES);
+    return COMPLETE_MARK | MEMOS_MARK;
+}
+
+static struct bytes seal_with_marks(struct oplog *log, uint64_t marks)
 {
     size_t size = buffer_size(&log->entries) - log->sealed_bytes;
     uint8_t *at = log->entries.data + log->entries.start + log->sealed_bytes;
@@ -196,26 +262,33 @@ struct bytes oplog_finish(struct oplog *log)
     put_u64(at + 8, log->now.end.stamp);
     put_u64(at + 16, log->term);
     put_u64(at + 24, log->last);
-    put_u64(at + 32, size - OPLOG_HEAD_BYTES);
+    put_u64(at + 32, (size - OPLOG_HEAD_BYTES) | marks);
+    forget_memos(log);
+    log->sealed_bytes = buffer_size(&log->entries);
+    log->now.end = (struct oplog_position){log->term, log->last};
     return bytes_of(at, size);
 }
 
-void oplog_sealed(struct oplog *log)
+struct bytes oplog_seal(struct oplog *log)
 {
-    log->sealed_bytes = buffer_size(&log->entries);
-    log->now.end = (struct oplog_position){log->term, log->last};
+    return seal_with_marks(log, append_memos(log));
+}
+
+void oplog_discard_unsealed(struct oplog *log)
+{
+    buffer_truncate(&log->entries, log->sealed_bytes);
+    forget_memos(log);
 }
 
 struct bytes oplog_add_voters(struct oplog *log, struct bytes roster)
 {
     CHECK(log->sealed_bytes == buffer_size(&log->entries));
-    uint8_t *at = oplog_reserve(log, roster.size);
-    if (at == NULL)
+    if (oplog_reserve(log, roster.size) == NULL)
         return bytes_of(NULL, 0);
     buffer_append(&log->entries, roster);
-    struct bytes whole = oplog_finish(log);
-    put_u64(at - 8, roster.size == 0 ? 0 : roster.size | VOTERS_MARK);
-    oplog_sealed(log);
+    struct bytes whole =
+        seal_with_marks(log, (roster.size == 0 ? 0 : VOTERS_MARK) |
+                                 (log->writes_memos && !log->lacks_memos ? COMPLETE_MARK : 0));
     take_voters(log, &log->voters, &(struct oplog_entry){.at = log->now.end, .roster = roster});
     log->now.voters = log->voters.at;
     return whole;
@@ -321,11 +394,12 @@ static void shrink(struct buffer *b)
     buffer_close(&smaller);
 }
 
-void oplog_trim(struct oplog *log, uint64_t needed, uint64_t most_bytes)
+void oplog_trim(struct oplog *log, uint64_t needed, uint64_t after, uint64_t most_bytes)
 {
     struct oplog_entry e;
     while (log->tail_at > OPLOG_KEPT_BYTES && read_at(log, 0, &e) &&
-           (log->offset + e.whole.size <= needed || log->tail_at > most_bytes))
+           ((log->offset + e.whole.size <= needed && e.at.stamp <= after) ||
+            log->tail_at > most_bytes))
         drop_front(log, e.whole.size);
     if (log->entries.capacity > CAPACITY_KEPT_BYTES &&
         buffer_size(&log->entries) < log->entries.capacity / 8)

@@ -4,7 +4,9 @@
 #include "kv/base/check.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/headroom.h"
+#include "kv/data/memos.h"
 #include "kv/data/rdb_origin.h"
+#include "kv/data/replica_log.h"
 #include "kv/data/walk.h"
 
 #include <errno.h>
@@ -298,19 +300,38 @@ static inline int write_own(struct replica *r, struct moment now, const struct r
 }
 
 /* If the store lacks the tail, the leader only answers reads: see election.h. */
-static int write_to_log(struct replica *r, struct moment now, const struct record *rec, size_t size)
+static inline int extend_entry(struct replica *r, uint64_t stamp, size_t size, uint8_t **room)
 {
     struct oplog *log = &r->log;
     bool begins_entry = buffer_size(&log->entries) == log->sealed_bytes;
     if (!log->is_open && oplog_has_tail(log))
         return -ENOSPC;
-    uint8_t *at = oplog_reserve(log, size);
-    if (at == NULL)
+    *room = oplog_reserve(log, size);
+    if (*room == NULL)
         return -ENOMEM;
     if (begins_entry)
         store_open(r->store);
     log->is_open = true;
-    log->last = rec->stamp; /* also if the merge fails: the entry needs a position of its own */
+    log->last = stamp; /* also if the merge fails: the entry needs a position of its own */
+    if (log->author != r->request.author)
+        memos_name_author(log, r->request.author);
+    return 0;
+}
+
+int replica_extend_entry(struct replica *r, struct moment now)
+{
+    uint8_t *room;
+    CHECK(r->request.logged && !r->request.paused);
+    return extend_entry(r, clock_stamp(&r->clock, now), 0, &room);
+}
+
+static int write_to_log(struct replica *r, struct moment now, const struct record *rec, size_t size)
+{
+    struct oplog *log = &r->log;
+    uint8_t *at;
+    int error = extend_entry(r, rec->stamp, size, &at);
+    if (error != 0)
+        return error;
     int outcome = merge_into_store(r, rec, false, &now);
     if (outcome < 0)
         return outcome;

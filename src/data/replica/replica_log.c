@@ -184,13 +184,20 @@ int replica_seal(struct replica *r)
     struct oplog *log = &r->log;
     if (buffer_size(&log->entries) == log->sealed_bytes)
         return 0;
-    struct bytes entry = oplog_finish(log);
-    int error = reserve(r, entry.size);
-    if (error != 0)
-        return error;
-    note(r, NOTE_ENTRY, entry);
-    oplog_sealed(log);
-    return 0;
+    int error = reserve(r, oplog_unsealed_bytes(log));
+    if (error == 0)
+        note(r, NOTE_ENTRY, oplog_seal(log));
+    return error;
+}
+
+bool replica_close_requests(struct replica *r, struct moment now)
+{
+    struct oplog *log = &r->log;
+    if (buffer_size(&log->entries) == log->sealed_bytes)
+        return false;
+    log->last = clock_stamp(&r->clock, now);
+    log->author = 0;
+    return true;
 }
 
 bool replica_resign(struct replica *r)
@@ -199,7 +206,7 @@ bool replica_resign(struct replica *r)
     log->fatal = log->is_open && !store_can_rollback(r->store);
     if (!replica_take_store(r))
         return false;
-    buffer_truncate(&log->entries, log->sealed_bytes);
+    oplog_discard_unsealed(log);
     log->term = log->last = 0;
     return true;
 }
@@ -320,6 +327,7 @@ int replica_shift_log(struct replica *r, const struct stamp_shift *shift)
     if (log->now.end.stamp <= shift->floor || log->now.promised == 0)
         return 0;
     draw_id(r);
+    log->shifted_term = log->now.promised;
     int error = replica_note_state(r);
     return error != 0 ? error : note_void(r, (struct oplog_position){0, 0});
 }
@@ -429,6 +437,6 @@ int replica_restore_note(struct replica *r, const struct record *note, struct bu
         make_void(log, at);
     else
         oplog_pass(log, at);
-    oplog_trim(log, UINT64_MAX, 0);
+    oplog_trim(log, UINT64_MAX, UINT64_MAX, 0);
     return error;
 }

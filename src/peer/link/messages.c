@@ -6,6 +6,8 @@
 /* SUBSCRIBERS: kind (2), clients (4), name (text)
  * MESSAGE:     kind (2), channel (text), then the message up to the end of the frame */
 
+#define MESSAGE_OF_LOG 0x100u /* in the kind, since OPLOG_MEMOS_FORMAT */
+
 /* --- sending --------------------------------------------------------------------------------- */
 
 /* Returns the link on which this node sends to the member. NULL if there is none. */
@@ -61,7 +63,8 @@ bool messages_send_to(const struct member *member, struct moment now, const stru
         return false;
     }
     size_t begun = frame_begin(&l->messages);
-    frame_put_u16(&l->messages, (uint16_t)m->kind);
+    bool of_log = m->of_log && member->format >= OPLOG_MEMOS_FORMAT;
+    frame_put_u16(&l->messages, (uint16_t)(m->kind | (of_log ? MESSAGE_OF_LOG : 0)));
     frame_put_text(&l->messages, m->channel);
     buffer_append(&l->messages, m->text);
     frame_end(&l->messages, begun, FRAME_MESSAGE);
@@ -145,7 +148,7 @@ bool messages_add_arrived(struct mesh *mesh, const struct message *m)
     struct buffer *arrived = &mesh->arrived;
     size_t before = buffer_size(arrived);
     frame_put_u32(arrived, (uint32_t)(2 * sizeof(uint16_t) + m->channel.size + m->text.size));
-    frame_put_u16(arrived, (uint16_t)m->kind);
+    frame_put_u16(arrived, (uint16_t)(m->kind | (m->of_log ? MESSAGE_OF_LOG : 0)));
     frame_put_text(arrived, m->channel);
     buffer_append(arrived, m->text);
     if (!buffer_failed(arrived))
@@ -155,13 +158,19 @@ bool messages_add_arrived(struct mesh *mesh, const struct message *m)
     return false;
 }
 
+static struct message read_message(struct frame_reader *from)
+{
+    unsigned kind = frame_read_u16(from);
+    struct bytes channel = frame_read_text(from);
+    return (struct message){(enum topic_kind)(kind & ~MESSAGE_OF_LOG), channel, from->rest,
+                            (kind & MESSAGE_OF_LOG) != 0};
+}
+
 void link_on_message(struct link *l, struct moment now, struct frame_reader *payload)
 {
-    uint16_t kind = frame_read_u16(payload);
-    struct bytes channel = frame_read_text(payload);
-    struct message m = {(enum topic_kind)kind, channel, payload->rest};
+    struct message m = read_message(payload);
     (void)now;
-    payload->failed = payload->failed || (kind != TOPIC_CHANNEL && kind != TOPIC_SHARD);
+    payload->failed = payload->failed || (m.kind != TOPIC_CHANNEL && m.kind != TOPIC_SHARD);
     if (!payload->failed && !messages_add_arrived(l->mesh, &m))
         link_fail(l, "out of memory");
 }
@@ -173,9 +182,7 @@ size_t messages_read(struct bytes arrived, struct message *m)
     if (reader.failed)
         return 0;
     reader.rest.size = size;
-    m->kind = (enum topic_kind)frame_read_u16(&reader);
-    m->channel = frame_read_text(&reader);
-    m->text = reader.rest;
+    *m = read_message(&reader);
     return sizeof size + size;
 }
 

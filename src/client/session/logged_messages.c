@@ -1,0 +1,125 @@
+/* Decides which messages go into the log, and writes and reads their memos. */
+#include "kv/client/logged_messages.h"
+
+#include "kv/client/clients.h"
+#include "kv/data/memos.h"
+#include "kv/data/replica_log.h"
+#include "kv/peer/link.h"
+#include "kv/peer/mesh.h"
+#include "kv/peer/messages.h"
+
+/* Stamp (8), kind (2), and the size of the channel (2). */
+#define MESSAGE_HEAD_BYTES 12u
+#define MESSAGE_LACKS_TEXT 0x100u /* in the kind */
+
+/* A script that has paused while the disks failed must still get all its memos into its entry. */
+static bool can_extend_log(const struct clients *clients)
+{
+    const struct replica *r = clients->replica;
+    return r->request.written != 0 || (!clients->mesh->election.is_stalled &&
+                                       !clients->mesh->election.hides_tail && !r->outbox.blocked);
+}
+
+static void note_publisher(struct session *publisher)
+{
+    if (publisher == NULL || publisher->route == NULL)
+        return;
+    publisher->route->published = publisher->clients->replica->log.last;
+    route_owe_receipt(publisher);
+}
+
+bool logged_messages_admit(struct command_call *call)
+{
+    struct replica *r = call->replica;
+    struct session *caller = call->session->caller;
+    if (r->request.author == 0 || (!r->request.logged && !call->clients->mesh->election.stands_in))
+        return true;
+    if (!can_extend_log(call->clients) || !r->request.logged) {
+        if (!command_refuse_unwritable(call))
+            reply_coded_error(call->reply, "MISCONF", "the log takes no writes; try again");
+        return false;
+    }
+    if (replica_extend_entry(r, call->now) != 0) {
+        reply_error(call->reply, "out of memory");
+        return false;
+    }
+    note_publisher(caller != NULL ? caller : call->session);
+    return true;
+}
+
+static void note_stall(struct clients *clients)
+{
+    clients->logged.has_stalled = true;
+    clients->logged.stalled_at = clients->replica->log.now.end;
+}
+
+static bool logs_all(const struct clients *clients, struct moment now)
+{
+    return clients->logged.has_lost_subscription ||
+           now.mono_ms < clients->logged.all_until_mono_ms ||
+           now.mono_ms - clients->mesh->election.term_mono_ms < replica_resume_ms(clients->replica);
+}
+
+static void put_message(struct oplog *log, const struct message *m)
+{
+    bool has_text = m->text.size <= LOGGED_TEXT_BYTES_MAX && memos_have_room(log, m->text.size);
+    struct bytes text = has_text ? m->text : bytes_of(NULL, 0);
+    struct buffer *out =
+        memos_begin(log, MEMO_MESSAGE, MESSAGE_HEAD_BYTES + m->channel.size + text.size);
+    if (out == NULL)
+        return;
+    frame_put_u64(out, log->last);
+    frame_put_u16(out, (uint16_t)(m->kind | (has_text ? 0 : MESSAGE_LACKS_TEXT)));
+    frame_put_text(out, m->channel);
+    buffer_append(out, text);
+}
+
+void logged_messages_add(struct clients *clients, struct moment now, struct session *publisher,
+                         const struct message *m, bool reaches_guest)
+{
+    struct logged_messages *logged = &clients->logged;
+    struct oplog *log = &clients->replica->log;
+    bool takes_all = logs_all(clients, now);
+    if (takes_all)
+        logged->gap_term = 0;
+    else if (!reaches_guest && logged->gap_term == log->term)
+        return;
+    if (!can_extend_log(clients) || replica_extend_entry(clients->replica, now) != 0) {
+        note_stall(clients);
+        log->lacks_memos = true; /* the next entry shows it */
+        return;
+    }
+    note_publisher(publisher);
+    if (takes_all || reaches_guest) {
+        put_message(log, m);
+    } else {
+        (void)memos_begin(log, MEMO_GAP, 0);
+        logged->gap_term = log->term;
+    }
+}
+
+void logged_messages_tick(struct clients *clients, struct moment now)
+{
+    struct logged_messages *logged = &clients->logged;
+    const struct election *e = &clients->mesh->election;
+    if (logged->has_lost_subscription) {
+        logged->all_until_mono_ms = now.mono_ms + replica_resume_ms(clients->replica);
+        logged->gap_term = 0;
+    }
+    logged->has_lost_subscription = false;
+    unsigned flags = e->leader_link != NULL ? e->leader_link->candidacy.request.flags : e->flags;
+    if ((flags & CANDIDATE_STALLED) != 0)
+        note_stall(clients);
+}
+
+bool logged_messages_read(struct bytes body, struct message *m, struct logged_message *about)
+{
+    struct frame_reader from = {.rest = body};
+    about->stamp = frame_read_u64(&from);
+    unsigned kind = frame_read_u16(&from);
+    about->lacks_text = (kind & MESSAGE_LACKS_TEXT) != 0;
+    kind &= ~MESSAGE_LACKS_TEXT;
+    *m = (struct message){.kind = (enum topic_kind)kind, .channel = frame_read_text(&from)};
+    m->text = from.rest;
+    return !from.failed && (kind == TOPIC_CHANNEL || kind == TOPIC_SHARD);
+}
