@@ -242,6 +242,7 @@ void node_turn(struct node *n, struct moment now)
     release_acknowledged(n, now);
     if (tracking_is_used(&n->clients.tracking))
         invalidations_send(&n->clients, now);
+    receipts_turn(&n->clients, now);
     election_seal(&n->mesh);
     write_journal(n, now);
     if (routes_turn(&n->clients, now)) {

@@ -58,7 +58,7 @@ static void blocked_run_again(struct blocked *b, struct reply *reply)
     enum gate_verdict verdict = gate_check(&call);
     replica_begin(call.replica);
     if (s->route != NULL)
-        replica_use_log(call.replica);
+        replica_use_log(call.replica, s->route->id);
     if (gate_waits(verdict)) {
         b->stays = b->gated = true;
     } else if (verdict == GATE_RUN) {

@@ -48,6 +48,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->routes);
     list_init(&clients->routes_waiting);
     list_init(&clients->routes_uninformed);
+    list_init(&clients->receipts.owed);
     buffer_init(&clients->held.messages, r->allocator);
     bus_init(&clients->bus, r->allocator);
     buffer_init(&clients->no_output, r->allocator);
@@ -248,6 +249,7 @@ void clients_close(struct clients *clients)
     buffer_close(&clients->scratch);
     buffer_close(&clients->expired);
     buffer_close(&clients->held.messages);
+    receipts_drop_index(clients);
     bus_close(clients);
     buffer_close(&clients->inline_scratch);
     buffer_close(&clients->reader.words);

@@ -282,12 +282,23 @@ static inline bool is_refused_by_closing(struct command_call *call)
     return !closing_is_idle(&call->clients->closing, call->session) && !closing_allows(call);
 }
 
+/* Receipts reach the journal. ACL, CONFIG and SLOWLOG can show passwords, and the error for an unknown command repeats its words. */
+static inline void hide_secret_reply(const struct command_call *call)
+{
+    const struct command *c = call->command;
+    if (c == NULL || (c->flags & COMMAND_ADMIN) != 0 ||
+        (c->subcommands != NULL && strcmp(c->name, "ACL") == 0))
+        call->session->route->receipts.hides = true;
+}
+
 enum gate_verdict gate_check(struct command_call *call)
 {
     const struct clients *clients = call->clients;
     if (call->session->route != NULL) {
         if (!call->in_exec && !route_may_run(call->session, call->now))
             return GATE_WAITS_FOR_LEADER;
+        if (call->session->is_proxied)
+            hide_secret_reply(call);
     } else if (call->replica->log.is_open && !call->in_exec && !call->replica->request.paused &&
                !replica_take_store(call->replica)) {
         return GATE_WAITS_FOR_SCRIPT;

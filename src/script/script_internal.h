@@ -36,6 +36,7 @@ struct script_job {
 struct script_run {
     struct command_call *call; /* of EVAL; NULL after the first pause */
     unsigned how;
+    uint64_t author; /* of its request: its client can close while it has paused */
     char sha[SCRIPT_SHA_BYTES + 1]; /* of a function: the beginning of its name */
     struct session session; /* the one of the commands that it calls */
     struct moment now; /* the same for all of them */

@@ -258,6 +258,7 @@ void scripts_run(struct command_call *call, unsigned how)
     struct script_run *run = &s->run;
     *run = (struct script_run){.call = call,
                                .how = how,
+                               .author = call->replica->request.author,
                                .session = {.clients = call->clients,
                                            .caller = call->session,
                                            .id = call->session->id,
@@ -308,7 +309,7 @@ void scripts_turn(struct clients *clients, struct moment now)
     replica_resume(clients->replica);
     replica_begin(clients->replica);
     if (s->run.session.of_leader_port && s->run.ended_by == NULL)
-        replica_use_log(clients->replica);
+        replica_use_log(clients->replica, s->run.author);
     if (!fiber_continue(s->fiber)) {
         scripts_paused(s);
         return;

@@ -12,6 +12,7 @@
 #include "kv/client/denials.h"
 #include "kv/client/held_messages.h"
 #include "kv/client/host.h"
+#include "kv/client/logged_messages.h"
 #include "kv/client/migration.h"
 #include "kv/client/pause.h"
 #include "kv/client/rdb_saves.h"
@@ -78,6 +79,8 @@ struct clients {
     struct oplog_position routes_position; /* the end of the log in that term */
     struct resume_counts resumes; /* of the connections that this node has taken */
     uint64_t last_passage;
+    struct receipt_book receipts;
+    struct logged_messages logged;
     struct held_messages held;
     struct bus bus;
     struct buffer no_output; /* always empty: for route_output() */
@@ -160,6 +163,13 @@ static inline void session_wake(struct session *s)
 {
     if (list_is_empty(&s->ready))
         list_push_back(s->is_proxied ? &s->clients->proxied_ready : &s->clients->ready, &s->ready);
+}
+
+/* The session of the leader port has written or published. If it is a guest, it gets a receipt before the entry is sealed. */
+static inline void route_owe_receipt(struct session *s)
+{
+    if (s->route->id != 0 && list_is_empty(&s->route->receipts.owed))
+        list_push_back(&s->clients->receipts.owed, &s->route->receipts.owed);
 }
 
 /* Returns the counts of a call. The command must be known. NULL if its subcommand is not. Inline: every

@@ -58,6 +58,10 @@ uint32_t pubsub_count(const struct session *s, enum topic_kind kind);
 /* Returns the session's oldest subscription of this kind, or NULL. */
 const struct topic *pubsub_first(const struct session *s, enum topic_kind kind);
 
+/* Returns the topic after *at, which is NULL at first, and moves *at on. NULL after the last one. */
+const struct topic *pubsub_next(const struct session *s, enum topic_kind kind,
+                                const struct subscription **at);
+
 /* True if the session has subscribed to this topic. */
 bool pubsub_has(const struct session *s, enum topic_kind kind, struct bytes name);
 
@@ -98,6 +102,9 @@ bool pubsub_hides(const struct user *u, const struct message *m);
 /* Passes a message of the node itself to one session, if it has subscribed to the channel by name: as a channel, or as
  * a pattern. A client that listens to all channels expects only the messages of other clients. */
 void pubsub_tell(struct session *s, struct moment now, const struct message *m);
+
+/* Sends an earlier message to one session, once for each of its subscriptions that match. */
+void pubsub_repeat(struct session *s, struct moment now, const struct message *m);
 
 /* Sends a text of the session's protocol as it would send a message. No command of the session may be running. */
 void pubsub_send(struct session *s, struct moment now, const struct buffer *text);

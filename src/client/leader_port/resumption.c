@@ -5,7 +5,8 @@
 bool resumption_may_begin(const struct clients *clients, struct moment now)
 {
     const struct oplog *log = &clients->replica->log;
-    return election_may_run(clients->mesh, now) && !clients->replica->request.paused &&
+    return receipts_may_search(clients) && election_may_run(clients->mesh, now) &&
+           !clients->replica->request.paused &&
            (log->term == 0 || log->merged.term == log->term || clients->mesh->election.hides_tail);
 }
 
