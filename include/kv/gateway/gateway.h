@@ -8,18 +8,18 @@
  *   3. for each gateway_next_client(): send its output; close it if it is finished; stop or resume reading
  *   4. for each line that has an owner: send its output; close it if it is finished
  *   5. dial each gateway_next_dial(), and log `notices`
- * If gateway_is_busy(), the next turn follows at once. No function here calls the caller back, except has_ended(). */
+ * If gateway_is_busy(), the next turn follows at once. No function here calls the caller back, except to ask about a socket. */
 #ifndef KV_GATEWAY_GATEWAY_H
 #define KV_GATEWAY_GATEWAY_H
 
 #include "kv/base/notice.h"
 #include "kv/base/random.h"
-#include "kv/peer/members.h"
+#include "kv/peer/greeting.h"
 #include "kv/peer/passage.h"
 
 #define GATEWAY_ADDRESSES_MAX 32u /* that the caller gives */
 #define GATEWAY_LINES_MAX     (2 * GATEWAY_ADDRESSES_MAX) /* with those that nodes have named */
-#define GATEWAY_SECRET_BYTES  32u
+#define GATEWAY_SECRET_BYTES  GREETING_SECRET_BYTES
 #define GATEWAY_TEXT_BYTES    200u
 
 struct gateway_client;
@@ -31,6 +31,9 @@ struct gateway_config {
     uint32_t max_clients; /* one more gets an error; 0 = no limit */
     /* True if the client has closed its sending side, also if the caller has not read that far. May be NULL. */
     bool (*has_ended)(const struct gateway_client *c);
+    /* True if it has closed both sides. Asked at each tick while that matters. May be NULL. */
+    bool (*is_abandoned)(const struct gateway_client *c);
+    bool needs_logins; /* refuse a cluster whose clients need no login */
 };
 
 enum gateway_line_state {
@@ -38,6 +41,7 @@ enum gateway_line_state {
     GATEWAY_LINE_DIALS,
     GATEWAY_LINE_ASKS, /* a node answers when there is a leader */
     GATEWAY_LINE_CARRIES,
+    GATEWAY_LINE_DRAINS, /* its term is over, and its tunnels bring their last replies */
     GATEWAY_LINE_FINISHED /* the caller must close the connection, or give up the dial */
 };
 
@@ -54,23 +58,33 @@ struct gateway_line {
 
     /* only for the core */
     struct buffer in, out;
-    bool logs_in; /* the reply to AUTH is still to come */
-    bool is_misfit; /* `problem` will not pass by itself */
+    struct tunnels tunnels;
+    enum gateway_awaits { GATEWAY_LOGIN, GATEWAY_ANSWER, GATEWAY_HINT, GATEWAY_WELCOME } awaits;
+    enum gateway_trouble {
+        GATEWAY_FOLLOWS, /* `problem` only says that another node leads */
+        GATEWAY_UNREACHED,
+        GATEWAY_TOLD, /* it is a node's reason why there is no leader */
+        GATEWAY_MISFIT /* it will not pass by itself */
+    } trouble;
+    bool is_named; /* by the last greeting */
+    bool vouches; /* it is a given one, and has answered for the cluster */
     uint32_t failures; /* in a row */
     uint64_t due_mono_ms; /* of the next dial, or the end of this attempt */
-    uint64_t dialled_mono_ms, named_mono_ms;
 };
 
 /* The memory is the caller's. */
 struct gateway_client {
     struct gateway *gateway;
-    void *owner; /* the caller's */
+    void *owner; /* set by the caller after gateway_client_open() */
     size_t unsent; /* bytes that the caller took from the output and has not sent yet */
 
     /* only for the core */
     struct list all, ready, waiting;
     struct passage passage;
+    struct buffer first; /* the input before its first tunnel */
     struct buffer out;
+    uint64_t moved_mono_ms; /* of its last input or output */
+    uint64_t waits_mono_ms; /* since when `first` waits for a leader */
     bool is_refused; /* it is one too many */
     bool failed; /* out of memory */
     char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
@@ -98,16 +112,21 @@ struct gateway {
     uint64_t term; /* of the last carrier; 0 = a lone node */
 
     /* only for the core */
-    struct tunnels tunnels;
     struct list clients, ready, waiting, changed;
     struct random random;
     uint64_t last_id;
-    uint64_t cluster; /* of the last carrier; 0 = unknown */
+    uint64_t hinted_term; /* of the last leader that has not accepted a line */
+    /* From the last greeting. */
+    char cluster[MEMBER_NAME_BYTES + 1]; /* "" = there was none */
+    uint64_t marks[GREETING_MARKS_MAX];
+    uint16_t mark_count;
+    uint64_t leader_timeout_ms, election_ms;
+    bool inline_as_redis;
     struct oplog_position committed;
-    uint64_t leader_timeout_ms, election_ms; /* as the last leader has told them */
-    bool speaks_lines; /* --inline of the last leader */
-    bool waiting_is_due;
-    uint64_t tick_mono_ms, heard_mono_ms, leaderless_mono_ms;
+    bool is_silent; /* the carrier: its leader has gone, or is busy */
+    bool waiting_is_due, has_warned;
+    uint64_t tick_mono_ms, heard_mono_ms, spoken_mono_ms, leaderless_mono_ms;
+    uint64_t drop_mono_ms; /* of the silent carrier; MOMENT_NEVER = its leader may only be busy */
 };
 
 /* config: copied. allocator: borrowed. Returns NULL if out of memory. */
@@ -135,7 +154,7 @@ bool gateway_is_healthy(const struct gateway *g, struct moment now, char text[NO
 /* Returns a line whose host and port the caller must dial now, or NULL. The core has a timeout for that. */
 struct gateway_line *gateway_next_dial(struct gateway *g, struct moment now);
 
-/* The connection stands, with TLS if that is wanted. */
+/* The connection stands. Call it before a TLS handshake: a busy leader does not complete that, but is not gone. */
 void gateway_line_open(struct gateway_line *l, struct moment now);
 
 /* The dial has failed, or the connection has ended, or the line is finished. reason: copied; ignored if it is finished. */

@@ -70,7 +70,8 @@ struct tunnel {
 
 /* One end of a carrier. */
 struct tunnels {
-    struct buffer *out; /* of the connection; borrowed, like the next two */
+    struct buffer *out; /* of the connection; borrowed, like the next three */
+    struct allocator *allocator; /* of the tunnels */
     struct list *changed; /* for tunnels_next_changed() */
     struct link *link; /* NULL = the connection of a gateway */
     bool at_leader;
@@ -112,7 +113,7 @@ static inline struct link *tunnel_link(const struct tunnel *t)
 /* --- the owner of a carrier. Functions that return an int return 0, or -EBADMSG, -EOVERFLOW (the other end has overrun
  * a window) or -ENOMEM. The carrier must then end. --- */
 
-/* Tunnels take their memory from the allocator of `out`. */
+/* The allocator is that of `out`, until the caller sets another. */
 void tunnels_init(struct tunnels *carrier, struct buffer *out, struct list *changed,
                   bool at_leader);
 void tunnels_cut_all(struct tunnels *carrier);

@@ -4,8 +4,8 @@
  * `bool oom` in scope. */
 #define HASH_NONFATAL_OOM           1
 #define uthash_nonfatal_oom(tunnel) (oom = true)
-#define uthash_malloc(size)         allocator_alloc(carrier->out->allocator, size)
-#define uthash_free(pointer, size)  allocator_free(carrier->out->allocator, pointer)
+#define uthash_malloc(size)         allocator_alloc(carrier->allocator, size)
+#define uthash_free(pointer, size)  allocator_free(carrier->allocator, pointer)
 #include "tunnel_internal.h"
 
 #include "kv/base/check.h"
@@ -31,7 +31,8 @@
 
 void tunnels_init(struct tunnels *carrier, struct buffer *out, struct list *changed, bool at_leader)
 {
-    *carrier = (struct tunnels){.out = out, .changed = changed, .at_leader = at_leader};
+    *carrier = (struct tunnels){
+        .out = out, .allocator = out->allocator, .changed = changed, .at_leader = at_leader};
     list_init(&carrier->sending);
     list_init(&carrier->holding);
 }
@@ -45,7 +46,7 @@ struct tunnel *tunnel_find(const struct tunnels *carrier, uint64_t number)
 
 static struct tunnel *tunnel_add(struct tunnels *carrier, uint64_t number)
 {
-    struct allocator *allocator = carrier->out->allocator;
+    struct allocator *allocator = carrier->allocator;
     struct tunnel *t = allocator_zalloc(allocator, sizeof *t);
     bool oom = false;
     if (t == NULL)
@@ -144,6 +145,8 @@ void tunnel_release(struct tunnel *t)
 {
     t->released = true;
     list_remove(&t->changed);
+    if (t->opened)
+        buffer_close(&t->ticket);
     if (t->carrier == NULL)
         tunnel_free(t);
     else

@@ -1,0 +1,259 @@
+/* Reads what nodes send: the replies to AUTH and GATEWAY, greetings, and the frames of a carrier. */
+#include "gateway_internal.h"
+
+#include <errno.h>
+
+/* No reply to AUTH or GATEWAY is longer. */
+#define ANSWER_BYTES_MAX 2048u
+
+#define NO_LEADER_PREFIX "-LOADING no leader: "
+
+/* --- errors ---------------------------------------------------------------------------------- */
+
+static const struct {
+    const char *prefix;
+    enum gateway_trouble trouble;
+    const char *problem; /* NULL = the rest of the node's text */
+} ANSWERS[] = {
+    {NO_LEADER_PREFIX, GATEWAY_TOLD, NULL},
+    {"-LOADING ", GATEWAY_UNREACHED, NULL},
+    {"-BUSY ", GATEWAY_UNREACHED, NULL},
+    {"-ERR max number of clients", GATEWAY_UNREACHED, "it has too many clients (--max-clients)"},
+    {"-ERR out of memory", GATEWAY_UNREACHED, "it is out of memory"},
+    {"-ERR unknown command", GATEWAY_MISFIT,
+     "it does not know GATEWAY; the leader must run simple-kv 0.5.0 or later"},
+    {"-NOAUTH ", GATEWAY_MISFIT, "it needs a login (--gateway-user, --gateway-password-file)"},
+    {"-WRONGPASS ", GATEWAY_MISFIT,
+     "wrong user name or password (--gateway-user, --gateway-password-file)"},
+    {"-NOPERM ", GATEWAY_MISFIT, "the gateway's user may not run GATEWAY; give it +gateway"},
+    {"-ERR this node needs TLS", GATEWAY_MISFIT, "it needs TLS from other machines (--gateway-ca)"},
+    {"-ERR ", GATEWAY_MISFIT, NULL},
+    {"-", GATEWAY_MISFIT, NULL},
+    {"", GATEWAY_MISFIT, "it does not answer like a leader port"},
+};
+
+static bool begins_with(struct bytes text, const char *prefix)
+{
+    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+}
+
+static void read_error(struct gateway_line *l, struct moment now, struct bytes answer)
+{
+    char text[GATEWAY_TEXT_BYTES] = "";
+    size_t i = 0;
+    while (!begins_with(answer, ANSWERS[i].prefix))
+        i++;
+    struct bytes rest = bytes_after(answer, strlen(ANSWERS[i].prefix));
+    for (size_t at = 0; at < rest.size && at + 1 < sizeof text; at++)
+        text[at] = rest.data[at] < ' ' || rest.data[at] > '~' ? '?' : (char)rest.data[at];
+    const struct gateway_line *carrier = l->gateway->carrier;
+    /* A node that has waited in vain for the leader, or the leader itself. */
+    if (ANSWERS[i].trouble == GATEWAY_TOLD ||
+        (carrier != NULL && carrier->port == l->port && strcmp(carrier->host, l->host) == 0))
+        lines_doubt_carrier(l->gateway, now);
+    line_finish(l, now, ANSWERS[i].trouble, ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text);
+}
+
+/* Returns false if the reply is not complete. */
+static bool read_answer(struct gateway_line *l, struct moment now, struct bytes *from)
+{
+    const uint8_t *end = from->size == 0 ? NULL : memchr(from->data, '\n', from->size);
+    if (end == NULL) {
+        if (from->size > ANSWER_BYTES_MAX)
+            read_error(l, now, *from);
+        return false;
+    }
+    struct bytes answer = bytes_of(from->data, (size_t)(end - from->data));
+    *from = bytes_after(*from, answer.size + 1);
+    answer.size -= answer.size > 0 && answer.data[answer.size - 1] == '\r';
+    if (bytes_equal(answer, bytes_text("+OK")))
+        l->awaits = l->awaits == GATEWAY_LOGIN ? GATEWAY_ANSWER : GATEWAY_WELCOME;
+    else if (begins_with(answer, "-" GREETING_ELSEWHERE " "))
+        l->awaits = GATEWAY_HINT;
+    else
+        read_error(l, now, answer);
+    return true;
+}
+
+/* --- greetings ------------------------------------------------------------------------------- */
+
+static bool shares_mark(const struct gateway *g, const struct greeting *news)
+{
+    for (size_t i = 0; i < news->mark_count; i++) {
+        for (size_t k = 0; k < g->mark_count; k++) {
+            if (news->marks[i] == g->marks[k])
+                return true;
+        }
+    }
+    return false;
+}
+
+/* The nodes have all lost their disks or their power. Their log may be another one, so no connection goes on. */
+static void begin_anew(struct gateway *g, struct moment now)
+{
+    for (uint32_t i = 0; i < g->line_count; i++) {
+        if (line_has_tunnels(&g->lines[i]))
+            line_finish(&g->lines[i], now, GATEWAY_FOLLOWS, "the cluster has begun anew");
+    }
+    gateway_clients_give_up(g, now);
+    g->term = 0;
+    notice_add(&g->notices, NOTICE_INFO,
+               "all nodes have started anew; closed the connections from before");
+}
+
+/* Returns false after ending a line to another cluster. Only an address that has led to the gateway's cluster can say that
+ * this has begun anew, and only while it has no leader. */
+static bool is_of_our_cluster(struct gateway_line *l, struct moment now,
+                              const struct greeting *news)
+{
+    struct gateway *g = l->gateway;
+    char problem[GATEWAY_TEXT_BYTES];
+    bool has_name = bytes_equal(news->cluster, bytes_text(g->cluster));
+    if (g->cluster[0] == 0 || (has_name && shares_mark(g, news)))
+        return true;
+    if (has_name && l->vouches && !gateway_has_leader(g)) {
+        begin_anew(g, now);
+        return true;
+    }
+    snprintf(problem, sizeof problem,
+             "it is of another cluster, '%.*s'; give the gateway only addresses of one cluster, "
+             "and restart it",
+             (int)news->cluster.size, (const char *)news->cluster.data);
+    l->vouches = false;
+    line_finish(l, now, GATEWAY_MISFIT, problem);
+    return false;
+}
+
+static void learn_places(struct gateway *g, const struct greeting *news)
+{
+    for (uint32_t i = 0; i < g->line_count; i++) {
+        struct gateway_line *l = &g->lines[i];
+        bool stays = g->is_silent; /* the twin of the carrier is still needed */
+        for (size_t k = 0; k < news->place_count && l->is_named; k++)
+            stays = stays || (l->port == news->places[k].port &&
+                              bytes_equal(bytes_text(l->host), news->places[k].host));
+        l->is_named = l->is_named && stays;
+    }
+    for (size_t k = 0; k < news->place_count; k++) {
+        struct bytes host = news->places[k].host;
+        const struct gateway_line *carrier = g->carrier;
+        bool is_carrier = carrier != NULL && carrier->port == news->places[k].port &&
+                          bytes_equal(bytes_text(carrier->host), host);
+        struct gateway_line *l = host.size == 0 || news->places[k].port == 0 ? NULL
+                                 : is_carrier                                ? g->carrier
+                                              : lines_find(g, host, news->places[k].port);
+        if (l != NULL)
+            l->is_named = true;
+    }
+}
+
+static void learn(struct gateway *g, const struct greeting *news)
+{
+    snprintf(g->cluster, sizeof g->cluster, "%.*s", (int)news->cluster.size,
+             (const char *)news->cluster.data);
+    memcpy(g->marks, news->marks, news->mark_count * sizeof *g->marks);
+    g->mark_count = news->mark_count;
+    g->leader_timeout_ms = news->leader_timeout_ms;
+    g->election_ms = news->election_ms;
+    g->inline_as_redis = news->inline_as_redis;
+    learn_places(g, news);
+}
+
+/* Only a later term replaces a carrier: in the same one, unanswered commands would be in doubt. */
+static void read_first_greeting(struct gateway_line *l, struct moment now,
+                                const struct greeting *news)
+{
+    struct gateway *g = l->gateway;
+    l->vouches = l->vouches || l->is_given;
+    bool is_news = g->carrier == NULL || news->term > g->term;
+    if (is_news && l->awaits == GATEWAY_WELCOME) {
+        line_carry(l, now);
+        learn(g, news);
+        g->term = news->term;
+        g->committed = news->committed;
+        return;
+    }
+    if (is_news)
+        learn(g, news);
+    /* The line to a new leader may be in a long pause. */
+    if (is_news && news->term != g->hinted_term)
+        lines_hurry(g);
+    g->hinted_term = news->term;
+    lines_doubt_carrier(g, now);
+    line_finish(l, now, GATEWAY_FOLLOWS, "another node leads");
+}
+
+static int read_greeting(struct gateway_line *l, struct moment now, struct frame_reader *payload)
+{
+    struct gateway *g = l->gateway;
+    struct greeting news;
+    if (!greeting_read(payload, &news))
+        return -EBADMSG;
+    if (news.is_open && g->config.needs_logins)
+        line_finish(l, now, GATEWAY_MISFIT,
+                    "its clients need no password, and the gateway would open it to other machines "
+                    "(--bind)");
+    else if (l == g->carrier)
+        learn(g, &news);
+    else if (l->state == GATEWAY_LINE_ASKS && is_of_our_cluster(l, now, &news))
+        read_first_greeting(l, now, &news);
+    return 0;
+}
+
+/* --- frames ---------------------------------------------------------------------------------- */
+
+static int read_frame(struct gateway_line *l, struct moment now, enum frame_type type,
+                      struct frame_reader *payload)
+{
+    struct gateway *g = l->gateway;
+    if (type == FRAME_MEMBERS)
+        return read_greeting(l, now, payload);
+    if (!line_has_tunnels(l))
+        return -EBADMSG;
+    if (type == FRAME_TUNNEL)
+        return tunnels_read(&l->tunnels, payload);
+    if (type == FRAME_REFUSED && l == g->carrier) {
+        line_drain(l, now);
+        return 0;
+    }
+    if (type != FRAME_PROGRESS)
+        return type == FRAME_HEARTBEAT ? 0 : -EBADMSG;
+    int error = tunnels_read_progress(&l->tunnels, payload);
+    if (error == 0 && l == g->carrier)
+        g->committed = l->tunnels.progress;
+    return error;
+}
+
+/* Returns false if the input has nothing complete. */
+static bool read_next(struct gateway_line *l, struct moment now, struct bytes *from)
+{
+    struct frame_reader payload;
+    enum frame_type type;
+    if (l->awaits == GATEWAY_LOGIN || l->awaits == GATEWAY_ANSWER)
+        return read_answer(l, now, from);
+    int outcome = greeting_take_frame(from, &type, &payload);
+    int error = outcome > 0 ? read_frame(l, now, type, &payload) : outcome;
+    if (error != 0)
+        line_finish(l, now, GATEWAY_UNREACHED,
+                    error == -ENOMEM ? "out of memory" : "it sent a malformed frame");
+    return outcome > 0;
+}
+
+void gateway_line_read(struct gateway_line *l, struct moment now, struct bytes bytes)
+{
+    struct gateway *g = l->gateway;
+    if (l->state != GATEWAY_LINE_ASKS && !line_has_tunnels(l))
+        return;
+    if (l == g->carrier) {
+        g->waiting_is_due = g->waiting_is_due || g->is_silent;
+        g->heard_mono_ms = now.mono_ms;
+        g->is_silent = false;
+        g->drop_mono_ms = MOMENT_NEVER;
+    }
+    struct bytes input = buffer_join(&l->in, bytes), rest = input;
+    while (l->state != GATEWAY_LINE_FINISHED && read_next(l, now, &rest))
+        ;
+    buffer_keep_rest(&l->in, input, input.size - rest.size);
+    if (buffer_failed(&l->in) && l->state != GATEWAY_LINE_FINISHED)
+        line_finish(l, now, GATEWAY_UNREACHED, "out of memory");
+}
