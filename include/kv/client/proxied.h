@@ -1,4 +1,4 @@
-/* Proxied sessions: at the leader, the sessions of clients that are connected to other nodes. A tunnel takes the place of the
+/* Proxied sessions: at the leader, the sessions of clients that are connected to other nodes or to gateways. A tunnel takes the place of the
  * socket, and this module does for them what the server does for its own clients. */
 #ifndef KV_CLIENT_PROXIED_H
 #define KV_CLIENT_PROXIED_H
@@ -18,7 +18,7 @@ void proxied_send(struct session *s, struct buffer *out);
 /* Runs the timeouts of all proxied sessions, and tells their entrances how far the log has come. */
 void proxied_tick(struct clients *clients, struct moment now);
 
-/* True if a client of another node is still connected to this one. */
+/* True if a gateway, or a client of another node, is still connected to this one. */
 bool proxied_have_tunnels(const struct clients *clients);
 
 /* Frees all proxied sessions. */

@@ -4,6 +4,7 @@
 #include "route_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/client/carriers.h"
 #include "kv/peer/link.h"
 
 struct proxied_session {
@@ -43,7 +44,8 @@ static struct session *proxied_open(struct clients *clients, struct tunnel *t, s
     const struct election *e = &clients->mesh->election;
     bool has_ticket = buffer_size(&t->ticket) > 0;
     struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
-    if (e->began == 0 || (has_ticket && ticket.term != e->term)) {
+    bool is_late = tunnel_link(t) == NULL && !carrier_admit(t, &ticket.id);
+    if (is_late || e->began == 0 || (has_ticket && ticket.term != e->term)) {
         t->yields = true;
         tunnel_release(t);
         return NULL;
@@ -195,6 +197,7 @@ void proxied_tick(struct clients *clients, struct moment now)
             log->term != 0)
             tunnels_tell_progress(&l->tunnels, log->merged);
     }
+    carriers_tick(clients, now);
 }
 
 bool proxied_have_tunnels(const struct clients *clients)
@@ -204,7 +207,7 @@ bool proxied_have_tunnels(const struct clients *clients)
         if (l->role == LINK_SENDER && l->tunnels.all != NULL)
             return true;
     }
-    return false;
+    return !list_is_empty(&clients->carriers);
 }
 
 void proxied_close_all(struct clients *clients)

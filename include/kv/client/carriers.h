@@ -1,0 +1,39 @@
+/* Carriers: at the leader, the connections of gateways. Each is a session whose job carries tunnels: peer/greeting.h.
+ *
+ * The reply to GATEWAY is confirmed like any other. Then the session gives up its route, and its output is frames. They wait
+ * for nothing more, because each guest has its own route. */
+#ifndef KV_CLIENT_CARRIERS_H
+#define KV_CLIENT_CARRIERS_H
+
+#include "kv/client/job.h"
+#include "kv/client/session.h"
+#include "kv/peer/tunnel.h"
+
+/* Appends a greeting for this session. */
+typedef void carrier_greet_fn(const struct session *s, struct buffer *out);
+
+/* Makes a carrier of a session that this node has taken, and runs as the leader. False if out of memory. */
+bool carrier_begin(struct session *s, struct moment now, carrier_greet_fn *greet);
+
+static inline bool session_is_carrier(const struct session *s)
+{
+    return s->job != NULL && s->job->kind->carries;
+}
+
+/* True if the carrier has so many tunnels that it must not be read. */
+bool carrier_is_crowded(const struct session *s);
+
+/* For a new tunnel of a gateway: replaces its addresses and *id by what the gateway cannot forge. False if the term of its
+ * carrier is over. */
+bool carrier_admit(struct tunnel *t, uint64_t *id);
+
+/* Writes the frames of all carriers, and ends those that are done. Call it once a turn, after the guests have replied. */
+void carriers_turn(struct clients *clients, struct moment now);
+
+/* Sends signs of life and PROGRESS, and ends the carriers of silent gateways. tunnel.lags must be up to date. */
+void carriers_tick(struct clients *clients, struct moment now);
+
+/* True if a carrier can send more at once. */
+bool carriers_are_busy(const struct clients *clients);
+
+#endif

@@ -1,0 +1,284 @@
+/* The leader's end of a gateway's connection. It trusts nothing that arrives. */
+#include "kv/client/carriers.h"
+
+#include "route_internal.h"
+
+#include "kv/peer/greeting.h"
+
+#include <errno.h>
+#include <openssl/sha.h>
+
+/* The members, their marks and the settings change rarely. */
+#define CARRIER_GREET_MS 1000u
+
+/* Tunnels besides --max-clients: those that are refused, or send their last replies. */
+#define CARRIER_SPARE_TUNNELS 1024u
+
+struct carrier {
+    struct job job;
+    struct list all; /* in clients.carriers */
+    struct tunnels tunnels;
+    carrier_greet_fn *greet;
+    uint64_t began; /* election.began of the leader that has accepted it */
+    uint64_t accepted_mono_ms; /* the last tick at which the reply to GATEWAY had not left */
+    uint64_t greeted_mono_ms;
+    uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
+    bool has_yielded, has_secret;
+    uint8_t secret[GREETING_SECRET_BYTES];
+    char theirs[TUNNEL_ADDRESS_BYTES], ours[TUNNEL_ADDRESS_BYTES];
+};
+
+static struct carrier *carrier_of_item(struct list *item)
+{
+    return container_of(item, struct carrier, all);
+}
+
+/* Frees the carrier. Its session still sends the frames that it has. */
+static void carrier_end(struct carrier *c)
+{
+    struct session *s = c->job.session;
+    s->closing = true;
+    session_wake(s);
+    job_end(s);
+}
+
+static void carrier_warn(const struct carrier *c, struct moment now, const char *reason)
+{
+    notice_warn_once(&c->job.session->clients->replica->notices, now.mono_ms, reason,
+                     "closed the connection of the gateway %s: %s", c->theirs, reason);
+}
+
+/* --- input ----------------------------------------------------------------------------------- */
+
+/* A gateway that comes again has given up its old connection. The guests there must not take items. */
+static int carrier_read_secret(struct carrier *c, struct bytes secret)
+{
+    if (secret.size != sizeof c->secret)
+        return -EBADMSG;
+    list_for_each (item, &c->job.session->clients->carriers) {
+        struct carrier *other = carrier_of_item(item);
+        if (other->has_secret && !other->has_yielded && other->began == c->began &&
+            bytes_equal(secret, bytes_of(other->secret, sizeof other->secret)))
+            carrier_end(other);
+    }
+    memcpy(c->secret, secret.data, sizeof c->secret);
+    c->has_secret = true;
+    return 0;
+}
+
+static int carrier_read_frame(struct carrier *c, enum frame_type type, struct frame_reader *payload)
+{
+    struct tunnel *opened;
+    if (!c->has_secret)
+        return type == FRAME_HELLO ? carrier_read_secret(c, payload->rest) : -EBADMSG;
+    if (type == FRAME_TUNNEL)
+        return tunnels_read(&c->tunnels, payload);
+    if (type == FRAME_TUNNEL_OPEN)
+        return tunnels_read_open(&c->tunnels, payload, &opened);
+    return type == FRAME_HEARTBEAT ? 0 : -EBADMSG;
+}
+
+static size_t carrier_read(struct job *j, struct session *s, struct moment now, struct bytes from)
+{
+    struct carrier *c = container_of(j, struct carrier, job);
+    struct bytes rest = from;
+    struct frame_reader payload;
+    enum frame_type type;
+    int outcome;
+    do {
+        outcome = greeting_take_frame(&rest, &type, &payload);
+    } while (outcome > 0 && (outcome = carrier_read_frame(c, type, &payload)) == 0);
+    if (outcome < 0)
+        carrier_warn(c, now,
+                     outcome == -ENOMEM      ? "out of memory"
+                     : outcome == -EOVERFLOW ? "it sent more of a client than there is room for"
+                                             : "it sent a malformed frame");
+    j->done = outcome < 0 || s->input_ended;
+    s->closing = s->closing || j->done;
+    return from.size - rest.size;
+}
+
+bool carrier_is_crowded(const struct session *s)
+{
+    const struct carrier *c = container_of(s->job, struct carrier, job);
+    return HASH_COUNT(c->tunnels.all) >=
+           (uint64_t)s->clients->replica->config.max_clients + CARRIER_SPARE_TUNNELS;
+}
+
+/* The client appears with the gateway's IP address, as behind any proxy. Only its port is taken on trust. */
+static void carrier_name_client(const struct carrier *c, struct tunnel *t)
+{
+    const char *claimed = strrchr(t->client, ':'), *own = strrchr(c->theirs, ':');
+    int64_t port;
+    if (claimed == NULL || !bytes_parse_i64(bytes_text(claimed + 1), &port))
+        port = 0;
+    t->client[0] = 0;
+    if (own != NULL)
+        snprintf(t->client, sizeof t->client, "%.*s:%u", (int)(own - c->theirs), c->theirs,
+                 (unsigned)(uint16_t)port);
+    memcpy(t->entrance, c->ours, sizeof t->entrance);
+}
+
+bool carrier_admit(struct tunnel *t, uint64_t *id)
+{
+    const struct carrier *c = container_of(t->carrier, struct carrier, tunnels);
+    uint8_t text[GREETING_SECRET_BYTES + 8], digest[SHA256_DIGEST_LENGTH];
+    memcpy(text, c->secret, sizeof c->secret);
+    put_u64(text + sizeof c->secret, *id);
+    SHA256(text, sizeof text, digest);
+    *id = get_u64(digest);
+    carrier_name_client(c, t);
+    return c->began == c->job.session->clients->mesh->election.began;
+}
+
+/* --- the job --------------------------------------------------------------------------------- */
+
+static void carrier_close(struct job *j, struct session *s)
+{
+    struct carrier *c = container_of(j, struct carrier, job);
+    tunnels_cut_all(&c->tunnels);
+    list_remove(&c->all);
+    allocator_free(s->clients->replica->allocator, c);
+}
+
+bool carrier_begin(struct session *s, struct moment now, carrier_greet_fn *greet)
+{
+    static const struct job_kind kind = {
+        .read = carrier_read, .close = carrier_close, .carries = true};
+    struct clients *clients = s->clients;
+    struct carrier *c = allocator_zalloc(clients->replica->allocator, sizeof *c);
+    if (c == NULL)
+        return false;
+    tunnels_init(&c->tunnels, &s->out, &clients->mesh->tunnels_changed, true);
+    c->tunnels.allocator = clients->replica->allocator;
+    c->tunnels.resumes = true;
+    c->greet = greet;
+    c->began = clients->mesh->election.began;
+    c->greeted_mono_ms = now.mono_ms;
+    session_addresses(s, c->theirs, c->ours, sizeof c->ours);
+    list_push_back(&clients->carriers, &c->all);
+    job_begin(s, &c->job, &kind);
+    c->job.reads = true;
+    s->form = REPLY_RESP2; /* no push may come between the frames */
+    return true;
+}
+
+/* --- output ---------------------------------------------------------------------------------- */
+
+/* True while the reply to GATEWAY has not left. */
+static bool carrier_is_unconfirmed(const struct session *s)
+{
+    return s->route != NULL &&
+           (buffer_size(&s->out) > 0 || buffer_size(&s->route->held) > 0 || session_has_pending(s));
+}
+
+static bool carrier_has_room(const struct session *s)
+{
+    return s->route == NULL && session_unsent_bytes(s) < GREETING_UNSENT_BYTES;
+}
+
+static void carrier_note_output(struct session *s)
+{
+    if (buffer_failed(&s->out)) {
+        buffer_close(&s->out);
+        s->failed = true;
+    }
+    if (s->failed || buffer_size(&s->out) > 0)
+        session_wake(s);
+}
+
+/* The gateway looks for the next leader at once. The tunnels still bring their last replies and checkpoints. */
+static void carrier_yield(struct carrier *c, struct moment now)
+{
+    greeting_put_frame(&c->job.session->out, FRAME_REFUSED, bytes_of(NULL, 0));
+    c->has_yielded = true;
+    c->yielded_mono_ms = now.mono_ms;
+}
+
+static void carrier_turn(struct carrier *c, struct moment now)
+{
+    struct session *s = c->job.session;
+    if (s->route != NULL && !carrier_is_unconfirmed(s))
+        route_close(s);
+    if (s->route == NULL && !c->has_yielded && c->began != s->clients->mesh->election.began)
+        carrier_yield(c, now);
+    while (tunnels_have_output(&c->tunnels) && carrier_has_room(s))
+        tunnels_step(&c->tunnels, now.wall_ms);
+    if (s->route == NULL)
+        carrier_note_output(s);
+    if (s->killed || s->failed || (c->has_yielded && c->tunnels.all == NULL))
+        carrier_end(c);
+}
+
+void carriers_turn(struct clients *clients, struct moment now)
+{
+    list_for_each (item, &clients->carriers)
+        carrier_turn(carrier_of_item(item), now);
+}
+
+bool carriers_are_busy(const struct clients *clients)
+{
+    list_for_each (item, &clients->carriers) {
+        const struct carrier *c = carrier_of_item(item);
+        const struct session *s = c->job.session;
+        if (tunnels_have_output(&c->tunnels) &&
+            (s->route == NULL ? carrier_has_room(s) : !carrier_is_unconfirmed(s)))
+            return true;
+    }
+    return false;
+}
+
+/* --- ticks ----------------------------------------------------------------------------------- */
+
+/* Returns why the carrier must end, or NULL. Silence takes two ticks: if this node itself stood still, it first reads what
+ * has come meanwhile. */
+static const char *carrier_fault(struct carrier *c, struct moment now)
+{
+    const struct session *s = c->job.session;
+    const struct bytes name = bytes_text(s->last_command->name);
+    uint64_t heard_ms =
+        s->active_mono_ms > c->accepted_mono_ms ? s->active_mono_ms : c->accepted_mono_ms;
+    bool was_silent = c->tunnels.silent;
+    c->tunnels.silent =
+        now.mono_ms + NODE_TICK_MS >= heard_ms + s->clients->replica->config.leader_timeout_ms;
+    if (c->tunnels.silent && was_silent)
+        return "nothing was heard for --leader-timeout";
+    if (s->user == NULL || user_check(s->user, s->last_command, &name, 1).refusal != ACCESS_GRANTED)
+        return "its user may no longer run GATEWAY";
+    return s->clients->shards != NULL ? "the cluster has become sharded" : NULL;
+}
+
+static void carrier_speak(struct carrier *c, struct moment now)
+{
+    struct session *s = c->job.session;
+    const struct oplog *log = &s->clients->replica->log;
+    if (log->term != 0)
+        tunnels_tell_progress(&c->tunnels, log->merged);
+    if (now.mono_ms - c->greeted_mono_ms >= CARRIER_GREET_MS) {
+        c->greeted_mono_ms = now.mono_ms;
+        c->greet(s, &s->out);
+    }
+    if (buffer_size(&s->out) == 0)
+        greeting_put_frame(&s->out, FRAME_HEARTBEAT, bytes_of(NULL, 0));
+    carrier_note_output(s);
+}
+
+void carriers_tick(struct clients *clients, struct moment now)
+{
+    list_for_each (item, &clients->carriers) {
+        struct carrier *c = carrier_of_item(item);
+        struct session *s = c->job.session;
+        if (s->route != NULL) {
+            c->accepted_mono_ms = now.mono_ms;
+            continue;
+        }
+        const char *fault = carrier_fault(c, now);
+        if (fault != NULL)
+            carrier_warn(c, now, fault);
+        if (fault != NULL || (c->has_yielded && now.mono_ms - c->yielded_mono_ms >=
+                                                    clients->replica->config.leader_timeout_ms))
+            carrier_end(c);
+        else if (carrier_has_room(s) && c->began == clients->mesh->election.began)
+            carrier_speak(c, now);
+    }
+}

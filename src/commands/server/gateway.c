@@ -1,0 +1,107 @@
+/* GATEWAY: tells a gateway about the cluster, and makes its connection a carrier if it has reached the leader. */
+#include "kv/client/carriers.h"
+#include "kv/client/clients.h"
+#include "kv/commands/table.h"
+#include "kv/data/replica.h"
+#include "kv/peer/greeting.h"
+#include "kv/peer/mesh.h"
+#include "places.h"
+
+static void greeting_add_mark(struct greeting *g, uint64_t mark)
+{
+    if (mark != 0 && g->mark_count < GREETING_MARKS_MAX)
+        g->marks[g->mark_count++] = mark;
+}
+
+/* The ids of voters outlast a restart. Origins serve a cluster that has no voters yet. */
+static void greeting_add_marks(struct greeting *g, const struct mesh *mesh)
+{
+    const struct oplog *log = &mesh->replica->log;
+    greeting_add_mark(g, log->identity.id);
+    greeting_add_mark(g, mesh->replica->origin);
+    for (uint32_t i = log->voters.roster.count; i > 0; i--)
+        greeting_add_mark(g, log->voters.roster.rows[i - 1].ids[ROSTER_NEW]);
+    for (uint32_t i = 0; i < mesh->members.count; i++)
+        greeting_add_mark(g, mesh->members.list[i]->origin);
+}
+
+static void greet_gateway(const struct session *s, struct buffer *out)
+{
+    const struct mesh *mesh = s->clients->mesh;
+    const struct node_config *config = &mesh->replica->config;
+    struct place places[GREETING_PLACES_MAX];
+    struct greeting g = {.term = mesh->election.term,
+                         .committed = mesh->replica->log.merged,
+                         .leader_timeout_ms = (uint32_t)config->leader_timeout_ms,
+                         .election_ms =
+                             (uint32_t)(2 * config->leader_timeout_ms + config->max_clock_drift_ms),
+                         .inline_as_redis = config->inline_as_redis,
+                         .is_open = !s->clients->users.closed,
+                         .cluster = bytes_text(config->cluster)};
+    greeting_add_marks(&g, mesh);
+    for (uint32_t i = 0; i <= mesh->members.count && g.place_count < GREETING_PLACES_MAX; i++) {
+        const struct member *m = i == 0 ? &mesh->election.self : mesh->members.list[i - 1];
+        if (i > 0 && (m->leader_port == 0 || m->forgotten_ms != 0))
+            continue;
+        struct place *p = &places[g.place_count];
+        *p = place_of(s, m);
+        g.places[g.place_count].host = bytes_text(p->host);
+        g.places[g.place_count++].port = p->port;
+    }
+    greeting_put(out, &g);
+}
+
+/* Replies with an error and returns true if no node of this cluster would take the connection. */
+static bool gateway_is_refused(struct command_call *call)
+{
+    const struct session *s = call->session;
+    if (!command_word_is(call, 1, GREETING_VERSION))
+        reply_error(call->reply,
+                    "the leader speaks version " GREETING_VERSION " of the gateway's protocol");
+    else if (call->clients->shards != NULL || migration_lacks_file(call->clients))
+        reply_error(
+            call->reply,
+            "the cluster '%s' is sharded or has cluster-enabled, and a gateway cannot serve "
+            "that; connect with a client for Redis Cluster",
+            call->replica->config.cluster);
+    else if (s->route == NULL && call->replica->config.leader_port == 0)
+        reply_error(call->reply,
+                    "a gateway needs a leader port; start this node with --leader-port");
+    else if (s->route == NULL)
+        reply_error(call->reply,
+                    "this is a local port; give the gateway this node's leader port, %u",
+                    (unsigned)call->replica->config.leader_port);
+    else if (s->subscriber != NULL || s->transaction != NULL)
+        reply_error(call->reply, "GATEWAY needs a new connection");
+    else
+        return false;
+    return true;
+}
+
+/* On the leader port, only the leader runs commands. */
+static void cmd_gateway(struct command_call *call)
+{
+    struct session *s = call->session;
+    if (gateway_is_refused(call))
+        return;
+    if (s->is_proxied) {
+        struct place p = place_of(s, &call->clients->mesh->election.self);
+        char address[ADDRESS_TEXT_BYTES];
+        address_text(p.host, p.port, address);
+        reply_coded_error(call->reply, GREETING_ELSEWHERE, "the leader is at %s", address);
+        call->quit = true;
+    } else if (carrier_begin(s, call->now, greet_gateway)) {
+        reply_ok(call->reply);
+    } else {
+        reply_error(call->reply, "out of memory");
+        return;
+    }
+    greet_gateway(s, call->reply->out);
+}
+
+const struct command commands_gateway[] = {
+    {"GATEWAY", cmd_gateway, "server", ACCESS_ADMIN, .arity = 2,
+     .flags = ADMIN | BUSY | NO_MULTI | NO_SCRIPT, .usage = "version",
+     .summary = "Lets this connection carry the clients of simple-kv --gateway."},
+    {0},
+};
