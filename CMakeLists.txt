@@ -104,7 +104,7 @@ add_library(kv_lua INTERFACE)
 target_include_directories(kv_lua SYSTEM INTERFACE ${LUA_INCLUDE_DIRS})
 target_link_libraries(kv_lua INTERFACE liblua5.1-cjson.a liblua5.1-bitop.a liblua5.1.a m)
 
-kv_library(kv_core data disk rdb peer leader client db script commands)
+kv_library(kv_core data disk rdb peer leader client db script commands gateway)
 target_sources(kv_core PRIVATE src/node.c)
 target_link_libraries(kv_core PUBLIC kv_base kv_lua PkgConfig::OPENSSL PkgConfig::LZF PkgConfig::ZSTD)
 

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/carriers.h"
 #include "kv/client/events.h"
 #include "kv/client/evict.h"
 #include "kv/client/idle.h"
@@ -253,6 +254,8 @@ void node_turn(struct node *n, struct moment now)
     }
     if (!list_is_empty(&n->clients.proxied_ready))
         reply_to_guests(n, now);
+    if (!list_is_empty(&n->clients.carriers))
+        carriers_turn(&n->clients, now);
 }
 
 void node_end_turn(struct node *n, struct moment now)
@@ -421,7 +424,7 @@ bool node_is_busy(const struct node *n)
             return true;
     }
     if (!list_is_empty(&n->clients.proxied_ready) || !list_is_empty(&n->mesh.tunnels_changed) ||
-        election_is_busy(&n->mesh))
+        election_is_busy(&n->mesh) || carriers_are_busy(&n->clients))
         return true;
     return n->clients.script_session != NULL || awaited_has_ready(&n->clients.awaited) ||
            clients_have_turn(&n->clients) || buffer_size(&n->mesh.arrived) > 0 ||

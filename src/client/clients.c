@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/carriers.h"
 #include "kv/client/job.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
@@ -45,6 +46,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->blocked);
     list_init(&clients->ready);
     list_init(&clients->proxied_ready);
+    list_init(&clients->carriers);
     list_init(&clients->routes);
     list_init(&clients->routes_waiting);
     list_init(&clients->routes_uninformed);
@@ -133,7 +135,8 @@ static struct spared find_spared(const struct clients *clients)
 /* Returns 0 for a client that must stay connected. */
 static size_t greed(const struct session *s, const struct spared *spared)
 {
-    if (s->failed || is_owed(s) || s == spared->large[0] || s == spared->large[1])
+    if (s->failed || is_owed(s) || session_is_carrier(s) || s == spared->large[0] ||
+        s == spared->large[1])
         return 0;
     if (s->no_evict &&
         spared->no_evict_bytes <= s->clients->replica->config.max_output_total_bytes / 2)

@@ -1,6 +1,7 @@
 /* Client sessions: run commands, and keep the replies in order. */
 #include "session/session_internal.h"
 
+#include "kv/client/carriers.h"
 #include "kv/client/invalidations.h"
 #include "kv/client/job.h"
 #include "kv/client/pubsub.h"
@@ -84,6 +85,8 @@ bool session_wants_input(const struct session *s)
 {
     if (s->closing || s->input_ended || s->is_throttled)
         return false;
+    if (session_is_carrier(s))
+        return !carrier_is_crowded(s);
     if (s->is_paused)
         return !session_input_is_long(s);
     if (route_is_remote(s))

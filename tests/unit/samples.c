@@ -279,6 +279,7 @@ const struct sample SAMPLES[] = {
     {ACCESS_WRITE, "RENAME k:n k:new", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "RENAME k:m k:e", SAMPLE_ANY_TYPE},
     {ACCESS_WRITE, "RENAMENX k:s k:new", SAMPLE_ANY_TYPE},
+    {ACCESS_ADMIN, "GATEWAY 1", SAMPLE_FAILS},
     {ACCESS_ADMIN, "RESHARD", SAMPLE_FAILS},
     {ACCESS_ADMIN, "RESTORE"}, /* first: test_passwords.py takes the last class of a name */
     {ACCESS_WRITE, "RESTORE k:new 0 " DUMPED_STRING, SAMPLE_ANY_TYPE},

@@ -75,6 +75,7 @@ struct clients {
     struct list ready; /* struct session: see session_wake; the server empties it every turn */
     struct list proxied_ready; /* the same for proxied sessions; the node empties it */
     struct list routes, routes_waiting; /* struct route: all; those that wait for the election */
+    struct list carriers; /* the connections of gateways: carriers.c */
     uint64_t routes_began; /* election.began, when routes_turn() last looked */
     struct oplog_position routes_position; /* the end of the log in that term */
     struct resume_counts resumes; /* of the connections that this node has taken */

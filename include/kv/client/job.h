@@ -33,6 +33,7 @@ struct job_kind {
 
     bool
         sends_pieces; /* its steps only continue a reply, and show nothing newer than its beginning */
+    bool carries; /* it carries tunnels, and does not use the store: carriers.h */
 };
 
 /* The first member of each kind's own struct. */

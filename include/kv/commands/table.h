@@ -52,7 +52,8 @@ extern const struct command commands_strings[], commands_numbers[], commands_bit
     commands_hashes[], commands_sets[], commands_set_algebra[], commands_sort[],
     commands_sorted_sets[], commands_sorted_ranges[], commands_sorted_pops[],
     commands_sorted_algebra[], commands_geo[], commands_geo_search[], commands_lists[],
-    commands_list_ends[], commands_popping[], commands_sentinel[], commands_hyperloglog[];
+    commands_list_ends[], commands_popping[], commands_sentinel[], commands_gateway[],
+    commands_hyperloglog[];
 extern const struct command commands_xadd[], commands_xrange[], commands_xread[], commands_xgroup[],
     commands_xpending[], commands_xclaim[], commands_xinfo[], commands_dump_restore[],
     commands_transfer[], commands_field_expiry[];

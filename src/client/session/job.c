@@ -41,7 +41,7 @@ static void end_if_done(struct session *s, struct moment now)
 /* Jobs that take over their connection send or write data. */
 static bool must_wait(struct session *s)
 {
-    if (s->job->kind->read == NULL)
+    if (s->job->kind->read == NULL || s->job->kind->carries)
         return false;
     s->is_paused = s->clients->pause.is_on && (s->last_command->flags & COMMAND_WRITE) != 0;
     if (!s->is_paused && replica_take_store(s->clients->replica))

@@ -2,6 +2,7 @@
 #include "client_tracking.h"
 #include "kv/base/check.h"
 #include "kv/client/blocking.h"
+#include "kv/client/carriers.h"
 #include "kv/client/clients.h"
 #include "kv/client/command.h"
 #include "kv/client/monitor.h"
@@ -138,9 +139,11 @@ static void cmd_client_info(struct command_call *call)
     command_reply_text(call, &text);
 }
 
+/* The connection of a gateway has no type: it carries clients of all types. */
 static bool is_of_type(const struct session *s, enum client_type type)
 {
-    return type == CLIENT_ANY || type == (pubsub_is_subscribed(s) ? CLIENT_PUBSUB : CLIENT_NORMAL);
+    enum client_type own = pubsub_is_subscribed(s) ? CLIENT_PUBSUB : CLIENT_NORMAL;
+    return type == CLIENT_ANY || (type == own && !session_is_carrier(s));
 }
 
 /* Reads a connection type, or replies with an error. */

@@ -3,6 +3,7 @@
 
 #include "bus_links.h"
 #include "kv/base/check.h"
+#include "kv/client/carriers.h"
 #include "kv/server/healthcheck.h"
 #include "kv/server/probe.h"
 
@@ -96,7 +97,7 @@ static size_t read_size(const struct conn *c)
 {
     const struct input *in = &c->loop->input;
     size_t incomplete = c->kind == CONN_PEER ? buffer_size(&c->link->in) : c->session.in_searched;
-    if (incomplete >= READ_BYTES)
+    if (incomplete >= READ_BYTES || (c->kind == CONN_CLIENT && session_is_carrier(&c->session)))
         return INPUT_READ_BYTES;
     if (c->kind == CONN_PEER)
         return within(READ_PEER_BYTES, in->bytes_before, INPUT_READ_BYTES);
@@ -458,7 +459,7 @@ static void conn_on_received(struct socket *s, struct bytes bytes, bool has_more
 
 static void start_reading(struct conn *c)
 {
-    if (!c->loop->stopping || c->kind != CONN_CLIENT)
+    if (!c->loop->stopping || c->kind != CONN_CLIENT || session_is_carrier(&c->session))
         socket_start_reading(&c->socket);
 }
 
@@ -616,7 +617,8 @@ void conn_send(struct conn *c)
 
 void conn_stop(struct conn *c, bool may_close)
 {
-    if (c->kind != CONN_CLIENT || c->socket.lingering)
+    /* A carrier ends by itself, after its guests. */
+    if (c->kind != CONN_CLIENT || c->socket.lingering || session_is_carrier(&c->session))
         return;
     socket_stop_reading(&c->socket);
     session_stop_waiting(&c->session);
