@@ -90,10 +90,21 @@ bool entries_send(struct link *l, uint64_t term, uint64_t number, struct oplog_p
 
 /* --- keeping --------------------------------------------------------------------------------- */
 
-void entries_hold(struct replica *r, struct moment now)
+static void hold_for_resumes(struct replica *r, struct moment now)
 {
-    if (r->log.keeps_mono_ms != 0)
-        r->log.keeps_mono_ms = r->log.holds_mono_ms = now.mono_ms + replica_resume_ms(r);
+    r->log.holds_mono_ms = now.mono_ms + replica_resume_ms(r);
+    if (r->log.had_guests)
+        r->log.keeps_mono_ms = r->log.holds_mono_ms;
+}
+
+void entries_note_merged(struct replica *r, struct moment now, const struct oplog_entry *e)
+{
+    if (e->at.term != e->after.term)
+        hold_for_resumes(r, now);
+    else if (e->roster.size == 0)
+        r->log.had_guests = e->has_memos;
+    if (e->has_memos)
+        r->log.keeps_mono_ms = now.mono_ms + replica_resume_ms(r);
 }
 
 /* Returns the stamp after which guests may need the entries. The log's own time counts, which stands still with a frozen leader. */
@@ -102,11 +113,9 @@ static uint64_t kept_for_guests(struct replica *r, struct moment now)
     struct oplog *log = &r->log;
     uint64_t kept = stamp_of_wall(OPLOG_KEPT_MS);
     if (log->now.promised > log->merged.term)
-        entries_hold(r, now);
-    if (now.mono_ms >= log->keeps_mono_ms) {
-        log->keeps_mono_ms = 0;
+        hold_for_resumes(r, now);
+    if (now.mono_ms >= log->keeps_mono_ms)
         return UINT64_MAX;
-    }
     return now.mono_ms < log->holds_mono_ms || log->merged.stamp < kept ? 0
                                                                         : log->merged.stamp - kept;
 }

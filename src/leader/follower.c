@@ -36,10 +36,7 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
             oplog_note_unmerged(&r->log, through);
             break;
         }
-        if (e.has_memos)
-            r->log.keeps_mono_ms = now.mono_ms + replica_resume_ms(r);
-        if (e.at.term != e.after.term)
-            entries_hold(r, now);
+        entries_note_merged(r, now, &e);
     }
     entries_trim(mesh, now);
 }

@@ -120,8 +120,9 @@ struct oplog {
     bool is_unnoted; /* the state has changed: see replica_note_state() */
     uint64_t generation; /* rises if `is_legacy`, the identity or the voters change */
     uint64_t shifted_term; /* stamps have moved, so positions up to this term mean nothing */
-    uint64_t keeps_mono_ms; /* until then, there may be guests; 0 = there are none */
-    uint64_t holds_mono_ms; /* until then, they may resume after an election */
+    bool had_guests; /* the leader of the last merged request */
+    uint64_t keeps_mono_ms; /* until then, guests may need merged entries */
+    uint64_t holds_mono_ms; /* until then, they may need all of them, after an election */
 
     /* only on the leader */
     uint64_t term; /* 0 = this node does not lead */

@@ -210,7 +210,6 @@ bool entries_can_step(const struct link *l);
 bool entries_read(struct link *l, struct moment now, struct bytes from, struct oplog_entry *e);
 /* Frees merged entries that no link has to send. */
 void entries_trim(struct mesh *mesh, struct moment now);
-/* If there have been guests, keeps all entries until they have had the time to resume. */
-void entries_hold(struct replica *r, struct moment now);
+void entries_note_merged(struct replica *r, struct moment now, const struct oplog_entry *e);
 
 #endif

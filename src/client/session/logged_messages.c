@@ -32,7 +32,8 @@ bool logged_messages_admit(struct command_call *call)
 {
     struct replica *r = call->replica;
     struct session *caller = call->session->caller;
-    if (r->request.author == 0 || (!r->request.logged && !call->clients->mesh->election.stands_in))
+    if (!call->session->of_leader_port || r->request.author == 0 ||
+        (!r->request.logged && !call->clients->mesh->election.stands_in))
         return true;
     if (!can_extend_log(call->clients) || !r->request.logged) {
         if (!command_refuse_unwritable(call))
