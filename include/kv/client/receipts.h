@@ -50,6 +50,7 @@ void receipts_tick(struct session *s, struct moment now);
 
 struct receipts_found {
     struct checkpoint point; /* of the last receipt, or else of the ticket */
+    struct buffer news; /* session_state_public_news() of all of them, the oldest first */
 };
 
 /* False if searches have taken their share of this tick. Tickets must then wait. */

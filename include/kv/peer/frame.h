@@ -54,9 +54,10 @@ enum frame_type {
     FRAME_ENTRIES,
     FRAME_PROFILE,
     FRAME_COMPRESSED,
-    FRAME_PROGRESS
+    FRAME_PROGRESS,
+    FRAME_SCRIPT
 };
-#define FRAME_TYPE_LAST FRAME_PROGRESS
+#define FRAME_TYPE_LAST FRAME_SCRIPT
 
 /* Why a node refuses a link: the code in REFUSED. */
 enum refusal {
