@@ -184,7 +184,9 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
         return;
     }
     b->keys = b->words + (keys - call->words);
-    b->deadline_mono_ms = timeout_ms == 0 ? MOMENT_NEVER : call->now.mono_ms + timeout_ms;
+    uint64_t waited_ms = route_waited_ms(call->session);
+    uint64_t left_ms = timeout_ms > waited_ms ? timeout_ms - waited_ms : 0;
+    b->deadline_mono_ms = timeout_ms == 0 ? MOMENT_NEVER : call->now.mono_ms + left_ms;
     list_push_back(&call->clients->blocked, &b->all);
     b->job.waits = true;
     job_begin(call->session, &b->job, &BLOCKED);
@@ -196,6 +198,18 @@ void blocking_needs_group(struct command_call *call, const struct bytes *group)
         return;
     struct blocked *b = blocked_of_job(call->session->job);
     b->group = b->words + (group - call->words);
+}
+
+void blocking_note_from_now(struct command_call *call)
+{
+    struct session *s = call->session;
+    if (!blocking_is_blocked(s))
+        return;
+    s->job->reads_from_now = true;
+    if (!route_repeats(s))
+        return;
+    job_end(s);
+    route_refuse_repeat(s, OBSTACLE_NEWEST_ENTRY);
 }
 
 /* --- the end ------------------------------------------------------------------------------- */

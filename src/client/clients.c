@@ -52,6 +52,7 @@ bool clients_init(struct clients *clients, struct replica *r, struct mesh *mesh,
     list_init(&clients->routes_uninformed);
     list_init(&clients->receipts.owed);
     buffer_init(&clients->held.messages, r->allocator);
+    client_ids_init(&clients->ids);
     bus_init(&clients->bus, r->allocator);
     buffer_init(&clients->no_output, r->allocator);
     command_index_init(&clients->commands, commands);
@@ -65,7 +66,7 @@ struct session *clients_find(const struct clients *clients, uint64_t id)
 {
     list_for_each (item, &clients->sessions) {
         struct session *s = container_of(item, struct session, all);
-        if (s->id == id)
+        if (client_id_of(s) == id)
             return session_is_gone(s) ? NULL : s;
     }
     return NULL;

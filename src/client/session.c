@@ -36,14 +36,6 @@ void session_init(struct session *s, struct clients *clients)
     clients->replica->counters.sessions++;
 }
 
-static void free_labels(struct session *s)
-{
-    for (size_t i = 0; s->labels != NULL && i < SESSION_LABELS; i++)
-        buffer_close(&s->labels[i]);
-    allocator_free(s->clients->replica->allocator, s->labels);
-    s->labels = NULL;
-}
-
 void session_close(struct session *s)
 {
     text_pipe_note_close(s);
@@ -59,7 +51,7 @@ void session_close(struct session *s)
     tracking_forget(s);
     pubsub_end(s);
     session_forget_partial(s);
-    free_labels(s);
+    session_free_labels(s);
     buffer_close(&s->in);
     buffer_close(&s->out);
     buffer_close(&s->pending_text);
@@ -259,38 +251,4 @@ void session_shift(struct session *s, const struct stamp_shift *shift)
     s->last_write = stamp_shifted(shift, s->last_write);
     session_shift_pending(s, shift);
     job_shift(s, shift);
-}
-
-/* --- labels ---------------------------------------------------------------------------------- */
-
-bool session_label_is_valid(struct bytes text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '!' || text.data[i] > '~')
-            return false;
-    }
-    return true;
-}
-
-bool session_set_label(struct session *s, enum session_label which, struct bytes text)
-{
-    struct allocator *allocator = s->clients->replica->allocator;
-    struct buffer fresh;
-    if (s->labels == NULL && text.size == 0)
-        return true;
-    if (s->labels == NULL) {
-        s->labels = allocator_alloc(allocator, SESSION_LABELS * sizeof *s->labels);
-        for (size_t i = 0; s->labels != NULL && i < SESSION_LABELS; i++)
-            buffer_init(&s->labels[i], allocator);
-    }
-    if (s->labels == NULL)
-        return false;
-    buffer_init(&fresh, allocator);
-    buffer_append(&fresh, text);
-    if (buffer_failed(&fresh)) {
-        buffer_close(&fresh);
-        return false;
-    }
-    buffer_move(&s->labels[which], &fresh);
-    return true;
 }

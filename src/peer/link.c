@@ -78,6 +78,8 @@ static const struct rule rules[] = {
     {FRAME_PROFILE, BOTH, LINKED, 58, PROFILE_BYTES_MAX, link_on_profile},
     {FRAME_COMPRESSED, BOTH, LINKED, 4, COMPRESSION_PAYLOAD_BYTES, link_on_compressed},
     {FRAME_PROGRESS, TO_RECEIVER, LINKED, 16, TUNNEL_PROGRESS_BYTES_MAX, link_on_progress},
+    {FRAME_SCRIPT, TO_RECEIVER, LINKED, 8, 10 + SCRIPT_COPY_SHA_BYTES + SCRIPT_COPY_BYTES_MAX,
+     link_on_script},
 };
 
 _Static_assert(FRAME_TYPE_LAST < 64, "IN() has a bit for each type");

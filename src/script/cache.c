@@ -1,11 +1,12 @@
 /* Compiles scripts, and keeps their functions by the SHA-1 of the text.
  *
  * Scripts of SCRIPT LOAD stay until SCRIPT FLUSH. Clients may also generate a new text for each
- * EVAL, so of those scripts only the ones used recently stay. */
+ * EVAL, so of those scripts only the ones used recently stay. The leader port also has the scripts of kv/peer/script_copies.h. */
 #include "script_internal.h"
 
 #include "kv/client/resp.h"
 #include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
 
 #include <errno.h>
 #include <openssl/sha.h>
@@ -235,6 +236,39 @@ bool cache_load(lua_State *lua, const char *sha, struct bytes text, struct reply
     return true;
 }
 
+/* --- copies ---------------------------------------------------------------------------------- */
+
+const struct script_copy *cache_copy(const struct session *s, const char *sha)
+{
+    return s->route == NULL ? NULL : script_copies_find_sha(&s->clients->mesh->scripts, sha);
+}
+
+void cache_note_use(struct session *s, const char *sha, const struct bytes *text,
+                    enum script_shelf shelf)
+{
+    if (s->route == NULL)
+        return;
+    script_copies_use(s->clients->mesh, sha, text, shelf);
+    state_news_of_script(s, script_copy_id(sha));
+}
+
+/* Pushes the script that another leader has compiled, or replies with an error. */
+static bool cache_make_from_copy(lua_State *lua, const char *sha, struct reply *r)
+{
+    const struct script_copy *copy = cache_copy(scripts_of(lua)->run.call->session, sha);
+    if (copy == NULL) {
+        errors_reply_unknown(r);
+        return false;
+    }
+    struct bytes text = bytes_of(copy->text, copy->size);
+    if (copy->shelf == SCRIPT_SHELF_LOAD)
+        return cache_load(lua, sha, text, r);
+    if (!cache_make(lua, text, r))
+        return false;
+    cache_put(lua, SCRIPT_YOUNG, sha);
+    return true;
+}
+
 /* --- finding --------------------------------------------------------------------------------- */
 
 static bool cache_get_any(lua_State *lua, const char *sha, const struct bytes *text)
@@ -247,10 +281,8 @@ static bool cache_get_any(lua_State *lua, const char *sha, const struct bytes *t
         scripts_of(lua)->old--;
     } else {
         lua_pop(lua, 1);
-        if (text == NULL) {
-            errors_reply_unknown(r);
-            return false;
-        }
+        if (text == NULL)
+            return cache_make_from_copy(lua, sha, r);
         if (!cache_make(lua, *text, r))
             return false;
     }
@@ -263,6 +295,7 @@ bool cache_find(lua_State *lua, const char *sha, const struct bytes *text)
     struct script_run *run = &scripts_of(lua)->run;
     if (!cache_get_any(lua, sha, text))
         return false;
+    cache_note_use(run->call->session, sha, text, SCRIPT_SHELF_EVAL);
     if (!lua_istable(lua, -1))
         return true;
     lua_rawgeti(lua, -1, 2);

@@ -5,6 +5,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/job.h"
 #include "kv/data/replica.h"
+#include "kv/peer/script_copies.h"
 #include "kv/script/scripts.h"
 
 #include "spares.h"
@@ -216,6 +217,11 @@ void cache_open(lua_State *lua);
 bool cache_find(lua_State *lua, const char *sha, const struct bytes *text);
 /* The same for SCRIPT LOAD: keeps the script until SCRIPT FLUSH. */
 bool cache_load(lua_State *lua, const char *sha, struct bytes text, struct reply *r);
+/* Returns the copy that the session may use, or NULL. */
+const struct script_copy *cache_copy(const struct session *s, const char *sha);
+/* Notes for the next leader that the session counts on the script. text: NULL = it has sent only the SHA-1. */
+void cache_note_use(struct session *s, const char *sha, const struct bytes *text,
+                    enum script_shelf shelf);
 bool cache_has(lua_State *lua, const char *sha);
 /* Compiles text, never bytecode. Returns 0, or an error of Lua with its text on the stack. */
 int cache_compile(lua_State *lua, struct bytes text, const char *name);

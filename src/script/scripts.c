@@ -4,6 +4,7 @@
 #include "fiber.h"
 #include "kv/base/check.h"
 #include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
 #include "library.h"
 
 /* After a script that has left so much garbage, it is collected at once. */
@@ -115,7 +116,8 @@ static void scripts_call(lua_State *lua, int arguments, const char *name)
 
 static void scripts_eval(lua_State *lua, struct script_run *run)
 {
-    if (!cache_find(lua, run->sha, (run->how & SCRIPT_BY_SHA) != 0 ? NULL : &run->call->words[1]))
+    const struct bytes *text = (run->how & SCRIPT_BY_SHA) != 0 ? NULL : &run->call->words[1];
+    if (!cache_find(lua, run->sha, text))
         return;
     lua_rawgeti(lua, LUA_REGISTRYINDEX, SCRIPT_GLOBALS);
     scripts_push_arguments(lua, run->call);
@@ -366,8 +368,10 @@ struct script_text {
 static int scripts_load_protected(lua_State *lua)
 {
     struct script_text *t = lua_touserdata(lua, 1);
-    if (cache_load(lua, t->sha, t->call->words[2], t->call->reply))
-        reply_value_text(t->call->reply, t->sha);
+    if (!cache_load(lua, t->sha, t->call->words[2], t->call->reply))
+        return 0;
+    cache_note_use(t->call->session, t->sha, &t->call->words[2], SCRIPT_SHELF_LOAD);
+    reply_value_text(t->call->reply, t->sha);
     return 0;
 }
 
@@ -392,7 +396,10 @@ static int scripts_exist_protected(lua_State *lua)
         bool fits = call->words[i].size == SCRIPT_SHA_BYTES;
         if (fits)
             bytes_lower(call->words[i], sha);
-        reply_number(call->reply, fits && cache_has(lua, sha));
+        bool exists = fits && (cache_has(lua, sha) || cache_copy(call->session, sha) != NULL);
+        if (exists)
+            cache_note_use(call->session, sha, NULL, SCRIPT_SHELF_EVAL);
+        reply_number(call->reply, exists);
     }
     return 0;
 }
@@ -430,6 +437,8 @@ void scripts_flush(struct command_call *call)
     struct scripts *s = scripts_get(call);
     if (s == NULL)
         return;
+    if (call->session->of_leader_port || call->clients->mesh->election.began != 0)
+        script_copies_flush(call->clients->mesh);
     /* Libraries keep their variables, unless these fill the interpreter. */
     if (s->catalog.libraries == 0 || lua_cpcall(s->lua, scripts_forget, NULL) != 0 ||
         s->bytes > GARBAGE_BYTES) {

@@ -46,6 +46,14 @@ void access_log_out(struct session *s);
 /* Logs the session in, or replies with an error and returns false. Then nothing has changed. */
 bool access_log_in(struct command_call *call, struct bytes name, struct bytes password);
 
+/* What a ticket shows for a login. */
+enum access_proof { ACCESS_BY_NAME, ACCESS_BY_DIGEST, ACCESS_BY_PASSWORD };
+
+/* Logs a resumed session in. False if the same login would fail now. Only a trusted entrance may show a digest; for any
+ * other, a failure counts as a failed login. */
+bool access_log_in_again(struct session *s, struct moment now, struct bytes name,
+                         enum access_proof proof, struct bytes secret, bool is_trusted);
+
 /* --- refusals --------------------------------------------------------------------------------- */
 
 /* Checks whether the session's user may run the call. If not, passes the refusal to access_denied(). */

@@ -21,6 +21,9 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
  * group: a word of the call. */
 void blocking_needs_group(struct command_call *call, const struct bytes *group);
 
+/* Call after blocking_begin() if the command waits for what comes after this moment. It cannot be repeated on another leader. */
+void blocking_note_from_now(struct command_call *call);
+
 /* Runs the waiting commands whose keys have got something. If awaited_has_ready(), call it before each command, and in
  * every turn. */
 void blocking_serve(struct clients *clients, struct moment now);

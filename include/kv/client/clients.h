@@ -104,6 +104,7 @@ struct clients {
     uint32_t session_count;
     uint32_t backups; /* being sent to clients */
     uint64_t last_session_id;
+    struct client_ids ids;
     struct tracking tracking;
     struct resp_reader reader; /* for complete commands, shared by all sessions */
     struct buffer inline_scratch; /* the words of an inline command, without quotes */
@@ -139,7 +140,7 @@ bool clients_have_turn(const struct clients *clients);
 /* Logs that a client is refused because of --max-clients, and returns the error for it. */
 struct bytes clients_refuse_one_more(struct clients *clients, struct moment now, bool speaks_resp);
 
-/* Returns the session with this id. NULL if there is none, or if it only waits for its client to close the connection. */
+/* Returns the session with this client_id_of(). NULL if there is none, or if it only waits for its client to close the connection. */
 struct session *clients_find(const struct clients *clients, uint64_t id);
 
 /* All sessions must be closed before. */

@@ -20,6 +20,10 @@
 #define PUBSUB_KEYSPACE "__keyspace@"
 #define PUBSUB_KEYEVENT "__keyevent@"
 
+/* Sentinel's news. Most clients wait for +switch-master; node-redis only for +slave. */
+#define PUBSUB_SWITCH_CHANNEL "+switch-master"
+#define PUBSUB_SLAVE_CHANNEL  "+slave"
+
 struct node_config;
 struct subscription;
 

@@ -17,6 +17,7 @@
 #ifndef KV_CLIENT_ROUTE_H
 #define KV_CLIENT_ROUTE_H
 
+#include "kv/client/client_ids.h"
 #include "kv/client/receipts.h"
 #include "kv/client/session.h"
 #include "kv/client/session_state.h"
@@ -60,20 +61,20 @@ struct route {
     /* for the next leader */
     uint64_t id; /* of a proxied session's ticket */
     bool has_checkpoints; /* it is proxied, and its entrance takes them */
-    bool
-        is_reading; /* between route_read() and route_end_read(): the offset of its input is unknown */
+    bool is_reading; /* between route_read() and route_end_read(): its input has no offset */
     uint64_t input, output; /* bytes that it has got; that have left session.out */
     uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
     uint64_t repeated; /* as in its ticket; 0 once it has got past that input */
     uint64_t published; /* stamp of its last message or event in the log; 0 = none */
-    uint32_t waited_ms,
-        commands; /* of its ticket; those that have passed the gate since, up to 2 */
+    uint32_t waited_ms; /* as in its ticket */
+    uint32_t commands; /* that have passed the gate since, up to 2 */
     size_t blocked_bytes; /* of the command that waits for an item, like the next two */
     struct buffer blocked; /* only if it is not proxied */
     uint64_t blocked_mono_ms;
     struct checkpoint_news checkpoint; /* follows `held`; a final one follows all output */
     struct checkpoint told; /* the last one */
     bool has_told;
+    struct client_id client_id;
     struct session_state state_notes;
     struct receipts receipts;
 };
@@ -99,6 +100,15 @@ static inline uint64_t route_waited_ms(const struct session *s)
 
 /* Counts the connection as one that could not be resumed. The caller closes it. */
 void route_note_refusal(struct session *s, enum obstacle obstacle);
+
+/* True if an earlier leader may have seen the command that runs now. s->route may be NULL. */
+static inline bool route_repeats(const struct session *s)
+{
+    return s->route != NULL && s->route->repeated != 0;
+}
+
+/* Closes the connection instead of running such a command, which must write no reply. Earlier replies still leave. */
+void route_refuse_repeat(struct session *s, enum obstacle obstacle);
 
 /* Tells the leader that no more input comes. */
 void route_stop_input(struct session *s);

@@ -1,18 +1,14 @@
-/* The state of a session of the leader port, for the next leader: its login, settings, scripts and subscriptions.
+/* The state of a session of the leader port, for the next leader: its login, settings, scripts and subscriptions, and the
+ * commands after MULTI.
  *
- * The entrance keeps the bytes, and cannot read them. Each change gives the state a new number. */
+ * The entrance keeps the bytes, and does not read them. state_news.h notes the changes. */
 #ifndef KV_CLIENT_SESSION_STATE_H
 #define KV_CLIENT_SESSION_STATE_H
 
-#include "kv/client/session.h"
+#include "kv/client/state_news.h"
 #include "kv/peer/checkpoint.h"
 
 struct receipts_found;
-
-/* In struct route. */
-struct session_state {
-    uint32_t number;
-};
 
 void session_state_init(struct session_state *state, struct allocator *allocator);
 void session_state_close(struct session_state *state);
@@ -20,13 +16,12 @@ void session_state_close(struct session_state *state);
 /* Returns what no checkpoint could carry. An obstacle that a later command cannot remove comes first. */
 enum obstacle session_state_obstacle(const struct session *s);
 
-uint32_t session_state_number(struct session *s);
-
 /* Adds what has changed since the last call. The first call, and that after a restore or a reset, replaces the state. All news
  * since the last replacement take at most CHECKPOINT_STATE_BYTES_MAX together. */
 void session_state_write_news(struct session *s, struct checkpoint_news *news);
 
-/* Gives a new or reset session the state of the ticket, which must be that of found->point. Checks the login and the scripts. */
+/* Gives a new or reset session the state of found->point: that of the ticket, and the news of the receipts. Checks the login
+ * and the scripts. Writes no reply. After an obstacle, the caller must reset the session. */
 enum obstacle session_state_restore(struct session *s, struct moment now,
                                     const struct ticket *ticket,
                                     const struct receipts_found *found);

@@ -12,6 +12,9 @@ struct transaction {
     bool open; /* between MULTI and EXEC */
     bool failed; /* a command could not be queued, or a key not be watched */
     bool may_write; /* pause_counts_as_write() of a queued command */
+    bool acts_outside_log; /* a queued command must not be repeated: repeats.h */
+    bool is_told; /* a checkpoint has `told_bytes` of the queue */
+    size_t told_bytes;
     unsigned flags; /* of all queued commands */
     size_t count; /* queued commands */
     struct buffer queue; /* per command: word count, then size and bytes of each word */

@@ -7,6 +7,7 @@
 #include "kv/data/store.h"
 #include "kv/peer/expect.h"
 #include "kv/peer/members.h"
+#include "kv/peer/script_copies.h"
 #include "kv/peer/settings.h"
 #include "kv/peer/topics.h"
 #include "kv/peer/votes.h"
@@ -69,6 +70,7 @@ struct mesh {
     struct expiry_sweep sweep;
     struct tombstone_pass pass;
     struct topics topics; /* of this node's clients */
+    struct script_copies scripts;
     struct buffer arrived; /* messages from peers for them: messages_read() */
     struct election election;
     struct list tunnels_changed; /* struct tunnel: tunnels_next_changed() */

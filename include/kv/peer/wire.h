@@ -49,6 +49,9 @@ bool link_vector_fits(struct link *l, struct moment now, const struct vector *v)
 void link_send_hello(struct link *l, struct moment now);
 link_handler link_on_hello, link_on_refused, link_on_members;
 
+/* script_copies.c */
+link_handler link_on_script;
+
 /* messages.c */
 link_handler link_on_subscribers, link_on_message;
 /* Tells a new link's other end all topics of this node's clients. */

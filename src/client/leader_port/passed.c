@@ -10,6 +10,7 @@ static void begin_passage(struct route *r)
     passage_init(&r->passage, clients->replica->allocator, &clients->resumes,
                  hash_mix(clients->replica->origin, ++clients->last_passage));
     r->state = ROUTE_PASSED;
+    client_id_release(r->session);
 }
 
 /* Acts on the state of the passage. A subscriber of Sentinel's news gets them first: sentinel.h. */
@@ -106,7 +107,6 @@ enum obstacle passed_take_over(struct route *r, struct moment now)
     buffer_close(&s->in);
     session_forget_partial(s);
     s->in_searched = 0;
-    s->waits_for_leader = false;
     job_end(s);
     session_state_reset(s);
     r->newer = (struct route_batch){0};

@@ -1,6 +1,8 @@
 /* At the next leader: finds out from a ticket and the log where a connection stands, and lets it go on from there. */
 #include "route_internal.h"
 
+#include "../session/state_items.h"
+
 /* The first entry of the term commits all that earlier terms will ever commit. */
 bool resumption_may_begin(const struct clients *clients, struct moment now)
 {
@@ -18,6 +20,13 @@ void route_note_refusal(struct session *s, enum obstacle obstacle)
         s->clients->resumes.closed[obstacle]++;
 }
 
+void route_refuse_repeat(struct session *s, enum obstacle obstacle)
+{
+    if (!s->closing)
+        route_note_refusal(s, obstacle);
+    s->closing = true;
+}
+
 /* Appends the replies that the client lacks, and moves the point past their commands. */
 static enum obstacle catch_up_with_log(struct route *r, const struct ticket *ticket,
                                        struct receipts_found *found)
@@ -30,17 +39,29 @@ static enum obstacle catch_up_with_log(struct route *r, const struct ticket *tic
                              : is_fenced             ? receipts_find(s, ticket, found)
                                                      : OBSTACLE_DOUBT;
     if (obstacle == OBSTACLE_NONE)
-        obstacle = found->point.obstacle;
+        obstacle =
+            found->point.input < ticket->point.input ? OBSTACLE_DOUBT : found->point.obstacle;
     if (obstacle == OBSTACLE_NONE &&
         found->point.output != ticket->output + (buffer_size(&s->out) - before))
         return OBSTACLE_REPLY;
     return obstacle;
 }
 
+/* For WAIT: a peer that has the first entry of this term has all writes of earlier ones. */
+static void restore_last_write(struct session *s, const struct ticket *ticket)
+{
+    const struct oplog *log = &s->clients->replica->log;
+    s->wrote_log = log->term != 0;
+    if (s->wrote_log)
+        s->last_write =
+            ticket->point.position.term == log->term ? log->last : s->clients->mesh->election.first;
+}
+
 enum obstacle resumption_apply(struct route *r, struct moment now, const struct ticket *ticket)
 {
     struct session *s = r->session;
     struct receipts_found found = {.point = ticket->point};
+    buffer_init(&found.news, s->clients->replica->allocator);
     route_lead(r);
     enum obstacle obstacle = catch_up_with_log(r, ticket, &found);
     size_t committed_bytes = buffer_size(&s->out);
@@ -48,6 +69,7 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
         obstacle = session_state_restore(s, now, ticket, &found);
     if (obstacle == OBSTACLE_NONE)
         obstacle = receipts_resume(s, now, &found);
+    buffer_close(&found.news);
     session_note_failure(s);
     if (obstacle != OBSTACLE_NONE) {
         buffer_truncate(&s->out, committed_bytes);
@@ -62,18 +84,19 @@ enum obstacle resumption_apply(struct route *r, struct moment now, const struct 
     r->repeated = ticket->repeated > r->input ? ticket->repeated : 0;
     r->waited_ms = r->skips == 0 ? ticket->waited_ms : 0;
     r->commands = 0;
+    restore_last_write(s, ticket);
     return OBSTACLE_NONE;
 }
 
 bool resumption_of_guest(struct route *r, struct moment now)
 {
     struct tunnel *t = r->tunnel;
-    if (!resumption_may_begin(r->session->clients, now))
+    if (t->carrier == NULL || !resumption_may_begin(r->session->clients, now))
         return false;
     struct ticket ticket = ticket_read(&(struct frame_reader){.rest = buffer_bytes(&t->ticket)});
     ticket.id = r->id;
     (void)resumption_apply(r, now, &ticket);
-    buffer_close(&t->ticket);
+    state_wipe(&t->ticket);
     tunnel_note_change(t); /* its input has waited */
     return true;
 }

@@ -16,6 +16,7 @@ bool route_begin(struct session *s)
         return false;
     r->session = s;
     list_init(&r->waiting);
+    list_init(&r->client_id.of_bucket);
     list_push_back(&s->clients->routes, &r->all);
     buffer_init(&r->held, s->out.allocator);
     buffer_init(&r->blocked, allocator);
@@ -26,6 +27,8 @@ bool route_begin(struct session *s)
     s->route = r;
     s->of_leader_port = true;
     s->is_sharded = s->clients->shards != NULL;
+    if (routes_lead(s->clients->mesh))
+        client_id_assign(s);
     return true;
 }
 
@@ -48,6 +51,7 @@ void route_close(struct session *s)
     struct route *r = s->route;
     receipts_close(s);
     session_state_close(&r->state_notes);
+    client_id_release(s);
     if (r->tunnel != NULL)
         release_tunnel(r);
     passage_close(&r->passage, s->failed);
@@ -107,9 +111,16 @@ static void route_decide(struct route *r, struct moment now)
         route_wait(r);
 }
 
+static void note_end_of_repeats(struct route *r)
+{
+    if (r->repeated != 0 && r->state == ROUTE_LED && checkpoints_input(r) >= r->repeated)
+        r->repeated = 0;
+}
+
 bool route_read(struct session *s, struct moment now, struct bytes bytes)
 {
     struct route *r = s->route;
+    note_end_of_repeats(r); /* a blocked command may have ended */
     if (r->state == ROUTE_WAITS && routes_lead(s->clients->mesh))
         route_lead(r);
     if (r->state == ROUTE_PASSED) {
@@ -130,8 +141,7 @@ void route_end_read(struct session *s)
 {
     struct route *r = s->route;
     r->is_reading = false;
-    if (r->repeated != 0 && checkpoints_input(r) >= r->repeated)
-        r->repeated = 0;
+    note_end_of_repeats(r);
     if (r->has_checkpoints)
         receipts_end_read(s);
 }
@@ -436,8 +446,10 @@ bool routes_turn(struct clients *clients, struct moment now)
     bool stalls = e->hides_tail && !hid_tail && oplog_has_tail(&clients->replica->log);
     if (clients->routes_began != e->began || stalls)
         abandon_all(clients, now, stalls);
-    if (clients->routes_began != e->began && e->began != 0)
+    if (clients->routes_began != e->began && e->began != 0) {
         clients->routes_position = checkpoints_position(clients);
+        client_ids_begin_term(clients);
+    }
     clients->routes_began = e->began;
     pubsub_publish_held(clients, now);
     reopen_tail(clients, now);

@@ -16,6 +16,7 @@ static inline void route_lead(struct route *r)
 {
     r->state = ROUTE_LED;
     r->began = r->session->clients->mesh->election.began;
+    client_id_assign(r->session);
 }
 
 static inline void route_wait(struct route *r)

@@ -6,6 +6,7 @@
 #include "kv/client/command.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
+#include "user_internal.h"
 
 #include <stdio.h>
 
@@ -53,6 +54,7 @@ void access_log_out(struct session *s)
 {
     s->user = s->clients->users.closed ? NULL : s->clients->users.standard;
     s->password = USER_NO_PASSWORD;
+    state_news_of_logout(s);
 }
 
 bool access_log_in(struct command_call *call, struct bytes name, struct bytes password)
@@ -64,6 +66,7 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
     if (user != NULL) {
         s->user = user;
         s->password = found;
+        state_news_of_login(s, &password);
         return true;
     }
     /* The user may be stored in the cluster. Clients try again after LOADING, but not after WRONGPASS. */
@@ -86,6 +89,45 @@ bool access_log_in(struct command_call *call, struct bytes name, struct bytes pa
         .wanted = true, .only_delays = true, .timeout_ms = ACCESS_WRONG_DELAY_MS};
     call->quit = ++s->wrong_logins >= ACCESS_WRONG_LOGINS_MAX;
     return false;
+}
+
+static const struct user *user_of_proof(const struct users *users, struct bytes name,
+                                        enum access_proof proof, struct bytes secret,
+                                        uint32_t *found)
+{
+    const struct user *named = users_find(users, name), *user = NULL;
+    if (proof == ACCESS_BY_PASSWORD)
+        return users_check(users, name, secret, found);
+    if (proof == ACCESS_BY_DIGEST && secret.size == USER_DIGEST_BYTES)
+        user = users_find_by_digest(users, name, secret.data, found);
+    if (user == NULL && named != NULL && named->nopass)
+        user = named;
+    return user != NULL && user->is_on ? user : NULL;
+}
+
+bool access_log_in_again(struct session *s, struct moment now, struct bytes name,
+                         enum access_proof proof, struct bytes secret, bool is_trusted)
+{
+    const struct bytes auth = bytes_text("AUTH");
+    struct clients *clients = s->clients;
+    uint32_t found = USER_NO_PASSWORD;
+    const struct user *user = proof == ACCESS_BY_DIGEST && !is_trusted
+                                  ? NULL
+                                  : user_of_proof(&clients->users, name, proof, secret, &found);
+    if (user != NULL) {
+        s->user = user;
+        s->password = found;
+        state_news_of_login(s, proof == ACCESS_BY_PASSWORD ? &secret : NULL);
+    } else if (!is_trusted) {
+        access_denied(clients,
+                      &(struct denial){.reason = ACCESS_REFUSES_LOGIN,
+                                       .object = auth,
+                                       .command = command_find_original(&clients->commands, auth),
+                                       .user_name = name,
+                                       .session = s,
+                                       .now = now});
+    }
+    return user != NULL;
 }
 
 /* --- calls ------------------------------------------------------------------------------------ */

@@ -24,6 +24,8 @@ void pause_begin(const struct session *by, enum pause_mode mode, uint64_t until_
     struct pause *p = &by->clients->pause;
     bool is_of_leader = by->of_leader_port && (p->mode == PAUSE_NONE || p->led != 0);
     p->led = is_of_leader ? by->clients->mesh->election.began : 0;
+    if (by->route != NULL)
+        by->route->state_notes.has_paused = true;
     p->is_on = true;
     p->mode = mode > p->mode ? mode : p->mode;
     p->until_mono_ms = until_mono_ms > p->until_mono_ms ? until_mono_ms : p->until_mono_ms;

@@ -67,6 +67,9 @@ void text_pipe_note_array(struct session *s, struct moment now, struct bytes inp
 void text_pipe_note_end(struct session *s);
 void text_pipe_note_close(struct session *s);
 
+/* session_labels.c */
+void session_free_labels(struct session *s);
+
 /* pending.c */
 /* Sets s->failed if one of the session's buffers has failed. */
 void session_note_failure(struct session *s);

@@ -2,6 +2,7 @@
 #include "kv/client/transaction.h"
 
 #include "kv/client/clients.h"
+#include "kv/client/repeats.h"
 #include "kv/client/resp.h"
 #include "kv/client/shard_keys.h"
 #include "kv/data/deadlines.h"
@@ -179,6 +180,7 @@ bool transaction_add(struct command_call *call)
         buffer_append(&t->queue, call->words[i]);
     }
     t->may_write = t->may_write || pause_counts_as_write(call);
+    t->acts_outside_log = t->acts_outside_log || !command_may_repeat(command_row_of(call));
     t->flags |= call->command->flags;
     /* The flags of FUNCTION do not say whether its subcommand writes. */
     if (call->command->subcommands != NULL && call->command->may_write != NULL &&

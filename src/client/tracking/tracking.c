@@ -118,8 +118,10 @@ bool tracking_begin(struct session *s, const struct tracking_mode *mode,
     }
     s->tracker->mode = *mode;
     s->tracker->is_broken = false;
-    if (mode->target != NULL)
-        mode->target->is_target = true;
+    if (mode->target == NULL)
+        return true;
+    mode->target->is_target = true;
+    session_wake(mode->target); /* its entrance must learn that it cannot be resumed */
     return true;
 }
 

@@ -101,7 +101,7 @@ static void print_client(const struct command_call *call, const struct session *
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
     uint64_t now = call->now.mono_ms;
     session_addresses(s, theirs, ours, ADDRESS_BYTES);
-    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s", s->id, theirs, ours);
+    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s", client_id_of(s), theirs, ours);
     print_text(out, " name=", session_label(s, SESSION_NAME));
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", (now - s->opened_mono_ms) / 1000,
                   (now - s->active_mono_ms) / 1000);
@@ -221,7 +221,7 @@ static bool is_meant(const struct command_call *call, const struct session *s,
     char theirs[ADDRESS_BYTES], ours[ADDRESS_BYTES];
     if (!is_of_type(s, filter->type) || session_is_gone(s) ||
         (filter->skips_self && s == call->session) ||
-        (filter->id != 0 && s->id != (uint64_t)filter->id) ||
+        (filter->id != 0 && client_id_of(s) != (uint64_t)filter->id) ||
         (call->now.mono_ms - s->opened_mono_ms) / 1000 < (uint64_t)filter->age_s ||
         (filter->user != NULL &&
          (s->user == NULL || !bytes_equal(s->user->name, filter->user->name))) ||
@@ -360,7 +360,7 @@ static void cmd_client_unblock(struct command_call *call)
 
 static void cmd_client_id(struct command_call *call)
 {
-    reply_number(call->reply, (int64_t)call->session->id);
+    reply_number(call->reply, (int64_t)client_id_of(call->session));
 }
 
 static void cmd_client_getname(struct command_call *call)

@@ -32,7 +32,7 @@ static bool may_redirect(const struct command_call *call, const struct session *
 {
     const struct session *s = call->session;
     return to != NULL && to->of_leader_port == s->of_leader_port &&
-           (to->route == NULL || to->route->state == ROUTE_LED) &&
+           (to->route == NULL || to->route->state == ROUTE_LED) && client_id_is_believed(s, to) &&
            (to->user == s->user || may_close_others(call));
 }
 

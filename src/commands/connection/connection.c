@@ -91,7 +91,7 @@ static void greet(struct command_call *call)
     reply_value_text(r, "proto");
     reply_number(r, call->session->form == REPLY_RESP3 ? 3 : 2);
     reply_value_text(r, "id");
-    reply_number(r, (int64_t)call->session->id);
+    reply_number(r, (int64_t)client_id_of(call->session));
     reply_value_text(r, "mode");
     reply_value_text(r, call->session->is_sharded ? "cluster" : "standalone");
     reply_value_text(r, "role");

@@ -198,18 +198,14 @@ static void cmd_role(struct command_call *call)
 
 /* --- messages -------------------------------------------------------------------------------- */
 
-/* Most clients wait for +switch-master; node-redis only for +slave. */
-#define SWITCH_CHANNEL "+switch-master"
-#define SLAVE_CHANNEL  "+slave"
-
 /* The mark of a tunnel has a bit for each of these subscriptions, and above them the client's enum reply_form. */
 static const struct {
     enum topic_kind kind;
     const char *name;
-} MARKED[] = {{TOPIC_CHANNEL, SWITCH_CHANNEL},
-              {TOPIC_PATTERN, SWITCH_CHANNEL},
-              {TOPIC_CHANNEL, SLAVE_CHANNEL},
-              {TOPIC_PATTERN, SLAVE_CHANNEL}};
+} MARKED[] = {{TOPIC_CHANNEL, PUBSUB_SWITCH_CHANNEL},
+              {TOPIC_PATTERN, PUBSUB_SWITCH_CHANNEL},
+              {TOPIC_CHANNEL, PUBSUB_SLAVE_CHANNEL},
+              {TOPIC_PATTERN, PUBSUB_SLAVE_CHANNEL}};
 #define MARKED_COUNT (sizeof MARKED / sizeof MARKED[0])
 
 static void announce(struct session *s, struct moment now, const struct member *was,
@@ -218,13 +214,13 @@ static void announce(struct session *s, struct moment now, const struct member *
     const char *cluster = s->clients->replica->config.cluster;
     struct place from = place_of(s, was), to = place_of(s, is);
     char text[4 * ADDRESS_TEXT_BYTES + MEMBER_NAME_BYTES];
-    struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text(SWITCH_CHANNEL)};
+    struct message m = {.kind = TOPIC_CHANNEL, .channel = bytes_text(PUBSUB_SWITCH_CHANNEL)};
     snprintf(text, sizeof text, "%s %s %u %s %u", cluster, from.host, from.port, to.host, to.port);
     m.text = bytes_text(text);
     pubsub_tell(s, now, &m);
     snprintf(text, sizeof text, "slave %s:%u %s %u @ %s %s %u", from.host, from.port, from.host,
              from.port, cluster, to.host, to.port);
-    m.channel = bytes_text(SLAVE_CHANNEL);
+    m.channel = bytes_text(PUBSUB_SLAVE_CHANNEL);
     m.text = bytes_text(text);
     pubsub_tell(s, now, &m);
 }

@@ -344,11 +344,12 @@ static void wait_from_now(const struct reading *r)
     memcpy(words, given, call->word_count * sizeof *words);
     struct bytes *keys = words + (r->keys - given);
     char *texts = (char *)(words + call->word_count);
-    bool known = true;
+    bool known = true, from_now = false;
     for (size_t key = 0; known && key < r->key_count; key++) {
         struct db_elements s;
-        if ((id_is(r, key, "$") || id_is(r, key, "+")) &&
-            (known = db_elements_open(call, keys[key], DB_STREAM, &s)))
+        bool is_newest = id_is(r, key, "$") || id_is(r, key, "+");
+        from_now = from_now || is_newest;
+        if (is_newest && (known = db_elements_open(call, keys[key], DB_STREAM, &s)))
             keys[r->key_count + key] =
                 xid_text(db_stream_state(&s).last, texts + key * XID_TEXT_BYTES);
     }
@@ -356,6 +357,8 @@ static void wait_from_now(const struct reading *r)
     if (known)
         blocking_begin(call, (enum record_kind)DB_STREAM, keys, r->key_count,
                        (uint64_t)r->timeout_ms);
+    if (from_now)
+        blocking_note_from_now(call);
     call->words = given;
     allocator_free(db_allocator(call), words);
 }

@@ -365,6 +365,7 @@ void link_on_hello(struct link *l, struct moment now, struct frame_reader *paylo
     distance_note_answer(&l->distance, now.mono_ms);
     link_send_members(l);
     messages_begin(l);
+    script_copies_begin(l);
 }
 
 void link_on_refused(struct link *l, struct moment now, struct frame_reader *payload)

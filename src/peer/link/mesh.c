@@ -28,6 +28,7 @@ void mesh_init(struct mesh *mesh, struct replica *r)
     members_init(&mesh->members, r->allocator);
     mesh->settings.node = hash_checksum(bytes_text(r->config.name));
     list_init(&mesh->links);
+    mesh->scripts = (struct script_copies){.allocator = r->allocator};
     topics_init(&mesh->topics, r->allocator, hash_mix(r->config.random_seed, TOPIC_KINDS));
     buffer_init(&mesh->arrived, r->allocator);
     list_init(&mesh->tunnels_changed);
@@ -40,6 +41,7 @@ void mesh_close(struct mesh *mesh)
     store_cursor_close(&mesh->pass.cursor);
     members_close(&mesh->members);
     topics_close(&mesh->topics);
+    script_copies_close(&mesh->scripts);
     buffer_close(&mesh->arrived);
 }
 

@@ -1,0 +1,323 @@
+/* Gives a resumed session its state back. A gateway may have made all of it up, so it gets only what its user could ask for. */
+#include "route_internal.h"
+
+#include "../session/state_items.h"
+#include "kv/client/pubsub.h"
+#include "kv/client/repeats.h"
+#include "kv/client/shard_keys.h"
+#include "kv/client/transaction.h"
+
+struct item {
+    unsigned type, detail;
+    struct bytes text;
+};
+
+/* Walks over the items of a ticket, and then over the later ones of its receipts. */
+struct item_walk {
+    struct frame_reader ticket, receipts;
+    uint32_t number, last_number;
+};
+
+/* The last item of each type that has only one. */
+struct restored {
+    struct bytes settings; /* empty = those of a new connection */
+    struct item login;
+    struct bytes labels[SESSION_LABELS];
+};
+
+/* --- reading --------------------------------------------------------------------------------- */
+
+static struct bytes take_sized(struct frame_reader *from)
+{
+    size_t size = frame_read_u32(from);
+    from->failed = from->failed || size > from->rest.size;
+    struct bytes text = bytes_of(from->rest.data, from->failed ? 0 : size);
+    from->rest = bytes_after(from->rest, text.size);
+    return text;
+}
+
+static bool read_item(struct frame_reader *from, struct item *item)
+{
+    unsigned head = frame_read_u16(from);
+    *item = (struct item){.type = head & 0xff, .detail = head >> 8, .text = take_sized(from)};
+    return !from->failed;
+}
+
+static bool next_item(struct item_walk *w, struct item *item)
+{
+    if (w->ticket.rest.size > 0)
+        return read_item(&w->ticket, item);
+    while (w->number != w->last_number) {
+        uint32_t number = frame_read_u32(&w->receipts);
+        if (!read_item(&w->receipts, item))
+            return false;
+        if (number == w->number + 1) {
+            w->number++;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool settings_are_valid(const struct session *s, struct bytes text)
+{
+    if (text.size != SETTINGS_BYTES)
+        return false;
+    const uint8_t *at = text.data + 8;
+    return at[SETTINGS_FORM] <= REPLY_RESP3 && at[SETTINGS_REPLIES] <= SESSION_SILENT &&
+           at[SETTINGS_DATABASE] < (s->is_sharded ? 1 : s->clients->replica->config.databases) &&
+           at[SETTINGS_WRONG_LOGINS] < ACCESS_WRONG_LOGINS_MAX;
+}
+
+/* False if the item is malformed, or of a later version. */
+static bool note_restored(const struct session *s, struct restored *all, const struct item *item)
+{
+    switch (item->type) {
+    case ITEM_SETTINGS:
+        all->settings = item->text;
+        return settings_are_valid(s, item->text);
+    case ITEM_LOGIN:
+    case ITEM_LOGOUT:
+        all->login = *item;
+        return item->detail <= ACCESS_BY_PASSWORD;
+    case ITEM_LABEL:
+        if (item->detail < SESSION_LABELS)
+            all->labels[item->detail] = item->text;
+        return item->detail < SESSION_LABELS && session_label_is_valid(item->text);
+    case ITEM_SCRIPT:
+        return item->text.size == 8;
+    case ITEM_SUBSCRIBE:
+    case ITEM_UNSUBSCRIBE:
+        return item->detail < TOPIC_KINDS && item->text.size <= TOPIC_NAME_BYTES_MAX;
+    default:
+        return item->type == ITEM_QUEUE;
+    }
+}
+
+/* False if an item is malformed or missing. */
+static bool read_restored(const struct session *s, struct item_walk w, struct restored *all)
+{
+    struct item item;
+    while (next_item(&w, &item)) {
+        if (!note_restored(s, all, &item))
+            return false;
+    }
+    return !w.ticket.failed && w.number == w.last_number;
+}
+
+static bool has_flag(const struct restored *all, enum settings_flag flag)
+{
+    return all->settings.size > 0 && (all->settings.data[8 + SETTINGS_FLAGS] & flag) != 0;
+}
+
+/* --- the login and the settings -------------------------------------------------------------- */
+
+static bool restore_login(struct session *s, struct moment now, const struct restored *all)
+{
+    struct frame_reader text = {.rest = all->login.text};
+    struct bytes name = take_sized(&text);
+    stored_users_follow(&s->clients->stored, s->clients);
+    access_log_out(s);
+    s->stranger_mono_ms = now.mono_ms;
+    if (all->login.type != ITEM_LOGIN)
+        return s->user != NULL || !has_flag(all, SETTINGS_HAS_USER);
+    return !text.failed && access_log_in_again(s, now, name, (enum access_proof)all->login.detail,
+                                               text.rest, !state_is_from_gateway(s));
+}
+
+static bool restore_settings(struct session *s, const struct restored *all)
+{
+    s->form = REPLY_LINE; /* the entrance says otherwise in the input: passed_begin() */
+    if (all->settings.size > 0) {
+        const uint8_t *at = all->settings.data + 8;
+        s->form = (enum reply_form)at[SETTINGS_FORM];
+        s->replies = (enum session_replies)at[SETTINGS_REPLIES];
+        s->database = at[SETTINGS_DATABASE];
+        s->wrong_logins = at[SETTINGS_WRONG_LOGINS];
+    }
+    s->begun = has_flag(all, SETTINGS_BEGUN);
+    s->database_refused = has_flag(all, SETTINGS_DATABASE_REFUSED);
+    s->no_evict = has_flag(all, SETTINGS_NO_EVICT);
+    s->no_touch = has_flag(all, SETTINGS_NO_TOUCH);
+    for (unsigned which = 0; which < SESSION_LABELS; which++) {
+        if (!session_set_label(s, (enum session_label)which, all->labels[which]))
+            return false;
+    }
+    return true;
+}
+
+/* --- rights ---------------------------------------------------------------------------------- */
+
+/* True if the session's user could send the command with this word. */
+static bool could_send(const struct session *s, const char *name, struct bytes word)
+{
+    const struct bytes words[] = {bytes_text(name), word};
+    const struct command *c = command_find(&s->clients->commands, words[0]);
+    if (c == NULL || strcmp(c->name, name) != 0)
+        c = command_find_original(&s->clients->commands, words[0]);
+    return c->called[0] != 0 && user_check(s->user, c, words, 2).refusal == ACCESS_GRANTED;
+}
+
+static bool could_subscribe(const struct session *s)
+{
+    static const char *const names[TOPIC_KINDS] = {[TOPIC_CHANNEL] = "SUBSCRIBE",
+                                                   [TOPIC_PATTERN] = "PSUBSCRIBE",
+                                                   [TOPIC_SHARD] = "SSUBSCRIBE"};
+    for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
+        const struct subscription *at = NULL;
+        for (const struct topic *topic;
+             (topic = pubsub_next(s, (enum topic_kind)kind, &at)) != NULL;) {
+            if (!could_send(s, names[kind], topic_name(topic)))
+                return false;
+        }
+    }
+    return true;
+}
+
+/* Labels, the protocol and CLIENT REPLY give no rights. EXEC checks the queued commands. */
+static bool could_have_made_state(const struct session *s)
+{
+    char database[4];
+    snprintf(database, sizeof database, "%u", (unsigned)s->database);
+    return (s->database == 0 || could_send(s, "SELECT", bytes_text(database))) &&
+           (!s->no_evict || could_send(s, "CLIENT", bytes_text("NO-EVICT"))) &&
+           (!s->no_touch || could_send(s, "CLIENT", bytes_text("NO-TOUCH"))) &&
+           (s->transaction == NULL || could_send(s, "MULTI", bytes_of(NULL, 0))) &&
+           could_subscribe(s);
+}
+
+static bool has_rights_to_state(const struct session *s)
+{
+    if (state_is_from_gateway(s))
+        return could_have_made_state(s);
+    return s->subscriber == NULL || pubsub_are_all_allowed(s);
+}
+
+/* --- the commands after MULTI ---------------------------------------------------------------- */
+
+/* Reads the words of one command, as transaction.h keeps them. */
+static bool read_queued(struct frame_reader *from, struct buffer *words)
+{
+    buffer_truncate(words, 0);
+    for (uint64_t count = frame_read_u64(from); count > 0; count--) {
+        uint64_t size = frame_read_u64(from);
+        if (from->failed || size > from->rest.size)
+            return false;
+        struct bytes word = bytes_of(from->rest.data, (size_t)size);
+        from->rest = bytes_after(from->rest, word.size);
+        buffer_append(words, bytes_of(&word, sizeof word));
+    }
+    return buffer_size(words) > 0 && !buffer_failed(words);
+}
+
+static bool queue_again(struct session *s, struct moment now, const struct buffer *words,
+                        struct buffer *errors)
+{
+    struct reply reply = {.out = errors, .form = REPLY_RESP2};
+    struct command_call call = {.clients = s->clients,
+                                .replica = s->clients->replica,
+                                .session = s,
+                                .words = (const struct bytes *)(const void *)words->data,
+                                .word_count = buffer_size(words) / sizeof(struct bytes),
+                                .now = now,
+                                .database = s->database,
+                                .reply = &reply};
+    const struct command *c = call.command = command_find(&s->clients->commands, call.words[0]);
+    const struct command *row = c == NULL ? NULL : command_row_of(&call);
+    return row != NULL && command_arity_fits(c->arity, call.word_count) &&
+           command_arity_fits(row->arity, call.word_count) && command_may_repeat(row) &&
+           transaction_takes(&call) && transaction_add(&call);
+}
+
+static bool restore_queue(struct session *s, struct moment now, const struct item *item)
+{
+    struct frame_reader from = {.rest = item->text};
+    struct buffer words, errors;
+    if (item->detail != 0)
+        transaction_free(s);
+    if (transaction_of(s) == NULL)
+        return false;
+    s->transaction->open = true;
+    buffer_init(&words, s->clients->replica->allocator);
+    buffer_init(&errors, s->clients->replica->allocator);
+    bool is_queued = true;
+    while (is_queued && from.rest.size > 0)
+        is_queued = read_queued(&from, &words) && queue_again(s, now, &words, &errors);
+    buffer_close(&words);
+    buffer_close(&errors);
+    return is_queued;
+}
+
+/* --- all of it ------------------------------------------------------------------------------- */
+
+static enum obstacle restore_item(struct session *s, struct moment now, const struct item *item,
+                                  bool in_multi)
+{
+    if (item->type == ITEM_SCRIPT) {
+        state_news_of_script(s, get_u64(item->text.data));
+        if (script_copies_find(&s->clients->mesh->scripts, get_u64(item->text.data)) == NULL)
+            return OBSTACLE_SCRIPT;
+    } else if (item->type == ITEM_SUBSCRIBE && s->user != NULL) {
+        if (pubsub_subscribe(s, (enum topic_kind)item->detail, item->text) != 0)
+            return OBSTACLE_NO_ROOM;
+    } else if (item->type == ITEM_UNSUBSCRIBE) {
+        pubsub_unsubscribe(s, (enum topic_kind)item->detail, item->text);
+    } else if (item->type == ITEM_QUEUE && in_multi && !restore_queue(s, now, item)) {
+        return OBSTACLE_TRANSACTION;
+    }
+    return OBSTACLE_NONE;
+}
+
+/* The next map may have come with the next leader. */
+static bool has_foreign_channel(const struct session *s)
+{
+    const struct subscription *at = NULL;
+    const struct topic *topic = s->is_sharded ? pubsub_next(s, TOPIC_SHARD, &at) : NULL;
+    while (topic != NULL && shards_have(s->clients, topic_name(topic)))
+        topic = pubsub_next(s, TOPIC_SHARD, &at);
+    return topic != NULL;
+}
+
+static enum obstacle restore_items(struct session *s, struct moment now, struct item_walk w,
+                                   bool in_multi)
+{
+    enum obstacle obstacle = OBSTACLE_NONE;
+    struct item item;
+    while (obstacle == OBSTACLE_NONE && next_item(&w, &item))
+        obstacle = restore_item(s, now, &item, in_multi);
+    if (obstacle != OBSTACLE_NONE)
+        return obstacle;
+    if (in_multi && s->transaction == NULL)
+        return OBSTACLE_TRANSACTION;
+    if (!has_rights_to_state(s))
+        return OBSTACLE_LOGIN;
+    return has_foreign_channel(s) ? OBSTACLE_STATE : session_state_obstacle(s);
+}
+
+enum obstacle session_state_restore(struct session *s, struct moment now,
+                                    const struct ticket *ticket, const struct receipts_found *found)
+{
+    const struct item_walk walk = {.ticket.rest = ticket->state,
+                                   .receipts.rest = buffer_bytes(&found->news),
+                                   .number = ticket->point.state,
+                                   .last_number = found->point.state};
+    struct restored all = {0};
+    if (!read_restored(s, walk, &all))
+        return OBSTACLE_STATE;
+    bool in_multi = has_flag(&all, SETTINGS_IN_MULTI);
+    if (!restore_login(s, now, &all))
+        return OBSTACLE_LOGIN;
+    /* Receipts have no queue. */
+    if (in_multi && (found->point.input != ticket->point.input || s->user == NULL))
+        return OBSTACLE_TRANSACTION;
+    if (!restore_settings(s, &all))
+        return OBSTACLE_NO_ROOM;
+    enum obstacle obstacle = restore_items(s, now, walk, in_multi);
+    if (obstacle != OBSTACLE_NONE)
+        return obstacle;
+    if (all.settings.size > 0)
+        client_id_restore(s, get_u64(all.settings.data), state_is_from_gateway(s));
+    s->route->state_notes.number = found->point.state;
+    session_state_drop_public_news(s);
+    return OBSTACLE_NONE;
+}

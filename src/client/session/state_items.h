@@ -1,0 +1,51 @@
+/* The items of a session's state: "The state of a session" in docs/internals/wire.md. */
+#ifndef KV_CLIENT_SESSION_STATE_ITEMS_H
+#define KV_CLIENT_SESSION_STATE_ITEMS_H
+
+#include "session_internal.h"
+
+#include "kv/client/state_news.h"
+
+/* type (1), detail (1), size of the text (4) */
+#define ITEM_HEAD_BYTES 6u
+
+/* The queue of a longer transaction is not carried. */
+#define ITEM_QUEUE_BYTES_MAX (64u << 10)
+
+enum item_type {
+    ITEM_SETTINGS = 1,
+    ITEM_LOGIN, /* detail: enum access_proof */
+    ITEM_LOGOUT,
+    ITEM_LABEL, /* detail: enum session_label */
+    ITEM_SCRIPT,
+    ITEM_SUBSCRIBE, /* detail: enum topic_kind, like the next one */
+    ITEM_UNSUBSCRIBE,
+    ITEM_QUEUE /* detail: 1 = it begins a transaction. Has no number, and is in no receipt */
+};
+
+/* The text of ITEM_SETTINGS: the client id (8), then these bytes, up to 8. */
+enum { SETTINGS_FORM, SETTINGS_REPLIES, SETTINGS_DATABASE, SETTINGS_WRONG_LOGINS, SETTINGS_FLAGS };
+#define SETTINGS_BYTES 16u
+
+enum settings_flag {
+    SETTINGS_HAS_USER = 1,
+    SETTINGS_BEGUN = 2,
+    SETTINGS_DATABASE_REFUSED = 4,
+    SETTINGS_NO_EVICT = 8,
+    SETTINGS_NO_TOUCH = 16,
+    SETTINGS_IN_MULTI = 32
+};
+
+static inline bool state_is_from_gateway(const struct session *s)
+{
+    return s->is_proxied && tunnel_link(s->route->tunnel) == NULL;
+}
+
+/* state_news.c */
+void state_put_item(struct buffer *out, enum item_type type, unsigned detail, struct bytes text);
+/* Appends the items of the whole state, except for subscriptions and the queue. */
+void state_put_basics(struct buffer *out, const struct session *s);
+/* Overwrites the contents before it frees them. */
+void state_wipe(struct buffer *secret);
+
+#endif

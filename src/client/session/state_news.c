@@ -1,0 +1,219 @@
+/* Turns the changes of a session's state into items. */
+#include "state_items.h"
+
+#include "../rights/user_internal.h"
+#include "kv/client/pubsub.h"
+#include "kv/client/transaction.h"
+
+/* Leaves room for news, so that even the largest state is seldom replaced. */
+#define WHOLE_BYTES_MAX (CHECKPOINT_STATE_BYTES_MAX / 4 * 3)
+
+#define SCRIPT_ITEM_BYTES (ITEM_HEAD_BYTES + 8)
+
+/* --- items ----------------------------------------------------------------------------------- */
+
+static void put_item_head(struct buffer *out, enum item_type type, unsigned detail, size_t size)
+{
+    uint8_t head[ITEM_HEAD_BYTES] = {(uint8_t)type, (uint8_t)detail};
+    put_u32(head + 2, (uint32_t)size);
+    buffer_append(out, bytes_of(head, sizeof head));
+}
+
+void state_put_item(struct buffer *out, enum item_type type, unsigned detail, struct bytes text)
+{
+    put_item_head(out, type, detail, text.size);
+    buffer_append(out, text);
+}
+
+static uint64_t packed_settings(const struct session *s)
+{
+    bool in_multi = s->transaction != NULL && s->transaction->open;
+    unsigned flags = (s->user != NULL ? SETTINGS_HAS_USER : 0) | (s->begun ? SETTINGS_BEGUN : 0) |
+                     (s->database_refused ? SETTINGS_DATABASE_REFUSED : 0) |
+                     (s->no_evict ? SETTINGS_NO_EVICT : 0) | (s->no_touch ? SETTINGS_NO_TOUCH : 0) |
+                     (in_multi ? SETTINGS_IN_MULTI : 0);
+    return (uint64_t)s->form << 8 * SETTINGS_FORM | (uint64_t)s->replies << 8 * SETTINGS_REPLIES |
+           (uint64_t)s->database << 8 * SETTINGS_DATABASE |
+           (uint64_t)s->wrong_logins << 8 * SETTINGS_WRONG_LOGINS |
+           (uint64_t)flags << 8 * SETTINGS_FLAGS;
+}
+
+static struct bytes settings_text(const struct session *s, uint8_t text[SETTINGS_BYTES])
+{
+    put_u64(text, s->route->client_id.value);
+    put_u64(text + 8, packed_settings(s));
+    return bytes_of(text, SETTINGS_BYTES);
+}
+
+/* ACL GETUSER shows digests, so only a node is trusted with one. */
+static void put_login(struct buffer *out, const struct session *s)
+{
+    enum access_proof proof = s->password == USER_NO_PASSWORD ? ACCESS_BY_NAME
+                              : state_is_from_gateway(s)      ? ACCESS_BY_PASSWORD
+                                                              : ACCESS_BY_DIGEST;
+    struct bytes secret = bytes_of(NULL, 0);
+    if (proof == ACCESS_BY_DIGEST)
+        secret = bytes_of(user_digest(s->user, s->password), USER_DIGEST_BYTES);
+    else if (proof == ACCESS_BY_PASSWORD)
+        secret = buffer_bytes(&s->route->state_notes.password);
+    put_item_head(out, ITEM_LOGIN, proof, 4 + s->user->name.size + secret.size);
+    frame_put_u32(out, (uint32_t)s->user->name.size);
+    buffer_append(out, s->user->name);
+    buffer_append(out, secret);
+}
+
+void state_put_basics(struct buffer *out, const struct session *s)
+{
+    const struct session_state *state = &s->route->state_notes;
+    uint8_t text[SETTINGS_BYTES];
+    state_put_item(out, ITEM_SETTINGS, 0, settings_text(s, text));
+    if (state->is_logged_in && s->user != NULL)
+        put_login(out, s);
+    for (unsigned which = 0; which < SESSION_LABELS; which++) {
+        struct bytes label = session_label(s, (enum session_label)which);
+        if (label.size > 0)
+            state_put_item(out, ITEM_LABEL, which, label);
+    }
+    for (size_t i = 0; i < state->scripts.capacity; i++) {
+        put_u64(text, state->scripts.slots[i]);
+        if (state->scripts.slots[i] != 0)
+            state_put_item(out, ITEM_SCRIPT, 0, bytes_of(text, 8));
+    }
+}
+
+void state_wipe(struct buffer *secret)
+{
+    volatile uint8_t *data = secret->data;
+    for (size_t i = 0; i < secret->end; i++)
+        data[i] = 0;
+    buffer_close(secret);
+}
+
+/* --- changes --------------------------------------------------------------------------------- */
+
+/* A state that is too large must shrink by half, or each change at the limit would write all of it. */
+static void judge_size(const struct session *s)
+{
+    struct session_state *state = &s->route->state_notes;
+    size_t bytes = state->topic_bytes + state->scripts.count * SCRIPT_ITEM_BYTES +
+                   buffer_size(&state->password) + (s->user != NULL ? s->user->name.size : 0);
+    for (unsigned which = 0; which < SESSION_LABELS; which++)
+        bytes += session_label(s, (enum session_label)which).size;
+    state->is_too_large =
+        bytes > WHOLE_BYTES_MAX / (state->is_too_large ? 2 : 1) || buffer_failed(&state->password);
+}
+
+/* Numbers a change. Returns true if its item, which has about this size, must be added to the news. */
+static bool begin_change(const struct session *s, size_t size)
+{
+    struct session_state *state = &s->route->state_notes;
+    judge_size(s);
+    state->number++;
+    state->is_told = state->is_told && !state->is_too_large &&
+                     state->told_bytes + buffer_size(&state->news) + size <= state->told_bytes_max;
+    return state->is_told;
+}
+
+static void note_item(const struct session *s, enum item_type type, unsigned detail,
+                      struct bytes text)
+{
+    struct session_state *state = &s->route->state_notes;
+    struct buffer *public_news = &state->public_news;
+    size_t size = 4 + ITEM_HEAD_BYTES + text.size;
+    if (begin_change(s, size))
+        state_put_item(&state->news, type, detail, text);
+    if (!s->route->has_checkpoints || size > SESSION_STATE_PUBLIC_BYTES)
+        return;
+    while (buffer_size(public_news) + size > SESSION_STATE_PUBLIC_BYTES)
+        buffer_consume(public_news,
+                       4 + ITEM_HEAD_BYTES + get_u32(buffer_bytes(public_news).data + 4 + 2));
+    frame_put_u32(public_news, state->number);
+    state_put_item(public_news, type, detail, text);
+    if (buffer_failed(public_news))
+        buffer_close(public_news);
+}
+
+void state_news_of_login(struct session *s, const struct bytes *password)
+{
+    if (s->route == NULL)
+        return;
+    struct session_state *state = &s->route->state_notes;
+    state->is_logged_in = true;
+    state_wipe(&state->password);
+    if (password != NULL && s->password != USER_NO_PASSWORD && state_is_from_gateway(s))
+        buffer_append(&state->password, *password);
+    /* A replacement also makes the entrance forget an earlier password. */
+    state->is_told = false;
+    (void)begin_change(s, 0);
+}
+
+void state_news_of_logout(struct session *s)
+{
+    if (s->route == NULL || !s->route->state_notes.is_logged_in)
+        return;
+    struct session_state *state = &s->route->state_notes;
+    state->is_logged_in = state->is_told = false;
+    state_wipe(&state->password);
+    note_item(s, ITEM_LOGOUT, 0, bytes_of(NULL, 0));
+}
+
+void state_news_of_label(struct session *s, enum session_label which)
+{
+    if (s->route != NULL)
+        note_item(s, ITEM_LABEL, which, session_label(s, which));
+}
+
+void state_news_of_topic(struct session *s, const struct topic *topic, bool is_subscribed)
+{
+    if (s->route == NULL)
+        return;
+    struct session_state *state = &s->route->state_notes;
+    struct bytes name = topic_name(topic);
+    size_t size = ITEM_HEAD_BYTES + name.size;
+    state->topic_bytes = is_subscribed ? state->topic_bytes + size : state->topic_bytes - size;
+    if (bytes_equal(name, bytes_text(PUBSUB_SWITCH_CHANNEL)) ||
+        bytes_equal(name, bytes_text(PUBSUB_SLAVE_CHANNEL)))
+        state->sentinel_topics =
+            is_subscribed ? state->sentinel_topics + 1 : state->sentinel_topics - 1;
+    note_item(s, is_subscribed ? ITEM_SUBSCRIBE : ITEM_UNSUBSCRIBE, topic->kind, name);
+}
+
+void state_news_of_script(struct session *s, uint64_t id)
+{
+    if (s->route == NULL || hash_set_has(&s->route->state_notes.scripts, id))
+        return;
+    struct session_state *state = &s->route->state_notes;
+    uint8_t text[8];
+    put_u64(text, id);
+    if (state->scripts.count == SESSION_STATE_SCRIPTS_MAX || hash_set_add(&state->scripts, id) != 0)
+        state->has_too_many_scripts = true;
+    else
+        note_item(s, ITEM_SCRIPT, 0, bytes_of(text, sizeof text));
+}
+
+/* --- for checkpoints and receipts ------------------------------------------------------------ */
+
+/* Settings change in many places, so they are compared instead. */
+uint32_t session_state_number(struct session *s)
+{
+    struct session_state *state = &s->route->state_notes;
+    uint64_t settings = packed_settings(s);
+    uint8_t text[SETTINGS_BYTES];
+    if (settings != state->settings || s->route->client_id.value != state->client_id) {
+        state->settings = settings;
+        state->client_id = s->route->client_id.value;
+        note_item(s, ITEM_SETTINGS, 0, settings_text(s, text));
+    }
+    return state->number;
+}
+
+struct bytes session_state_public_news(const struct session *s)
+{
+    return buffer_bytes(&s->route->state_notes.public_news);
+}
+
+void session_state_drop_public_news(struct session *s)
+{
+    if (s->route->state_notes.public_news.capacity > 0)
+        buffer_close(&s->route->state_notes.public_news);
+}
