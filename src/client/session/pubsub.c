@@ -74,6 +74,7 @@ static int subscribe_to(struct session *s, struct topic *topic)
     list_push_back(&topic->subscriptions, &made->of_topic);
     s->clients->mesh->topics.bytes += sizeof *made;
     topic->clients++;
+    state_news_of_topic(s, topic, true);
     return 0;
 }
 
@@ -105,6 +106,7 @@ static void pubsub_remove(struct session *s, struct subscription *subscription)
     allocator_free(allocator, subscription);
     s->clients->mesh->topics.bytes -= sizeof *subscription;
     topic->clients--;
+    state_news_of_topic(s, topic, false);
     topic_changed(s->clients->mesh, topic);
 }
 
