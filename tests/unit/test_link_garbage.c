@@ -124,6 +124,12 @@ static void send_frame(struct peer *x, enum frame_type type)
         frame_put_u64(&x->frame, 7);
         peer_send(x, FRAME_PROGRESS);
         break;
+    case FRAME_SCRIPT:
+        frame_put_u64(peer_begin(x), 0);
+        frame_put_u16(&x->frame, SCRIPT_SHELF_LOAD);
+        buffer_append_text(&x->frame, "e0e1f9fabfc9d4800c877a703b823ac0578ff8dbreturn 1");
+        peer_send(x, FRAME_SCRIPT);
+        break;
     case FRAME_SETTING:
         frame_put_u64(peer_begin(x), 7);
         frame_put_text(&x->frame, bytes_text("notify-keyspace-events"));
@@ -175,6 +181,7 @@ static bool is_allowed(enum situation s, enum frame_type type)
     case FRAME_MESSAGE:
     case FRAME_CANDIDATE:
     case FRAME_PROGRESS:
+    case FRAME_SCRIPT:
         return receiver && situation_state(s) != LINK_HELLO;
     case FRAME_DELTA_REQUEST:
     case FRAME_VOTE:
@@ -248,6 +255,7 @@ TEST(link_ends_at_the_header_of_an_oversized_frame)
                  {RECEIVER_LIVE, FRAME_DIGEST, 8 * STORE_GROUPS + 1},
                  {RECEIVER_LIVE, FRAME_SUBSCRIBERS, 8 + TOPIC_NAME_BYTES_MAX + 1},
                  {RECEIVER_LIVE, FRAME_MESSAGE, 600u << 20},
+                 {RECEIVER_LIVE, FRAME_SCRIPT, 2 * SCRIPT_COPY_BYTES_MAX},
                  {RECEIVER_LIVE, FRAME_CANDIDATE, 2u << 20},
                  {SENDER_LIVE, FRAME_VOTE, 2u << 20},
                  {SENDER_LIVE, FRAME_TUNNEL_OPEN, TUNNEL_OPEN_BYTES_MAX + 1},
