@@ -1,0 +1,195 @@
+/* The leader's end of a gateway's connection. */
+#include "rig.h"
+#include "unit.h"
+
+#include "kv/client/carriers.h"
+
+static struct node *start(struct rig *r, void **state)
+{
+    rig_start_nodes(*state);
+    rig_open(r, *state, 1);
+    rig_settle(r);
+    return r->pair->nodes[0].node;
+}
+
+/* The newest guest. */
+static struct route *guest_of(struct node *n)
+{
+    return container_of(n->clients.routes.prev, struct route, all);
+}
+
+PAIR_TEST(1, carrier_sends_a_reply_in_the_turn_of_its_request)
+{
+    struct rig r;
+    start(&r, state);
+    rig_send(&r, 0, "PING\n");
+    rig_turn(&r);
+    assert_int_equal(buffer_size(&r.apps[0].client.passage.tunnel->in), strlen("+PONG\n"));
+    rig_close(&r);
+}
+
+PAIR_TEST(3, carrier_holds_the_reply_of_a_guest_until_it_is_confirmed)
+{
+    struct rig r;
+    start(&r, state);
+    pair_cut(r.pair, 0, 1);
+    pair_cut(r.pair, 0, 2);
+    assert_string_equal(rig_ask(&r, 0, "INCR n\n"), "");
+    pair_heal(r.pair, 0, 2);
+    rig_run(&r, 2 * NODE_TICK_MS);
+    assert_string_equal(rig_wait(&r, 0), "1\n");
+    rig_close(&r);
+}
+
+PAIR_TEST(3, carrier_begins_only_when_a_quorum_has_confirmed_the_leader)
+{
+    struct rig r;
+    struct pair *p = *state;
+    rig_start_nodes(p);
+    pair_cut(p, 0, 1);
+    pair_cut(p, 0, 2);
+    rig_open(&r, p, 1);
+    rig_run(&r, 500);
+    assert_int_equal(r.gateway->counts.carriers, 0);
+    rig_close(&r);
+}
+
+PAIR_TEST(3, carrier_moves_the_position_of_a_blocked_guest_and_of_new_ones)
+{
+    struct rig r;
+    struct node *n = start(&r, state);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    rig_ask(&r, 1, "SET k v\n");
+    rig_run(&r, 3 * NODE_TICK_MS);
+    assert_true(oplog_is_same(r.apps[0].client.passage.tunnel->progress, n->replica.log.merged));
+    assert_true(oplog_is_same(r.gateway->committed, n->replica.log.merged));
+    rig_close(&r);
+}
+
+PAIR_TEST(3, carrier_brings_the_last_replies_and_final_checkpoints_before_its_node_stops)
+{
+    struct rig r;
+    struct node *n = start(&r, state);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    rig_send(&r, 1, "INCR n\n");
+    rig_turn(&r);
+    node_begin_stop(n, pair_now(r.pair, 0));
+    for (int turn = 0; !node_has_handed_over(n, pair_now(r.pair, 0)); turn++) {
+        assert_true(turn < 100);
+        rig_turn(&r);
+    }
+    assert_true(list_is_empty(&n->clients.carriers));
+    rig_stop(&r, 0);
+    rig_run(&r, 500);
+    assert_string_equal(rig_wait(&r, 1), "1\n");
+    assert_int_equal(r.apps[0].client.passage.repeated, 0); /* nothing was in doubt */
+    rig_ask(&r, 1, "RPUSH jobs first\n");
+    assert_non_null(strstr(rig_wait(&r, 0), "first"));
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_of_a_silent_gateway_ends_and_takes_no_item)
+{
+    struct rig r;
+    start(&r, state);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    r.stalled[0] = true;
+    rig_run(&r, 2000 + NODE_TICK_MS);
+    pair_command(r.pair, 0, "RPUSH jobs first");
+    assert_string_equal(pair_command(r.pair, 0, "LLEN jobs"), "1");
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_outlasts_the_idle_timeout_and_a_kill_of_normal_clients)
+{
+    struct rig r;
+    struct node *n = start(&r, state);
+    rig_ask(&r, 0, "PING\n");
+    assert_string_equal(rig_ask(&r, 1, "CLIENT KILL TYPE normal\n"),
+                        "2\n"); /* with pair_command's */
+    assert_false(r.apps[0].is_open);
+    n->replica.config.idle_timeout_s = 1;
+    rig_run(&r, 3000);
+    assert_false(r.apps[1].is_open);
+    assert_int_equal(r.gateway->counts.carriers, 1);
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_needs_only_its_own_right_and_ends_without_it)
+{
+    struct rig r;
+    struct pair *p = *state;
+    char text[NOTICE_TEXT_BYTES];
+    rig_start_nodes(p);
+    assert_string_equal(pair_command(p, 0, "ACL SETUSER gw on >secret +gateway"), "OK");
+    rig_open(&r, p, 1);
+    r.gateway->config.user = "gw";
+    r.gateway->config.password = "secret";
+    assert_non_null(strstr(rig_ask(&r, 0, "ACL WHOAMI\n"), "default"));
+    pair_command(p, 0, "ACL SETUSER gw +@all -@dangerous");
+    rig_run(&r, 500);
+    assert_false(gateway_is_healthy(r.gateway, p->now, text));
+    assert_non_null(strstr(text, "+gateway"));
+    pair_command(p, 0, "ACL SETUSER gw +gateway");
+    rig_run(&r, 2500);
+    assert_true(gateway_is_healthy(r.gateway, p->now, text));
+    pair_command(p, 0, "ACL DELUSER gw");
+    rig_run(&r, 1500);
+    assert_false(gateway_is_healthy(r.gateway, p->now, text));
+    assert_non_null(strstr(text, "wrong user name or password"));
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_shows_its_guests_with_the_address_of_the_gateway)
+{
+    struct rig r;
+    start(&r, state);
+    assert_non_null(
+        strstr(rig_ask(&r, 1, "CLIENT INFO\n"), " addr=" RIG_IP ":5001 laddr=10.0.0.1:6379 "));
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_gives_the_same_number_of_two_gateways_different_ids)
+{
+    struct rig first, second;
+    struct node *n = start(&first, state);
+    rig_open(&second, first.pair, 1);
+    rig_ask(&first, 0, "PING\n");
+    uint64_t id = guest_of(n)->id;
+    rig_ask(&second, 0, "PING\n");
+    assert_int_equal(first.apps[0].client.passage.id, second.apps[0].client.passage.id);
+    assert_int_not_equal(guest_of(n)->id, id);
+    rig_close(&first);
+    rig_close(&second);
+}
+
+PAIR_TEST(1, carrier_admits_no_guest_over_max_clients)
+{
+    struct rig r;
+    struct node *n = start(&r, state);
+    n->replica.config.max_clients = n->clients.session_count + 1;
+    assert_string_equal(rig_ask(&r, 0, "PING\n"), "+PONG\n");
+    assert_non_null(strstr(rig_ask(&r, 1, "PING\n"), "too many clients"));
+    assert_false(r.apps[1].is_open);
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_is_not_read_while_it_has_too_many_tunnels)
+{
+    struct rig r;
+    start(&r, state);
+    struct gateway_line *l = r.gateway->carrier;
+    struct session *s = &rig_carrier(&r)->session;
+    s->unsent = GREETING_UNSENT_BYTES; /* the gateway takes no refusals */
+    for (int opened = 0; session_wants_input(s); opened++) {
+        assert_true(opened < 2000);
+        struct tunnel *t = tunnel_open(&l->tunnels);
+        t->owner = &r;
+        tunnel_send(t);
+        session_read(s, r.pair->now, buffer_bytes(gateway_line_output(l)));
+        buffer_close(&l->out);
+        t->owner = NULL;
+        node_turn(r.pair->nodes[0].node, r.pair->now);
+    }
+    rig_close(&r);
+}
