@@ -26,9 +26,14 @@ fuzz_target(session_line fuzz_session.c resp_replies.c)
 fuzz_target(session_resp fuzz_session.c resp_replies.c)
 target_compile_definitions(fuzz_session_resp PRIVATE FUZZ_RESP)
 
+# Tunnels need a gateway, and nodes that have a leader.
+set(rig tunnel_ends.c ${unit}/rig.c ${unit}/visitor.c)
+fuzz_target(tunnels fuzz_tunnels.c ${rig})
+
 # TLS needs its two ends.
 fuzz_target(tls fuzz_tls.c ${unit}/tls_pair.c)
 
 # Makes the inputs that fuzzing begins with: tests/fuzz/run --seeds
-add_executable(fuzz_seeds seeds.c seeds_rdb.c seeds_texts.c ${unit}/tls_pair.c)
+add_executable(fuzz_seeds seeds.c seeds_rdb.c seeds_texts.c seeds_tunnels.c ${rig}
+               ${unit}/tls_pair.c)
 target_link_libraries(fuzz_seeds PRIVATE fuzz)

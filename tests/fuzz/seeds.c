@@ -308,6 +308,7 @@ int main(int argc, char **argv)
     directory = argv[1];
     seeds_of_texts();
     seeds_of_rdb();
+    seeds_of_tunnels();
     seed_tls();
     seed_peers(false);
     seed_peers(true);

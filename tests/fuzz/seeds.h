@@ -13,4 +13,7 @@ void seeds_of_texts(void);
 /* seeds_rdb.c: what Redis saves. */
 void seeds_of_rdb(void);
 
+/* seeds_tunnels.c: what the leader and the entrances of its guests say to each other. */
+void seeds_of_tunnels(void);
+
 #endif
