@@ -2,6 +2,7 @@
 #include "kv/options/options.h"
 #include "kv/options/secrets.h"
 #include "kv/server/converter.h"
+#include "kv/server/gateway.h"
 #include "kv/server/healthcheck.h"
 #include "kv/server/server.h"
 #include "kv/transfer/changes.h"
@@ -84,6 +85,8 @@ static int run(int argc, char **argv)
     }
     if (options.healthcheck)
         return healthcheck_run(&options);
+    if (options_are_for_gateway(&options))
+        return gateway_run(&options);
     return server_run(&options, argv);
 }
 

@@ -6,6 +6,7 @@
 #include "kv/options/value.h"
 #include "kv/options/variables.h"
 #include "options_file.h"
+#include "options_gateway.h"
 #include "options_table.h"
 #include "redis_settings.h"
 #include "written.h"
@@ -35,7 +36,7 @@ struct parser {
     struct options *o;
     const char *path; /* of the configuration file; borrowed; NULL = none */
     struct source path_source;
-    struct source sources[OPTION_COUNT]; /* of the values in `o`, except the peers */
+    struct source sources[OPTION_COUNT]; /* of the values in `o` */
     const struct option *above; /* previous option in the file */
     struct redis_command redis; /* what the command line has of Redis */
     char reason[REASON_BYTES];
@@ -99,22 +100,20 @@ static int fail_value(struct parser *p, const struct option *option, struct sour
     return fail_part(p, option, source, text, NULL);
 }
 
-/* Replaces the peers, or adds to them if text continues a list. */
-static int set_peers(struct parser *p, struct source source, const char *text, bool continues)
+/* Replaces the addresses, or adds to them if text continues a list. */
+static int set_list(struct parser *p, const struct option *option, struct source source,
+                    const char *text, bool continues)
 {
-    if (!continues)
-        p->o->peer_count = 0;
-    const char *bad = option_add_peers(p->o, text);
-    if (bad != NULL)
-        return fail_part(p, &OPTION_TABLE[OPTION_PEERS_ID], source, text, bad);
-    return 0;
+    const char *bad = option_add_addresses(p->o, option, text, continues);
+    p->sources[option - OPTION_TABLE] = source;
+    return bad == NULL ? 0 : fail_part(p, option, source, text, bad);
 }
 
 static int options_set(struct parser *p, const struct option *option, struct source source,
                        const char *text)
 {
-    if (option->kind == OPTION_PEERS)
-        return set_peers(p, source, text, false);
+    if (option_is_list(option))
+        return set_list(p, option, source, text, false);
     bool is_leader_port = option == &OPTION_TABLE[OPTION_LEADER_PORT_ID];
     bool is_auto = is_leader_port && strcmp(text, "auto") == 0;
     if (option_store(p->o, option, is_auto ? AUTO_LEADER_PORT : text) != 0)
@@ -137,7 +136,7 @@ static int set_written(struct parser *p, const struct option *option, struct sou
         describe_source(p, option, source, from);
         result = fail(p, "--%s \"" SHOWN "\" (%s): %s", option->name, text, from, reason);
     } else if (continues) {
-        result = set_peers(p, source, value, true);
+        result = set_list(p, option, source, value, true);
     } else if (value[0] != '\0' || source.kind != SOURCE_ENVIRONMENT) {
         result = options_set(p, option, source, value);
     }
@@ -170,7 +169,7 @@ static int set_from_file(void *user, int line, const char *key, const char *valu
                     p->path, line, key, variables_is_secret(key) ? "..." : value, advice);
     }
     p->above = option;
-    if (!continues || option->kind == OPTION_PEERS)
+    if (!continues || option_is_list(option))
         return set_written(p, option, source, value, continues);
     return fail(p,
                 "--%s \"" SHOWN "\" (" SHOWN
@@ -237,6 +236,8 @@ static int read_environment(struct parser *p, char **env)
         const char *value = option_is_only_flag(option) ? NULL : find_variable(env, name);
         if (value == NULL && i == OPTION_CLIENT_PASSWORD_FILE_ID)
             value = find_variable(env, VARIABLES_CLIENT_FILE);
+        if (value != NULL && i == OPTION_GATEWAY_ID) /* also if it is wrong: see means_gateway() */
+            p->sources[i].kind = SOURCE_ENVIRONMENT;
         if (value != NULL)
             result = set_written(p, option, (struct source){SOURCE_ENVIRONMENT, 0}, value, false);
         if (result != 0)
@@ -280,13 +281,17 @@ static bool misspells_safeguard(const struct parser *p, const char *entry,
     return false;
 }
 
+static bool is_task(const struct options *o)
+{
+    return o->check[0] != '\0' || o->fetch[0] != '\0' || o->reshard[0] != '\0' || o->export_json ||
+           o->export_rdb || o->import_json || o->unpack || o->rewind[0] != '\0';
+}
+
 /* Tasks such as --check and --import need no variables. */
 static int check_environment(struct parser *p, char **env)
 {
     char text[VARIABLES_TEXT_BYTES];
-    if (p->o->check[0] != '\0' || p->o->fetch[0] != '\0' || p->o->reshard[0] != '\0' ||
-        p->o->export_json || p->o->export_rdb || p->o->import_json || p->o->unpack ||
-        p->o->rewind[0] != '\0')
+    if (is_task(p->o))
         return 0;
     for (; *env != NULL; env++) {
         if (variables_check(*env, text) == VARIABLES_REFUSED || misspells_safeguard(p, *env, text))
@@ -348,8 +353,10 @@ static int scan_flags(struct parser *p, char **argv, int argc)
         int result = next_flag(p, argv, &i, &flag);
         if (result != 0)
             return result;
-        if (flag.option->kind == OPTION_SWITCH)
+        if (flag.option->kind == OPTION_SWITCH) {
             memcpy((char *)p->o + flag.option->offset, &(bool){true}, sizeof(bool));
+            p->sources[flag.option - OPTION_TABLE].kind = SOURCE_COMMAND_LINE;
+        }
         if (flag.option->kind == OPTION_CONFIG) {
             p->path = flag.value;
             p->path_source = (struct source){SOURCE_COMMAND_LINE, 0};
@@ -561,6 +568,58 @@ static int check_conflicts(struct parser *p)
     return result != 0 ? result : check_disk_options(p);
 }
 
+/* KV_GATEWAY may belong to another program beside a node of a cluster, or beside a task. Anywhere else, a wrong value must
+ * stop the start: a lone node would take the writes that are meant for the cluster. */
+static bool means_gateway(struct parser *p)
+{
+    struct options *o = p->o;
+    const enum source_kind source = p->sources[OPTION_GATEWAY_ID].kind;
+    const bool has_peers = o->peer_count > 0 || o->discover[0] != '\0';
+    if (source != SOURCE_ENVIRONMENT || !(has_peers || is_task(o)))
+        return source != SOURCE_DEFAULT;
+    fail(p, "a gateway has neither --peers nor --discover");
+    if (o->gateway.node_count > 0)
+        excuse_variable(p, &OPTION_TABLE[OPTION_GATEWAY_ID]);
+    o->gateway.node_count = 0;
+    return false;
+}
+
+static int check_no_gateway(struct parser *p)
+{
+    for (enum option_id id = OPTION_GATEWAY_USER_ID; id <= OPTION_GATEWAY_KEY_ID; id++) {
+        if (p->sources[id].kind == SOURCE_DEFAULT || is_task(p->o))
+            continue;
+        fail(p, "--%s without --gateway: expected --gateway %s, too", OPTION_TABLE[id].name,
+             OPTION_TABLE[OPTION_GATEWAY_ID].placeholder);
+        if (excuse_conflict(p, id) != 0)
+            return -EINVAL;
+    }
+    return 0;
+}
+
+/* Takes the place of all checks of a node. */
+static int check_gateway(struct parser *p, char **env)
+{
+    struct options *o = p->o;
+    char from[OPTIONS_TEXT_MAX];
+    if (o->ignored[0] != '\0')
+        return fail(p, "a gateway does not start with a wrong variable: %.900s", o->ignored);
+    for (enum option_id id = 0; id < OPTION_COUNT; id++) {
+        const enum source_kind source = p->sources[id].kind;
+        if (source == SOURCE_DEFAULT || options_gateway_takes(o, id, source == SOURCE_ENVIRONMENT))
+            continue;
+        describe_source(p, &OPTION_TABLE[id], p->sources[id], from);
+        return fail(p, "--%s (%s) has no effect in a gateway: expected %s", OPTION_TABLE[id].name,
+                    from, options_gateway_instead(id));
+    }
+    if (options_gateway_check_redis(&p->redis, p->reason, sizeof p->reason) != 0 ||
+        read_redis_settings(p) != 0 || check_environment(p, env) != 0 ||
+        check_credentials(p) != 0 || check_pair(p, "gateway", o->gateway.cert, o->gateway.key) != 0)
+        return -EINVAL;
+    return options_gateway_finish(o, p->sources[OPTION_PORT_ID].kind != SOURCE_DEFAULT, p->reason,
+                                  sizeof p->reason);
+}
+
 /* Notes what CONFIG REWRITE needs to find out what the next start would do. */
 static void keep_sources(struct parser *p)
 {
@@ -601,6 +660,10 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
         result = read_environment(p, env);
     if (result == 0)
         result = read_flags(p, argv, argc);
+    if (result == 0 && means_gateway(p))
+        return check_gateway(p, env);
+    if (result == 0)
+        result = check_no_gateway(p);
     if (result == 0)
         result = read_redis_settings(p);
     if (result == 0)

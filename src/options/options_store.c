@@ -55,6 +55,11 @@ void option_describe_expected(const struct option *option, char out[OPTIONS_EXPE
                  "srv:_kv._tcp.example.com",
                  OPTIONS_PEERS_MAX);
         break;
+    case OPTION_NODES:
+        snprintf(out, OPTIONS_EXPECTED_BYTES,
+                 "host:port,… of 1 to %d leader ports, such as kv-node1:6379,kv-node2:6379",
+                 OPTIONS_GATEWAY_MAX);
+        break;
     case OPTION_ETCD:
         snprintf(out, OPTIONS_EXPECTED_BYTES,
                  "etcd://host:port/prefix, or etcds:// for TLS, such as etcd://etcd1:2379/kv");
@@ -176,29 +181,36 @@ static int store_path(struct options *o, const struct option *option, const char
     return 0;
 }
 
-static int add_peer(struct options *o, const char *text, size_t text_bytes)
+static int add_address(struct options *o, const struct option *option, size_t *count,
+                       const char *text, size_t text_bytes)
 {
-    struct options_address peer;
-    peer.port = 0;
-    if (value_parse_address(text, text_bytes, peer.host, sizeof peer.host, &peer.port) != 0 &&
-        value_parse_srv(text, text_bytes, peer.host, sizeof peer.host) != 0)
+    struct options_address *list = option->kind == OPTION_PEERS ? o->peers : o->gateway.nodes;
+    struct options_address one;
+    one.port = 0;
+    if (value_parse_address(text, text_bytes, one.host, sizeof one.host, &one.port) != 0 &&
+        (option->kind != OPTION_PEERS ||
+         value_parse_srv(text, text_bytes, one.host, sizeof one.host) != 0))
         return -EINVAL;
-    for (size_t i = 0; i < o->peer_count; i++) {
-        if (o->peers[i].port == peer.port && strcasecmp(o->peers[i].host, peer.host) == 0)
+    for (size_t i = 0; i < *count; i++) {
+        if (list[i].port == one.port && strcasecmp(list[i].host, one.host) == 0)
             return 0;
     }
-    if (o->peer_count == OPTIONS_PEERS_MAX)
+    if (*count == option->size / sizeof one)
         return -EINVAL;
-    o->peers[o->peer_count++] = peer;
+    list[(*count)++] = one;
     return 0;
 }
 
-const char *option_add_peers(struct options *o, const char *text)
+const char *option_add_addresses(struct options *o, const struct option *option, const char *text,
+                                 bool continues)
 {
     static const char SPACES[] = " \t";
+    size_t *count = option->kind == OPTION_PEERS ? &o->peer_count : &o->gateway.node_count;
+    if (!continues)
+        *count = 0;
     for (text += strspn(text, SPACES); *text != '\0'; text += strspn(text, SPACES)) {
         size_t bytes = strcspn(text, ", \t");
-        if (add_peer(o, text, bytes) != 0)
+        if (add_address(o, option, count, text, bytes) != 0)
             return text;
         text += bytes;
         text += strspn(text, SPACES);
@@ -234,7 +246,8 @@ int option_store(struct options *o, const struct option *option, const char *tex
         return store_path(o, option, text);
     case OPTION_ETCD:
         return text[0] == '\0' || value_is_etcd(text) ? store_path(o, option, text) : -EINVAL;
-    case OPTION_PEERS: /* stored by option_add_peers() */
+    case OPTION_PEERS: /* stored by option_add_addresses() */
+    case OPTION_NODES:
     case OPTION_CONFIG: /* has no field */
     case OPTION_SWITCH:
         break;

@@ -24,6 +24,7 @@ enum option_kind {
     OPTION_BIND, /* a numeric IP address */
     OPTION_ADDRESS, /* host:port, or empty */
     OPTION_PEERS, /* host:port,… or srv:name,… */
+    OPTION_NODES, /* host:port,… */
     OPTION_ETCD, /* see value_is_etcd(), or empty */
     OPTION_EVENTS, /* see event_classes_parse() */
     OPTION_PATH, /* min: least bytes; 0 = may be empty */
@@ -97,6 +98,19 @@ enum option_kind {
       "host address on which the container's port is published")                                   \
     X(LOGIN_TIMEOUT, "login-timeout", TIME, 100, OPTIONS_DAY_MS, OPTION_AT(login_timeout_ms),      \
       "60s", "TIME", "time that a client has to log in before it is disconnected")                 \
+    X(GATEWAY, "gateway", NODES, 0, 0, OPTION_AT(gateway.nodes), NULL, "HOST:PORT,…",              \
+      "be a gateway to these leader ports instead of a node; --port is 6379")                      \
+    X(GATEWAY_USER, "gateway-user", NAME, 0, 0, OPTION_AT(gateway.user), NULL, "NAME",             \
+      "user as which the gateway logs in at the nodes (default: \"default\")")                     \
+    X(GATEWAY_PASSWORD_FILE, "gateway-password-file", PATH, 1, 0,                                  \
+      OPTION_AT(gateway.password_file), NULL, "FILE",                                              \
+      "file with the password of --gateway-user (default: no login)")                              \
+    X(GATEWAY_CA, "gateway-ca", PATH, 1, 0, OPTION_AT(gateway.ca), NULL, "FILE",                   \
+      "CA certificate that verifies the nodes; the gateway then uses TLS")                         \
+    X(GATEWAY_CERT, "gateway-cert", PATH, 1, 0, OPTION_AT(gateway.cert), NULL, "FILE",             \
+      "client certificate of the gateway, if the nodes require one")                               \
+    X(GATEWAY_KEY, "gateway-key", PATH, 1, 0, OPTION_AT(gateway.key), NULL, "FILE",                \
+      "private key of --gateway-cert")                                                             \
     X(HTTP_PORT, "http-port", NUMBER, 0, UINT16_MAX, OPTION_AT(http_port), "0", "N",               \
       "TCP port for the status page, metrics and health checks; 0 = none")                         \
     X(HTTP_BIND, "http-bind", BIND, 0, 0, OPTION_AT(http_bind), "127.0.0.1", "ADDRESS",            \
@@ -252,12 +266,18 @@ struct option {
 void option_describe_expected(const struct option *option, char out[OPTIONS_EXPECTED_BYTES]);
 
 /* Parses text and stores the value in the option's field. Returns 0, or -EINVAL with nothing stored
- * if text is invalid. For --peers, use option_add_peers(). */
+ * if text is invalid. For a list, use option_add_addresses(). */
 int option_store(struct options *o, const struct option *option, const char *text);
 
-/* Adds a list host:port,… or srv:name,… to the peers. The list may end with a comma, because the next
- * line of a file may continue it. Returns where text is invalid, or NULL if it is valid. */
-const char *option_add_peers(struct options *o, const char *text);
+static inline bool option_is_list(const struct option *option)
+{
+    return option->kind == OPTION_PEERS || option->kind == OPTION_NODES;
+}
+
+/* Stores a list of addresses, or adds to the stored ones if it `continues` them. The list may end with a comma, because
+ * the next line of a file may continue it. Returns where text is invalid, or NULL if it is valid. */
+const char *option_add_addresses(struct options *o, const struct option *option, const char *text,
+                                 bool continues);
 
 /* Indexed by enum option_id. */
 extern const struct option OPTION_TABLE[OPTION_COUNT];

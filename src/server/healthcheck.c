@@ -178,8 +178,21 @@ static bool is_ready_by_http(const struct options *o, uint64_t deadline_ms)
            strncmp(answer, "HTTP/1.1 200 ", strlen("HTTP/1.1 200 ")) == 0;
 }
 
+/* A PING would wait during a failover. /readyz does not, and stays 200. */
+static int check_gateway_by_http(const struct options *o)
+{
+    if (is_ready_by_http(o, healthcheck_now_ms() + HEALTHCHECK_TIMEOUT_MS))
+        return 0;
+    fprintf(stderr,
+            "simple-kv: health check of %s port %u failed: no gateway with a leader answers\n",
+            reachable(o->http_bind), (unsigned)o->http_port);
+    return 1;
+}
+
 int healthcheck_run(const struct options *o)
 {
+    if (options_are_for_gateway(o) && o->http_port != 0)
+        return check_gateway_by_http(o);
     struct check c = {.host = reachable(o->bind), .port = o->port, .fd = -1};
     char answer[ANSWER_BYTES_MAX] = "";
     c.deadline_ms = healthcheck_now_ms() + HEALTHCHECK_TIMEOUT_MS;

@@ -3,6 +3,7 @@
 
 #include "kv/base/check.h"
 #include "kv/options/running.h"
+#include "kv/options/variables.h"
 #include "kv/server/converter.h"
 #include "net/bus_links.h"
 #include "net/conn.h"
@@ -48,7 +49,8 @@ static uint32_t count_open_files(void)
     return count - 3; /* ".", ".." and the directory itself */
 }
 
-uint64_t host_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted)
+/* Raises the limit of open files to what so many clients need (*wanted), as far as possible. Returns the new limit. */
+static uint64_t host_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted)
 {
     struct rlimit limit;
     *wanted =
@@ -58,6 +60,31 @@ uint64_t host_raise_file_limit(const struct options *o, uint32_t clients, uint64
     uint64_t before = limit.rlim_cur;
     limit.rlim_cur = limit.rlim_max < *wanted ? limit.rlim_max : *wanted;
     return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : before;
+}
+
+void host_make_room_for_clients(const struct loop *l)
+{
+    uint64_t wanted, allowed = host_raise_file_limit(l->options, l->options->max_clients, &wanted);
+    if (allowed < wanted)
+        log_write(&l->log, LOG_LEVEL_WARN,
+                  "only %llu open files are allowed, --max-clients %u needs %llu: raise the limit "
+                  "(ulimit -n) or lower --max-clients",
+                  (unsigned long long)allowed, (unsigned)l->options->max_clients,
+                  (unsigned long long)wanted);
+}
+
+void host_log_notes(const struct loop *l)
+{
+    char text[VARIABLES_TEXT_BYTES];
+    const char *end;
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (variables_check(*entry, text) == VARIABLES_IGNORED)
+            log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
+    }
+    if (l->options->ignored[0] != '\0')
+        log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
+    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
+        log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
 }
 
 static uint32_t process_make_room(void *owner, uint32_t clients)

@@ -11,7 +11,6 @@
 #include "kv/base/hash.h"
 #include "kv/client/tuning.h"
 #include "kv/data/headroom.h"
-#include "kv/options/variables.h"
 #include "kv/server/loop.h"
 #include "kv/server/probe.h"
 #include "kv/server/process.h"
@@ -25,7 +24,7 @@
 #include "os/systemd.h"
 #include "os/volume_user.h"
 #include "version.h"
-#include "web/http.h"
+#include "web/paths.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -58,8 +57,6 @@ _Static_assert(OPTIONS_NO_NUMBER == HEADROOM_AUTO, "make_node() passes \"auto\" 
 
 /* Turns of the event loop until all handles are closed. */
 #define CLOSING_TURNS 3
-
-extern char **environ;
 
 struct server {
     struct loop loop;
@@ -467,18 +464,6 @@ static void on_hangup(uv_signal_t *handle, int number)
 
 /* --- the start ----------------------------------------------------------------------------- */
 
-static void raise_descriptor_limit(struct server *s)
-{
-    uint64_t wanted,
-        allowed = host_raise_file_limit(s->loop.options, s->loop.options->max_clients, &wanted);
-    if (allowed < wanted)
-        log_write(&s->loop.log, LOG_LEVEL_WARN,
-                  "only %llu open files are allowed, --max-clients %u needs %llu: raise the limit "
-                  "(ulimit -n) or lower --max-clients",
-                  (unsigned long long)allowed, (unsigned)s->loop.options->max_clients,
-                  (unsigned long long)wanted);
-}
-
 /* Without --name, a node is called "host:port". A host name that is too long is cut. Its hash then keeps it apart
  * from others that begin in the same way. */
 static void choose_name(struct server *s, uint16_t port)
@@ -701,7 +686,7 @@ static int run_loop(struct server *s)
         return 1;
     }
     if (!persistence_restore_dump(&s->persistence) || !periodic_open(&s->periodic, &s->loop) ||
-        !http_open(&s->http, &s->loop)) {
+        !http_open(&s->http, &s->loop, paths_respond)) {
         listeners_close(&s->loop);
         uv_run(&s->loop.uv, UV_RUN_DEFAULT);
         periodic_close(&s->periodic);
@@ -739,29 +724,13 @@ static int run_loop(struct server *s)
     exit(s->status); /* node_free() would free each key by itself: that takes seconds */
 }
 
-/* Logs the variables that were probably meant as options, and the settings of Redis that have no effect, or another
- * one than in Redis. */
-static void log_notes(const struct loop *l)
-{
-    char text[VARIABLES_TEXT_BYTES];
-    const char *end;
-    for (char **entry = environ; *entry != NULL; entry++) {
-        if (variables_check(*entry, text) == VARIABLES_IGNORED)
-            log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
-    }
-    if (l->options->ignored[0] != '\0')
-        log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
-    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
-        log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
-}
-
 /* Goes on after a failure, so that one start names all that must change. */
 static bool may_start(struct server *s)
 {
     const bool has_user = volume_user_become(s->loop.options, &s->loop.log);
     daemon_open_log(&s->daemon); /* not as root: the file may be in the volume */
-    log_notes(&s->loop);
-    raise_descriptor_limit(s);
+    host_log_notes(&s->loop);
+    host_make_room_for_clients(&s->loop);
     const bool has_credentials = credentials_open(&s->credentials, &s->loop);
     if (has_user && !has_credentials)
         persistence_log_denial(&s->loop);
@@ -777,6 +746,7 @@ int server_run(const struct options *options, char **argv)
     s->loop.options = options;
     s->loop.log = (struct log){
         .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
+    s->loop.accept = conn_accept;
     s->loop.allocator = allocator_of_c_library();
     watchdog_init(&s->loop.watchdog, &s->loop.log, &s->loop.allocator, options->leader_timeout_ms);
     list_init(&s->loop.conns);

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define OPTIONS_PEERS_MAX      64
+#define OPTIONS_GATEWAY_MAX    32 /* addresses of --gateway */
 #define OPTIONS_MORE_BINDS_MAX 15 /* with --bind, as many as Redis takes */
 #define OPTIONS_SOCKET_BYTES   108 /* of the path of a unix socket, with its NUL: Linux' limit */
 #define OPTIONS_IO_THREADS_MAX 15
@@ -62,6 +63,15 @@ struct options_tls {
     char ciphers[OPTIONS_CIPHERS_BYTES], suites[OPTIONS_CIPHERS_BYTES]; /* of TLS 1.2; of TLS 1.3 */
     char ca_dir[OPTIONS_TEXT_MAX]; /* beside or instead of --tls-ca */
     char passphrase[OPTIONS_PASSWORD_BYTES]; /* of --tls-key */
+};
+
+/* --gateway, and how the gateway connects to the nodes. "" = not set. */
+struct options_gateway {
+    struct options_address nodes[OPTIONS_GATEWAY_MAX]; /* leader ports, without duplicates */
+    size_t node_count; /* 0 = the program is no gateway */
+    char user[OPTIONS_TEXT_MAX], password_file[OPTIONS_TEXT_MAX];
+    char ca[OPTIONS_TEXT_MAX]; /* "" = no TLS */
+    char cert[OPTIONS_TEXT_MAX], key[OPTIONS_TEXT_MAX]; /* both or none */
 };
 
 /* What a signal does about the dump: Redis' shutdown-on-sigterm and shutdown-on-sigint. */
@@ -153,6 +163,7 @@ struct options {
     char tls_cert[OPTIONS_TEXT_MAX], tls_key[OPTIONS_TEXT_MAX]; /* "" = no TLS for clients */
     char tls_ca[OPTIONS_TEXT_MAX]; /* "" = clients need no certificate */
     struct options_tls tls;
+    struct options_gateway gateway;
     uint64_t login_timeout_ms;
     char publish[OPTIONS_TEXT_MAX]; /* where a container's port is published; "" = unknown */
     uint16_t http_port; /* 0 = no HTTP */
@@ -217,6 +228,11 @@ int options_parse(struct options *o, int argc, char **argv, char **env, char *er
 static inline bool options_are_open(const struct options *o)
 {
     return strcmp(o->password_file, "none") == 0;
+}
+
+static inline bool options_are_for_gateway(const struct options *o)
+{
+    return o->gateway.node_count > 0;
 }
 
 /* Returns the directory of the dump.rdb; "" if there is none. */

@@ -11,7 +11,7 @@
 
 /* Sends PING, which needs no password, to the node at o->bind and o->port. If the node listens on all addresses, connects to
  * the loopback address. With the image's --leader-port auto, asks --http-port if nothing listens at o->port.
- * Blocks for up to HEALTHCHECK_TIMEOUT_MS.
+ * Of a gateway, it asks --http-port if there is one. Blocks for up to HEALTHCHECK_TIMEOUT_MS.
  *
  * Returns the exit status: 0 if the node is ready, or 1 with the reason on standard error. */
 int healthcheck_run(const struct options *o);

@@ -5,6 +5,7 @@
 #ifndef KV_SERVER_LOG_H
 #define KV_SERVER_LOG_H
 
+#include "kv/base/notice.h"
 #include "kv/options/options.h"
 
 #define LOG_LINE_BYTES_MAX 1024 /* including the newline */
@@ -24,5 +25,8 @@ struct log {
  *          blocks the event loop. errno is preserved. The process must ignore SIGPIPE. */
 __attribute__((format(printf, 3, 4))) void log_write(const struct log *log, enum log_level level,
                                                      const char *format, ...);
+
+/* Takes all notices, and writes them. */
+void log_notices(const struct log *log, struct notices *notices);
 
 #endif

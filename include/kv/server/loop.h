@@ -40,10 +40,12 @@ struct loop {
     const struct options *options; /* borrowed */
     struct log log;
     struct allocator allocator;
-    struct node *node;
+    struct node
+        *node; /* NULL in a gateway, which shares only the clock, log, ports, lists and TLS */
     struct moment now; /* see loop_now */
     uint64_t turn_begin_ns; /* 0 = the loop waits */
     bool stopping; /* a signal has started the shutdown */
+    void (*accept)(struct loop *l, struct listener *from); /* a connection waits there */
     struct listener listeners[LISTENERS_MAX];
     size_t listener_count;
     struct list conns; /* struct conn */

@@ -1,7 +1,7 @@
 /* TLS on one connection: turns what the socket receives into plaintext, and back. Does no I/O.
  *
  * Clients use a certificate of this node. Peers prove to each other that they know the password: it
- * is the pre-shared key of TLS 1.3, which needs no certificates. */
+ * is the pre-shared key of TLS 1.3, which needs no certificates. A gateway is a client of the nodes. */
 #ifndef KV_SERVER_TLS_H
 #define KV_SERVER_TLS_H
 
@@ -16,6 +16,9 @@
 #define TLS_READ_BYTES   (64u << 10)
 #define TLS_HOST_BYTES   64u
 #define TLS_REASON_BYTES 128u
+
+/* The first byte that a client sends. */
+#define TLS_HANDSHAKE 0x16u
 
 #define TLS_KEY_BYTES      32u
 #define TLS_IDENTITY_BYTES 16u
@@ -32,6 +35,7 @@ struct tls_key {
 struct tls_shared {
     SSL_CTX *clients; /* owned; NULL = there is no certificate */
     SSL_CTX *peers; /* owned */
+    SSL_CTX *nodes; /* owned; only in a gateway. NULL = it uses no TLS to the nodes */
     BIO_METHOD *buffers; /* owned; makes OpenSSL use struct tls instead of a socket */
     struct tls_key keys[TLS_KEYS_MAX]; /* any is accepted; the first one is used to dial */
     uint32_t key_count;
@@ -41,17 +45,19 @@ struct tls_shared {
     char ciphertext[TLS_READ_BYTES]; /* for the next read of any connection */
 };
 
-enum tls_side { TLS_CLIENT, TLS_PEER, TLS_DIALLED_PEER };
+enum tls_side { TLS_CLIENT, TLS_PEER, TLS_DIALLED_PEER, TLS_DIALLED_NODE };
 
 struct tls {
     struct tls_shared *shared;
     enum tls_side side;
     void *owner; /* for the caller, like `host`: the IP address of the other end */
     char host[TLS_HOST_BYTES];
+    const char *
+        name; /* TLS_DIALLED_NODE: the caller sets the host that the certificate must name; borrowed */
     SSL *ssl; /* NULL = the handshake has not begun */
     uint8_t identity[TLS_IDENTITY_BYTES]; /* of the peer's key */
     bool established; /* the handshake is complete, and a peer has proved that it has the key */
-    char reason[TLS_REASON_BYTES]; /* why the handshake has failed */
+    char reason[TLS_REASON_BYTES]; /* why the handshake or tls_open() has failed */
     struct list unfinished, ready; /* in tls_shared */
     struct buffer held; /* ciphertext that waits for the handshake */
     struct bytes in; /* ciphertext that OpenSSL has not taken yet; borrowed */
@@ -74,6 +80,10 @@ struct options_tls;
  * none, unless `settings` name a directory. NULL after an error, which `reason` explains. */
 SSL_CTX *tls_client_context(const char *certificate, const char *key, const char *ca,
                             const struct options_tls *settings, char reason[TLS_REASON_BYTES]);
+
+/* The same for a gateway's connections to the nodes. ca: of their certificates. certificate: "" = the gateway has none. */
+SSL_CTX *tls_node_context(const char *certificate, const char *key, const char *ca,
+                          char reason[TLS_REASON_BYTES]);
 
 /* Returns the Unix time at which the context's certificate expires. 0 if context is NULL. */
 uint64_t tls_expiry_s(const SSL_CTX *context);

@@ -13,16 +13,8 @@
 #define UNIDENTIFIED_EXTRA 64u
 #define IDENTIFY_MS        1000u
 
-/* How long a client may keep sending after its last reply, normally and during shutdown. Closing
- * earlier could reset the connection, and the client could lose that reply. */
-#define LINGER_MS      2000u
-#define STOP_LINGER_MS 300u
-
 /* After a request has waited so long for a leader, the node checks whether its client is still there. */
 #define LEADERLESS_MS 100u
-
-/* Time for a TLS handshake. */
-#define HANDSHAKE_MS 10000u
 
 /* Bytes read from a connection per turn: some hundred small commands. If many clients send at once,
  * they share TURN_READ_BYTES, so that a turn stays short. */
@@ -150,8 +142,7 @@ static void refuse_client(struct conn *c, bool speaks_resp)
 
 /* --- TLS ----------------------------------------------------------------------------------- */
 
-/* TLS: the first byte that a client sends, and the alert "handshake failure". */
-#define TLS_HANDSHAKE 0x16u
+/* The alert "handshake failure". */
 static const uint8_t TLS_ALERT[] = {0x15, 3, 1, 0, 2, 2, 40};
 
 /* Logs once a minute why the other end cannot connect. The text ends before its address. */
@@ -577,7 +568,7 @@ static void conn_finish(struct conn *c)
     if (c->kind != CONN_CLIENT || c->session.failed || !needs_end)
         conn_close(c);
     else
-        socket_finish(&c->socket, c->loop->stopping ? STOP_LINGER_MS : LINGER_MS);
+        socket_finish(&c->socket, c->loop->stopping ? CONN_STOP_LINGER_MS : CONN_LINGER_MS);
 }
 
 /* Only an election cannot wait for a busy node. A proven link has sent its HELLO, which must be the first frame. */
@@ -642,7 +633,7 @@ void conn_tick(struct conn *c, struct moment now)
 {
     uint64_t patience_ms = c->loop->options->output_timeout_ms;
     socket_tick(&c->socket, now);
-    if (is_shaking_hands(c) && now.mono_ms - c->opened_mono_ms >= HANDSHAKE_MS)
+    if (is_shaking_hands(c) && now.mono_ms - c->opened_mono_ms >= CONN_HANDSHAKE_MS)
         conn_on_ended(&c->socket, UV_EOF);
     if (c->socket.closing || c->socket.lingering || c->kind != CONN_CLIENT)
         return;

@@ -6,6 +6,14 @@
 #include "kv/server/loop.h"
 #include "kv/server/socket.h"
 
+/* How long a client may keep sending after its last reply, normally and during shutdown. Closing
+ * earlier could reset the connection, and the client could lose that reply. */
+#define CONN_LINGER_MS      2000u
+#define CONN_STOP_LINGER_MS 300u
+
+/* Time for a TLS handshake. */
+#define CONN_HANDSHAKE_MS 10000u
+
 enum conn_kind {
     CONN_DIALING, /* not connected yet */
     CONN_CLIENT, /* has a session; can become a peer until `identified` */

@@ -26,8 +26,7 @@ static const char *const OPTION_NAMES[] = {
 
 #define UNUSABLE_TEXT "%s has changed, but cannot be used: %s; the node keeps its old content"
 
-/* docker-compose.yml names /dev/null for each file that there is not. */
-static bool is_null_device(const char *path)
+bool credentials_is_null_device(const char *path)
 {
     struct stat status;
     return stat(path, &status) == 0 && S_ISCHR(status.st_mode) && status.st_rdev == makedev(1, 3);
@@ -45,7 +44,7 @@ const char *credentials_path(const struct options *o, enum credentials_file file
                                  [CREDENTIALS_SHARDS] = o->shards_file,
                                  [CREDENTIALS_BOOTSTRAP] = o->bootstrap_file};
     bool open = file == CREDENTIALS_PASSWORD && options_are_open(o);
-    return open || is_null_device(paths[file]) ? "" : paths[file];
+    return open || credentials_is_null_device(paths[file]) ? "" : paths[file];
 }
 
 bool credentials_refuse(struct credentials *c, enum credentials_file file, const char *format, ...)

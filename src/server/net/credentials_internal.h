@@ -6,6 +6,9 @@
 
 /* --- credentials_files.c --- */
 
+/* docker-compose.yml names /dev/null for each file that there is not. */
+bool credentials_is_null_device(const char *path);
+
 /* Returns "" if there is no such file. */
 const char *credentials_path(const struct options *o, enum credentials_file file);
 

@@ -1,4 +1,4 @@
-/* Looks up a host name and tries the addresses found, one after another. */
+/* Connects to peers, and lists the nodes that a name stands for. */
 #include "dial.h"
 
 #include "kv/base/check.h"
@@ -8,17 +8,23 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+static struct dial *dial_of(struct connector *c)
+{
+    return container_of(c, struct dial, connector);
+}
+
 static void dial_end(struct dial *d)
 {
     list_remove(&d->all);
-    uv_freeaddrinfo(d->found);
+    connector_close(&d->connector);
     allocator_free(&d->loop->allocator, d);
 }
 
-static void dial_fail(struct dial *d, const char *reason)
+static void dial_on_failed(struct connector *c, const char *reason)
 {
+    struct dial *d = dial_of(c);
     struct mesh *mesh = &d->loop->node->mesh;
-    if (d->outcome == DIAL_REFUSED)
+    if (c->outcome == CONNECTOR_REFUSED)
         link_dial_refused(mesh, d->address, loop_now(d->loop), reason);
     else
         link_dial_failed(mesh, d->address, loop_now(d->loop), reason);
@@ -51,7 +57,7 @@ static bool may_listen_at_bind(const struct dial *d)
     char ip[INET6_ADDRSTRLEN];
     if (strcmp(own, "0.0.0.0") == 0 || strcmp(own, "::") == 0)
         return false;
-    for (const struct addrinfo *a = d->found; a != NULL; a = a->ai_next) {
+    for (const struct addrinfo *a = d->connector.found; a != NULL; a = a->ai_next) {
         if (uv_ip_name(a->ai_addr, ip, sizeof ip) == 0 && dial_is_local(a->ai_addr) &&
             !(options_is_loopback(ip) && options_is_loopback(own)))
             return true;
@@ -59,86 +65,33 @@ static bool may_listen_at_bind(const struct dial *d)
     return false;
 }
 
+static bool dial_one_more(struct connector *c, struct sockaddr_storage *address)
+{
+    struct dial *d = dial_of(c);
+    bool is_named = c->is_name || d->address->look_up != 0;
+    bool again =
+        is_named && !d->has_tried_bind && c->outcome == CONNECTOR_REFUSED && may_listen_at_bind(d);
+    d->has_tried_bind = true;
+    return again && socket_address(d->loop->options->bind, c->port, address) == 0;
+}
+
 /* --- connecting ----------------------------------------------------------------------------- */
 
-static void try_next(struct dial *d);
-
-static void note_error(struct dial *d, int family, int error)
+static struct socket *dial_new_socket(struct connector *c)
 {
-    enum dial_outcome outcome = DIAL_UNKNOWN;
-    if (error == UV_ECONNREFUSED)
-        outcome = DIAL_REFUSED;
-    else if (family == AF_INET6 && (error == UV_EADDRNOTAVAIL || error == UV_ENETUNREACH))
-        outcome = DIAL_NO_IPV6;
-    if (outcome < d->outcome)
-        return;
-    d->outcome = outcome;
-    d->error = error;
+    struct conn *conn = conn_new(dial_of(c)->loop);
+    return conn == NULL ? NULL : &conn->socket;
 }
 
-static void on_connected(uv_connect_t *connect, int status)
+static void dial_close_socket(struct socket *s)
 {
-    struct dial *d = connect->data;
-    struct conn *c = d->conn;
-    d->conn = NULL;
-    if (status == 0) {
-        conn_begin_link(c, d->address);
-        dial_end(d);
-        return;
-    }
-    note_error(d, d->family, status);
-    conn_close(c);
-    try_next(d);
+    conn_close(container_of(s, struct conn, socket));
 }
 
-/* Gives each address that is left an equal share of the time. Otherwise, if the first one does not
- * answer, the others would never be tried. */
-static uint64_t attempt_end(const struct dial *d)
+static void dial_on_connected(struct connector *c, struct socket *s)
 {
-    uint64_t now_ms = uv_now(&d->loop->uv), count = 1;
-    for (const struct addrinfo *a = d->next; a != NULL; a = a->ai_next)
-        count++;
-    return now_ms + (d->deadline_mono_ms - now_ms) / count;
-}
-
-/* Returns false at the end of the addresses. */
-static bool take_next(struct dial *d, struct sockaddr_storage *address)
-{
-    const struct options *o = d->loop->options;
-    if (d->next != NULL) {
-        memcpy(address, d->next->ai_addr, d->next->ai_addrlen);
-        d->next = d->next->ai_next;
-        return true;
-    }
-    bool again = d->named && d->outcome == DIAL_REFUSED && may_listen_at_bind(d);
-    d->named = false;
-    return again && socket_address(o->bind, d->address->port, address) == 0;
-}
-
-static void try_next(struct dial *d)
-{
-    struct loop *l = d->loop;
-    struct sockaddr_storage address;
-    while (!l->stopping && uv_now(&l->uv) < d->deadline_mono_ms && take_next(d, &address)) {
-        d->attempt_end_mono_ms = attempt_end(d);
-        d->family = address.ss_family;
-        d->conn = conn_new(l);
-        int error = UV_ENOMEM;
-        if (d->conn != NULL) {
-            d->connect.data = d;
-            error = socket_connect(&d->conn->socket, &d->connect, (struct sockaddr *)&address,
-                                   on_connected);
-        }
-        if (error == 0)
-            return;
-        note_error(d, d->family, error);
-        if (d->conn != NULL)
-            conn_close(d->conn);
-        d->conn = NULL;
-    }
-    if (d->next != NULL)
-        note_error(d, AF_UNSPEC, UV_ECANCELED);
-    dial_fail(d, d->error == UV_ECANCELED ? "no connection within 5 s" : uv_strerror(d->error));
+    conn_begin_link(container_of(s, struct conn, socket), dial_of(c)->address);
+    dial_end(dial_of(c));
 }
 
 /* --- names ---------------------------------------------------------------------------------- */
@@ -158,89 +111,49 @@ static void list_nodes(const struct dial *d)
     const struct address *a = d->address;
     int family = strchr(d->loop->options->bind, ':') != NULL ? AF_INET6 : AF_INET;
     char ip[INET6_ADDRSTRLEN];
-    if (dial_count_of(d->found, family) == 0)
+    if (dial_count_of(d->connector.found, family) == 0)
         family = family == AF_INET ? AF_INET6 : AF_INET;
-    bool several = dial_count_of(d->found, family) > 1;
+    bool several = dial_count_of(d->connector.found, family) > 1;
     members_begin_list(members, a->list);
-    for (const struct addrinfo *one = d->found; one != NULL && several; one = one->ai_next) {
+    for (const struct addrinfo *one = d->connector.found; one != NULL && several;
+         one = one->ai_next) {
         if (one->ai_family == family && uv_ip_name(one->ai_addr, ip, sizeof ip) == 0)
             members_list_address(members, a->list, bytes_text(ip), a->port, uv_now(&d->loop->uv));
     }
     members_end_list(members);
 }
 
-/* answered: NULL = waits for the answer. Returns 0 or an error of libuv. */
-static int ask(struct dial *d, int family, int flags, uv_getaddrinfo_cb answered)
+static bool dial_on_resolved(struct connector *c, bool is_known)
 {
-    struct addrinfo hints = {.ai_family = family, .ai_socktype = SOCK_STREAM, .ai_flags = flags};
-    char port[8];
-    d->family = family;
-    snprintf(port, sizeof port, "%u", (unsigned)d->address->port);
-    return uv_getaddrinfo(&d->loop->uv, &d->resolve, answered, d->address->host, port, &hints);
-}
-
-/* Asked for both kinds of addresses, the C library says that the name does not exist if DNS has no address of
- * one kind and fails for the other. So the name does not exist only if this is the answer for each kind. */
-static bool asks_again(struct dial *d, int status, uv_getaddrinfo_cb answered)
-{
-    bool absent = status == UV_EAI_NONAME || status == UV_EAI_NODATA;
-    d->exists = d->exists || status != UV_EAI_NONAME;
-    if (!absent || d->family == AF_INET6)
-        return false;
-    return ask(d, d->family == AF_UNSPEC ? AF_INET : AF_INET6, 0, answered) == 0;
-}
-
-static void on_resolved(uv_getaddrinfo_t *resolve, int status, struct addrinfo *found)
-{
-    struct dial *d = container_of(resolve, struct dial, resolve);
-    bool absent = status == UV_EAI_NONAME || status == UV_EAI_NODATA;
-    char reason[MEMBER_REASON_BYTES];
-    if (asks_again(d, status, on_resolved))
-        return;
-    d->resolving = false;
-    d->found = d->next = found;
-    d->deadline_mono_ms = uv_now(&d->loop->uv) + DIAL_TIMEOUT_MS;
+    struct dial *d = dial_of(c);
     d->address->looked_up_mono_ms = uv_now(&d->loop->uv);
-    if (d->address->list != 0 && (status == 0 || absent))
+    if (d->address->list != 0 && is_known)
         list_nodes(d);
-    if (d->only_lists) {
-        d->address->looking_up = false;
-        dial_end(d);
-    } else if (status == 0) {
-        try_next(d);
-    } else {
-        snprintf(reason, sizeof reason, "the name does not resolve (%s)",
-                 status == UV_ECANCELED ? "no answer within 5 s" : uv_strerror(status));
-        d->outcome = d->exists ? DIAL_UNKNOWN : DIAL_REFUSED;
-        dial_fail(d, reason);
-    }
-}
-
-/* Looks up the host in a thread, unless it is an IP address: that must not wait for the look-ups of
- * names, which take long if DNS does not answer. */
-static void resolve(struct dial *d)
-{
-    d->named = d->address->look_up != 0; /* the address of a name */
-    if (ask(d, AF_UNSPEC, AI_NUMERICHOST, NULL) == 0) {
-        on_resolved(&d->resolve, 0, d->resolve.addrinfo);
-        return;
-    }
-    d->resolving = d->named = true;
-    int error = ask(d, AF_UNSPEC, 0, on_resolved);
-    if (error != 0)
-        on_resolved(&d->resolve, error, NULL);
+    c->is_cancelled = d->loop->stopping;
+    if (!d->only_lists)
+        return true;
+    d->address->looking_up = false;
+    dial_end(d);
+    return false;
 }
 
 /* --- the beginning and the end -------------------------------------------------------------- */
 
 static struct dial *dial_begin(struct loop *l, struct address *address)
 {
+    static const struct connector_events events = {.resolved = dial_on_resolved,
+                                                   .one_more = dial_one_more,
+                                                   .new_socket = dial_new_socket,
+                                                   .close_socket = dial_close_socket,
+                                                   .connected = dial_on_connected,
+                                                   .failed = dial_on_failed};
     struct dial *d = allocator_zalloc(&l->allocator, sizeof *d);
     if (d == NULL)
         return NULL;
     d->loop = l;
     d->address = address;
-    d->deadline_mono_ms = uv_now(&l->uv) + DIAL_TIMEOUT_MS;
+    d->connector = (struct connector){
+        .uv = &l->uv, .events = &events, .host = address->host, .port = address->port};
     list_push_back(&l->dials, &d->all);
     return d;
 }
@@ -251,7 +164,7 @@ void dial_start(struct loop *l, struct address *address)
     if (d == NULL)
         link_dial_failed(&l->node->mesh, address, loop_now(l), "out of memory");
     else
-        resolve(d);
+        connector_start(&d->connector);
 }
 
 void dial_look_up(struct loop *l, struct address *address)
@@ -260,23 +173,18 @@ void dial_look_up(struct loop *l, struct address *address)
     if (d == NULL)
         return;
     d->only_lists = address->looking_up = true;
-    resolve(d);
+    connector_start(&d->connector);
 }
 
 void dial_cancel(struct dial *d)
 {
-    d->next = NULL;
-    d->named = false;
-    if (d->resolving)
-        uv_cancel((uv_req_t *)&d->resolve);
-    else if (d->conn != NULL)
-        conn_close(d->conn); /* then on_connected() gets UV_ECANCELED */
+    connector_cancel(&d->connector);
 }
 
 void dial_tick(struct dial *d, struct moment now)
 {
-    if (now.mono_ms >= d->deadline_mono_ms || (d->address->dial_anew && !d->only_lists))
+    if (d->address->dial_anew && !d->only_lists)
         dial_cancel(d);
-    else if (d->conn != NULL && now.mono_ms >= d->attempt_end_mono_ms)
-        conn_close(d->conn); /* then on_connected() tries the next address */
+    else
+        connector_tick(&d->connector, now.mono_ms);
 }

@@ -1,8 +1,8 @@
 /* Opens and closes the ports of clients and peers, and the unix socket. */
 #include "listeners.h"
 
-#include "conn.h"
 #include "kv/base/check.h"
+#include "kv/server/socket.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -16,7 +16,7 @@ static void on_connection(uv_stream_t *stream, int status)
 {
     struct loop *l = stream->data;
     if (status == 0)
-        conn_accept(l, container_of(stream, struct listener, stream));
+        l->accept(l, container_of(stream, struct listener, stream));
     else
         log_write(&l->log, LOG_LEVEL_WARN, "cannot accept a connection: %s", uv_strerror(status));
 }

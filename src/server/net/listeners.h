@@ -1,4 +1,4 @@
-/* Listens on --port, --leader-port and the unix socket, and hands new connections to conn.h. */
+/* Listens on --port, --leader-port and the unix socket, and hands new connections to loop.accept. */
 #ifndef KV_SERVER_NET_LISTENERS_H
 #define KV_SERVER_NET_LISTENERS_H
 

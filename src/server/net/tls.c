@@ -175,6 +175,7 @@ void tls_shared_close(struct tls_shared *shared)
 {
     SSL_CTX_free(shared->clients);
     SSL_CTX_free(shared->peers);
+    SSL_CTX_free(shared->nodes);
     BIO_meth_free(shared->buffers);
     OPENSSL_cleanse(shared->keys, sizeof shared->keys);
 }
@@ -270,6 +271,31 @@ SSL_CTX *tls_client_context(const char *certificate, const char *key, const char
     return NULL;
 }
 
+SSL_CTX *tls_node_context(const char *certificate, const char *key, const char *ca,
+                          char reason[TLS_REASON_BYTES])
+{
+    static const struct options_tls defaults;
+    const char *missing;
+    ERR_clear_error();
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    if (context == NULL || choose_ciphers(context, &defaults) != NULL) {
+        take_reason(reason);
+    } else if (SSL_CTX_load_verify_file(context, ca) != 1) {
+        snprintf(reason, TLS_REASON_BYTES, "expected certificates in PEM format in --gateway-ca");
+    } else if (certificate[0] != '\0' &&
+               !load_files(context, certificate, key, &defaults, &missing)) {
+        snprintf(reason, TLS_REASON_BYTES,
+                 "expected a certificate in --gateway-cert and its key in --gateway-key, in PEM "
+                 "format, without a passphrase");
+    } else {
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+        set_common(context);
+        return context;
+    }
+    SSL_CTX_free(context);
+    return NULL;
+}
+
 /* Returns the Unix time, or 0 if it is invalid. */
 static uint64_t seconds_of(const ASN1_TIME *time)
 {
@@ -304,7 +330,7 @@ struct tls *tls_new(struct allocator *allocator, struct tls_shared *shared, enum
     buffer_init(&t->out, allocator);
     list_init(&t->ready);
     list_push_back(&shared->unfinished, &t->unfinished);
-    if (side == TLS_DIALLED_PEER)
+    if (side == TLS_DIALLED_PEER || side == TLS_DIALLED_NODE)
         list_push_back(&shared->ready, &t->ready);
     return t;
 }
@@ -341,12 +367,23 @@ bool tls_hold(struct tls *t, struct bytes ciphertext)
     return !buffer_failed(&t->held);
 }
 
+static bool expect_name(SSL *ssl, const char *name)
+{
+    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1)
+        return true;
+    ERR_clear_error();
+    return SSL_set1_host(ssl, name) == 1 &&
+           SSL_set_tlsext_host_name(ssl, (char *)(uintptr_t)name) == 1;
+}
+
 /* The SSL object is large, so it is created only when the handshake has its turn. */
 static bool tls_begin(struct tls *t)
 {
-    SSL *ssl = SSL_new(t->side == TLS_CLIENT ? t->shared->clients : t->shared->peers);
+    SSL *ssl = SSL_new(t->side == TLS_CLIENT         ? t->shared->clients
+                       : t->side == TLS_DIALLED_NODE ? t->shared->nodes
+                                                     : t->shared->peers);
     BIO *bio = BIO_new(t->shared->buffers);
-    if (ssl == NULL || bio == NULL) {
+    if (ssl == NULL || bio == NULL || (t->side == TLS_DIALLED_NODE && !expect_name(ssl, t->name))) {
         SSL_free(ssl);
         BIO_free(bio);
         return false;
@@ -355,7 +392,7 @@ static bool tls_begin(struct tls *t)
     BIO_set_init(bio, 1);
     SSL_set_bio(ssl, bio, bio);
     SSL_set_app_data(ssl, t);
-    if (t->side == TLS_DIALLED_PEER) {
+    if (t->side == TLS_DIALLED_PEER || t->side == TLS_DIALLED_NODE) {
         SSL_set_connect_state(ssl);
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
     } else {
@@ -376,7 +413,7 @@ static bool shake(struct tls *t)
     if (result != 1)
         return SSL_get_error(t->ssl, result) == SSL_ERROR_WANT_READ;
     /* Otherwise OpenSSL would accept any certificate that it can verify instead of the key. */
-    if (t->side != TLS_CLIENT && SSL_session_reused(t->ssl) != 1)
+    if ((t->side == TLS_PEER || t->side == TLS_DIALLED_PEER) && SSL_session_reused(t->ssl) != 1)
         return false;
     t->established = true;
     list_remove(&t->unfinished);
@@ -388,6 +425,10 @@ bool tls_shake(struct tls *t)
     bool well = shake(t);
     if (!well)
         take_reason(t->reason);
+    if (!well && t->side == TLS_DIALLED_NODE && t->ssl != NULL &&
+        SSL_get_verify_result(t->ssl) != X509_V_OK)
+        snprintf(t->reason, TLS_REASON_BYTES, "its certificate is not valid: %s",
+                 X509_verify_cert_error_string(SSL_get_verify_result(t->ssl)));
     return well;
 }
 
@@ -410,6 +451,7 @@ ssize_t tls_open(struct tls *t, char *plaintext, size_t size)
     case SSL_ERROR_ZERO_RETURN:
         return UV_EOF;
     default:
+        take_reason(t->reason);
         return UV_EPROTO;
     }
 }

@@ -80,3 +80,13 @@ void log_write(const struct log *log, enum log_level level, const char *format, 
     log_deliver(log->fd, line, bytes);
     errno = saved_errno;
 }
+
+void log_notices(const struct log *log, struct notices *notices)
+{
+    static const enum log_level levels[] = {[NOTICE_DEBUG] = LOG_LEVEL_DEBUG,
+                                            [NOTICE_INFO] = LOG_LEVEL_INFO,
+                                            [NOTICE_WARN] = LOG_LEVEL_WARN};
+    struct notice notice;
+    while (notice_take(notices, &notice))
+        log_write(log, levels[notice.level], "%s", notice.text);
+}

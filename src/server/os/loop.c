@@ -41,12 +41,7 @@ static void loop_follow_verbosity(struct loop *l)
 
 void loop_log_notices(struct loop *l)
 {
-    static const enum log_level levels[] = {[NOTICE_DEBUG] = LOG_LEVEL_DEBUG,
-                                            [NOTICE_INFO] = LOG_LEVEL_INFO,
-                                            [NOTICE_WARN] = LOG_LEVEL_WARN};
-    struct notice notice;
-    while (notice_take(&l->node->replica.notices, &notice))
-        log_write(&l->log, levels[notice.level], "%s", notice.text);
+    log_notices(&l->log, &l->node->replica.notices);
     loop_follow_verbosity(l);
 }
 

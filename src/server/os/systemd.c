@@ -35,6 +35,11 @@ void systemd_tick(struct systemd *s, const struct clients *clients, uint64_t mon
     sd_notifyf(0, "%sSTATUS=%s", s->started ? "READY=1\n" : "", status);
 }
 
+void systemd_started(void)
+{
+    sd_notify(0, "READY=1");
+}
+
 void systemd_stopping(void)
 {
     sd_notify(0, "STOPPING=1\nSTATUS=stopping");

@@ -1,0 +1,227 @@
+/* Runs the event loop of a gateway: start, turns, ticks, signals and shutdown. */
+#include "shell.h"
+
+#include "../net/listeners.h"
+#include "../os/systemd.h"
+#include "kv/base/check.h"
+#include "kv/peer/resume_report.h"
+#include "kv/server/gateway.h"
+#include "kv/server/process.h"
+#include "kv/server/socket.h"
+#include "version.h"
+
+#include <openssl/crypto.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#define SHELL_TICK_MS 100u
+
+/* Turns of the event loop until all handles are closed. */
+#define SHELL_CLOSING_TURNS 3
+
+_Static_assert(OPTIONS_GATEWAY_MAX <= GATEWAY_ADDRESSES_MAX, "the core takes all of --gateway");
+
+static const int SHELL_SIGNALS[] = {SIGTERM, SIGINT, SIGHUP};
+#define SHELL_SIGNAL_COUNT (sizeof SHELL_SIGNALS / sizeof SHELL_SIGNALS[0])
+
+struct shell_process {
+    struct shell shell;
+    struct http http;
+    struct resume_report report;
+    uv_prepare_t turn; /* runs before the loop waits */
+    uv_timer_t tick;
+    uv_timer_t alarm; /* ends the wait when the core is due */
+    uv_signal_t signals[SHELL_SIGNAL_COUNT];
+    uint64_t stop_mono_ms; /* deadline of the shutdown */
+};
+
+/* --- the end -------------------------------------------------------------------------------- */
+
+static void shell_end_loop(struct shell_process *p)
+{
+    struct shell *s = &p->shell;
+    if (s->core->client_count > 0)
+        log_write(&s->loop.log, LOG_LEVEL_WARN,
+                  "stopping without waiting any longer (--shutdown-timeout): %u clients were still "
+                  "connected",
+                  (unsigned)s->core->client_count);
+    applications_close(s);
+    node_sockets_close(s);
+    http_close(&p->http);
+    uv_close((uv_handle_t *)&p->turn, NULL);
+    uv_close((uv_handle_t *)&p->tick, NULL);
+    uv_close((uv_handle_t *)&p->alarm, NULL);
+    for (size_t i = 0; i < SHELL_SIGNAL_COUNT; i++)
+        uv_close((uv_handle_t *)&p->signals[i], NULL);
+    /* Do not wait for lookups of host names: they can take long and cannot be cancelled. */
+    uv_stop(&s->loop.uv);
+}
+
+static void shell_on_signal(uv_signal_t *handle, int number)
+{
+    struct shell_process *p = handle->data;
+    struct loop *l = &p->shell.loop;
+    if (number == SIGHUP) {
+        shell_secrets_tick(&p->shell, true);
+        return;
+    }
+    if (l->stopping) {
+        log_write(&l->log, LOG_LEVEL_WARN, "second signal: exiting at once");
+        _exit(1);
+    }
+    log_write(&l->log, LOG_LEVEL_INFO,
+              "%s: no new connections; stopping after sending the pending replies",
+              number == SIGINT ? "SIGINT" : "SIGTERM");
+    systemd_stopping();
+    l->stopping = true;
+    p->stop_mono_ms = uv_now(&l->uv) + l->options->shutdown_timeout_ms;
+    listeners_close(l);
+    applications_stop(&p->shell);
+}
+
+/* --- turns and ticks ------------------------------------------------------------------------ */
+
+static void shell_on_alarm(uv_timer_t *alarm)
+{
+    (void)alarm;
+}
+
+static void shell_on_turn(uv_prepare_t *turn)
+{
+    struct shell_process *p = container_of(turn, struct shell_process, turn);
+    struct shell *s = &p->shell;
+    socket_shake_hands(&s->loop.tls);
+    struct moment now = loop_now(&s->loop);
+    gateway_tick(s->core, now);
+    gateway_turn(s->core, now);
+    applications_send(s, now);
+    node_sockets_send(s, now);
+    uint64_t due = gateway_tick(s->core, now);
+    log_notices(&s->loop.log, &s->core->notices);
+    bool is_busy = gateway_is_busy(s->core) || tls_is_busy(&s->loop.tls) || due <= now.mono_ms;
+    uv_timer_start(&p->alarm, shell_on_alarm, is_busy ? 0 : due - now.mono_ms, 0);
+    if (s->loop.stopping && (s->core->client_count == 0 || now.mono_ms >= p->stop_mono_ms))
+        shell_end_loop(p);
+}
+
+static void shell_on_tick(uv_timer_t *tick)
+{
+    struct shell_process *p = container_of(tick, struct shell_process, tick);
+    struct shell *s = &p->shell;
+    struct moment now = loop_now(&s->loop);
+    char text[NOTICE_TEXT_BYTES];
+    if (gateway_is_healthy(s->core, now, text))
+        s->served_mono_ms = now.mono_ms;
+    resume_report_tick(&p->report, &s->core->counts.resumes, &s->core->notices, now.mono_ms);
+    applications_tick(s, now);
+    node_sockets_tick(s, now);
+    shell_secrets_tick(s, false);
+}
+
+/* --- the start ------------------------------------------------------------------------------ */
+
+static bool shell_make_core(struct shell *s)
+{
+    const struct options *o = s->loop.options;
+    struct gateway_config config = {.user = o->gateway.user[0] == '\0' ? NULL : o->gateway.user,
+                                    .password =
+                                        s->secrets.password[0] == '\0' ? NULL : s->secrets.password,
+                                    .max_clients = o->max_clients,
+                                    .has_ended = applications_has_ended,
+                                    .is_abandoned = applications_is_abandoned,
+                                    .needs_logins = shell_is_exposed(o)};
+    if (getrandom(config.secret, sizeof config.secret, 0) == sizeof config.secret)
+        s->core = gateway_new(&config, &s->loop.allocator, loop_now(&s->loop));
+    OPENSSL_cleanse(config.secret, sizeof config.secret);
+    if (s->core == NULL) {
+        log_write(&s->loop.log, LOG_LEVEL_ERROR, "cannot start: out of memory or of randomness");
+        return false;
+    }
+    for (size_t i = 0; i < o->gateway.node_count; i++) {
+        const struct options_address *node = &o->gateway.nodes[i];
+        if (!gateway_add_address(s->core, node->host, node->port)) {
+            log_write(&s->loop.log, LOG_LEVEL_ERROR,
+                      "cannot start: --gateway: \"%s\" is no host name", node->host);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void shell_start_handles(struct shell_process *p)
+{
+    uv_loop_t *uv = &p->shell.loop.uv;
+    uv_prepare_init(uv, &p->turn);
+    uv_timer_init(uv, &p->tick);
+    uv_timer_init(uv, &p->alarm);
+    uv_prepare_start(&p->turn, shell_on_turn);
+    uv_timer_start(&p->tick, shell_on_tick, SHELL_TICK_MS, SHELL_TICK_MS);
+    for (size_t i = 0; i < SHELL_SIGNAL_COUNT; i++) {
+        uv_signal_init(uv, &p->signals[i]);
+        p->signals[i].data = p;
+        uv_signal_start(&p->signals[i], shell_on_signal, SHELL_SIGNALS[i]);
+    }
+}
+
+/* Returns false after logging why the gateway cannot start. */
+static bool shell_start(struct shell_process *p)
+{
+    struct loop *l = &p->shell.loop;
+    char text[ADDRESS_TEXT_BYTES];
+    host_log_notes(l);
+    host_make_room_for_clients(l);
+    if (!shell_secrets_open(&p->shell) || !shell_make_core(&p->shell))
+        return false;
+    uint16_t leader_port, port = listeners_open(l, &leader_port);
+    if (port == 0 || !http_open(&p->http, l, shell_respond)) {
+        listeners_close(l);
+        return false;
+    }
+    shell_start_handles(p);
+    address_text(l->options->bind, port, text);
+    log_write(&l->log, LOG_LEVEL_INFO,
+              "listening on %s as a gateway, %zu nodes given, simple-kv %s", text,
+              l->options->gateway.node_count, VERSION_TEXT);
+    systemd_started();
+    return true;
+}
+
+int gateway_run(const struct options *options)
+{
+    struct shell_process *p = calloc(1, sizeof *p);
+    if (p == NULL)
+        return 1;
+    struct loop *l = &p->shell.loop;
+    l->options = options;
+    l->log = (struct log){
+        .level = options->log_level, .format = options->log_format, .fd = STDERR_FILENO};
+    l->allocator = allocator_of_c_library();
+    l->accept = applications_accept;
+    list_init(&l->conns);
+    list_init(&l->dials);
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGHUP, SIG_IGN); /* until the gateway can read its files again */
+    int error = uv_loop_init(&l->uv);
+    if (error != 0) {
+        log_write(&l->log, LOG_LEVEL_ERROR, "cannot start the event loop: %s", uv_strerror(error));
+        free(p);
+        return 1;
+    }
+    bool has_started = shell_start(p);
+    if (has_started)
+        uv_run(&l->uv, UV_RUN_DEFAULT);
+    for (int turn = 0; turn < SHELL_CLOSING_TURNS; turn++)
+        uv_run(&l->uv, UV_RUN_NOWAIT);
+    if (has_started)
+        log_write(&l->log, LOG_LEVEL_INFO, "stopped");
+    if (!list_is_empty(&l->dials))
+        _exit(0); /* a thread still uses the memory */
+    if (p->shell.core != NULL)
+        gateway_free(p->shell.core);
+    shell_secrets_close(&p->shell);
+    uv_loop_close(&l->uv);
+    free(p);
+    return has_started ? 0 : 1;
+}

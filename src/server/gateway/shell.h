@@ -1,0 +1,82 @@
+/* What the parts of the gateway's process share. Each file has a section below. */
+#ifndef KV_SERVER_GATEWAY_SHELL_H
+#define KV_SERVER_GATEWAY_SHELL_H
+
+#include "../web/http.h"
+#include "kv/client/users.h"
+#include "kv/gateway/gateway.h"
+#include "kv/server/loop.h"
+
+#define SHELL_READ_BYTES (64u << 10)
+
+enum shell_file {
+    SHELL_PASSWORD,
+    SHELL_NODE_CA,
+    SHELL_NODE_CERT,
+    SHELL_NODE_KEY,
+    SHELL_CLIENT_CERT,
+    SHELL_CLIENT_KEY,
+    SHELL_CLIENT_CA,
+    SHELL_FILES
+};
+
+struct shell_secrets {
+    char password[ACCESS_PASSWORD_BYTES_MAX + 1]; /* "" = no login */
+    uint8_t digests[SHELL_FILES][SHA256_DIGEST_LENGTH]; /* of the files, valid or not */
+    bool are_invalid; /* the files have changed, but cannot be used */
+    uint64_t checked_mono_ms;
+};
+
+struct shell {
+    struct loop loop; /* without a node; its lists `conns` and `dials` have the gateway's */
+    struct gateway *core; /* owned */
+    struct shell_secrets secrets;
+    uint64_t served_mono_ms; /* when a leader last served the gateway; 0 = never */
+    char input[SHELL_READ_BYTES]; /* for the next read of any connection */
+};
+
+static inline struct shell *shell_of(struct loop *l)
+{
+    return container_of(l, struct shell, loop);
+}
+
+/* --- applications.c: the sockets of the clients --- */
+
+void applications_accept(struct loop *l, struct listener *from);
+
+/* For struct gateway_config. */
+bool applications_is_abandoned(const struct gateway_client *c);
+bool applications_has_ended(const struct gateway_client *c);
+
+/* Sends the replies that the core has, and closes finished connections. */
+void applications_send(struct shell *s, struct moment now);
+void applications_tick(struct shell *s, struct moment now);
+
+/* Reads no more commands. Each connection closes after its replies. */
+void applications_stop(struct shell *s);
+void applications_close(struct shell *s);
+
+/* --- node_sockets.c: the sockets to the nodes --- */
+
+/* Sends the output of the lines, closes the finished ones, and dials. */
+void node_sockets_send(struct shell *s, struct moment now);
+void node_sockets_tick(struct shell *s, struct moment now);
+void node_sockets_close(struct shell *s);
+
+/* --- shell_secrets.c: the password and the certificates --- */
+
+/* Reads the files. Logs why and returns false if one is invalid, or if the gateway would undo a protection of the nodes. */
+bool shell_secrets_open(struct shell *s);
+
+/* Like credentials_tick(). New connections use the new content. */
+void shell_secrets_tick(struct shell *s, bool now);
+void shell_secrets_close(struct shell *s);
+
+/* True if other machines can reach the gateway, and the operator has not allowed them in without a password. */
+bool shell_is_exposed(const struct options *o);
+
+/* --- shell_paths.c: health and metrics --- */
+
+http_respond shell_respond;
+
+#endif
