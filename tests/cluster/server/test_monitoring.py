@@ -131,7 +131,8 @@ def test_promtool_finds_no_fault_with_the_metrics(metrics):
 
 
 def test_the_page_lists_every_metric_with_its_type_and_labels(metrics):
-    rows = re.findall(r"^\| `(\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|", METRICS_PAGE, re.M)
+    rows = re.findall(r"^\| `(?!simplekv_gateway_)(\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|",
+                      METRICS_PAGE, re.M)
     listed = {f"{name} {kind} {sorted(re.findall('[a-z]+', labels))}" for name, labels, kind in rows}
     served = set()
     for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", metrics, re.M):
