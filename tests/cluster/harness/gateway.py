@@ -1,0 +1,56 @@
+"""A gateway in front of the leader ports of some nodes."""
+
+from kvtest import Node, eventually, free_ports
+from leadertest import leader_port
+from resp import Resp
+from webtest import Web
+
+
+class Gateway(Node):
+    """One `simple-kv --gateway`. Keyword options become flags, as for a Node. Its clients use `host` and `port`."""
+
+    def __init__(self, directory, name, nodes, **options):
+        addresses = ",".join(f"{node.host}:{leader_port(node)}" for node in nodes)
+        port, http_port = free_ports(2)
+        super().__init__(directory, name, **{"gateway": addresses, "port": port, "http_port": http_port,
+                                             "password_file": None, **options})
+        del self.options["name"]
+        # A gateway refuses the variables that the harness sets for nodes.
+        self.env = {"KV_IO_THREADS": "", "KV_REPLICATION_BACKLOG": "", "KV_LINK_COMPRESSION": "", **self.env}
+
+    def status(self, path):
+        with self.inside():
+            return Web(self).ask(path)[0]
+
+    def metrics(self):
+        with self.inside():
+            return Web(self).metrics()
+
+    def wait_ready(self, deadline_s=30):
+        """Until a leader serves it."""
+        eventually(lambda: self.status("/readyz/leader") == 200, deadline_s, f"{self.name} has a leader")
+        return self
+
+    def client(self, **options):
+        """A Redis client."""
+        with self.inside():
+            return Resp(self.host, self.port, **options)
+
+    def resumed(self):
+        return int(self.metrics()["simplekv_connections_resumed_total"])
+
+    def not_resumed(self):
+        """{reason: connections}, without the zeros."""
+        return {name.split('"')[1]: int(count) for name, count in self.metrics().items()
+                if name.startswith("simplekv_connections_not_resumed_total") and count}
+
+
+def prepare_gateway(kv, nodes, name="gateway", **options):
+    """A gateway that is not started yet. It ends with the test, like a node."""
+    gateway = Gateway(kv.directory, name, nodes, **options)
+    kv.nodes.append(gateway)
+    return gateway
+
+
+def start_gateway(kv, nodes, name="gateway", **options):
+    return prepare_gateway(kv, nodes, name, **options).start().wait_ready()
