@@ -33,6 +33,9 @@
 # docker-compose --profile monitoring up -d also starts Prometheus and Grafana: see
 # docs/guide/monitoring.md.
 #
+# docker-compose --profile gateway up -d adds localhost:8079, whose connections outlive any node: see
+# docs/guide/gateway.md.
+#
 # docker-compose --profile offsite up -d copies the data to a bucket: see docs/guide/offsite.md.
 #
 # For docker-compose 1.29 and for Compose v2. All names are fixed, so that they are the same whatever
@@ -250,6 +253,25 @@ services:
     ports:
       - "${KV_PUBLISH:-127.0.0.1}:8070:6379"
       - "${KV_PUBLISH:-127.0.0.1}:8080:8080"
+
+  # If the nodes have a password, the gateway needs a login: set KV_GATEWAY_USER and KV_GATEWAY_PASSWORD_FILE.
+  kv-gateway:
+    <<: *node
+    profiles: [gateway]
+    container_name: simple-kv-gateway
+    depends_on: [kv-node1, kv-node2, kv-node3]
+    environment:
+      KV_GATEWAY: simple-kv-node1:6379,simple-kv-node2:6379,simple-kv-node3:6379
+      KV_GATEWAY_USER: ${KV_GATEWAY_USER:-}
+      KV_GATEWAY_PASSWORD_FILE: /run/secrets/kv-gateway-password
+      KV_PUBLISH: ${KV_PUBLISH:-127.0.0.1}
+    ports:
+      - "${KV_PUBLISH:-127.0.0.1}:8079:6379"
+    volumes:
+      - type: bind
+        source: ${KV_GATEWAY_PASSWORD_FILE:-/dev/null}
+        target: /run/secrets/kv-gateway-password
+        read_only: true
 
   kv-offsite1:
     <<: *offsite

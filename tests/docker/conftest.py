@@ -52,7 +52,8 @@ def pytest_sessionstart(session):
         return
     for name in ("COMPOSE_FILE", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "KV_PUBLISH",
                  "KV_NODES", "KV_SUBNET", "KV_PASSWORD_FILE", "KV_CLIENT_PASSWORD_FILE", "KV_USERS_FILE",
-                 "KV_ACL_FILE", "KV_METRICS_PASSWORD_FILE", "KV_USER", "KV_CA"):
+                 "KV_ACL_FILE", "KV_METRICS_PASSWORD_FILE", "KV_USER", "KV_CA", "KV_GATEWAY_USER",
+                 "KV_GATEWAY_PASSWORD_FILE"):
         os.environ.pop(name, None)
     try:
         exports = engine_script("start")
