@@ -104,6 +104,7 @@ static void blocked_close(struct job *j, struct session *s)
 {
     struct blocked *b = blocked_of_job(j);
     blocked_retry(b);
+    (void)state_news_of_newest_ids(s, bytes_of(NULL, 0));
     list_remove(&b->all);
     while (b->wait_count > 0)
         awaited_remove(&s->clients->awaited, &b->waits[--b->wait_count].wait);
@@ -200,16 +201,40 @@ void blocking_needs_group(struct command_call *call, const struct bytes *group)
     b->group = b->words + (group - call->words);
 }
 
-void blocking_note_from_now(struct command_call *call)
+void blocking_note_from_now(struct command_call *call, const struct bytes *ids, size_t count)
 {
     struct session *s = call->session;
-    if (!blocking_is_blocked(s))
+    struct buffer text;
+    if (!blocking_is_blocked(s) || s->route == NULL)
         return;
+    if (route_repeats(s)) {
+        job_end(s);
+        route_refuse_repeat(s, OBSTACLE_NEWEST_ENTRY);
+        return;
+    }
     s->job->reads_from_now = true;
-    if (!route_repeats(s))
-        return;
-    job_end(s);
-    route_refuse_repeat(s, OBSTACLE_NEWEST_ENTRY);
+    buffer_init(&text, call->replica->allocator);
+    for (size_t i = 0; i < count; i++) {
+        buffer_append(&text, ids[i]);
+        buffer_append_text(&text, " ");
+    }
+    if (!buffer_failed(&text))
+        (void)state_news_of_newest_ids(s, buffer_bytes(&text));
+    buffer_close(&text);
+}
+
+struct bytes blocking_recalled_ids(const struct command_call *call)
+{
+    const struct route *r = call->session->route;
+    return r == NULL || call->served != NULL || call->in_exec
+               ? bytes_of(NULL, 0)
+               : buffer_bytes(&r->state_notes.newest_ids);
+}
+
+void blocking_end_recall(struct command_call *call)
+{
+    if (!blocking_is_blocked(call->session))
+        (void)state_news_of_newest_ids(call->session, bytes_of(NULL, 0));
 }
 
 /* --- the end ------------------------------------------------------------------------------- */

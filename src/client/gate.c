@@ -4,6 +4,7 @@
 #include "kv/client/clients.h"
 #include "kv/client/keys.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/repeats.h"
 #include "kv/client/shards.h"
 #include "kv/client/transaction.h"
 #include "kv/data/replica.h"
@@ -155,6 +156,31 @@ static bool database_is_selected(const struct command_call *call)
     return false;
 }
 
+/* Returns the session whose script runs, also after a pause. NULL if its client has gone. */
+static struct session *client_of_script(const struct session *script)
+{
+    list_for_each (item, &script->clients->routes) {
+        struct session *s = container_of(item, struct route, all)->session;
+        if (s->id == script->id)
+            return s;
+    }
+    return NULL;
+}
+
+/* The error is only for a script. The client must not think that no leader has run the command. */
+static bool repeat_is_harmless(struct command_call *call)
+{
+    struct session *s = call->session->caller != NULL ? call->session->caller : call->session;
+    if ((s->route != NULL && !route_repeats(s)) || command_may_repeat(call))
+        return true;
+    s = s->route != NULL ? s : client_of_script(s);
+    if (s == NULL || !route_repeats(s))
+        return true;
+    reply_error(call->reply, "an earlier leader may have run this command");
+    route_refuse_repeat(s, OBSTACLE_REPEAT);
+    return false;
+}
+
 /* Every command runs this, so the usual case takes one branch. */
 static inline bool keys_are_in_reach(struct command_call *call)
 {
@@ -162,7 +188,8 @@ static inline bool keys_are_in_reach(struct command_call *call)
     bool has_shards = call->clients->shards != NULL;
     if ((has_shards | s->database_refused | s->of_leader_port) == 0)
         return true;
-    return database_is_selected(call) && (!s->of_leader_port || shards_allow_without_file(call)) &&
+    return database_is_selected(call) &&
+           (!s->of_leader_port || (repeat_is_harmless(call) && shards_allow_without_file(call))) &&
            (!has_shards || shards_allow(call));
 }
 

@@ -21,8 +21,13 @@ void blocking_begin(struct command_call *call, enum record_kind kind, const stru
  * group: a word of the call. */
 void blocking_needs_group(struct command_call *call, const struct bytes *group);
 
-/* Call after blocking_begin() if the command waits for what comes after this moment. It cannot be repeated on another leader. */
-void blocking_note_from_now(struct command_call *call);
+/* Call after blocking_begin() if the client has sent $ or +. The next leader then gets the ids, one for each key. */
+void blocking_note_from_now(struct command_call *call, const struct bytes *ids, size_t count);
+
+/* Returns these ids, each before a blank, if an earlier leader has begun the command. Otherwise nothing.
+ * They are borrowed until blocking_end_recall(), which must follow the command. */
+struct bytes blocking_recalled_ids(const struct command_call *call);
+void blocking_end_recall(struct command_call *call);
 
 /* Runs the waiting commands whose keys have got something. If awaited_has_ready(), call it before each command, and in
  * every turn. */

@@ -43,7 +43,7 @@ struct job {
     bool reads; /* waits for input from the client, not for the next turn */
     bool waits; /* … for something that another client does: blocking.h */
     bool sleeps; /* … for job_wake(). The client gets its reply even if its input has ended */
-    bool reads_from_now; /* XREAD waits with $ or +, which would later mean another entry */
+    bool reads_from_now; /* XREAD waits with $ or +, and no next leader could know their ids */
     bool silent; /* CLIENT REPLY suppresses the reply */
     bool done;
     uint64_t written; /* stamp of its last write, 0 = none: the reply waits for its confirmation */

@@ -6,7 +6,7 @@
 
 #include "kv/client/command.h"
 
-/* row: of the command or subcommand. */
-bool command_may_repeat(const struct command *row);
+/* call: well-formed. */
+bool command_may_repeat(const struct command_call *call);
 
 #endif

@@ -71,6 +71,7 @@ struct route {
     size_t blocked_bytes; /* of the command that waits for an item, like the next two */
     struct buffer blocked; /* only if it is not proxied */
     uint64_t blocked_mono_ms;
+    struct route_batch newest; /* stands for session_state.newest_ids, which no reply shows */
     struct checkpoint_news checkpoint; /* follows `held`; a final one follows all output */
     struct checkpoint told; /* the last one */
     bool has_told;
@@ -107,7 +108,7 @@ static inline bool route_repeats(const struct session *s)
     return s->route != NULL && s->route->repeated != 0;
 }
 
-/* Closes the connection instead of running such a command, which must write no reply. Earlier replies still leave. */
+/* Closes the connection instead of running such a command. Only earlier replies still leave. */
 void route_refuse_repeat(struct session *s, enum obstacle obstacle);
 
 /* Tells the leader that no more input comes. */

@@ -18,6 +18,7 @@ struct session_state {
     uint64_t settings, client_id; /* as last noted */
     struct hash_set scripts; /* script_copy_id() of those that the client counts on */
     struct buffer password; /* only if a gateway has to show it to the next leader */
+    struct buffer newest_ids; /* for the XREAD that waits, or comes first after a resume */
     struct buffer news; /* items for the next checkpoint */
     struct buffer public_news; /* the latest items without a secret, each after its number (4) */
     size_t told_bytes, told_bytes_max; /* that the entrance has; at which they are replaced */
@@ -38,6 +39,9 @@ void state_news_of_label(struct session *s, enum session_label which);
 void state_news_of_topic(struct session *s, const struct topic *topic, bool is_subscribed);
 /* The client has learned that this node has the script. */
 void state_news_of_script(struct session *s, uint64_t id);
+
+/* ids: what $ and + have stood for, between blanks; empty = the command has ended. False if they cannot be carried. */
+bool state_news_of_newest_ids(struct session *s, struct bytes ids);
 
 /* --- only for sessions with route.has_checkpoints --- */
 

@@ -109,7 +109,7 @@ enum obstacle passed_take_over(struct route *r, struct moment now)
     s->in_searched = 0;
     job_end(s);
     session_state_reset(s);
-    r->newer = (struct route_batch){0};
+    r->newer = r->newest = (struct route_batch){0};
     r->older.claim = (struct election_claim){0};
     r->published = r->published_round = r->unlogged = 0;
     route_wait(r);

@@ -25,6 +25,9 @@ void route_refuse_repeat(struct session *s, enum obstacle obstacle)
     if (!s->closing)
         route_note_refusal(s, obstacle);
     s->closing = true;
+    s->replies = SESSION_SILENT;
+    if (s->job != NULL)
+        s->job->silent = true;
 }
 
 /* Appends the replies that the client lacks, and moves the point past their commands. */

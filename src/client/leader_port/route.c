@@ -113,7 +113,8 @@ static void route_decide(struct route *r, struct moment now)
 
 static void note_end_of_repeats(struct route *r)
 {
-    if (r->repeated != 0 && r->state == ROUTE_LED && checkpoints_input(r) >= r->repeated)
+    if (r->repeated != 0 && r->state == ROUTE_LED && r->session->job == NULL &&
+        checkpoints_input(r) >= r->repeated)
         r->repeated = 0;
 }
 
@@ -142,8 +143,19 @@ void route_end_read(struct session *s)
     struct route *r = s->route;
     r->is_reading = false;
     note_end_of_repeats(r);
+    if (buffer_size(&r->state_notes.newest_ids) > 0 && r->commands > 0 && s->job == NULL &&
+        buffer_size(&s->in) == 0) /* the gate has refused the XREAD */
+        (void)state_news_of_newest_ids(s, bytes_of(NULL, 0));
     if (r->has_checkpoints)
         receipts_end_read(s);
+}
+
+/* A leader that is deposed, or whose tail is lost, may have read other ids than the next one would. */
+static void claim_newest_ids(struct route *r)
+{
+    r->newest = (struct route_batch){.claim.unlogged = r->unlogged, .bytes = 1};
+    election_claim(r->session->clients->mesh, &r->newest.claim, false);
+    route_wait(r);
 }
 
 void route_note_blocked(struct session *s, struct moment now, struct bytes command)
@@ -151,6 +163,9 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
     struct route *r = s->route;
     r->blocked_bytes = command.size;
     r->blocked_mono_ms = now.mono_ms - route_waited_ms(s);
+    r->newest.bytes = 0;
+    if (s->job->reads_from_now && buffer_size(&r->state_notes.newest_ids) > 0)
+        claim_newest_ids(r);
     if (s->is_proxied)
         return;
     buffer_truncate(&r->blocked, 0);
@@ -232,7 +247,7 @@ void route_discard(struct session *s)
     struct route *r = s->route;
     s->unsent -= buffer_size(&r->held);
     buffer_close(&r->held);
-    r->older = r->newer = (struct route_batch){0};
+    r->older = r->newer = r->newest = (struct route_batch){0};
     r->checkpoint.is_set = false;
 }
 
@@ -279,6 +294,18 @@ static bool may_delegate(const struct route *r, const struct route_batch *b)
            election_may_delegate(tunnel_link(r->tunnel), &b->claim);
 }
 
+static void settle_newest_ids(struct route *r)
+{
+    struct session *s = r->session;
+    judge(&r->newest, s->clients->mesh);
+    if (!r->newest.confirmed)
+        return;
+    r->newest = (struct route_batch){0};
+    if (s->job != NULL)
+        s->job->reads_from_now = false;
+    session_wake(s);
+}
+
 /* Acts on a step of the election. */
 static void route_settle(struct route *r, bool may_run)
 {
@@ -286,11 +313,13 @@ static void route_settle(struct route *r, bool may_run)
     bool resumes = s->waits_for_leader && may_run;
     judge(&r->older, s->clients->mesh);
     judge(&r->newer, s->clients->mesh);
+    settle_newest_ids(r);
     const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
     if (next->confirmed || resumes || may_delegate(r, next))
         session_wake(s);
     s->waits_for_leader = s->waits_for_leader && !resumes;
-    if (is_settled(&r->older) && is_settled(&r->newer) && !s->waits_for_leader)
+    if (is_settled(&r->older) && is_settled(&r->newer) && is_settled(&r->newest) &&
+        !s->waits_for_leader)
         list_remove(&r->waiting);
     if (resumes && s->job != NULL && s->job->waits)
         s->clients->woken_waits = true;
@@ -354,9 +383,9 @@ static bool owes_replies(const struct clients *clients)
 {
     list_for_each (item, &clients->routes) {
         const struct route *r = container_of(item, struct route, all);
-        if (r->state == ROUTE_LED &&
-            (!is_settled(&r->older) || !is_settled(&r->newer) || route_is_in_command(r->session) ||
-             (r->tunnel != NULL && r->tunnel->condition.term != 0)))
+        if (r->state == ROUTE_LED && (!is_settled(&r->older) || !is_settled(&r->newer) ||
+                                      !is_settled(&r->newest) || route_is_in_command(r->session) ||
+                                      (r->tunnel != NULL && r->tunnel->condition.term != 0)))
             return true;
     }
     return buffer_size(&clients->held.messages) > 0 || election_has_delegated_tail(clients->mesh);
@@ -381,8 +410,8 @@ static void abandon_all(struct clients *clients, struct moment now, bool stalls)
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
-                             has_unsent_tail(r, log) || route_is_in_command(r->session) ||
-                             r->session->transaction != NULL;
+                             awaits_commit(&r->newest, log) || has_unsent_tail(r, log) ||
+                             route_is_in_command(r->session) || r->session->transaction != NULL;
         bool is_run_here = r->state == ROUTE_LED || r->state == ROUTE_RESUMES;
         if (is_run_here && r->began != clients->mesh->election.began)
             route_yield(r, now);

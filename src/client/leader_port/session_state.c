@@ -14,6 +14,7 @@ void session_state_init(struct session_state *state, struct allocator *allocator
     *state = (struct session_state){0};
     hash_set_init(&state->scripts, allocator);
     buffer_init(&state->password, allocator);
+    buffer_init(&state->newest_ids, allocator);
     buffer_init(&state->news, allocator);
     buffer_init(&state->public_news, allocator);
 }
@@ -22,6 +23,7 @@ void session_state_close(struct session_state *state)
 {
     hash_set_close(&state->scripts);
     state_wipe(&state->password);
+    buffer_close(&state->newest_ids);
     buffer_close(&state->news);
     buffer_close(&state->public_news);
 }

@@ -90,7 +90,7 @@ static bool note_restored(const struct session *s, struct restored *all, const s
     case ITEM_UNSUBSCRIBE:
         return item->detail < TOPIC_KINDS && item->text.size <= TOPIC_NAME_BYTES_MAX;
     default:
-        return item->type == ITEM_QUEUE;
+        return item->type == ITEM_QUEUE || item->type == ITEM_NEWEST_IDS;
     }
 }
 
@@ -225,7 +225,7 @@ static bool queue_again(struct session *s, struct moment now, const struct buffe
     const struct command *c = call.command = command_find(&s->clients->commands, call.words[0]);
     const struct command *row = c == NULL ? NULL : command_row_of(&call);
     return row != NULL && command_arity_fits(c->arity, call.word_count) &&
-           command_arity_fits(row->arity, call.word_count) && command_may_repeat(row) &&
+           command_arity_fits(row->arity, call.word_count) && command_may_repeat(&call) &&
            transaction_takes(&call) && transaction_add(&call);
 }
 
@@ -262,6 +262,8 @@ static enum obstacle restore_item(struct session *s, struct moment now, const st
             return OBSTACLE_NO_ROOM;
     } else if (item->type == ITEM_UNSUBSCRIBE) {
         pubsub_unsubscribe(s, (enum topic_kind)item->detail, item->text);
+    } else if (item->type == ITEM_NEWEST_IDS && !state_news_of_newest_ids(s, item->text)) {
+        return OBSTACLE_NEWEST_ENTRY;
     } else if (item->type == ITEM_QUEUE && in_multi && !restore_queue(s, now, item)) {
         return OBSTACLE_TRANSACTION;
     }

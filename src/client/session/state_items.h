@@ -20,6 +20,7 @@ enum item_type {
     ITEM_SCRIPT,
     ITEM_SUBSCRIBE, /* detail: enum topic_kind, like the next one */
     ITEM_UNSUBSCRIBE,
+    ITEM_NEWEST_IDS,
     ITEM_QUEUE /* detail: 1 = it begins a transaction. Has no number, and is in no receipt */
 };
 

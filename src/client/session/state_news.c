@@ -8,6 +8,8 @@
 /* Leaves room for news, so that even the largest state is seldom replaced. */
 #define WHOLE_BYTES_MAX (CHECKPOINT_STATE_BYTES_MAX / 4 * 3)
 
+#define NEWEST_IDS_BYTES_MAX (16u << 10)
+
 #define SCRIPT_ITEM_BYTES (ITEM_HEAD_BYTES + 8)
 
 /* --- items ----------------------------------------------------------------------------------- */
@@ -74,6 +76,8 @@ void state_put_basics(struct buffer *out, const struct session *s)
         if (label.size > 0)
             state_put_item(out, ITEM_LABEL, which, label);
     }
+    if (buffer_size(&state->newest_ids) > 0)
+        state_put_item(out, ITEM_NEWEST_IDS, 0, buffer_bytes(&state->newest_ids));
     for (size_t i = 0; i < state->scripts.capacity; i++) {
         put_u64(text, state->scripts.slots[i]);
         if (state->scripts.slots[i] != 0)
@@ -189,6 +193,20 @@ void state_news_of_script(struct session *s, uint64_t id)
         state->has_too_many_scripts = true;
     else
         note_item(s, ITEM_SCRIPT, 0, bytes_of(text, sizeof text));
+}
+
+bool state_news_of_newest_ids(struct session *s, struct bytes ids)
+{
+    if (s->route == NULL)
+        return false;
+    struct buffer *kept = &s->route->state_notes.newest_ids;
+    if (ids.size == 0 && buffer_size(kept) == 0)
+        return true;
+    buffer_close(kept);
+    if (ids.size > 0 && ids.size <= NEWEST_IDS_BYTES_MAX)
+        buffer_append(kept, ids);
+    note_item(s, ITEM_NEWEST_IDS, 0, buffer_bytes(kept));
+    return buffer_size(kept) == ids.size;
 }
 
 /* --- for checkpoints and receipts ------------------------------------------------------------ */

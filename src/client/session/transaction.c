@@ -180,7 +180,8 @@ bool transaction_add(struct command_call *call)
         buffer_append(&t->queue, call->words[i]);
     }
     t->may_write = t->may_write || pause_counts_as_write(call);
-    t->acts_outside_log = t->acts_outside_log || !command_may_repeat(command_row_of(call));
+    if (call->session->route != NULL && !command_may_repeat(call))
+        t->acts_outside_log = true;
     t->flags |= call->command->flags;
     /* The flags of FUNCTION do not say whether its subcommand writes. */
     if (call->command->subcommands != NULL && call->command->may_write != NULL &&

@@ -358,7 +358,7 @@ static void wait_from_now(const struct reading *r)
         blocking_begin(call, (enum record_kind)DB_STREAM, keys, r->key_count,
                        (uint64_t)r->timeout_ms);
     if (from_now)
-        blocking_note_from_now(call);
+        blocking_note_from_now(call, keys + r->key_count, r->key_count);
     call->words = given;
     allocator_free(db_allocator(call), words);
 }
@@ -380,6 +380,34 @@ static void reply_or_wait(const struct reading *r)
     }
 }
 
+static void read_or_wait(struct reading *r)
+{
+    buffer_init(&r->batches, db_allocator(r->call));
+    if (was_woken_in_vain(r) || read_all(r))
+        reply_or_wait(r);
+    buffer_close(&r->batches);
+}
+
+/* Goes on with the ids for which $ and + have stood on an earlier leader. */
+static void read_from_then(struct reading *r, struct bytes ids)
+{
+    struct command_call *call = r->call;
+    const struct bytes *given = call->words;
+    struct bytes *words = allocator_alloc(db_allocator(call), call->word_count * sizeof *words);
+    if (words == NULL) {
+        refuse_reading(r, "out of memory");
+        return;
+    }
+    memcpy(words, given, call->word_count * sizeof *words);
+    for (size_t key = 0; key < r->key_count; key++)
+        words[call->word_count - r->key_count + key] = bytes_take_until(&ids, ' ');
+    r->keys = words + (r->keys - given);
+    call->words = words;
+    read_or_wait(r);
+    call->words = given;
+    allocator_free(db_allocator(call), words);
+}
+
 static void run(struct command_call *call, bool of_group)
 {
     struct reading r = {.call = call, .of_group = of_group};
@@ -387,10 +415,13 @@ static void run(struct command_call *call, bool of_group)
         return;
     if (r.count <= 0)
         r.count = INT64_MAX;
-    buffer_init(&r.batches, db_allocator(call));
-    if (was_woken_in_vain(&r) || read_all(&r))
-        reply_or_wait(&r);
-    buffer_close(&r.batches);
+    struct bytes ids = blocking_recalled_ids(call);
+    if (of_group || ids.size == 0) {
+        read_or_wait(&r);
+        return;
+    }
+    read_from_then(&r, ids);
+    blocking_end_recall(call);
 }
 
 static void cmd_xread(struct command_call *call)
