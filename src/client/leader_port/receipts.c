@@ -116,13 +116,18 @@ static void write_receipt(struct route *r)
                                .obstacle = checkpoints_obstacle(r)};
     if (point.obstacle == OBSTACLE_ENDED) /* its output may have a hole */
         return;
-    struct buffer *out = memos_begin(&s->clients->replica->log, MEMO_RECEIPT,
-                                     RECEIPT_HEAD_BYTES + choose_replies(r, pieces));
+    struct bytes news = session_state_public_news(s);
+    size_t size = RECEIPT_HEAD_BYTES + news.size + choose_replies(r, pieces);
+    struct buffer *out = memos_begin(&s->clients->replica->log, MEMO_RECEIPT, size);
     if (out == NULL)
         return;
     frame_put_u64(out, r->id);
     checkpoint_put(out, &point);
-    frame_put_u32(out, 0);
+    frame_put_u32(out, (uint32_t)news.size);
+    if (news.size > 0) {
+        buffer_append(out, news);
+        session_state_drop_public_news(s);
+    }
     for (size_t i = 0; i < 3; i++) {
         if (pieces[i].size > 0)
             buffer_append(out, pieces[i]);
@@ -217,6 +222,8 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
     for (size_t i = all.size / sizeof *receipts; i > 0; i--) {
         const struct receipt *next = &receipts[i - 1];
         found->point = next->point;
+        buffer_append(&found->news, next->state);
+        s->clients->receipts.work += next->state.size / MEMO_INDEX_WORK_BYTES;
         if (next->point.output <= output || next->point.output - output > next->replies.size)
             continue;
         buffer_append(&s->out, last_bytes(next->replies, (size_t)(next->point.output - output)));
@@ -242,5 +249,5 @@ enum obstacle receipts_find(struct session *s, const struct ticket *ticket,
     if (obstacle == OBSTACLE_NONE)
         apply_receipts(s, ticket->output, buffer_bytes(&all), found);
     buffer_close(&all);
-    return obstacle;
+    return buffer_failed(&found->news) ? OBSTACLE_NO_ROOM : obstacle;
 }
