@@ -1,0 +1,109 @@
+#!/usr/bin/python3
+"""Runs real job queues and clients through kills and rolling restarts, and counts what they notice.
+
+README.md has the method, under "Applications in failovers".
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster" / "harness"))
+
+import gateway  # noqa: E402
+import kvtest  # noqa: E402
+import leadertest  # noqa: E402
+import nodepackages  # noqa: E402
+from sentinels import Sentinels  # noqa: E402
+from unchanged import Applications, Nodes, suffer  # noqa: E402
+
+Counts = Mapping[str, Mapping[str, float]]  # by application and row
+
+
+def log(text: str) -> None:
+    print(f"{time.time():.3f} {text}", file=sys.stderr, flush=True)
+
+
+def run(store: Any, applications: Any, options: argparse.Namespace) -> None:
+    suffer(store, applications.start(), options.kills, options.restarts, log)
+    applications.finish(options.wait)
+
+
+def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
+    with contextlib.closing(Sentinels(directory)) as store:
+        store.start_all()
+        with Applications(directory, nodepackages.install(), [node.port for node in store.nodes],
+                          [sentinel.port for sentinel in store.sentinels]) as applications:
+            run(store, applications, options)
+            return dict(applications.counts(store.leader().port))
+
+
+def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
+    with contextlib.closing(kvtest.Lab(directory)) as lab:
+        cluster = leadertest.start_cluster(lab, binary=options.program)
+        entrance = gateway.start_gateway(lab, cluster, binary=options.program)
+        with Applications(directory, nodepackages.install(), [entrance.port]) as applications:
+            run(Nodes(cluster), applications, options)
+            print(f"The gateway has resumed {entrance.resumed():,} connections, and closed these: "
+                  f"{entrance.not_resumed() or 'none'}\n")
+            return dict(applications.counts(entrance.port))
+
+
+def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
+    """Without a gateway, on the leader port of a node that is never killed or restarted."""
+    with contextlib.closing(kvtest.Lab(directory)) as lab:
+        cluster = leadertest.start_cluster(lab, binary=options.program)
+        port = leadertest.leader_port(cluster[2])
+        with Applications(directory, nodepackages.install(), [port]) as applications:
+            run(Nodes(cluster, cluster[2]), applications, options)
+            return dict(applications.counts(port))
+
+
+STORES = {"gateway": with_gateway, "follower": with_follower, "sentinel": with_sentinel}
+
+
+def table(results: list[Counts]) -> str:
+    """A cell has a figure for each store."""
+    def cell(name: str, row: str) -> str:
+        return " / ".join(f"{counts[name][row]:.1f} s" if row == "longest pause" else f"{counts[name][row]:,}"
+                          for counts in results)
+
+    names = list(results[0])
+    lines = [["", *names], ["---", *["--:"] * len(names)],
+             *([row, *(cell(name, row) for name in names)] for row in results[0][names[0]])]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def read_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", help="simple-kv, as it was built")
+    parser.add_argument("--stores", nargs="+", choices=STORES, default=["gateway", "sentinel"], help="%(default)s")
+    parser.add_argument("--kills", type=int, default=40, help="[%(default)s]")
+    parser.add_argument("--restarts", type=int, default=10, help="rolling restarts of all nodes [%(default)s]")
+    parser.add_argument("--wait", type=float, default=70, help="seconds for missing jobs, at the end [%(default)s]")
+    parser.add_argument("--keep", type=Path, help="a new directory for the logs and the applications' reports")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = read_options()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are ended, too
+    results = []
+    with tempfile.TemporaryDirectory(prefix="simple-kv-bench-") as scratch:
+        for name in options.stores:
+            (directory := (options.keep or Path(scratch)).resolve() / name).mkdir(parents=True)
+            results.append(STORES[name](directory, options))
+    print(f"{' / '.join(options.stores)}:\n\n{table(results)}")
+
+
+if __name__ == "__main__":
+    main()
