@@ -189,14 +189,16 @@ static int read_greeting(struct gateway_line *l, struct moment now, struct frame
     struct greeting news;
     if (!greeting_read(payload, &news))
         return -EBADMSG;
-    if (news.is_open && g->config.needs_logins)
+    if (news.is_open && g->config.needs_logins) {
         line_finish(l, now, GATEWAY_MISFIT,
                     "its clients need no password, and the gateway would open it to other machines "
                     "(--bind)");
-    else if (l == g->carrier)
+    } else if (l == g->carrier) {
         learn(g, &news);
-    else if (l->state == GATEWAY_LINE_ASKS && is_of_our_cluster(l, now, &news))
+        g->term = news.term; /* a lone node has got peers */
+    } else if (l->state == GATEWAY_LINE_ASKS && is_of_our_cluster(l, now, &news)) {
         read_first_greeting(l, now, &news);
+    }
     return 0;
 }
 

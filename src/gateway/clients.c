@@ -322,11 +322,23 @@ static bool client_has_given_up(const struct gateway_client *c, struct moment no
            client_is_abandoned(c);
 }
 
+/* A lone node that gets peers keeps its tunnels. Once a position of its first term holds, the log has all later commands. */
+static void client_follow_term(struct gateway_client *c)
+{
+    const struct gateway *g = c->gateway;
+    struct passage *p = &c->passage;
+    if (p->term == 0 && p->state == PASSAGE_OPEN && g->carrier != NULL &&
+        p->tunnel->carrier == &g->carrier->tunnels &&
+        (p->last.point.position.term == g->term || p->tunnel->progress.term == g->term))
+        p->term = g->term;
+}
+
 void gateway_clients_tick(struct gateway *g, struct moment now)
 {
     g->waiting_is_due = true;
     list_for_each (item, &g->clients) {
         struct gateway_client *c = container_of(item, struct gateway_client, all);
+        client_follow_term(c);
         if (buffer_size(&c->out) == 0 && c->out.capacity > CLIENT_IDLE_BYTES)
             buffer_close(&c->out);
         if (c->is_refused && c->passage.state == PASSAGE_NEW &&

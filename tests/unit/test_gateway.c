@@ -126,7 +126,7 @@ PAIR_TEST(1, gateway_serves_a_lone_node_again_that_has_lost_all)
     rig_close(&r);
 }
 
-PAIR_TEST(2, gateway_keeps_its_clients_when_a_lone_node_gets_a_peer)
+PAIR_TEST(3, gateway_keeps_its_clients_when_a_lone_node_gets_peers_and_dies)
 {
     struct rig r;
     struct pair *p = *state;
@@ -134,16 +134,24 @@ PAIR_TEST(2, gateway_keeps_its_clients_when_a_lone_node_gets_a_peer)
     p->size = 1;
     start(&r, state, 1);
     assert_int_equal(r.gateway->term, 0);
-    rig_ask(&r, 0, "INCR n\n");
-    p->size = 2;
-    p->nodes[1].config = p->nodes[0].config;
-    p->nodes[1].config.name = p->nodes[1].name;
-    p->nodes[1].config.advertise_host = p->nodes[1].host;
-    pair_start(p, 1);
-    rig_run(&r, 3000);
-    assert_int_not_equal(r.gateway->term, 0);
-    assert_string_equal(rig_ask(&r, 0, "INCR n\n"), "2\n");
-    assert_int_equal(r.gateway->counts.clients_opened, 1);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    for (p->size = 2; p->size <= 3; p->size++) {
+        struct pair_node *n = &p->nodes[p->size - 1];
+        n->config = p->nodes[0].config;
+        n->config.name = n->name;
+        n->config.advertise_host = n->host;
+        n->peers = 1;
+        pair_start(p, p->size - 1);
+        rig_run(&r, 500);
+        assert_string_equal(rig_ask(&r, p->size, "PING\n"), "+PONG\n");
+    }
+    p->size = 3;
+    rig_run(&r, 5000);
+    rig_stop(&r, 0);
+    rig_run(&r, 500);
+    assert_string_equal(rig_ask(&r, 2, "RPUSH jobs first\n"), "1\n");
+    assert_non_null(strstr(rig_wait(&r, 0), "first"));
+    assert_int_equal(r.gateway->counts.resumes.resumed, 3);
     rig_close(&r);
 }
 

@@ -23,9 +23,9 @@ static inline bool session_is_carrier(const struct session *s)
 /* True if the carrier has so many tunnels that it must not be read. */
 bool carrier_is_crowded(const struct session *s);
 
-/* For a new tunnel of a gateway: replaces its addresses and *id by what the gateway cannot forge. False if the term of its
+/* For a new tunnel of a gateway: replaces its addresses and the ticket's id by what the gateway cannot forge. False if the term of its
  * carrier is over. */
-bool carrier_admit(struct tunnel *t, uint64_t *id);
+bool carrier_admit(struct tunnel *t, struct ticket *ticket);
 
 /* Writes the frames of all carriers, and ends those that are done. Call it once a turn, after the guests have replied. */
 void carriers_turn(struct clients *clients, struct moment now);

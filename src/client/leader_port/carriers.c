@@ -119,16 +119,19 @@ static void carrier_name_client(const struct carrier *c, struct tunnel *t)
     memcpy(t->entrance, c->ours, sizeof t->entrance);
 }
 
-bool carrier_admit(struct tunnel *t, uint64_t *id)
+bool carrier_admit(struct tunnel *t, struct ticket *ticket)
 {
     const struct carrier *c = container_of(t->carrier, struct carrier, tunnels);
+    const struct election *e = &c->job.session->clients->mesh->election;
     uint8_t text[GREETING_SECRET_BYTES + 8], digest[SHA256_DIGEST_LENGTH];
     memcpy(text, c->secret, sizeof c->secret);
-    put_u64(text + sizeof c->secret, *id);
+    put_u64(text + sizeof c->secret, ticket->id);
     SHA256(text, sizeof text, digest);
-    *id = get_u64(digest);
+    ticket->id = get_u64(digest);
+    if (ticket->term == 0) /* a lone node that gets peers leads on without a break */
+        ticket->term = e->term;
     carrier_name_client(c, t);
-    return c->began == c->job.session->clients->mesh->election.began;
+    return c->began == e->began;
 }
 
 /* --- the job --------------------------------------------------------------------------------- */

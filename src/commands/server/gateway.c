@@ -3,6 +3,7 @@
 #include "kv/client/clients.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
+#include "kv/leader/voting.h"
 #include "kv/peer/greeting.h"
 #include "kv/peer/mesh.h"
 #include "places.h"
@@ -30,7 +31,7 @@ static void greet_gateway(const struct session *s, struct buffer *out)
     const struct mesh *mesh = s->clients->mesh;
     const struct node_config *config = &mesh->replica->config;
     struct place places[GREETING_PLACES_MAX];
-    struct greeting g = {.term = mesh->election.term,
+    struct greeting g = {.term = election_uses_log(mesh) ? mesh->election.term : 0,
                          .committed = mesh->replica->log.merged,
                          .leader_timeout_ms = (uint32_t)config->leader_timeout_ms,
                          .election_ms =
