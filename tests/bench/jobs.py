@@ -12,7 +12,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -33,9 +33,9 @@ def log(text: str) -> None:
     print(f"{time.time():.3f} {text}", file=sys.stderr, flush=True)
 
 
-def run(store: Any, applications: Any, options: argparse.Namespace) -> None:
+def run(store: Any, applications: Any, options: argparse.Namespace, port: Callable[[], int]) -> Counts:
     suffer(store, applications.start(), options.kills, options.restarts, log)
-    applications.finish(options.wait)
+    return dict(applications.finish(port(), options.wait))
 
 
 def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
@@ -43,8 +43,7 @@ def with_sentinel(directory: Path, options: argparse.Namespace) -> Counts:
         store.start_all()
         with Applications(directory, nodepackages.install(), [node.port for node in store.nodes],
                           [sentinel.port for sentinel in store.sentinels]) as applications:
-            run(store, applications, options)
-            return dict(applications.counts(store.leader().port))
+            return run(store, applications, options, lambda: store.leader().port)
 
 
 def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
@@ -52,10 +51,10 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
         cluster = leadertest.start_cluster(lab, binary=options.program)
         entrance = gateway.start_gateway(lab, cluster, binary=options.program)
         with Applications(directory, nodepackages.install(), [entrance.port]) as applications:
-            run(Nodes(cluster), applications, options)
+            counts = run(Nodes(cluster), applications, options, lambda: entrance.port)
             print(f"The gateway has resumed {entrance.resumed():,} connections, and closed these: "
                   f"{entrance.not_resumed() or 'none'}\n")
-            return dict(applications.counts(entrance.port))
+            return counts
 
 
 def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
@@ -64,8 +63,7 @@ def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
         cluster = leadertest.start_cluster(lab, binary=options.program)
         port = leadertest.leader_port(cluster[2])
         with Applications(directory, nodepackages.install(), [port]) as applications:
-            run(Nodes(cluster, cluster[2]), applications, options)
-            return dict(applications.counts(port))
+            return run(Nodes(cluster, cluster[2]), applications, options, lambda: port)
 
 
 STORES = {"gateway": with_gateway, "follower": with_follower, "sentinel": with_sentinel}

@@ -32,6 +32,12 @@ HANG_S = 30  # without progress
 LATE_S = 25  # longer than a failover, and shorter than BullMQ's lock
 
 
+def unacked_jobs(port):
+    """Celery would run these jobs after its visibility timeout of an hour, even those that have run."""
+    with Resp("127.0.0.1", port) as conn:
+        return set(re.findall(r"n\d+-\d+-\d+", b" ".join(conn.value("HVALS", "unacked")).decode()))
+
+
 class Flow:
     """Jobs, messages or the increments of one counter."""
 
@@ -191,26 +197,26 @@ class Applications(ExitStack):
             application.restart()
             eventually(lambda: application.works_since(now_s), 120, f"{application.name} works after a restart")
 
-    def finish(self, deadline_s):
-        """Stops the producers, and gives the workers so long for the missing jobs."""
+    def finish(self, port, deadline_s):
+        """Stops the producers, and gives the workers so long for their last jobs. Returns {application: Counter}."""
+        def is_settled(one):
+            return not any(flow.missing(self.begin_s) for flow in one.flows.values()) and \
+                not unacked_jobs(port) & one.flows["job"].accepted.keys()
+
         self.end_s = time.time()
+        self._count_closed()
         (self.directory / "stop").touch()
         assert not self._wait(lambda one: one.finished == one.producers, 120), "a producer does not stop"
-        self._wait(lambda one: not any(flow.missing(self.begin_s) for flow in one.flows.values()), deadline_s)
-        self._count_closed()
-
-    def counts(self, port):
-        """{application: Counter}. Celery would run the jobs in its hash `unacked` after an hour: these are late."""
-        with Resp("127.0.0.1", port) as conn:
-            unacked = set(re.findall(r"n\d+-\d+-\d+", b" ".join(conn.value("HVALS", "unacked")).decode()))
-        return {one.name: self._counts(one, unacked) for one in self.all}
+        self._wait(is_settled, deadline_s)
+        return {one.name: self._counts(one.read(), unacked_jobs(port)) for one in self.all}
 
     def _counts(self, one, unacked):
         jobs, messages = one.flows["job"], one.flows.get("message", Flow())
         missing = jobs.missing(self.begin_s)
         return Counter({
             "jobs": len(jobs.accepted), "errors": len(one.errors), "closed connections": one.closed,
-            "hangs": one.restarts, "lost jobs": len(missing - unacked), "doubled jobs": len(jobs.doubled()),
+            "hangs": one.restarts, "lost jobs": len(missing - unacked),
+            "doubled jobs": len(jobs.doubled() | unacked & jobs.done.keys()),
             "late jobs": len(jobs.late() | missing & unacked),
             "miscounted increments": sum(flow.miscounted for flow in one.flows.values()),
             "missed messages": len(messages.missing(self.begin_s)), "doubled messages": len(messages.doubled()),
