@@ -186,6 +186,10 @@ TEST(route_answers_rightly_or_ends_whichever_allocation_fails)
         bool opened = visitor_open(&v, &p, 1);
         const char *reply = opened ? visitor_ask(&v, "INCR n\n") : "";
         failed = failing_allocator_disarm(&p.allocator);
+        if (opened && reply[0] == 0) { /* it may wait for its broken link */
+            pair_run(&p, 1000);
+            reply = visitor_wait(&v);
+        }
         if (opened && reply[0] == 0)
             assert_true(session_finished(&v.session));
         else if (opened && strstr(reply, "out of memory") == NULL)

@@ -158,20 +158,12 @@ static bool could_send(const struct session *s, const char *name, struct bytes w
     return c->called[0] != 0 && user_check(s->user, c, words, 2).refusal == ACCESS_GRANTED;
 }
 
-static bool could_subscribe(const struct session *s)
+static bool could_subscribe(const struct session *s, const struct item *item)
 {
     static const char *const names[TOPIC_KINDS] = {[TOPIC_CHANNEL] = "SUBSCRIBE",
                                                    [TOPIC_PATTERN] = "PSUBSCRIBE",
                                                    [TOPIC_SHARD] = "SSUBSCRIBE"};
-    for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
-        const struct subscription *at = NULL;
-        for (const struct topic *topic;
-             (topic = pubsub_next(s, (enum topic_kind)kind, &at)) != NULL;) {
-            if (!could_send(s, names[kind], topic_name(topic)))
-                return false;
-        }
-    }
-    return true;
+    return could_send(s, names[item->detail], item->text);
 }
 
 /* Labels, the protocol and CLIENT REPLY give no rights. EXEC checks the queued commands. */
@@ -182,15 +174,13 @@ static bool could_have_made_state(const struct session *s)
     return (s->database == 0 || could_send(s, "SELECT", bytes_text(database))) &&
            (!s->no_evict || could_send(s, "CLIENT", bytes_text("NO-EVICT"))) &&
            (!s->no_touch || could_send(s, "CLIENT", bytes_text("NO-TOUCH"))) &&
-           (s->transaction == NULL || could_send(s, "MULTI", bytes_of(NULL, 0))) &&
-           could_subscribe(s);
+           (s->transaction == NULL || could_send(s, "MULTI", bytes_of(NULL, 0)));
 }
 
 static bool has_rights_to_state(const struct session *s)
 {
-    if (state_is_from_gateway(s))
-        return could_have_made_state(s);
-    return s->subscriber == NULL || pubsub_are_all_allowed(s);
+    return (s->subscriber == NULL || pubsub_are_all_allowed(s)) &&
+           (!state_is_from_gateway(s) || could_have_made_state(s));
 }
 
 /* --- the commands after MULTI ---------------------------------------------------------------- */
@@ -258,6 +248,8 @@ static enum obstacle restore_item(struct session *s, struct moment now, const st
         if (script_copies_find(&s->clients->mesh->scripts, get_u64(item->text.data)) == NULL)
             return OBSTACLE_SCRIPT;
     } else if (item->type == ITEM_SUBSCRIBE && s->user != NULL) {
+        if (state_is_from_gateway(s) && !could_subscribe(s, item))
+            return OBSTACLE_LOGIN;
         if (pubsub_subscribe(s, (enum topic_kind)item->detail, item->text) != 0)
             return OBSTACLE_NO_ROOM;
     } else if (item->type == ITEM_UNSUBSCRIBE) {
