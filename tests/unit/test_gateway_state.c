@@ -131,6 +131,28 @@ PAIR_TEST(3, gateway_state_does_not_take_the_id_of_another_client)
     rig_close(&r);
 }
 
+PAIR_TEST(3, gateway_state_gives_an_id_back_to_the_client_that_comes_later)
+{
+    struct rig r;
+    struct visitor v;
+    char id[32];
+    start(&r, *state, "");
+    assert_true(visitor_open(&v, r.pair, 2));
+    snprintf(id, sizeof id, "%.31s", visitor_ask(&v, "CLIENT ID\n"));
+    claim_settings(state_of(&r, 0), strtoull(id, NULL, 10), 0, 0);
+    pair_cut(r.pair, OLD, 2);
+    pair_reset(r.pair, OLD, 2);
+    rig_carrier(&r)->session.killed = true;
+    rig_run(&r, 500);
+    assert_string_equal(rig_ask(&r, 0, "CLIENT ID\n"), id);
+    pair_heal(r.pair, OLD, 2);
+    rig_run(&r, 2000);
+    assert_string_equal(visitor_ask(&v, "CLIENT ID\n"), id);
+    assert_string_not_equal(rig_ask(&r, 0, "CLIENT ID\n"), id);
+    session_close(&v.session);
+    rig_close(&r);
+}
+
 PAIR_TEST(3, gateway_state_keeps_an_id_that_only_its_own_clients_may_redirect_to)
 {
     struct rig r;
