@@ -204,9 +204,8 @@ void paths_respond(struct loop *l, struct MHD_Connection *c, const char *name,
                    struct http_answer *a)
 {
     const struct path *path = find_path(name);
-    if (path != NULL && path->is_open)
-        path->respond(l, c, a);
-    else if (!host_is_known(l, c))
+    bool is_open = path != NULL && path->is_open;
+    if (!is_open && !host_is_known(l, c))
         http_refuse(
             a, MHD_HTTP_FORBIDDEN,
             "unknown host name: use an IP address, localhost, or the name in --advertise\n");
@@ -214,6 +213,6 @@ void paths_respond(struct loop *l, struct MHD_Connection *c, const char *name,
         http_refuse(
             a, MHD_HTTP_NOT_FOUND,
             "not found; try /, /livez, /readyz, /readyz/leader, /safe-to-stop or /metrics\n");
-    else if (http_admit(l, c, a))
+    else if (is_open || http_admit(l, c, a))
         path->respond(l, c, a);
 }
