@@ -193,6 +193,10 @@ static int read_greeting(struct gateway_line *l, struct moment now, struct frame
         line_finish(l, now, GATEWAY_MISFIT,
                     "its clients need no password, and the gateway would open it to other machines "
                     "(--bind)");
+    } else if (news.needs_tls && l->bypasses_tls) {
+        line_finish(l, now, GATEWAY_MISFIT,
+                    "it needs TLS from other machines, and the gateway would let them in without "
+                    "(--bind, --gateway-ca)");
     } else if (l == g->carrier) {
         learn(g, &news);
         g->term = news.term; /* a lone node has got peers */

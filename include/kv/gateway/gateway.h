@@ -52,6 +52,8 @@ struct gateway_line {
     char host[ADDRESS_HOST_BYTES + 1];
     uint16_t port;
     uint32_t dials; /* of a name with n addresses, the caller dials the one at dials % n */
+    /* Set by the caller before gateway_line_open(): other machines would reach this node as local clients without TLS. */
+    bool bypasses_tls;
     bool is_given; /* by gateway_add_address(); otherwise a node has named it */
     char problem[GATEWAY_TEXT_BYTES]; /* of the last attempt; "" = none */
     size_t unsent; /* bytes that the caller took from the output and has not sent yet */

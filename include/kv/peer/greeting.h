@@ -33,6 +33,7 @@ struct greeting {
     uint32_t election_ms; /* so long a node lets its clients wait for a leader */
     bool inline_as_redis;
     bool is_open; /* clients need no login */
+    bool needs_tls; /* from clients on other machines */
     struct bytes cluster;
     /* Many clusters have the same name, but none of these random numbers in common. They change one at a time. */
     uint64_t marks[GREETING_MARKS_MAX];

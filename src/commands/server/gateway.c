@@ -26,6 +26,14 @@ static void greeting_add_marks(struct greeting *g, const struct mesh *mesh)
         greeting_add_mark(g, mesh->members.list[i]->origin);
 }
 
+static bool has_certificate(const struct node_host *host)
+{
+    char path[2] = "";
+    if (host->describe != NULL)
+        host->describe(host->owner, "tls-cert-file", path, sizeof path);
+    return path[0] != '\0';
+}
+
 static void greet_gateway(const struct session *s, struct buffer *out)
 {
     const struct mesh *mesh = s->clients->mesh;
@@ -38,6 +46,7 @@ static void greet_gateway(const struct session *s, struct buffer *out)
                              (uint32_t)(2 * config->leader_timeout_ms + config->max_clock_drift_ms),
                          .inline_as_redis = config->inline_as_redis,
                          .is_open = !s->clients->users.closed,
+                         .needs_tls = has_certificate(&s->clients->host),
                          .cluster = bytes_text(config->cluster)};
     greeting_add_marks(&g, mesh);
     for (uint32_t i = 0; i <= mesh->members.count && g.place_count < GREETING_PLACES_MAX; i++) {

@@ -163,6 +163,8 @@ static void line_on_connected(struct connector *c, struct socket *s)
     }
     if (s->tls != NULL)
         s->tls->name = call->host;
+    call->line->bypasses_tls = s->tls == NULL && socket_is_local(s) &&
+                               !options_bind_only_loopback(call->shell->loop.options);
     /* The socket holds the login back until it has verified the node. */
     gateway_line_open(call->line, loop_now(&call->shell->loop));
 }

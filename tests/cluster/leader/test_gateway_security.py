@@ -140,3 +140,11 @@ def test_a_reachable_gateway_closes_a_client_that_never_logs_in(kv, login):
     gateway = start_gateway(kv, [lone(kv, **login[0])], bind="0.0.0.0", login_timeout="200ms", **login[1])
     with gateway.connect() as conn:
         assert conn.rest() == b""
+
+
+def test_it_does_not_pass_other_machines_off_as_local_clients(kv, login, authority):
+    node = lone(kv, **login[0], **files("tls", authority.sign("node")))
+    gateway = prepare_gateway(kv, [node], bind="0.0.0.0", **login[1]).start()
+    gateway.wait_log("would let them in without")
+    assert gateway.status("/readyz") == 503
+    start_gateway(kv, [node], "private", **login[1])
