@@ -1,13 +1,13 @@
 """The best ranked node leads: FAILOVER, --leader-priority, and disks that hang."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 
 import pytest
 
 from disktest import Faults
 from kvtest import eventually
 from leadertest import ask, connect, followers, leader_port, prepare_nodes, start_cluster, wait_leader, wait_voters
+from sentineltest import PATIENT
 
 
 def wait_until_leads(node, nodes, deadline_s=15):
@@ -15,14 +15,13 @@ def wait_until_leads(node, nodes, deadline_s=15):
 
 
 def test_a_failover_moves_the_lead_and_answers_every_command_that_has_run(kv):
-    cluster = start_cluster(kv)
+    cluster = start_cluster(kv, **PATIENT)
     numbers, ended = [], []
 
     def count(node):
-        while not ended:
-            with suppress(OSError), connect(node) as conn:
-                while not ended:
-                    numbers.append(conn.value("INCR", "n"))
+        with connect(node) as conn:
+            while not ended:
+                numbers.append(conn.value("INCR", "n"))
 
     def go_on():
         goal = len(numbers) + 30

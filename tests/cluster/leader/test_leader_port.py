@@ -195,11 +195,11 @@ def test_a_new_client_waits_for_the_election(kv):
         eventually(lambda: int(others[0].peer(name=leader.name)["last_seen_ms"]) > 750, 10, "a beat is overdue")
         with connect(others[0]) as new:
             assert new.value("INCR", "n") == 2
-        assert old.rest() == b""
+        assert old.value("INCR", "n") == 3
     leader.resume()
     assert wait_leader(cluster) in others
     with connect(leader) as conn:
-        assert conn.value("INCR", "n") == 3
+        assert conn.value("INCR", "n") == 4
 
 
 def test_most_nodes_that_restart_need_not_wait_for_the_last_one(kv):
@@ -214,17 +214,17 @@ def test_most_nodes_that_restart_need_not_wait_for_the_last_one(kv):
 
 
 class Counter(threading.Thread):
-    """Increments a key through one node, ten commands at a time, until its connection ends."""
+    """Increments a key through one node, ten commands at a time, until its connection ends or it is stopped."""
 
     def __init__(self, node):
         super().__init__(daemon=True)
-        self.conn, self.replies = connect(node), []
+        self.node, self.conn, self.replies, self.stops = node, connect(node), [], False
         self.start()
 
     def run(self):
         with self.conn:
             try:
-                while True:
+                while not self.stops:
                     self.conn.send(encode(["INCR", "n"]) * 10)
                     for _ in range(10):
                         self.replies.append(self.conn.reply().plain())
@@ -250,6 +250,9 @@ def test_a_leader_that_stops_answers_every_command_that_it_has_run(kv, fsync):
     leader, others = wait_leader(cluster), followers(cluster)
     counters = count_through(cluster)
     leader.stop()
+    for counter, goal in [(one, len(one.replies) + 100) for one in counters if one.node is not leader]:
+        eventually(lambda one=counter, goal=goal: len(one.replies) > goal, 20, "the other nodes keep their clients")
+        counter.stops = True
     replies = replies_of(counters)
     assert "is the leader" in leader.log().split("SIGTERM")[1] and "WARN" not in leader.log().split("SIGTERM")[1]
     with connect(others[1]) as conn:
