@@ -5,6 +5,7 @@
 
 #include "kv/base/check.h"
 #include "kv/base/hash.h"
+#include "kv/peer/tunnel.h"
 
 /* What either buffer of a link is filled to, and the frame or the lists that may come on top. */
 #define LINK_BYTES_MAX (LINK_OUTPUT_BYTES + LINK_FRAME_BYTES + 2 * SIM_VALUE_BYTES)
@@ -22,6 +23,8 @@ void check_links(struct sim *s, struct sim_node *n)
 void check_sessions(struct sim *s, struct sim_node *n)
 {
     size_t most = n->config.max_output_bytes + 2 * SIM_VALUE_BYTES;
+    if (s->plan.parts == PARTS_FAILOVER) /* its clients send longer commands */
+        most += n->config.max_query_bytes + TUNNEL_WINDOW_BYTES;
     list_for_each (item, &n->node->clients.sessions) {
         const struct session *c = container_of(item, struct session, all);
         size_t out =

@@ -29,6 +29,7 @@
     X(LIBRARY, "the newest library runs (46)")                                                     \
     X(LOGIN, "logins (47)")                                                                        \
     X(HISTORY, "runs whose history is checked to its end (28, 29)")                                \
+    X(DIALOGUE, "replies and writes of whole connections (51)")                                    \
     X(SERVES, "a healthy majority serves (39)")
 
 #define EXCUSE_REASONS(X)                                                                          \
@@ -48,6 +49,8 @@
     X(DAMAGED, "damaged disk")                                                                     \
     /* A request on the key has failed in its middle, for lack of memory. */                       \
     X(TORN, "failed allocation")                                                                   \
+    /* A node has refused writes meanwhile: its disk was full, or its clock wrong. */              \
+    X(REFUSING, "writes refused")                                                                  \
     /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \
     X(WRITER_GONE, "writer gone")                                                                  \
     /* A client has created the key on a node that lacked a write of its earlier life. */          \

@@ -1,5 +1,5 @@
 /* A run with a leader port, from its plan to its last request. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #include "checker.h"
 #include "parts.h"
@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #define LEADER_EVENTS   20000u
+#define FAILOVER_EVENTS 40000u
 #define UPGRADE_SEEDS   32u /* every fourth block of so many seeds begins with nodes of 0.3.0 */
 #define FORGET_AFTER_MS 5500u /* more than --max-clock-drift */
 #define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
@@ -54,7 +55,11 @@ void leader_plan(struct sim_plan *plan)
         plan->faults &= ~DAMAGES;
     if (plan_has(plan, FAULT_JOIN) || plan_has(plan, FAULT_FORGET))
         plan->faults &= ~FAULT_BIT(AWAY); /* it would change the members at the same time */
-    if (plan->parts == PARTS_OPERATOR)
+    if (plan->parts == PARTS_FAILOVER) { /* a lone node has no log, and so no receipts */
+        plan->events = FAILOVER_EVENTS;
+        plan->faults &= ~(MEMBERSHIP | FAULT_BIT(AWAY));
+    }
+    if (plan->parts == PARTS_OPERATOR || operator_story_of(plan) != NULL)
         plan_operator(plan, drawn / 24);
     const struct leader_story *story = leader_story_of(plan);
     if (story == NULL)
@@ -96,6 +101,7 @@ void leader_set_up(struct sim *s)
         n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
         set_up_disk(s, n, safe);
         n->is_old = s->leader->upgrades;
+        n->has_format_6 = s->leader->upgrades_6;
         n->restart_ms = leader_is_member(s, n) ? 0 : MOMENT_NEVER;
     }
     operator_configure(s);
@@ -121,8 +127,11 @@ static void draw_members(struct sim *s)
     l->sets_expect = leader_story_of(&s->plan) == NULL && leader_draw(s, 2) == 0;
     if (story != NULL) {
         l->members &= (1u << story->members) - 1;
-        l->upgrades = story->upgrades;
+        l->upgrades = story->upgrades && s->plan.parts == PARTS_OPERATOR;
+        l->upgrades_6 = story->upgrades && !l->upgrades;
         l->timeout_ms = 1000;
+    } else if (s->plan.parts == PARTS_FAILOVER) {
+        l->upgrades_6 = s->plan.seed % 4 == 3;
     } else if (s->plan.parts == PARTS_OPERATOR) {
         l->members >>= leader_draw(s, s->size);
     } else if (plan_has(&s->plan, FAULT_JOIN)) {
@@ -137,6 +146,7 @@ static void open_run(struct sim *s)
 {
     struct leader_run *l = s->leader = calloc(1, sizeof *l);
     CHECK(l != NULL);
+    l->sim = s;
     random_init(&l->random, hash_mix(s->plan.seed, 13));
     l->timeout_ms = 500u << leader_draw(s, 4);
     l->kinds = l->kinds_drawn = draw_kinds(s);
@@ -153,6 +163,7 @@ static void open_run(struct sim *s)
     }
     history_open(s);
     draw_members(s);
+    dialogues_open(s);
 }
 
 void leader_free(struct sim *s)
@@ -160,6 +171,7 @@ void leader_free(struct sim *s)
     if (s->leader == NULL)
         return;
     history_close(&s->leader->history);
+    dialogues_free(s);
     free(s->leader);
     s->leader = NULL;
 }
@@ -185,8 +197,10 @@ static void strike(struct sim *s)
         leader_tell_story(s);
     else if (way < 8 && (s->plan.faults & MEMBERSHIP) != 0)
         operator_change_members(s);
-    else if (way < 12 && n->is_old && may_crash)
+    else if (way < 12 && (n->is_old || n->has_format_6) && may_crash)
         operator_upgrade(s, n);
+    else if (s->plan.parts == PARTS_FAILOVER && way >= 32)
+        failover_strike(s);
     else if (s->plan.parts == PARTS_USERS && way >= 32 && plan_has(&s->plan, FAULT_SLOW))
         users_slow_down(s, n);
     else if (way == 8 && may_crash)
@@ -234,7 +248,7 @@ static void end_run(struct sim *s)
 {
     for (uint32_t i = 0; i < s->size; i++) {
         struct sim_node *n = &s->nodes[i];
-        if (n->is_old)
+        if (n->is_old || n->has_format_6)
             operator_calm(s);
         operator_upgrade(s, n);
         if (!leader_is_member(s, n))
@@ -247,6 +261,7 @@ static void end_run(struct sim *s)
     if (!callers_await(s, all_are_served, RECOVER_MS))
         sim_fail(s, 31, "the faults are over, and a client of a leader port gets no answer");
     s->leader->kinds = 0;
+    failover_end(s);
     if (!callers_await(s, none_waits, RECOVER_MS))
         sim_fail(s, 31, "the faults are over, and a request waits for ever");
     ask_last(s);
@@ -261,6 +276,8 @@ void leader_check(struct sim *s)
         local_audit(s, &s->nodes[i]);
         users_check_end(s, &s->nodes[i]);
     }
+    if (s->leader != NULL && !s->leader->excused)
+        dialogues_audit(s, &s->nodes[0]);
 }
 
 void leader_run(struct sim *s)
@@ -278,6 +295,7 @@ void leader_run(struct sim *s)
         end_run(s);
     voters_tell(s);
     excused(s, CHECK_HISTORY, s->leader->excused);
+    dialogues_close(s);
     for (uint32_t i = 0; i < s->size; i++)
         callers_close(s, &s->nodes[i]);
 }

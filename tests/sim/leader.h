@@ -23,8 +23,8 @@ void leader_stopped(struct sim *s, struct sim_node *n);
 /* The node's disk was harmed, or is an older one. */
 void leader_disk_void(struct sim *s, const struct sim_node *n);
 
-/* Takes the replies that node_reply() has returned for a session of the leader port. */
-void leader_take(struct session *session, struct buffer *out);
+/* Takes the replies of a session of the leader port. */
+void leader_reply(struct sim *s, struct sim_node *n, struct session *session);
 /* After each turn that the node has survived: its clients read what was taken. */
 void leader_turn(struct sim *s, struct sim_node *n);
 

@@ -1,5 +1,5 @@
 /* The connections to the leader ports: the simulator does for them what the server does. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #include "kv/base/check.h"
 #include "kv/client/route.h"
@@ -79,8 +79,11 @@ void caller_send(struct sim *s, struct sim_node *n, struct caller *c, uint32_t k
 
 /* --- replies --------------------------------------------------------------------------------- */
 
-void leader_take(struct session *session, struct buffer *out)
+void leader_reply(struct sim *s, struct sim_node *n, struct session *session)
 {
+    if (dialogues_reply(s, n, session))
+        return;
+    struct buffer *out = node_reply(n->node, session, sim_now(s, n));
     struct caller *c = container_of(session, struct caller, session);
     bool sends = buffer_size(out) > 0 && !session->failed;
     c->woken = true;
@@ -174,6 +177,7 @@ void leader_turn(struct sim *s, struct sim_node *n)
     limits_look(s, n);
     local_turn(s, n);
     users_turn(s, n);
+    dialogues_turn(s, n);
     for (uint32_t i = 0; i < CALLERS_MAX; i++) {
         struct caller *c = &s->leader->nodes[n->index].callers[i];
         if (c->open && c->woken)
@@ -229,7 +233,8 @@ bool callers_await(struct sim *s, bool (*done)(struct sim *), uint64_t ms)
             return true;
         if (s->events > s->plan.events + STORM_EVENTS)
             sim_fail(s, 31, "the nodes send each other frames without end");
-        uint64_t next_ms = callers_step(s);
+        uint64_t next_ms = callers_step(s), talks_ms = dialogues_step(s);
+        next_ms = talks_ms < next_ms ? talks_ms : next_ms;
         sim_step(s, next_ms < end_ms ? next_ms : end_ms);
     }
     return false;

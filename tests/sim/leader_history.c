@@ -12,7 +12,7 @@
  * While its client waits, a request may run on several leaders. All of the above then holds for each *run*, and at most one
  * run may count. The reply must be that of the run in the last term. No leader that was elected after the end of a
  * connection may write for it. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #include "checker.h"
 #include "mixed.h"
@@ -235,6 +235,11 @@ static uint32_t request_of(const struct session *session)
     return (uint32_t)number;
 }
 
+static bool is_dialogue(const struct sim *s, const struct session *session)
+{
+    return dialogues_of(s) != NULL && session->of_leader_port && session->database != 1;
+}
+
 /* Before the next command, Redis serves all clients that wait for an item that is there. */
 static void check_none_sleeps(struct sim *s, const struct clients *clients, struct model_call call)
 {
@@ -243,7 +248,7 @@ static void check_none_sleeps(struct sim *s, const struct clients *clients, stru
     buffer_init(call.reply = &reply, &s->plain);
     list_for_each (item, &clients->routes) {
         const struct session *other = container_of(item, struct route, all)->session;
-        if (!blocking_is_blocked(other) || clients->woken_waits)
+        if (!blocking_is_blocked(other) || clients->woken_waits || is_dialogue(s, other))
             continue;
         model_run(&call, history_text(h, h->requests[request_of(other)].commands));
         if (!bytes_equal(buffer_bytes(&reply), bytes_text("nil ")))
@@ -397,6 +402,11 @@ static void wrap(struct command_call *call)
     limits_look_at_leader(s, &s->nodes[leader_index_of(call->replica->config.name)]);
     if (s->plan.parts == PARTS_LEADER_FIELDS && strstr("EVAL EXEC", call->command->name) != NULL)
         s->allocator.fail_one_in = 0; /* see libraries_step() */
+    if (is_dialogue(s, call->session)) {
+        dialogues_check_run(s, call);
+        run(call);
+        return;
+    }
     bool is_acl = strcmp(call->command->name, "ACL") == 0;
     if (!call->session->of_leader_port || call->in_exec || s->leader->excused || is_acl) {
         run(call);
@@ -430,6 +440,8 @@ void history_started(struct sim *s, struct sim_node *n)
         if (index->rows[i].parent == NULL && index->rows[i].name != NULL)
             index->rows[i].run = wrap;
     }
+    if (n->has_format_6)
+        (void)command_index_rename(index, bytes_text("GATEWAY"), "");
     if (!s->leader->scripts_pause)
         return;
     n->node->replica.config.script_timeout_ms = UINT32_MAX;

@@ -186,6 +186,8 @@ struct users_run {
 };
 
 struct leader_run {
+    struct sim *sim;
+    struct dialogues *dialogues; /* owned; NULL = the run has none */
     struct random random;
     struct history history;
     struct users_run users;
@@ -201,6 +203,7 @@ struct leader_run {
     uint32_t members; /* bits: the other nodes are not added yet, or are gone */
     bool sets_expect; /* nodes start with the number of members as --bootstrap-expect */
     bool upgrades; /* the nodes begin as those of 0.3.0 */
+    bool upgrades_6; /* … of 0.4.0 */
     struct oplog_voters voters; /* the newest that any node has committed */
     struct oplog_position committed; /* the same for all entries */
     struct oplog_position unlogged; /* of the last request that counts and has one */
@@ -226,7 +229,7 @@ struct operator_story {
     const char *name;
     void (*tell)(struct sim *s, struct sim_node *leader);
     uint32_t nodes, members; /* in the end; at first */
-    bool upgrades;
+    bool upgrades; /* from 0.3.0; in --mode failover, from 0.4.0 */
 };
 
 static inline bool leader_is_member(const struct sim *s, const struct sim_node *n)
@@ -237,6 +240,15 @@ static inline bool leader_is_member(const struct sim *s, const struct sim_node *
 static inline uint32_t leader_member_count(const struct sim *s)
 {
     return (uint32_t)__builtin_popcount(s->leader->members);
+}
+
+static inline bool leader_has_old_node(const struct sim *s)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->nodes[i].is_old || s->nodes[i].has_format_6)
+            return true;
+    }
+    return false;
 }
 
 /* Returns the member so many places after n. */

@@ -1,6 +1,6 @@
 /* Recognizes the situations in which the leader port promises nothing more about its data: no voter has a copy of a
  * committed write, or the run has come to one of the limits in docs/internals/voters.md. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #include "kv/leader/voting.h"
 
@@ -136,6 +136,7 @@ void leader_stopped(struct sim *s, struct sim_node *n)
     struct leader_node *ln = &s->leader->nodes[n->index];
     note_copy(s, n);
     callers_close(s, n);
+    dialogues_stopped(s, n);
     local_close(ln);
     operator_hang_up(s, n);
     ln->was_full_alone = n->node->replica.outbox.blocked && s->leader->committed.term == 0;

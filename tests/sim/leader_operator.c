@@ -1,5 +1,5 @@
 /* What an operator does to a cluster with a leader port: mend it, and stop, add and forget nodes. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #include "checker.h"
 
@@ -120,6 +120,7 @@ void operator_stop(struct sim *s, struct sim_node *n, bool calm)
         if (ln->callers[i].open)
             session_stop_waiting(&ln->callers[i].session);
     }
+    dialogues_begin_stop(s, n);
     sim_turn(s, n);
     bool quick = calm && has_successor(s, n);
     bool stopped = callers_await(s, has_stopped, quick ? s->leader->timeout_ms / 2 : SHUTDOWN_MS);

@@ -45,6 +45,7 @@ static int usage(void)
           "      fields          hashes whose fields expire, and functions\n"
           "      leader-fields   the same on the leader port\n"
           "      users           clients of the leader port create, change and delete users\n"
+          "      failover        clients of nodes and gateways keep their connections\n"
           "  --with NAME,…     what the nodes also do, in any mode; fails if they never did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
           "      compression     compress their links\n"

@@ -13,7 +13,8 @@ const char *const mode_names[PARTS_KINDS + 1] = {
     [PARTS_VISITS] = "visits",     [PARTS_CACHE] = "cache",
     [PARTS_LIVES] = "lives",       [PARTS_WINDOWS] = "windows",
     [PARTS_OPERATOR] = "operator", [PARTS_FIELDS] = "fields",
-    [PARTS_USERS] = "users",       [PARTS_LEADER_FIELDS] = "leader-fields"};
+    [PARTS_USERS] = "users",       [PARTS_LEADER_FIELDS] = "leader-fields",
+    [PARTS_FAILOVER] = "failover"};
 
 const char *const story_names[STORY_COUNT + 1] = {
     "none",         "overtaken", "third",     "late",  "forced", "walked", "ahead",

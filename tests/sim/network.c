@@ -17,6 +17,7 @@
 #define SEGMENT_BYTES_MIN FRAME_MAGIC_BYTES
 
 #define HELLO_FORMAT_6 1024u /* docs/internals/wire.md */
+#define HELLO_FORMAT_7 16384u
 
 static struct wire_end *other_end(struct wire *w, struct wire_end *e)
 {
@@ -104,8 +105,8 @@ static void raise_version(const struct wire_end *e, struct buffer *out)
     frame_end(out, begun, FRAME_HELLO);
 }
 
-/* Makes the HELLO one of 0.3.0. */
-static void lower_format(const struct wire_end *e, struct buffer *out)
+/* Makes the HELLO one of an older version, which lacks this flag. */
+static void lower_format(const struct wire_end *e, struct buffer *out, unsigned flag)
 {
     size_t begun = e->link.role == LINK_SENDER ? FRAME_MAGIC_BYTES : 0;
     struct buffer hello = *out; /* more frames can follow it */
@@ -114,7 +115,7 @@ static void lower_format(const struct wire_end *e, struct buffer *out)
         frame.type != FRAME_HELLO)
         return;
     uint8_t *flags = out->data + out->start + begun + FRAME_HEADER_BYTES + 2;
-    put_u16(flags, (uint16_t)(get_u16(flags) & ~HELLO_FORMAT_6));
+    put_u16(flags, (uint16_t)(get_u16(flags) & ~flag));
     hello.end = hello.start + begun + FRAME_HEADER_BYTES + frame.payload_bytes;
     frame_end(&hello, begun, FRAME_HELLO);
 }
@@ -179,6 +180,21 @@ static void count_compressed(struct sim *s, struct bytes out)
     }
 }
 
+static bool has_end_of_format_6(const struct sim *s, const struct wire *w)
+{
+    return s->nodes[w->dialer.node].has_format_6 || s->nodes[w->acceptor.node].has_format_6;
+}
+
+static void check_frames_are_known(struct sim *s, struct bytes out)
+{
+    struct frame frame;
+    while (frame_header(out, &frame) == 1) {
+        if (frame.type > FRAME_COMPRESSED)
+            sim_fail(s, 54, "a node of 0.4.0 gets a frame of type %u", (unsigned)frame.type);
+        out = bytes_after(out, FRAME_HEADER_BYTES + frame.payload_bytes);
+    }
+}
+
 /* Puts what an end has to say on its way. What the socket does not take waits, as in the shell. */
 static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
 {
@@ -190,6 +206,8 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
     if (e->link.unsent > 0)
         return;
     struct buffer *out = link_output(&e->link, now);
+    if (e->greeted && has_end_of_format_6(s, w))
+        check_frames_are_known(s, buffer_bytes(out));
     compression_apply(&e->link);
     count_compressed(s, buffer_bytes(out));
     if (buffer_size(out) == 0)
@@ -197,7 +215,9 @@ static void send_from(struct sim *s, struct wire *w, struct wire_end *e)
     if (!e->greeted && s->nodes[e->node].stranger == STRANGER_VERSION)
         raise_version(e, out);
     if (!e->greeted && (s->nodes[w->dialer.node].is_old || s->nodes[w->acceptor.node].is_old))
-        lower_format(e, out);
+        lower_format(e, out, HELLO_FORMAT_6);
+    if (!e->greeted && has_end_of_format_6(s, w))
+        lower_format(e, out, HELLO_FORMAT_7);
     e->greeted = true;
     s->nodes[e->node].node->replica.counters.peer_bytes_sent += buffer_size(out);
     give(s, w, e, out);

@@ -1,6 +1,6 @@
 /* One story for each situation that a rule of docs/internals/voters.md exists for. A run tells one of them, once, in a calm
  * cluster whose nodes all have disks. */
-#include "leader_internal.h"
+#include "dialogues.h"
 
 #define CHANGE_MS 8000u /* for nodes to start, link and catch up, and for the voters to change */
 #define LONG_MS   100000u /* longer than a story */
@@ -236,6 +236,8 @@ static const struct operator_story STORIES[] = {
 const struct operator_story *operator_story_of(const struct sim_plan *plan)
 {
     uint64_t place = plan->seed % OPERATOR_SEEDS;
+    if (plan->parts == PARTS_FAILOVER)
+        return failover_story_at(plan->seed % FAILOVER_SEEDS);
     if (plan->parts != PARTS_OPERATOR)
         return NULL;
     if (place >= MEMBER_SEED)

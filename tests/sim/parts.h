@@ -13,6 +13,7 @@ enum parts_kinds {
     PARTS_LEADER, /* leader.h, beside the strings; only with --mode */
     PARTS_OPERATOR, /* the same while an operator changes the cluster; only with --mode */
     PARTS_USERS, /* PARTS_LEADER with stored users; only with --mode */
+    PARTS_FAILOVER, /* PARTS_LEADER with dialogues.h and gateways; only with --mode */
     PARTS_LEADER_FIELDS, /* PARTS_LEADER with fields that expire, and functions; only with --mode */
     PARTS_VISITS, /* visits.h, instead of all other requests; only with --mode */
     PARTS_CACHE, /* the same on nodes that evict keys with an expiry; only with --mode */

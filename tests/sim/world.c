@@ -166,17 +166,24 @@ static void die(struct sim *s, struct sim_node *n)
     n->paused_until_ms = 0;
 }
 
-/* A session that waits for a paused script stays ready. */
-static void send_replies(struct sim_node *n, struct moment now)
+/* A session that waits for a paused script, or for the memory of other replies, stays ready. */
+static bool keeps_ready(const struct clients *clients)
+{
+    return clients->script_session != NULL ||
+           clients->replies.bytes >= clients->replica->config.max_output_total_bytes;
+}
+
+static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
 {
     struct clients *clients = &n->node->clients;
     uint32_t left = 2 * clients->session_count;
-    while (!list_is_empty(&clients->ready) && (clients->script_session == NULL || left-- > 0)) {
+    while (!list_is_empty(&clients->ready) && (!keeps_ready(clients) || left-- > 0)) {
         struct session *session = container_of(clients->ready.next, struct session, ready);
         list_remove(&session->ready);
-        struct buffer *out = node_reply(n->node, session, now);
-        if (session->route != NULL)
-            leader_take(session, out);
+        if (session->of_leader_port)
+            leader_reply(s, n, session);
+        else
+            (void)node_reply(n->node, session, now);
     }
 }
 
@@ -190,7 +197,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     if (!disk_survives(s, n))
         return false;
     network_flush(s, n);
-    send_replies(n, now);
+    send_replies(s, n, now);
     if (!disk_survives(s, n))
         return false;
     workload_replies(s, n);

@@ -1,0 +1,234 @@
+/* --mode failover: clients that keep their connections while leaders come and go. A *dialogue* is one whole connection.
+ *
+ * Each dialogue appends numbers to a key of its own, its *diary*. So it knows its replies when it sends its commands, and the
+ * checker needs nothing of the nodes' receipts. In other modes, the functions that others call do nothing. */
+#ifndef DIALOGUES_H
+#define DIALOGUES_H
+
+#include "leader_internal.h"
+
+#include "kv/gateway/gateway.h"
+
+#define GATEWAYS       2u
+#define SEATS          3u /* dialogues at a time, of a node or a gateway */
+#define GATEWAY_SEAT   (SEATS * SIM_NODES_MAX) /* the first one */
+#define ALL_SEATS      (GATEWAY_SEAT + SEATS * GATEWAYS)
+#define DIALOGUES_MAX  8000u
+#define ITEMS_MAX      8000u /* jobs, messages, and commands outside the log, each */
+#define DIARIES        2u /* in databases 0 and 2 */
+#define FAILOVER_SEEDS 32u /* of so many seeds, the first ones tell the stories */
+#define ASK_BIT(of)    (1u << ASK_##of)
+#define ALL_ASKS       ((1u << ASK_KINDS) - 1)
+
+enum ask {
+    ASK_WRITE,
+    ASK_READ,
+    ASK_TRANSACTION,
+    ASK_SCRIPT, /* by its digest, if the dialogue has one */
+    ASK_PUSH,
+    ASK_POP,
+    ASK_PUBLISH,
+    ASK_STATE, /* shows it */
+    ASK_SELECT, /* these change the state, up to ASK_LOGIN */
+    ASK_NAME,
+    ASK_PROTOCOL,
+    ASK_LOAD,
+    ASK_SILENCE, /* CLIENT REPLY OFF, or ON again */
+    ASK_SUBSCRIBE,
+    ASK_LOGIN,
+    ASK_SKIP,
+    ASK_USER, /* receipts do not keep the replies of ACL */
+    ASK_WATCH,
+    ASK_WAIT,
+    ASK_OUTSIDE, /* a command that acts outside the log */
+    ASK_KILL, /* these three harm another dialogue */
+    ASK_DELETE_USER,
+    ASK_CHANGE_PASSWORD,
+    ASK_LONG_ECHO,
+    ASK_LONG_VALUE,
+    ASK_KINDS
+};
+
+/* What the checker does with a reply. */
+enum awaited_kind {
+    AWAITS_TEXT, /* compares it. The others accept any reply but an error, and then do more */
+    AWAITS_ANY,
+    AWAITS_ID,
+    AWAITS_DIGEST,
+    AWAITS_PUSH,
+    AWAITS_POP,
+    AWAITS_PUBLISH,
+    AWAITS_SUBSCRIBE,
+    AWAITS_LOGIN,
+    AWAITS_ACKS,
+    AWAITS_END, /* of another dialogue */
+    AWAITS_PASSWORD
+};
+
+/* A *beat* is a value of dialogues.beat: beats order what the clients do and see. */
+struct awaited_reply {
+    enum awaited_kind kind;
+    uint32_t subject; /* a job, a message, a dialogue, or a number of jobs or of nodes */
+    uint32_t beat, timeout_ms;
+    uint64_t sent_ms, hash;
+    size_t written[DIARIES]; /* bytes that the reply confirms */
+    char text[32]; /* the beginning of the reply */
+};
+
+struct diary {
+    struct buffer text; /* numbers. Each ends with ',', or with '+' if its request has more */
+    size_t confirmed, most; /* bytes */
+};
+
+struct dialogue {
+    uint32_t number, seat;
+    struct session session; /* at a node, … */
+    struct gateway_client client; /* … or at a gateway */
+    bool is_open, woken;
+    bool must_stay; /* a story demands that it outlives the leader */
+    struct resume_counts counted; /* by its entrance, when it began */
+    struct buffer unsent, unread, arrived; /* unread: in the socket */
+    struct buffer awaited; /* a queue of struct awaited_reply */
+    uint64_t opened_ms, next_ms;
+    uint64_t reads_ms; /* until then, it reads nothing */
+    uint64_t left_ms; /* it has closed its side, and its entrance reads that then; 0 = it has not */
+    uint32_t answers;
+    unsigned trouble; /* EXCUSE_BIT: why one of its commands may have failed */
+    uint32_t ended; /* leader_run.elections when it left or was closed; 0 = neither */
+
+    /* as one Redis would have it after all that the dialogue has sent */
+    struct diary diaries[DIARIES];
+    uint32_t entries, diary, name;
+    bool speaks_3, is_silent, subscribes, has_user;
+    bool watches, has_changed; /* the diary, since its WATCH */
+    uint32_t watched;
+
+    /* what it has learnt */
+    uint64_t id;
+    char digest[41];
+    bool is_logged_in;
+    bool writes_unseen; /* it would not have seen an error */
+    uint32_t jobs_pushed, jobs_taken, pops_open;
+    uint32_t subscribe_beat, subscribed_beat; /* when it asked; when it got the reply */
+    uint32_t first_unheard;
+    uint8_t heard[ITEMS_MAX / 8];
+
+    /* what others have done to it */
+    bool is_victim;
+    uint32_t doomed_beat; /* nothing that it sends later may run; 0 = never */
+    uint64_t password_term; /* no later term may take it; 0 = any may */
+};
+
+struct queued_job {
+    uint32_t consumer;
+    bool is_pushed, is_taken;
+};
+
+struct published {
+    uint32_t publisher, sent_beat;
+    uint32_t known_beat; /* when a client first knew that it is published; 0 = none does */
+};
+
+struct dialogues {
+    struct dialogue *all[DIALOGUES_MAX]; /* owned; from 1 */
+    struct dialogue *seats[ALL_SEATS]; /* NULL = free */
+    uint64_t vacant_ms[ALL_SEATS]; /* until then */
+    struct queued_job jobs[ITEMS_MAX];
+    struct published messages[ITEMS_MAX];
+    bool has_acted[ITEMS_MAX]; /* the commands outside the log */
+    uint32_t count, job_count, message_count, outside_count, logins, beat;
+    uint32_t asks; /* bits of enum ask: what dialogues draw. 0 = they only finish */
+    uint32_t think_ms, pipeline;
+    uint32_t pop_ms; /* the timeout of the next BRPOP; 0 = drawn */
+    uint32_t acks_most; /* that the next WAIT may count */
+    bool is_tame; /* no dialogue begins, leaves or stalls by chance, or splits a transaction */
+    struct dialogue *victim; /* of the next request; NULL = drawn */
+    uint64_t refusing_ms, scarce_ms; /* when a node last refused writes; lacked memory */
+    struct sim_gateway *gateways; /* owned */
+};
+
+static inline struct dialogues *dialogues_of(const struct sim *s)
+{
+    return s->leader != NULL ? s->leader->dialogues : NULL;
+}
+
+/* NULL = the dialogue is at a gateway. */
+static inline struct sim_node *dialogue_node(struct sim *s, const struct dialogue *d)
+{
+    return d->seat < GATEWAY_SEAT ? &s->nodes[d->seat / SEATS] : NULL;
+}
+
+static inline uint32_t seat_gateway(uint32_t seat)
+{
+    return (seat - GATEWAY_SEAT) / SEATS;
+}
+
+static inline size_t dialogue_awaits(const struct dialogue *d)
+{
+    return buffer_size(&d->awaited) / sizeof(struct awaited_reply);
+}
+
+/* dialogues.c */
+void dialogues_open(struct sim *s);
+/* Closes all connections, and ends the gateways. */
+void dialogues_close(struct sim *s);
+void dialogues_free(struct sim *s);
+/* Lets the dialogues and gateways act that are due. Returns when the next one is. */
+uint64_t dialogues_step(struct sim *s);
+/* Returns false if the session is neither a dialogue's nor a gateway's. Otherwise does for it what the server does. */
+bool dialogues_reply(struct sim *s, struct sim_node *n, struct session *session);
+void dialogues_turn(struct sim *s, struct sim_node *n);
+void dialogues_begin_stop(struct sim *s, const struct sim_node *n);
+void dialogues_stopped(struct sim *s, const struct sim_node *n);
+/* Returns NULL if the seat's node or gateway does not run. Closes the last dialogue of the seat. */
+struct dialogue *dialogue_begin(struct sim *s, uint32_t seat);
+/* Sends all that the entrance takes. */
+void dialogue_send(struct sim *s, struct dialogue *d);
+/* The client closes its side. Its entrance reads that after ms. */
+void dialogue_leave(struct sim *s, struct dialogue *d, uint32_t ms);
+void dialogue_close(struct sim *s, struct dialogue *d);
+/* For gateways.c: takes the output of a dialogue, and lets it read. */
+void dialogue_serve(struct sim *s, struct dialogue *d);
+
+/* dialogue_requests.c */
+/* Appends a request to d->unsent. If it is not possible just now, a simpler one. */
+void dialogue_ask(struct sim *s, struct dialogue *d, enum ask ask);
+enum ask dialogue_draw(struct sim *s, uint32_t asks);
+
+/* dialogue_checks.c */
+/* Checks the replies in d->arrived. Returns false if the client gives up after an error. */
+bool dialogue_check_replies(struct sim *s, struct dialogue *d);
+/* Returns the excuses for a command that has failed since then. */
+unsigned dialogues_trouble_since(const struct dialogues *all, uint64_t ms);
+/* Call it before a leader runs a command. */
+void dialogues_check_run(struct sim *s, const struct command_call *call);
+/* Once the nodes have converged: checks diaries and queues. */
+void dialogues_audit(struct sim *s, struct sim_node *n);
+
+/* gateways.c */
+void gateways_open(struct sim *s);
+void gateways_close(struct sim *s);
+uint64_t gateways_step(struct sim *s);
+bool gateways_reply(struct sim *s, struct sim_node *n, struct session *session);
+void gateways_begin_stop(struct sim *s, const struct sim_node *n);
+void gateways_stopped(struct sim *s, const struct sim_node *n);
+/* NULL if it does not run just now. */
+struct gateway *gateways_awake(const struct sim *s, uint32_t index);
+struct moment gateways_now(const struct sim *s);
+void gateways_turn(struct sim *s, uint32_t index);
+/* The lines between the gateway and the node carry nothing for so long. */
+void gateways_silence(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
+/* These lines break, and what is on its way is lost. */
+void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n);
+void gateways_strike(struct sim *s);
+void gateways_heal(struct sim *s);
+
+/* failover_stories.c */
+/* Returns NULL behind the last one. */
+const struct operator_story *failover_story_at(uint64_t place);
+/* A fault for the runs without a story. */
+void failover_strike(struct sim *s);
+/* After the faults: each open dialogue must get all its replies and messages, and each entrance must take a new one. */
+void failover_end(struct sim *s);
+
+#endif

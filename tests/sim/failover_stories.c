@@ -1,0 +1,556 @@
+/* The stories of docs/internals/failover.md, and invariant 54: a connection without an obstacle outlives its leader, and no open
+ * connection waits for ever. */
+#include "dialogues.h"
+
+#define ROUNDS      4u /* of a story in one run */
+#define REPLY_MS    300u
+#define ELECTION_MS 12000u
+#define FINISH_MS   60000u
+#define LONG_MS     100000u /* longer than a story */
+
+/* Requests that are no obstacle, and those that give a connection a state. */
+#define PLAIN_ASKS (ASK_BIT(SELECT) - 1)
+#define STATE_ASKS (ASK_BIT(SKIP) - ASK_BIT(SELECT))
+#define LONG_ASKS  (ASK_BIT(LONG_ECHO) | ASK_BIT(LONG_VALUE))
+
+/* --- waiting --------------------------------------------------------------------------------- */
+
+static const struct dialogue *first_waiting(const struct sim *s)
+{
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        const struct dialogue *d = dialogues_of(s)->seats[seat];
+        if (d != NULL && (dialogue_awaits(d) > 0 || d->left_ms != 0))
+            return d;
+    }
+    return NULL;
+}
+
+static bool none_waits(struct sim *s)
+{
+    return first_waiting(s) == NULL;
+}
+
+static void await_replies(struct sim *s)
+{
+    if (!callers_await(s, none_waits, FINISH_MS) && !none_waits(s))
+        sim_fail(s, 54, "dialogue %u waits for ever", first_waiting(s)->number);
+}
+
+static void ask(struct sim *s, struct dialogue *d, enum ask what)
+{
+    if (d == NULL || !d->is_open || d->left_ms != 0)
+        return;
+    dialogue_ask(s, d, what);
+    dialogue_send(s, d);
+}
+
+static void ask_all(struct sim *s, enum ask what)
+{
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++)
+        ask(s, dialogues_of(s)->seats[seat], what);
+}
+
+static const struct dialogue *first_deaf(const struct sim *s)
+{
+    const struct dialogues *all = dialogues_of(s);
+    uint32_t last = all->message_count - 1;
+    for (uint32_t seat = 0; seat < ALL_SEATS && all->message_count > 0; seat++) {
+        const struct dialogue *d = all->seats[seat];
+        if (d != NULL && d->subscribed_beat != 0 && all->messages[last].known_beat != 0 &&
+            d->subscribed_beat < all->messages[last].sent_beat &&
+            (d->heard[last / 8] >> last % 8 & 1) == 0)
+            return d;
+    }
+    return NULL;
+}
+
+static bool all_have_heard(struct sim *s)
+{
+    return first_deaf(s) == NULL;
+}
+
+/* Each open dialogue shows its state and its diary. A last message shows whether a subscriber has missed one. */
+static void finish(struct sim *s)
+{
+    struct dialogues *all = dialogues_of(s);
+    all->asks = 0;
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        if (all->seats[seat] != NULL && all->seats[seat]->is_silent)
+            ask(s, all->seats[seat], ASK_SILENCE);
+    }
+    ask_all(s, ASK_STATE);
+    ask_all(s, ASK_USER);
+    ask_all(s, ASK_SCRIPT);
+    await_replies(s);
+    ask_all(s, ASK_PUBLISH);
+    await_replies(s);
+    if (!callers_await(s, all_have_heard, FINISH_MS) && !all_have_heard(s))
+        sim_fail(s, 52, "dialogue %u has missed the last message", first_deaf(s)->number);
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        if (all->seats[seat] != NULL)
+            all->seats[seat]->must_stay = false;
+    }
+}
+
+static bool is_served_anew(struct sim *s, uint32_t seat)
+{
+    struct dialogue *d = dialogue_begin(s, seat);
+    ask(s, d, ASK_WRITE);
+    await_replies(s);
+    return d != NULL && d->diaries[0].confirmed > 0;
+}
+
+static void expect_gateways(struct sim *s)
+{
+    for (uint32_t seat = GATEWAY_SEAT; seat < ALL_SEATS; seat += SEATS) {
+        uint32_t tries = 0;
+        while (!is_served_anew(s, seat) && s->failed_invariant == 0 && !s->leader->excused) {
+            if (++tries == 20)
+                sim_fail(s, 54, "gateway%u finds no leader", seat_gateway(seat) + 1);
+            callers_pass(s, 1000);
+        }
+    }
+}
+
+void failover_end(struct sim *s)
+{
+    if (dialogues_of(s) == NULL)
+        return;
+    gateways_heal(s);
+    finish(s);
+    expect_gateways(s);
+}
+
+/* --- the steps ------------------------------------------------------------------------------- */
+
+/* Gives each seat a new dialogue, with a state drawn from these requests. Returns the leader. */
+static struct sim_node *gather(struct sim *s, uint32_t asks)
+{
+    struct dialogues *all = dialogues_of(s);
+    s->leader->kinds = 0;
+    all->asks = 0;
+    all->is_tame = true;
+    all->think_ms = 60;
+    if (!operator_calm(s))
+        sim_fail(s, 54, "the cluster does not calm down");
+    callers_pass(s, 2 * (uint64_t)s->leader->timeout_ms);
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        struct dialogue *d = dialogue_begin(s, seat);
+        if (d == NULL || (seat >= GATEWAY_SEAT && leader_has_old_node(s)))
+            continue;
+        d->must_stay = true;
+        ask(s, d, ASK_STATE);
+        ask(s, d, ASK_SCRIPT);
+        for (enum ask what = 0; what < ASK_KINDS; what++) {
+            if ((asks >> what & 1) != 0 && leader_draw(s, what == ASK_SILENCE ? 8 : 3) == 0)
+                ask(s, d, what);
+        }
+    }
+    await_replies(s);
+    callers_pass(s, REPLY_MS);
+    return limits_leader(s) != NULL ? limits_leader(s) : &s->nodes[0];
+}
+
+/* n: NULL = all. */
+static void let_close(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        struct dialogue *d = dialogues_of(s)->seats[seat];
+        if (d != NULL && (n == NULL || dialogue_node(s, d) == n))
+            d->must_stay = false;
+    }
+}
+
+static void work(struct sim *s, uint32_t asks)
+{
+    dialogues_of(s)->asks = asks;
+    callers_pass(s, 100 + leader_draw(s, 300));
+}
+
+static bool watched_is_replaced(struct sim *s)
+{
+    return limits_leader(s) != NULL && limits_leader(s) != s->leader->watched;
+}
+
+static void await_successor(struct sim *s, const struct sim_node *leader)
+{
+    s->leader->watched = leader;
+    if (!callers_await(s, watched_is_replaced, ELECTION_MS))
+        sim_fail(s, 54, "%s has no successor", leader->name);
+}
+
+/* The leader goes on with these entrances, but they no longer hear it. */
+static void mute(struct sim *s, const struct sim_node *leader, const struct sim_node *follower)
+{
+    s->blocked[leader->index][follower->index] = true;
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        gateways_silence(s, i, leader, LONG_MS);
+}
+
+/* What is on its way from the leader is lost. */
+static void kill_leader(struct sim *s, struct sim_node *leader, uint32_t down_ms)
+{
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (s->blocked[leader->index][i])
+            network_reset(s, leader->index, i);
+    }
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        gateways_break(s, i, leader);
+    operator_restart(s, leader, MEMORY_KILL, down_ms);
+    network_heal(s);
+}
+
+static void crash(struct sim *s, struct sim_node *leader)
+{
+    if (leader_draw(s, 3) != 0) {
+        mute(s, leader, after(s, leader, 1 + leader_draw(s, s->size - 1)));
+        callers_pass(s, leader_draw(s, 50));
+    }
+    kill_leader(s, leader, 3000);
+    await_successor(s, leader);
+}
+
+static void stop(struct sim *s, struct sim_node *leader)
+{
+    operator_stop(s, leader, false);
+    await_successor(s, leader);
+}
+
+static void hand_over(struct sim *s, struct sim_node *leader)
+{
+    operator_send(s, leader, "FAILOVER", "");
+    await_successor(s, leader);
+}
+
+/* The leader runs on for a while. Its own clients have no receipts. */
+static void cut_off(struct sim *s, struct sim_node *leader)
+{
+    let_close(s, leader);
+    if (leader_draw(s, 2) == 0)
+        faults_pause(s, leader, 3 * s->leader->timeout_ms);
+    else
+        leader_cut_off(s, leader, NULL);
+    if (leader->index == s->size - 1) /* the first gateway is cut off with it */
+        let_close(s, NULL);
+    await_successor(s, leader);
+    callers_pass(s, s->leader->timeout_ms);
+    let_close(s, limits_leader(s)); /* the old leader can depose it when it returns */
+    network_heal(s);
+}
+
+/* The next leader dies when it has only just taken the connections. */
+static void crash_twice(struct sim *s, struct sim_node *leader)
+{
+    crash(s, leader);
+    callers_pass(s, leader_draw(s, 40));
+    if (limits_leader(s) != NULL)
+        crash(s, limits_leader(s));
+}
+
+static void fail_somehow(struct sim *s, struct sim_node *leader)
+{
+    static void (*const ways[])(struct sim *, struct sim_node *) = {crash, crash, stop, hand_over,
+                                                                    cut_off};
+    ways[leader_draw(s, sizeof ways / sizeof ways[0])](s, leader);
+}
+
+static struct dialogue *first_at(struct sim *s, const struct sim_node *n)
+{
+    return dialogues_of(s)->seats[n->index * SEATS];
+}
+
+/* --- connections without an obstacle --------------------------------------------------------- */
+
+static void outlive(struct sim *s, void (*fault)(struct sim *, struct sim_node *))
+{
+    for (uint32_t round = 0; round < ROUNDS && s->failed_invariant == 0; round++) {
+        struct sim_node *leader = gather(s, STATE_ASKS);
+        work(s, PLAIN_ASKS);
+        fault(s, leader);
+        work(s, PLAIN_ASKS);
+        finish(s);
+    }
+}
+
+static void tell_crash(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    outlive(s, crash);
+}
+
+static void tell_stop(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    outlive(s, stop);
+}
+
+static void tell_handover(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    outlive(s, hand_over);
+}
+
+static void tell_cut_off(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    outlive(s, cut_off);
+}
+
+static void tell_chain(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    outlive(s, crash_twice);
+}
+
+/* Idle connections outlive a broken link in the same term. Busy ones may close, but run nothing twice. */
+static void tell_broken_link(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t round = 0; round < 2; round++) {
+        leader = gather(s, STATE_ASKS);
+        struct sim_node *follower = after(s, leader, 1);
+        mute(s, leader, follower);
+        if (round == 1) {
+            let_close(s, NULL);
+            ask_all(s, ASK_WRITE);
+        }
+        ask(s, first_at(s, leader), ASK_PUBLISH);
+        callers_pass(s, 50);
+        network_reset(s, leader->index, follower->index);
+        network_heal(s);
+        for (uint32_t i = 0; i < GATEWAYS; i++)
+            gateways_break(s, i, leader);
+        callers_pass(s, 3000);
+        finish(s);
+    }
+}
+
+/* Rule 12. */
+static void tell_timeout(struct sim *s, struct sim_node *leader)
+{
+    const uint32_t timeout_ms = 8000;
+    for (uint32_t round = 0; round < 2; round++) {
+        leader = gather(s, 0);
+        uint64_t due_ms = s->now_ms + timeout_ms + REPLY_MS;
+        dialogues_of(s)->pop_ms = timeout_ms;
+        ask_all(s, ASK_POP);
+        callers_pass(s, timeout_ms / 2);
+        (round == 0 ? crash : hand_over)(s, leader);
+        await_replies(s);
+        if (s->now_ms > due_ms)
+            sim_fail(s, 54, "the timeout of a BRPOP has begun again");
+        finish(s);
+    }
+}
+
+/* Rule 12: a node is frozen before the write, and must not count after the failover. */
+static void tell_wait(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    struct sim_node *frozen = &s->nodes[leader->index == s->size - 2 ? 1 : s->size - 2];
+    let_close(s, frozen);
+    for (uint32_t seat = frozen->index * SEATS; seat < (frozen->index + 1) * SEATS; seat++)
+        dialogue_begin(s, seat);
+    faults_pause(s, frozen, 4 * s->leader->timeout_ms);
+    ask_all(s, ASK_WRITE);
+    callers_pass(s, REPLY_MS);
+    kill_leader(s, leader, ELECTION_MS);
+    dialogues_of(s)->acks_most = s->size - 3;
+    for (uint32_t seat = GATEWAY_SEAT; seat < ALL_SEATS; seat++)
+        ask(s, dialogues_of(s)->seats[seat], ASK_WAIT);
+    await_successor(s, leader);
+    dialogues_of(s)->acks_most = 0;
+    finish(s);
+}
+
+/* PROGRESS: idle connections outlive a leader that has written more than the logs keep. */
+static void tell_idle(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, ASK_BIT(SUBSCRIBE));
+    dialogues_of(s)->pop_ms = FINISH_MS / 2;
+    ask_all(s, ASK_POP);
+    for (uint32_t i = 0; i < 200; i++) {
+        leader_ask(s, leader, "PAD");
+        callers_pass(s, 100);
+    }
+    crash(s, leader);
+    finish(s);
+}
+
+/* --- connections with an obstacle ------------------------------------------------------------ */
+
+static void risk(struct sim *s, uint32_t asks, bool is_tame)
+{
+    for (uint32_t round = 0; round < 2 * ROUNDS && s->failed_invariant == 0; round++) {
+        struct sim_node *leader = gather(s, STATE_ASKS);
+        let_close(s, NULL);
+        dialogues_of(s)->is_tame = is_tame;
+        work(s, asks);
+        fail_somehow(s, leader);
+        work(s, asks & ~LONG_ASKS);
+        finish(s);
+    }
+}
+
+static void tell_everything(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    risk(s, ALL_ASKS & ~LONG_ASKS, false);
+}
+
+/* Rule 3. */
+static void tell_transactions(struct sim *s, struct sim_node *leader)
+{
+    (void)leader;
+    risk(s, ASK_BIT(TRANSACTION) | ASK_BIT(WATCH) | ASK_BIT(READ) | ASK_BIT(SKIP), false);
+}
+
+/* Rules 1, 6 and 8: more input than an entrance keeps, and more replies than a receipt has. */
+static void tell_long(struct sim *s, struct sim_node *leader)
+{
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        leader = gather(s, 0);
+        let_close(s, NULL);
+        for (uint32_t seat = 0; seat < ALL_SEATS; seat += SEATS)
+            ask(s, dialogues_of(s)->seats[seat], round % 2 == 0 ? ASK_LONG_ECHO : ASK_LONG_VALUE);
+        callers_pass(s, leader_draw(s, 20));
+        crash(s, leader);
+        finish(s);
+    }
+}
+
+/* Rule 11. */
+static void tell_outside(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    let_close(s, NULL);
+    s->blocked[leader->index][after(s, leader, 1)->index] = true;
+    ask_all(s, ASK_OUTSIDE);
+    callers_pass(s, 50);
+    kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Rule 8: the clients leave during the election, and their entrances have not read that yet. */
+static void tell_gone(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    kill_leader(s, leader, 3000);
+    ask_all(s, ASK_WRITE);
+    for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+        if (dialogues_of(s)->seats[seat] != NULL)
+            dialogue_leave(s, dialogues_of(s)->seats[seat], 3000);
+    }
+    await_successor(s, leader);
+    finish(s);
+}
+
+/* Rule 9: an entrance learns nothing of the delete of a user, or of a new password, before the leader dies. */
+static void tell_login(struct sim *s, struct sim_node *leader)
+{
+    struct dialogues *all = dialogues_of(s);
+    leader = gather(s, 0);
+    struct sim_node *follower = after(s, leader, 1);
+    const uint32_t seats[] = {follower->index * SEATS, follower->index * SEATS + 1, GATEWAY_SEAT,
+                              GATEWAY_SEAT + 1};
+    ask_all(s, ASK_LOGIN);
+    await_replies(s);
+    mute(s, leader, follower);
+    for (uint32_t i = 0; i < sizeof seats / sizeof seats[0]; i++) {
+        all->victim = all->seats[seats[i]];
+        ask(s, first_at(s, leader), i % 2 == 0 ? ASK_DELETE_USER : ASK_CHANGE_PASSWORD);
+    }
+    all->victim = NULL;
+    callers_pass(s, REPLY_MS);
+    kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Rule 10: only the leader has got the scripts. */
+static void tell_script(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    let_close(s, NULL);
+    struct sim_node *heir = &s->nodes[leader->index == 0];
+    s->blocked[leader->index][heir->index] = true;
+    ask_all(s, ASK_LOAD);
+    callers_pass(s, 50);
+    kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Rule 7: the next leader has got the last entries by a delta, and lacks their receipts. */
+static void tell_short_log(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, ASK_BIT(SUBSCRIBE));
+    let_close(s, NULL);
+    struct sim_node *heir = &s->nodes[leader->index == 0];
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        gateways_silence(s, i, leader, LONG_MS);
+    operator_restart(s, heir, MEMORY_KILL, LONG_MS);
+    ask_all(s, ASK_WRITE);
+    callers_pass(s, 50);
+    kill_leader(s, leader, 0);
+    operator_calm(s);
+    finish(s);
+}
+
+/* Nodes of 0.4.0 are upgraded one at a time, as leaders, entrances and bystanders. Then connections outlive their leader. */
+static void tell_upgrade(struct sim *s, struct sim_node *leader)
+{
+    uint32_t first = leader_draw(s, s->size);
+    for (uint32_t i = 0; i < 2 * s->size; i++) {
+        leader = gather(s, STATE_ASKS);
+        let_close(s, NULL);
+        work(s, PLAIN_ASKS);
+        if (i % 2 == 0)
+            fail_somehow(s, leader);
+        else
+            operator_upgrade(s, &s->nodes[(first + i / 2) % s->size]);
+        work(s, PLAIN_ASKS);
+        finish(s);
+    }
+    hand_over(s, gather(s, 0));
+    outlive(s, crash);
+}
+
+static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, false},
+                                                {"crash", tell_crash, 5, 5, false},
+                                                {"stop", tell_stop, 3, 3, false},
+                                                {"handover", tell_handover, 3, 3, false},
+                                                {"cut off", tell_cut_off, 3, 3, false},
+                                                {"chain", tell_chain, 5, 5, false},
+                                                {"broken link", tell_broken_link, 3, 3, false},
+                                                {"timeout", tell_timeout, 3, 3, false},
+                                                {"wait", tell_wait, 5, 5, false},
+                                                {"idle", tell_idle, 3, 3, false},
+                                                {"everything", tell_everything, 3, 3, false},
+                                                {"transactions", tell_transactions, 3, 3, false},
+                                                {"long", tell_long, 3, 3, false},
+                                                {"outside", tell_outside, 3, 3, false},
+                                                {"gone", tell_gone, 3, 3, false},
+                                                {"login", tell_login, 3, 3, false},
+                                                {"script", tell_script, 3, 3, false},
+                                                {"short log", tell_short_log, 3, 3, false},
+                                                {"upgrade", tell_upgrade, 3, 3, true}};
+
+const struct operator_story *failover_story_at(uint64_t place)
+{
+    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+}
+
+/* --- by chance ------------------------------------------------------------------------------- */
+
+void failover_strike(struct sim *s)
+{
+    struct sim_node *leader = limits_leader(s);
+    uint32_t way = leader_draw(s, 8);
+    if (way < 4 || leader == NULL) {
+        gateways_strike(s);
+    } else if (way == 4) {
+        operator_send(s, leader, "FAILOVER", "");
+    } else if (way == 5) {
+        operator_calm(s);
+    } else if (limits_allow_crash(s) && !leader->disk.dying) {
+        operator_restart(s, leader, disk_crash_drawn(s), leader_draw(s, 2000));
+    }
+}

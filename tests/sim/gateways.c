@@ -1,0 +1,432 @@
+/* Two gateways, and their lines to the nodes. The first one runs beside a node, and shares its partitions. */
+#include "dialogues.h"
+
+#include "kv/base/check.h"
+#include "kv/base/hash.h"
+#include "kv/client/carriers.h"
+#include "kv/client/route.h"
+
+#include <stdlib.h>
+
+#define LINE_SOCKET_BYTES (128u << 10)
+#define LINES_MAX         (4 * SIM_NODES_MAX) /* also those that only the node still has */
+
+/* One direction of a line. */
+struct lane {
+    struct buffer bytes;
+    uint64_t due_ms;
+};
+
+struct sim_line {
+    struct gateway_line *line; /* NULL = the gateway has closed it */
+    struct sim_node *node; /* NULL = the slot is free */
+    struct session session;
+    bool has_session; /* the node has not closed it */
+    struct lane up, down;
+};
+
+struct sim_gateway {
+    struct gateway *core; /* NULL = it is down */
+    struct sim_line lines[LINES_MAX];
+    uint64_t silent_ms[SIM_NODES_MAX]; /* until then */
+    uint64_t sleeps_ms; /* until then it is down, or frozen */
+    uint64_t tick_ms, failing_ms;
+    uint32_t delay_ms, starts;
+};
+
+static struct sim_gateway *gateway_at(const struct sim *s, uint32_t index)
+{
+    return &dialogues_of(s)->gateways[index];
+}
+
+/* Its clocks have nothing to do with those of the nodes. */
+struct moment gateways_now(const struct sim *s)
+{
+    return (struct moment){.wall_ms = 7000 + s->now_ms, .mono_ms = 5000 + s->now_ms};
+}
+
+struct gateway *gateways_awake(const struct sim *s, uint32_t index)
+{
+    return gateway_at(s, index)->sleeps_ms <= s->now_ms ? gateway_at(s, index)->core : NULL;
+}
+
+static bool is_silent(const struct sim *s, uint32_t index, const struct sim_node *n)
+{
+    uint32_t beside = s->size - 1;
+    return gateway_at(s, index)->silent_ms[n->index] > s->now_ms ||
+           (index == 0 && (s->blocked[beside][n->index] || s->blocked[n->index][beside]) &&
+            n->index != beside);
+}
+
+/* --- lines ----------------------------------------------------------------------------------- */
+
+static void free_if_closed(struct sim_line *l)
+{
+    if (l->line != NULL || l->has_session)
+        return;
+    buffer_close(&l->up.bytes);
+    buffer_close(&l->down.bytes);
+    l->node = NULL;
+}
+
+static void close_at_node(struct sim_line *l)
+{
+    if (l->has_session)
+        session_close(&l->session);
+    l->has_session = false;
+    free_if_closed(l);
+}
+
+static void close_at_gateway(struct sim *s, struct sim_line *l, const char *reason)
+{
+    if (l->line != NULL)
+        gateway_line_close(l->line, gateways_now(s), reason);
+    l->line = NULL;
+    free_if_closed(l);
+}
+
+static void dial(struct sim *s, uint32_t index, struct gateway_line *line)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    struct sim_line *l = g->lines;
+    struct sim_node *n = s->nodes;
+    while (n < s->nodes + s->size && strcmp(n->host, line->host) != 0)
+        n++;
+    while (l < g->lines + LINES_MAX && l->node != NULL)
+        l++;
+    if (n == s->nodes + s->size || l == g->lines + LINES_MAX || n->node == NULL ||
+        n->config.leader_port == 0 || s->leader->nodes[n->index].stops || is_silent(s, index, n)) {
+        gateway_line_close(line, gateways_now(s), "connection refused");
+        return;
+    }
+    *l = (struct sim_line){.line = line, .node = n, .has_session = true};
+    buffer_init(&l->up.bytes, &s->plain);
+    buffer_init(&l->down.bytes, &s->plain);
+    line->owner = l;
+    session_init(&l->session, &n->node->clients);
+    if (!route_begin(&l->session))
+        close_at_node(l);
+    gateway_line_open(line, gateways_now(s));
+}
+
+static void put(struct sim *s, const struct sim_gateway *g, struct lane *lane, struct buffer *out)
+{
+    if (buffer_size(&lane->bytes) == 0)
+        lane->due_ms = s->now_ms + leader_draw(s, g->delay_ms + 1);
+    buffer_append(&lane->bytes, buffer_bytes(out));
+    buffer_consume(out, buffer_size(out));
+}
+
+/* Returns the next segment, which the caller must consume. */
+static struct bytes next_segment(struct sim *s, const struct sim_gateway *g, struct lane *lane)
+{
+    struct bytes segment = buffer_bytes(&lane->bytes);
+    segment.size = segment.size < LINE_SOCKET_BYTES ? segment.size : LINE_SOCKET_BYTES;
+    if (leader_draw(s, 4) == 0)
+        segment.size = 1 + leader_draw(s, (uint32_t)segment.size);
+    lane->due_ms = s->now_ms + leader_draw(s, g->delay_ms + 1);
+    s->events++;
+    sim_trace(s, segment.size);
+    return segment;
+}
+
+/* --- the node's end -------------------------------------------------------------------------- */
+
+bool gateways_reply(struct sim *s, struct sim_node *n, struct session *session)
+{
+    for (uint32_t i = 0; i < GATEWAYS * LINES_MAX; i++) {
+        struct sim_gateway *g = gateway_at(s, i / LINES_MAX);
+        struct sim_line *l = &g->lines[i % LINES_MAX];
+        if (&l->session != session)
+            continue;
+        if (session->unsent == 0) {
+            struct buffer *out = node_reply(n->node, session, sim_now(s, n));
+            bool sends = buffer_size(out) > 0 && !session->failed;
+            if (sends && buffer_size(&l->down.bytes) + buffer_size(out) > LINE_SOCKET_BYTES)
+                session->unsent = buffer_size(out);
+            if (sends)
+                put(s, g, &l->down, out);
+            if (sends && session->unsent == 0)
+                session_ask_turn(session);
+        }
+        if (session_finished(session))
+            close_at_node(l);
+        return true;
+    }
+    return false;
+}
+
+/* Returns when the node has something to do for this line. */
+static uint64_t due_at_node(const struct sim *s, uint32_t index, const struct sim_line *l)
+{
+    if (!l->has_session || !leader_is_awake(s, l->node) || is_silent(s, index, l->node))
+        return MOMENT_NEVER;
+    if (l->line == NULL && buffer_size(&l->up.bytes) == 0)
+        return s->now_ms;
+    if (l->session.unsent > 0 && buffer_size(&l->down.bytes) == 0)
+        return s->now_ms;
+    if (buffer_size(&l->up.bytes) > 0 && (l->line == NULL || session_wants_input(&l->session)))
+        return l->up.due_ms;
+    return MOMENT_NEVER;
+}
+
+static void act_at_node(struct sim *s, struct sim_gateway *g, struct sim_line *l)
+{
+    struct sim_node *n = l->node;
+    s->allocator.fail_one_in = n->failing_until_ms > s->now_ms ? 50 : 0;
+    if (l->session.unsent > 0 && buffer_size(&l->down.bytes) == 0) {
+        l->session.unsent = 0;
+        session_wake(&l->session);
+    } else if (buffer_size(&l->up.bytes) > 0 && session_wants_input(&l->session)) {
+        struct bytes segment = next_segment(s, g, &l->up);
+        session_read(&l->session, sim_now(s, n), segment);
+        buffer_consume(&l->up.bytes, segment.size);
+    } else {
+        close_at_node(l);
+    }
+    sim_turn(s, n);
+    s->allocator.fail_one_in = 0;
+}
+
+void gateways_begin_stop(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t i = 0; i < GATEWAYS * LINES_MAX; i++) {
+        struct sim_line *l = &gateway_at(s, i / LINES_MAX)->lines[i % LINES_MAX];
+        if (l->node == n && l->has_session && !session_is_carrier(&l->session))
+            session_stop_waiting(&l->session);
+    }
+}
+
+void gateways_stopped(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t i = 0; dialogues_of(s)->gateways != NULL && i < GATEWAYS * LINES_MAX; i++) {
+        struct sim_line *l = &gateway_at(s, i / LINES_MAX)->lines[i % LINES_MAX];
+        if (l->node == n)
+            close_at_node(l);
+    }
+}
+
+/* --- the gateway's end ----------------------------------------------------------------------- */
+
+static void send_lines(struct sim *s, struct sim_gateway *g)
+{
+    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
+        if (l->line == NULL)
+            continue;
+        if (buffer_size(&l->up.bytes) == 0 || !l->has_session)
+            l->line->unsent = 0;
+        if (l->line->unsent == 0) {
+            struct buffer *out = gateway_line_output(l->line);
+            if (buffer_size(&l->up.bytes) + buffer_size(out) > LINE_SOCKET_BYTES)
+                l->line->unsent = buffer_size(out);
+            if (buffer_size(out) > 0)
+                put(s, g, &l->up, out);
+        }
+        if (gateway_line_is_finished(l->line))
+            close_at_gateway(s, l, "");
+    }
+}
+
+static uint64_t failure_odds(struct sim *s, const struct sim_gateway *g)
+{
+    return g->failing_ms > s->now_ms ? 50 : 0;
+}
+
+void gateways_turn(struct sim *s, uint32_t index)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    struct moment now = gateways_now(s);
+    struct notice notice;
+    s->allocator.fail_one_in = failure_odds(s, g);
+    gateway_tick(g->core, now);
+    gateway_turn(g->core, now);
+    for (struct gateway_client *c; (c = gateway_next_client(g->core)) != NULL;)
+        dialogue_serve(s, c->owner);
+    for (struct gateway_line *line; (line = gateway_next_dial(g->core, now)) != NULL;)
+        dial(s, index, line);
+    send_lines(s, g);
+    uint64_t due_ms = gateway_tick(g->core, now);
+    due_ms = due_ms <= now.mono_ms || gateway_is_busy(g->core) ? now.mono_ms + 1 : due_ms;
+    g->tick_ms = due_ms == MOMENT_NEVER ? due_ms : s->now_ms + (due_ms - now.mono_ms);
+    while (notice_take(&g->core->notices, &notice))
+        sim_tell(s, "gateway%u says: %s", index + 1, notice.text);
+    s->allocator.fail_one_in = 0;
+}
+
+static uint64_t due_at_gateway(const struct sim *s, uint32_t index, const struct sim_line *l)
+{
+    if (l->line == NULL || gateways_awake(s, index) == NULL || is_silent(s, index, l->node))
+        return MOMENT_NEVER;
+    if (buffer_size(&l->down.bytes) > 0)
+        return l->down.due_ms;
+    return !l->has_session || (l->line->unsent > 0 && buffer_size(&l->up.bytes) == 0)
+               ? s->now_ms
+               : MOMENT_NEVER;
+}
+
+static void act_at_gateway(struct sim *s, uint32_t index, struct sim_line *l)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    s->allocator.fail_one_in = failure_odds(s, g);
+    if (buffer_size(&l->down.bytes) > 0) {
+        struct bytes segment = next_segment(s, g, &l->down);
+        gateway_line_read(l->line, gateways_now(s), segment);
+        buffer_consume(&l->down.bytes, segment.size);
+    } else if (!l->has_session) {
+        close_at_gateway(s, l, "it closed the connection");
+    }
+    gateways_turn(s, index);
+}
+
+/* --- the beginning and the end --------------------------------------------------------------- */
+
+static bool client_has_ended(const struct gateway_client *c)
+{
+    return ((const struct dialogue *)c->owner)->left_ms != 0;
+}
+
+/* Half of the clients that leave close both sides. */
+static bool client_is_abandoned(const struct gateway_client *c)
+{
+    return client_has_ended(c) && ((const struct dialogue *)c->owner)->number % 2 == 0;
+}
+
+static void start(struct sim *s, uint32_t index)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    struct gateway_config config = {.has_ended = client_has_ended,
+                                    .is_abandoned = client_is_abandoned};
+    g->starts++;
+    for (uint32_t at = 0; at < sizeof config.secret; at += 8)
+        put_u64(config.secret + at,
+                hash_mix(s->plan.seed, (g->starts * GATEWAYS + index) << 8 | at));
+    g->core = gateway_new(&config, &s->allocator.allocator, gateways_now(s));
+    CHECK(g->core != NULL);
+    for (uint32_t i = 0; i < s->size; i++)
+        CHECK(gateway_add_address(g->core, s->nodes[i].host, SIM_LEADER_PORT));
+    g->tick_ms = s->now_ms;
+}
+
+static void stop(struct sim *s, uint32_t index)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    struct dialogue **seats = &dialogues_of(s)->seats[GATEWAY_SEAT + index * SEATS];
+    for (uint32_t i = 0; i < SEATS; i++) {
+        if (seats[i] != NULL)
+            dialogue_close(s, seats[i]);
+    }
+    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
+        l->line = NULL;
+        free_if_closed(l);
+    }
+    if (g->core != NULL)
+        gateway_free(g->core);
+    g->core = NULL;
+}
+
+void gateways_open(struct sim *s)
+{
+    dialogues_of(s)->gateways = calloc(GATEWAYS, sizeof(struct sim_gateway));
+    CHECK(dialogues_of(s)->gateways != NULL);
+    gateways_heal(s);
+}
+
+void gateways_close(struct sim *s)
+{
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        stop(s, i);
+    for (uint32_t i = 0; i < s->size; i++)
+        gateways_stopped(s, &s->nodes[i]);
+    free(dialogues_of(s)->gateways);
+    dialogues_of(s)->gateways = NULL;
+}
+
+/* --- time ------------------------------------------------------------------------------------ */
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Returns when something is due next. What is due at once makes the caller come back at once. */
+static uint64_t gateway_step(struct sim *s, uint32_t index)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    uint64_t next_ms = MOMENT_NEVER;
+    if (g->core == NULL && g->sleeps_ms <= s->now_ms)
+        start(s, index);
+    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
+        if (l->node != NULL && due_at_node(s, index, l) <= s->now_ms)
+            act_at_node(s, g, l);
+        if (l->node != NULL && due_at_gateway(s, index, l) <= s->now_ms)
+            act_at_gateway(s, index, l);
+    }
+    if (gateways_awake(s, index) != NULL && g->tick_ms <= s->now_ms)
+        gateways_turn(s, index);
+    for (const struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
+        if (l->node != NULL)
+            next_ms =
+                earlier(next_ms, earlier(due_at_node(s, index, l), due_at_gateway(s, index, l)));
+    }
+    return earlier(next_ms, g->sleeps_ms > s->now_ms ? g->sleeps_ms : g->tick_ms);
+}
+
+uint64_t gateways_step(struct sim *s)
+{
+    uint64_t next_ms = MOMENT_NEVER;
+    for (uint32_t i = 0; i < GATEWAYS; i++)
+        next_ms = earlier(next_ms, gateway_step(s, i));
+    return next_ms;
+}
+
+/* --- faults ---------------------------------------------------------------------------------- */
+
+void gateways_silence(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms)
+{
+    sim_tell(s, "gateway%u: hears nothing of %s for %u ms", index + 1, n->name, ms);
+    gateway_at(s, index)->silent_ms[n->index] = s->now_ms + ms;
+}
+
+void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n)
+{
+    struct sim_gateway *g = gateway_at(s, index);
+    sim_tell(s, "gateway%u: its lines to %s break", index + 1, n->name);
+    g->silent_ms[n->index] = 0;
+    for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
+        if (l->node != n)
+            continue;
+        buffer_truncate(&l->down.bytes, 0);
+        close_at_node(l);
+    }
+}
+
+void gateways_strike(struct sim *s)
+{
+    uint32_t index = leader_draw(s, GATEWAYS), way = leader_draw(s, 12), ms = leader_draw(s, 4000);
+    struct sim_gateway *g = gateway_at(s, index);
+    const struct sim_node *n = limits_leader(s) != NULL ? limits_leader(s) : &s->nodes[0];
+    if (way < 3) {
+        gateways_silence(s, index, n, ms);
+    } else if (way < 6) {
+        gateways_break(s, index, n);
+    } else if (way < 9) {
+        g->delay_ms = 1 + ms / 20;
+    } else if (way == 9 && plan_has(&s->plan, FAULT_ALLOCATION)) {
+        g->failing_ms = s->now_ms + ms;
+    } else if (way >= 10) {
+        sim_tell(s, "gateway%u: %s for %u ms", index + 1, way == 10 ? "is down" : "pauses", ms);
+        if (way == 10)
+            stop(s, index);
+        g->sleeps_ms = s->now_ms + ms;
+    }
+}
+
+void gateways_heal(struct sim *s)
+{
+    for (uint32_t i = 0; i < GATEWAYS; i++) {
+        struct sim_gateway *g = gateway_at(s, i);
+        memset(g->silent_ms, 0, sizeof g->silent_ms);
+        g->sleeps_ms = g->failing_ms = 0;
+        g->delay_ms = 3;
+    }
+}
