@@ -150,13 +150,39 @@ PAIR_TEST(3, receipts_leave_a_write_in_doubt_whose_entry_was_sealed_before_them)
     assert_string_equal(pair_command(p, NEXT, "GET n"), "1");
 }
 
+static void push_job(struct visitor *guest, unsigned bytes)
+{
+    char line[96];
+    for (uint32_t i = 0; i < guest->pair->size; i++) {
+        struct node_config *config = &guest->pair->nodes[i].node->replica.config;
+        config->max_value_bytes = config->max_reply_bytes = config->max_output_bytes = 4u << 20;
+    }
+    (void)snprintf(line, sizeof line,
+                   "EVAL return(redis.call([[RPUSH]],KEYS[1],string.rep(1,%u))) 1 jobs\n", bytes);
+    assert_string_equal(visitor_ask(guest, line), "1\n");
+}
+
+PAIR_TEST(3, receipts_have_the_reply_that_carries_a_large_job)
+{
+    struct visitor v;
+    struct pair *p = begin_with_guest(state, &v);
+    push_job(&v, 1000000);
+    size_t before = v.got_bytes;
+    lose_replies(p);
+    visitor_ask(&v, "RPOP jobs\n");
+    fail_over(p);
+    visitor_wait(&v);
+    assert_int_equal(v.got_bytes - before, 1000000 + strlen("\n"));
+    assert_resumed(&v, "");
+}
+
 PAIR_TEST(3, receipts_close_a_connection_whose_replies_have_a_hole)
 {
     struct visitor v;
     struct pair *p = begin_with_guest(state, &v);
-    visitor_ask(&v, "SETRANGE long 70000 x\n");
+    push_job(&v, RECEIPT_REPLY_BYTES);
     lose_replies(p);
-    visitor_ask(&v, "GETDEL long\n");
+    visitor_ask(&v, "RPOP jobs\n");
     fail_over(p);
     assert_string_equal(visitor_wait(&v), "");
     assert_closed(&v, OBSTACLE_REPLY);

@@ -8,8 +8,8 @@
 #include "kv/client/session.h"
 #include "kv/peer/checkpoint.h"
 
-/* A receipt has at most so many of the last bytes of the output. */
-#define RECEIPT_REPLY_BYTES (64u << 10)
+/* A receipt has at most so many of the last bytes of the output. A failover can lose a job whose pop has a longer reply. */
+#define RECEIPT_REPLY_BYTES (1u << 20)
 
 /* In struct route. */
 struct receipts {
