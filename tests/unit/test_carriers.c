@@ -193,3 +193,81 @@ PAIR_TEST(1, carrier_is_not_read_while_it_has_too_many_tunnels)
     }
     rig_close(&r);
 }
+
+/* Opens a tunnel by hand, and closes it again. The gateway ignores what comes back for it. Returns the user of its guest. */
+static const struct user *try_ticket(struct rig *r, struct bytes ticket)
+{
+    const uint64_t number = 1000000;
+    const struct user *user = NULL;
+    struct buffer frame;
+    while (r->gateway->carrier == NULL) /* the last ticket was malformed */
+        rig_run(r, PAIR_STEP_MS);
+    rig_settle(r);
+    struct rig_wire *w = rig_carrier(r);
+    struct node *n = r->pair->nodes[w->node].node;
+    buffer_init(&frame, &r->pair->allocator.allocator);
+    size_t begun = frame_begin(&frame);
+    frame_put_u64(&frame, number);
+    frame_put_u32(&frame, 0); /* no addresses */
+    buffer_append(&frame, ticket);
+    frame_end(&frame, begun, FRAME_TUNNEL_OPEN);
+    session_read(&w->session, r->pair->now, buffer_bytes(&frame));
+    rig_run(r, NODE_TICK_MS);
+    if (!list_is_empty(&n->clients.routes) && guest_of(n)->tunnel != NULL &&
+        guest_of(n)->tunnel->number == number)
+        user = guest_of(n)->session->user;
+    buffer_close(&frame);
+    begun = frame_begin(&frame);
+    frame_put_u64(&frame, number);
+    frame_put_u32(&frame, 0);
+    frame_put_u16(&frame, 2); /* closes */
+    frame_end(&frame, begun, FRAME_TUNNEL);
+    if (w->has_session && session_is_carrier(&w->session))
+        session_read(&w->session, r->pair->now, buffer_bytes(&frame));
+    buffer_close(&frame);
+    rig_settle(r);
+    return user;
+}
+
+static bool has_text(struct bytes bytes, const char *text)
+{
+    for (size_t at = 0; at + strlen(text) <= bytes.size; at++) {
+        if (memcmp(bytes.data + at, text, strlen(text)) == 0)
+            return true;
+    }
+    return false;
+}
+
+PAIR_TEST(3, carrier_survives_any_wrong_byte_of_a_ticket_and_logs_in_only_with_the_password)
+{
+    struct rig r;
+    struct buffer ticket;
+    uint32_t logins = 0;
+    start(&r, state);
+    rig_ask(&r, 0, "ACL SETUSER app on >sesame ~* &* +@all\n");
+    rig_ask(&r, 0, "AUTH app sesame\nSELECT 1\nCLIENT SETNAME n\nEVAL \"return 1\" 0\n");
+    rig_ask(&r, 0, "HELLO 3\nSUBSCRIBE news\nPSUBSCRIBE n*\n");
+    rig_send(&r, 0, "INCR n\r\nPUBLISH news hi\r\n");
+    struct ticket shown = passage_ticket(&r.apps[0].client.passage, r.pair->now, 0);
+    shown.resumes = true;
+    buffer_init(&ticket, &r.pair->allocator.allocator);
+    ticket_put(&ticket, &shown);
+    rig_settle(&r);
+    gateway_client_read_end(&r.apps[0].client);
+    rig_settle(&r);
+    rig_stop(&r, 0);
+    rig_run(&r, 500);
+    for (size_t at = 0; at < buffer_size(&ticket); at++) {
+        for (unsigned flip = 1; flip <= 0x80; flip <<= 7) {
+            ticket.data[at] ^= (uint8_t)flip;
+            const struct user *user = try_ticket(&r, buffer_bytes(&ticket));
+            bool is_logged_in = user != NULL && bytes_equal(user->name, bytes_text("app"));
+            assert_true(!is_logged_in || has_text(buffer_bytes(&ticket), "sesame"));
+            logins += is_logged_in;
+            ticket.data[at] ^= (uint8_t)flip;
+        }
+    }
+    assert_true(logins > 0);
+    buffer_close(&ticket);
+    rig_close(&r);
+}
