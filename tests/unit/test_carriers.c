@@ -94,9 +94,24 @@ PAIR_TEST(1, carrier_of_a_silent_gateway_ends_and_takes_no_item)
     start(&r, state);
     rig_ask(&r, 0, "BLPOP jobs 0\n");
     r.stalled[0] = true;
-    rig_run(&r, 2000 + NODE_TICK_MS);
+    rig_run(&r, 2000);
     pair_command(r.pair, 0, "RPUSH jobs first");
     assert_string_equal(pair_command(r.pair, 0, "LLEN jobs"), "1");
+    rig_close(&r);
+}
+
+PAIR_TEST(1, carrier_outlasts_a_series_of_long_turns)
+{
+    struct rig r;
+    start(&r, state);
+    for (int turn = 0; turn < 3; turn++) {
+        r.stalled[0] = r.is_frozen = true;
+        rig_run(&r, 3000);
+        pair_tick(r.pair); /* before it has read what the gateway has sent meanwhile */
+        r.stalled[0] = false;
+        rig_settle(&r);
+    }
+    assert_int_equal(r.gateway->counts.carriers, 1);
     rig_close(&r);
 }
 

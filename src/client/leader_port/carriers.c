@@ -11,6 +11,9 @@
 /* The members, their marks and the settings change rarely. */
 #define CARRIER_GREET_MS 1000u
 
+/* If two ticks are so far apart, this node has stood still, and could not hear the gateway. */
+#define CARRIER_STILL_MS (2 * NODE_TICK_MS)
+
 /* Tunnels besides --max-clients: those that are refused, or send their last replies. */
 #define CARRIER_SPARE_TUNNELS 1024u
 
@@ -20,7 +23,8 @@ struct carrier {
     struct tunnels tunnels;
     carrier_greet_fn *greet;
     uint64_t began; /* election.began of the leader that has accepted it */
-    uint64_t accepted_mono_ms; /* the last tick at which the reply to GATEWAY had not left */
+    uint64_t tick_mono_ms;
+    uint64_t silent_ms; /* without the time in which this node stood still */
     uint64_t greeted_mono_ms;
     uint64_t yielded_mono_ms; /* when the gateway was told that the term is over */
     bool has_yielded, has_secret;
@@ -85,6 +89,7 @@ static size_t carrier_read(struct job *j, struct session *s, struct moment now, 
     struct frame_reader payload;
     enum frame_type type;
     int outcome;
+    c->silent_ms = 0;
     do {
         outcome = greeting_take_frame(&rest, &type, &payload);
     } while (outcome > 0 && (outcome = carrier_read_frame(c, type, &payload)) == 0);
@@ -157,7 +162,7 @@ bool carrier_begin(struct session *s, struct moment now, carrier_greet_fn *greet
     c->tunnels.resumes = true;
     c->greet = greet;
     c->began = clients->mesh->election.began;
-    c->greeted_mono_ms = now.mono_ms;
+    c->tick_mono_ms = c->greeted_mono_ms = now.mono_ms;
     session_addresses(s, c->theirs, c->ours, sizeof c->ours);
     list_push_back(&clients->carriers, &c->all);
     job_begin(s, &c->job, &kind);
@@ -233,18 +238,12 @@ bool carriers_are_busy(const struct clients *clients)
 
 /* --- ticks ----------------------------------------------------------------------------------- */
 
-/* Returns why the carrier must end, or NULL. Silence takes two ticks: if this node itself stood still, it first reads what
- * has come meanwhile. */
-static const char *carrier_fault(struct carrier *c, struct moment now)
+/* Returns why the carrier must end, or NULL. */
+static const char *carrier_fault(const struct carrier *c)
 {
     const struct session *s = c->job.session;
     const struct bytes name = bytes_text(s->last_command->name);
-    uint64_t heard_ms =
-        s->active_mono_ms > c->accepted_mono_ms ? s->active_mono_ms : c->accepted_mono_ms;
-    bool was_silent = c->tunnels.silent;
-    c->tunnels.silent =
-        now.mono_ms + NODE_TICK_MS >= heard_ms + s->clients->replica->config.leader_timeout_ms;
-    if (c->tunnels.silent && was_silent)
+    if (c->silent_ms + NODE_TICK_MS > s->clients->replica->config.leader_timeout_ms)
         return "nothing was heard for --leader-timeout";
     if (s->user == NULL || user_check(s->user, s->last_command, &name, 1).refusal != ACCESS_GRANTED)
         return "its user may no longer run GATEWAY";
@@ -266,22 +265,29 @@ static void carrier_speak(struct carrier *c, struct moment now)
     carrier_note_output(s);
 }
 
+static void carrier_tick(struct carrier *c, struct moment now)
+{
+    const struct session *s = c->job.session;
+    uint64_t passed_ms = now.mono_ms - c->tick_mono_ms;
+    c->tick_mono_ms = now.mono_ms;
+    if (s->route != NULL)
+        return;
+    c->silent_ms += passed_ms < CARRIER_STILL_MS ? passed_ms : NODE_TICK_MS;
+    const char *fault = carrier_fault(c);
+    bool is_overdue = c->has_yielded && now.mono_ms - c->yielded_mono_ms >=
+                                            s->clients->replica->config.leader_timeout_ms;
+    if (fault != NULL)
+        carrier_warn(c, now, fault);
+    if (fault != NULL || is_overdue)
+        carrier_end(c);
+    /* Replies fill only half of this room, so that they never keep PROGRESS out. */
+    else if (session_unsent_bytes(s) < 2 * GREETING_UNSENT_BYTES &&
+             c->began == s->clients->mesh->election.began)
+        carrier_speak(c, now);
+}
+
 void carriers_tick(struct clients *clients, struct moment now)
 {
-    list_for_each (item, &clients->carriers) {
-        struct carrier *c = carrier_of_item(item);
-        struct session *s = c->job.session;
-        if (s->route != NULL) {
-            c->accepted_mono_ms = now.mono_ms;
-            continue;
-        }
-        const char *fault = carrier_fault(c, now);
-        if (fault != NULL)
-            carrier_warn(c, now, fault);
-        if (fault != NULL || (c->has_yielded && now.mono_ms - c->yielded_mono_ms >=
-                                                    clients->replica->config.leader_timeout_ms))
-            carrier_end(c);
-        else if (carrier_has_room(s) && c->began == clients->mesh->election.began)
-            carrier_speak(c, now);
-    }
+    list_for_each (item, &clients->carriers)
+        carrier_tick(carrier_of_item(item), now);
 }
