@@ -227,9 +227,12 @@ static bool fits(const struct awaited_reply *a, const struct parsed_reply *r)
 }
 
 /* No trouble of a node excuses the loss of a script or of a login. */
-static unsigned excuses_of(const struct dialogues *all, const struct dialogue *d,
+static unsigned excuses_of(const struct sim *s, const struct dialogue *d,
                            const struct awaited_reply *a, struct bytes error)
 {
+    const struct dialogues *all = dialogues_of(s);
+    if (s->plan.min_acks > 0 && begins_with(error, "NOREPLICAS"))
+        return EXCUSE_BIT(FEW_ACKS);
     if (begins_with(error, "NOSCRIPT") || begins_with(error, "NOAUTH"))
         return 0;
     return d->writes_unseen ? dialogues_trouble_since(all, d->opened_ms)
@@ -240,7 +243,6 @@ static unsigned excuses_of(const struct dialogues *all, const struct dialogue *d
 /* Returns false if the dialogue cannot go on. */
 static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_reply *r)
 {
-    struct dialogues *all = dialogues_of(s);
     struct awaited_reply a = {0};
     char got[SHOWN_BYTES], wanted[SHOWN_BYTES];
     sim_tell(s, "dialogue %u: gets %s", d->number, show(r->all, got));
@@ -251,7 +253,7 @@ static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_r
     if (dialogue_awaits(d) > 0)
         memcpy(&a, buffer_bytes(&d->awaited).data, sizeof a);
     bool is_right = dialogue_awaits(d) > 0 && fits(&a, r);
-    if (excused(s, CHECK_DIALOGUE, is_right ? 0 : excuses_of(all, d, &a, r->error)))
+    if (excused(s, CHECK_DIALOGUE, is_right ? 0 : excuses_of(s, d, &a, r->error)))
         return false;
     if (!is_right) {
         sim_fail(s, 51, "dialogue %u gets '%s' and not '%s'", d->number, got,

@@ -51,6 +51,8 @@
     X(TORN, "failed allocation")                                                                   \
     /* A node has refused writes meanwhile: its disk was full, or its clock wrong. */              \
     X(REFUSING, "writes refused")                                                                  \
+    /* The write has run, and its reply says that --min-acks was not met in time. */               \
+    X(FEW_ACKS, "--min-acks")                                                                      \
     /* A node that wrote to the key has ended, perhaps before it heard of an eviction. */          \
     X(WRITER_GONE, "writer gone")                                                                  \
     /* A client has created the key on a node that lacked a write of its earlier life. */          \

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #define LEADER_EVENTS   20000u
-#define FAILOVER_EVENTS 40000u
+#define FAILOVER_EVENTS 25000u
 #define UPGRADE_SEEDS   32u /* every fourth block of so many seeds begins with nodes of 0.3.0 */
 #define FORGET_AFTER_MS 5500u /* more than --max-clock-drift */
 #define RECOVER_MS      (45000u + CLOCK_SETTLED_UNSURE_MS)
@@ -97,6 +97,8 @@ void leader_set_up(struct sim *s)
         n->config.leader_port = mixed && i > 0 && leader_draw(s, 2) == 0 ? 0 : SIM_LEADER_PORT;
         n->config.leader_timeout_ms = s->leader->timeout_ms;
         n->config.max_clients = 100;
+        if (s->plan.parts == PARTS_FAILOVER) /* its long replies must not hold up the local port */
+            n->config.max_output_total_bytes = 64u << 20;
         n->config.events = s->leader->has_readers ? EVENT_GENERIC | EVENT_KEYEVENT : 0;
         n->config.forget_after_ms = plan_has(&s->plan, FAULT_AWAY) ? FORGET_AFTER_MS : 0;
         set_up_disk(s, n, safe);

@@ -166,18 +166,12 @@ static void die(struct sim *s, struct sim_node *n)
     n->paused_until_ms = 0;
 }
 
-/* A session that waits for a paused script, or for the memory of other replies, stays ready. */
-static bool keeps_ready(const struct clients *clients)
-{
-    return clients->script_session != NULL ||
-           clients->replies.bytes >= clients->replica->config.max_output_total_bytes;
-}
-
+/* A session that waits for a paused script stays ready. */
 static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
 {
     struct clients *clients = &n->node->clients;
     uint32_t left = 2 * clients->session_count;
-    while (!list_is_empty(&clients->ready) && (!keeps_ready(clients) || left-- > 0)) {
+    while (!list_is_empty(&clients->ready) && (clients->script_session == NULL || left-- > 0)) {
         struct session *session = container_of(clients->ready.next, struct session, ready);
         list_remove(&session->ready);
         if (session->of_leader_port)
