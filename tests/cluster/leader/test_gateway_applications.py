@@ -3,7 +3,7 @@
 from gateway import start_gateway
 from kvtest import SLOWNESS
 from leadertest import start_cluster
-from unchanged import Applications, Nodes, suffer
+from unchanged import Application, Applications, Nodes, suffer
 
 TIMEOUT_S = 60 * SLOWNESS
 SLOW_NETWORK = "performing extremely poorly"  # Sidekiq's warning on a busy machine
@@ -22,3 +22,24 @@ def test_applications_notice_neither_kills_nor_a_rolling_restart(kv, node_packag
         assert not [error for one in applications.all for error in one.errors if SLOW_NETWORK not in error]
         assert not {(name, row): its[row] for name, its in counts.items() for row in HARM if its[row]}
         assert not [one.name for one in applications.all if one.flows["job"].missing(applications.begin_s)]
+
+
+def test_the_counting_sees_what_is_lost_and_doubled(tmp_path):
+    application = Application("redis-py", tmp_path, {})
+    application.path.write_text("""\
+1 accepted job lost
+1 accepted job twice
+1 accepted job late
+2 done job twice
+3 done job twice
+40 done job late
+1 counted incr 1
+2 error incr it may have run
+3 counted incr 3
+4 counted incr 5
+5 counted incr 5
+any other output
+6 done job half a li""")
+    jobs, counter = application.read().flows["job"], application.flows["incr"]
+    assert (jobs.missing(0), jobs.doubled(), jobs.late()) == ({"lost"}, {"twice"}, {"late"})
+    assert (counter.miscounted, len(application.errors), jobs.longest_pause_s(0, 50)) == (2, 2, 37)
