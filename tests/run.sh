@@ -477,11 +477,14 @@ install_stores() {
 }
 
 run_bench() {
-    local quick=(--quick)
+    # Only --long starts nodes for the applications: they would take the ports of the cluster tests.
+    local quick=(--quick) failovers=(--stores sentinel --kills 1 --restarts 0 --wait 0)
     [ "$long" = 0 ] || quick=()
+    [ "$long" = 0 ] || failovers=(--kills "$(long_amount 40 1)" --restarts "$(long_amount 10 1)")
     [ "$long_seconds" -ge 3600 ] || quick+=(--rounds 1)
     if [ -x "$out/redis/bin/redis-server" ] && [ -x "$out/valkey/bin/valkey-server" ]; then
         check "bench" "$python" tests/bench/run "${quick[@]}" "$out/gcc/simple-kv"
+        check "bench jobs" "$python" tests/bench/jobs.py "$out/gcc/simple-kv" "${failovers[@]}"
     else
         say "bench: skipped, because Redis and Valkey could not be installed from conda-forge"
         skipped=$((skipped + 1))
