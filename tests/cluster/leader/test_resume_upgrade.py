@@ -8,7 +8,7 @@ from released import COMMITS, released_program
 from resumetest import Traffic, resume_counts
 
 
-# The first two nodes take turns as the leader. So the two orders give each mix of last leader, next leader and entrance.
+# Mostly, the first two nodes take turns as the leader. So the orders mix old and new leaders and entrances.
 @pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0)])
 @pytest.mark.parametrize("version", COMMITS)
 def test_leaders_are_killed_at_each_step_of_an_upgrade(kv, version, order):
