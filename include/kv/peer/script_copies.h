@@ -53,6 +53,10 @@ const struct script_copy *script_copies_find(const struct script_copies *copies,
 const struct script_copy *script_copies_find_sha(const struct script_copies *copies,
                                                  const char *sha);
 
+/* Makes the script the newest copy. text: may be that of its older copy. Returns NULL if out of memory. */
+const struct script_copy *script_copies_keep(struct script_copies *copies, const char *sha,
+                                             struct bytes text, enum script_shelf shelf);
+
 /* Notes that a client has used the script. Keeps it, and sends it to the peers, if it is new or would soon go.
  * text: NULL = the client has sent only the SHA-1. */
 void script_copies_use(struct mesh *mesh, const char *sha, const struct bytes *text,

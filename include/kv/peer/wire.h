@@ -49,7 +49,7 @@ bool link_vector_fits(struct link *l, struct moment now, const struct vector *v)
 void link_send_hello(struct link *l, struct moment now);
 link_handler link_on_hello, link_on_refused, link_on_members;
 
-/* script_copies.c */
+/* script_frames.c */
 link_handler link_on_script;
 
 /* messages.c */
