@@ -99,6 +99,20 @@ PAIR_TEST(1, gateway_waits_for_a_leader_that_is_only_busy)
     rig_close(&r);
 }
 
+PAIR_TEST(3, gateway_gives_up_a_silent_leader_that_has_no_majority_and_no_successor)
+{
+    struct rig r;
+    start(&r, state, ALL_NODES);
+    rig_ask(&r, 0, "BLPOP jobs 0\n");
+    r.stalled[0] = true;
+    pair_cut(r.pair, 0, 1);
+    rig_stop(&r, 2);
+    rig_run(&r, 15000);
+    assert_false(r.apps[0].is_open);
+    assert_health(&r, false, "no leader: ");
+    rig_close(&r);
+}
+
 PAIR_TEST(1, gateway_replaces_a_lost_connection_to_its_only_node)
 {
     struct rig r;

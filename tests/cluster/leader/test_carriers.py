@@ -6,7 +6,7 @@ import pytest
 
 from gateway import prepare_gateway, start_gateway
 from kvtest import MIB, eventually, free_ports
-from leadertest import ask, followers, start_cluster, wait_leader
+from leadertest import ask, followers, queue_slow, start_cluster, wait_leader
 from resp import encode
 
 
@@ -27,6 +27,15 @@ def test_a_leader_that_stops_sends_the_rest_of_a_long_reply(kv, io_threads):
         assert worker.reply().plain() == [b"jobs", b"job"]
     assert (leader.wait(30), gateway.not_resumed()) == (0, {})
     assert "without waiting any longer" not in leader.log()
+
+
+def test_a_leader_that_is_busy_for_longer_than_its_timeout_keeps_its_gateway(kv):
+    cluster = start_cluster(kv, leader_timeout="1s")
+    gateway = start_gateway(kv, cluster)
+    with gateway.client() as conn:
+        queue_slow(conn, 2.5)
+        assert conn.value("EXEC") == [1]
+    assert gateway.not_resumed() == {}
 
 
 def test_a_backup_and_its_restore_pass_through(kv):
