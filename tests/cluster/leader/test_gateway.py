@@ -13,6 +13,7 @@ from leadertest import ask, followers, leader_port, start_cluster, wait_leader
 from released import released_program
 from resp import Resp, encode
 from shardtest import Shards
+from shortrun import skip_in_short_run
 from webtest import Web
 
 
@@ -132,6 +133,7 @@ def test_it_is_ready_only_with_a_leader(kv, lone):
 
 
 def test_its_metrics_are_valid_and_documented(kv, lone):
+    skip_in_short_run("promtool")
     gateway = start_gateway(kv, [lone])
     assert gateway.cmd("PING") == "+PONG"
     assert gateway.metrics()["simplekv_gateway_clients"] == 1
