@@ -87,8 +87,10 @@ PAIR_TEST(3, proxied_session_goes_with_its_client_and_takes_no_item)
     pair_reset(p, 0, 1); /* the leader has not had a turn since */
     assert_string_equal(pair_command(p, 0, "RPUSH jobs first"), "1");
     assert_string_equal(pair_command(p, 0, "LLEN jobs"), "1");
+    pair_run(p, 1000); /* the link returns, but in the same term */
     assert_string_equal(visitor_wait(&v), "");
     assert_true(session_finished(&v.session));
+    assert_string_equal(pair_command(p, 0, "LLEN jobs"), "1");
     assert_int_equal(p->nodes[0].node->clients.session_count, 1);
     session_close(&v.session);
 }
