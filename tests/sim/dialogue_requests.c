@@ -299,7 +299,8 @@ static void ask_silence(struct sim *s, struct dialogue *d)
 static void ask_login(struct sim *s, struct dialogue *d)
 {
     struct dialogues *all = dialogues_of(s);
-    if (d->has_user || all->logins == LOGINS_MAX || leader_has_old_node(s)) {
+    if (d->has_user || all->logins == LOGINS_MAX || leader_has_old_node(s) ||
+        (s->leader->upgrades_6 && !all->is_tame)) {
         ask_state(s, d);
         return;
     }
