@@ -191,6 +191,13 @@ static void prefetch_ahead_in_backup(const struct storage *s, uint8_t database)
     store_prefetch(s->replica->store, database, keys, NULL, count);
 }
 
+/* A note of the log has intact records in its value, and their entry may never have been committed. */
+static bool may_be_uncommitted(const struct recovery *r, const struct record *rec)
+{
+    return r->may_be_in_note && r->header.kind == SEGMENT_JOURNAL &&
+           rec->origin != REPLICA_NOTE_ORIGIN && oplog_is_term(rec->origin);
+}
+
 /* A record of the journal waits for the mark that ends its batch. */
 static int recovery_read_take_record(struct storage *s, const struct record *rec, size_t size)
 {
@@ -202,7 +209,7 @@ static int recovery_read_take_record(struct storage *s, const struct record *rec
     r->file_records++;
     if (r->pass == RECOVERY_LOAD && r->header.kind == SEGMENT_JOURNAL)
         buffer_append(&r->batch, bytes_of(buffer_bytes(&r->in).data, size));
-    else if (r->pass != RECOVERY_SURVEY)
+    else if (r->pass != RECOVERY_SURVEY && !may_be_uncommitted(r, rec))
         error = merge_record(s, rec);
     return error == 0 && !buffer_failed(&r->batch) ? 0 : recovery_out_of_memory(s);
 }
@@ -280,6 +287,7 @@ static int recovery_read_take_mark(struct storage *s, const struct mark *m, size
     struct recovery *r = &s->recovery;
     bool journal = r->header.kind == SEGMENT_JOURNAL;
     bool fits = m->position == position_at(r, r->offset);
+    r->may_be_in_note = r->may_be_in_note && !fits;
     if (journal && fits && r->synced < m->synced)
         r->synced = m->synced;
     if (r->pass == RECOVERY_LOAD && !fits) {
@@ -416,6 +424,7 @@ int recovery_search(struct storage *s)
             size > 0 && (e.kind == ENTRY_RECORD ||
                          (e.kind == ENTRY_MARK && e.mark.position == position_at(r, r->offset)));
         if (entry) {
+            r->may_be_in_note = true;
             r->stage = RECOVERY_ENTRIES;
             return 1;
         }

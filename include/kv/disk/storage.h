@@ -162,6 +162,8 @@ struct recovery {
     const char *damage; /* description for messages */
     struct vector before_damage; /* the writers of the files up to it, and of intact records */
     uint64_t salvaged_origin; /* of the last intact record, in RECOVERY_SALVAGE; 0 = none */
+    bool
+        may_be_in_note; /* the search has found a record of the journal, and no mark has followed */
     /* For storage_resume(). */
     bool tidied; /* leftovers of earlier runs were removed */
     bool creating; /* creation of the segment has begun; its result was not checked yet */
