@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from kvtest import REPOSITORY, eventually
-from leadertest import wait_leader, wait_voters
+from leadertest import ask, wait_leader, wait_voters
 from resp import Resp
 
 SOURCES = REPOSITORY / "tests" / "clients" / "failover"
@@ -224,13 +224,16 @@ class Applications(ExitStack):
 
 
 class Nodes:
-    """Nodes of simple-kv, as suffer() needs a store. `spared` is never killed or restarted."""
+    """Nodes of simple-kv, as suffer() needs a store. `spared` is never killed or restarted, and hands the lead over."""
 
     def __init__(self, cluster, spared=None):
         self.cluster, self.nodes = cluster, [node for node in cluster if node is not spared]
 
     def leader(self):
-        return wait_leader(self.cluster, 60)
+        while (leader := wait_leader(self.cluster, 60)) not in self.nodes:
+            assert ask(leader, "FAILOVER") == b"OK"
+            wait_leader(self.nodes, 60)
+        return leader
 
     def kill(self, node):
         node.kill()
@@ -256,8 +259,7 @@ def suffer(store, applications, kills, restarts, log=lambda text: None):
 
     for number in range(1, kills + 1):
         leader = store.leader()
-        node = leader if number % 5 and leader in store.nodes else \
-            random.choice([node for node in store.nodes if node is not leader])
+        node = leader if number % 5 else random.choice([node for node in store.nodes if node is not leader])
         with applications.busy():
             log(f"kill {number}: {node.name}, {'the leader' if node is leader else 'a follower'}")
             store.kill(node)
