@@ -454,16 +454,19 @@ PAIR_TEST(3, tracking_redirects_between_tunnels_but_not_between_ports)
 {
     struct pair *p = *state;
     struct cacher target, reader, local;
+    char redirect[40], line[80];
     pair_start_with_leader(p);
     join(&target, p, 1, LEADER, NULL);
-    assert_asks(&target, "CLIENT ID", ":2 ");
-    join(&reader, p, 2, LEADER, "REDIRECT 2");
+    snprintf(redirect, sizeof redirect, "REDIRECT %lld",
+             strtoll(ask(&target, "CLIENT ID") + 1, NULL, 10));
+    snprintf(line, sizeof line, "CLIENT TRACKING ON %s", redirect);
+    join(&reader, p, 2, LEADER, redirect);
     assert_asks(&reader, "GET k", "_ ");
     pair_command(p, 2, "SET k 1");
     assert_news(&target, INVALIDATE("k"));
     for (uint32_t node = 0; node < 2; node++) { /* the proxied session, and the one passed on */
         join(&local, p, node, LOCAL, NULL);
-        assert_non_null(strstr(ask(&local, "CLIENT TRACKING ON REDIRECT 2"), "does not exist"));
+        assert_non_null(strstr(ask(&local, line), "does not exist"));
         session_close(&local.session);
     }
     ask(&target, "SUBSCRIBE +switch-master");
