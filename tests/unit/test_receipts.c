@@ -133,6 +133,30 @@ PAIR_TEST(3, receipts_bring_the_item_of_a_woken_command)
     assert_string_equal(pair_command(p, NEXT, "LLEN jobs"), "1");
 }
 
+PAIR_TEST(3, receipts_count_for_a_client_of_the_leader_before_the_last)
+{
+    struct pair *p = *state;
+    struct visitor v, admin;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, OLD) && visitor_open(&admin, p, OLD));
+    visitor_ask(&v, "PING\n");
+    session_read(&admin.session, pair_now(p, OLD), bytes_text("FAILOVER\n"));
+    for (int turns = 0; v.session.route->passage.state != PASSAGE_OPEN; turns++) {
+        assert_true(turns < 1000);
+        if (!pair_turn(p))
+            pair_tick(p);
+        node_reply(p->nodes[OLD].node, &admin.session, pair_now(p, OLD));
+    }
+    session_close(&admin.session);
+    p->stalled[NEXT][OLD] = true; /* so its last checkpoint stays the final one */
+    visitor_ask(&v, "INCR n\n");
+    assert_string_equal(pair_command(p, ENTRANCE, "GET n"), "1");
+    pair_reset(p, NEXT, OLD);
+    pair_stop(p, NEXT);
+    pair_run(p, 1000);
+    assert_resumed(&v, "1\n");
+}
+
 PAIR_TEST(3, receipts_leave_a_write_in_doubt_whose_entry_was_sealed_before_them)
 {
     struct visitor v;

@@ -34,6 +34,7 @@ static void note_cut(struct passage *p, struct moment now)
 {
     p->state = PASSAGE_CUT;
     p->cut_mono_ms = now.mono_ms;
+    p->last.point.is_final = false; /* it says nothing about the next leader */
     p->is_resuming = true;
 }
 
@@ -166,7 +167,6 @@ static void part_from_tunnel(struct passage *p, struct moment now)
         p->forwarded = point->input;
     else
         p->repeated = p->forwarded;
-    point->is_final = false; /* it says nothing about the next leader */
     tunnel_release(t);
     p->tunnel = NULL;
     note_cut(p, now);
