@@ -540,3 +540,23 @@ PAIR_TEST(3, publish_of_a_guest_needs_the_log_and_that_of_other_clients_does_not
     session_close(&own.session);
     session_close(&v.session);
 }
+
+/* --- the format ------------------------------------------------------------------------------ */
+
+TEST(receipts_with_a_wrong_size_make_their_entry_invalid)
+{
+    enum { BODY = MEMO_HEAD_BYTES + 4 };
+    uint8_t entry[OPLOG_HEAD_BYTES + BODY] = {[OPLOG_HEAD_BYTES] = MEMO_GAP};
+    struct oplog_entry e;
+    put_u64(entry + 16, oplog_next_term(0, 0));
+    put_u64(entry + 24, 1);
+    for (uint64_t body = 0; body <= BODY; body++) {
+        for (uint32_t memos = 0; memos <= BODY; memos++) {
+            put_u64(entry + 32, body | UINT64_C(3) << 61);
+            if (body >= 4)
+                put_u32(entry + OPLOG_HEAD_BYTES + body - 4, memos);
+            assert_true(oplog_read(bytes_of(entry, OPLOG_HEAD_BYTES + body), &e));
+            assert_int_equal(oplog_is_valid(&e), body == memos + 4);
+        }
+    }
+}
