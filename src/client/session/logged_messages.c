@@ -16,8 +16,9 @@
 static bool can_extend_log(const struct clients *clients)
 {
     const struct replica *r = clients->replica;
-    return r->request.written != 0 || (!clients->mesh->election.is_stalled &&
-                                       !clients->mesh->election.hides_tail && !r->outbox.blocked);
+    const struct election *e = &clients->mesh->election;
+    return r->request.written != 0 || (!e->is_stalled && !e->hides_tail && !r->outbox.blocked &&
+                                       !clients->mesh->clock_disagrees);
 }
 
 static void note_publisher(struct session *publisher)
@@ -36,7 +37,9 @@ bool logged_messages_admit(struct command_call *call)
         (!r->request.logged && !call->clients->mesh->election.stands_in))
         return true;
     if (!can_extend_log(call->clients) || !r->request.logged) {
-        if (!command_refuse_unwritable(call))
+        if (call->clients->mesh->clock_disagrees)
+            command_refuse_over_clock(call);
+        else if (!command_refuse_unwritable(call))
             reply_coded_error(call->reply, "MISCONF", "the log takes no writes; try again");
         return false;
     }
