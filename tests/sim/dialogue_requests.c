@@ -241,6 +241,19 @@ static void ask_subscribe(struct sim *s, struct dialogue *d)
     d->subscribe_beat = dialogues_of(s)->beat;
 }
 
+static void ask_follow(struct sim *s, struct dialogue *d)
+{
+    say(s, d, "XREAD BLOCK 20000 STREAMS feed $");
+    await_text(s, d,
+               "*1\r\n*2\r\n$4\r\nfeed\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+}
+
+static void ask_feed(struct sim *s, struct dialogue *d)
+{
+    say(s, d, "XADD feed 1-1 a b");
+    await_text(s, d, "$3\r\n1-1\r\n");
+}
+
 /* --- the state ------------------------------------------------------------------------------- */
 
 static void ask_state(struct sim *s, struct dialogue *d)
@@ -379,11 +392,11 @@ static void await_long(struct sim *s, struct dialogue *d, uint32_t size, int fil
     buffer_close(&reply);
 }
 
-/* Four of the longest are more than an entrance keeps. */
 static void ask_long_echo(struct sim *s, struct dialogue *d)
 {
-    uint32_t size = LONG_BYTES >> leader_draw(s, 4);
-    for (uint32_t count = leader_draw(s, 4) == 0 ? 4 : 1; count > 0; count--) {
+    bool floods = dialogues_of(s)->floods || leader_draw(s, 12) == 0;
+    uint32_t size = floods ? LONG_BYTES : LONG_BYTES >> leader_draw(s, 4);
+    for (uint32_t count = floods ? 4 : 1; count > 0; count--) {
         sim_tell(s, "dialogue %u: ECHO of %u bytes", d->number, size);
         buffer_append_text(&d->unsent, "*2\r\n$4\r\nECHO\r\n");
         put_long(&d->unsent, size, 'a' + (int)count);
@@ -429,7 +442,9 @@ static const struct {
                      [ASK_DELETE_USER] = {ask_delete_user, 2},
                      [ASK_CHANGE_PASSWORD] = {ask_change_password, 2},
                      [ASK_LONG_ECHO] = {ask_long_echo, 1},
-                     [ASK_LONG_VALUE] = {ask_long_value, 1}};
+                     [ASK_LONG_VALUE] = {ask_long_value, 1},
+                     [ASK_FOLLOW] = {ask_follow, 0},
+                     [ASK_FEED] = {ask_feed, 0}};
 
 enum ask dialogue_draw(struct sim *s, uint32_t asks)
 {

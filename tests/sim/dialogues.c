@@ -292,7 +292,7 @@ static bool is_read(const struct dialogue *d)
                                                  : gateway_client_wants_input(&d->client));
 }
 
-static void send_bytes(struct sim *s, struct dialogue *d, size_t size)
+void dialogue_send(struct sim *s, struct dialogue *d, size_t size)
 {
     struct sim_node *n = dialogue_node(s, d);
     while (size > 0 && is_read(d) && seat_is_served(s, d->seat)) {
@@ -306,11 +306,6 @@ static void send_bytes(struct sim *s, struct dialogue *d, size_t size)
         size -= piece.size;
         give_turn(s, d);
     }
-}
-
-void dialogue_send(struct sim *s, struct dialogue *d)
-{
-    send_bytes(s, d, buffer_size(&d->unsent));
 }
 
 /* --- time ------------------------------------------------------------------------------------ */
@@ -353,10 +348,10 @@ static void talk(struct sim *s, struct dialogue *d)
         may_split = may_split && (is_wild || ask != ASK_TRANSACTION);
         dialogue_ask(s, d, ask);
     }
-    size_t size = buffer_size(&d->unsent);
-    send_bytes(s, d,
-               size > 0 && may_split && leader_draw(s, 6) == 0 ? leader_draw(s, (uint32_t)size)
-                                                               : size);
+    size_t size = all->holds_back ? 0 : buffer_size(&d->unsent);
+    dialogue_send(s, d,
+                  size > 0 && may_split && leader_draw(s, 6) == 0 ? leader_draw(s, (uint32_t)size)
+                                                                  : size);
 }
 
 static void dialogue_step(struct sim *s, struct dialogue *d)

@@ -16,7 +16,7 @@
 #define DIALOGUES_MAX  8000u
 #define ITEMS_MAX      8000u /* jobs, messages, and commands outside the log, each */
 #define DIARIES        2u /* in databases 0 and 2 */
-#define FAILOVER_SEEDS 32u /* of so many seeds, the first ones tell the stories */
+#define FAILOVER_SEEDS 50u /* of so many seeds, the first ones tell the stories */
 #define ASK_BIT(of)    (1u << ASK_##of)
 #define ALL_ASKS       ((1u << ASK_KINDS) - 1)
 
@@ -46,6 +46,8 @@ enum ask {
     ASK_CHANGE_PASSWORD,
     ASK_LONG_ECHO,
     ASK_LONG_VALUE,
+    ASK_FOLLOW, /* only in a story: XREAD with $, and … */
+    ASK_FEED, /* … the one XADD */
     ASK_KINDS
 };
 
@@ -142,6 +144,8 @@ struct dialogues {
     uint32_t pop_ms; /* the timeout of the next BRPOP; 0 = drawn */
     uint32_t acks_most; /* that the next WAIT may count */
     bool is_tame; /* no dialogue begins, leaves or stalls by chance, or splits a transaction */
+    bool floods; /* the next long input is more than an entrance keeps */
+    bool holds_back; /* only a story sends */
     struct dialogue *victim; /* of the next request; NULL = drawn */
     uint64_t refusing_ms, scarce_ms; /* when a node last refused writes; lacked memory */
     struct sim_gateway *gateways; /* owned */
@@ -182,8 +186,8 @@ void dialogues_begin_stop(struct sim *s, const struct sim_node *n);
 void dialogues_stopped(struct sim *s, const struct sim_node *n);
 /* Returns NULL if the seat's node or gateway does not run. Closes the last dialogue of the seat. */
 struct dialogue *dialogue_begin(struct sim *s, uint32_t seat);
-/* Sends all that the entrance takes. */
-void dialogue_send(struct sim *s, struct dialogue *d);
+/* Sends so many bytes of d->unsent, as far as the entrance takes them. */
+void dialogue_send(struct sim *s, struct dialogue *d, size_t size);
 /* The client closes its side. Its entrance reads that after ms. */
 void dialogue_leave(struct sim *s, struct dialogue *d, uint32_t ms);
 void dialogue_close(struct sim *s, struct dialogue *d);
@@ -216,8 +220,8 @@ void gateways_stopped(struct sim *s, const struct sim_node *n);
 struct gateway *gateways_awake(const struct sim *s, uint32_t index);
 struct moment gateways_now(const struct sim *s);
 void gateways_turn(struct sim *s, uint32_t index);
-/* The lines between the gateway and the node carry nothing for so long. */
-void gateways_silence(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
+/* The gateway hears nothing of the node for so long. */
+void gateways_deafen(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms);
 /* These lines break, and what is on its way is lost. */
 void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n);
 void gateways_strike(struct sim *s);

@@ -41,7 +41,7 @@ static void ask(struct sim *s, struct dialogue *d, enum ask what)
     if (d == NULL || !d->is_open || d->left_ms != 0)
         return;
     dialogue_ask(s, d, what);
-    dialogue_send(s, d);
+    dialogue_send(s, d, buffer_size(&d->unsent));
 }
 
 static void ask_all(struct sim *s, enum ask what)
@@ -184,7 +184,7 @@ static void mute(struct sim *s, const struct sim_node *leader, const struct sim_
 {
     s->blocked[leader->index][follower->index] = true;
     for (uint32_t i = 0; i < GATEWAYS; i++)
-        gateways_silence(s, i, leader, LONG_MS);
+        gateways_deafen(s, i, leader, LONG_MS);
 }
 
 /* What is on its way from the leader is lost. */
@@ -234,7 +234,11 @@ static void cut_off(struct sim *s, struct sim_node *leader)
         let_close(s, NULL);
     await_successor(s, leader);
     callers_pass(s, s->leader->timeout_ms);
-    let_close(s, limits_leader(s)); /* the old leader can depose it when it returns */
+    const struct sim_node *next = limits_leader(s);
+    if (next != NULL && !leader_has_old_node(s) &&
+        gateways_awake(s, GATEWAYS - 1)->term != next->node->mesh.election.term)
+        sim_fail(s, 54, "a gateway has not left %s for the next leader", leader->name);
+    let_close(s, next); /* the old leader can depose it when it returns */
     network_heal(s);
 }
 
@@ -252,6 +256,16 @@ static void fail_somehow(struct sim *s, struct sim_node *leader)
     static void (*const ways[])(struct sim *, struct sim_node *) = {crash, crash, stop, hand_over,
                                                                     cut_off};
     ways[leader_draw(s, sizeof ways / sizeof ways[0])](s, leader);
+}
+
+/* The leader runs and commits a request of each dialogue, and dies before the gateways and one node have their replies. That node
+ * lags, so it does not lead next. It is one of 0.4.0 if there is one. */
+static void lose_replies(struct sim *s, struct sim_node *leader, enum ask what)
+{
+    mute(s, leader, after(s, leader, after(s, leader, 2)->has_format_6 ? 2 : 1));
+    ask_all(s, what);
+    callers_pass(s, REPLY_MS);
+    kill_leader(s, leader, 3000);
 }
 
 static struct dialogue *first_at(struct sim *s, const struct sim_node *n)
@@ -376,6 +390,41 @@ static void tell_idle(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
+/* Rule 3: XREAD waits with $, and only the old leader has woken it. */
+static void tell_newest_entry(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    for (uint32_t seat = 1; seat < ALL_SEATS; seat += SEATS)
+        ask(s, dialogues_of(s)->seats[seat], ASK_FOLLOW);
+    callers_pass(s, REPLY_MS);
+    mute(s, leader, after(s, leader, 1));
+    ask(s, first_at(s, leader), ASK_FEED);
+    callers_pass(s, REPLY_MS);
+    kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Each dialogue has sent a transaction up to any byte when the leader fails. */
+static void tell_halfway(struct sim *s, struct sim_node *leader)
+{
+    struct dialogues *all = dialogues_of(s);
+    for (uint32_t round = 0; round < 2; round++) {
+        leader = gather(s, ASK_BIT(SELECT));
+        all->holds_back = true;
+        for (uint32_t seat = 0; seat < ALL_SEATS; seat++) {
+            struct dialogue *d = all->seats[seat];
+            if (d == NULL)
+                continue;
+            dialogue_ask(s, d, ASK_TRANSACTION);
+            dialogue_send(s, d, leader_draw(s, (uint32_t)buffer_size(&d->unsent)));
+        }
+        callers_pass(s, REPLY_MS);
+        (round == 0 ? crash : hand_over)(s, leader);
+        all->holds_back = false;
+        finish(s);
+    }
+}
+
 /* --- connections with an obstacle ------------------------------------------------------------ */
 
 static void risk(struct sim *s, uint32_t asks, bool is_tame)
@@ -404,7 +453,7 @@ static void tell_transactions(struct sim *s, struct sim_node *leader)
     risk(s, ASK_BIT(TRANSACTION) | ASK_BIT(WATCH) | ASK_BIT(READ) | ASK_BIT(SKIP), false);
 }
 
-/* Rules 1, 6 and 8: more input than an entrance keeps, and more replies than a receipt has. */
+/* Rule 8: the leader dies in the middle of long commands and replies. */
 static void tell_long(struct sim *s, struct sim_node *leader)
 {
     for (uint32_t round = 0; round < ROUNDS; round++) {
@@ -418,15 +467,73 @@ static void tell_long(struct sim *s, struct sim_node *leader)
     }
 }
 
+/* Rule 1: more input than an entrance keeps waits behind a BRPOP. */
+static void tell_flood(struct sim *s, struct sim_node *leader)
+{
+    struct dialogues *all = dialogues_of(s);
+    leader = gather(s, 0);
+    struct dialogue *floods[] = {first_at(s, after(s, leader, 1)), all->seats[GATEWAY_SEAT]};
+    all->pop_ms = 4000;
+    all->floods = true;
+    for (uint32_t i = 0; i < 2 && floods[i] != NULL; i++) {
+        floods[i]->must_stay = false;
+        ask(s, floods[i], ASK_POP);
+        ask(s, floods[i], ASK_LONG_ECHO);
+    }
+    callers_pass(s, 2000);
+    crash(s, leader);
+    finish(s);
+}
+
+/* Rule 6: a receipt lacks the reply before a write. */
+static void tell_hole(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    let_close(s, NULL);
+    ask_all(s, ASK_USER);
+    lose_replies(s, leader, ASK_WRITE);
+    finish(s);
+}
+
+/* Rule 5: the only effect of a guest is a message, whose reply is lost. */
+static void tell_publish(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    ask(s, first_at(s, after(s, leader, 2)), ASK_SUBSCRIBE);
+    await_replies(s);
+    lose_replies(s, leader, ASK_PUBLISH);
+    finish(s);
+}
+
+static bool watched_follows(struct sim *s)
+{
+    const struct sim_node *n = s->leader->watched;
+    return election_way_to_leader(&n->node->mesh, sim_now(s, n)) != NULL;
+}
+
+/* Rule 4: a checkpoint is final for one leader only. The next one dies before it has sent another. */
+static void tell_final(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    operator_send(s, leader, "FAILOVER", "");
+    s->leader->watched = leader;
+    if (!callers_await(s, watched_follows, ELECTION_MS))
+        return;
+    struct sim_node *next = limits_leader(s);
+    s->blocked[next->index][leader->index] = true;
+    ask(s, first_at(s, leader), ASK_WRITE);
+    callers_pass(s, REPLY_MS);
+    let_close(s, NULL);
+    kill_leader(s, next, 3000);
+    finish(s);
+}
+
 /* Rule 11. */
 static void tell_outside(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, 0);
     let_close(s, NULL);
-    s->blocked[leader->index][after(s, leader, 1)->index] = true;
-    ask_all(s, ASK_OUTSIDE);
-    callers_pass(s, 50);
-    kill_leader(s, leader, 3000);
+    lose_replies(s, leader, ASK_OUTSIDE);
     finish(s);
 }
 
@@ -478,31 +585,35 @@ static void tell_script(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
-/* Rule 7: the next leader has got the last entries by a delta, and lacks their receipts. */
+/* Rule 7: the logs no longer have the receipts that the gateways need. In every other run, all nodes also start again. */
 static void tell_short_log(struct sim *s, struct sim_node *leader)
 {
     leader = gather(s, ASK_BIT(SUBSCRIBE));
     let_close(s, NULL);
-    struct sim_node *heir = &s->nodes[leader->index == 0];
     for (uint32_t i = 0; i < GATEWAYS; i++)
-        gateways_silence(s, i, leader, LONG_MS);
-    operator_restart(s, heir, MEMORY_KILL, LONG_MS);
+        gateways_deafen(s, i, leader, LONG_MS);
     ask_all(s, ASK_WRITE);
-    callers_pass(s, 50);
+    for (uint32_t i = 0; i < 2 * OPLOG_KEPT_BYTES / LINK_FRAME_BYTES; i++) {
+        callers_pass(s, 60);
+        leader_ask(s, leader, "PAD");
+    }
+    for (uint32_t i = 1; i < s->size && s->plan.seed / FAILOVER_SEEDS % 2 == 1; i++)
+        operator_restart(s, after(s, leader, i), MEMORY_KILL, 0);
     kill_leader(s, leader, 0);
-    operator_calm(s);
     finish(s);
 }
 
 /* Nodes of 0.4.0 are upgraded one at a time, as leaders, entrances and bystanders. Then connections outlive their leader. */
 static void tell_upgrade(struct sim *s, struct sim_node *leader)
 {
-    uint32_t first = leader_draw(s, s->size);
+    uint32_t first = (uint32_t)(s->plan.seed / FAILOVER_SEEDS % s->size);
     for (uint32_t i = 0; i < 2 * s->size; i++) {
         leader = gather(s, STATE_ASKS);
         let_close(s, NULL);
         work(s, PLAIN_ASKS);
-        if (i % 2 == 0)
+        if (i == 2 * s->size - 2) /* only one node is old */
+            lose_replies(s, leader, ASK_WRITE);
+        else if (i % 2 == 0)
             fail_somehow(s, leader);
         else
             operator_upgrade(s, &s->nodes[(first + i / 2) % s->size]);
@@ -531,7 +642,13 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
                                                 {"login", tell_login, 3, 3, false},
                                                 {"script", tell_script, 3, 3, false},
                                                 {"short log", tell_short_log, 3, 3, false},
-                                                {"upgrade", tell_upgrade, 3, 3, true}};
+                                                {"upgrade", tell_upgrade, 3, 3, true},
+                                                {"newest entry", tell_newest_entry, 3, 3, false},
+                                                {"halfway", tell_halfway, 3, 3, false},
+                                                {"flood", tell_flood, 3, 3, false},
+                                                {"hole", tell_hole, 3, 3, false},
+                                                {"publish", tell_publish, 3, 3, false},
+                                                {"final", tell_final, 3, 3, false}};
 
 const struct operator_story *failover_story_at(uint64_t place)
 {

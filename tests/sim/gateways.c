@@ -28,7 +28,7 @@ struct sim_line {
 struct sim_gateway {
     struct gateway *core; /* NULL = it is down */
     struct sim_line lines[LINES_MAX];
-    uint64_t silent_ms[SIM_NODES_MAX]; /* until then */
+    uint64_t deaf_ms[SIM_NODES_MAX], dumb_ms[SIM_NODES_MAX]; /* until then */
     uint64_t sleeps_ms; /* until then it is down, or frozen */
     uint64_t tick_ms, failing_ms;
     uint32_t delay_ms, starts;
@@ -53,7 +53,7 @@ struct gateway *gateways_awake(const struct sim *s, uint32_t index)
 static bool is_silent(const struct sim *s, uint32_t index, const struct sim_node *n)
 {
     uint32_t beside = s->size - 1;
-    return gateway_at(s, index)->silent_ms[n->index] > s->now_ms ||
+    return gateway_at(s, index)->dumb_ms[n->index] > s->now_ms ||
            (index == 0 && (s->blocked[beside][n->index] || s->blocked[n->index][beside]) &&
             n->index != beside);
 }
@@ -255,7 +255,8 @@ void gateways_turn(struct sim *s, uint32_t index)
 
 static uint64_t due_at_gateway(const struct sim *s, uint32_t index, const struct sim_line *l)
 {
-    if (l->line == NULL || gateways_awake(s, index) == NULL || is_silent(s, index, l->node))
+    if (l->line == NULL || gateways_awake(s, index) == NULL || is_silent(s, index, l->node) ||
+        gateway_at(s, index)->deaf_ms[l->node->index] > s->now_ms)
         return MOMENT_NEVER;
     if (buffer_size(&l->down.bytes) > 0)
         return l->down.due_ms;
@@ -381,17 +382,17 @@ uint64_t gateways_step(struct sim *s)
 
 /* --- faults ---------------------------------------------------------------------------------- */
 
-void gateways_silence(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms)
+void gateways_deafen(struct sim *s, uint32_t index, const struct sim_node *n, uint32_t ms)
 {
     sim_tell(s, "gateway%u: hears nothing of %s for %u ms", index + 1, n->name, ms);
-    gateway_at(s, index)->silent_ms[n->index] = s->now_ms + ms;
+    gateway_at(s, index)->deaf_ms[n->index] = s->now_ms + ms;
 }
 
 void gateways_break(struct sim *s, uint32_t index, const struct sim_node *n)
 {
     struct sim_gateway *g = gateway_at(s, index);
     sim_tell(s, "gateway%u: its lines to %s break", index + 1, n->name);
-    g->silent_ms[n->index] = 0;
+    g->deaf_ms[n->index] = g->dumb_ms[n->index] = 0;
     for (struct sim_line *l = g->lines; l < g->lines + LINES_MAX; l++) {
         if (l->node != n)
             continue;
@@ -406,7 +407,8 @@ void gateways_strike(struct sim *s)
     struct sim_gateway *g = gateway_at(s, index);
     const struct sim_node *n = limits_leader(s) != NULL ? limits_leader(s) : &s->nodes[0];
     if (way < 3) {
-        gateways_silence(s, index, n, ms);
+        gateways_deafen(s, index, n, ms);
+        g->dumb_ms[n->index] = way == 0 ? 0 : g->deaf_ms[n->index];
     } else if (way < 6) {
         gateways_break(s, index, n);
     } else if (way < 9) {
@@ -425,7 +427,8 @@ void gateways_heal(struct sim *s)
 {
     for (uint32_t i = 0; i < GATEWAYS; i++) {
         struct sim_gateway *g = gateway_at(s, i);
-        memset(g->silent_ms, 0, sizeof g->silent_ms);
+        memset(g->deaf_ms, 0, sizeof g->deaf_ms);
+        memset(g->dumb_ms, 0, sizeof g->dumb_ms);
         g->sleeps_ms = g->failing_ms = 0;
         g->delay_ms = 3;
     }
