@@ -464,7 +464,7 @@ PAIR_TEST(3, missed_messages_do_not_come_again_from_the_old_leader)
     session_close(&v.session);
 }
 
-PAIR_TEST(3, messages_to_no_guest_leave_only_a_gap_in_the_log_which_closes_a_subscriber)
+PAIR_TEST(3, messages_to_no_guest_leave_only_a_gap_in_the_log)
 {
     struct visitor v;
     struct pair *p = begin_with_subscriber(state, &v, "SUBSCRIBE a\n");
@@ -475,7 +475,22 @@ PAIR_TEST(3, messages_to_no_guest_leave_only_a_gap_in_the_log_which_closes_a_sub
     assert_int_equal(log_of(p, OLD)->last, last);
     assert_int_equal(count_memos(log_of(p, NEXT), MEMO_MESSAGE), 0);
     fail_over(p);
-    assert_closed(&v, OBSTACLE_MESSAGE);
+    assert_resumed(&v, "");
+}
+
+PAIR_TEST(3, missed_messages_close_a_subscriber_that_was_gone_before_a_gap)
+{
+    struct visitor v, back;
+    struct pair *p = begin_with_subscriber(state, &v, "SUBSCRIBE a\n");
+    struct receipts_found found = {.point.position = log_of(p, OLD)->merged};
+    session_close(&v.session);
+    pair_run(p, replica_resume_ms(&p->nodes[OLD].node->replica) + 1000);
+    assert_true(visitor_open(&back, p, OLD));
+    visitor_ask(&back, "SUBSCRIBE a\n");
+    assert_int_equal(receipts_resume(&back.session, pair_now(p, OLD), &found), OBSTACLE_NONE);
+    ask_once(p, OLD, "PUBLISH a 1\n");
+    assert_int_equal(receipts_resume(&back.session, pair_now(p, OLD), &found), OBSTACLE_MESSAGE);
+    session_close(&back.session);
 }
 
 PAIR_TEST(3, missed_messages_come_after_a_broken_link_in_the_same_term)

@@ -20,6 +20,7 @@ struct session;
 /* In struct clients. */
 struct logged_messages {
     bool has_lost_subscription; /* since the last tick */
+    uint64_t lost_stamp; /* the end of the log at the last loss */
     uint64_t all_until_mono_ms;
     uint64_t gap_term; /* the log has a gap of this term since it last got all messages */
     bool has_stalled; /* a leader could publish without the log … */
@@ -40,6 +41,13 @@ void logged_messages_add(struct clients *clients, struct moment now, struct sess
                          const struct message *m, bool reaches_guest);
 
 void logged_messages_tick(struct clients *clients, struct moment now);
+
+/* Call it when a guest loses a subscription. */
+void logged_messages_note_loss(struct clients *clients);
+
+/* Reads the body of a MEMO_GAP. Subscribers with an earlier position than the result may have missed messages. All others
+ * still had their subscriptions at this leader. */
+struct oplog_position logged_messages_read_gap(struct bytes body, uint64_t term);
 
 /* Reads the body of a MEMO_MESSAGE. *m points into it. False if it is malformed. */
 bool logged_messages_read(struct bytes body, struct message *m, struct logged_message *about);

@@ -66,7 +66,7 @@ static bool add_memo(struct memo_index *x, const struct oplog_entry *e, const st
     struct message message;
     item.memo = item.entry + (uint32_t)(m->body.data - MEMO_HEAD_BYTES - e->whole.data);
     if (m->kind == MEMO_GAP) {
-        x->messages_after = e->at;
+        x->messages_after = logged_messages_read_gap(m->body, e->at.term);
         return true;
     }
     if (m->kind == MEMO_MESSAGE && logged_messages_read(m->body, &message, &about)) {

@@ -139,9 +139,12 @@ static bool replay_unsealed(struct replay *p)
     const struct oplog *log = &clients->replica->log;
     struct bytes rest = buffer_bytes(&log->memos);
     bool is_whole = !log->lacks_memos;
-    for (struct memo m; is_whole && memos_next(&rest, &m); clients->receipts.work++)
-        is_whole =
-            m.kind == MEMO_MESSAGE ? replay_message(p, log->term, m.body) : m.kind != MEMO_GAP;
+    for (struct memo m; is_whole && memos_next(&rest, &m); clients->receipts.work++) {
+        if (m.kind == MEMO_MESSAGE)
+            is_whole = replay_message(p, log->term, m.body);
+        else if (m.kind == MEMO_GAP)
+            is_whole = !oplog_is_before(p->after, logged_messages_read_gap(m.body, log->term));
+    }
     return is_whole;
 }
 

@@ -97,9 +97,17 @@ void logged_messages_add(struct clients *clients, struct moment now, struct sess
     if (takes_all || reaches_guest) {
         put_message(log, m);
     } else {
-        (void)memos_begin(log, MEMO_GAP, 0);
+        struct buffer *out = memos_begin(log, MEMO_GAP, sizeof logged->lost_stamp);
+        if (out != NULL)
+            frame_put_u64(out, logged->lost_stamp);
         logged->gap_term = log->term;
     }
+}
+
+void logged_messages_note_loss(struct clients *clients)
+{
+    clients->logged.has_lost_subscription = true;
+    clients->logged.lost_stamp = clients->replica->log.last;
 }
 
 void logged_messages_tick(struct clients *clients, struct moment now)
@@ -114,6 +122,12 @@ void logged_messages_tick(struct clients *clients, struct moment now)
     unsigned flags = e->leader_link != NULL ? e->leader_link->candidacy.request.flags : e->flags;
     if ((flags & CANDIDATE_STALLED) != 0)
         note_stall(clients);
+}
+
+struct oplog_position logged_messages_read_gap(struct bytes body, uint64_t term)
+{
+    return (struct oplog_position){term, body.size < sizeof(uint64_t) ? UINT64_MAX
+                                                                      : get_u64(body.data) + 1};
 }
 
 bool logged_messages_read(struct bytes body, struct message *m, struct logged_message *about)

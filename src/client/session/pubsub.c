@@ -100,7 +100,8 @@ static void pubsub_remove(struct session *s, struct subscription *subscription)
 {
     struct allocator *allocator = s->clients->replica->allocator;
     struct topic *topic = subscription->topic;
-    s->clients->logged.has_lost_subscription |= s->is_proxied;
+    if (s->is_proxied)
+        logged_messages_note_loss(s->clients);
     HASH_DEL(s->subscriber->all[topic->kind], subscription);
     list_remove(&subscription->of_topic);
     allocator_free(allocator, subscription);
