@@ -231,9 +231,16 @@ void session_resume(struct session *s, struct moment now)
     session_read(s, now, bytes_of(NULL, 0));
 }
 
+/* Replies stay in the tunnel while the client has many to take, and the leader may send nothing more. */
+static bool can_receive(const struct session *s)
+{
+    const struct tunnel *t = s->route != NULL ? s->route->passage.tunnel : NULL;
+    return t != NULL && buffer_size(&t->in) > 0 && session_unsent_bytes(s) < TUNNEL_WINDOW_BYTES;
+}
+
 void session_ask_turn(struct session *s)
 {
-    if (can_resume(s))
+    if (can_resume(s) || can_receive(s))
         session_wake(s);
 }
 
