@@ -22,14 +22,15 @@ static struct parsed_reply parse_reply(struct bytes from)
 {
     struct parsed_reply r = {0};
     size_t at = 0;
-    for (long left = 1; left > 0; left--) {
+    for (int64_t left = 1; left > 0; left--) {
         const uint8_t *end = at < from.size ? memchr(from.data + at, '\n', from.size - at) : NULL;
         if (end == NULL)
             return (struct parsed_reply){0};
         uint8_t type = from.data[at];
         struct bytes item = bytes_of(from.data + at, (size_t)(end - from.data) - at);
         item = item.size >= 2 ? bytes_of(item.data + 1, item.size - 2) : item;
-        long size = strtol((const char *)item.data, NULL, 10);
+        int64_t size = -1;
+        (void)bytes_parse_i64(item, &size);
         at = (size_t)(end - from.data) + 1;
         if ((type == '*' || type == '>' || type == '%') && size >= 0) {
             left += type == '%' ? 2 * size : size;

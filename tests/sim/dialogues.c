@@ -243,8 +243,10 @@ static void read_output(struct sim *s, struct dialogue *d)
 
 void dialogue_serve(struct sim *s, struct dialogue *d)
 {
-    if (buffer_size(&d->unread) == 0)
-        take_output(s, d, gateway_client_output(&d->client, gateways_now(s)));
+    struct buffer *out;
+    while (buffer_size(&d->unread) == 0 &&
+           buffer_size(out = gateway_client_output(&d->client, gateways_now(s))) > 0)
+        take_output(s, d, out);
     read_output(s, d);
 }
 
@@ -337,7 +339,7 @@ static void talk(struct sim *s, struct dialogue *d)
     const struct dialogues *all = dialogues_of(s);
     bool is_wild = !all->is_tame && all->asks != 0, may_split = all->asks != 0;
     if (is_wild && leader_draw(s, 100) == 0) {
-        dialogue_leave(s, d, leader_draw(s, 2) * leader_draw(s, 3000));
+        dialogue_leave(s, d, leader_draw(s, 2) == 0 ? 0 : leader_draw(s, 3000));
         return;
     }
     if (is_wild && leader_draw(s, 60) == 0)

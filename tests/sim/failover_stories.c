@@ -485,6 +485,22 @@ static void tell_flood(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
+/* A client takes a long reply late, and then all at once. The rest of it has waited in the tunnel. */
+static void tell_slow_reader(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    struct dialogue *readers[] = {first_at(s, after(s, leader, 1)),
+                                  dialogues_of(s)->seats[GATEWAY_SEAT]};
+    for (uint32_t i = 0; i < 2 && readers[i] != NULL; i++) {
+        readers[i]->reads_ms = s->now_ms + 2000;
+        ask(s, readers[i], ASK_READ);
+        callers_pass(s, REPLY_MS);
+        ask(s, readers[i], ASK_LONG_VALUE);
+    }
+    await_replies(s);
+    finish(s);
+}
+
 /* Rule 6: a receipt lacks the reply before a write. */
 static void tell_hole(struct sim *s, struct sim_node *leader)
 {
@@ -648,7 +664,8 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
                                                 {"flood", tell_flood, 3, 3, false},
                                                 {"hole", tell_hole, 3, 3, false},
                                                 {"publish", tell_publish, 3, 3, false},
-                                                {"final", tell_final, 3, 3, false}};
+                                                {"final", tell_final, 3, 3, false},
+                                                {"slow reader", tell_slow_reader, 3, 3, false}};
 
 const struct operator_story *failover_story_at(uint64_t place)
 {
