@@ -383,9 +383,11 @@ static bool owes_replies(const struct clients *clients)
 {
     list_for_each (item, &clients->routes) {
         const struct route *r = container_of(item, struct route, all);
-        if (r->state == ROUTE_LED && (!is_settled(&r->older) || !is_settled(&r->newer) ||
-                                      !is_settled(&r->newest) || route_is_in_command(r->session) ||
-                                      (r->tunnel != NULL && r->tunnel->condition.term != 0)))
+        if (r->state == ROUTE_LED &&
+            (!is_settled(&r->older) || !is_settled(&r->newer) || !is_settled(&r->newest) ||
+             route_is_in_command(r->session) ||
+             (r->tunnel != NULL && r->tunnel->condition.term != 0) ||
+             (!checkpoints_are_true(r) && !clients->mesh->election.hides_tail)))
             return true;
     }
     return buffer_size(&clients->held.messages) > 0 || election_has_delegated_tail(clients->mesh);
