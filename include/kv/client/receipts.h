@@ -46,6 +46,9 @@ void receipts_end_read(struct session *s);
 void receipts_note_sent(struct session *s, struct bytes output);
 void receipts_tick(struct session *s, struct moment now);
 
+/* The running command has killed the session, whose entrance may not hear of that before the leader dies. */
+void receipts_note_kill(struct session *s, struct moment now);
+
 /* --- at the next leader --- */
 
 struct receipts_found {
@@ -60,6 +63,9 @@ bool receipts_may_search(const struct clients *clients);
  * they have no hole. The log must be committed up to a term after ticket->doubt_term. */
 enum obstacle receipts_find(struct session *s, const struct ticket *ticket,
                             struct receipts_found *found);
+
+/* For a ticket without unanswered input: true if the log shows that CLIENT KILL has closed its connection. */
+bool receipts_show_kill(struct clients *clients, const struct ticket *ticket);
 
 /* Call it once the session has its state again. Sends it the messages that it has missed. */
 enum obstacle receipts_resume(struct session *s, struct moment now,

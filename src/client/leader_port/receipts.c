@@ -149,6 +149,20 @@ static void write_receipts(struct clients *clients, struct moment now)
     }
 }
 
+/* The guest becomes an author without a receipt. The reply to CLIENT KILL waits for the commit of that entry. */
+void receipts_note_kill(struct session *s, struct moment now)
+{
+    struct replica *replica = s->clients->replica;
+    const struct election *e = &s->clients->mesh->election;
+    uint64_t killer = replica->request.author;
+    if (!replica->request.logged || replica->request.paused || e->is_stalled || e->hides_tail ||
+        replica->outbox.blocked)
+        return;
+    replica->request.author = s->route->id;
+    (void)replica_extend_entry(replica, now);
+    replica->request.author = killer;
+}
+
 static void tick_book(struct clients *clients, struct moment now)
 {
     struct receipt_book *book = &clients->receipts;
@@ -230,6 +244,19 @@ static void apply_receipts(struct session *s, uint64_t output, struct bytes all,
         s->clients->receipts.work += (next->point.output - output) / MEMO_INDEX_WORK_BYTES;
         output = next->point.output;
     }
+}
+
+bool receipts_show_kill(struct clients *clients, const struct ticket *ticket)
+{
+    enum obstacle cover = memo_index_cover(clients, ticket->point.position);
+    if (ticket->id == 0 || (cover != OBSTACLE_NONE && cover != OBSTACLE_MESSAGE))
+        return false;
+    struct memo_search search = memo_index_search(clients, ticket->id, ticket->point.position);
+    for (struct memo_match m; memo_index_next(&search, &m);) {
+        if (m.memo.kind != MEMO_MESSAGE && get_u64(m.memo.body.data) == ticket->id)
+            return m.memo.kind == MEMO_AUTHOR;
+    }
+    return false;
 }
 
 /* A term that this log does not know may have committed writes in a fork of it. */

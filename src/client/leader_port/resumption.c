@@ -37,6 +37,8 @@ static enum obstacle catch_up_with_log(struct route *r, const struct ticket *tic
     struct session *s = r->session;
     const struct oplog *log = &s->clients->replica->log;
     size_t before = buffer_size(&s->out);
+    if (ticket->doubt_term == 0 && receipts_show_kill(s->clients, ticket))
+        return OBSTACLE_ENDED;
     bool is_fenced = log->term > ticket->doubt_term && log->merged.term == log->term;
     enum obstacle obstacle = ticket->doubt_term == 0 ? OBSTACLE_NONE
                              : is_fenced             ? receipts_find(s, ticket, found)

@@ -7,6 +7,7 @@
 #include "kv/client/command.h"
 #include "kv/client/monitor.h"
 #include "kv/client/pubsub.h"
+#include "kv/client/route.h"
 #include "kv/client/transaction.h"
 #include "kv/commands/table.h"
 #include "kv/data/replica.h"
@@ -246,6 +247,8 @@ static int64_t kill_all(struct command_call *call, const struct client_filter *f
         } else {
             s->killed = true;
             session_wake(s);
+            if (s->is_proxied && s->route->has_checkpoints)
+                receipts_note_kill(s, call->now);
         }
     }
     return killed;
