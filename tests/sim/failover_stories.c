@@ -521,6 +521,19 @@ static void tell_publish(struct sim *s, struct sim_node *leader)
     finish(s);
 }
 
+/* Rule 4: a client of the leader has just written after CLIENT REPLY OFF. */
+static void tell_silent(struct sim *s, struct sim_node *leader)
+{
+    leader = gather(s, 0);
+    ask(s, first_at(s, leader), ASK_SILENCE);
+    callers_pass(s, REPLY_MS);
+    for (uint32_t i = 0; i < s->size; i++)
+        disk_hang(s, &s->nodes[i], REPLY_MS);
+    ask(s, first_at(s, leader), ASK_WRITE);
+    hand_over(s, leader);
+    finish(s);
+}
+
 static bool watched_follows(struct sim *s)
 {
     const struct sim_node *n = s->leader->watched;
@@ -585,6 +598,25 @@ static void tell_login(struct sim *s, struct sim_node *leader)
     all->victim = NULL;
     callers_pass(s, REPLY_MS);
     kill_leader(s, leader, 3000);
+    finish(s);
+}
+
+/* Rule 3: the same with CLIENT KILL. */
+static void tell_kill(struct sim *s, struct sim_node *leader)
+{
+    struct dialogues *all = dialogues_of(s);
+    leader = gather(s, 0);
+    struct dialogue *victims[] = {first_at(s, after(s, leader, 1)), all->seats[GATEWAY_SEAT]};
+    mute(s, leader, after(s, leader, 1));
+    for (uint32_t i = 0; i < 2; i++) {
+        all->victim = victims[i];
+        ask(s, first_at(s, after(s, leader, 2 * i)), ASK_KILL);
+    }
+    all->victim = NULL;
+    callers_pass(s, REPLY_MS);
+    kill_leader(s, leader, 3000);
+    await_successor(s, leader);
+    callers_pass(s, REPLY_MS);
     finish(s);
 }
 
@@ -665,7 +697,9 @@ static const struct operator_story STORIES[] = {{"crash", tell_crash, 3, 3, fals
                                                 {"hole", tell_hole, 3, 3, false},
                                                 {"publish", tell_publish, 3, 3, false},
                                                 {"final", tell_final, 3, 3, false},
-                                                {"slow reader", tell_slow_reader, 3, 3, false}};
+                                                {"slow reader", tell_slow_reader, 3, 3, false},
+                                                {"kill", tell_kill, 3, 3, false},
+                                                {"silent", tell_silent, 3, 3, false}};
 
 const struct operator_story *failover_story_at(uint64_t place)
 {
