@@ -395,7 +395,7 @@ run_sim() {
     [ "$long" != 0 ] || extra_amount=(--seeds 50) # each story once
     check "sim failover" "$out/gcc/tests/sim/simple-kv-sim" --mode failover --seed "$first" "${extra_amount[@]}"
     check "sim failover sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode failover \
-        --seed $((first / 50 * 50 + 1000019)) --seeds 10 # seven short stories, and three runs by chance
+        --seed $((first / 50 * 50 + 1000019)) --seeds 12 # nine short stories, and three runs by chance
     sim_with_features
     sim_with_history
     check "sim compilers" sim_compilers
