@@ -51,7 +51,7 @@ def with_gateway(directory: Path, options: argparse.Namespace) -> Counts:
         cluster = leadertest.start_cluster(lab, binary=options.program)
         entrance = gateway.start_gateway(lab, cluster, binary=options.program)
         with Applications(directory, nodepackages.install(), [entrance.port]) as applications:
-            counts = run(Nodes(cluster), applications, options, lambda: entrance.port)
+            counts = run(Nodes(cluster), applications, options, lambda: int(entrance.port))
             print(f"The gateway has resumed {entrance.resumed():,} connections, and closed these: "
                   f"{entrance.not_resumed() or 'none'}\n")
             return counts
@@ -61,7 +61,7 @@ def with_follower(directory: Path, options: argparse.Namespace) -> Counts:
     """Without a gateway, on the leader port of a node that is never killed or restarted."""
     with contextlib.closing(kvtest.Lab(directory)) as lab:
         cluster = leadertest.start_cluster(lab, binary=options.program)
-        port = leadertest.leader_port(cluster[2])
+        port = int(leadertest.leader_port(cluster[2]))
         with Applications(directory, nodepackages.install(), [port]) as applications:
             return run(Nodes(cluster, cluster[2]), applications, options, lambda: port)
 
