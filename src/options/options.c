@@ -106,6 +106,8 @@ static int set_list(struct parser *p, const struct option *option, struct source
 {
     const char *bad = option_add_addresses(p->o, option, text, continues);
     p->sources[option - OPTION_TABLE] = source;
+    if (bad != NULL && option->kind == OPTION_NODES && strchr(text, '@') != NULL)
+        return fail_value(p, option, source, "..."); /* a URL with a password */
     return bad == NULL ? 0 : fail_part(p, option, source, text, bad);
 }
 
@@ -568,19 +570,43 @@ static int check_conflicts(struct parser *p)
     return result != 0 ? result : check_disk_options(p);
 }
 
-/* KV_GATEWAY may belong to another program beside a node of a cluster, or beside a task. Anywhere else, a wrong value must
- * stop the start: a lone node would take the writes that are meant for the cluster. */
-static bool means_gateway(struct parser *p)
+/* A gateway's operator may set a password file by mistake. --healthcheck does not see the command line of its node. */
+static bool has_option_of_node(const struct parser *p, bool only_flags)
 {
-    struct options *o = p->o;
+    for (enum option_id id = 0; id < OPTION_COUNT; id++) {
+        const enum source_kind source = p->sources[id].kind;
+        const bool is_login = id == OPTION_PASSWORD_FILE_ID || id == OPTION_CLIENT_PASSWORD_FILE_ID;
+        if (source != SOURCE_DEFAULT &&
+            !options_gateway_takes(p->o, id, source == SOURCE_ENVIRONMENT) &&
+            (p->o->healthcheck || (!is_login && (!only_flags || source == SOURCE_COMMAND_LINE))))
+            return true;
+    }
+    return false;
+}
+
+/* KV_GATEWAY may belong to another program beside a node. In doubt it is ours: a lone node would take the writes that are
+ * meant for the cluster. */
+static bool gateway_variable_is_foreign(const struct parser *p, const char *value)
+{
+    const struct options *o = p->o;
+    if (o->peer_count > 0 || o->discover[0] != '\0' || is_task(o))
+        return true;
+    if (options_are_for_gateway(o))
+        return has_option_of_node(p, true);
+    return o->healthcheck || p->redis.is_server || strstr(value, "http://") != NULL ||
+           strstr(value, "https://") != NULL || has_option_of_node(p, false);
+}
+
+static bool means_gateway(struct parser *p, char **env, bool is_in_file)
+{
     const enum source_kind source = p->sources[OPTION_GATEWAY_ID].kind;
-    const bool has_peers = o->peer_count > 0 || o->discover[0] != '\0';
-    if (source != SOURCE_ENVIRONMENT || !(has_peers || is_task(o)))
+    const char *value = find_variable(env, "KV_GATEWAY");
+    if (source != SOURCE_ENVIRONMENT || is_in_file || !gateway_variable_is_foreign(p, value))
         return source != SOURCE_DEFAULT;
-    fail(p, "a gateway has neither --peers nor --discover");
-    if (o->gateway.node_count > 0)
+    fail(p, "the other options are those of a node");
+    if (options_are_for_gateway(p->o))
         excuse_variable(p, &OPTION_TABLE[OPTION_GATEWAY_ID]);
-    o->gateway.node_count = 0;
+    p->o->gateway.node_count = 0;
     return false;
 }
 
@@ -656,11 +682,12 @@ static int parse(struct parser *p, int argc, char **argv, char **env)
     }
     keep_sources(p);
     result = options_read_file(p);
+    const bool file_has_gateway = options_are_for_gateway(p->o) && !is_task(p->o);
     if (result == 0)
         result = read_environment(p, env);
     if (result == 0)
         result = read_flags(p, argv, argc);
-    if (result == 0 && means_gateway(p))
+    if (result == 0 && means_gateway(p, env, file_has_gateway))
         return check_gateway(p, env);
     if (result == 0)
         result = check_no_gateway(p);

@@ -210,8 +210,10 @@ const char *option_add_addresses(struct options *o, const struct option *option,
         *count = 0;
     for (text += strspn(text, SPACES); *text != '\0'; text += strspn(text, SPACES)) {
         size_t bytes = strcspn(text, ", \t");
-        if (add_address(o, option, count, text, bytes) != 0)
+        if (add_address(o, option, count, text, bytes) != 0) {
+            *count = 0;
             return text;
+        }
         text += bytes;
         text += strspn(text, SPACES);
         if (*text == ',')

@@ -275,7 +275,7 @@ static inline bool option_is_list(const struct option *option)
 }
 
 /* Stores a list of addresses, or adds to the stored ones if it `continues` them. The list may end with a comma, because
- * the next line of a file may continue it. Returns where text is invalid, or NULL if it is valid. */
+ * the next line of a file may continue it. Returns NULL, or empties the list and returns where text is invalid. */
 const char *option_add_addresses(struct options *o, const struct option *option, const char *text,
                                  bool continues);
 

@@ -219,6 +219,10 @@ NODES = ("--gateway", "127.0.0.1:1")
     (("--gateway", "srv:_kv._tcp.example.com"), {}, "expected host:port"),
     (("--gateway", ""), {}, "expected the leader ports"),
     ((), {"KV_GATEWAY": "node1"}, "KV_GATEWAY"),
+    ((), {"KV_GATEWAY": "redis://:tiger@node1:6379", "KV_DATA_DIR": "d", "KV_PASSWORD_FILE": "f"}, "KV_GATEWAY"),
+    ((), {"KV_GATEWAY": NODES[1], "KV_MAX_MEMORY": "1GiB"}, "KV_MAX_MEMORY) has no effect"),
+    (("--password-file", "f"), {"KV_GATEWAY": NODES[1]}, "expected --gateway-password-file"),
+    (("redis-server",), {"KV_GATEWAY": NODES[1]}, "expected simple-kv --gateway"),
     (NODES, {"KV_GATEWAY_CA": '"'}, "KV_GATEWAY_CA"),
     ((*NODES, "--data-dir", "d"), {}, "--data-dir (command line) has no effect in a gateway"),
     ((*NODES, "--salvage"), {}, "--salvage (command line) has no effect in a gateway"),
@@ -242,3 +246,16 @@ def test_a_node_of_a_cluster_ignores_the_variable(kv, value):
     node.wait_log("KV_GATEWAY has no effect")
     with Resp(node.host, node.port) as conn:
         assert conn.value("SET", "fruit", "apple") == b"OK"
+
+
+@pytest.mark.parametrize("env, options", [
+    ({"KV_GATEWAY": "https://example.com"}, {}),
+    ({"KV_GATEWAY": "127.0.0.1:1,on", "KV_MAX_MEMORY": "1GiB"}, {}),
+    ({"KV_GATEWAY": "127.0.0.1:1"}, {"max_memory": "1GiB"}),
+    ({"KV_GATEWAY_USER": "other", "KV_GATEWAY_PORT": "tcp://127.0.0.1:1", "KV_GATEWAY_SERVICE_HOST": "127.0.0.1"}, {})])
+def test_a_lone_node_ignores_the_variables_of_another_program(kv, env, options):
+    node = prepare_gateway(kv, [], gateway=None, env=env, **options).start()  # without any other option of a node
+    node.wait_log(r"KV_GATEWAY\w* has no effect")
+    eventually(lambda: node.status("/readyz") == 200, 10, "the node serves")
+    assert node.cmd("SET", "fruit", "apple") == "OK"
+    assert kv.run("--healthcheck", "--port", node.port, "--http-port", node.options["http_port"], env=env).returncode == 0
