@@ -25,7 +25,9 @@ static const struct {
     {"-NOAUTH ", GATEWAY_MISFIT, "it needs a login (--gateway-user, --gateway-password-file)"},
     {"-WRONGPASS ", GATEWAY_MISFIT,
      "wrong user name or password (--gateway-user, --gateway-password-file)"},
-    {"-NOPERM ", GATEWAY_MISFIT, "the gateway's user may not run GATEWAY; give it +gateway"},
+    {"-NOPERM ", GATEWAY_MISFIT,
+     "the gateway's user may not run GATEWAY; give it +gateway, or in --users-file the class "
+     "admin"},
     {"-ERR this node needs TLS", GATEWAY_MISFIT, "it needs TLS from other machines (--gateway-ca)"},
     {"-ERR ", GATEWAY_MISFIT, NULL},
     {"-", GATEWAY_MISFIT, NULL},
@@ -48,7 +50,7 @@ static void read_error(struct gateway_line *l, struct moment now, struct bytes a
         text[at] = rest.data[at] < ' ' || rest.data[at] > '~' ? '?' : (char)rest.data[at];
     const struct gateway_line *carrier = l->gateway->carrier;
     /* A node that has waited in vain for the leader, or the leader itself. */
-    if (ANSWERS[i].trouble == GATEWAY_TOLD ||
+    if ((ANSWERS[i].trouble == GATEWAY_TOLD && !lines_may_know_better(l, now)) ||
         (carrier != NULL && carrier->port == l->port && strcmp(carrier->host, l->host) == 0))
         lines_doubt_carrier(l->gateway, now);
     line_finish(l, now, ANSWERS[i].trouble, ANSWERS[i].problem != NULL ? ANSWERS[i].problem : text);

@@ -203,11 +203,15 @@ void gateway_client_read(struct gateway_client *c, struct moment now, struct byt
         client_wake(c);
 }
 
+bool gateway_client_is_mute(const struct gateway_client *c)
+{
+    return c->passage.state == PASSAGE_NEW && list_is_empty(&c->waiting);
+}
+
 void gateway_client_read_end(struct gateway_client *c)
 {
     passage_end_input(&c->passage);
-    if (c->passage.state == PASSAGE_ENDED ||
-        (c->passage.state == PASSAGE_NEW && list_is_empty(&c->waiting)))
+    if (c->passage.state == PASSAGE_ENDED || gateway_client_is_mute(c))
         client_end(c);
     client_wake(c);
 }

@@ -34,6 +34,8 @@ void line_finish(struct gateway_line *l, struct moment now, enum gateway_trouble
                  const char *problem);
 /* There is a sign that a silent leader is not just busy. */
 void lines_doubt_carrier(struct gateway *g, struct moment now);
+/* True if the node of this line may be the only one that has lost a busy leader. */
+bool lines_may_know_better(const struct gateway_line *told, struct moment now);
 /* Returns the line whose problem says most. NULL if none has one. */
 const struct gateway_line *lines_worst(const struct gateway *g);
 /* True if a client that waits since then should wait no longer. */

@@ -206,6 +206,18 @@ void lines_doubt_carrier(struct gateway *g, struct moment now)
         g->drop_mono_ms = now.mono_ms + g->leader_timeout_ms / 2;
 }
 
+/* A follower that still has the leader keeps the gateway waiting. But so does a frozen one. */
+bool lines_may_know_better(const struct gateway_line *told, struct moment now)
+{
+    const struct gateway *g = told->gateway;
+    for (uint32_t i = 0; i < g->line_count; i++) {
+        const struct gateway_line *l = &g->lines[i];
+        if (l != told && l->state == GATEWAY_LINE_ASKS && !line_is_twin(l))
+            return now.mono_ms - g->heard_mono_ms < g->election_ms;
+    }
+    return false;
+}
+
 static void carrier_tick(struct gateway *g, struct moment now)
 {
     struct gateway_line *l = g->carrier;

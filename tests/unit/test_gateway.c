@@ -99,6 +99,22 @@ PAIR_TEST(1, gateway_waits_for_a_leader_that_is_only_busy)
     rig_close(&r);
 }
 
+PAIR_TEST(3, gateway_waits_for_a_busy_leader_that_only_one_follower_has_lost)
+{
+    struct rig r;
+    start(&r, state, ALL_NODES);
+    rig_ask(&r, 0, "PING\n");
+    pair_cut(r.pair, 0, 2);
+    pair_cut(r.pair, 1, 2);
+    rig_run(&r, 12000);
+    r.stalled[0] = r.stalled[1] = r.is_frozen = true;
+    rig_run(&r, r.gateway->election_ms - 1000);
+    assert_non_null(r.gateway->carrier);
+    rig_run(&r, 4000); /* the other follower may be frozen */
+    assert_null(r.gateway->carrier);
+    rig_close(&r);
+}
+
 PAIR_TEST(3, gateway_gives_up_a_silent_leader_that_has_no_majority_and_no_successor)
 {
     struct rig r;

@@ -197,6 +197,9 @@ struct buffer *gateway_client_output(struct gateway_client *c, struct moment now
 
 bool gateway_client_wants_input(const struct gateway_client *c);
 
+/* True if it has sent too little to be taken to a leader. */
+bool gateway_client_is_mute(const struct gateway_client *c);
+
 /* True if the caller must close the connection. Unless memory ran out, all output has been sent. */
 bool gateway_client_is_finished(const struct gateway_client *c);
 

@@ -204,7 +204,7 @@ static void application_tick(struct application *a, struct moment now)
     socket_tick(&a->socket, now);
     /* The leader knows nothing of a silent client, and so cannot close it for want of a login. */
     if ((application_shakes_hands(a) && age_ms >= CONN_HANDSHAKE_MS) ||
-        (!a->has_spoken && a->shell->core->config.needs_logins &&
+        (gateway_client_is_mute(&a->client) && a->shell->core->config.needs_logins &&
          age_ms >= l->options->login_timeout_ms))
         application_close(a);
     if (a->socket.closing ||

@@ -1,5 +1,6 @@
 """A gateway's login and TLS, and that it undoes no protection of the nodes."""
 
+import hashlib
 import re
 import signal
 import ssl
@@ -73,6 +74,14 @@ def test_it_reads_a_changed_password_file(kv, login):
     assert "a-wrong-password" not in gateway.log()
 
 
+def test_its_user_in_a_users_file_needs_the_class_admin(kv, login):
+    users, digest = kv.directory / "users", hashlib.sha256(OWN_PASSWORD.encode()).hexdigest()
+    users.write_text(f"gateway admin {digest}\nwriter write {digest}\n")
+    node = lone(kv, users_file=users)
+    start_gateway(kv, [node], **login[1])
+    prepare_gateway(kv, [node], "other", **{**login[1], "gateway_user": "writer"}).start().wait_log("class admin")
+
+
 def test_without_a_login_it_says_what_is_missing(kv):
     prepare_gateway(kv, [lone(kv)]).start().wait_log("needs a login")
 
@@ -136,9 +145,11 @@ def test_its_own_login_does_not_open_nodes_that_need_none(kv, login):
     eventually(lambda: gateway.cmd("PING") == "+PONG", 10, "it serves on purpose")
 
 
-def test_a_reachable_gateway_closes_a_client_that_never_logs_in(kv, login):
+@pytest.mark.parametrize("first", [b"", b"\t"])  # a tab may begin the request for the line protocol
+def test_a_reachable_gateway_closes_a_client_that_never_logs_in(kv, login, first):
     gateway = start_gateway(kv, [lone(kv, **login[0])], bind="0.0.0.0", login_timeout="200ms", **login[1])
     with gateway.connect() as conn:
+        conn.send(first)
         assert conn.rest() == b""
 
 
