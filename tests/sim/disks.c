@@ -356,6 +356,26 @@ static void damage(struct sim *s, struct sim_node *n, enum fault f)
     leader_disk_void(s, n);
 }
 
+void disk_damage_text(struct sim *s, struct sim_node *n, const char *text)
+{
+    const struct memory_disk *d = &n->disk.memory;
+    size_t size = strlen(text);
+    n->disk.harmed = true;
+    n->disk.harmed_origin = n->config.origin;
+    sim_tell(s, "%s: its disk takes harm at '%s'", n->name, text);
+    sim_stop_node(s, n, MEMORY_KILL);
+    n->restart_ms = s->now_ms + 1;
+    for (uint32_t i = 0; i < d->file_count; i++) {
+        struct memory_file *f = d->files[i];
+        for (uint64_t at = 0; at + size <= f->now.stored; at++) {
+            if (memcmp(f->now.at + at, text, size) == 0)
+                memory_file_flip(f, 8 * at);
+        }
+    }
+    checker_disk_void(s, n);
+    leader_disk_void(s, n);
+}
+
 /* A node that has heard of the last run before the damage must repair the disk without the operator. */
 void disk_salvage(struct sim *s, struct sim_node *n)
 {

@@ -204,6 +204,29 @@ static void tell_stranger(struct sim *s, struct sim_node *leader)
     sim_stop_node(s, stranger, MEMORY_KILL);
 }
 
+/* The journal of a deposed leader is damaged inside an entry that never counts. Its other records are intact. */
+static void tell_damaged_tail(struct sim *s, struct sim_node *leader)
+{
+    char tag[16];
+    leader_hush(s);
+    leader_cut_off(s, leader, NULL);
+    leader_ask(s, leader, "SET value #");
+    snprintf(tag, sizeof tag, "%u", TAG_FIRST + s->leader->history.count);
+    callers_pass(s, 200);
+    local_write(s, leader); /* its mark shows that the entry was synced */
+    sim_turn(s, leader);
+    callers_pass(s, CHANGE_MS);
+    leader_ask(s, after(s, leader, 1), "GET value");
+    callers_pass(s, 200);
+    disk_damage_text(s, leader, tag);
+    operator_calm(s);
+    callers_pass(s, CHANGE_MS);
+    for (uint32_t i = 0; i < s->size; i++) {
+        if (leader_is_awake(s, &s->nodes[i]))
+            local_read(s, &s->nodes[i]);
+    }
+}
+
 /* Rule 11: one node after the other is upgraded. */
 static void tell_upgrade(struct sim *s, struct sim_node *leader)
 {
@@ -231,7 +254,9 @@ static const struct operator_story STORIES[] = {
     {"preferred", tell_preferred, 3, 3, false},
     {"stranger", tell_stranger, 3, 3, false},
     {"upgrade", tell_upgrade, 3, 3, true},
-    {"lonely change", tell_lonely_change, 4, 3, false}};
+    {"lonely change", tell_lonely_change, 4, 3, false},
+    {0}, /* a known seed has no story here */
+    {"damaged tail", tell_damaged_tail, 3, 3, false}};
 
 const struct operator_story *operator_story_of(const struct sim_plan *plan)
 {
@@ -246,7 +271,8 @@ const struct operator_story *operator_story_of(const struct sim_plan *plan)
         return choice_story_at(place - CHOICE_SEED);
     if (place >= ROUND_TRIP_SEED)
         return round_trip_story_at(place - ROUND_TRIP_SEED);
-    return place < sizeof STORIES / sizeof STORIES[0] ? &STORIES[place] : NULL;
+    bool is_told = place < sizeof STORIES / sizeof STORIES[0] && STORIES[place].tell != NULL;
+    return is_told ? &STORIES[place] : NULL;
 }
 
 void operator_tell_story(struct sim *s, const struct operator_story *story)

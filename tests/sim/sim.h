@@ -338,6 +338,8 @@ bool disk_stop_cleanly(struct sim *s, struct sim_node *n);
 /* The node shall die in one of its next steps. False when it has no disk. */
 bool disk_doom(struct sim *s, struct sim_node *n);
 void disk_fault(struct sim *s, struct sim_node *n, enum fault f);
+/* Kills the node, and flips a bit wherever its files have the text. */
+void disk_damage_text(struct sim *s, struct sim_node *n, const char *text);
 void disk_refuse_writes(struct sim *s, struct sim_node *n, uint32_t ms);
 void disk_hang(struct sim *s, struct sim_node *n, uint32_t ms);
 void disk_take_image(struct sim *s, struct sim_node *n);
