@@ -65,7 +65,8 @@ struct route {
     uint64_t input, output; /* bytes that it has got; that have left session.out */
     uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
     uint64_t repeated; /* as in its ticket; 0 once it has got past that input */
-    uint64_t published; /* stamp of its last message or event in the log; 0 = none */
+    bool was_silent; /* a command has run without a reply since the last claim */
+    struct route_batch silent; /* stands for such commands until they are confirmed */
     uint32_t waited_ms; /* as in its ticket */
     uint32_t commands; /* that have passed the gate since, up to 2 */
     size_t blocked_bytes; /* of the command that waits for an item, like the next two */

@@ -23,13 +23,11 @@ enum obstacle checkpoints_obstacle(const struct route *r)
     return obstacle == OBSTACLE_NONE && route_is_in_command(s) ? OBSTACLE_UNFINISHED : obstacle;
 }
 
-/* After CLIENT REPLY OFF, a write has no reply that would wait for its commit. */
+/* After CLIENT REPLY OFF, no reply waits for the confirmation. Even a command that has changed nothing needs one: the next
+ * leader may have other data. */
 bool checkpoints_are_true(const struct route *r)
 {
-    const struct session *s = r->session;
-    uint64_t effect = stamp_greater(s->wrote_log ? s->last_write : 0, r->published);
-    return effect <= r->older.claim.written ||
-           vector_covers(&s->clients->replica->vector, s->clients->routes_position.term, effect);
+    return !r->was_silent && r->silent.bytes == 0;
 }
 
 void checkpoints_make(struct route *r, bool is_final)

@@ -109,9 +109,10 @@ enum obstacle passed_take_over(struct route *r, struct moment now)
     s->in_searched = 0;
     job_end(s);
     session_state_reset(s);
-    r->newer = r->newest = (struct route_batch){0};
+    r->newer = r->newest = r->silent = (struct route_batch){0};
+    r->was_silent = false;
     r->older.claim = (struct election_claim){0};
-    r->published = r->published_round = r->unlogged = 0;
+    r->published_round = r->unlogged = 0;
     route_wait(r);
     session_wake(s);
     return OBSTACLE_NONE;

@@ -150,11 +150,11 @@ void route_end_read(struct session *s)
         receipts_end_read(s);
 }
 
-/* A leader that is deposed, or whose tail is lost, may have read other ids than the next one would. */
-static void claim_newest_ids(struct route *r)
+/* Asks for a confirmation of something that no reply shows. */
+static void claim_unshown(struct route *r, struct route_batch *b)
 {
-    r->newest = (struct route_batch){.claim.unlogged = r->unlogged, .bytes = 1};
-    election_claim(r->session->clients->mesh, &r->newest.claim, false);
+    *b = (struct route_batch){.claim.unlogged = r->unlogged, .bytes = 1};
+    election_claim(r->session->clients->mesh, &b->claim, false);
     route_wait(r);
 }
 
@@ -164,8 +164,9 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
     r->blocked_bytes = command.size;
     r->blocked_mono_ms = now.mono_ms - route_waited_ms(s);
     r->newest.bytes = 0;
+    /* A leader that is deposed, or whose tail is lost, may have read other ids than the next one would. */
     if (s->job->reads_from_now && buffer_size(&r->state_notes.newest_ids) > 0)
-        claim_newest_ids(r);
+        claim_unshown(r, &r->newest);
     if (s->is_proxied)
         return;
     buffer_truncate(&r->blocked, 0);
@@ -175,18 +176,31 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
 
 /* --- a session that this node runs ------------------------------------------------------------ */
 
-/* Asks for a confirmation of what the session has written since the last call. */
-static void route_claim(struct route *r)
+static void claim_replies(struct route *r)
 {
     struct session *s = r->session;
-    if (r->state != ROUTE_LED || r->newer.bytes == buffer_size(&s->out))
-        return;
     r->newer.bytes = buffer_size(&s->out);
     r->newer.confirmed = false;
     r->newer.claim.unlogged = r->unlogged;
     election_claim(s->clients->mesh, &r->newer.claim, r->is_beside);
+    if (!r->is_beside) {
+        r->was_silent = false;
+        r->silent.bytes = 0;
+    }
     r->is_beside = r->is_unclaimed = false;
     route_wait(r);
+}
+
+/* Asks for a confirmation of what the session has done since the last call. */
+static void route_claim(struct route *r)
+{
+    if (r->state != ROUTE_LED)
+        return;
+    if (r->newer.bytes != buffer_size(&r->session->out))
+        claim_replies(r);
+    if (r->was_silent)
+        claim_unshown(r, &r->silent);
+    r->was_silent = false;
 }
 
 void route_wait_for_step(struct session *s)
@@ -210,6 +224,7 @@ bool route_may_run(struct session *s, struct moment now)
         route_claim(r);
     r->is_beside = is_beside && !session_has_pending(s);
     r->is_unclaimed = true;
+    r->was_silent |= s->replies != SESSION_REPLIES;
     r->commands += r->commands < 2;
     r->unlogged = stamp_greater(r->unlogged, election_unlogged(mesh));
     return true;
@@ -240,6 +255,12 @@ void route_extend_reply(struct session *s, size_t before, size_t piece)
 static bool is_settled(const struct route_batch *b)
 {
     return b->bytes == 0 || b->confirmed;
+}
+
+static bool is_all_settled(const struct route *r)
+{
+    return is_settled(&r->older) && is_settled(&r->newer) && is_settled(&r->newest) &&
+           is_settled(&r->silent);
 }
 
 void route_discard(struct session *s)
@@ -313,13 +334,15 @@ static void route_settle(struct route *r, bool may_run)
     bool resumes = s->waits_for_leader && may_run;
     judge(&r->older, s->clients->mesh);
     judge(&r->newer, s->clients->mesh);
+    judge(&r->silent, s->clients->mesh);
     settle_newest_ids(r);
     const struct route_batch *next = r->older.bytes > 0 ? &r->older : &r->newer;
-    if (next->confirmed || resumes || may_delegate(r, next))
+    if (next->confirmed || r->silent.confirmed || resumes || may_delegate(r, next))
         session_wake(s);
+    if (r->silent.confirmed)
+        r->silent = (struct route_batch){0};
     s->waits_for_leader = s->waits_for_leader && !resumes;
-    if (is_settled(&r->older) && is_settled(&r->newer) && is_settled(&r->newest) &&
-        !s->waits_for_leader)
+    if (is_all_settled(r) && !s->waits_for_leader)
         list_remove(&r->waiting);
     if (resumes && s->job != NULL && s->job->waits)
         s->clients->woken_waits = true;
@@ -383,11 +406,8 @@ static bool owes_replies(const struct clients *clients)
 {
     list_for_each (item, &clients->routes) {
         const struct route *r = container_of(item, struct route, all);
-        if (r->state == ROUTE_LED &&
-            (!is_settled(&r->older) || !is_settled(&r->newer) || !is_settled(&r->newest) ||
-             route_is_in_command(r->session) ||
-             (r->tunnel != NULL && r->tunnel->condition.term != 0) ||
-             (!checkpoints_are_true(r) && !clients->mesh->election.hides_tail)))
+        if (r->state == ROUTE_LED && (!is_all_settled(r) || route_is_in_command(r->session) ||
+                                      (r->tunnel != NULL && r->tunnel->condition.term != 0)))
             return true;
     }
     return buffer_size(&clients->held.messages) > 0 || election_has_delegated_tail(clients->mesh);
@@ -412,8 +432,9 @@ static void abandon_all(struct clients *clients, struct moment now, bool stalls)
     list_for_each (item, &clients->routes) {
         struct route *r = container_of(item, struct route, all);
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
-                             awaits_commit(&r->newest, log) || has_unsent_tail(r, log) ||
-                             route_is_in_command(r->session) || r->session->transaction != NULL;
+                             awaits_commit(&r->newest, log) || awaits_commit(&r->silent, log) ||
+                             has_unsent_tail(r, log) || route_is_in_command(r->session) ||
+                             r->session->transaction != NULL;
         bool is_run_here = r->state == ROUTE_LED || r->state == ROUTE_RESUMES;
         if (is_run_here && r->began != clients->mesh->election.began)
             route_yield(r, now);

@@ -47,7 +47,7 @@ struct oplog_position checkpoints_position(const struct clients *clients);
 /* Returns the offset of the first command that has not run. Not while route.is_reading. */
 uint64_t checkpoints_input(const struct route *r);
 enum obstacle checkpoints_obstacle(const struct route *r);
-/* False while the session has done something that neither is committed nor holds a reply back. */
+/* False while the session has run a command that neither is confirmed nor holds a reply back. */
 bool checkpoints_are_true(const struct route *r);
 /* Puts the checkpoint after all present output into route.checkpoint, if it is true. */
 void checkpoints_make(struct route *r, bool is_final);

@@ -26,8 +26,11 @@ void job_end(struct session *s)
 {
     struct job *j = s->job;
     s->job = NULL;
-    if (j != NULL)
-        j->kind->close(j, s);
+    if (j == NULL)
+        return;
+    if (j->silent && s->route != NULL)
+        s->route->was_silent = true;
+    j->kind->close(j, s);
 }
 
 static void end_if_done(struct session *s, struct moment now)

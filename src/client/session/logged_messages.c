@@ -23,10 +23,8 @@ static bool can_extend_log(const struct clients *clients)
 
 static void note_publisher(struct session *publisher)
 {
-    if (publisher == NULL || publisher->route == NULL)
-        return;
-    publisher->route->published = publisher->clients->replica->log.last;
-    route_owe_receipt(publisher);
+    if (publisher != NULL && publisher->route != NULL)
+        route_owe_receipt(publisher);
 }
 
 bool logged_messages_admit(struct command_call *call)
