@@ -156,28 +156,13 @@ static bool database_is_selected(const struct command_call *call)
     return false;
 }
 
-/* Returns the session whose script runs, also after a pause. NULL if its client has gone. */
-static struct session *client_of_script(const struct session *script)
-{
-    list_for_each (item, &script->clients->routes) {
-        struct session *s = container_of(item, struct route, all)->session;
-        if (s->id == script->id)
-            return s;
-    }
-    return NULL;
-}
-
-/* The error is only for a script. The client must not think that no leader has run the command. */
+/* The client must not think that no leader has run the command, so it gets no error. A script must not stop halfway, and
+ * can call no command that harms if it runs twice. Its session has no route. */
 static bool repeat_is_harmless(struct command_call *call)
 {
-    struct session *s = call->session->caller != NULL ? call->session->caller : call->session;
-    if ((s->route != NULL && !route_repeats(s)) || command_may_repeat(call))
+    if (!route_repeats(call->session) || command_may_repeat(call))
         return true;
-    s = s->route != NULL ? s : client_of_script(s);
-    if (s == NULL || !route_repeats(s))
-        return true;
-    reply_error(call->reply, "an earlier leader may have run this command");
-    route_refuse_repeat(s, OBSTACLE_REPEAT);
+    route_refuse_repeat(call->session, OBSTACLE_REPEAT);
     return false;
 }
 

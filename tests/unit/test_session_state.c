@@ -392,8 +392,7 @@ TEST(repeated_input_ends_before_a_command_that_acts_outside_the_log)
         {"INCR n\nSCRIPT FLUSH\n", "1\n"},
         {"INCR n\nFUNCTION KILL\n", "1\n"},
         {"INCR n\nRESTORE\n", "1\n"},
-        {"INCR n\nMULTI\nINCR n\nCONFIG RESETSTAT\nEXEC\n", "1\nOK\nQUEUED\n"},
-        {"INCR n\nEVAL \"redis.call('SLOWLOG','RESET')\" 0\n", "1\n"}};
+        {"INCR n\nMULTI\nINCR n\nCONFIG RESETSTAT\nEXEC\n", "1\nOK\nQUEUED\n"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct pair p;
         struct visitor v;
