@@ -117,16 +117,14 @@ PAIR_TEST(3, gateway_state_does_not_take_the_id_of_another_client)
 {
     struct rig r;
     struct visitor v;
-    char id[32], line[64];
+    char id[32];
     start(&r, *state, "");
     assert_true(visitor_open(&v, r.pair, 2));
     snprintf(id, sizeof id, "%.31s", visitor_ask(&v, "CLIENT ID\n"));
     claim_settings(state_of(&r, 0), strtoull(id, NULL, 10), 0, 0);
     fail_over(&r);
     assert_string_equal(visitor_ask(&v, "CLIENT ID\n"), id);
-    assert_string_not_equal(rig_ask(&r, 0, "CLIENT ID\n"), id);
-    snprintf(line, sizeof line, "CLIENT KILL ID %s", id);
-    assert_string_equal(rig_ask(&r, 0, line), "1\n");
+    assert_false(r.apps[0].is_open);
     session_close(&v.session);
     rig_close(&r);
 }
@@ -148,7 +146,7 @@ PAIR_TEST(3, gateway_state_gives_an_id_back_to_the_client_that_comes_later)
     pair_heal(r.pair, OLD, 2);
     rig_run(&r, 2000);
     assert_string_equal(visitor_ask(&v, "CLIENT ID\n"), id);
-    assert_string_not_equal(rig_ask(&r, 0, "CLIENT ID\n"), id);
+    assert_false(r.apps[0].is_open);
     session_close(&v.session);
     rig_close(&r);
 }

@@ -1,7 +1,7 @@
 /* The ids that clients see: CLIENT ID.
  *
  * On the local port, it is session.id. An id of the leader port stays with its connection from leader to leader. So each term
- * counts on from the time of its beginning, in microseconds. Such ids rise, and stay below 2^53.
+ * counts on from the time of its beginning, in microseconds, plus a leap for each earlier term. Such ids rise, and stay below 2^53.
  *
  * A gateway can claim any id. So a claimed id only names a session for other clients, and gives way to a proven one. */
 #ifndef KV_CLIENT_CLIENT_IDS_H
@@ -42,8 +42,8 @@ uint64_t client_id_of(const struct session *s);
 void client_id_assign(struct session *s);
 void client_id_release(struct session *s);
 
-/* Gives a resumed session its id back. If another connection has a better right to it, the session keeps its new id. */
-void client_id_restore(struct session *s, uint64_t id, bool is_claimed);
+/* Gives a resumed session its id back. Of two connections with one id, one must close: false if it is this one. */
+bool client_id_restore(struct session *s, uint64_t id, bool is_claimed);
 
 /* False if `to` has only claimed its id, and `from` is not a client of the same gateway. */
 bool client_id_is_believed(const struct session *from, const struct session *to);

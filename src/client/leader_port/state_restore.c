@@ -309,8 +309,9 @@ enum obstacle session_state_restore(struct session *s, struct moment now,
     enum obstacle obstacle = restore_items(s, now, walk, in_multi);
     if (obstacle != OBSTACLE_NONE)
         return obstacle;
-    if (all.settings.size > 0)
-        client_id_restore(s, get_u64(all.settings.data), state_is_from_gateway(s));
+    if (all.settings.size > 0 &&
+        !client_id_restore(s, get_u64(all.settings.data), state_is_from_gateway(s)))
+        return OBSTACLE_STATE;
     s->route->state_notes.number = found->point.state;
     session_state_drop_public_news(s);
     return OBSTACLE_NONE;

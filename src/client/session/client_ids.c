@@ -1,7 +1,12 @@
 /* Gives out the ids of the leader port, and keeps each with one session. */
 #include "session_internal.h"
 
-#define IDS_PER_MS 1000u
+#define IDS_PER_MS   1000u
+#define IDS_PER_TERM (UINT64_C(1) << 24)
+
+/* The local port never reaches the first one. JavaScript cannot tell numbers beyond the end apart. */
+#define IDS_FIRST (UINT64_C(1) << 40)
+#define IDS_END   (UINT64_C(1) << 53)
 
 void client_ids_init(struct client_ids *ids)
 {
@@ -9,7 +14,7 @@ void client_ids_init(struct client_ids *ids)
         list_init(&ids->buckets[i]);
 }
 
-/* The clock of the last leader may have been ahead. */
+/* The clock of the last leader may have been ahead. Stamps then stand still, and only the term tells two leaders apart. */
 void client_ids_begin_term(struct clients *clients)
 {
     const struct election *e = &clients->mesh->election;
@@ -17,8 +22,9 @@ void client_ids_begin_term(struct clients *clients)
     if (ids->began == e->began)
         return;
     ids->began = e->began;
-    uint64_t first = (stamp_greater(stamp_wall_ms(e->began), e->led_ms) + 1) * IDS_PER_MS;
-    ids->last = stamp_greater(ids->last, first);
+    uint64_t terms = (e->term & ~OPLOG_TERM_MARK) >> OPLOG_RANDOM_BITS;
+    uint64_t began_ms = stamp_greater(stamp_wall_ms(e->began), e->led_ms) + 1;
+    ids->last = stamp_greater(ids->last, IDS_FIRST + terms * IDS_PER_TERM + began_ms * IDS_PER_MS);
 }
 
 uint64_t client_id_of(const struct session *s)
@@ -48,13 +54,6 @@ static void take_id(struct session *s, uint64_t value, bool is_claimed)
     id->is_claimed = is_claimed;
 }
 
-void client_id_assign(struct session *s)
-{
-    client_ids_begin_term(s->clients);
-    if (s->route->client_id.value == 0)
-        take_id(s, ++s->clients->ids.last, false);
-}
-
 static struct route *holder_of_id(const struct session *s, uint64_t id)
 {
     list_for_each (item, bucket_of_id(s, id)) {
@@ -65,23 +64,32 @@ static struct route *holder_of_id(const struct session *s, uint64_t id)
     return NULL;
 }
 
-void client_id_restore(struct session *s, uint64_t id, bool is_claimed)
+void client_id_assign(struct session *s)
 {
-    struct clients *clients = s->clients;
+    struct client_ids *ids = &s->clients->ids;
+    client_ids_begin_term(s->clients);
+    while (s->route->client_id.value == 0) {
+        if (holder_of_id(s, ++ids->last) == NULL)
+            take_id(s, ids->last, false);
+    }
+}
+
+bool client_id_restore(struct session *s, uint64_t id, bool is_claimed)
+{
     struct route *holder = holder_of_id(s, id);
-    /* The local port would reach a small id, and this leader one that it has not given out. */
-    if (id <= UINT32_MAX + clients->last_session_id || id > clients->ids.last || holder == s->route)
-        return;
-    if (holder != NULL) {
+    if (id < IDS_FIRST || id >= IDS_END)
+        return false;
+    if (holder != NULL && holder != s->route) {
         /* After a broken link, this leader may still have the earlier tunnel of the connection. */
         bool is_same = holder->has_checkpoints && holder->id == s->route->id;
         if (!is_same && (is_claimed || !holder->client_id.is_claimed))
-            return;
-        holder->session->killed = holder->session->killed || is_same;
+            return false;
+        holder->session->killed = true;
         session_wake(holder->session);
-        take_id(holder->session, ++clients->ids.last, false);
+        client_id_release(holder->session);
     }
     take_id(s, id, is_claimed);
+    return true;
 }
 
 bool client_id_is_believed(const struct session *from, const struct session *to)
