@@ -188,10 +188,18 @@ size_t messages_read(struct bytes arrived, struct message *m)
 
 /* --- the peers' topics ----------------------------------------------------------------------- */
 
+static bool was_heard_lately(const struct link *l)
+{
+    return l != NULL && l->now.mono_ms < l->heard_mono_ms + l->replica->config.leader_timeout_ms;
+}
+
+/* The subscribers of a frozen leader have gone to the next one, long before its links end. */
 static const struct topics *topics_of_member(const struct mesh *mesh, uint32_t index)
 {
-    const struct link *l = mesh->members.list[index]->receiver;
-    return l == NULL ? NULL : &l->topics;
+    const struct member *m = mesh->members.list[index];
+    bool is_frozen = mesh->election.self.leader_port != 0 && !was_heard_lately(m->receiver) &&
+                     !was_heard_lately(m->sender);
+    return m->receiver == NULL || is_frozen ? NULL : &m->receiver->topics;
 }
 
 uint64_t messages_clients(const struct mesh *mesh, enum topic_kind kind, struct bytes name)
