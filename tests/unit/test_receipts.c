@@ -326,6 +326,17 @@ PAIR_TEST(3, receipts_are_in_doubt_for_a_ticket_of_another_log)
     assert_int_equal(find_receipts(p, good), OBSTACLE_DOUBT); /* the term went on in a fork */
 }
 
+/* A lone node that gets peers has run commands outside the log. */
+PAIR_TEST(3, receipts_are_in_doubt_for_a_ticket_without_a_position)
+{
+    struct pair *p = *state;
+    pair_start_with_leader(p);
+    struct ticket ticket = ticket_at_end_of_log(p);
+    ticket.point.position = (struct oplog_position){0, 0};
+    fail_over(p);
+    assert_int_equal(find_receipts(p, ticket), OBSTACLE_DOUBT);
+}
+
 PAIR_TEST(3, receipts_are_in_doubt_if_the_log_begins_after_the_ticket)
 {
     struct pair *p = *state;

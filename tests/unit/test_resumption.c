@@ -1,0 +1,130 @@
+/* Cases in which a resumed connection could see what no single server would show. */
+#include "rig.h"
+#include "unit.h"
+
+#include <stdio.h>
+
+enum { OLD, NEXT, ENTRANCE };
+
+static const char *ask_on(struct pair *p, uint32_t node, const char *lines)
+{
+    static struct visitor v;
+    assert_true(visitor_open(&v, p, node));
+    visitor_ask(&v, lines);
+    session_close(&v.session);
+    return v.got;
+}
+
+/* The first SET is never committed. So the second one must not count as done because it has found the key. */
+TEST(resumption_repeats_a_silent_command_that_no_quorum_has_confirmed)
+{
+    static const char *const cases[] = {"CLIENT REPLY SKIP\nSETNX k second\n",
+                                        "CLIENT REPLY OFF\nSETNX k second\n"};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct pair p;
+        struct rig r;
+        pair_open(&p, 3);
+        rig_start_nodes(&p);
+        rig_open(&r, &p, 7);
+        rig_send(&r, 0, "PING\n");
+        rig_run(&r, 200);
+        rig_wait(&r, 0);
+        pair_cut(&p, OLD, NEXT);
+        pair_cut(&p, OLD, ENTRANCE);
+        ask_on(&p, OLD, "SET k first\n");
+        rig_send(&r, 0, cases[i]);
+        rig_run(&r, 200);
+        rig_stop(&r, OLD);
+        rig_run(&r, 3500);
+        assert_string_equal(rig_ask(&r, 0, "CLIENT REPLY ON\nGET k\n"), "OK\nsecond\n");
+        rig_close(&r);
+        pair_close(&p);
+    }
+}
+
+PAIR_TEST(3, resumption_needs_no_reply_for_a_checkpoint)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    visitor_ask(&v, "CLIENT REPLY OFF\nINCR n\nGET n\n");
+    assert_int_equal(v.session.route->passage.last.point.input, v.session.route->passage.input);
+    session_close(&v.session);
+}
+
+static uint64_t number_in(const char *reply)
+{
+    return strtoull(reply, NULL, 10);
+}
+
+/* Stamps stand still after a member's clock was ahead. */
+PAIR_TEST(3, resumption_keeps_ids_apart_if_two_terms_begin_in_one_millisecond)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    for (uint32_t i = 0; i < p->size; i++)
+        stamp_observe(&p->nodes[i].node->replica.clock.stamps, stamp_of_wall(p->now.wall_ms + 900));
+    ask_on(p, OLD, "FAILOVER\n");
+    pair_run(p, 300);
+    uint64_t began = p->nodes[NEXT].node->mesh.election.began;
+    ask_on(p, NEXT, "PING\n");
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    uint64_t id = number_in(visitor_ask(&v, "CLIENT ID\n"));
+    pair_stop(p, NEXT);
+    pair_run(p, 300);
+    assert_int_equal(stamp_wall_ms(p->nodes[OLD].node->mesh.election.began), stamp_wall_ms(began));
+    assert_int_equal(number_in(visitor_ask(&v, "CLIENT ID\n")), id);
+    assert_true(number_in(ask_on(p, OLD, "CLIENT ID\n")) > id);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, resumption_keeps_an_id_from_a_clock_that_was_far_ahead)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    p->nodes[OLD].node->clients.ids.last += UINT64_C(1) << 40;
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    uint64_t id = number_in(visitor_ask(&v, "CLIENT ID\n"));
+    pair_stop(p, OLD);
+    pair_run(p, 300);
+    assert_int_equal(number_in(visitor_ask(&v, "CLIENT ID\n")), id);
+    p->nodes[NEXT].node->clients.ids.last = id - 1;
+    assert_int_equal(number_in(ask_on(p, NEXT, "CLIENT ID\n")), id + 1);
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, resumption_runs_all_of_a_repeated_script)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    visitor_ask(&v, "PING\n");
+    p->stalled[ENTRANCE][OLD] = true;
+    visitor_ask(&v, "EVAL \"redis.call('INCR','n') redis.call('SLOWLOG','RESET') "
+                    "return redis.call('INCR','n')\" 0\n");
+    pair_reset(p, OLD, ENTRANCE);
+    pair_stop(p, OLD);
+    pair_run(p, 300);
+    assert_string_equal(pair_command(p, NEXT, "GET n"), "2");
+    assert_string_equal(visitor_wait(&v), "2\n");
+    session_close(&v.session);
+}
+
+PAIR_TEST(3, resumption_leaves_no_subscriber_of_a_frozen_leader_in_the_counts)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    visitor_ask(&v, "SUBSCRIBE news\n");
+    pair_cut(p, OLD, NEXT);
+    pair_cut(p, OLD, ENTRANCE);
+    pair_run(p, 2600);
+    assert_string_equal(ask_on(p, NEXT, "PUBLISH news x\n"), "1\n");
+    assert_string_equal(ask_on(p, NEXT, "PUBSUB NUMSUB news\n"), "2\nnews\n1\n");
+    session_close(&v.session);
+}
