@@ -14,7 +14,7 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build-test/gcc"
 # These call nothing outside …
-PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node")
+PURE = ("base", "data", "disk", "rdb", "peer", "leader", "client", "db", "script", "commands", "node", "gateway")
 ROOMS = PURE + ("options", "server", "transfer")
 PURE_HEADERS = {"errno.h", "inttypes.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "stdio.h", "stdlib.h",
                 "string.h", "uthash.h", "xxhash.h", "openssl/crypto.h", "openssl/sha.h", "lzf.h", "zstd.h"}
@@ -60,7 +60,7 @@ def room_of(name):
 def may_use(root, room):
     """What the room's README says: "May use: base, data"."""
     if room == "node":
-        return set(PURE)
+        return set(PURE) - {"gateway"}
     readme = (root / "src" / room / "README.md").read_text()
     return set(re.search(r"^May use: (.*)$", readme, re.M).group(1).split(", ")) | {room}
 

@@ -9,8 +9,8 @@ from kvtest import REPOSITORY, free_ports
 from leadertest import leader_port
 from securitytest import PASSWORD, Client, SafeLab
 
-COMPOSE, POD = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", (REPOSITORY / "docs/guide/gateway.md").read_text(),
-                                              re.M | re.S))
+GUIDE = (REPOSITORY / "docs/guide/gateway.md").read_text()
+COMPOSE, POD = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", GUIDE, re.M | re.S))
 IMAGE = dict(re.findall(r"\b(KV_\w+)=(\S+)", "\n".join(re.findall("^ENV .*", (REPOSITORY / "Dockerfile").read_text(),
                                                                   re.M))))
 

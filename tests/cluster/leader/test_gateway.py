@@ -258,4 +258,5 @@ def test_a_lone_node_ignores_the_variables_of_another_program(kv, env, options):
     node.wait_log(r"KV_GATEWAY\w* has no effect")
     eventually(lambda: node.status("/readyz") == 200, 10, "the node serves")
     assert node.cmd("SET", "fruit", "apple") == "OK"
-    assert kv.run("--healthcheck", "--port", node.port, "--http-port", node.options["http_port"], env=env).returncode == 0
+    check = kv.run("--healthcheck", "--port", node.port, "--http-port", node.options["http_port"], env=env)
+    assert check.returncode == 0, check.stderr
