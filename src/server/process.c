@@ -3,10 +3,9 @@
 
 #include "kv/base/check.h"
 #include "kv/options/running.h"
-#include "kv/options/variables.h"
 #include "kv/server/converter.h"
-#include "net/bus_links.h"
 #include "net/conn.h"
+#include "net/listeners.h"
 #include "os/ignored.h"
 #include "os/neighbour.h"
 #include "web/diagnosis.h"
@@ -17,9 +16,6 @@
 #include <unistd.h>
 
 extern char **environ;
-
-/* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
-#define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
 
 /* --- the process ---------------------------------------------------------------------------- */
 
@@ -49,48 +45,10 @@ static uint32_t count_open_files(void)
     return count - 3; /* ".", ".." and the directory itself */
 }
 
-/* Raises the limit of open files to what so many clients need (*wanted), as far as possible. Returns the new limit. */
-static uint64_t host_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted)
-{
-    struct rlimit limit;
-    *wanted =
-        (uint64_t)clients + OTHER_DESCRIPTORS + (o->shards_file[0] != '\0' ? BUS_LINKS_MAX : 0);
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= *wanted)
-        return *wanted;
-    uint64_t before = limit.rlim_cur;
-    limit.rlim_cur = limit.rlim_max < *wanted ? limit.rlim_max : *wanted;
-    return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : before;
-}
-
-void host_make_room_for_clients(const struct loop *l)
-{
-    uint64_t wanted, allowed = host_raise_file_limit(l->options, l->options->max_clients, &wanted);
-    if (allowed < wanted)
-        log_write(&l->log, LOG_LEVEL_WARN,
-                  "only %llu open files are allowed, --max-clients %u needs %llu: raise the limit "
-                  "(ulimit -n) or lower --max-clients",
-                  (unsigned long long)allowed, (unsigned)l->options->max_clients,
-                  (unsigned long long)wanted);
-}
-
-void host_log_notes(const struct loop *l)
-{
-    char text[VARIABLES_TEXT_BYTES];
-    const char *end;
-    for (char **entry = environ; *entry != NULL; entry++) {
-        if (variables_check(*entry, text) == VARIABLES_IGNORED)
-            log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
-    }
-    if (l->options->ignored[0] != '\0')
-        log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
-    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
-        log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
-}
-
 static uint32_t process_make_room(void *owner, uint32_t clients)
 {
     const struct host *h = owner;
-    uint64_t wanted, allowed = host_raise_file_limit(h->loop->options, clients, &wanted);
+    uint64_t wanted, allowed = listeners_raise_file_limit(h->loop->options, clients, &wanted);
     return wanted - allowed < clients ? clients - (uint32_t)(wanted - allowed) : 0;
 }
 

@@ -729,8 +729,8 @@ static bool may_start(struct server *s)
 {
     const bool has_user = volume_user_become(s->loop.options, &s->loop.log);
     daemon_open_log(&s->daemon); /* not as root: the file may be in the volume */
-    host_log_notes(&s->loop);
-    host_make_room_for_clients(&s->loop);
+    loop_log_notes(&s->loop);
+    listeners_make_room(&s->loop);
     const bool has_credentials = credentials_open(&s->credentials, &s->loop);
     if (has_user && !has_credentials)
         persistence_log_denial(&s->loop);

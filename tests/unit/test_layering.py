@@ -26,7 +26,7 @@ SYMBOLS_OF = {  # … but for these files
     "client/rights/access": {"strrchr"}, "client/rights/user": {"CRYPTO_memcmp"},
     "client/rights/rules": {"SHA256"}, "client/rights/users": {"SHA256"},
     "peer/sync/compare": {"qsort"}, "disk/files": {"qsort", "strrchr"}, "disk/rewind_files": {"qsort"},
-    "client/leader_port/missed_messages": {"qsort"},
+    "client/leader_port/missed_messages": {"qsort"}, "client/leader_port/carriers": {"SHA256", "strrchr"},
     "client/protocol/command": {"qsort"}, "db/algebra": {"qsort"}, "db/elements_some": {"qsort"},
     "db/stream_group": {"qsort"}, "db/difference": {"qsort", "bsearch"}, "rdb/write_groups": {"qsort"},
     "commands/connection/acl": {"qsort"}, "commands/key/sort": {"qsort", "__errno_location"},

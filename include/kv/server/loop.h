@@ -83,6 +83,10 @@ void loop_read_clock(struct loop *l);
 
 void loop_log_notices(struct loop *l);
 
+/* Logs the variables that were probably meant as options, and the settings of Redis that have no effect, or another
+ * one than in Redis. Needs no node. */
+void loop_log_notes(const struct loop *l);
+
 /* Exits if a sync has failed: the contents of the disk are then unknown. */
 void loop_check_disk(struct loop *l);
 

@@ -20,13 +20,6 @@ struct host {
     uint64_t empty_bytes, peak_used_bytes, system_bytes;
 };
 
-/* Raises the limit of open files to what --max-clients needs, or warns. Needs no node. */
-void host_make_room_for_clients(const struct loop *l);
-
-/* Logs the variables that were probably meant as options, and the settings of Redis that have no effect, or another
- * one than in Redis. Needs no node. */
-void host_log_notes(const struct loop *l);
-
 /* Connects h to the node and starts to measure. h and loop: borrowed until the loop ends. */
 void host_begin(struct host *h, struct loop *loop, uint16_t port);
 

@@ -6,7 +6,6 @@
 #include "kv/base/check.h"
 #include "kv/peer/resume_report.h"
 #include "kv/server/gateway.h"
-#include "kv/server/process.h"
 #include "kv/server/socket.h"
 #include "version.h"
 
@@ -170,8 +169,8 @@ static bool shell_start(struct shell_process *p)
 {
     struct loop *l = &p->shell.loop;
     char text[ADDRESS_TEXT_BYTES];
-    host_log_notes(l);
-    host_make_room_for_clients(l);
+    loop_log_notes(l);
+    listeners_make_room(l);
     if (!shell_secrets_open(&p->shell) || !shell_make_core(&p->shell))
         return false;
     uint16_t leader_port, port = listeners_open(l, &leader_port);

@@ -1,16 +1,45 @@
 /* Opens and closes the ports of clients and peers, and the unix socket. */
 #include "listeners.h"
 
+#include "bus_links.h"
 #include "kv/base/check.h"
 #include "kv/server/socket.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #define LISTEN_BACKLOG 1024
+
+/* File descriptors besides those of clients: two links per peer, event loops, standard streams. */
+#define OTHER_DESCRIPTORS (2 * MEMBERS_MAX + 64 + 8 * OPTIONS_IO_THREADS_MAX)
+
+uint64_t listeners_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted)
+{
+    struct rlimit limit;
+    *wanted =
+        (uint64_t)clients + OTHER_DESCRIPTORS + (o->shards_file[0] != '\0' ? BUS_LINKS_MAX : 0);
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= *wanted)
+        return *wanted;
+    uint64_t before = limit.rlim_cur;
+    limit.rlim_cur = limit.rlim_max < *wanted ? limit.rlim_max : *wanted;
+    return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : before;
+}
+
+void listeners_make_room(const struct loop *l)
+{
+    uint64_t wanted,
+        allowed = listeners_raise_file_limit(l->options, l->options->max_clients, &wanted);
+    if (allowed < wanted)
+        log_write(&l->log, LOG_LEVEL_WARN,
+                  "only %llu open files are allowed, --max-clients %u needs %llu: raise the limit "
+                  "(ulimit -n) or lower --max-clients",
+                  (unsigned long long)allowed, (unsigned)l->options->max_clients,
+                  (unsigned long long)wanted);
+}
 
 static void on_connection(uv_stream_t *stream, int status)
 {

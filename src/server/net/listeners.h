@@ -4,6 +4,12 @@
 
 #include "kv/server/loop.h"
 
+/* Raises the limit of open files to what so many clients need (*wanted), as far as possible. Returns the new limit. */
+uint64_t listeners_raise_file_limit(const struct options *o, uint32_t clients, uint64_t *wanted);
+
+/* The same for --max-clients. Warns if the limit stays too low. */
+void listeners_make_room(const struct loop *l);
+
 /* Returns the number that --port has got, or 0 after logging an error. Call listeners_close() even then.
  * leader_port  returns the leader port; 0 = none, also if it is `auto` and taken */
 uint16_t listeners_open(struct loop *l, uint16_t *leader_port);

@@ -1,8 +1,12 @@
 /* Reads the clocks, logs notices, and exits if a sync has failed. */
 #include "kv/server/loop.h"
 
+#include "kv/options/variables.h"
+
 #include <time.h>
 #include <unistd.h>
+
+extern char **environ;
 
 void loop_read_clock(struct loop *l)
 {
@@ -37,6 +41,20 @@ static void loop_follow_verbosity(struct loop *l)
     enum log_level level = levels[l->node->replica.config.verbosity];
     if (l->log.level != level) /* an atomic store in each turn would be slow */
         l->log.level = level;
+}
+
+void loop_log_notes(const struct loop *l)
+{
+    char text[VARIABLES_TEXT_BYTES];
+    const char *end;
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (variables_check(*entry, text) == VARIABLES_IGNORED)
+            log_write(&l->log, LOG_LEVEL_WARN, "%s", text);
+    }
+    if (l->options->ignored[0] != '\0')
+        log_write(&l->log, LOG_LEVEL_WARN, "%s", l->options->ignored);
+    for (const char *at = l->options->notes; (end = strchr(at, '\n')) != NULL; at = end + 1)
+        log_write(&l->log, LOG_LEVEL_INFO, "%.*s", (int)(end - at), at);
 }
 
 void loop_log_notices(struct loop *l)
