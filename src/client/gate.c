@@ -298,6 +298,8 @@ static inline bool is_refused_by_closing(struct command_call *call)
 static inline void hide_secret_reply(const struct command_call *call)
 {
     const struct command *c = call->command;
+    if (!call->session->is_proxied)
+        return;
     if (c == NULL || (c->flags & COMMAND_ADMIN) != 0 ||
         (c->subcommands != NULL && strcmp(c->name, "ACL") == 0))
         call->session->route->receipts.hides = true;
@@ -309,8 +311,7 @@ enum gate_verdict gate_check(struct command_call *call)
     if (call->session->route != NULL) {
         if (!call->in_exec && !route_may_run(call->session, call->now))
             return GATE_WAITS_FOR_LEADER;
-        if (call->session->is_proxied)
-            hide_secret_reply(call);
+        hide_secret_reply(call);
     } else if (call->replica->log.is_open && !call->in_exec && !call->replica->request.paused &&
                !replica_take_store(call->replica)) {
         return GATE_WAITS_FOR_SCRIPT;
