@@ -11,6 +11,9 @@
 
 #define APPLICATION_KEEPALIVE_S 300u /* as in Redis */
 
+/* Sockets over --max-clients that may wait for their refusal. More would take the descriptors of the lines. */
+#define APPLICATION_EXTRA 64u
+
 struct application {
     struct socket socket;
     struct gateway_client client;
@@ -32,6 +35,7 @@ static void application_close(struct application *a)
     if (a->socket.closing)
         return;
     list_remove(&a->all);
+    a->shell->socket_count--;
     if (a->client.gateway != NULL)
         gateway_client_close(&a->client);
     socket_close(&a->socket);
@@ -184,6 +188,7 @@ void applications_accept(struct loop *l, struct listener *from)
     a->opened_mono_ms = uv_now(&l->uv);
     a->may_be_plain = from->is_plain;
     list_push_back(&l->conns, &a->all);
+    a->shell->socket_count++;
     socket_open(&a->socket, &l->uv, &l->allocator, &events);
     if (socket_accept(&a->socket, &from->stream, APPLICATION_KEEPALIVE_S) != 0) {
         application_close(a);
@@ -191,9 +196,16 @@ void applications_accept(struct loop *l, struct listener *from)
     }
     socket_name_peer(&a->socket, theirs, host, sizeof host);
     socket_name_self(&a->socket, ours, host, sizeof host);
+    bool is_full = a->shell->core->client_count >= l->options->max_clients &&
+                   a->shell->socket_count > (uint64_t)l->options->max_clients + APPLICATION_EXTRA;
     gateway_client_open(&a->client, a->shell->core, theirs, ours);
     a->client.owner = a;
-    application_read_on(a);
+    if (is_full) {
+        socket_say(&a->socket, bytes_text("-ERR max number of clients reached\r\n"));
+        application_close(a);
+    } else {
+        application_read_on(a);
+    }
 }
 
 static void application_tick(struct application *a, struct moment now)

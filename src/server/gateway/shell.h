@@ -31,6 +31,7 @@ struct shell {
     struct loop loop; /* without a node; its lists `conns` and `dials` have the gateway's */
     struct gateway *core; /* owned */
     struct shell_secrets secrets;
+    uint32_t socket_count; /* in loop.conns */
     uint64_t served_mono_ms; /* when a leader last served the gateway; 0 = never */
     char input[SHELL_READ_BYTES]; /* for the next read of any connection */
 };

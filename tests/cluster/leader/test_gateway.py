@@ -171,6 +171,19 @@ def test_max_clients(kv, lone):
         assert first.value("PING") == b"PONG"
 
 
+def test_clients_over_the_limit_leave_descriptors_for_the_nodes(kv, lone):
+    gateway = start_gateway(kv, [lone], max_clients=1)
+    before = gateway.open_files()
+    gateway.pause()
+    conns = [gateway.client() for _ in range(200)]
+    gateway.resume()
+    eventually(lambda: gateway.metrics()["simplekv_gateway_clients_refused_total"] == 199, 10, "it has seen all")
+    assert gateway.open_files() < before + 100
+    assert conns[0].value("PING") == b"PONG"
+    for conn in conns:
+        conn.close()
+
+
 def test_a_thousand_idle_clients_need_little_memory(kv, lone):
     raise_open_files(2000)
     gateway = start_gateway(kv, [lone])
