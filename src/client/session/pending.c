@@ -166,6 +166,12 @@ void session_close_pending(struct session *s)
 
 /* --- new replies ----------------------------------------------------------------------------- */
 
+/* A reply that only waits for the commit is complete, so a receipt can carry it to the next leader. One voter may leave meanwhile. */
+static bool commit_confirms(const struct election *e, uint32_t peers)
+{
+    return e->quorum.rules == QUORUM_ROSTER && 2 * peers < e->voters;
+}
+
 void session_promise(struct session *s, uint64_t written, struct command_wait *wait)
 {
     const struct replica *r = s->clients->replica;
@@ -174,6 +180,8 @@ void session_promise(struct session *s, uint64_t written, struct command_wait *w
     s->wrote_log =
         s->route != NULL && r->log.term != 0 && (s->job == NULL || s->job->kind->read == NULL);
     bool synced = !s->wrote_log && !replica_is_durable(r, written);
+    if (s->wrote_log && commit_confirms(&s->clients->mesh->election, peers))
+        peers = 0;
     s->last_write = written;
     if (s->is_proxied)
         route_owe_receipt(s);
