@@ -424,6 +424,18 @@ static bool has_unsent_tail(const struct route *r, const struct oplog *log)
     return r->tunnel != NULL && r->tunnel->condition.stamp > log->merged.stamp;
 }
 
+/* If this node is about to make way, the next leader finds the receipts of a guest. */
+static void leave_in_stall(struct route *r)
+{
+    struct session *s = r->session;
+    bool goes_on = !s->closing && !s->failed && !s->killed;
+    if (goes_on && s->is_proxied && s->clients->mesh->election.needless_mono_ms != 0)
+        r->tunnel->yields = true;
+    else if (goes_on)
+        route_note_refusal(s, OBSTACLE_DOUBT);
+    route_abandon(r);
+}
+
 /* Ends the sessions of a time in which this node has led. If nothing can be committed any more, also ends those that may
  * have seen the tail, also by a WATCH. */
 static void abandon_all(struct clients *clients, struct moment now, bool stalls)
@@ -439,7 +451,7 @@ static void abandon_all(struct clients *clients, struct moment now, bool stalls)
         if (is_run_here && r->began != clients->mesh->election.began)
             route_yield(r, now);
         else if (r->state == ROUTE_LED && stalls && has_seen_tail)
-            route_abandon(r);
+            leave_in_stall(r);
     }
     held_messages_discard(clients);
 }
