@@ -157,6 +157,9 @@ static void line_on_connected(struct connector *c, struct socket *s)
         line_hang_up(call, "the attempt to connect has timed out");
         return;
     }
+    /* The nodes may have just replaced the password, and ended the last connection for that. */
+    if (call->shell->core->carrier == NULL)
+        shell_secrets_tick(call->shell, true);
     if (tls->nodes != NULL && !socket_start_tls(s, tls, TLS_DIALLED_NODE, bytes_of(NULL, 0))) {
         line_hang_up(call, "out of memory");
         return;
