@@ -128,3 +128,24 @@ PAIR_TEST(3, resumption_leaves_no_subscriber_of_a_frozen_leader_in_the_counts)
     assert_string_equal(ask_on(p, NEXT, "PUBSUB NUMSUB news\n"), "2\nnews\n1\n");
     session_close(&v.session);
 }
+
+/* The second node lacks the last entry. A delta would bring its records, and end that node's log. */
+PAIR_TEST(3, resumption_finds_the_log_whole_after_a_long_leader_timeout)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    pair_start_with_leader(p);
+    for (uint32_t i = 0; i < p->size; i++)
+        p->nodes[i].node->replica.config.leader_timeout_ms = 4500;
+    assert_true(visitor_open(&v, p, ENTRANCE));
+    visitor_ask(&v, "BLPOP jobs 0\n");
+    pair_run(p, 2 * NODE_TICK_MS);
+    p->stalled[OLD][NEXT] = true;
+    ask_on(p, OLD, "INCR n\n");
+    pair_cut(p, OLD, NEXT);
+    pair_cut(p, OLD, ENTRANCE);
+    pair_run(p, 5500);
+    ask_on(p, NEXT, "LPUSH jobs one\n");
+    assert_non_null(strstr(visitor_wait(&v), "one"));
+    session_close(&v.session);
+}

@@ -206,6 +206,17 @@ void catch_up(struct mesh *mesh, struct moment now)
     }
 }
 
+/* A delta would bring the records of the missing entries without their receipts, and end this node's log. If the leader has
+ * frozen, the election brings the entries. */
+static bool awaits_election(const struct link *l, struct moment now)
+{
+    const struct election *e = &l->mesh->election;
+    bool is_leader_silent =
+        e->leader_link != NULL && now.mono_ms - e->leader_link->heard_mono_ms >= LINK_HEARTBEAT_MS;
+    return (is_leader_silent || now.mono_ms - e->leaderless_mono_ms < LINK_AHEAD_MS) &&
+           oplog_is_before(l->replica->log.now.end, oplog_position_of(&l->vector));
+}
+
 /* If the other end has more than this node, notes both vectors. If records are still missing
  * LINK_AHEAD_MS later, a delta is wanted. */
 static void note_open(struct link *l, struct moment now)
@@ -217,7 +228,7 @@ static void note_open(struct link *l, struct moment now)
     if (l->state != LINK_LIVE || mesh->delta_source == l || l->delta_wanted)
         return;
     if (l->ahead_mono_ms != 0) {
-        if (now.mono_ms - l->ahead_mono_ms < LINK_AHEAD_MS)
+        if (now.mono_ms - l->ahead_mono_ms < LINK_AHEAD_MS || awaits_election(l, now))
             return;
         l->ahead_mono_ms = 0;
         l->delta_wanted = still_ahead(l);
