@@ -54,6 +54,8 @@ def test_a_leader_answers_reads_when_all_disks_are_full(small_disk, kv):
         while not conn.ask("SET", "ballast", "x" * 20_000).is_error:
             pass
     eventually(lambda: all([is_full(node) for node in cluster]), 20, "all disks are full")
+    fill(small_disk / "rest")  # a node takes a failed write back, and the nodes share that room
+    eventually(lambda: all([is_full(node) for node in cluster]), 20, "all disks are full")
     expect_reads(cluster)
 
     wait_leader(cluster).kill().start()  # whichever disk was the first, now full nodes must elect a leader
