@@ -17,10 +17,11 @@ void db_key_changed(void *owner, enum key_change change, const struct record *re
     struct clients *clients = owner;
     if (rec->kind == RECORD_CLUSTER || store_has_only_freed(clients->replica->store, rec))
         return;
-    /* A due field counts for no watch: a watch that has seen the field knows its deadline. */
+    /* An expiry counts for no watch: a watch notices that its key is gone, and knows the deadline of its fields. After a rollback,
+     * the sweep can also find a value that the tail had replaced before the watch began. */
     if (change == CHANGE_FIELDS_EXPIRED)
         events_note_fields_expired(clients, rec);
-    else if (!clients->replica->request.deletes_due)
+    else if (change == CHANGE_WRITTEN && !clients->replica->request.deletes_due)
         awaited_count_change(&clients->awaited, rec, clients->replica->log.repeats); /* WATCH */
     if (wakes_clients(rec))
         awaited_note(&clients->awaited, rec->database, rec->key); /* BLPOP, XREAD */

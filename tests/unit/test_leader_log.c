@@ -203,6 +203,23 @@ PAIR_TEST(3, log_aborts_no_transaction_when_it_merges_the_tail_again)
     session_close(&v.session);
 }
 
+PAIR_TEST(3, log_aborts_no_transaction_when_it_sweeps_a_value_that_the_tail_has_replaced)
+{
+    struct visitor v;
+    struct pair *p = begin(state, &v);
+    pair_run(p, CLOCK_DOUBT_MS);
+    assert_string_equal(visitor_ask(&v, "PSETEX lock 1 old\n"), "OK\n");
+    p->now.wall_ms += 2;
+    cut_off(p, 0);
+    visitor_ask(&v, "SETNX lock new\nWATCH lock\n");
+    pair_run(p, 300);
+    assert_int_equal(visitor_node(&v)->replica.counters.expired, 1);
+    heal(p, 0);
+    visitor_wait(&v);
+    assert_non_null(strstr(visitor_ask(&v, "MULTI\nGET lock\nEXEC\n"), "new"));
+    session_close(&v.session);
+}
+
 PAIR_TEST(3, log_lets_a_key_begin_anew_that_was_emptied_in_the_tail)
 {
     struct visitor v;
