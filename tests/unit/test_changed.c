@@ -95,6 +95,34 @@ PAIR_TEST(2, changed_aborts_only_transactions_whose_key_it_concerns)
     assert_false(runs_after(p, "HSET k g v\nHDEL k g"));
 }
 
+/* Returns whether EXEC runs on node 0, if a DEL of node 1 arrives after the WATCH. Node 0 runs one line before the time of that
+ * DEL, and one after it. */
+static bool runs_after_late_delete(struct pair *p, const char *before, const char *after)
+{
+    pair_command(p, 0, "DEL k");
+    pair_command(p, 0, before);
+    pair_run(p, PAIR_STEP_MS);
+    p->stalled[1][0] = true;
+    pair_command(p, 1, "DEL k");
+    pair_run(p, PAIR_STEP_MS);
+    pair_command(p, 0, after);
+    assert_answer(p, "WATCH k", "OK");
+    p->stalled[1][0] = false;
+    pair_settle(p);
+    assert_answer(p, "EXISTS k", "1");
+    return strstr(pair_command(p, 0, "MULTI\nPING\nEXEC"), "PONG") != NULL;
+}
+
+PAIR_TEST(2, changed_aborts_no_transaction_for_a_delete_that_deletes_nothing)
+{
+    struct pair *p = *state;
+    start_linked(p);
+    assert_true(runs_after_late_delete(p, "PING", "INCR k"));
+    assert_true(runs_after_late_delete(p, "PING", "HSET k new v"));
+    assert_false(runs_after_late_delete(p, "HSET k old v", "HSET k new v"));
+    assert_false(runs_after_late_delete(p, "SET k 5", "INCR k"));
+}
+
 PAIR_TEST(2, changed_wakes_the_readers_of_a_group_that_a_peer_destroys)
 {
     struct pair *p = *state;

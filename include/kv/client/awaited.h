@@ -44,12 +44,14 @@ struct awaited_watch {
 void awaited_init(struct awaited *a, struct allocator *allocator, struct key_changes *changes,
                   uint64_t seed);
 
-/* Begins a watch, which may be copied. Returns 0 or -ENOMEM. */
+/* Begins a watch, which may be copied. Returns 0 or -ENOMEM.
+ * outlives: a tombstone of the key with at most this `since` deletes nothing of what the client sees. */
 int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,
-                  struct bytes key);
+                  struct bytes key, uint64_t outlives);
 void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch);
 
-/* Counts a change of the record's key. A flush counts for all keys of its database.
+/* Counts a change of the record's key. A flush counts for all keys of its database. A tombstone that deletes nothing does not
+ * count: a peer that still had an expired life of the key writes one when the next life arrives.
  * repeats: the record was open, and was rolled back. So clients of the leader port have seen the change before. */
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats);
 

@@ -23,6 +23,8 @@ struct awaited_key {
     uint64_t uses; /* waits and watches */
     uint64_t watches;
     uint64_t changes[2]; /* by awaited_watch.sees_open */
+    /* Likewise, from the last watch. An earlier watch has seen the same parts, or already has a change. */
+    uint64_t outlives[2];
     uint8_t database;
     uint8_t name[];
 };
@@ -93,12 +95,13 @@ static void release_key(struct awaited *a, struct awaited_key *key)
 /* --- watches ------------------------------------------------------------------------------- */
 
 int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,
-                  struct bytes key)
+                  struct bytes key, uint64_t outlives)
 {
     watch->key = use_key(a, database, key);
     if (watch->key == NULL)
         return -ENOMEM;
     watch->changes = watch->key->changes[watch->sees_open];
+    watch->key->outlives[watch->sees_open] = outlives;
     a->watches++;
     a->watched_keys += watch->key->watches++ == 0;
     return 0;
@@ -111,6 +114,12 @@ void awaited_unwatch(struct awaited *a, const struct awaited_watch *watch)
     release_key(a, watch->key);
 }
 
+static bool deletes_nothing(const struct record *rec, uint64_t outlives)
+{
+    return rec->tombstone && rec->kind == RECORD_KEY && !rec->flush && rec->expires_ms == 0 &&
+           outlives != 0 && record_since(rec) <= outlives;
+}
+
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats)
 {
     if (a->watches == 0)
@@ -118,8 +127,10 @@ void awaited_count_change(struct awaited *a, const struct record *rec, bool repe
     struct awaited_key *key =
         rec->flush ? a->keys[rec->database] : awaited_find(a, rec->database, rec->key);
     for (; key != NULL; key = rec->flush ? key->hh.next : NULL) {
-        key->changes[false]++;
-        key->changes[true] += !repeats;
+        if (!deletes_nothing(rec, key->outlives[false]))
+            key->changes[false]++;
+        if (!deletes_nothing(rec, key->outlives[true]))
+            key->changes[true] += !repeats;
     }
 }
 

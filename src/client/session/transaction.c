@@ -50,6 +50,15 @@ static bool key_exists(const struct command_call *call, uint8_t database, struct
     return store_get_in(call->replica->store, database, key, call->now.wall_ms, &rec);
 }
 
+/* Returns the greatest `since` of a tombstone that leaves the key as it is, or 0. */
+static uint64_t outlived_since(struct store *store, const struct record *key)
+{
+    struct record own;
+    bool has_only_parts =
+        store_find_in(store, key->database, key->key, &own) && own.tombstone && own.expires_ms == 0;
+    return has_only_parts ? store_parts_oldest(store, key) : 0;
+}
+
 static bool take_watch(struct bytes *rest, struct watch *w)
 {
     if (rest->size == 0)
@@ -63,11 +72,11 @@ bool transaction_watch(struct transaction *t, const struct command_call *call, s
 {
     struct watch w = {.watch.sees_open = call->session->of_leader_port,
                       .existed = key_exists(call, call->database, key)};
-    w.deadline_ms = store_next_deadline(call->replica->store,
-                                        &(struct record){.key = key, .database = call->database},
-                                        call->now.wall_ms);
+    struct record rec = {.key = key, .database = call->database};
+    uint64_t outlives = outlived_since(call->replica->store, &rec);
+    w.deadline_ms = store_next_deadline(call->replica->store, &rec, call->now.wall_ms);
     if (buffer_reserve(&t->watches, sizeof w) == NULL ||
-        awaited_watch(&call->clients->awaited, &w.watch, call->database, key) != 0)
+        awaited_watch(&call->clients->awaited, &w.watch, call->database, key, outlives) != 0)
         return false;
     buffer_append(&t->watches, bytes_of(&w, sizeof w));
     t->watched_bytes += sizeof w + key.size;
