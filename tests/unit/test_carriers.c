@@ -286,3 +286,21 @@ PAIR_TEST(3, carrier_survives_any_wrong_byte_of_a_ticket_and_logs_in_only_with_t
     buffer_close(&ticket);
     rig_close(&r);
 }
+
+PAIR_TEST(3, carrier_admits_no_ticket_of_another_term)
+{
+    struct rig r;
+    struct buffer ticket;
+    uint64_t term = start(&r, state)->mesh.election.term;
+    rig_ask(&r, 0, "PING\n");
+    struct ticket shown = passage_ticket(&r.apps[0].client.passage, r.pair->now, 0);
+    shown.id++;
+    buffer_init(&ticket, &r.pair->allocator.allocator);
+    for (shown.term = term - 1; shown.term <= term + 1; shown.term++) {
+        buffer_truncate(&ticket, 0);
+        ticket_put(&ticket, &shown);
+        assert_int_equal(try_ticket(&r, buffer_bytes(&ticket)) != NULL, shown.term == term);
+    }
+    buffer_close(&ticket);
+    rig_close(&r);
+}
