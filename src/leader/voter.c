@@ -2,6 +2,7 @@
  * requests.c has the formats of the frames. */
 #include "kv/leader/voting.h"
 
+#include "kv/data/acl_record.h"
 #include "kv/peer/catch_up.h"
 
 /* If the log has waited for a sync for so many times --leader-timeout, the disk counts as failed. Clients then get errors
@@ -214,6 +215,17 @@ static struct vote_answer answer_for(struct link *l)
     return a;
 }
 
+/* The leader holds the reply to a change of the stored users until the client's node has merged it. */
+static bool has_merged_users(const struct link *l)
+{
+    struct oplog_position told = l->candidacy.told.merged, merged = l->replica->log.merged;
+    if (l != l->mesh->election.chosen || !oplog_is_before(told, merged))
+        return false;
+    struct record rec = acl_record_get(l->replica->store);
+    struct oplog_position written = {rec.origin, rec.stamp};
+    return oplog_is_before(told, written) && !oplog_is_before(merged, written);
+}
+
 void voter_answer(struct link *l)
 {
     const struct election *e = &l->mesh->election;
@@ -221,7 +233,7 @@ void voter_answer(struct link *l)
     struct vote_answer a = answer_for(l);
     c->told_steps = e->steps;
     if (a.round == c->told.round && a.number == c->told.number && a.kept == c->told.kept &&
-        a.promised == c->told.promised && a.flags == c->told.flags)
+        a.promised == c->told.promised && a.flags == c->told.flags && !has_merged_users(l))
         return;
     size_t begun = frame_begin(&l->out);
     frame_put_u64(&l->out, a.round);

@@ -89,12 +89,16 @@ static uint32_t confirmations(const struct session *s, const struct pending_repl
                                  : mesh_confirmations(s->clients->mesh, origin, p->wait.stamp);
 }
 
-/* A reply can overtake a large entry on the link. The news of the commit never comes after the reply. */
+/* To keep the entry is not enough: the link may end before the entrance has acted on the news of the commit. */
 static bool is_at_entrance(const struct session *s, const struct pending_reply *p)
 {
     const struct link *l = p->wait.at_entrance ? tunnel_link(s->route->tunnel) : NULL;
-    return l == NULL || l->vote.answer.kept >= p->wait.stamp ||
-           vector_covers(&l->member->confirmed, s->clients->replica->log.term, p->wait.stamp);
+    if (l == NULL)
+        return true;
+    uint64_t term = s->clients->replica->log.term;
+    struct oplog_position merged = l->vote.answer.merged;
+    return (merged.term == term && merged.stamp >= p->wait.stamp) ||
+           vector_covers(&l->member->confirmed, term, p->wait.stamp);
 }
 
 static void answer_pending(struct session *s, const struct pending_reply *p, uint32_t confirmed)
