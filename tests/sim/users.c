@@ -34,6 +34,27 @@ static void note_commits(struct sim *s, const struct sim_node *n)
     un->floor = un->covered > un->floor ? un->covered : un->floor;
 }
 
+/* A follower that has a change in its tail, and has heard of its commit, must not use the earlier users. */
+static void note_unmerged(struct sim *s, const struct sim_node *n)
+{
+    struct users_run *run = users_of(s);
+    struct users_node *un = &run->nodes[n->index];
+    const struct replica *r = &n->node->replica;
+    const struct link *l = n->node->mesh.election.chosen;
+    if (l == NULL || l->state == LINK_CLOSED || r->request.paused || r->log.must_close)
+        return;
+    const struct candidacy *leader = &l->candidacy;
+    if ((leader->request.flags & CANDIDATE_LEADS) == 0 || leader->has_gap ||
+        leader->request.term < r->log.now.promised)
+        return;
+    for (uint32_t i = un->floor + 1; i <= run->count; i++) {
+        struct oplog_position at = {run->changes[i].origin, run->changes[i].stamp};
+        if (run->changes[i].is_committed && !oplog_is_before(leader->request.merged, at) &&
+            !oplog_is_before(leader->matched, at))
+            un->floor = i;
+    }
+}
+
 /* Returns the first change from `floor` on after which the login has this outcome, or UINT32_MAX. */
 static uint32_t explain(const struct users_run *run, uint32_t floor, struct login l, bool works)
 {
@@ -269,6 +290,7 @@ void users_turn(struct sim *s, struct sim_node *n)
         return;
     s->allocator.fail_one_in = 0;
     note_commits(s, n);
+    note_unmerged(s, n);
     check_guest(s, n);
     if (run->nodes[n->index].admin.open)
         read_admin(s, n);
