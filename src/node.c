@@ -293,6 +293,7 @@ static void move_stamps(struct node *n, struct moment now)
     uint64_t moved = shift_apply(r, now, &shift);
     n->mesh.newcomer_stamp = stamp_shifted(&shift, n->mesh.newcomer_stamp);
     tracking_drop_all(&n->clients.tracking); /* expiries have moved */
+    awaited_forget_stamps(&n->clients.awaited);
     election_begin(&n->mesh, now);
     list_for_each (item, &n->clients.sessions) {
         session_shift(container_of(item, struct session, all), &shift);
