@@ -11,14 +11,34 @@
 
 /* --- rule 5: committed entries ---------------------------------------------------------------- */
 
-static int merge_entry(struct mesh *mesh, struct moment now, const struct oplog_entry *e)
+/* is_noted: the records do not go to the journal, because the note of the commit stands for them. */
+static int merge_entry(struct mesh *mesh, struct moment now, const struct oplog_entry *e,
+                       bool is_noted)
 {
-    struct oplog *log = &mesh->replica->log;
-    log->noted_term = replica_delta_covers(mesh->replica, e) ? 0 : e->at.term;
-    log->repeats = e->at.term == log->term && !mesh->election.hides_tail;
-    int error = merge_committed(mesh, now, e->records);
-    log->noted_term = 0;
-    log->repeats = false;
+    struct replica *r = mesh->replica;
+    struct bytes rest = e->records;
+    r->log.noted_term = is_noted ? e->at.term : 0;
+    r->log.repeats = e->at.term == r->log.term && !mesh->election.hides_tail;
+    int error = merge_committed(mesh, now, &rest);
+    r->log.noted_term = 0;
+    r->log.repeats = false;
+    if (error == 0)
+        error = replica_commit_entry(r, e);
+    if (error != 0 && is_noted && r->outbox.open)
+        replica_tear_entry(r, e, e->records.size - rest.size);
+    return error;
+}
+
+static int commit_first(struct mesh *mesh, struct moment now, const struct oplog_entry *e)
+{
+    struct replica *r = mesh->replica;
+    bool is_noted = !replica_delta_covers(r, e) && !oplog_is_same(r->log.torn, e->at);
+    bool may_tear = is_noted && r->outbox.open && (!r->log.is_open || r->log.is_partial);
+    if (may_tear && outbox_hold(&r->outbox, e->records.size) != 0)
+        return -ENOMEM;
+    int error = replica_has_open_entry(r, e) ? replica_commit_entry(r, e)
+                                             : merge_entry(mesh, now, e, is_noted);
+    r->outbox.held_bytes = 0;
     return error;
 }
 
@@ -31,8 +51,7 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
         (r->log.must_close && store_can_rollback(r->store) && !replica_take_store(r)))
         return;
     while (oplog_first(&r->log, &e) && !oplog_is_before(through, e.at)) {
-        if ((!replica_has_open_entry(r, &e) && merge_entry(mesh, now, &e) != 0) ||
-            replica_commit_entry(r, &e) != 0) {
+        if (commit_first(mesh, now, &e) != 0) {
             oplog_note_unmerged(&r->log, through);
             break;
         }
@@ -60,7 +79,8 @@ static int merge_after_gap(struct link *l, struct moment now, const struct oplog
     }
     if (oplog_is_before(c->request.merged, e->at))
         return -EAGAIN;
-    int error = merge_committed(l->mesh, now, e->records);
+    struct bytes records = e->records;
+    int error = merge_committed(l->mesh, now, &records);
     return error != 0 ? error : vector_advance(&c->after_gap, e->at.term, e->at.stamp);
 }
 

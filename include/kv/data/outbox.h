@@ -17,6 +17,7 @@ struct outbox {
     bool open; /* the node has a disk */
     bool blocked; /* the disk accepts no writes */
     struct buffer batch; /* encoded records */
+    size_t held_bytes; /* room in it that outbox_reserve() leaves free */
     uint64_t records; /* number of records in the batch, without the withheld ones */
     uint64_t patient_records; /* those of them that can wait for the next tick */
     uint64_t withheld_records, withheld_bytes; /* at the end of the batch: not to be written yet */
@@ -30,6 +31,9 @@ void outbox_close(struct outbox *o);
 /* Call before outbox_append(), with the size of the record. Returns 0, -ENOMEM, or -ENOSPC if the
  * disk accepts no writes and the outbox is full. */
 int outbox_reserve(struct outbox *o, size_t bytes);
+
+/* Keeps room for records that must be appended even if memory runs out, until `held_bytes` is reset. Returns 0 or -ENOMEM. */
+int outbox_hold(struct outbox *o, size_t bytes);
 
 /* Appends a copy of a record. Returns the encoded bytes, borrowed until the outbox changes. */
 struct bytes outbox_append(struct outbox *o, const struct record *rec);

@@ -83,6 +83,10 @@ bool replica_delta_covers(const struct replica *r, const struct oplog_entry *e);
 /* Ends the commit of the tail's first entry, whose records are in the store. */
 int replica_commit_entry(struct replica *r, const struct oplog_entry *e);
 
+/* Call it if that commit fails. A delta may then take the entry from the tail, and would not write what the store has already.
+ * So this writes the entry's first records, for which outbox_hold() has made room. */
+void replica_tear_entry(struct replica *r, const struct oplog_entry *e, size_t merged_bytes);
+
 /* Removes from the tail what a delta has brought, or has made void. */
 int replica_follow_vector(struct replica *r);
 

@@ -20,14 +20,26 @@ void outbox_close(struct outbox *o)
     vector_close(&o->appended);
 }
 
-int outbox_reserve(struct outbox *o, size_t bytes)
+static int grow_batch(struct outbox *o, size_t bytes)
 {
-    if (o->blocked && buffer_size(&o->batch) + bytes > OUTBOX_BYTES_MAX)
-        return -ENOSPC;
     if (buffer_reserve(&o->batch, bytes + MARK_ROOM_BYTES) != NULL)
         return 0;
     o->batch.failed = false; /* the records in it are intact */
     return -ENOMEM;
+}
+
+int outbox_reserve(struct outbox *o, size_t bytes)
+{
+    if (o->blocked && buffer_size(&o->batch) + bytes > OUTBOX_BYTES_MAX)
+        return -ENOSPC;
+    return grow_batch(o, bytes + o->held_bytes);
+}
+
+int outbox_hold(struct outbox *o, size_t bytes)
+{
+    int error = grow_batch(o, bytes);
+    o->held_bytes = error == 0 ? bytes : 0;
+    return error;
 }
 
 struct bytes outbox_append(struct outbox *o, const struct record *rec)

@@ -277,6 +277,17 @@ int replica_commit_entry(struct replica *r, const struct oplog_entry *e)
     return 0;
 }
 
+void replica_tear_entry(struct replica *r, const struct oplog_entry *e, size_t merged_bytes)
+{
+    struct record rec;
+    for (struct bytes rest = bytes_of(e->records.data, merged_bytes); rest.size > 0;) {
+        rest = bytes_after(rest, (size_t)record_read(&rec, rest));
+        rec.first = false;
+        outbox_append(&r->outbox, &rec);
+    }
+    r->log.torn = e->at;
+}
+
 static void make_void(struct oplog *log, struct oplog_position merged)
 {
     log->merged = merged;

@@ -45,18 +45,20 @@ static int merge_record(struct mesh *mesh, struct moment now, struct record *rec
     return replica_receive(mesh->replica, rec);
 }
 
-int merge_committed(struct mesh *mesh, struct moment now, struct bytes records)
+int merge_committed(struct mesh *mesh, struct moment now, struct bytes *records)
 {
     struct bytes keys[STORE_PREFETCH_MAX];
     struct record rec;
     int error = 0;
-    for (size_t ahead = 0; records.size > 0 && error == 0; ahead--) {
+    for (size_t ahead = 0; records->size > 0 && error == 0; ahead--) {
         if (ahead == 0) {
-            ahead = record_keys(records, keys, STORE_PREFETCH_MAX);
+            ahead = record_keys(*records, keys, STORE_PREFETCH_MAX);
             store_prefetch(mesh->replica->store, 0, keys, NULL, ahead);
         }
-        records = bytes_after(records, (size_t)record_read(&rec, records));
+        size_t size = (size_t)record_read(&rec, *records);
         error = merge_record(mesh, now, &rec, NULL);
+        if (error == 0)
+            *records = bytes_after(*records, size);
     }
     return error;
 }
