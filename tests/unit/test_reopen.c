@@ -4,6 +4,7 @@
 #include "visitor.h"
 
 #include "kv/data/replica_log.h"
+#include "kv/leader/voting.h"
 
 #include <stdio.h>
 
@@ -142,4 +143,40 @@ PAIR_TEST(3, reopen_without_memory_loses_no_record)
     assert_true(log->is_partial && log->must_close);
     end_with_count(&v, "1");
     assert_string_equal(pair_command(p, 0, "DBSIZE"), "5002");
+}
+
+static struct allocator unlimited;
+
+static void *refuse_large(struct allocator *allocator, void *pointer, size_t size)
+{
+    return size < 20000 ? unlimited.resize(allocator, pointer, size) : NULL;
+}
+
+/* A delta could take the entry from the tail before the next attempt. */
+PAIR_TEST(3, commit_without_memory_writes_the_merged_records_once)
+{
+    struct pair *p = *state;
+    struct visitor v;
+    struct record rec;
+    begin_with_tail(p, &v,
+                    "EVAL \"redis.call('SET','small','v') "
+                    "redis.call('SET','large',string.rep('v',30000))\" 0\n");
+    struct node *node = visitor_node(&v);
+    struct replica *r = &node->replica;
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "0");
+    r->outbox.open = true;
+    assert_int_equal(outbox_reserve(&r->outbox, 1u << 20), 0);
+    unlimited = p->allocator.allocator;
+    p->allocator.allocator.resize = refuse_large;
+    for (unsigned i = 0; i < 2; i++)
+        follower_commit(&node->mesh, pair_now(p, 0), r->log.now.end);
+    p->allocator.allocator = unlimited;
+    r->outbox.open = false;
+    assert_true(store_find_in(r->store, 0, bytes_text("small"), &rec));
+    assert_true(oplog_has_tail(&r->log));
+    assert_int_equal(r->outbox.records, 1);
+    assert_true(record_read(&rec, buffer_bytes(&r->outbox.batch)) > 0);
+    assert_true(bytes_equal(rec.key, bytes_text("small")));
+    end_with_count(&v, "NOT_FOUND");
+    assert_string_equal(pair_command(p, 0, "DBSIZE"), "2");
 }
