@@ -374,7 +374,7 @@ PAIR_TEST(3, state_lets_wait_count_only_peers_that_have_the_new_term)
 
 /* --- repeated input -------------------------------------------------------------------------- */
 
-/* The old leader never gets the lines, but nobody knows that. */
+/* The lines never reach the old leader. The entrance cannot know that, so it marks them as repeated. */
 static void repeat(struct pair *p, struct visitor *v, const char *lines)
 {
     begin_on((void *[]){p}, v, ENTRANCE, "PING\n");

@@ -61,7 +61,6 @@ struct route {
     /* for the next leader */
     uint64_t id; /* of a proxied session's ticket */
     bool has_checkpoints; /* it is proxied, and its entrance takes them */
-    bool is_reading; /* between route_read() and route_end_read(): its input has no offset */
     uint64_t input, output; /* bytes that it has got; that have left session.out */
     uint64_t skips; /* so many bytes of the tunnel have run on an earlier leader */
     uint64_t repeated; /* as in its ticket; 0 once it has got past that input */

@@ -25,7 +25,7 @@ enum obstacle {
     OBSTACLE_STATE, /* the state is too large, has not arrived, or is that of a tool */
     OBSTACLE_INPUT, /* the entrance has not kept all unanswered input */
     OBSTACLE_REPLY, /* the client has a part of a reply, and the log lacks the rest */
-    OBSTACLE_DOUBT, /* nobody can tell whether the unanswered input has run */
+    OBSTACLE_DOUBT, /* the log does not show whether the unanswered input has run */
     OBSTACLE_LOGIN, /* the user or its password has gone */
     OBSTACLE_SCRIPT, /* the next leader lacks a script */
     OBSTACLE_REPEAT, /* a command that acts outside the log may have run */

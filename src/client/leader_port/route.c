@@ -133,15 +133,13 @@ bool route_read(struct session *s, struct moment now, struct bytes bytes)
         if (!s->failed)
             route_decide(r, now);
     }
-    r->is_reading = r->state == ROUTE_LED;
     r->input += bytes.size;
-    return r->is_reading;
+    return r->state == ROUTE_LED;
 }
 
 void route_end_read(struct session *s)
 {
     struct route *r = s->route;
-    r->is_reading = false;
     note_end_of_repeats(r);
     if (buffer_size(&r->state_notes.newest_ids) > 0 && r->commands > 0 && s->job == NULL &&
         buffer_size(&s->in) == 0) /* the gate has refused the XREAD */

@@ -44,7 +44,7 @@ static inline bool route_is_in_command(const struct session *s)
 
 /* checkpoints.c: for a session that this node runs */
 struct oplog_position checkpoints_position(const struct clients *clients);
-/* Returns the offset of the first command that has not run. Not while route.is_reading. */
+/* Returns the offset of the first command that has not run. Not between route_read() and route_end_read(). */
 uint64_t checkpoints_input(const struct route *r);
 enum obstacle checkpoints_obstacle(const struct route *r);
 /* False while the session has run a command that neither is confirmed nor holds a reply back. */

@@ -23,7 +23,7 @@ struct awaited_key {
     uint64_t uses; /* waits and watches */
     uint64_t watches;
     uint64_t changes[2]; /* by awaited_watch.sees_open */
-    /* Likewise, from the last watch. An earlier watch has seen the same parts, or already has a change. */
+    /* By sees_open: the bound that awaited_watch() got last. It also holds for earlier watches that are still intact. */
     uint64_t outlives[2];
     uint8_t database;
     uint8_t name[];
