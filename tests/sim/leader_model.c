@@ -111,6 +111,7 @@ static struct model_cell *add(struct model_call *c, const char *key, int64_t val
         m->expires_ms[key_of(key)] = 0;
     CHECK(m->count < MODEL_CELLS);
     m->changes[key_of(key)]++;
+    m->additions[key_of(key)]++;
     m->cells[m->count] = (struct model_cell){.key = key_of(key), .value = value};
     return &m->cells[m->count++];
 }
@@ -480,9 +481,10 @@ void model_run(struct model_call *call, const char *commands)
     }
 }
 
-/* Unlike in Redis, a key that was missing and is missing again counts as unchanged: see docs/reference/commands.md. */
+/* A missing key has changed if it has had a cell meanwhile. To clear the cells of an expired key is no change. */
 uint32_t model_watch(const struct model_call *call, const char *key)
 {
     uint32_t size = size_of(call, key); /* it falls when a field is due */
-    return size == 0 ? 0 : call->model->changes[key_of(key)] * MODEL_CELLS + size;
+    const uint32_t *counts = size == 0 ? call->model->additions : call->model->changes;
+    return counts[key_of(key)] * MODEL_CELLS + size;
 }

@@ -24,6 +24,7 @@ struct model_cell {
 struct model {
     uint64_t expires_ms[MODEL_KEYS]; /* 0 = never */
     uint32_t changes[MODEL_KEYS];
+    uint32_t additions[MODEL_KEYS]; /* of cells */
     struct xid last_id; /* of the one stream */
     int64_t version; /* what the one function returns; 0 = there is none */
     uint32_t count;

@@ -85,7 +85,9 @@ PAIR_TEST(2, changed_aborts_only_transactions_whose_key_it_concerns)
     struct pair *p = *state;
     start_linked(p);
     assert_true(runs_after(p, "FLUSHDB"));
-    assert_true(runs_after(p, "SET k 1\nDEL k"));
+    assert_true(runs_after(p, "DEL k"));
+    assert_false(runs_after(p, "SET k 1\nDEL k"));
+    assert_false(runs_after(p, "RPUSH k a\nLPOP k"));
     assert_false(runs_after(p, "SET k 1"));
     assert_false(runs_after(p, "SET k 1"));
     assert_true(runs_after(p, "SET other 1\nSELECT 1\nSET k 1\nFLUSHDB\nSELECT 0"));

@@ -26,6 +26,15 @@ CLIENT_TEST(watch_knows_when_a_key_expires)
     assert_answer(p, "WATCH a\nDEL a\nMULTI\nPING\nEXEC", "OK\n0\nOK\nQUEUED\n1\n+PONG");
 }
 
+CLIENT_TEST(watch_notices_a_key_that_comes_and_expires)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_answer(p, "WATCH a\nPSETEX a 100 1\nMULTI\nPING", "OK\nOK\nOK\nQUEUED");
+    pair_run(p, 500);
+    assert_answer(p, "EXEC", "NOT_FOUND");
+}
+
 CLIENT_TEST(exec_promises_as_much_as_its_writes)
 {
     static const char *const transactions[] = {"MULTI\nSET a 1\nGET a", "MULTI\nGET a\nSET a 1"};

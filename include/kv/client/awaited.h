@@ -38,6 +38,7 @@ struct awaited_watch {
     struct awaited_key *key;
     uint64_t changes; /* of the key, when the watch began */
     bool sees_open; /* set by the caller: the client is of the leader port */
+    bool existed; /* set by the caller: the key was there when the watch began */
 };
 
 /* allocator, changes: borrowed. */
@@ -58,7 +59,8 @@ void awaited_forget_stamps(struct awaited *a);
  * repeats: the record was open, and was rolled back. So clients of the leader port have seen the change before. */
 void awaited_count_change(struct awaited *a, const struct record *rec, bool repeats);
 
-/* Returns true if a change was counted since the watch began. *key: borrowed from the watch. */
+/* Returns true if a change was counted since the watch began. If the key was missing then, deletes do not count.
+ * *key: borrowed from the watch. */
 bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, struct bytes *key);
 
 /* Adds a wait after the others for this key. Returns 0 or -ENOMEM. wait: its kind is set. */

@@ -35,7 +35,7 @@ void transaction_free(struct session *s);
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key);
 void transaction_unwatch(struct transaction *t, struct clients *clients);
 
-/* True if a watched key has changed. A key that was missing, and is missing again, has not. */
+/* True if a watched key has changed, even if it has only come and gone. */
 bool transaction_is_outdated(const struct transaction *t, const struct command_call *call);
 
 /* Returns the number of queued commands, or -1 outside of MULTI. */

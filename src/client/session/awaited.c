@@ -23,6 +23,7 @@ struct awaited_key {
     uint64_t uses; /* waits and watches */
     uint64_t watches;
     uint64_t changes[2]; /* by awaited_watch.sees_open */
+    uint64_t writes[2]; /* those of the changes that are no tombstones */
     /* By sees_open: the bound that awaited_watch() got last. It also holds for earlier watches that are still intact. */
     uint64_t outlives[2];
     uint8_t database;
@@ -94,13 +95,19 @@ static void release_key(struct awaited *a, struct awaited_key *key)
 
 /* --- watches ------------------------------------------------------------------------------- */
 
+/* Only a write can create a missing key. A delete or a flush leaves it as it is. */
+static uint64_t changes_seen(const struct awaited_watch *watch)
+{
+    return (watch->existed ? watch->key->changes : watch->key->writes)[watch->sees_open];
+}
+
 int awaited_watch(struct awaited *a, struct awaited_watch *watch, uint8_t database,
                   struct bytes key, uint64_t outlives)
 {
     watch->key = use_key(a, database, key);
     if (watch->key == NULL)
         return -ENOMEM;
-    watch->changes = watch->key->changes[watch->sees_open];
+    watch->changes = changes_seen(watch);
     watch->key->outlives[watch->sees_open] = outlives;
     a->watches++;
     a->watched_keys += watch->key->watches++ == 0;
@@ -139,6 +146,8 @@ void awaited_count_change(struct awaited *a, const struct record *rec, bool repe
             key->changes[false]++;
         if (!deletes_nothing(rec, key->outlives[true]))
             key->changes[true] += !repeats;
+        key->writes[false] += !rec->tombstone;
+        key->writes[true] += !rec->tombstone && !repeats;
     }
 }
 
@@ -146,7 +155,7 @@ bool awaited_has_changed(const struct awaited_watch *watch, uint8_t *database, s
 {
     *database = watch->key->database;
     *key = bytes_of(watch->key->name, watch->key->hh.keylen);
-    return watch->key->changes[watch->sees_open] != watch->changes;
+    return changes_seen(watch) != watch->changes;
 }
 
 /* --- waits --------------------------------------------------------------------------------- */

@@ -40,7 +40,6 @@ void transaction_free(struct session *s)
 
 struct watch {
     struct awaited_watch watch;
-    bool existed;
     uint64_t deadline_ms; /* when the next field of the key is due */
 };
 
@@ -71,7 +70,7 @@ static bool take_watch(struct bytes *rest, struct watch *w)
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key)
 {
     struct watch w = {.watch.sees_open = call->session->of_leader_port,
-                      .existed = key_exists(call, call->database, key)};
+                      .watch.existed = key_exists(call, call->database, key)};
     struct record rec = {.key = key, .database = call->database};
     uint64_t outlives = outlived_since(call->replica->store, &rec);
     w.deadline_ms = store_next_deadline(call->replica->store, &rec, call->now.wall_ms);
@@ -103,7 +102,7 @@ bool transaction_is_outdated(const struct transaction *t, const struct command_c
         changed = changed || w.deadline_ms <= call->now.wall_ms;
         if (call->session->is_sharded && !shards_have(call->clients, key))
             return true;
-        if ((changed && w.existed) || key_exists(call, database, key) != w.existed)
+        if (changed || key_exists(call, database, key) != w.watch.existed)
             return true;
     }
     return false;

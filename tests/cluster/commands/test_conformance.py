@@ -52,7 +52,6 @@ class Pair:
         self.protocol = protocol
         self.ends = [redis.connect(protocol=protocol), Resp(node.host, node.port, protocol=protocol)]
         self.queued = []
-        self.watches_missing = False
         self.watched = set()
         if protocol == 2:  # so that inline commands are Redis' from the first on
             for end in self.ends:
@@ -77,9 +76,6 @@ class Pair:
             compared.append((words, theirs, ours, self.is_same(words, theirs, ours)))
             if name_of(words) == "watch" and theirs.raw == b"+OK\r\n":
                 self.watched.update(words[1:])
-                # In the midst of a batch it cannot be asked what was there.
-                self.watches_missing |= words is not batch[-1] or \
-                    self.ends[0].ask("EXISTS", *words[1:]).value != len(words) - 1
         self.settle(batch[-1])
         return compared
 
@@ -92,12 +88,6 @@ class Pair:
         elif name_of(words) in ("discard", "reset", "multi") and not theirs.is_error:
             self.queued = []
         return same(words, theirs, ours)
-
-    def has_forgotten(self, words, theirs, ours):
-        """Whether only Redis knows that a key came and went while it was watched: docs/reference/commands.md. The
-        two hold different keys from there on."""
-        return self.watches_missing and name_of(words) == "exec" and theirs.value is None and \
-            ours.kind == "*"
 
     def has_seen_groups_change(self, history, words, theirs, ours):
         """Whether only simple-kv has called off a transaction, after a command on the groups or the last id of a
@@ -136,7 +126,7 @@ def play(story, redis, node):
             assert theirs.raw == ours.raw, (words, theirs, ours)
         for which, batch, inline in story.batches:
             for one in pairs[which].run(batch, inline):
-                if pairs[which].has_forgotten(*one[:3]) or pairs[which].has_seen_groups_change(history, *one[:3]):
+                if pairs[which].has_seen_groups_change(history, *one[:3]):
                     return history
                 history.append(one)
                 if not one[-1]:
@@ -546,6 +536,16 @@ def test_a_watched_key_that_somebody_writes_calls_the_transaction_off(kv, redis,
             run(0, text)
         run(1, touch)
         assert run(0, "EXEC") == called_off, touch
+    for touches in ("SET w 1|DEL w", "RPUSH w a|LPOP w", "INCR w|FLUSHALL", "SADD w a|RENAME w w2", "SET w 1|PEXPIREAT w 1",
+                    "MULTI|HSET w f v|HDEL w f|EXEC", "XADD w 1 f v|MOVE w 1"):
+        for text in ("FLUSHALL", "WATCH w", "MULTI", "GET w"):
+            run(0, text)
+        for text in touches.split("|"):
+            run(1, text)
+        assert run(0, "EXEC") == called_off, touches
+    for text in ("WATCH w", "DEL w", "FLUSHALL", "SREM w a", "EXPIRE w 5", "SET w 1 XX", "MULTI", "PING"):
+        run(0, text)
+    assert run(0, "EXEC") == b"*1\r\n+PONG\r\n"
     for text in ("SET w 1", "WATCH w", "UNWATCH", "MULTI", "GET w"):
         run(0, text)
     run(1, "SET w 2")
