@@ -81,7 +81,6 @@ bool glob_init(struct glob *g, struct bytes pattern, bool lower, struct allocato
     bool after_star = false;
     buffer_init(&g->elements, allocator);
     g->least = 0;
-    /* No text is so long that it can match more. */
     while (r.rest.size > 0 && g->least <= GLOB_TEXT_BYTES_MAX) {
         struct element e = read_element(&r);
         if (!e.star || !after_star)
@@ -110,7 +109,7 @@ bool glob_matches(const struct glob *g, struct bytes text)
     const struct element *elements = (const void *)buffer_bytes(&g->elements).data;
     size_t count = buffer_size(&g->elements) / sizeof *elements;
     size_t next = 0, at = 0, after_star = 0, star_at = 0;
-    if (text.size < g->least)
+    if (text.size < g->least || g->least > GLOB_TEXT_BYTES_MAX)
         return false;
     /* Only the last star needs another try: if an earlier star matched more, less text would be
      * left for the last one. So the time is quadratic at worst, never exponential. */

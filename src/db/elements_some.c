@@ -97,15 +97,14 @@ void db_drawing_end(struct db_drawing *d)
 /* A step ends after so many bytes of names and values. */
 #define STEP_BYTES (1u << 20)
 
-/* glob: NULL = all. A longer name than globs are made for does not match. As in Redis, a star does not match an
- * empty name. */
+/* glob: NULL = all. As in Redis, a star does not match an empty name. */
 static bool name_matches(const struct glob *glob, struct bytes name)
 {
     if (glob == NULL)
         return true;
     if (name.size == 0)
         return buffer_size(&glob->elements) == 0;
-    return name.size <= GLOB_TEXT_BYTES_MAX && glob_matches(glob, name);
+    return glob_matches(glob, name);
 }
 
 /* Elements with the same position stay together, because the cursor is a position. */

@@ -8,7 +8,7 @@
 
 #include "kv/base/buffer.h"
 
-/* Maximum size of a text to match, which limits the memory of a pattern. */
+/* A pattern that needs a longer text than this matches nothing. This limits the memory of a pattern. */
 #define GLOB_TEXT_BYTES_MAX 65535u
 
 struct glob {
@@ -26,8 +26,7 @@ struct glob {
 bool glob_init(struct glob *g, struct bytes pattern, bool lower, struct allocator *allocator);
 void glob_close(struct glob *g);
 
-/* Matches the whole text, of at most GLOB_TEXT_BYTES_MAX bytes. Takes at most text.size * text.size
- * steps, whatever the pattern is. */
+/* Matches the whole text. Takes at most text.size * g->least steps, whatever the pattern is. */
 bool glob_matches(const struct glob *g, struct bytes text);
 
 #endif

@@ -23,7 +23,36 @@ struct range {
 
 /* --- finding it ---------------------------------------------------------------------------- */
 
-/* Returns how many members come before a bound. Ranges of names are for members that all have the same score. */
+/* Returns true if a name comes before a bound. is_end: the bound ends the range. */
+static bool is_before(struct bytes name, const struct bound *bound, bool is_end)
+{
+    if (bound->mark == '-' || bound->mark == '+')
+        return bound->mark == '+';
+    int order = bytes_compare(name, bound->name);
+    return order < 0 || (order == 0 && (bound->mark == '(') != is_end);
+}
+
+static bool has_several_scores(struct db_elements *set)
+{
+    uint64_t count = db_elements_count(set);
+    return count > 1 && db_elements_at(set, 0).score != db_elements_at(set, count - 1).score;
+}
+
+/* Finds a name's rank by bisection. Like Redis, it assumes that the order of the scores is also that of the names. */
+static uint64_t search_name(struct db_elements *set, const struct bound *bound, bool is_end)
+{
+    uint64_t low = 0, high = db_elements_count(set);
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (is_before(db_elements_at(set, middle).name, bound, is_end))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Returns how many members come before a bound. */
 static uint64_t rank_of(struct db_elements *set, enum range_kind kind, const struct bound *bound,
                         bool is_end)
 {
@@ -36,9 +65,10 @@ static uint64_t rank_of(struct db_elements *set, enum range_kind kind, const str
         return 0;
     if (bound->mark == '+')
         return db_elements_count(set);
-    double score = db_elements_at(set, 0).score;
-    return db_zset_before(set, score, bound->name) +
-           (after && db_elements_get(set, bound->name, &member) && member.score == score);
+    if (has_several_scores(set))
+        return search_name(set, bound, is_end);
+    return db_zset_before(set, db_elements_at(set, 0).score, bound->name) +
+           (after && db_elements_get(set, bound->name, &member));
 }
 
 static struct db_range find_ranks(struct db_elements *set, const struct range *range)
@@ -58,6 +88,23 @@ static struct db_range find_ranks(struct db_elements *set, const struct range *r
     limit = limit < s.end - s.first - offset ? limit : s.end - s.first - offset;
     return range->reverse ? (struct db_range){s.end - offset - limit, s.end - offset}
                           : (struct db_range){s.first + offset, s.first + offset + limit};
+}
+
+/* Like find_ranks(), for commands that return or remove the members. If scores and names have different orders, these
+ * ranks can have members outside a range of names. The result ends before the first such member. */
+static struct db_range find_members(struct db_elements *set, const struct range *range)
+{
+    struct db_element member;
+    struct db_range s = find_ranks(set, range);
+    if (range->kind != RANGE_NAME || !has_several_scores(set))
+        return s;
+    uint64_t inside = 0;
+    struct db_walk w = db_elements_walk(set, s, range->reverse ? DB_BACKWARD : DB_FORWARD);
+    while (db_elements_next(&w, &member) && !is_before(member.name, &range->from, false) &&
+           is_before(member.name, &range->to, true))
+        inside++;
+    return range->reverse ? (struct db_range){s.end - inside, s.end}
+                          : (struct db_range){s.first, s.first + inside};
 }
 
 /* --- reading the words --------------------------------------------------------------------- */
@@ -145,8 +192,8 @@ static void get_range(struct command_call *call, struct range range)
     if (!read_range(call, 2, false, &range) ||
         !db_elements_read(call, call->words[1], DB_ZSET, &set))
         return;
-    struct db_walk w =
-        db_elements_walk(&set, find_ranks(&set, &range), range.reverse ? DB_BACKWARD : DB_FORWARD);
+    struct db_walk w = db_elements_walk(&set, find_members(&set, &range),
+                                        range.reverse ? DB_BACKWARD : DB_FORWARD);
     struct element_form form = reply_members(call->reply, w.left, range.with_scores);
     if (range.with_scores)
         command_reply_walk(&set, w, form.reply);
@@ -193,7 +240,7 @@ static void cmd_zrangestore(struct command_call *call)
     if (!read_range(call, 3, true, &range) ||
         !db_elements_read(call, call->words[2], DB_ZSET, &set))
         return;
-    struct db_walk w = db_elements_walk(&set, find_ranks(&set, &range), DB_FORWARD);
+    struct db_walk w = db_elements_walk(&set, find_members(&set, &range), DB_FORWARD);
     buffer_init(&copies, db_allocator(call));
     while (db_elements_next(&w, &member))
         db_copies_add(&copies, member.name, member.score);
@@ -233,7 +280,7 @@ static void remove_range(struct command_call *call, enum range_kind kind)
     struct range range = {.kind = kind, .limit = -1};
     if (!read_bounds(call, 2, &range) || !db_elements_open(call, call->words[1], DB_ZSET, &set))
         return;
-    struct db_range s = find_ranks(&set, &range);
+    struct db_range s = find_members(&set, &range);
     if (!db_elements_remove_range(&set, s, DB_FORWARD))
         return;
     if (s.end > s.first)
@@ -291,7 +338,7 @@ const struct command commands_sorted_ranges[] = {
      .summary = "Counts the members in a range of scores."},
     {"ZLEXCOUNT", cmd_zlexcount, "sorted-set", ACCESS_READ, .arity = 4,
      .keys = {KEY(1, "RO access")}, .flags = READONLY | FAST, .usage = "key least greatest",
-     .summary = "Counts the members in a lexicographic range. All scores must be equal."},
+     .summary = "Counts the members in a lexicographic range."},
     {"ZREMRANGEBYRANK", cmd_zremrangebyrank, "sorted-set", ACCESS_WRITE, .arity = 4,
      .keys = {KEY(1, "RW delete")}, .flags = WRITE | SLOW, .usage = "key first last",
      .summary = "Removes the members in a range of ranks."},

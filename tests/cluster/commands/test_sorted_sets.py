@@ -72,6 +72,49 @@ def test_ranges_of_large_sorted_sets(pair, rng):
         ask_both(pair, command, "z", *words)
 
 
+@pytest.mark.parametrize("members", (1, 2, 20, MEMBERS))
+def test_ranges_of_names_whose_scores_rise_with_them(pair, rng, members):
+    names = [f"day{i:04}" for i in range(members)]
+
+    def bounds():
+        return [rng.choice(("-", "+", *(mark + rng.choice(names) + end for mark in "[(" for end in ("", "", "x"))))
+                for _ in range(2)]
+
+    for step in 1, 3:  # so many names share a score
+        for _ in range(10):
+            ask_both(pair, "ZADD", "z", *(word for i, name in enumerate(names) for word in (i // step, name)))
+            for _ in range(5):
+                limit = rng.choice(([], ["LIMIT", rng.randrange(5), rng.randrange(-1, 9)]))
+                ask_both(pair, "ZLEXCOUNT", "z", *bounds())
+                ask_both(pair, "ZRANGE", "z", *bounds(), "BYLEX", *rng.choice(([], ["REV"])), *limit)
+                ask_both(pair, "ZRANGESTORE", "copy", "z", *bounds(), "BYLEX", *limit)
+            ask_both(pair, "ZREMRANGEBYLEX", "z", *bounds())
+            ask_both(pair, "ZRANGE", "z", 0, -1)
+
+
+def test_a_range_of_names_has_no_other_member_whatever_the_scores_are(kv, rng):
+    node, names = kv.node(), [b"m%03d" % i for i in range(200)]
+    with Resp(node.host, node.port) as conn:
+        for _ in range(100):
+            conn.value("ZADD", "z", *(word for i, name in enumerate(names) for word in (i + rng.randrange(30), name)))
+            first, last = sorted(rng.sample(names, 2))
+            least, greatest = b"[" + first, rng.choice((b"(" + last, b"+"))
+            inside = {name for name in names if first <= name and (name < last or greatest == b"+")}
+            assert set(conn.value("ZRANGEBYLEX", "z", least, greatest)) <= inside
+            assert set(conn.value("ZREVRANGEBYLEX", "z", greatest, least)) <= inside
+            removed = conn.value("ZREMRANGEBYLEX", "z", least, greatest)
+            gone = set(names) - set(conn.value("ZRANGE", "z", 0, -1))
+            assert len(gone) == removed and gone <= inside
+
+
+def test_scans_match_long_names(pair):
+    name = "long:" + "x" * 70000 + ":end"
+    for scan, write in ("ZSCAN", ["ZADD", 1, name]), ("SSCAN", ["SADD", name]), ("HSCAN", ["HSET", name, 1]):
+        ask_both(pair, write[0], scan, *write[1:])
+        for pattern in "*", "long:*", "*:end", "*:other":
+            ask_both(pair, scan, scan, 0, "MATCH", pattern)
+
+
 def test_algebra_of_large_sorted_sets(pair, rng):
     for key in "abc":
         members = fill(pair, rng, key, lambda rng: rng.uniform(-50, 50))
