@@ -31,7 +31,9 @@ uint64_t db_key_count(const struct command_call *call)
     struct record rec;
     struct store_cursor cursor;
     uint64_t count = 0;
-    if (!keyspace_has_copies(call))
+    if (!keyspace_has_copies(call) &&
+        !store_awaits_first_sweep(call->replica->store, call->replica->started.wall_ms,
+                                  call->now.wall_ms))
         return store_database(call->replica->store, call->database).live;
     for (uint32_t p = 0, work = 0; p < STORE_PARTITIONS; p++, work = 0) {
         store_prefetch_partition(call->replica->store, p);

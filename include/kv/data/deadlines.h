@@ -79,6 +79,10 @@ bool store_has_only_freed(const struct store *s, const struct record *rec);
 /* Returns a lower bound for all deadlines. */
 uint64_t store_earliest_deadline(const struct store *s);
 
+/* Returns true if the counts of live keys may be too high, because the sweep has not caught up since the node started, or
+ * waits for the peers to confirm the clock. */
+bool store_awaits_first_sweep(const struct store *s, uint64_t started_ms, uint64_t wall_ms);
+
 /* Returns true if fields or keys have arrived that had already expired, and the sweep has not finished since. */
 bool store_has_overdue(const struct store *s);
 

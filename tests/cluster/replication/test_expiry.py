@@ -2,7 +2,7 @@
 
 import pytest
 
-from kvtest import eventually
+from kvtest import Clock, eventually
 from resp import Resp
 
 
@@ -41,6 +41,23 @@ def test_the_memory_of_expired_values_comes_back_without_a_read(kv, forms):
     assert node.number("memory_bytes") > 10_000_000
     eventually(lambda: node.number("memory_bytes") < 3_000_000, 15, "expired values are freed")
     eventually(lambda: node.number("keys") == 0, 5, "they are no longer counted")
+
+
+@BOTH
+@pytest.mark.parametrize("count", (1, 2))
+def test_dbsize_leaves_out_what_has_expired_while_the_nodes_were_down(kv, forms, count):
+    clock = Clock(kv.directory / "clock")
+    nodes = [kv.node("node1", data_dir=kv.directory / "data1", clock=clock)]
+    if count == 2:
+        nodes.append(kv.node("node2", data_dir=kv.directory / "data2", clock=clock, peers=nodes[0].address))
+    with nodes[0].connect() as conn:
+        conn.pipeline(forms["SETEX"].format(f"k{i}", 1000 if i >= 7 else 9000, "v").encode() for i in range(50_000))
+    for node in nodes:
+        node.stop()
+    clock.set(2000)
+    for node in nodes:
+        node.start()
+    assert nodes[0].wait_ready().cmd("DBSIZE") == "7"
 
 
 @BOTH
