@@ -72,11 +72,6 @@ struct saving_state saving_state_of(const struct clients *clients, bool of_leade
 /* slots.c: prints the facts about the shards. */
 void slots_tell(const struct facts *f);
 
-/* slots.c, for a sharded client: the role that CLUSTER NODES gives to the client's node, in INFO and as the reply of ROLE.
- * The first function returns the replication offset. */
-uint64_t slots_tell_role(const struct facts *f);
-void slots_reply_role(struct command_call *call);
-
 /* leader_port.c: prints the facts about the leader. */
 void leader_port_tell(const struct facts *f);
 

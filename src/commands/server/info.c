@@ -14,6 +14,7 @@
 #include "kv/peer/barrier.h"
 #include "kv/peer/mesh.h"
 #include "kv/script/scripts.h"
+#include "roles.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -277,18 +278,11 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "acl_access_denied_channel", denied[ACCESS_REFUSES_CHANNEL]);
 }
 
-/* Every node accepts writes, so each is a master, except in a Redis Cluster. The id names this run of the node, and the offset
- * counts the bytes of the records that it has written. */
+/* The id names this run of the node. */
 static void tell_replication(const struct facts *f)
 {
-    uint64_t offset = f->clients->replica->written_bytes;
     struct problem_details replicas;
-    if (f->is_sharded) {
-        offset = slots_tell_role(f);
-    } else {
-        fact_text(f, "role", "master");
-        fact_info(f, "connected_slaves", 0);
-    }
+    uint64_t offset = roles_tell(f);
     (void)problem_of_replicas(f->clients, f->now, &replicas);
     if (replicas.limit != 0)
         fact_info(f, "min_slaves_good_slaves", replicas.n);

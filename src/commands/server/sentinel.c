@@ -12,6 +12,7 @@
 #include "kv/peer/link.h"
 #include "kv/peer/mesh.h"
 #include "places.h"
+#include "roles.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -184,18 +185,6 @@ static void cmd_sentinel_help(struct command_call *call)
     subcommand_help(call, lines, sizeof lines / sizeof lines[0]);
 }
 
-static void cmd_role(struct command_call *call)
-{
-    if (call->session->is_sharded) {
-        slots_reply_role(call);
-        return;
-    }
-    reply_list(call->reply, 3);
-    reply_value_text(call->reply, "master");
-    reply_number(call->reply, 0);
-    reply_list(call->reply, 0);
-}
-
 /* --- messages -------------------------------------------------------------------------------- */
 
 /* The mark of a tunnel has a bit for each of these subscriptions, and above them the client's enum reply_form. */
@@ -305,7 +294,7 @@ static const struct command subcommands_sentinel[] = {
 };
 
 const struct command commands_sentinel[] = {
-    {"ROLE", cmd_role, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
+    {"ROLE", roles_reply, "server", ACCESS_MONITOR, .arity = 1, .flags = FAST | LOADING | NO_SCRIPT,
      .usage = "", .summary = "Returns the replication role, which is master on every node.",
      .info = "+@admin +@dangerous"},
     {"SENTINEL", subcommand_run, "server", ACCESS_MONITOR, .arity = -2,

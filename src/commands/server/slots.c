@@ -11,6 +11,7 @@
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 #include "places.h"
+#include "roles.h"
 #include "slot_keys.h"
 
 #include <inttypes.h>
@@ -119,87 +120,16 @@ static void list_shard(const struct command_call *call, uint32_t shard, struct l
     entrance->is_down = false;
 }
 
-/* --- roles ----------------------------------------------------------------------------------- */
-
-/* The leader answers for all nodes, so none lags. Lettuce takes a replica with the offset 0 for empty. */
-static uint64_t shown_offset(const struct command_call *call)
+uint32_t slots_list_running(const struct command_call *call, struct place *places)
 {
-    return 1 + call->replica->written_bytes;
-}
-
-static void tell_master(const struct facts *f, const struct place *master)
-{
-    fact_text(f, "role", "slave");
-    fact_text(f, "master_host", "%s", master->host);
-    fact_info(f, "master_port", master->port);
-    fact_text(f, "master_link_status", "up");
-    fact_info(f, "master_last_io_seconds_ago", 0);
-    fact_info(f, "master_sync_in_progress", 0);
-    fact_info(f, "slave_repl_offset", shown_offset(f->call));
-    fact_info(f, "connected_slaves", 0);
-}
-
-/* Lists the master of this shard, and those replicas that are up. */
-static void list_running(const struct command_call *call, struct listing *l)
-{
-    uint32_t kept = 1;
-    list_shard(call, call->clients->shards->own, l);
-    for (uint32_t i = 1; i < l->count; i++) {
-        if (!l->nodes[i].is_down)
-            l->nodes[kept++] = l->nodes[i];
-    }
-    l->count = kept;
-}
-
-uint64_t slots_tell_role(const struct facts *f)
-{
-    uint64_t offset = shown_offset(f->call);
     struct listing l;
-    list_running(f->call, &l);
-    if (shards_is_at_replica(f->call->session)) {
-        tell_master(f, &l.nodes[0].place);
-        return offset;
+    uint32_t count = 0;
+    list_shard(call, call->clients->shards->own, &l);
+    for (uint32_t i = 0; i < l.count; i++) {
+        if (i == 0 || !l.nodes[i].is_down)
+            places[count++] = l.nodes[i].place;
     }
-    fact_text(f, "role", "master");
-    fact_info(f, "connected_slaves", l.count - 1);
-    for (uint32_t i = 1; i < l.count; i++)
-        buffer_printf(f->out,
-                      "slave%" PRIu32 ":ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0\n",
-                      i - 1, l.nodes[i].place.host, (unsigned)l.nodes[i].place.port, offset);
-    return offset;
-}
-
-static void reply_as_text(struct reply *r, uint64_t number)
-{
-    char text[24];
-    snprintf(text, sizeof text, "%" PRIu64, number);
-    reply_value_text(r, text);
-}
-
-void slots_reply_role(struct command_call *call)
-{
-    struct reply *r = call->reply;
-    struct listing l;
-    list_running(call, &l);
-    if (shards_is_at_replica(call->session)) {
-        reply_list(r, 5);
-        reply_value_text(r, "slave");
-        reply_value_text(r, l.nodes[0].place.host);
-        reply_number(r, l.nodes[0].place.port);
-        reply_value_text(r, "connected");
-        reply_number(r, (int64_t)shown_offset(call));
-        return;
-    }
-    reply_list(r, 3);
-    reply_value_text(r, "master");
-    reply_number(r, (int64_t)shown_offset(call));
-    reply_list(r, l.count - 1);
-    for (uint32_t i = 1; i < l.count; i++) {
-        reply_list(r, 3);
-        reply_value_text(r, l.nodes[i].place.host);
-        reply_as_text(r, l.nodes[i].place.port);
-        reply_as_text(r, shown_offset(call));
-    }
+    return count;
 }
 
 /* --- replies --------------------------------------------------------------------------------- */
@@ -283,7 +213,7 @@ static void cmd_cluster_shards(struct command_call *call)
         reply_value_text(r, "nodes");
         reply_list(r, l.count);
         for (uint32_t i = 0; i < l.count; i++)
-            reply_listed(r, &l.nodes[i], i == 0, shown_offset(call));
+            reply_listed(r, &l.nodes[i], i == 0, roles_offset(call));
     }
 }
 

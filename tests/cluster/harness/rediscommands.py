@@ -527,8 +527,8 @@ def same(words, theirs, ours):
     if name in TIMES:
         near = theirs.value > 0 and ours.value > 0
         return near and abs(theirs.value - ours.value) <= NEAR_S * TIMES[name]
-    if name == "role":  # without the offset of the replication
-        return theirs.plain()[::2] == ours.plain()[::2]
+    if name == "role":  # only simple-kv has replicas in these tests
+        return theirs.plain()[0] == ours.plain()[0] and len(theirs.value) == len(ours.value)
     if name == "waitaof":  # only simple-kv has a journal in these tests
         return theirs.plain()[1:] == ours.plain()[1:]
     if name in redisstreams.TIMED:

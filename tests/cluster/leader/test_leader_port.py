@@ -1,5 +1,6 @@
 """The leader port of real nodes: it works like the local port, through every node, and survives the leader."""
 
+import re
 import select
 import signal
 import socket
@@ -93,6 +94,46 @@ def test_a_write_that_waits_for_a_leader_runs_only_if_its_client_is_still_there(
             other.start()
         assert stays.rest() == b"+OK\r\n"
     assert ask(node, "KEYS", "*") == [b"stays"]
+
+
+def test_a_ticket_that_appears_after_watch_sells_once(kv):
+    cluster = start_cluster(kv)
+
+    def claim(conn):
+        for words in ["MULTI"], ["DEL", "ticket"], ["INCR", "sold"]:
+            conn.value(*words)
+        return conn.value("EXEC")
+
+    with connect(cluster[0]) as ann, connect(cluster[1]) as bob:
+        ann.value("WATCH", "ticket")
+        ask(cluster[2], "SET", "ticket", "seat 7")
+        bob.value("WATCH", "ticket")
+        assert ann.value("GET", "ticket") == bob.value("GET", "ticket") == b"seat 7"
+        assert [claim(bob), claim(ann)] == [[1, 1], None]
+
+
+def replicas_of(conn):
+    """The ports of the replicas, on which INFO and ROLE must agree."""
+    info = conn.value("INFO", "replication").decode()
+    ports = [int(port) for port in re.findall(r"^slave\d+:ip=127.0.0.1,port=(\d+),state=online,", info, re.M)]
+    assert f"role:master\r\nconnected_slaves:{len(ports)}\r\n" in info
+    assert [int(port) for _, port, _ in conn.value("ROLE")[2]] == ports
+    return sorted(ports)
+
+
+def test_info_and_role_list_the_replicas_that_wait_counts(kv):
+    cluster = start_cluster(kv)
+    leader, (stays, goes) = wait_leader(cluster), followers(cluster)
+    with connect(leader) as led, connect(stays) as forwarded, Resp(leader.host, leader.port) as local:
+        for conn in led, forwarded:
+            conn.value("SET", "k", "v")
+            assert conn.value("WAIT", 2, 0) == 2
+            assert replicas_of(conn) == sorted(map(leader_port, (stays, goes)))
+        assert replicas_of(local) == []  # a client would read stale values from them
+        goes.stop()
+        eventually(lambda: b"connected_slaves:1" in led.value("INFO", "replication"), 15, "one replica has left")
+        led.value("SET", "k", "w")
+        assert led.value("WAIT", 1, 0) == 1 and replicas_of(led) == [leader_port(stays)]
 
 
 def test_wait_counts_a_renamed_node_once(kv):

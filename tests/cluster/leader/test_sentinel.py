@@ -86,7 +86,7 @@ def test_both_ports_of_every_node_name_the_leader(kv):
             assert {(one["name"], f"{one['ip']}:{one['port']}", one["flags"]) for one in others} == \
                 {(other.name, address(other), "sentinel") for other in cluster if other is not node}
             assert conn.value("SENTINEL", "replicas", "shop") == conn.value("SENTINEL", "slaves", "shop") == []
-            assert conn.value("ROLE")[::2] == [b"master", []]
+            assert conn.value("ROLE")[0] == b"master"
     with connect(leader, protocol=3) as conn:
         assert conn.ask("SENTINEL", "master", "shop").kind == "%"
         assert conn.value("SENTINEL", "get-master-addr-by-name", "mymaster") is None

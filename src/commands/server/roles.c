@@ -1,0 +1,109 @@
+/* The role of a node, in INFO and as the reply of ROLE.
+ *
+ * Every node accepts writes, so it is a master, except to a cluster client at a follower. On the leader port, the replicas are the
+ * other leader ports, so that clients know how many nodes WAIT can count. A client that reads from them still reaches the leader.
+ * A local port lists no replicas, because reads from them would miss the client's own writes. */
+#include "roles.h"
+
+#include "kv/client/clients.h"
+#include "kv/client/shard_map.h"
+#include "kv/client/shards.h"
+#include "kv/data/replica.h"
+#include "kv/peer/mesh.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* The master is first. Without shards, its place is not set. */
+struct roles {
+    struct place places[1 + MEMBERS_MAX];
+    uint32_t count;
+};
+
+_Static_assert(SHARD_NODES_MAX <= 1 + MEMBERS_MAX, "struct roles has room for a shard");
+
+static void roles_list(const struct command_call *call, struct roles *roles)
+{
+    const struct members *members = &call->clients->mesh->members;
+    if (call->session->is_sharded) {
+        roles->count = slots_list_running(call, roles->places);
+        return;
+    }
+    roles->count = 1;
+    for (uint32_t i = 0; call->session->of_leader_port && i < members->count; i++) {
+        const struct member *m = members->list[i];
+        if (m->leader_port != 0 && m->forgotten_ms == 0 && mesh_hears(m))
+            roles->places[roles->count++] = place_of(call->session, m);
+    }
+}
+
+/* The leader answers for all nodes, so none lags. Lettuce takes a replica of a shard with the offset 0 for empty. */
+uint64_t roles_offset(const struct command_call *call)
+{
+    return call->session->is_sharded + call->replica->written_bytes;
+}
+
+static void roles_tell_master(const struct facts *f, const struct place *master)
+{
+    fact_text(f, "role", "slave");
+    fact_text(f, "master_host", "%s", master->host);
+    fact_info(f, "master_port", master->port);
+    fact_text(f, "master_link_status", "up");
+    fact_info(f, "master_last_io_seconds_ago", 0);
+    fact_info(f, "master_sync_in_progress", 0);
+    fact_info(f, "slave_repl_offset", roles_offset(f->call));
+    fact_info(f, "connected_slaves", 0);
+}
+
+uint64_t roles_tell(const struct facts *f)
+{
+    struct roles roles;
+    uint64_t offset = roles_offset(f->call);
+    roles_list(f->call, &roles);
+    if (shards_is_at_replica(f->call->session)) {
+        roles_tell_master(f, &roles.places[0]);
+        return offset;
+    }
+    fact_text(f, "role", "master");
+    fact_info(f, "connected_slaves", roles.count - 1);
+    for (uint32_t i = 1; i < roles.count; i++)
+        buffer_printf(f->out,
+                      "slave%" PRIu32 ":ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0\n",
+                      i - 1, roles.places[i].host, (unsigned)roles.places[i].port, offset);
+    return offset;
+}
+
+static void reply_as_text(struct reply *r, uint64_t number)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    reply_value_text(r, text);
+}
+
+void roles_reply(struct command_call *call)
+{
+    struct reply *r = call->reply;
+    struct roles roles;
+    roles_list(call, &roles);
+    /* As in Redis, a master without replicas has no offset. */
+    uint64_t offset = call->session->is_sharded || roles.count > 1 ? roles_offset(call) : 0;
+    if (shards_is_at_replica(call->session)) {
+        reply_list(r, 5);
+        reply_value_text(r, "slave");
+        reply_value_text(r, roles.places[0].host);
+        reply_number(r, roles.places[0].port);
+        reply_value_text(r, "connected");
+        reply_number(r, (int64_t)offset);
+        return;
+    }
+    reply_list(r, 3);
+    reply_value_text(r, "master");
+    reply_number(r, (int64_t)offset);
+    reply_list(r, roles.count - 1);
+    for (uint32_t i = 1; i < roles.count; i++) {
+        reply_list(r, 3);
+        reply_value_text(r, roles.places[i].host);
+        reply_as_text(r, roles.places[i].port);
+        reply_as_text(r, offset);
+    }
+}
