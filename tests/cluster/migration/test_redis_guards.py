@@ -34,6 +34,20 @@ def test_min_replicas_to_write_refuses_writes_while_peers_are_missing(kv):
         assert NO_REPLICAS in client.ask("EXEC").raw and client.value("GET", "k") == b"v"
 
 
+def test_noreplicas_says_whether_the_node_has_the_write(kv):
+    """docs/guide/clients.md promises these words."""
+    node = kv.node(min_acks=1, ack_timeout=50, min_replicas_to_write=1)
+    requests = [["INCR n"], ["EVAL return(redis.call('INCR','n')) 0"], ["MULTI", "INCR n", "EXEC"]]
+    with Resp(node.host, node.port) as client:
+        for demanded, has_run in (1, False), (0, True):
+            client.value("CONFIG", "SET", "min-replicas-to-write", demanded)
+            for request in requests:
+                before = client.value("GET", "n")
+                replies = b"".join(client.ask(*command.split()).raw for command in request)
+                assert b"NOREPLICAS " in replies and (client.value("GET", "n") != before) == has_run
+                assert replies.endswith(b"this node has the write\r\n") == has_run, replies
+
+
 def test_min_replicas_to_write_shows_in_the_status_and_stops_a_restore(kv, tmp_path):
     node, reason = kv.node("node1"), "0 peers answer, and min-replicas-to-write demands 1"
     cli, backup = Cli([node], KV_BINARY=BINARY), tmp_path / "backup"
