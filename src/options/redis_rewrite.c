@@ -16,12 +16,14 @@
 #define REWRITE_LINE_BYTES     512
 #define REWRITE_ARGUMENTS_MAX  1024
 #define REWRITE_ACL_BYTES_MAX  4096
+#define REWRITE_APPEND_ONLY    "appendonly"
 #define REWRITE_ACL_NAME       "system.posix_acl_access"
 
 struct conf_rewrite {
     const struct options *o;
     char **env;
     const char *const *values;
+    const char *append_only;
     char *reason;
     size_t reason_bytes;
     char path[sizeof((struct options *)NULL)->config_path + 8]; /* of the new file */
@@ -98,12 +100,17 @@ static void rewrite_print(const struct conf_rewrite *r, FILE *out)
 {
     struct bytes text = bytes_of(r->text, r->text_bytes), name;
     const bool includes = rewrite_has_include(text);
-    bool is_written[SETTING_IDS] = {false}, line_is_open = false;
+    bool is_written[SETTING_IDS] = {false}, has_append_only = false, line_is_open = false;
     char line[REWRITE_LINE_BYTES];
     while (text.size > 0) {
         const struct bytes old = rewrite_take_line(&text, &name);
         const enum setting_id id = setting_find(name);
-        if (id == SETTING_IDS || r->values[id] == NULL) {
+        if (r->append_only != NULL &&
+            bytes_equal_ignoring_case(name, bytes_text(REWRITE_APPEND_ONLY))) {
+            if (!includes && !has_append_only)
+                fprintf(out, REWRITE_APPEND_ONLY " %s\n", r->append_only);
+            has_append_only = !includes;
+        } else if (id == SETTING_IDS || r->values[id] == NULL) {
             fwrite(old.data, 1, old.size, out);
             line_is_open = old.data[old.size - 1] != '\n';
         } else if (!includes && !is_written[id]) {
@@ -114,6 +121,8 @@ static void rewrite_print(const struct conf_rewrite *r, FILE *out)
     }
     if (line_is_open)
         fputc('\n', out);
+    if (r->append_only != NULL && !has_append_only)
+        fprintf(out, REWRITE_APPEND_ONLY " %s\n", r->append_only);
     for (enum setting_id id = 0; id < SETTING_IDS; id++) {
         if (r->values[id] == NULL || is_written[id])
             continue;
@@ -169,6 +178,10 @@ static int rewrite_try(struct conf_rewrite *r)
         return rewrite_fail(r, EINVAL,
                             "with save \"\", the node would start without its data; add "
                             "appendonly yes to the file");
+    if (error == 0 && r->append_only != NULL &&
+        (r->next.append_only == OPTIONS_APPEND_YES) != (strcmp(r->append_only, "yes") == 0))
+        return rewrite_fail(r, EINVAL,
+                            "the command line overrides appendonly of the file; change it there");
     for (enum setting_id id = 0; error == 0 && id < SETTING_IDS; id++)
         error = r->values[id] == NULL ? 0 : rewrite_try_value(r, id);
     return error;
@@ -260,7 +273,7 @@ static int rewrite_run(struct conf_rewrite *r)
     return error;
 }
 
-int options_rewrite(const struct options *o, char **env, const char *const values[SETTING_IDS],
+int options_rewrite(const struct options *o, char **env, struct options_changes changes,
                     char *reason, size_t size)
 {
     struct conf_rewrite *r = calloc(1, sizeof *r);
@@ -270,7 +283,8 @@ int options_rewrite(const struct options *o, char **env, const char *const value
     }
     r->o = o;
     r->env = env;
-    r->values = values;
+    r->values = changes.values;
+    r->append_only = changes.append_only;
     r->reason = reason;
     r->reason_bytes = size;
     const int error = rewrite_run(r);

@@ -122,10 +122,12 @@ static void process_describe(void *owner, const char *name, char *text, size_t s
     options_describe(h->loop->options, name, text, size);
 }
 
-static bool process_rewrite(void *owner, const char *const *values, char *reason, size_t size)
+static bool process_rewrite(void *owner, const char *const *values, const char *append_only,
+                            char *reason, size_t size)
 {
     const struct host *h = owner;
-    if (options_rewrite(h->loop->options, environ, values, reason, size) != 0)
+    const struct options_changes changes = {values, append_only};
+    if (options_rewrite(h->loop->options, environ, changes, reason, size) != 0)
         return false;
     log_write(&h->loop->log, LOG_LEVEL_INFO, "CONFIG REWRITE has changed %s",
               h->loop->options->config_path);

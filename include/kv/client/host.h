@@ -94,7 +94,8 @@ struct node_host {
     /* Writes the value of a setting that only the options know, with at most `size` bytes. */
     void (*describe)(void *owner, const char *name, char *text, size_t size);
     /* Changes the redis.conf, as options_rewrite() does. */
-    bool (*rewrite)(void *owner, const char *const *values, char *reason, size_t size);
+    bool (*rewrite)(void *owner, const char *const *values, const char *append_only, char *reason,
+                    size_t size);
     const struct node_converter *converter;
 };
 

@@ -22,6 +22,9 @@ struct rdb_saves {
     const char *name; /* of the file, borrowed; NULL = the node writes no dump */
     char rules[RDB_SAVES_RULES_BYTES]; /* Redis' setting `save`: pairs of seconds and changes */
     enum rdb_at_stop at_stop;
+    /* "yes" or "no" from CONFIG SET appendonly, until CONFIG REWRITE has stored it; or NULL. It decides only whether a start
+     * loads a dump. */
+    const char *append_only;
     uint64_t wanted, begun, ended, succeeded; /* the number of the last such save */
     uint64_t count; /* of successful saves */
     struct oplog_position needed; /* the wanted save must have the log up to here */

@@ -396,6 +396,15 @@ static void note_no_effect(struct command_call *call, const struct setting_list 
     }
 }
 
+static void note_append_only(struct command_call *call)
+{
+    for (size_t i = 2; call->clients->storage != NULL && i < call->word_count; i += 2) {
+        if (command_word_is(call, i, "APPENDONLY"))
+            call->clients->rdb_saves.append_only =
+                command_word_is(call, i + 1, "YES") ? "yes" : "no";
+    }
+}
+
 /* Checks all changes before it makes any. */
 static void cmd_config_set(struct command_call *call)
 {
@@ -426,6 +435,7 @@ static void cmd_config_set(struct command_call *call)
             tuning_set(call, changes[i].setting->id, changes[i].text);
     }
     note_no_effect(call, &list);
+    note_append_only(call);
     reply_ok(call->reply);
 }
 

@@ -70,7 +70,7 @@ static bool rewrite_make_plan(struct command_call *call, struct rewrite_plan *pl
 static bool rewrite_file(struct clients *clients, const char *const values[SETTING_IDS],
                          char reason[REWRITE_REASON_BYTES])
 {
-    if (!clients->host.rewrite(clients->host.owner, values, reason, REWRITE_REASON_BYTES))
+    if (!clients->host.rewrite(clients->host.owner, values, NULL, reason, REWRITE_REASON_BYTES))
         return false;
     if (values[SETTING_EVENTS] != NULL)
         clients->replica->config.events = events_setting(clients);
@@ -112,6 +112,22 @@ static bool rewrite_follow_plan(struct command_call *call, const struct rewrite_
     else
         return true;
     return false;
+}
+
+/* The node journals its writes with either value, so a failure is no error. */
+static void rewrite_append_only(struct command_call *call)
+{
+    static const char *const NO_VALUES[SETTING_IDS] = {NULL};
+    struct clients *clients = call->clients;
+    const char *value = clients->rdb_saves.append_only;
+    char reason[REWRITE_REASON_BYTES];
+    if (value == NULL || facts_of(clients, call->now, NULL, false).process.config_file == NULL)
+        return;
+    if (clients->host.rewrite(clients->host.owner, NO_VALUES, value, reason, sizeof reason))
+        clients->rdb_saves.append_only = NULL;
+    else
+        notice_add(&call->replica->notices, NOTICE_WARN,
+                   "CONFIG REWRITE has left out appendonly %s: %s", value, reason);
 }
 
 /* --- the file `members` ---------------------------------------------------------------------- */
@@ -164,6 +180,7 @@ void cmd_config_rewrite(struct command_call *call)
     }
     if (!rewrite_make_plan(call, &plan) || !rewrite_follow_plan(call, &plan))
         return;
+    rewrite_append_only(call);
     /* Redis also writes its users into the file. They must not keep the settings from being written. */
     if (stored_users_refuse_save(call))
         return;
