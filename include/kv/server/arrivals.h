@@ -16,7 +16,6 @@
 #define ARRIVALS_SERVED ".dump-served"
 
 struct file_disk;
-struct segment_header;
 
 enum arrival {
     ARRIVAL_NONE, /* the node has written the dump, or has seen it at its last start */
@@ -52,7 +51,7 @@ struct arrivals {
     bool has_note;
     bool is_in_place; /* the directory was not copied since the note */
     bool is_untouched; /* nor were its files moved, or given to another owner */
-    uint64_t written_ns, changed_ns, origin; /* of the last segment of the journal */
+    uint64_t written_ns, changed_ns; /* of the last segment of the journal */
     bool has_stopped; /* the last run has ended with a clean stop */
 };
 
@@ -65,17 +64,13 @@ enum arrival arrivals_judge_dump(const struct arrivals *a, const char *name, boo
 /* True if the file has certainly come while the node was stopped. */
 bool arrivals_has_come(const struct arrivals *a, const char *path);
 
-/* The same for a backup, unless a job or the node has stored it there. backup_dir: the option. */
-bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
-                              const struct segment_header *header, const char *backup_dir);
-
 /* True if the directory remembers other nodes. */
 bool arrivals_has_members(int directory);
 
 /* True if a save has renamed this dump, and was killed before its last note. */
 bool arrivals_is_save_unfinished(int directory, const char *name);
 
-/* Notes the present files as known. Like the next function, it returns 0 or an error. */
+/* Notes the present files as known. dump_name: "" = except the dump. Like the next function, it returns 0 or an error. */
 int arrivals_note_start(int directory, const char *dump_name, bool is_own);
 
 /* Call it after the history has linked the last segment, or has removed that link: either changes its ctime. */

@@ -3,8 +3,8 @@
  *
  * The storage starts from a plain backup that is alone with files of other kinds. So this unpacks a
  * backup that was packed with zstd, copies one to which there is only a link, and removes the empty
- * journal of a node that has never had any data. If the node has data, a new dump.rdb replaces it, or the
- * start fails: see kv/server/arrivals.h. Files that were there before are not used, and the log says so.
+ * journal of a node that has never had any data. If the node has data, only a new file that Redis would load
+ * counts (kv/server/arrivals.h): it replaces the data, or the start fails. The log names all other files.
  *
  * The backup stays under another name: see kv/server/given_file.h.
  *
@@ -22,9 +22,11 @@
 struct shard_map;
 
 /* Blocks until the backup is ready: must be called before the event loop runs. Returns false after
- * logging why the node cannot start. No data is lost then. map: of --shards, or NULL. */
+ * logging why the node cannot start. No data is lost then. map: of --shards, or NULL.
+ * *defers_dump: out: a new dump was ignored for `appendonly yes`. It must stay new for a start without that setting. */
 bool initial_backup_prepare(struct file_disk *d, const struct options *o,
-                            const struct shard_map *map, struct progress *progress);
+                            const struct shard_map *map, struct progress *progress,
+                            bool *defers_dump);
 
 /* The same for a node in memory only, which has just o->dump_dir. *backup: out: a file without a name that has the keys of
  * the dump; NULL if there is no dump, or if the node has or had peers. */

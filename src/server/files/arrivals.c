@@ -121,7 +121,6 @@ static void find_last_write(struct arrivals *a, struct file_disk *d)
             continue;
         last = header.number;
         a->written_ns = ns_of(status.st_mtim);
-        a->origin = header.origin;
         a->has_stopped = ends_with_stop(a->directory, name, status.st_size);
         a->changed_ns = ns_of(status.st_ctim);
         a->is_untouched = a->is_in_place &&
@@ -192,19 +191,6 @@ bool arrivals_has_come(const struct arrivals *a, const char *path)
     struct stat status;
     return a->is_untouched && fstatat(a->directory, path, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
            came_after_last_write(a, &status) && ns_of(status.st_ctim) > a->note.started_ns;
-}
-
-/* After a kill, a backup that the last run has made can be newer than the journal. */
-bool arrivals_has_backup_come(const struct arrivals *a, const char *name,
-                              const struct segment_header *header, const char *backup_dir)
-{
-    struct stat own, other;
-    bool is_backup_dir = stat(backup_dir, &other) == 0 && fstat(a->directory, &own) == 0 &&
-                         own.st_dev == other.st_dev && own.st_ino == other.st_ino;
-    bool is_current = header->created_ms >= a->written_ns / 1000000;
-    bool is_stored =
-        !a->has_stopped && header->origin == a->origin && (is_backup_dir || is_current);
-    return !is_stored && arrivals_has_come(a, name);
 }
 
 /* Members come first in the file, and only their lines have a blank before any "=": see members_file.c. */

@@ -48,10 +48,12 @@ static bool persistence_prepare(struct persistence *p, const struct shard_map *m
     struct disk *d = &p->disk.disk;
     d->make_room = persistence_drop_history;
     d->owner = p;
-    bool is_prepared = initial_backup_prepare(&p->disk, p->loop->options, map, progress);
+    bool is_prepared =
+        initial_backup_prepare(&p->disk, p->loop->options, map, progress, &p->defers_dump);
     if (!is_prepared && d->make_room == NULL) {
         log_write(&p->loop->log, LOG_LEVEL_WARN, "removed the history to make room; trying again");
-        is_prepared = initial_backup_prepare(&p->disk, p->loop->options, map, progress);
+        is_prepared =
+            initial_backup_prepare(&p->disk, p->loop->options, map, progress, &p->defers_dump);
     }
     d->make_room = NULL;
     return is_prepared;
@@ -200,7 +202,7 @@ bool persistence_load(struct persistence *p)
         warn_of_memory(p);
         given_file_note_loaded(p->disk.directory, &p->loop->node->replica.vector,
                                restore_origin(p->storage->recovery.begun.wall_ms));
-        const char *dump = p->loop->options->dump_name;
+        const char *dump = p->defers_dump ? "" : p->loop->options->dump_name;
         if (!p->disk.unclaimed) /* an error does not count: a node also starts on a full disk */
             (void)arrivals_note_start(p->disk.directory, dump,
                                       own_dump_is(p->disk.directory, dump));

@@ -23,6 +23,7 @@ struct persistence {
     struct file_disk disk;
     struct storage *storage; /* NULL = memory only; owned */
     FILE *dump; /* what a node in memory only starts from, until it is restored; owned, or NULL */
+    bool defers_dump; /* see initial_backup_prepare() */
     bool stopping; /* storage_stop was called */
     bool has_stopped; /* the storage has finished its stop */
     bool rewriting; /* the stop writes lost files again */

@@ -37,8 +37,8 @@ struct finding {
     const struct options *options;
     const struct shard_map *map; /* NULL = there are no shards */
     struct arrivals arrivals;
-    char arrived[NAME_BYTES]; /* name of a backup that has come since the node stopped; "" = none */
     bool replaces; /* the dump replaces the node's data */
+    bool defers_dump; /* it would without appendonly yes, or the start would fail */
     struct buffer data; /* names of segments and snapshots, NAME_BYTES each */
     uint32_t backups;
     char backup[NAME_BYTES]; /* name of the last one */
@@ -220,9 +220,6 @@ static void initial_backup_look_at(struct finding *f, const char *name)
         f->of_redis = is_of_redis(&segment);
         f->dumps += f->of_redis;
         f->has_named_dump |= f->of_redis && strcmp(name, f->options->dump_name) == 0;
-        if (!f->of_redis && arrivals_has_backup_come(&f->arrivals, name, &segment.reader.header,
-                                                     f->options->backup_dir))
-            snprintf(f->arrived, sizeof f->arrived, "%s", name);
         f->packed = segment.plain.zstd != NULL;
         f->plain = type == S_IFREG && !f->packed && segment.taken == SEGMENT_HEADER_BYTES &&
                    strlen(name) < DISK_NAME_BYTES;
@@ -468,6 +465,8 @@ static int use_backup(struct finding *f, struct log *log)
         return data ? 0
                     : initial_backup_tell(log, f->unreadable[0] == 0 ? 0 : f->error, f->unreadable,
                                           "read", NULL);
+    if (f->backups == 1 && f->has_named_dump && f->defers_dump)
+        return 0; /* the log has named it */
     if (f->backups > 1 && !data)
         return initial_backup_tell(log, -EEXIST, f->backup, "choose",
                                    "there are others; leave only the one to start from");
@@ -539,7 +538,8 @@ static void tell_unused_aof(const char *name, const char *why, struct log *log)
     if (name[0] != 0)
         log_write(log, LOG_LEVEL_WARN,
                   "%s of Redis in the data directory is not loaded, because %s; if the node has "
-                  "all keys, move it elsewhere",
+                  "all keys, move it elsewhere; otherwise start a Redis from it, and use "
+                  "./kv-cli.sh import",
                   name, why);
 }
 
@@ -557,30 +557,45 @@ static int use_aof(struct finding *f, struct log *log)
     return adopt_converted(f, f->aof.name, log);
 }
 
-/* Returns the name of a backup or of append-only files that have come since the node stopped, or NULL. */
-static const char *other_arrival(const struct finding *f)
+static bool aof_has_come(const struct finding *f)
 {
-    bool has_aof = arrivals_has_come(&f->arrivals, f->aof.name);
+    bool has_come = arrivals_has_come(&f->arrivals, f->aof.name);
     for (size_t i = 0; i < aof_list_count(&f->aof); i++)
-        has_aof = has_aof || arrivals_has_come(&f->arrivals, aof_list_path(&f->aof, i));
-    if (has_aof && f->options->append_only != OPTIONS_APPEND_NO)
-        return f->aof.name;
-    return f->arrived[0] != 0 ? f->arrived : NULL;
+        has_come = has_come || arrivals_has_come(&f->arrivals, aof_list_path(&f->aof, i));
+    return has_come;
+}
+
+/* Without the settings of Redis, no script expects that each start loads the first dump again. */
+static enum arrival dump_arrival(const struct finding *f)
+{
+    const char *name = f->options->dump_name;
+    enum arrival arrival =
+        arrivals_judge_dump(&f->arrivals, name, own_dump_is(f->disk->directory, name));
+    return arrival == ARRIVAL_AGAIN && !f->options->writes_dump ? ARRIVAL_NONE : arrival;
+}
+
+/* For a new file that Redis would load instead of the node's data. */
+static int use_arrival(struct finding *f, const char *name, bool is_meant, struct log *log)
+{
+    f->replaces = initial_choice_may_replace(f->disk, f->options, name, is_meant, log);
+    snprintf(f->backup, sizeof f->backup, "%s", name);
+    f->has_named_dump = true;
+    return f->replaces ? use_dump(f, log) : -EINVAL;
 }
 
 static int use_files(struct finding *f, struct log *log)
 {
-    const char *dump = f->options->dump_name, *other = other_arrival(f);
-    enum arrival arrival =
-        arrivals_judge_dump(&f->arrivals, dump, own_dump_is(f->disk->directory, dump));
-    if (arrival == ARRIVAL_AGAIN && f->options->append_only == OPTIONS_APPEND_YES)
-        arrival = ARRIVAL_NONE; /* Redis would not load it again, either */
-    if ((other != NULL || arrival != ARRIVAL_NONE) && !data_is_blank(f)) {
-        f->replaces = initial_choice_may_replace(f->disk, f->options, other != NULL ? other : dump,
-                                                 other == NULL && arrival == ARRIVAL_CERTAIN, log);
-        snprintf(f->backup, sizeof f->backup, "%s", dump);
-        f->has_named_dump = true;
-        return f->replaces ? use_dump(f, log) : -EINVAL;
+    const enum options_append_only appends = f->options->append_only;
+    const enum arrival arrival = dump_arrival(f);
+    const bool has_new_aof = appends != OPTIONS_APPEND_NO && aof_has_come(f);
+    if (appends == OPTIONS_APPEND_YES && has_new_aof && !data_is_blank(f))
+        return use_arrival(f, f->aof.name, false, log);
+    if (arrival != ARRIVAL_NONE && !data_is_blank(f)) {
+        if (appends != OPTIONS_APPEND_YES)
+            return use_arrival(f, f->options->dump_name, arrival == ARRIVAL_CERTAIN && !has_new_aof,
+                               log);
+        f->defers_dump = true;
+        initial_choice_tell_ignored(f->disk, f->options, log);
     }
     if (f->aof.name[0] == 0 && f->other_aof[0] == 0)
         return use_backup(f, log);
@@ -624,7 +639,8 @@ static void tell_others(const struct finding *f, struct log *log)
 }
 
 bool initial_backup_prepare(struct file_disk *d, const struct options *o,
-                            const struct shard_map *map, struct progress *progress)
+                            const struct shard_map *map, struct progress *progress,
+                            bool *defers_dump)
 {
     struct log *log = progress->log;
     struct finding f = {.disk = d, .options = o, .map = map, .progress = progress};
@@ -643,6 +659,7 @@ bool initial_backup_prepare(struct file_disk *d, const struct options *o,
         tell_others(&f, log);
     if (error == 0 && buffer_size(&f.data) == 0) /* "rm *" leaves the note of an earlier node */
         unlinkat(d->directory, OWN_DUMP_NOTE, 0);
+    *defers_dump = f.defers_dump;
     aof_list_close(&f.aof);
     buffer_close(&f.data);
     buffer_close(&f.others);

@@ -5,11 +5,29 @@
 #include "kv/client/backup_slots.h"
 #include "kv/server/arrivals.h"
 
+static bool choice_is_lone(const struct file_disk *d, const struct options *o)
+{
+    return o->peer_count == 0 && o->discover[0] == 0 && o->shards_file[0] == 0 &&
+           o->bootstrap_expect <= 1 && !arrivals_has_members(d->directory);
+}
+
+void initial_choice_tell_ignored(const struct file_disk *d, const struct options *o,
+                                 struct log *log)
+{
+    log_write(
+        log, LOG_LEVEL_WARN,
+        "%s in the data directory is ignored, as in Redis, because appendonly is yes; the node "
+        "keeps its data. To load the file, %s",
+        o->dump_name,
+        choice_is_lone(d, o) ? "stop the node, put the file there, and move the files "
+                               "journal-* and snapshot-* elsewhere"
+                             : "use ./kv-cli.sh restore");
+}
+
 bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,
                                 const char *name, bool is_meant, struct log *log)
 {
-    bool is_lone = o->peer_count == 0 && o->discover[0] == 0 && o->shards_file[0] == 0 &&
-                   o->bootstrap_expect <= 1 && !arrivals_has_members(d->directory);
+    bool is_lone = choice_is_lone(d, o);
     if (!is_lone || !is_meant)
         log_write(log, LOG_LEVEL_ERROR,
                   "cannot start: %s was put into the data directory, but the node has data. To "

@@ -1,4 +1,4 @@
-/* Refuses a start that would hide keys or ignore a file, and names the operator's choices. */
+/* Refuses a start that would hide keys or ignore a file that Redis would load, and names the operator's choices. */
 #ifndef KV_TRANSFER_LOAD_INITIAL_CHOICE_H
 #define KV_TRANSFER_LOAD_INITIAL_CHOICE_H
 
@@ -10,6 +10,10 @@
  * is_meant: it is the dump that Redis would load, and the operator has certainly put it there. */
 bool initial_choice_may_replace(const struct file_disk *d, const struct options *o,
                                 const char *name, bool is_meant, struct log *log);
+
+/* Logs that a new dump is ignored because of `appendonly yes`, and how to load it. */
+void initial_choice_tell_ignored(const struct file_disk *d, const struct options *o,
+                                 struct log *log);
 
 /* Returns true if the backup has the slots of the node's shard; otherwise logs that it has others. Damage is no error here.
  * name: for the log. */

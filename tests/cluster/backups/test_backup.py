@@ -437,8 +437,6 @@ def test_a_backup_beside_data_is_named_and_left_alone(kv, tmp_path, how):
     node.stop()
     given(tmp_path / "data" / "all.backup", data)[how]()
     before = (tmp_path / "data" / "all.backup").read_bytes()
-    assert "all.backup was put into the data directory" in kv.run(*node.arguments()).stderr
-    (tmp_path / "data" / ".arrivals").unlink()  # as after an upgrade
     ready(node.start())
     assert node.number("keys") == 0
     node.wait_log("the backup all.backup in the data directory is not loaded, because the node has data")

@@ -9,7 +9,8 @@ import pytest
 
 from disktest import Faults, contents
 from kvtest import BINARY, Cluster, eventually
-from leadertest import prepare_nodes
+from leadertest import ask, prepare_nodes, wait_leader
+from likeredis import like_redis
 from olddata import backup_of
 from released import released_program
 from resp import Resp, encode
@@ -117,9 +118,87 @@ def test_the_dump_of_the_first_start_never_undoes_writes(kv):
     assert node.cmd("SAVE") == "OK"
     node.stop()
     shutil.copy(kv.directory / "seed", path / "dump.rdb")
+    assert order_after_start(node) == "newer" and node.cmd("SAVE") == "OK"
+    node.stop().options["save"] = ""  # with such settings, Redis would load the seed
+    shutil.copy(kv.directory / "seed", path / "dump.rdb")
     assert "move dump.rdb elsewhere. To restore its keys" in refusal(kv, node)
     node.options["appendonly"] = "yes"
     assert order_after_start(node) == "newer"
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_script_may_copy_a_seed_backup_before_every_start(kv, size):
+    seed, cluster = converted("--import", dump_with("seed")), Cluster(prepare_nodes(kv, size))
+
+    def start(nodes):
+        for node in nodes:
+            node.options["data_dir"].mkdir(exist_ok=True)
+            (node.options["data_dir"] / "seed.backup").write_bytes(seed)
+            node.start()
+        return {node.wait_ready().cmd("GET", "order") for node in cluster.wait_linked()}
+    assert start(cluster) == {"seed"}
+    wait_leader(cluster)
+    assert ask(cluster[0], "SET", "order", "newer") == b"OK"
+    assert start([node.stop() for node in cluster]) == start([cluster[0].kill()]) == {"newer"}
+    cluster[0].wait_log("seed.backup in the data directory is not loaded, because the node has data already; to write")
+    if size > 1:
+        shutil.rmtree(cluster[0].stop().options["data_dir"])
+        start(cluster[:1])
+        eventually(lambda: cluster[0].cmd("GET", "order") == "newer", 30, "the wiped node has the later write")
+
+
+@pytest.mark.parametrize("how", ["while it is stopped", "while it runs", "its own"])
+def test_with_appendonly_a_dump_is_ignored(kv, how):
+    node, path = used_node(kv, appendonly="yes")
+    dump = (path / "dump.rdb").read_bytes() if how == "its own" else dump_with("saved")
+    if how == "while it runs":
+        (path / "dump.rdb").write_bytes(dump)
+    set_order_after(node, path / "dump.rdb", "newer")
+    node.stop()
+    if how != "while it runs":
+        (path / "dump.rdb").unlink()
+        (path / "dump.rdb").write_bytes(dump)
+    assert order_after_start(node) == order_after_start(node.stop()) == "newer"
+    node.wait_log("dump.rdb in the data directory is ignored, as in Redis, because appendonly is yes")
+    assert not list(path.glob("replaced-*")) and (path / "dump.rdb").read_bytes() == dump
+    node.stop()
+    other = shutil.copytree(path, kv.directory / "other")
+    (path / "dump.rdb").write_bytes(dump)
+    node.options["appendonly"] = "no"  # the way of Redis
+    assert order_after_start(node) == "saved"
+    remove_data_files(other)  # the way that the log names
+    node.stop().options.update(data_dir=other, appendonly="yes")
+    assert order_after_start(node) == "saved"
+
+
+@pytest.mark.parametrize("before, after, order", [("", "yes", "newer"), ("appendonly no\n", "yes", "newer"),
+                                                  ("appendonly yes\n", "no", "saved")])
+def test_appendonly_from_config_set_counts_after_config_rewrite(kv, before, after, order):
+    path, conf = kv.directory / "data", kv.directory / "redis.conf"
+    conf.write_text(f"{before}dir {path}\n")
+    node = like_redis(kv, conf)
+    for line in "SET order newer", f"CONFIG SET appendonly {after}", "CONFIG REWRITE":
+        assert node.cmd(line) == "OK"
+    assert sorted(conf.read_text().splitlines()) == [f"appendonly {after}", f"dir {path}"]
+    node.stop()
+    (path / "dump.rdb").write_bytes(dump_with("saved"))
+    assert order_after_start(node) == order
+
+
+def test_the_log_says_if_config_rewrite_cannot_store_appendonly(kv):
+    (conf := kv.directory / "redis.conf").write_text(text := f"dir {kv.directory}/data\n")
+    node = like_redis(kv, conf, "--appendonly", "yes")
+    assert node.cmd("CONFIG SET appendonly no") == node.cmd("CONFIG REWRITE") == "OK" and conf.read_text() == text
+    node.wait_log("CONFIG REWRITE has left out appendonly no: the command line overrides")
+
+
+@pytest.mark.parametrize("setting", [None, "no"])
+def test_without_appendonly_an_append_only_file_is_ignored(kv, setting):
+    node, path = used_node(kv, appendonly=setting)
+    node.stop()
+    (path / "appendonly.aof").write_bytes(encode(["SET", "order", "saved"]))
+    assert order_after_start(node) == "newer"
+    node.wait_log("appendonly.aof of Redis in the data directory is not loaded")
 
 
 def test_a_damaged_dump_changes_nothing(kv):
@@ -148,14 +227,13 @@ def test_a_kill_at_any_step_loses_neither_side(kv):
         node.stop()
 
 
-@pytest.mark.parametrize("how", ["while it runs", "in a copy", "backup", "append-only file"])
+@pytest.mark.parametrize("how", ["while it runs", "in a copy", "append-only file"])
 def test_in_doubt_a_lone_node_stops_and_both_choices_work(kv, how):
     node, path = used_node(kv)
     name, content = "dump.rdb", dump_with("saved")
-    if how == "backup":
-        name, content = "all.backup", converted("--import", content)
     if how == "append-only file":
         name, content = "appendonly.aof", encode(["SET", "order", "saved"])
+        node.options["appendonly"] = "yes"
     if how == "while it runs":
         (path / name).write_bytes(content)
         set_order_after(node, path / name, "newer")
@@ -182,6 +260,9 @@ def test_a_member_of_a_cluster_stops_even_without_its_peers_option(kv):
     (node.options["data_dir"] / "dump.rdb").write_bytes(dump_with("restored"))
     for node.options["peers"] in node.options["peers"], None:
         assert "move it elsewhere, start the node, and use ./kv-cli.sh restore" in refusal(kv, node)
+    node.options["appendonly"] = "yes"
+    assert order_after_start(node) == "newer"
+    node.wait_log("because appendonly is yes; the node keeps its data. To load the file, use ./kv-cli.sh restore")
 
 
 @pytest.mark.parametrize("command", ["cp -r data copy", "cp -a data copy", "mkdir copy; cp data/[!h]* copy",
