@@ -348,7 +348,7 @@ static bool waits_for_bus(const struct server *s)
 
 static void end_stop(struct server *s)
 {
-    end_loop(s, s->persistence.incomplete || rdb_saver_has_lost_writes(&s->saver) ? 1 : 0);
+    end_loop(s, s->persistence.incomplete || rdb_saver_has_failed(&s->saver) ? 1 : 0);
 }
 
 /* From now on, the node has no turns, ticks or connections. So nothing follows the journal's end mark, and the last save

@@ -24,7 +24,8 @@ static void cmd_time(struct command_call *call)
     reply_value_text(call->reply, rest);
 }
 
-/* A stop cannot be called off. So a node without a journal first tries its save, and keeps running if that fails. */
+/* A stop cannot be called off. So the node first tries its save, and keeps running if that fails, as Redis does. A backup
+ * job copies the dump as soon as its connection closes. */
 struct shutdown_job {
     struct job job;
     uint64_t save; /* from rdb_saves_ask() */
@@ -78,7 +79,7 @@ static void shutdown_after_save(struct command_call *call)
 static bool shutdown_depends_on_dump(const struct command_call *call)
 {
     const struct rdb_saves *saves = &call->clients->rdb_saves;
-    return call->clients->storage == NULL && saves->name != NULL && !call->replica->joining &&
+    return saves->name != NULL && !call->replica->joining &&
            (call->word_count == 2 || saves->rules[0] != '\0');
 }
 

@@ -252,8 +252,7 @@ bool rdb_saver_stop(struct rdb_saver *s, bool may_wait)
     return is_done || !s->may_wait;
 }
 
-bool rdb_saver_has_lost_writes(const struct rdb_saver *s)
+bool rdb_saver_has_failed(const struct rdb_saver *s)
 {
-    const struct node *n = s->host->loop->node;
-    return n->storage == NULL && !n->replica.joining && s->saves->succeeded < s->last_save;
+    return !s->host->loop->node->replica.joining && s->saves->succeeded < s->last_save;
 }

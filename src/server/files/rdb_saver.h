@@ -43,7 +43,8 @@ bool rdb_saver_is_busy(const struct rdb_saver *s);
  * may_wait: false if the disk may hang. The save then fails. */
 bool rdb_saver_stop(struct rdb_saver *s, bool may_wait);
 
-/* After rdb_saver_stop(): true if the last save has failed, and no journal has the writes that it lacks. */
-bool rdb_saver_has_lost_writes(const struct rdb_saver *s);
+/* After rdb_saver_stop(): true if the last save has failed. A job may copy the dump after the stop, so this counts beside a
+ * journal, too. A node that still loads or joins has served no client, and Redis does not save then either. */
+bool rdb_saver_has_failed(const struct rdb_saver *s);
 
 #endif

@@ -120,7 +120,7 @@ def test_a_kill_during_the_last_save_leaves_no_large_file(kv, tmp_path, stage, v
         os.killpg(node.pid, signal.SIGKILL)
     else:
         os.kill(node.pid if victims == "node" else converter, signal.SIGKILL)
-    assert node.wait() == (-signal.SIGKILL if victims != "converter" else 0 if has_journal else 1)
+    assert node.wait() == (-signal.SIGKILL if victims != "converter" else 1)
     eventually(lambda: has_ended(converter), 30, "the converter has ended")
     assert stage not in ("written", "renamed") or not strays(kv)
     assert (dump.read_bytes() == old) == (stage != "renamed")

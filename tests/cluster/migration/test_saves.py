@@ -102,12 +102,31 @@ def test_a_node_without_a_journal_does_not_stop_if_its_save_fails(kv, tmp_path, 
     assert loaded(data / "dump.rdb") == b"new"
 
 
+@pytest.mark.parametrize("rules, words", [("", ["SAVE"]), ("1000 1", [])])
+def test_a_backup_job_learns_of_a_failed_save_at_a_stop_despite_the_journal(kv, tmp_path, rules, words):
+    data = tmp_path / "data"
+    node = kv.node(data_dir=data, save=rules, shutdown_on_sigterm="save" if words else None)
+    (data / ".dump-unfinished").mkdir()
+    with Resp(node.host, node.port) as conn:
+        assert conn.ask("SHUTDOWN", *words).raw == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
+        conn.value("SET", "k", "v")
+    node.send_signal(signal.SIGTERM)
+    assert node.wait() == 1 and not (data / "dump.rdb").exists()
+    (data / ".dump-unfinished").rmdir()
+    with Resp(node.start().wait_ready().host, node.port) as conn:
+        conn.send(encode(["SHUTDOWN", *words]))
+        assert conn.rest() == b"" and loaded(data / "dump.rdb") == b"v"
+    assert node.wait() == 0
+
+
 def test_a_stop_in_the_middle_of_a_script_saves_nothing_and_says_so(kv, tmp_path):
     node = kv.node(data_dir=tmp_path / "data", save="1000 1", script_timeout="10ms", shutdown_timeout="10ms")
     with Resp(node.host, node.port) as conn, Resp(node.host, node.port) as other:
         conn.send(encode(["EVAL", "redis.call('SET', 'k', 'half') while true do end", 0]))
         eventually(lambda: other.ask("PING").is_error, 30, "the script runs")
-        assert "cannot save dump.rdb" in node.stop().log() and not (tmp_path / "data/dump.rdb").exists()
+        node.send_signal(signal.SIGTERM)
+        assert node.wait() == 1 and "cannot save dump.rdb" in node.log()
+        assert not (tmp_path / "data/dump.rdb").exists()
 
 
 def test_a_node_without_keys_does_not_start_from_its_own_dump(kv, tmp_path):
