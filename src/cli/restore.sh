@@ -63,10 +63,13 @@ name_obstacles() {
 
 may_have_majority() { ! node_info "$NODE" || reaches_majority; }
 
-check_old_majority() { # of a node before 0.5.0, whose peers may be about to link
+has_leader_ports() { ! node_info "$NODE" || [[ -n ${INFO[voters]-} || ${INFO[leader_port]:-0} != 0 ]]; }
+
+check_majority() { # where the node does not: sets OBSTACLES, and fails. The peers may be about to link
     eventually "$ELECTION_WAIT_S" may_have_majority && return
     OBSTACLES=("no majority: only $((INFO[peers_linked] + 1)) of the $((INFO[peers_expected] + 1)) nodes are linked.")
     OBSTACLES[0]+=' Start the others. If they are gone for good, run ./kv-cli.sh forget NAME…'
+    return 1
 }
 
 # Ends the script unless the node accepts RESTORE: otherwise it would run the bytes of the backup as
@@ -76,7 +79,7 @@ require_restore() { # sets OBSTACLES to those of the cluster
     AT_END=name_obstacles # if the file has a fault, too
     try_restore < <(printf 'QUIT\n%.0s' {1..13}) && return
     [[ $REASON == "ERROR $NO_BACKUP"* ]] || complain "$NODE" "$EXIT_SERVER"
-    check_old_majority
+    ! has_leader_ports || check_majority || true # check_first ends the script
 }
 
 describe_overwrites() { # to a person; scripts take any message for a failure
@@ -121,9 +124,10 @@ count_copies() { # SECONDS since the last key: sets MEMBERS, COPIES and COMING f
 }
 
 # The keys are no entries of the leader's log. A new leader is sure to have them only if a majority has.
-# Since 0.5.0, RESTORE waits for that itself.
+# Since 0.5.0, RESTORE waits for that itself. Without leader ports, a missing majority only gets a warning.
 await_majority() {
     local begun=$SECONDS waited=0 told='' have="$NODE does not say which nodes have the keys" REASON
+    if ((${#TRIAL[@]} > 0)) && { has_leader_ports || reaches_majority; }; then return; fi
     while ask "$NODE" PEERS && [[ ${ANSWER[0]-} != ERROR* ]]; do
         count_copies "$waited"
         ((2 * COPIES <= MEMBERS)) || return 0
@@ -136,8 +140,10 @@ await_majority() {
         sleep 0.1
         waited=$((SECONDS - begun))
     done
-    die "$EXIT_SERVER" "$have. Until most nodes have them, the leader port may not show them," \
-        "and they are lost if $NODE loses its data (./kv-cli.sh status shows which nodes are up)"
+    local risk="they are lost if $NODE loses its data (./kv-cli.sh status shows which nodes are up)"
+    ! has_leader_ports ||
+        die "$EXIT_SERVER" "$have. Until most nodes have them, the leader port may not show them, and $risk"
+    say "kv-cli.sh: warning: $have. Until other nodes have them, $risk"
 }
 
 # A node before 0.5.0 refuses the header of a newer format, also if no record needs that format.
@@ -155,7 +161,7 @@ push() { # SOURCE, to the chosen node
         converse >"$WORK/reply" 2>"$WORK/push.err"
     REASON=$(head -c 1000 "$WORK/reply" | tr -d '\0' | head -n 1)
     if [[ $REASON == OK* ]]; then
-        ((${#TRIAL[@]} > 0)) || await_majority
+        await_majority
         printf '%s\n' "$REASON"
     elif [[ -n $REASON ]]; then
         [[ $REASON != *'another format version'* ]] || REASON+='. The data needs a newer release: upgrade the nodes first'

@@ -402,6 +402,9 @@ choose_node() { # sets NODE; ends the script unless the cluster can take changes
     choose_current_node
     await_joined
     require_restore
+    if ! has_leader_ports; then # RESTORE needs no majority then, but the changes must fit what most nodes have
+        check_majority || die "$EXIT_SERVER" "nothing was written"
+    fi
     AT_END=tell_stage
     ((${#TRIAL[@]} > 0)) || die 1 "$NODE is older than 0.5.0, and cannot rewind. Upgrade the nodes, or use restore"
 }

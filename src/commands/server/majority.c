@@ -34,6 +34,17 @@ static bool majority_is_linked(const struct mesh *mesh)
     return 2 * able > barrier_nodes(mesh);
 }
 
+/* The ports of a member are unknown until it has linked to this run. */
+static bool majority_may_elect(const struct mesh *mesh)
+{
+    bool has_unknown = false;
+    for (uint32_t i = 0; i < mesh->members.count; i++) {
+        const struct member *m = mesh->members.list[i];
+        has_unknown = has_unknown || (m->origin == 0 && barrier_counts(mesh, m));
+    }
+    return mesh_has_leader_ports(mesh) || (has_unknown && oplog_knows_voters(&mesh->replica->log));
+}
+
 /* A linked node that is late has clients, too. It may also have a flush with a later stamp, or evict keys. */
 static bool majority_has_straggler(const struct barrier *b)
 {
@@ -60,16 +71,20 @@ static bool majority_lacks_leader(const struct barrier *b)
 enum barrier_outcome majority_step(struct majority *m, struct moment now)
 {
     struct barrier *b = &m->barrier;
-    enum barrier_outcome outcome = barrier_step(b, now);
     uint64_t waited_ms = now.mono_ms - m->begun_mono_ms;
     bool is_early = waited_ms < BARRIER_TIMEOUT_MS, may_come = majority_is_linked(b->mesh);
+    bool is_waived = !may_come && m->is_for_leader && !majority_may_elect(b->mesh);
+    b->goal.need = is_waived ? BARRIER_NEEDS_NONE : BARRIER_NEEDS_MAJORITY;
+    enum barrier_outcome outcome = barrier_step(b, now);
+    if (is_waived && outcome == BARRIER_WAITS)
+        return outcome;
     if (outcome == BARRIER_WAITS && (may_come || !m->is_check || waited_ms < MAJORITY_CHECK_MS))
         return outcome;
     if (outcome == BARRIER_PASSED && majority_lacks_leader(b))
         may_come = is_early || b->mesh->election.leader != NULL;
     else if (outcome == BARRIER_PASSED && !(is_early && majority_has_straggler(b)))
         return outcome;
-    if (!may_come || waited_ms >= MAJORITY_WAIT_MS)
+    if ((!may_come && !is_waived) || waited_ms >= MAJORITY_WAIT_MS)
         return BARRIER_FAILED;
     barrier_begin(b, b->goal, now);
     return BARRIER_WAITS;

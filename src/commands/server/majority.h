@@ -2,7 +2,9 @@
  * does this before and after it writes. The other tools send TRANSFER CONFIRM.
  *
  * The wait is a row of barriers (peer/barrier.h). It goes on while a majority is linked, because these nodes may have a
- * lot to fetch. A node whose disk fails does not count. */
+ * lot to fetch. A node whose disk fails does not count.
+ *
+ * Without leader ports, any node takes writes alone. If there is no majority, RESTORE then waits only for the linked nodes. */
 #ifndef KV_COMMANDS_SERVER_MAJORITY_H
 #define KV_COMMANDS_SERVER_MAJORITY_H
 
@@ -15,6 +17,7 @@
 struct majority {
     struct barrier barrier; /* the caller calls barrier_init() and barrier_close() */
     uint64_t begun_mono_ms;
+    bool is_for_leader; /* set by the caller: only a cluster with leader ports needs a majority */
     bool is_check; /* set by the caller: nothing is written yet, so missing links get less time */
 };
 

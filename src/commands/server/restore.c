@@ -51,6 +51,7 @@ static struct restore *restore_begin_job(struct session *s, const struct job_kin
     buffer_init(&b->libraries, s->clients->replica->allocator);
     buffer_init(&b->key, s->clients->replica->allocator);
     barrier_init(&b->majority.barrier, s->clients->mesh);
+    b->majority.is_for_leader = true;
     trial_init(&b->trial, s->clients->replica, s->clients->mesh);
     job_begin(s, &b->job, kind);
     return b;

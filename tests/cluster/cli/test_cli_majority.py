@@ -1,4 +1,4 @@
-"""kv-cli.sh restore and import check first, and exit with 0 only if a majority of the nodes has the keys."""
+"""kv-cli.sh restore and import check first, and wait for a majority. With leader ports, they fail without one."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from clitest import SERVER, USAGE, Cli, fails
-from kvtest import BINARY, SLOWNESS, Clock, eventually
+from kvtest import BINARY, SLOWNESS, Clock, eventually, free_ports
 from leadertest import ask, followers, start_cluster, wait_leader
 from released import released_program
 
@@ -71,8 +71,43 @@ def test_both_ports_show_the_keys_at_once(kv):
 
 
 def test_a_majority_that_is_lost_meanwhile_is_an_error(kv):
-    node, peer = kv.cluster(2)
-    assert restore_with(node.wait_ready(), peer.kill).startswith("ERROR no majority: only 1 of the 2 nodes")
+    node, peer = start_cluster(kv, 2)
+    assert restore_with(node, peer.kill).startswith("ERROR no majority: only 1 of the 2 nodes")
+
+
+def test_without_leader_ports_the_last_node_takes_the_keys_and_warns(kv):
+    node = kv.node(data_dir=kv.directory / "data")
+    peer = kv.node(peers=node.address)
+    eventually(lambda: node.number("peers_linked") == peer.number("peers_linked") == 1, 15, "they are linked")
+    assert restore_with(node, peer.kill) == "OK 1 keys"
+    cli = cli_of(node)
+    for words, data in (["import"], keys(1)), (["restore", "--yes", "-"], converted(lines({"key": "r", "value": "v"}))):
+        done = cli(*words, stdin=data)
+        assert (done.returncode, done.stdout) == (0, b"OK 1 keys\n"), done
+        assert b"warning: only 1 of the 2 nodes confirmed the keys" in done.stderr
+    (backup := kv.directory / "all.backup").write_bytes(converted(LINE))
+    fails(cli("rewind", "--yes", "--force", backup), SERVER, "no majority", "nothing was written")
+    assert "no majority" in node.cmd("TRANSFER", "CONFIRM")
+    peer.start()
+    eventually(lambda: peer.cmd("COUNT") == "3", 15, "the peer has the keys")
+
+
+def test_without_leader_ports_a_linked_minority_has_the_keys_at_once(kv):
+    node, peer, *gone = (one.wait_ready() for one in kv.cluster(4))
+    for one in gone:
+        one.kill()
+    with node.connect(timeout_s=60 * SLOWNESS) as conn:
+        conn.send(b"RESTORE\n" + converted(keys(5000)))
+        assert conn.line() == b"OK 5000 keys"
+    assert peer.cmd("COUNT") == "5000"
+
+
+def test_a_restarted_node_without_a_leader_port_remembers_those_of_its_peers(kv):
+    node, *others = start_cluster(kv)
+    for one in node, *others:
+        one.stop()
+    node.options["leader_port"] = None
+    fails(cli_of(node.start().wait_ready())("import", stdin=LINE), SERVER, "no majority", "nothing was written")
 
 
 def test_a_flush_meanwhile_is_an_error(kv):
@@ -106,7 +141,7 @@ def test_the_lower_limit_of_a_peer_is_known_before(kv):
 
 
 def test_a_peer_with_a_full_disk_does_not_count(small_disk, kv):
-    node = kv.node()
+    node = kv.node(leader_port=free_ports(1)[0], name="node1")
     peer = kv.node(peers=node.address, data_dir=small_disk / "data", segment_size="64KiB")
     eventually(lambda: node.number("peers_linked") == 1, 15, "they are linked")
     fails(cli_of(node)("import", stdin=keys(2000, 1000)), SERVER, "no majority", "keys were written")
@@ -133,7 +168,7 @@ def test_all_obstacles_are_named_together(kv):
     cli_of(source).out("import", stdin=keys(1500, 500) + lines(
         {"key": "long", "value": "v" * 3000}, {"key": "far", "value": "v", "database": 31}, library("old", 1)))
     backup = cli_of(source).out("backup", "-")
-    node, peer = (one.wait_ready() for one in kv.cluster(2, max_value="2KiB", max_memory="1MiB"))
+    node, peer = start_cluster(kv, 2, max_value="2KiB", max_memory="1MiB")
     cli = cli_of(node)
     cli.out("import", stdin=lines(library("new", 2)))
     with node.connect() as conn:
@@ -228,7 +263,7 @@ def test_restore_says_what_it_would_overwrite(kv):
 
 
 @pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
-def test_older_nodes_need_a_majority_too(kv, version):
+def test_older_nodes_without_leader_ports_need_no_majority_either(kv, version):
     old = kv.node(binary=released_program(version))
     new = kv.node(peers=old.address)
     eventually(lambda: old.number("peers_linked") == new.number("peers_linked") == 1, 15, "they are linked")
@@ -240,5 +275,5 @@ def test_older_nodes_need_a_majority_too(kv, version):
     new.kill()
     old.wait_let_go(new.name)
     assert old.cmd("DEL", "k") == "1"
-    fails(cli(*restore, stdin=backup), SERVER, "no majority", "nothing was written")
-    assert old.cmd("COUNT") == "0"
+    done = cli(*restore, stdin=backup)
+    assert done.returncode == 0 and b"warning: only 1 of the 2 nodes" in done.stderr and old.cmd("COUNT") == "1"
