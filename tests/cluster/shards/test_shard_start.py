@@ -145,6 +145,16 @@ def test_a_cache_without_a_disk_asks_again_after_a_restart(kv):
     assert ask(a, "SET", OF_A, 1) == OK
 
 
+def test_a_cache_without_a_disk_needs_no_other_shard_while_one_of_its_nodes_runs(kv):
+    shards = Shards(kv, HALVES, {"a": 3})
+    shards["b"][0].stop()
+    for node in shards["a"]:
+        del node.stop().options["data_dir"]
+        node.start().wait_ready()
+        wait_leader(shards["a"].wait_linked(), 30)
+        eventually(lambda node=node: ask(node, "SET", OF_A, 1) == OK, 30, "the shard serves")
+
+
 def test_a_single_shard_waits_for_nothing(kv):
     shards = Shards(kv, {"a": "0-16383"})
     start_empty(shards.nodes[0])
