@@ -76,7 +76,7 @@ COPY --from=build /installed/share/simple-kv /usr/local/share/simple-kv
 COPY --from=build /installed/bin /usr/local/bin
 
 # Late, so that another version or revision installs nothing again. VERSION is that of CMakeLists.txt.
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="simple-kv" \
       org.opencontainers.image.description="Replicated key-value store; every node takes reads and writes" \

@@ -1,4 +1,4 @@
-/* Nodes of 0.3.0, of 0.4.0 and of this version in one cluster.
+/* Nodes of 0.3.0 and of later versions in one cluster. Peers cannot tell 0.5.0 from 0.6.0: both have format 7.
  *
  * HELLO shows which format a node can store (member.format), and two rules keep the data of all nodes equal:
  *
