@@ -156,7 +156,7 @@ export_for_0_3_0() {
 
 export_keys() {
     parse_file export "$@"
-    [[ $FOR =~ ^(0\.[34]\.0)?$ ]] || misused "--for takes the version that will import the file: 0.3.0 or 0.4.0"
+    [[ $FOR =~ ^(0\.[345]\.0)?$ ]] || misused "--for takes the version that will import the file: 0.3.0, 0.4.0 or 0.5.0"
     require_program export
     if [[ ${FILE%.zst} == *.[Rr][Dd][Bb] ]]; then
         [[ -z $FOR ]] || misused "--for writes JSON lines; choose a name that does not end in .rdb"

@@ -135,7 +135,7 @@ def test_the_verifier_accepts_records_of_every_length_and_files_of_every_format(
         conn.value("HEXPIRE", "hash", 1000, "FIELDS", 1, "a")
         conn.value("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 1 end)")
     assert verified(backup_of(node)) > 2200
-    for path in (REPOSITORY / "tests/cluster/data").glob("format*/*"):
+    for path in filter(Path.is_file, (REPOSITORY / "tests/cluster/data").glob("format*/**/*")):
         assert bool(verified(path.read_bytes())) == path.name.startswith(("backup", "snapshot")), path
 
 

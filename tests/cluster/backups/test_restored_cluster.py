@@ -100,8 +100,8 @@ def test_a_second_restore_from_the_same_backup_is_safe_too(kv):
 
 
 @pytest.mark.parametrize("name", ["b", "dump.rdb"])
-def test_the_restored_nodes_refuse_a_node_of_the_last_release(kv, name):
-    cluster, backup = cluster_after(kv, "FLUSHALL", third=released_program())
+def test_the_restored_nodes_refuse_a_node_of_0_4_0(kv, name):
+    cluster, backup = cluster_after(kv, "FLUSHALL", third=released_program("0.4.0"))
     restore_two(cluster, backup, name)
     cluster[2].start()
     assert_apart(cluster, "FLUSHALL")

@@ -15,12 +15,7 @@ from released import LAST, unpack_release
 HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault. Empty this list after a release.
-OUTDATED = {
-    "test_cli_backup.py::test_only_commands_on_files_need_the_program",  # backup and restore fail without the program
-    "test_cli_up.py::test_a_restart_waits_until_it_is_safe_unless_too_few_nodes_run",  # restart stops a needed node
-    "test_cli.py::test_status_shows_a_lost_leader_and_forget_brings_one_back",  # forget warns of a forgotten node
-    "test_cli_majority.py::test_import_waits_for_a_majority_and_warns_without_one",  # import exits with 0 without one
-}
+OUTDATED: set[str] = set()
 
 
 def find(folder, name):

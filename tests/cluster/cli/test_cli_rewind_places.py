@@ -35,7 +35,7 @@ def test_a_node_that_was_away_or_is_new_does_not_decide(kv, tmp_path):
                                           ({"binary": "0.4.0"}, "only 0.5.0 or later")])
 def test_a_node_without_history_says_why(kv, tmp_path, options, why):
     if "binary" in options:
-        options = {"binary": released_program()}
+        options = {"binary": released_program(options["binary"])}
     node = kv.node(**{"data_dir": kv.directory / "data", **options})
     assert why in Rewinder([node], tmp_path).rewind("before-flush", "--yes", status=1)
 

@@ -2,7 +2,7 @@
 
 Before the format changes, add those of the present version:
 
-    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/harness/olddata.py tests/cluster/data/format7
+    KV_BINARY=build/simple-kv /usr/bin/python3 tests/cluster/harness/olddata.py tests/cluster/data/format8
 
 These directories have other contents:
 
@@ -14,6 +14,7 @@ These directories have other contents:
                    has what all_types_of() read from that version
     format5        0.3.0: the same, written under two leaders
     format6        0.4.0: the same, with fields that expire and with libraries. expected.json is from everything_of()
+    format7        0.5.0: the same, as node1. Also a history with a flush, a stored user, and a setting in `members`
 """
 
 import json
@@ -31,6 +32,7 @@ from resp import Resp
 
 DATA = Path(__file__).resolve().parents[1] / "data"
 IN_2100_MS = 4102444800000
+AFTER_FORMAT7_S = 1798564800  # a minute after its last write
 LONG = "x" * 1024  # in a key: then one tombstone exceeds the least --tombstone-memory
 BINARY_WORD = bytes(range(256))
 

@@ -7,8 +7,8 @@ from shortrun import skip_in_short_run
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 # The versions with which this one replicates.
-COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020"}
-LAST = "0.4.0"
+COMMITS = {"0.3.0": "3f2658f8", "0.4.0": "e0135020", "0.5.0": "173fbff4"}
+LAST = "0.5.0"
 
 
 def unpack_release(version, directory, *paths):
@@ -19,7 +19,7 @@ def unpack_release(version, directory, *paths):
     subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
 
 
-def released_program(version=LAST):
+def released_program(version):
     """Builds it once, without optimization."""
     skip_in_short_run("the history of git")
     directory = REPOSITORY / "build-test" / f"released-{COMMITS[version]}"

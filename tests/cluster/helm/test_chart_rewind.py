@@ -11,7 +11,7 @@ from chart import CHART, Pods, Refused, Release, needs_helm, pod_of, render, sec
 from chartjobs import Containers, render_jobs, undo_in
 from chartvalues import MANY_VALUES
 from kvtest import eventually
-from released import LAST, unpack_release
+from released import unpack_release
 from securitytest import PASSWORD, Authority, user_line
 
 pytestmark = needs_helm
@@ -125,7 +125,7 @@ def test_values_that_do_not_fit_together_are_named(values, options, messages):
 
 def test_an_upgrade_turns_the_copies_on_but_never_runs_the_job(tmp_path):
     (tree := tmp_path / "released").mkdir()
-    unpack_release(LAST, tree, "docker/chart")
+    unpack_release("0.4.0", tree, "docker/chart")  # it lacks these values
     with Release(tmp_path) as release:
         release.install(tree / "docker/chart")
         with pytest.raises(Refused, match="rewind.confirm is only for the job"):

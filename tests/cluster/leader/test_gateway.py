@@ -201,8 +201,8 @@ def test_a_sharded_cluster_is_refused_by_name(kv):
     assert gateway.status("/readyz") == 503
 
 
-def test_a_node_of_the_last_release_is_refused_until_it_is_upgraded(kv):
-    node = kv.node(leader_port=free_ports(1)[0], binary=released_program())
+def test_a_node_of_0_4_0_is_refused_until_it_is_upgraded(kv):
+    node = kv.node(leader_port=free_ports(1)[0], binary=released_program("0.4.0"))
     gateway = prepare_gateway(kv, [node]).start()
     gateway.wait_log(r"must run simple-kv 0\.5\.0")
     node.stop().binary = gateway.binary

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import threading
+import time
 from base64 import b64decode
 from contextlib import suppress
 
@@ -16,10 +17,11 @@ from clitest import Cli
 from disktest import TINY, Ledger, Writer, check
 from documentpeer import checksum
 from histories import Histories
-from kvtest import BINARY, Cluster, eventually, free_ports
+from kvtest import BINARY, MIB, Clock, Cluster, eventually, free_ports
 from leadertest import LONG, connect, start_cluster, wait_voters
 from released import COMMITS, LAST, released_program
 from resp import RedisServer, Resp
+from rewindcli import Rewinder
 from seeds import one_seed
 
 
@@ -112,13 +114,14 @@ def test_the_list_of_members_of_0_1_0_is_read(kv, tmp_path):
 later_formats = pytest.mark.parametrize("files, read", [
     pytest.param(olddata.DATA / "format4", olddata.all_types_of, id="0.2.0"),
     pytest.param(olddata.DATA / "format5", olddata.all_types_of, id="0.3.0"),
-    pytest.param(olddata.DATA / "format6", olddata.everything_of, id="0.4.0")])
+    pytest.param(olddata.DATA / "format6", olddata.everything_of, id="0.4.0"),
+    pytest.param(olddata.DATA / "format7", olddata.everything_of, id="0.5.0")])
 
 
 @later_formats
 def test_the_data_directory_of_a_cluster_node_opens_whole(kv, tmp_path, files, read):
     data = tmp_path / "data"
-    shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*", "members"))
     assert check(data).returncode == 0
     expected = json.loads((files / "expected.json").read_text())
     node = kv.node(data_dir=data)
@@ -138,6 +141,33 @@ def test_the_backup_and_the_export_of_a_cluster_open_whole(kv, files, read, word
     keys = len(expected.keys() - {"functions"})
     assert Cli([node], KV_BINARY=BINARY).out(*words, files / name).startswith(b"OK %d keys" % keys)
     assert read(node) == expected
+
+
+def test_a_node_of_0_5_0_keeps_its_user_its_setting_and_its_history(kv, tmp_path):
+    files, data = olddata.DATA / "format7", tmp_path / "data"
+    shutil.copytree(files, data, ignore=shutil.ignore_patterns("backup", "*.json*"))
+    members = (data / "members").read_bytes().rpartition(b"checksum=")[0]
+    for old, port in zip((19132, 19133), free_ports(2)):  # another program may have the ports of its peers
+        members = members.replace(b" %d " % old, b" %d " % port)
+    (data / "members").write_bytes(members + b"checksum=%08x\n" % checksum(members))
+    clock = Clock(tmp_path / "clock", olddata.AFTER_FORMAT7_S - time.time())  # later, the history would be too old
+    node = kv.prepare("node1", data_dir=data, clock=clock)
+    for run in range(2):
+        node.start().wait_ready()
+        assert olddata.everything_of(node) == json.loads((files / "expected.json").read_text())
+        with Resp(node.host, node.port) as conn:
+            assert conn.value("CONFIG", "GET", "maxmemory") == [b"maxmemory", b"%d" % (300 * MIB)]
+            assert conn.value("AUTH", "shop", "apples") == b"OK" and conn.value("EXISTS", "shop:none") == 0
+            for words in ("GET", "other"), ("SET", "shop:none", "v"):
+                assert conn.ask(*words).raw.startswith(b"-NOPERM")
+        backup, empty = tmp_path / f"{run}.backup", kv.node(f"empty{run}")
+        Rewinder([node], tmp_path).rewind("before-flush", "--from", data, "--output", backup)
+        Cli([empty], KV_BINARY=BINARY).out("restore", "--yes", backup)
+        assert {"7 flushed", "7 flushed-list"} <= olddata.everything_of(empty).keys()
+        assert node.cmd("SNAPSHOT") == "OK"
+        eventually(lambda: node.number("snapshots") >= 1, 10, "the snapshot is made")
+        node.stop()
+    assert "damaged" not in node.log() and "torn" not in node.log()
 
 
 # --- one cluster ------------------------------------------------------------------------------------
@@ -363,7 +393,7 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(kv, tmp_path, old, redis)
     cluster.check_logs()
 
 
-def test_the_released_version_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path):
+def test_0_3_0_refuses_newer_files_and_fetches_all_data_from_its_peers(kv, tmp_path):
     released = released_program("0.3.0")
     nodes = kv.cluster(2)
     nodes[0].write_many((f"key{i}", i) for i in range(100))

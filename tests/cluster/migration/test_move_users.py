@@ -168,7 +168,7 @@ def test_a_redis_that_hides_its_users_moves_without_them(world, node, how):
 def test_a_cluster_that_cannot_store_users_is_refused_before_it_changes(kv, world, cluster_has, message):
     nodes = prepare_nodes(kv, 2, **({"leader_port": None} if cluster_has == "no leader port" else {}))
     if cluster_has != "no leader port":
-        nodes[cluster_has == "an old peer"].binary = released_program()
+        nodes[cluster_has == "an old peer"].binary = released_program("0.4.0")
         nodes[0].options["leader_priority"], nodes[1].options["leader_priority"] = 100, 1
     Cluster([one.start() for one in nodes]).wait_linked()
     redis = with_users(world.redis(), app=APP)

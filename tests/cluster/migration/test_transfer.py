@@ -140,7 +140,7 @@ def test_a_cache_evicts_only_after_the_switch_which_survives_a_crash(kv, tmp_pat
     assert node.start().wait_ready().cmd("EXISTS", "more") == "1"
 
 
-def test_no_move_begins_while_a_node_runs_the_last_release(kv):
+def test_no_move_begins_while_a_node_runs_0_3_0(kv):
     old = kv.node("old", binary=released_program("0.3.0"))
     node = kv.node(peers=old.address)
     with local(node) as tool:

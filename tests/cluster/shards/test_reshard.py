@@ -45,7 +45,7 @@ class Move(Shards):
         return done.stdout.decode()
 
     def copy_as_0_4_0(self):
-        assert "keys copied" in self.must("copy", env={"KV_BINARY": str(released_program())})
+        assert "keys copied" in self.must("copy", env={"KV_BINARY": str(released_program("0.4.0"))})
 
     def upgrade(self):
         for node in self.nodes:
@@ -82,14 +82,14 @@ def shards(kv):
 
 @pytest.fixture
 def old_shards(kv):
-    return Move(kv, binary=released_program())
+    return Move(kv, binary=released_program("0.4.0"))
 
 
 # --- copy, a new file, finish ---------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("copier", ["today", "0.4.0", "none"])
 def test_a_third_shard_gets_keys_of_all_types(kv, copier):
-    shards = Move(kv, max_value="100KiB", binary=released_program())
+    shards = Move(kv, max_value="100KiB", binary=released_program("0.4.0"))
     looks = {name: fill_with_all_types(shards, name, tag) for name, tag in (("a", FROM_A), ("b", FROM_B))}
     before = {name: [shards.run(name, look) for look in looks[name]] for name in looks}
     shards.run("a", f"SET {STAYS} v", ["MSET", *(f"{FROM_A}{i // 2}" for i in range(2400))],

@@ -355,7 +355,7 @@ def test_shards_that_are_all_restored_with_an_old_file_miss_no_key(kv, shards, r
 
 
 def test_backups_of_0_4_0_from_before_and_after_a_move_bring_no_deleted_key_back(kv, meddler):
-    shards = Live(kv, meddler, binary=released_program(), leader_timeout="60s")
+    shards = Live(kv, meddler, binary=released_program("0.4.0"), leader_timeout="60s")
     a, b, c = shards.nodes
     shards.run("a", f"SET {FROM_A} 1", f"SET {FROM_A}deleted 1")
     backups = {a: back_up(a)}

@@ -132,7 +132,7 @@ def test_a_cluster_with_data_waits_for_no_new_shard_but_its_backup_does(kv):
 
 
 def test_an_upgraded_shard_keeps_its_slots_despite_strays_and_a_start_without_shards(kv):
-    shards = Shards(kv, HALVES, binary=released_program())
+    shards = Shards(kv, HALVES, binary=released_program("0.4.0"))
     a, b = shards.nodes
     a.cmd("SET", OF_B, "stray")
     a.stop().binary = BINARY
@@ -147,7 +147,7 @@ def test_an_upgraded_shard_keeps_its_slots_despite_strays_and_a_start_without_sh
 
 
 def test_a_few_strays_do_not_make_an_upgraded_shard_take_the_slots_of_a_wiped_one(kv):
-    shards = Shards(kv, HALVES, binary=released_program())
+    shards = Shards(kv, HALVES, binary=released_program("0.4.0"))
     a, b = shards.nodes
     for key in OF_B, *(f"{{{OF_A}}}{i}" for i in range(9)):
         a.cmd("SET", key, 1)

@@ -139,7 +139,7 @@ def test_users_see_only_their_keys_of_a_slot(tmp_path):
 
 def shards_that_follow_their_files(kv, **options):
     """No map is stored while a shard runs an older version."""
-    shards = Shards(kv, HALVES, binary=released_program(), **options)
+    shards = Shards(kv, HALVES, binary=released_program("0.4.0"), **options)
     a = shards["a"][0].stop()
     a.binary = BINARY
     a.start().wait_ready()
