@@ -1,11 +1,15 @@
-"""No command runs twice while nodes of a released version lead or forward. After the upgrade, connections resume."""
+"""No command runs twice while nodes of a released version lead or forward. After the upgrade, connections resume.
+Behind a gateway, they stay open throughout."""
 
 import pytest
 
+from clitest import Cli
+from gateway import start_gateway
 from kvtest import BINARY, eventually
 from leadertest import connect, followers, start_cluster, wait_leader, wait_voters
-from released import COMMITS, released_program
+from released import COMMITS, LAST, released_program
 from resumetest import Traffic, resume_counts
+from sentineltest import PATIENT
 
 
 # Mostly, the first two nodes take turns as the leader. So the orders mix old and new leaders and entrances.
@@ -43,3 +47,33 @@ def test_leaders_are_killed_at_each_step_of_an_upgrade(kv, version, order):
     with connect(rest[0]) as conn:
         traffic.check(conn, undisturbed=rest)
     assert resume_counts(rest) == {"resumed": len(traffic.callers)}
+
+
+def test_the_clients_of_gateways_notice_neither_an_upgrade_nor_the_way_back(kv):
+    """Operators can upgrade a gateway before or after the nodes, so one of each version runs."""
+    released = released_program(LAST)
+    cluster = start_cluster(kv, binary=released, **PATIENT)
+    gateways = [start_gateway(kv, cluster, "old", binary=released), start_gateway(kv, cluster, "new")]
+    cli = Cli(cluster, KV_BINARY=BINARY)
+
+    def lead(node):
+        if wait_voters(cluster) is not node:
+            cli.out("failover", node.name)
+        traffic.wait_progress(gateways)
+
+    with Traffic(gateways, lambda gateway: gateway.client()) as traffic:
+        for binary in BINARY, released:
+            for node in cluster:
+                lead(node)  # so each version takes over connections from the other one
+                cli.out("safe-to-stop", node.name)
+                node.stop().binary = binary
+                traffic.wait_progress(gateways)
+                node.start()
+                cluster.wait_linked()
+                lead(node)
+            assert {node.info()["version"] == LAST for node in cluster} == {binary == released}
+    for gateway in gateways:
+        assert gateway.not_resumed() == {} and gateway.resumed() > 0
+    with connect(cluster[0]) as conn:
+        traffic.check(conn, undisturbed=gateways)
+    cluster.wait_equal()

@@ -5,9 +5,12 @@ import json
 import pytest
 
 from clitest import USAGE, Cli, fails
-from kvtest import BINARY
+from kvtest import BINARY, MIB, eventually, free_ports
+from leadertest import connect, wait_leader
+from olddata import everything_of
 from released import COMMITS, released_program, unpack_release
 from resp import Resp
+from rewindcli import Rewinder
 
 LIBRARY = b"#!lua name=%s\nredis.register_function('%s', function() return 1 end) -- %s"
 TRAP = ',"hash_expires_ms":{"a":1}'
@@ -47,6 +50,37 @@ def test_a_released_version_imports_what_was_exported_for_it(kv, tmp_path, versi
     for words in b"left out: 2", b'\n"session"\n', b'\n"large"\n', b'\n"/g=="\n':
         assert done.stderr.count(words) == bool(lost), done.stderr
     assert b"lasting" not in done.stderr
+
+
+def test_0_5_0_reads_the_data_directory_the_history_and_the_backup(kv, tmp_path):
+    data = tmp_path / "data"
+    node = kv.node(data_dir=data, leader_port=free_ports(1)[0])
+    wait_leader([node])
+    with connect(node) as conn:
+        for words in COMMANDS:
+            conn.value(*words)
+        assert node.cmd("SNAPSHOT") == "OK"
+        eventually(lambda: node.number("snapshots") >= 1, 10, "the snapshot is made")
+        conn.value("ACL", "SETUSER", "shop", "on", ">apples", "~*", "+@read")
+        conn.value("CONFIG", "SET", "maxmemory", 300 * MIB)
+        before_flush = everything_of(node)
+        conn.value("FLUSHDB")
+    expected = everything_of(node)
+    assert expected != before_flush
+    backup = Cli([node], KV_BINARY=BINARY).out("backup", "-")
+
+    node.stop().binary = released_program("0.5.0")
+    assert everything_of(node.start().wait_ready()) == expected
+    with Resp(node.host, node.port) as conn:
+        assert conn.value("CONFIG", "GET", "maxmemory")[1] == b"%d" % (300 * MIB)
+        assert conn.value("AUTH", "shop", "apples") == b"OK"
+    unpack_release("0.5.0", tmp_path / "old", "kv-cli.sh", "src/cli")
+    old_cli = Rewinder([node], tmp_path, script=tmp_path / "old/kv-cli.sh", KV_BINARY=str(node.binary))
+    old_cli.rewind("before-flush", "--yes")
+    assert everything_of(node) == before_flush
+    assert node.cmd("FLUSHALL") == "OK"
+    old_cli.out("restore", "--yes", "-", stdin=backup)
+    assert everything_of(node) == expected
 
 
 def test_export_names_the_versions_for_which_it_can_write():
