@@ -15,7 +15,13 @@ from released import LAST, unpack_release
 HERE = Path(__file__).resolve()
 TODAY = HERE.parents[1]
 # Tests of the last release that demand a fault. Empty this list after a release.
-OUTDATED: set[str] = set()
+OUTDATED = {
+    # restore and import fail without a majority, although the cluster has no leader ports
+    "test_cli_majority.py::test_a_majority_that_is_lost_meanwhile_is_an_error",
+    "test_cli_majority.py::test_a_peer_with_a_full_disk_does_not_count",
+    "test_cli_majority.py::test_all_obstacles_are_named_together",
+    "test_cli_majority.py::test_older_nodes_need_a_majority_too",
+}
 
 
 def find(folder, name):
