@@ -19,6 +19,9 @@ struct vector;
  * kept        out: GIVEN_FILE_NAME_BYTES */
 int given_file_keep(int directory, const char *name, bool may_rename, char *kept);
 
+/* The same with may_rename, unless a kept file has the same bytes: a script may bring the same file before every start. */
+int given_file_keep_once(int directory, const char *name, char *kept);
+
 /* Notes the file before the node loads it. If this or the next function fails, only the log reports a merge. */
 void given_file_note(int directory, const char *name);
 

@@ -48,7 +48,8 @@ static void shutdown_answer(const struct job *j, struct reply *reply)
 {
     (void)j;
     reply_known_error(reply, "ERR Errors trying to SHUTDOWN. Check logs.",
-                      "the dump has failed, so the node keeps running; its log says why");
+                      "the dump has failed, so the node keeps running; its log says why. SHUTDOWN "
+                      "NOSAVE stops it");
 }
 
 /* The node also stops if the client has not waited. The stop saves the writes that have come meanwhile. */

@@ -11,8 +11,11 @@
 #include <fcntl.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define GIVEN_FILE_KEPT "%.230s.%u.kept"
 
 /* The bytes of GIVEN_FILE_NOTE. */
 struct given_note {
@@ -24,6 +27,39 @@ struct given_note {
     } entries;
 };
 
+/* False if one of the files cannot be read. */
+static bool given_files_are_equal(int directory, const char *const names[2])
+{
+    char blocks[2][1 << 14];
+    int fds[2];
+    ssize_t sizes[2];
+    for (int i = 0; i < 2; i++)
+        fds[i] = openat(directory, names[i], O_RDONLY | O_CLOEXEC);
+    do {
+        for (int i = 0; i < 2; i++)
+            sizes[i] = fds[i] < 0 ? -1 : read(fds[i], blocks[i], sizeof blocks[i]);
+    } while (sizes[0] > 0 && sizes[0] == sizes[1] &&
+             memcmp(blocks[0], blocks[1], (size_t)sizes[0]) == 0);
+    for (int i = 0; i < 2; i++) {
+        if (fds[i] >= 0)
+            close(fds[i]);
+    }
+    return sizes[0] == 0 && sizes[1] == 0;
+}
+
+int given_file_keep_once(int directory, const char *name, char *kept)
+{
+    for (unsigned number = 1;; number++) {
+        struct stat other;
+        snprintf(kept, GIVEN_FILE_NAME_BYTES, GIVEN_FILE_KEPT, name, number);
+        if (fstatat(directory, kept, &other, AT_SYMLINK_NOFOLLOW) != 0)
+            return given_file_keep(directory, name, true, kept);
+        if (S_ISREG(other.st_mode) &&
+            given_files_are_equal(directory, (const char *[]){name, kept}))
+            return 0;
+    }
+}
+
 /* A start that fails again and again makes only one link. */
 int given_file_keep(int directory, const char *name, bool may_rename, char *kept)
 {
@@ -31,7 +67,7 @@ int given_file_keep(int directory, const char *name, bool may_rename, char *kept
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
         return -errno;
     for (unsigned number = 1;; number++) {
-        snprintf(kept, GIVEN_FILE_NAME_BYTES, "%.230s.%u.kept", name, number);
+        snprintf(kept, GIVEN_FILE_NAME_BYTES, GIVEN_FILE_KEPT, name, number);
         if (fstatat(directory, kept, &other, AT_SYMLINK_NOFOLLOW) != 0)
             break;
         if (other.st_ino == file.st_ino)

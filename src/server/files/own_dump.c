@@ -151,7 +151,7 @@ static int make_way(struct own_dump *d, const char *name)
     if (S_ISDIR(status.st_mode))
         return -EISDIR;
     fchmod(fileno(d->file), (status.st_mode & 0666) | S_IRUSR);
-    return own_dump_is(d->directory, name) ? 0 : given_file_keep(d->directory, name, true, d->kept);
+    return own_dump_is(d->directory, name) ? 0 : given_file_keep_once(d->directory, name, d->kept);
 }
 
 static int write_note(int directory, uint64_t checksum)

@@ -171,6 +171,17 @@ def test_with_appendonly_a_dump_is_ignored(kv, how):
     assert order_after_start(node) == "saved"
 
 
+def test_an_ignored_dump_is_kept_once_however_often_it_comes(kv):
+    node, path = used_node(kv, appendonly="yes")
+    dumps = [dump_with("first"), dump_with("other")]
+    for dump in dumps * 2:
+        node.stop()
+        (path / "dump.rdb").unlink()
+        (path / "dump.rdb").write_bytes(dump)
+        assert order_after_start(node) == "newer" and node.cmd("SAVE") == "OK"
+    assert [file.read_bytes() for file in sorted(path.glob("dump.rdb.*.kept"))] == dumps
+
+
 @pytest.mark.parametrize("before, after, order", [("", "yes", "newer"), ("appendonly no\n", "yes", "newer"),
                                                   ("appendonly yes\n", "no", "saved")])
 def test_appendonly_from_config_set_counts_after_config_rewrite(kv, before, after, order):
