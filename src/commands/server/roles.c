@@ -17,6 +17,7 @@
 /* The master is first. Without shards, its place is not set. */
 struct roles {
     struct place places[1 + MEMBERS_MAX];
+    const struct member *members[1 + MEMBERS_MAX]; /* only without shards */
     uint32_t count;
 };
 
@@ -32,15 +33,36 @@ static void roles_list(const struct command_call *call, struct roles *roles)
     roles->count = 1;
     for (uint32_t i = 0; call->session->of_leader_port && i < members->count; i++) {
         const struct member *m = members->list[i];
-        if (m->leader_port != 0 && m->forgotten_ms == 0 && mesh_hears(m))
-            roles->places[roles->count++] = place_of(call->session, m);
+        if (m->leader_port == 0 || m->forgotten_ms != 0 || !mesh_hears(m))
+            continue;
+        roles->members[roles->count] = m;
+        roles->places[roles->count++] = place_of(call->session, m);
     }
 }
 
-/* The leader answers for all nodes, so none lags. Lettuce takes a replica of a shard with the offset 0 for empty. */
+/* Lettuce takes a replica of a shard with the offset 0 for empty. */
 uint64_t roles_offset(const struct command_call *call)
 {
     return call->session->is_sharded + call->replica->written_bytes;
+}
+
+struct progress_shown {
+    uint64_t offset, lag_s;
+};
+
+/* A replica has the offset of the master only if it has confirmed all writes. Otherwise its offset is an upper bound, because
+ * the node counts what it lacks in records. To cluster clients, no replica lags: they would avoid it, but the leader answers. */
+static struct progress_shown roles_progress(const struct command_call *call,
+                                            const struct roles *roles, uint32_t i)
+{
+    const struct mesh *mesh = call->clients->mesh;
+    uint64_t offset = roles_offset(call);
+    bool all;
+    if (call->session->is_sharded)
+        return (struct progress_shown){offset, 0};
+    uint64_t lacks = mesh_lag_records(mesh, roles->members[i], &all) * RECORD_HEADER_BYTES + !all;
+    return (struct progress_shown){lacks < offset ? offset - lacks : 0,
+                                   mesh_lag_ms(mesh, roles->members[i], call->now) / 1000};
 }
 
 static void roles_tell_master(const struct facts *f, const struct place *master)
@@ -66,10 +88,13 @@ uint64_t roles_tell(const struct facts *f)
     }
     fact_text(f, "role", "master");
     fact_info(f, "connected_slaves", roles.count - 1);
-    for (uint32_t i = 1; i < roles.count; i++)
-        buffer_printf(f->out,
-                      "slave%" PRIu32 ":ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0\n",
-                      i - 1, roles.places[i].host, (unsigned)roles.places[i].port, offset);
+    for (uint32_t i = 1; i < roles.count; i++) {
+        struct progress_shown p = roles_progress(f->call, &roles, i);
+        buffer_printf(
+            f->out,
+            "slave%" PRIu32 ":ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=%" PRIu64 "\n",
+            i - 1, roles.places[i].host, (unsigned)roles.places[i].port, p.offset, p.lag_s);
+    }
     return offset;
 }
 
@@ -104,6 +129,6 @@ void roles_reply(struct command_call *call)
         reply_list(r, 3);
         reply_value_text(r, roles.places[i].host);
         reply_as_text(r, roles.places[i].port);
-        reply_as_text(r, offset);
+        reply_as_text(r, roles_progress(call, &roles, i).offset);
     }
 }
