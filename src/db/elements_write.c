@@ -306,11 +306,21 @@ bool db_zset_put(struct db_elements *e, struct bytes name, double score,
            put_score(e, name, score);
 }
 
+/* A sum of shares is rounded otherwise than the sums of Redis, and a large share can swallow a small increment. So the leader
+ * port replaces such a sum by the score. It does not if a local port increments the member, too: that could lose increments. */
+static bool must_correct_sum(struct db_elements *e, struct bytes name)
+{
+    struct replica *r = e->call->replica;
+    struct record rec = record_of(e, RECORD_SCORE, name);
+    return r->request.logged && oplog_is_term(store_least_share_origin(r->store, &rec));
+}
+
 bool db_zset_add(struct db_elements *e, struct bytes name, double delta,
                  const struct db_element *old, double *sum)
 {
     struct db_element member;
     int64_t bits;
+    uint8_t value[SCORE_BYTES];
     *sum = old != NULL ? old->score + delta : delta;
     if (!e->call->replica->has_peers)
         return (old != NULL && *sum == old->score) || put_score(e, name, *sum);
@@ -318,9 +328,12 @@ bool db_zset_add(struct db_elements *e, struct bytes name, double delta,
         return put_score(e, name, *sum);
     memcpy(&bits, &delta, sizeof bits);
     member.score = *sum;
-    bool done = add_field_share(e, name, bits, &member);
-    *sum = member.score; /* the sum over all nodes may be rounded in another way */
-    return done;
+    if (!add_field_share(e, name, bits, &member))
+        return false;
+    if (member.score != *sum && must_correct_sum(e, name))
+        return put(e, name, score_write(*sum, value));
+    *sum = member.score;
+    return true;
 }
 
 /* --- lists ------------------------------------------------------------------------------------- */

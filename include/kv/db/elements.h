@@ -170,7 +170,8 @@ bool db_zset_put(struct db_elements *e, struct bytes name, double score,
 /* Add to a field or a score; a missing one is 0. Unlike a get and a put, these lose no increment on another node. */
 bool db_hash_add(struct db_elements *e, struct bytes name, int64_t delta, int64_t *sum);
 bool db_zset_add(struct db_elements *e, struct bytes name, double delta,
-                 const struct db_element *old, double *sum); /* old: see db_zset_put() */
+                 const struct db_element *old,
+                 double *sum); /* old: see db_zset_put(); name: not in the store */
 
 /* --- remove ------------------------------------------------------------------------------------ */
 

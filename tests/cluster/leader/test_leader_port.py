@@ -136,6 +136,53 @@ def test_info_and_role_list_the_replicas_that_wait_counts(kv):
         assert led.value("WAIT", 1, 0) == 1 and replicas_of(led) == [leader_port(stays)]
 
 
+def test_a_replica_has_the_offset_of_the_master_only_with_all_writes(kv):
+    cluster = start_cluster(kv)
+    leader, (fast, slow) = wait_leader(cluster), followers(cluster)
+    with connect(leader) as conn:
+        def caught_up():
+            _, offset, replicas = conn.value("ROLE")
+            return {int(port) for _, port, has in replicas if int(has) == offset}
+        slow.pause()
+        conn.value("SET", "k", "v")
+        assert conn.value("WAIT", 1, 0) == 1 and caught_up() == {leader_port(fast)}
+        eventually(lambda: re.search(rb"port=%d,.*,lag=[1-9]" % leader_port(slow), conn.value("INFO", "replication")),
+                   15, "the lag grows")
+        slow.resume()
+        eventually(lambda: len(caught_up()) == 2, 15, "both replicas have the write")
+
+
+@pytest.mark.parametrize("score, increments", [(100, [0.1] * 10), (-1e20, [1e20, 1]), (1.7e12, [-1.7e12] + [1e-4] * 9),
+                                               (-9007199254740000, [9007199254740000] + [1] * 1000)])
+def test_increments_of_a_score_give_the_sums_of_redis(kv, score, increments):
+    cluster = start_cluster(kv)
+    with connect(cluster[0]) as conn:
+        conn.value("ZADD", "z", repr(score), "m")
+        score = float(score)
+        for increment in increments:
+            score += increment
+            assert float(conn.value("ZINCRBY", "z", repr(increment), "m")) == score
+    eventually(lambda: all(float(node.cmd("ZSCORE z m")) == score for node in cluster), 15, "all nodes have the sum")
+
+
+def test_the_leader_keeps_the_increments_of_a_member_that_local_ports_increment(kv):
+    cluster = start_cluster(kv)
+    leader, (away, _) = wait_leader(cluster), followers(cluster)
+    ask(leader, "ZADD", "z", 100, "m")
+    eventually(lambda: away.cmd("ZSCORE z m") == "100", 15, "the follower has the member")
+    assert away.cmd("ZINCRBY z 1000 m") == "1100"
+    cluster.wait_equal()
+    for node in cluster:
+        node.stop()
+    assert away.start().wait_ready().cmd("ZINCRBY z 1000 m") == "2100"
+    away.stop()
+    leader = wait_leader([node.start() for node in cluster if node is not away])
+    for _ in range(10):
+        ask(leader, "ZINCRBY", "z", "0.1", "m")
+    away.start()
+    eventually(lambda: round(float(ask(leader, "ZSCORE", "z", "m")), 6) == 2101, 15, "all increments count")
+
+
 def test_wait_counts_a_renamed_node_once(kv):
     cluster = start_cluster(kv)
     leader, (node, _) = wait_leader(cluster), followers(cluster)
