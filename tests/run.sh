@@ -337,15 +337,13 @@ sim_compilers() {
 
 # Nodes that compact their heaps and compress their links. Seeds from 3000000 on draw one of the first five modes.
 sim_with_features() {
-    local with=(--with "compaction,compression") first=$((KV_FIRST_SEED + 3000000)) mode amount=(--seeds 40)
-    [ "$long" = 0 ] || amount=(--seconds "$(long_amount 600 1)")
-    check "sim with features" "$out/gcc/tests/sim/simple-kv-sim" "${with[@]}" --seed "$first" "${amount[@]}"
+    local with=(--with "compaction,compression") first=$((KV_FIRST_SEED + 3000000)) mode
+    check "sim with features" "$out/gcc/tests/sim/simple-kv-sim" "${with[@]}" --seed "$first" --seeds 40
     check "sim with features sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" "${with[@]}" \
         --seed $((first + 1000000)) --seeds 5
-    [ "$long" = 1 ] || amount=(--seeds 8)
     for mode in leader-fields visits lives; do
         check "sim $mode with features" "$out/gcc/tests/sim/simple-kv-sim" "${with[@]}" --mode "$mode" \
-            --seed "$first" "${amount[@]}"
+            --seed "$first" --seeds 8
     done
     check "sim leader with features sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" "${with[@]}" --mode leader \
         --seed $((first + 1000000)) --seeds 2
@@ -353,52 +351,48 @@ sim_with_features() {
 
 # Nodes that keep a history, which the checker rewinds.
 sim_with_history() {
-    local first=$((KV_FIRST_SEED + 5000000)) mode amount=(--seeds 10)
-    [ "$long" = 0 ] || amount=(--seconds "$(long_amount 600 1)")
-    check "sim with history" "$out/gcc/tests/sim/simple-kv-sim" --with history --seed "$first" "${amount[@]}"
+    local first=$((KV_FIRST_SEED + 5000000)) mode
+    check "sim with history" "$out/gcc/tests/sim/simple-kv-sim" --with history --seed "$first" --seeds 10
     check "sim with history sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --with history \
         --seed $((first + 1000000)) --seeds 2
-    [ "$long" = 1 ] || amount=(--seeds 3)
     for mode in bank leader operator cache fields; do
         check "sim $mode with history" "$out/gcc/tests/sim/simple-kv-sim" --with history --mode "$mode" \
-            --seed "$first" "${amount[@]}"
+            --seed "$first" --seeds 3
     done
 }
 
 # Sanitized ones are slower, and find what only they can.
 run_sim() {
-    local first=$KV_FIRST_SEED amount=(--seeds 400) extra_amount=(--seeds 80)
-    [ "$long" = 0 ] || amount=(--seconds "$long_seconds") extra_amount=(--seconds "$(long_amount 1800 1)")
+    local first=$KV_FIRST_SEED mode
     check "sim regressions" sim_regressions
-    check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" "${amount[@]}"
+    check "sim" "$out/gcc/tests/sim/simple-kv-sim" --seed "$first" --seeds 400
     check "sim sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --seed $((first + 1000000)) --seeds 50
-    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --mode leader --seed "$first" "${extra_amount[@]}"
+    check "sim leader" "$out/gcc/tests/sim/simple-kv-sim" --mode leader --seed "$first" --seeds 80
     check "sim leader sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode leader \
         --seed $((first + 1000000)) --seeds 10
-    check "sim operator" "$out/gcc/tests/sim/simple-kv-sim" --mode operator --seed "$first" "${extra_amount[@]}"
+    check "sim operator" "$out/gcc/tests/sim/simple-kv-sim" --mode operator --seed "$first" --seeds 80
     check "sim operator sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode operator \
         --seed $((first + 1000000)) --seeds 5
-    check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --mode visits --seed "$first" "${extra_amount[@]}"
+    check "sim visits" "$out/gcc/tests/sim/simple-kv-sim" --mode visits --seed "$first" --seeds 80
     check "sim visits sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode visits \
         --seed $((first + 1000000)) --seeds 10
     check "sim eviction" "$out/gcc/tests/sim/simple-kv-sim" --mode cache --seed "$first" --seeds 20
-    check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" "${extra_amount[@]}"
+    check "sim lives" "$out/gcc/tests/sim/simple-kv-sim" --mode lives --seed "$first" --seeds 80
     check "sim lives sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode lives --seed $((first + 1000000)) --seeds 5
-    check "sim windows" "$out/gcc/tests/sim/simple-kv-sim" --mode windows --seed "$first" "${extra_amount[@]}"
-    local mode
-    [ "$long" != 0 ] || extra_amount=(--seeds 30)
+    check "sim windows" "$out/gcc/tests/sim/simple-kv-sim" --mode windows --seed "$first" --seeds 80
     for mode in fields leader-fields users; do
-        check "sim $mode" "$out/gcc/tests/sim/simple-kv-sim" --mode "$mode" --seed "$first" "${extra_amount[@]}"
+        check "sim $mode" "$out/gcc/tests/sim/simple-kv-sim" --mode "$mode" --seed "$first" --seeds 30
         check "sim $mode sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode "$mode" \
             --seed $((first + 1000000)) --seeds 3
     done
-    [ "$long" != 0 ] || extra_amount=(--seeds 50) # each story once
-    check "sim failover" "$out/gcc/tests/sim/simple-kv-sim" --mode failover --seed "$first" "${extra_amount[@]}"
+    check "sim failover" "$out/gcc/tests/sim/simple-kv-sim" --mode failover --seed "$first" --seeds 50 # each story once
     check "sim failover sanitized" "$out/clang-asan/tests/sim/simple-kv-sim" --mode failover \
         --seed $((first / 50 * 50 + 1000019)) --seeds 12 # nine short stories, and three runs by chance
     sim_with_features
     sim_with_history
     check "sim compilers" sim_compilers
+    [ "$long" = 0 ] || check "sim fresh seeds" "$python" tests/sim/fresh_seeds.py "$out/gcc/tests/sim/simple-kv-sim" \
+        --seed $((first + 7000000)) --seeds "$(long_amount 40000 1)"
 }
 
 run_sim_mutations() {

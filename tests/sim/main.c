@@ -15,9 +15,10 @@
 
 struct options {
     uint64_t seed, seeds, seconds;
-    bool verbose, once, no_shrink;
+    bool verbose, no_shrink;
+    bool repeats; /* runs each seed twice, and not only every 16th */
     struct sim_plan given; /* fields other than 0 were given */
-    bool faults_given, parts_given, story_given;
+    bool seed_given, faults_given, parts_given, story_given;
 };
 
 static int usage(void)
@@ -46,7 +47,8 @@ static int usage(void)
           "      leader-fields   the same on the leader port\n"
           "      users           clients of the leader port create, change and delete users\n"
           "      failover        clients of nodes and gateways keep their connections\n"
-          "  --with NAME,…     what the nodes also do, in any mode; fails if they never did\n"
+          "  --with NAME,…     what the nodes also do, in any mode; fails if several seeds never "
+          "did\n"
           "      compaction      keep their keys in the server's heap, and compact it\n"
           "      compression     compress their links\n"
           "      history         keep a history on a disk, which the checker rewinds\n"
@@ -115,8 +117,7 @@ static bool run_seed(const struct options *o, uint64_t seed, struct tally *tally
     for (uint32_t f = 0; f < FEATURE_COUNT; f++)
         tally->uses[f] += result.uses[f];
     tally->trace = hash_mix(tally->trace, result.trace);
-    /* Every 16th is told twice. */
-    if (result.passed && (o->once || seed % 16 == 0)) {
+    if (result.passed && (o->repeats || seed % 16 == 0)) {
         struct sim_result again = sim_run(&plan, NULL);
         if (again.trace != result.trace) {
             printf("seed %llu FAILED, invariant 17: its story is not the same the second time\n",
@@ -141,7 +142,7 @@ static double seconds_now(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* Returns false if the seeds have not used a feature that they were to test. */
+/* Returns false if several seeds have never used a feature that they were to test. A single seed may have no occasion. */
 static bool print_uses(const struct sim_plan *given, const struct tally *t)
 {
     static const char *const what[FEATURE_COUNT] = {"blocks were moved", "frames were compressed",
@@ -150,9 +151,10 @@ static bool print_uses(const struct sim_plan *given, const struct tally *t)
     for (uint32_t f = 0; f < FEATURE_COUNT; f++) {
         if (!plan_uses(given, f))
             continue;
-        printf("  %s%llu %s\n", t->uses[f] == 0 ? "FAILED: " : "", (unsigned long long)t->uses[f],
+        bool is_unused = t->uses[f] == 0 && t->seeds > 1;
+        printf("  %s%llu %s\n", is_unused ? "FAILED: " : "", (unsigned long long)t->uses[f],
                what[f]);
-        all_used = all_used && t->uses[f] > 0;
+        all_used = all_used && !is_unused;
     }
     return all_used;
 }
@@ -184,7 +186,7 @@ static bool take_number(struct options *o, const char *name, uint64_t number)
     struct sim_plan *g = &o->given;
     if (strcmp(name, "--seed") == 0) {
         o->seed = number;
-        o->seeds = o->seeds == 0 ? 1 : o->seeds;
+        o->seed_given = true;
     } else if (strcmp(name, "--seeds") == 0) {
         o->seeds = number;
     } else if (strcmp(name, "--seconds") == 0) {
@@ -244,8 +246,9 @@ int main(int count, char **words)
     o.seed = (uint64_t)t.tv_sec * 1000 % 1000000000;
     if (!parse(&o, count, words))
         return usage();
-    o.once = o.seeds == 1;
-    o.seeds = o.seeds == 0 ? 100 : o.seeds;
+    o.repeats = o.seed_given && o.seeds == 0 && o.seconds == 0;
+    if (o.seeds == 0)
+        o.seeds = o.seed_given ? 1 : 100;
     setvbuf(stdout, NULL, _IOLBF, 0);
     signal(SIGABRT, on_abort);
     struct sigaction sanitizer; /* its report says more */
