@@ -3,6 +3,7 @@
 #include "parts_internal.h"
 
 #include "kv/base/check.h"
+#include "kv/data/expiry.h"
 
 #include <stdarg.h>
 #include <string.h>
@@ -30,6 +31,7 @@ struct request {
     enum application application;
     uint32_t written; /* commands */
     bool is_new; /* the key was missing */
+    bool is_unaware; /* the node had an expiry of the key, and may have lacked its elements */
     bool failed;
 };
 
@@ -58,7 +60,6 @@ __attribute__((format(printf, 3, 4))) static void run(struct request *r, enum pa
         r->failed = true;
 }
 
-/* Then the node may take the expiry of an empty key for one that has overtaken its elements. */
 static bool lacks_writes(const struct sim *s, const struct sim_node *n, uint32_t key)
 {
     for (uint32_t i = s->parts->count; i > 0; i--) {
@@ -69,13 +70,24 @@ static bool lacks_writes(const struct sim *s, const struct sim_node *n, uint32_t
     return false;
 }
 
+/* Rule 5: a new key keeps an expiry only if this expiry may have overtaken its elements. No other missing write counts. */
+static bool has_early_expiry(const struct sim *s, const struct sim_node *n, uint32_t key)
+{
+    const struct replica *r = &n->node->replica;
+    const struct record rec = {.key = bytes_text(parts_name(key)), .database = PARTS_DATABASE};
+    struct expiry x;
+    return store_find_expiry(r->store, &rec, &x) && x.expires_ms > sim_now(s, n).wall_ms &&
+           !(vector_covers(&r->vector, x.origin, x.stamp) &&
+             vector_covers(&r->vector, x.witness_origin, x.witness_stamp)) &&
+           lacks_writes(s, n, key);
+}
+
 static void expire(struct request *r, uint64_t ms)
 {
     struct record rec;
     const char *name = parts_name(KEYS[r->application]);
     if (r->is_new && find_key(r->sim, r->node, r->application, &rec) &&
-        !excused(r->sim, CHECK_NEW_KEY,
-                 lacks_writes(r->sim, r->node, KEYS[r->application]) ? EXCUSE_BIT(UNAWARE) : 0) &&
+        !excused(r->sim, CHECK_NEW_KEY, r->is_unaware ? EXCUSE_BIT(UNAWARE) : 0) &&
         rec.expires_ms != 0)
         sim_fail(r->sim, 26, "%s on %s is new, and has an old expiry", name, r->node->name);
     run(r, WAY_KEEPS, "PEXPIRE %s %llu\n", name, (unsigned long long)ms);
@@ -214,6 +226,7 @@ static void send_request(struct sim *s, struct sim_node *n, char letter)
     while (strchr(REQUESTS[r.application], letter) == NULL)
         r.application++;
     r.is_new = !find_key(s, n, r.application, &rec);
+    r.is_unaware = r.is_new && has_early_expiry(s, n, KEYS[r.application]);
     if (r.application == SESSION)
         note_session(s);
     run_request(&r, letter);
