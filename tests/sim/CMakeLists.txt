@@ -9,7 +9,7 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        checker_shift.c choice_stories.c disks.c faults.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c
                        keeping.c pasts.c rewinds.c
-                       dialogue_checks.c dialogue_requests.c dialogues.c failover_stories.c gateways.c
+                       dialogue_checks.c dialogue_excuses.c dialogue_requests.c dialogues.c failover_stories.c gateways.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
                        leader_operator.c leader_requests.c leader_stories.c leader_voters.c member_stories.c
                        operator_chance.c operator_steps.c operator_stories.c round_trip_stories.c

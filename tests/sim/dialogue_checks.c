@@ -72,12 +72,6 @@ static uint64_t number_after(struct bytes word, const char *prefix)
                : UINT64_MAX;
 }
 
-unsigned dialogues_trouble_since(const struct dialogues *all, uint64_t ms)
-{
-    return (all->scarce_ms > 0 && all->scarce_ms >= ms ? EXCUSE_BIT(TORN) : 0) |
-           (all->refusing_ms > 0 && all->refusing_ms >= ms ? EXCUSE_BIT(REFUSING) : 0);
-}
-
 /* --- messages and jobs ----------------------------------------------------------------------- */
 
 static bool has_heard(const struct dialogue *d, uint32_t number)
@@ -227,20 +221,6 @@ static bool fits(const struct awaited_reply *a, const struct parsed_reply *r)
     return r->error.size == 0 && is_number == (r->all.data[0] == ':');
 }
 
-/* No trouble of a node excuses the loss of a script or of a login. */
-static unsigned excuses_of(const struct sim *s, const struct dialogue *d,
-                           const struct awaited_reply *a, struct bytes error)
-{
-    const struct dialogues *all = dialogues_of(s);
-    if (s->plan.min_acks > 0 && begins_with(error, "NOREPLICAS"))
-        return EXCUSE_BIT(FEW_ACKS);
-    if (begins_with(error, "NOSCRIPT") || begins_with(error, "NOAUTH"))
-        return 0;
-    return d->writes_unseen ? dialogues_trouble_since(all, d->opened_ms)
-           : error.size > 0 ? dialogues_trouble_since(all, a->sent_ms)
-                            : 0;
-}
-
 /* Returns false if the dialogue cannot go on. */
 static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_reply *r)
 {
@@ -253,8 +233,10 @@ static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_r
     }
     if (dialogue_awaits(d) > 0)
         memcpy(&a, buffer_bytes(&d->awaited).data, sizeof a);
+    if (a.sent.has_unseen_write)
+        d->trouble |= dialogues_trouble_since(dialogues_of(s), a.sent.first_ms);
     bool is_right = dialogue_awaits(d) > 0 && fits(&a, r);
-    if (excused(s, CHECK_DIALOGUE, is_right ? 0 : excuses_of(s, d, &a, r->error)))
+    if (excused(s, CHECK_DIALOGUE, is_right ? 0 : dialogue_excuses(s, d, &a, r->error)))
         return false;
     if (!is_right) {
         sim_fail(s, 51, "dialogue %u gets '%s' and not '%s'", d->number, got,
@@ -264,7 +246,7 @@ static bool check_reply(struct sim *s, struct dialogue *d, const struct parsed_r
     if (d->doomed_beat != 0 && a.beat > d->doomed_beat)
         sim_fail(s, 53, "dialogue %u was killed or has lost its user, and goes on", d->number);
     buffer_consume(&d->awaited, sizeof a);
-    for (uint32_t i = 0; i < DIARIES; i++)
+    for (uint32_t i = 0; i < DIARIES && d->trouble == 0; i++)
         d->diaries[i].confirmed = a.written[i];
     learn(s, d, &a, r);
     return true;
@@ -289,9 +271,11 @@ bool dialogue_check_replies(struct sim *s, struct dialogue *d)
 /* --- what leaders run ------------------------------------------------------------------------ */
 
 /* A node of 0.4.0 names no term when it passes a connection on. */
-static void check_writer(struct sim *s, const struct dialogue *d, const struct command_call *call)
+static void check_writer(struct sim *s, struct dialogue *d, const struct command_call *call)
 {
     uint32_t election = s->leader->nodes[leader_index_of(call->replica->config.name)].election;
+    if (!d->is_open) /* its last commands were still on their way */
+        d->trouble |= dialogues_trouble_since(dialogues_of(s), d->unanswered_ms);
     if (d->ended != 0 && election > d->ended && !s->leader->upgrades_6)
         sim_fail(s, 53, "dialogue %u writes on a leader that came after its client had gone",
                  d->number);
@@ -329,7 +313,7 @@ static bool entries_rise(const char *text)
     return true;
 }
 
-/* After a command has failed, later ones can have left a hole. Nothing excuses an entry that is there twice. */
+/* After a command has failed, later ones can have left a hole. Nothing excuses an entry that is there twice, or the loss of a confirmed one. */
 static void audit_diary(struct sim *s, struct sim_node *n, const struct dialogue *d, uint32_t which)
 {
     const struct diary *diary = &d->diaries[which];
@@ -340,15 +324,14 @@ static void audit_diary(struct sim *s, struct sim_node *n, const struct dialogue
     snprintf(commands, sizeof commands, "SELECT %u;GET diary%u", 2 * which, d->number);
     const char *text = requests_ask(s, n, commands) + strlen("OK ");
     size_t size = strcmp(text, "nil ") == 0 ? 0 : strlen(text) - 1;
-    unsigned trouble = d->trouble;
     bool is_prefix = size <= sent.size && memcmp(text, sent.data, size) == 0 &&
                      (size == 0 || text[size - 1] == ',');
     bool has_confirmed = size >= diary->confirmed && memcmp(text, sent.data, diary->confirmed) == 0;
     if (!entries_rise(text))
         sim_fail(s, 51, "a write of dialogue %u has run twice", d->number);
-    else if (!has_confirmed && !(d->writes_unseen && excused(s, CHECK_DIALOGUE, trouble)))
+    else if (!has_confirmed)
         sim_fail(s, 51, "a confirmed write of dialogue %u is lost", d->number);
-    else if (!is_prefix && !excused(s, CHECK_DIALOGUE, trouble))
+    else if (!is_prefix && !excused(s, CHECK_DIALOGUE, d->trouble))
         sim_fail(s, 51, "a write of dialogue %u was skipped", d->number);
     else if (size > diary->most)
         sim_fail(s, 53, "dialogue %u was refused or killed, and has written", d->number);

@@ -17,6 +17,26 @@
 
 /* --- commands and their replies -------------------------------------------------------------- */
 
+/* A leader that takes no writes refuses only these. Like Redis, it refuses PING, so that health checks notice. */
+static bool is_refusable(const char *text)
+{
+    static const char *const BEGINNINGS[] = {"APPEND", "MULTI",       "EVAL",       "LPUSH",
+                                             "BRPOP",  "XADD",        "SETBIT",     "PUBLISH",
+                                             "PING",   "ACL SETUSER", "ACL DELUSER"};
+    for (size_t i = 0; i < sizeof BEGINNINGS / sizeof BEGINNINGS[0]; i++) {
+        if (strncmp(text, BEGINNINGS[i], strlen(BEGINNINGS[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void note_sent(const struct sim *s, struct dialogue *d, const char *text)
+{
+    d->sent.first_ms = d->sent.first_ms != 0 ? d->sent.first_ms : s->now_ms;
+    d->sent.is_refusable = is_refusable(text);
+    d->sent.names_diary = strstr(text, "diary") != NULL;
+}
+
 __attribute__((format(printf, 3, 4))) static void say(struct sim *s, struct dialogue *d,
                                                       const char *format, ...)
 {
@@ -27,15 +47,20 @@ __attribute__((format(printf, 3, 4))) static void say(struct sim *s, struct dial
     va_end(arguments);
     sim_tell(s, "dialogue %u: %.60s", d->number, text);
     requests_encode(text, &d->unsent);
+    note_sent(s, d, text);
 }
 
-static struct awaited_reply awaited_now(struct sim *s, const struct dialogue *d,
-                                        enum awaited_kind kind, uint32_t subject)
+static struct awaited_reply awaited_now(struct sim *s, struct dialogue *d, enum awaited_kind kind,
+                                        uint32_t subject)
 {
     struct awaited_reply a = {
         .kind = kind, .subject = subject, .beat = ++dialogues_of(s)->beat, .sent_ms = s->now_ms};
     for (uint32_t i = 0; i < DIARIES; i++)
         a.written[i] = buffer_size(&d->diaries[i].text);
+    a.sent = d->sent;
+    a.sent.first_ms = a.sent.first_ms != 0 ? a.sent.first_ms : s->now_ms;
+    d->sent.first_ms = 0;
+    d->sent.has_unseen_write = false;
     return a;
 }
 
@@ -103,7 +128,7 @@ static void write_unseen(struct sim *s, struct dialogue *d)
 {
     add_entry(d, ',');
     say(s, d, "APPEND diary%u %u,", d->number, d->entries);
-    d->writes_unseen = true;
+    d->sent.has_unseen_write = true;
 }
 
 static void ask_write(struct sim *s, struct dialogue *d)
@@ -208,10 +233,11 @@ static void ask_pop(struct sim *s, struct dialogue *d)
         ask_read(s, d);
         return;
     }
-    struct awaited_reply a = awaited_now(s, d, AWAITS_POP, d->jobs_pushed);
-    a.timeout_ms =
+    uint32_t timeout_ms =
         dialogues_of(s)->pop_ms != 0 ? dialogues_of(s)->pop_ms : 250u << leader_draw(s, 4);
-    say(s, d, "BRPOP queue%u %u.%03u", d->number, a.timeout_ms / 1000, a.timeout_ms % 1000);
+    say(s, d, "BRPOP queue%u %u.%03u", d->number, timeout_ms / 1000, timeout_ms % 1000);
+    struct awaited_reply a = awaited_now(s, d, AWAITS_POP, d->jobs_pushed);
+    a.timeout_ms = timeout_ms;
     buffer_append(&d->awaited, bytes_of(&a, sizeof a));
     d->pops_open++;
 }
@@ -400,6 +426,7 @@ static void ask_long_echo(struct sim *s, struct dialogue *d)
         sim_tell(s, "dialogue %u: ECHO of %u bytes", d->number, size);
         buffer_append_text(&d->unsent, "*2\r\n$4\r\nECHO\r\n");
         put_long(&d->unsent, size, 'a' + (int)count);
+        note_sent(s, d, "ECHO");
         await_long(s, d, size, 'a' + (int)count);
         ask_write(s, d);
     }

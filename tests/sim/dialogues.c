@@ -95,7 +95,6 @@ struct dialogue *dialogue_begin(struct sim *s, uint32_t seat)
     d->number = all->count;
     d->seat = seat;
     d->is_open = true;
-    d->opened_ms = s->now_ms;
     buffer_init(&d->unsent, &s->plain);
     buffer_init(&d->unread, &s->plain);
     buffer_init(&d->arrived, &s->plain);
@@ -139,7 +138,7 @@ void dialogue_close(struct sim *s, struct dialogue *d)
     else
         gateway_client_close(&d->client);
     d->is_open = false;
-    d->trouble = dialogues_trouble_since(all, d->opened_ms);
+    dialogue_note_unanswered(all, d);
     note_end(s, d);
     buffer_close(&d->unsent);
     buffer_close(&d->unread);
@@ -250,23 +249,12 @@ void dialogue_serve(struct sim *s, struct dialogue *d)
     read_output(s, d);
 }
 
-static void note_trouble(struct sim *s, const struct sim_node *n)
-{
-    struct dialogues *all = dialogues_of(s);
-    const struct mesh *mesh = &n->node->mesh;
-    if (n->failing_until_ms > s->now_ms)
-        all->scarce_ms = s->now_ms;
-    if (mesh->replica->outbox.blocked || mesh->election.hides_tail || mesh->election.stands_in ||
-        mesh->clock_disagrees)
-        all->refusing_ms = s->now_ms;
-}
-
 void dialogues_turn(struct sim *s, struct sim_node *n)
 {
     struct dialogues *all = dialogues_of(s);
     if (all == NULL)
         return;
-    note_trouble(s, n);
+    dialogues_note_trouble(s, n);
     for (uint32_t seat = n->index * SEATS; seat < (n->index + 1) * SEATS; seat++) {
         struct dialogue *d = all->seats[seat];
         if (d == NULL || !d->woken)

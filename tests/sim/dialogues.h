@@ -67,12 +67,28 @@ enum awaited_kind {
     AWAITS_PASSWORD
 };
 
+/* What a dialogue has sent since its last command that gets a reply. */
+struct sent_commands {
+    uint64_t first_ms; /* 0 = nothing */
+    bool has_unseen_write; /* the dialogue would not see its error */
+    bool is_refusable, names_diary; /* the last command */
+};
+
+/* Why a leader refuses writes. */
+enum refusing { REFUSING_DISK, REFUSING_CLOCK, REFUSING_KINDS };
+
+/* A node as it was at the end of its last turn. */
+struct refuser {
+    bool leads, refuses[REFUSING_KINDS];
+};
+
 /* A *beat* is a value of dialogues.beat: beats order what the clients do and see. */
 struct awaited_reply {
     enum awaited_kind kind;
     uint32_t subject; /* a job, a message, a dialogue, or a number of jobs or of nodes */
     uint32_t beat, timeout_ms;
     uint64_t sent_ms, hash;
+    struct sent_commands sent;
     size_t written[DIARIES]; /* bytes that the reply confirms */
     char text[32]; /* the beginning of the reply */
 };
@@ -91,11 +107,13 @@ struct dialogue {
     struct resume_counts counted; /* by its entrance, when it began */
     struct buffer unsent, unread, arrived; /* unread: in the socket */
     struct buffer awaited; /* a queue of struct awaited_reply */
-    uint64_t opened_ms, next_ms;
+    uint64_t next_ms;
     uint64_t reads_ms; /* until then, it reads nothing */
     uint64_t left_ms; /* it has closed its side, and its entrance reads that then; 0 = it has not */
     uint32_t answers;
-    unsigned trouble; /* EXCUSE_BIT: why one of its commands may have failed */
+    struct sent_commands sent;
+    uint64_t unanswered_ms; /* once it is closed: when it sent its first command without a reply */
+    unsigned trouble; /* EXCUSE_BIT: why a write may have failed without the dialogue seeing it */
     uint32_t ended; /* leader_run.elections when it left or was closed; 0 = neither */
 
     /* as one Redis would have it after all that the dialogue has sent */
@@ -109,7 +127,6 @@ struct dialogue {
     uint64_t id;
     char digest[41];
     bool is_logged_in;
-    bool writes_unseen; /* it would not have seen an error */
     uint32_t jobs_pushed, jobs_taken, pops_open;
     uint32_t subscribe_beat, subscribed_beat; /* when it asked; when it got the reply */
     uint32_t first_unheard;
@@ -147,7 +164,9 @@ struct dialogues {
     bool floods; /* the next long input is more than an entrance keeps */
     bool holds_back; /* only a story sends */
     struct dialogue *victim; /* of the next request; NULL = drawn */
-    uint64_t refusing_ms, scarce_ms; /* when a node last refused writes; lacked memory */
+    uint64_t refusing_ms[REFUSING_KINDS]; /* when a leader last refused writes; 0 = never */
+    uint64_t scarce_ms; /* when a node last lacked memory; 0 = never */
+    struct refuser refusers[SIM_NODES_MAX];
     struct sim_gateway *gateways; /* owned */
 };
 
@@ -202,12 +221,21 @@ enum ask dialogue_draw(struct sim *s, uint32_t asks);
 /* dialogue_checks.c */
 /* Checks the replies in d->arrived. Returns false if the client gives up after an error. */
 bool dialogue_check_replies(struct sim *s, struct dialogue *d);
-/* Returns the excuses for a command that has failed since then. */
-unsigned dialogues_trouble_since(const struct dialogues *all, uint64_t ms);
 /* Call it before a leader runs a command. */
 void dialogues_check_run(struct sim *s, const struct command_call *call);
 /* Once the nodes have converged: checks diaries and queues. */
 void dialogues_audit(struct sim *s, struct sim_node *n);
+
+/* dialogue_excuses.c */
+/* Call it after each turn of a node. */
+void dialogues_note_trouble(struct sim *s, const struct sim_node *n);
+/* Returns why a write may have failed since then: bits of enum excuse. */
+unsigned dialogues_trouble_since(const struct dialogues *all, uint64_t ms);
+/* Returns the excuses for a wrong reply. error: empty = the reply has none. */
+unsigned dialogue_excuses(const struct sim *s, const struct dialogue *d,
+                          const struct awaited_reply *a, struct bytes error);
+/* Call it when the dialogue closes, while it still has its awaited replies. */
+void dialogue_note_unanswered(struct dialogues *all, struct dialogue *d);
 
 /* gateways.c */
 void gateways_open(struct sim *s);

@@ -49,7 +49,7 @@
     X(DAMAGED, "damaged disk")                                                                     \
     /* A request on the key has failed in its middle, for lack of memory. */                       \
     X(TORN, "failed allocation")                                                                   \
-    /* A node has refused writes meanwhile: its disk was full, or its clock wrong. */              \
+    /* A leader has refused writes meanwhile: disks were full, or its clock was wrong. */          \
     X(REFUSING, "writes refused")                                                                  \
     /* The write has run, and its reply says that --min-acks was not met in time. */               \
     X(FEW_ACKS, "--min-acks")                                                                      \

@@ -1,0 +1,74 @@
+/* Which wrong replies of a dialogue have a cause: see excuses.h. A cause excuses only its own error, for a command that it can
+ * hit, and only if the command was under way at that time. */
+#include "dialogues.h"
+
+/* Only a leader runs the commands of dialogues. A refusal can also end in the very turn in which a command has met it. */
+void dialogues_note_trouble(struct sim *s, const struct sim_node *n)
+{
+    struct dialogues *all = dialogues_of(s);
+    const struct mesh *mesh = &n->node->mesh;
+    const struct election *e = &mesh->election;
+    struct refuser was = all->refusers[n->index], is = {.leads = e->began != 0};
+    is.refuses[REFUSING_DISK] =
+        mesh->replica->outbox.blocked || (is.leads && (e->is_stalled || e->hides_tail));
+    is.refuses[REFUSING_CLOCK] = mesh->clock_disagrees;
+    for (enum refusing r = 0; r < REFUSING_KINDS; r++) {
+        if ((was.leads || is.leads) && (was.refuses[r] || is.refuses[r]))
+            all->refusing_ms[r] = s->now_ms;
+    }
+    all->refusers[n->index] = is;
+    if (n->failing_until_ms > s->now_ms)
+        all->scarce_ms = s->now_ms;
+}
+
+static bool is_since(uint64_t last_ms, uint64_t ms)
+{
+    return last_ms != 0 && last_ms >= ms;
+}
+
+unsigned dialogues_trouble_since(const struct dialogues *all, uint64_t ms)
+{
+    bool has_refused = is_since(all->refusing_ms[REFUSING_DISK], ms) ||
+                       is_since(all->refusing_ms[REFUSING_CLOCK], ms);
+    return (is_since(all->scarce_ms, ms) ? EXCUSE_BIT(TORN) : 0) |
+           (has_refused ? EXCUSE_BIT(REFUSING) : 0);
+}
+
+/* A script or EXEC puts words of its own around the error of a command. */
+static bool mentions(struct bytes error, const char *text)
+{
+    for (size_t at = 0; at + strlen(text) <= error.size; at++) {
+        if (memcmp(error.data + at, text, strlen(text)) == 0)
+            return true;
+    }
+    return false;
+}
+
+unsigned dialogue_excuses(const struct sim *s, const struct dialogue *d,
+                          const struct awaited_reply *a, struct bytes error)
+{
+    static const char *const ERRORS[REFUSING_KINDS] = {
+        [REFUSING_DISK] = "MISCONF", [REFUSING_CLOCK] = "until the clock is corrected"};
+    const struct dialogues *all = dialogues_of(s);
+    if (error.size == 0) /* the diary may lack a write whose error the dialogue has not seen */
+        return a->sent.names_diary ? d->trouble : 0;
+    if (s->plan.min_acks > 0 && mentions(error, "NOREPLICAS"))
+        return EXCUSE_BIT(FEW_ACKS);
+    for (enum refusing r = 0; r < REFUSING_KINDS; r++) {
+        if (mentions(error, ERRORS[r]) && a->sent.is_refusable &&
+            is_since(all->refusing_ms[r], a->sent_ms))
+            return EXCUSE_BIT(REFUSING);
+    }
+    return mentions(error, "memory") && is_since(all->scarce_ms, a->sent.first_ms)
+               ? EXCUSE_BIT(TORN)
+               : 0;
+}
+
+void dialogue_note_unanswered(struct dialogues *all, struct dialogue *d)
+{
+    struct awaited_reply first = {.sent = d->sent};
+    if (dialogue_awaits(d) > 0)
+        memcpy(&first, buffer_bytes(&d->awaited).data, sizeof first);
+    d->unanswered_ms = first.sent.first_ms != 0 ? first.sent.first_ms : MOMENT_NEVER;
+    d->trouble |= dialogues_trouble_since(all, d->unanswered_ms);
+}
