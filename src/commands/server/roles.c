@@ -10,6 +10,7 @@
 #include "kv/client/shards.h"
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
+#include "slots.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -40,10 +41,10 @@ static void roles_list(const struct command_call *call, struct roles *roles)
     }
 }
 
-/* Lettuce takes a replica of a shard with the offset 0 for empty. */
-uint64_t roles_offset(const struct command_call *call)
+/* The offset counts the bytes of the records that this node has written. */
+static uint64_t roles_offset(const struct command_call *call)
 {
-    return call->session->is_sharded + call->replica->written_bytes;
+    return call->session->is_sharded ? slots_offset(call) : call->replica->written_bytes;
 }
 
 struct progress_shown {
@@ -51,7 +52,7 @@ struct progress_shown {
 };
 
 /* A replica has the offset of the master only if it has confirmed all writes. Otherwise its offset is an upper bound, because
- * the node counts what it lacks in records. To cluster clients, no replica lags: they would avoid it, but the leader answers. */
+ * the node counts what it lacks in records. */
 static struct progress_shown roles_progress(const struct command_call *call,
                                             const struct roles *roles, uint32_t i)
 {

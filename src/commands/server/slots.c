@@ -2,6 +2,8 @@
  *
  * The node to which clients are sent is the "master" of its shard, and the others are its "replicas". Clients ask these
  * for a new map when the master fails. */
+#include "slots.h"
+
 #include "facts.h"
 #include "kv/base/hash.h"
 #include "kv/client/clients.h"
@@ -11,7 +13,6 @@
 #include "kv/data/replica.h"
 #include "kv/peer/mesh.h"
 #include "places.h"
-#include "roles.h"
 #include "slot_keys.h"
 
 #include <inttypes.h>
@@ -132,6 +133,12 @@ uint32_t slots_list_running(const struct command_call *call, struct place *place
     return count;
 }
 
+/* The leader answers for all nodes, so none lags. Lettuce takes a replica with the offset 0 for empty. */
+uint64_t slots_offset(const struct command_call *call)
+{
+    return 1 + call->replica->written_bytes;
+}
+
 /* --- replies --------------------------------------------------------------------------------- */
 
 /* shard: SHARDS_MAX = all. */
@@ -213,7 +220,7 @@ static void cmd_cluster_shards(struct command_call *call)
         reply_value_text(r, "nodes");
         reply_list(r, l.count);
         for (uint32_t i = 0; i < l.count; i++)
-            reply_listed(r, &l.nodes[i], i == 0, roles_offset(call));
+            reply_listed(r, &l.nodes[i], i == 0, slots_offset(call));
     }
 }
 
