@@ -57,32 +57,12 @@ static int history_compare(const void *a, const void *b)
     return (int)y->is_base - (int)x->is_base;
 }
 
-static const struct history_file *history_last(const struct history_state *h)
-{
-    size_t count;
-    const struct history_file *files = history_files(h, &count);
-    return count == 0 ? NULL : &files[count - 1];
-}
-
-/* Returns a file of the data directory, or NULL. */
-static const struct storage_file *history_find_live(const struct storage *s, bool is_base,
-                                                    uint64_t number)
-{
-    size_t count;
-    const struct storage_file *files = storage_files(s, &count);
-    for (size_t i = 0; i < count; i++) {
-        if ((files[i].kind == STORAGE_SNAPSHOT) == is_base && files[i].number == number)
-            return &files[i];
-    }
-    return NULL;
-}
-
 /* --- chains -------------------------------------------------------------------------------- */
 
 static void history_end_chain(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    const struct history_file *last = history_last(h);
+    const struct history_file *last = history_last_file(h);
     if (last != NULL && last->name.chain == h->chain)
         h->ended_ms = now.wall_ms;
     h->chain = 0;
@@ -93,7 +73,7 @@ static void history_end_chain(struct storage *s, struct moment now)
 static void history_begin_chain(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
-    const struct history_file *last = history_last(h);
+    const struct history_file *last = history_last_file(h);
     uint64_t after_ms = last == NULL ? 0 : last->name.chain >> HISTORY_CHAIN_TIME_SHIFT;
     uint64_t ms = now.wall_ms > after_ms ? now.wall_ms : after_ms + 1;
     h->wants_base = h->snapshot.name.number != 0;
@@ -150,7 +130,8 @@ static void history_take_listed(struct history_state *h, struct bytes listed, st
     struct disk_listed l;
     for (; listed.size > 0; listed = bytes_after(listed, sizeof l)) {
         memcpy(&l, listed.data, sizeof l);
-        struct history_file f = {.bytes = l.bytes, .since_ms = l.written_ms};
+        struct history_file f = {
+            .bytes = l.bytes, .since_ms = l.written_ms, .ended_ms = l.written_ms};
         if (!history_path_parse(&f.name, l.name) || f.name.chain == 0 || f.name.chain > INT64_MAX)
             continue;
         if (known > 0 &&
@@ -166,25 +147,10 @@ static void history_take_listed(struct history_state *h, struct bytes listed, st
     struct history_file *files = history_files(h, &count);
     if (count > 1)
         qsort(files, count, sizeof *files, history_compare);
-}
-
-/* Returns false if the file has no header. */
-static bool history_read_header(struct disk *d, const struct history_file *f,
-                                struct segment_header *header)
-{
-    char path[DISK_NAME_BYTES];
-    uint8_t at[SEGMENT_HEADER_BYTES];
-    struct disk_file *file;
-    uint64_t file_bytes;
-    size_t size = 0;
-    int64_t got;
-    history_name_print(&f->name, path);
-    if (d->open(d, path, &file, &file_bytes) != 0)
-        return false;
-    while (size < sizeof at && (got = d->read(d, file, size, at + size, sizeof at - size)) > 0)
-        size += (size_t)got;
-    d->close(d, file);
-    return segment_header_decode(header, bytes_of(at, size)) > 0;
+    for (size_t i = 1; i < count; i++) {
+        const struct history_name *a = &files[i - 1].name, *b = &files[i].name;
+        files[i - 1].is_before_gap |= a->chain == b->chain && a->number + !a->is_base != b->number;
+    }
 }
 
 /* Reads up to the first record of a key. A node that has run without data leaves only marks and empty notes. */
@@ -248,7 +214,7 @@ static bool history_make_room(void *storage)
     }
     if (buffer_size(&h->stuck) < stuck_bytes)
         return true;
-    if (h->doomed == 0 && !history_shorten(s))
+    if (h->doomed == 0 && !history_give_way(s))
         return false;
     while (h->doomed > 0) {
         history_take_doomed(h, path);
@@ -269,10 +235,12 @@ void storage_history_open(struct storage *s)
         buffer_init(&h->files, s->allocator);
         buffer_init(&h->stuck, s->allocator);
         history_take_listed(h, buffer_bytes(&listed), s->recovery.begun);
-        if (history_last(h) != NULL)
-            h->last_origin =
-                history_read_header(s->disk, history_last(h), &header) ? header.origin : UINT64_MAX;
+        if (history_last_file(h) != NULL)
+            h->last_origin = history_read_header(s->disk, history_last_file(h), &header)
+                                 ? header.origin
+                                 : UINT64_MAX;
         s->history.state = h;
+        history_find_flushes(s);
         s->disk->make_room = history_make_room;
         s->disk->owner = s;
     }
@@ -296,11 +264,13 @@ static void history_list_again(struct storage *s, struct moment now)
     buffer_init(&listed, s->allocator);
     int error = s->disk->list_history(s->disk, &listed);
     history_take_listed(h, buffer_bytes(&listed), now);
+    history_find_flushes(s);
     h->must_list = error != 0 || buffer_failed(&listed) || buffer_failed(&h->files);
     h->measured_mono_ms = now.mono_ms;
     h->must_measure = true;
     buffer_close(&listed);
-    if (h->chain != 0 && history_last(h) != NULL && history_last(h)->name.chain > h->chain)
+    if (h->chain != 0 && history_last_file(h) != NULL &&
+        history_last_file(h)->name.chain > h->chain)
         history_end_chain(s, now); /* the current chain must be the last one */
 }
 
@@ -322,7 +292,8 @@ static void history_note_snapshot(struct storage *s, uint64_t needed, struct mom
         .name = {.number = s->snapshot.number, .needed = needed, .is_base = true},
         .bytes = f == NULL ? 0 : f->bytes,
         .since_ms = now.wall_ms,
-        .stamp_ms = history_stamp_ms(s, now)};
+        .stamp_ms = history_stamp_ms(s, now),
+        .walked = s->current.number};
     h->is_trusted = h->must_measure = s->history.is_due = true;
 }
 
@@ -342,7 +313,8 @@ void storage_history_resume(struct storage *s, struct moment now)
     if (s->config.history_ms == 0)
         return;
     history_continue_chain(s, now);
-    if (history_last(h) != NULL && !history_is_continued(s, history_last(h)) && history_has_data(s))
+    if (history_last_file(h) != NULL && !history_is_continued(s, history_last_file(h)) &&
+        history_has_data(s))
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the folder " HISTORY_DIRECTORY " has earlier data, which is not loaded; "
                    "./kv-cli.sh rewind can restore it until --history has passed");
@@ -388,7 +360,7 @@ bool storage_history_awaits(const struct storage *s, const struct storage_file *
            f->number >= s->history.state->next;
 }
 
-static void history_begin_link(struct storage *s)
+static void history_begin_link(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     struct history_file *f = &h->requested;
@@ -404,7 +376,9 @@ static void history_begin_link(struct storage *s)
                                             : live == NULL               ? 0
                                                                          : live->bytes,
                                    .since_ms = h->snapshot.since_ms,
-                                   .stamp_ms = h->snapshot.stamp_ms};
+                                   .stamp_ms = h->snapshot.stamp_ms,
+                                   .ended_ms = now.wall_ms,
+                                   .has_flush = history_live_has_flush(s, h->next)};
         h->next++;
     }
     f->name.chain = h->chain;
@@ -511,7 +485,7 @@ void storage_history_step(struct storage *s, struct moment now)
         history_begin_measure(s, now);
     } else if (storage_history_has_links(s)) {
         if (buffer_reserve(&h->files, sizeof h->requested) != NULL)
-            history_begin_link(s);
+            history_begin_link(s, now);
         else
             history_end_chain(s, now);
     }

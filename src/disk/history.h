@@ -1,4 +1,4 @@
-/* What history.c and history_limits.c share. */
+/* What the files history*.c share. */
 #ifndef KV_DISK_HISTORY_H
 #define KV_DISK_HISTORY_H
 
@@ -10,11 +10,16 @@ struct history_file {
     uint64_t bytes;
     /* If a span begins with this file: Unix ms of its first moment by the wall clock, for its age, and by the stamps. */
     uint64_t since_ms, stamp_ms;
+    uint64_t ended_ms; /* of a segment: Unix ms after its last write */
+    uint64_t walked; /* of a base: its walk has ended in this segment, or earlier */
     bool is_missing;
+    bool has_flush; /* of a segment; false again after --history */
+    bool is_pinned; /* see history_pin() */
+    bool is_before_gap; /* the files that followed were removed */
 };
 
 struct history_state {
-    /* Of struct history_file; by chain and number, a base before its segment. */
+    /* Of struct history_file; the doomed ones, then by chain and number, a base before its segment. */
     struct buffer files;
     size_t doomed; /* so many of the first files are being removed */
     struct buffer stuck; /* paths of DISK_NAME_BYTES whose removal has failed */
@@ -41,6 +46,7 @@ struct history_state {
     bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */
     bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
     bool was_shortened;
+    bool lacks_space; /* it was shortened, and has not covered half of its period since */
     bool must_list; /* `files` may lack some of earlier runs */
     uint32_t warned; /* a bit for each operation that has failed */
 };
@@ -51,14 +57,43 @@ static inline struct history_file *history_files(const struct history_state *h, 
     return (struct history_file *)(void *)(uintptr_t)buffer_bytes(&h->files).data;
 }
 
+/* history_files.c */
+/* Returns the newest file, or NULL. */
+const struct history_file *history_last_file(const struct history_state *h);
+
+/* True if a span begins with this file. */
+bool history_begins_span(const struct history_file *files, size_t i);
+
+/* Returns the index after the last file of the span that begins at `first`. */
+size_t history_span_end(const struct history_file *files, size_t count, size_t first);
+
+/* Returns a file of the data directory, or NULL. */
+const struct storage_file *history_find_live(const struct storage *s, bool is_base,
+                                             uint64_t number);
+
+/* Blocks. Returns false if the file has no header. */
+bool history_read_header(struct disk *d, const struct history_file *f,
+                         struct segment_header *header);
+
+/* history_flushes.c */
+/* True if the data directory knows of a flush in this segment. */
+bool history_live_has_flush(const struct storage *s, uint64_t number);
+
+/* Sets `has_flush` and `walked` of the listed files. Blocks: it reads the header of each segment. */
+void history_find_flushes(struct storage *s);
+
+/* Sets `is_pinned`: of each span that a flush needs, for the files up to the flush. No file may be doomed. */
+void history_pin(struct storage *s);
+
+/* history_limits.c */
 /* Returns the Unix ms of the newest stamps. A rewind goes by them, and they can be ahead of the wall clock. */
 uint64_t history_stamp_ms(const struct storage *s, struct moment now);
 
 /* Decides what to remove, and if a base is due. Updates the numbers for INFO. No file may be doomed. */
 void history_review(struct storage *s, struct moment now);
 
-/* Dooms the oldest span, unless the data directory has its files, too. Returns true if it has. */
-bool history_shorten(struct storage *s);
+/* For a full disk: dooms the oldest span that takes space, but pinned files last. Returns false if there is none. */
+bool history_give_way(struct storage *s);
 
 /* Forgets the next doomed file, and writes its path. */
 void history_take_doomed(struct history_state *h, char path[DISK_NAME_BYTES]);

@@ -1,7 +1,10 @@
 /* Keeps the history within its time and its space.
  *
- * A span is a base with the segments up to the next base, or the beginning of a chain without one. Only the oldest span is
- * ever removed. Files that the data directory still has take no space of their own, so no limit removes them. */
+ * A span is a base with the segments up to the next base, or the beginning of a chain without one. The oldest span is
+ * removed first. Files that the data directory still has take no space of their own, so no limit removes them.
+ *
+ * Pinned files (history_flushes.c) go only by their age, or for a write that has found the disk full. The limits of space
+ * remove the files after them, which leaves a gap. */
 #include "history.h"
 
 #include "kv/base/check.h"
@@ -13,8 +16,8 @@
 /* It also does if the last span takes this part of the space, so that the range shrinks in small steps. */
 #define SPAN_PART 4u
 
-/* The automatic limit is this part of the disk, and so many times the largest span: after a flush, that span is all that is
- * left of the data. It takes two spans if the flush has come during a snapshot. */
+/* The automatic limit is this part of the disk, and so many times the largest span: after many deletes, that span is all that is
+ * left of the data. It takes two spans if they have come during a snapshot. */
 #define LIMIT_DISK_PART 10u
 #define LIMIT_SPANS     2u
 
@@ -27,7 +30,8 @@
 
 struct history_sums {
     uint64_t own_bytes; /* of the files that only the history has */
-    uint64_t largest_bytes; /* the most of these in one span */
+    uint64_t pinned_bytes; /* of these */
+    uint64_t largest_bytes; /* the most of the others in one span */
     const struct history_file *newest; /* begins the last span, if that is of the current chain */
     uint64_t newest_bytes; /* of its segments before the snapshot of the data directory */
 };
@@ -35,11 +39,6 @@ struct history_sums {
 static bool is_only_in_history(const struct history_state *h, const struct history_file *f)
 {
     return f->name.chain != h->chain || f->name.number < h->snapshot.name.number;
-}
-
-static bool begins_span(const struct history_file *files, size_t i)
-{
-    return i == 0 || files[i].name.is_base || files[i].name.chain != files[i - 1].name.chain;
 }
 
 /* A crash during a removal leaves a span without its beginning. */
@@ -54,14 +53,6 @@ static bool span_is_usable(const struct history_file *files, size_t count, size_
            files[i + 1].name.number == n->number;
 }
 
-static size_t first_span_files(const struct history_file *files, size_t count)
-{
-    size_t end = 1;
-    while (end < count && !begins_span(files, end))
-        end++;
-    return end;
-}
-
 static struct history_sums history_add_up(const struct history_state *h)
 {
     size_t count;
@@ -70,31 +61,38 @@ static struct history_sums history_add_up(const struct history_state *h)
     uint64_t span_bytes = 0;
     for (size_t i = 0; i < count; i++) {
         struct history_file *f = &files[i];
-        if (begins_span(files, i))
+        if (history_begins_span(files, i))
             span_bytes = t.newest_bytes = 0;
-        if (begins_span(files, i) && span_is_usable(files, count, i))
+        if (history_begins_span(files, i) && span_is_usable(files, count, i))
             t.newest = f->name.chain == h->chain ? f : NULL;
         uint64_t bytes = is_only_in_history(h, f) ? f->bytes : 0;
         t.own_bytes += bytes;
         t.newest_bytes += f->name.is_base ? 0 : bytes;
-        span_bytes += bytes;
+        t.pinned_bytes += f->is_pinned ? bytes : 0;
+        span_bytes += f->is_pinned ? 0 : bytes;
         t.largest_bytes = span_bytes > t.largest_bytes ? span_bytes : t.largest_bytes;
     }
     return t;
 }
 
-/* Without a span, a rewind has the files of the data directory. */
+/* Only the spans after the last gap count. Without a span, a rewind has the files of the data directory. */
 static void history_note_oldest(struct storage *s)
 {
     const struct history_state *h = s->history.state;
-    size_t count, i = h->doomed;
+    size_t count;
     const struct history_file *files = history_files(h, &count);
-    while (i < count && !(begins_span(files, i) && span_is_usable(files, count, i)))
-        i++;
-    s->history.oldest_ms = s->config.history_ms == 0 ? 0
-                           : i < count               ? files[i].stamp_ms
-                           : h->chain != 0           ? h->snapshot.stamp_ms
-                                                     : 0;
+    uint64_t oldest_ms = 0;
+    bool has_span = false;
+    for (size_t i = h->doomed; i < count; i++) {
+        if (!has_span && history_begins_span(files, i) && span_is_usable(files, count, i)) {
+            oldest_ms = files[i].stamp_ms;
+            has_span = true;
+        }
+        has_span = has_span && !files[i].is_before_gap;
+    }
+    s->history.oldest_ms = s->config.history_ms == 0    ? 0
+                           : !has_span && h->chain != 0 ? h->snapshot.stamp_ms
+                                                        : oldest_ms;
     /* A rewind corrects the stamps of a clock that was ahead, also before the node does. */
     s->history.oldest_ms =
         stamp_wall_ms(stamp_shifted(&s->replica->clock.due, stamp_of_wall(s->history.oldest_ms)));
@@ -113,47 +111,89 @@ static uint64_t history_reserve(const struct storage *s)
     return live > written + reserve ? live - written : reserve;
 }
 
-/* Returns the bytes that the history may have. extra_bytes: for the automatic limit. */
+static uint64_t history_unpinned_bytes(const struct storage *s)
+{
+    return s->history.bytes - s->history.pinned_bytes;
+}
+
+/* Returns the bytes that the history may have besides pinned files. extra_bytes: for the automatic limit. */
 static uint64_t history_allowance(const struct storage *s, uint64_t extra_bytes)
 {
     const struct history_state *h = s->history.state;
     uint64_t limit = s->config.history_bytes, reserve = history_reserve(s);
+    if (limit == 0) {
+        uint64_t most = s->config.history_automatic_bytes_max;
+        limit = h->disk_bytes == 0 ? UINT64_MAX : h->disk_bytes / LIMIT_DISK_PART + extra_bytes;
+        limit = most != 0 && most < limit ? most : limit;
+    }
     if (h->disk_bytes == 0)
-        return limit == 0 ? UINT64_MAX : limit;
-    if (limit == 0)
-        limit = h->disk_bytes / LIMIT_DISK_PART + extra_bytes;
-    uint64_t room = s->history.bytes + h->free_bytes;
+        return limit;
+    uint64_t room = history_unpinned_bytes(s) + h->free_bytes;
     room = room > reserve ? room - reserve : 0;
     return room < limit ? room : limit;
 }
 
-/* If the span reaches into the files of the data directory, its snapshot becomes the next base. */
-static void doom_first_span(struct history_state *h)
+static void history_reverse(struct history_file *files, size_t count)
 {
-    size_t count;
-    const struct history_file *files = history_files(h, &count);
-    size_t end = first_span_files(files, count);
-    CHECK(count > 0 && h->doomed == 0);
-    while (h->doomed < end && is_only_in_history(h, &files[h->doomed]))
-        h->doomed++;
-    if (h->doomed > 0 && end == count && files[0].name.chain == h->chain) {
-        h->wants_base = true;
-        h->next = h->next > h->snapshot.name.number ? h->next : h->snapshot.name.number;
+    for (size_t i = 0; i < count / 2; i++) {
+        struct history_file other = files[count - 1 - i];
+        files[count - 1 - i] = files[i];
+        files[i] = other;
     }
 }
 
-bool history_shorten(struct storage *s)
+/* If the span reaches into the files of the data directory, its snapshot becomes the next base. */
+static void doom_span(struct history_state *h, size_t first, bool spares_pinned)
+{
+    size_t count;
+    struct history_file *files = history_files(h, &count);
+    size_t end = history_span_end(files, count, first);
+    CHECK(first < count && h->doomed == 0);
+    while (spares_pinned && first < end && files[first].is_pinned)
+        first++;
+    while (first + h->doomed < end && is_only_in_history(h, &files[first + h->doomed]))
+        h->doomed++;
+    if (h->doomed == 0)
+        return;
+    if (end == count && files[first].name.chain == h->chain) {
+        h->wants_base = true;
+        h->next = h->next > h->snapshot.name.number ? h->next : h->snapshot.name.number;
+    }
+    if (first > 0)
+        files[first - 1].is_before_gap = true;
+    /* Moves the doomed files to the front. */
+    history_reverse(files, first);
+    history_reverse(files + first, h->doomed);
+    history_reverse(files, first + h->doomed);
+}
+
+/* Dooms the oldest files that take space, up to the end of their span. Returns false if there are none. */
+static bool history_shorten(struct storage *s, bool spares_pinned)
 {
     struct history_state *h = s->history.state;
-    if (buffer_size(&h->files) > 0)
-        doom_first_span(h);
-    if (h->doomed > 0 && !h->was_shortened)
+    size_t count;
+    const struct history_file *files = history_files(h, &count);
+    for (size_t i = 0; i < count && h->doomed == 0; i = history_span_end(files, count, i))
+        doom_span(h, i, spares_pinned);
+    if (h->doomed == 0)
+        return false;
+    if (files[0].is_pinned)
+        notice_add(&s->replica->notices, NOTICE_WARN,
+                   "disk: full; the history gives way to new writes, so a rewind may no longer "
+                   "undo a flush");
+    else if (!h->was_shortened)
         notice_add(&s->replica->notices, NOTICE_INFO,
                    "disk: the history is shorter than --history, because of --history-size or the "
                    "free space of the disk; ./kv-cli.sh status shows how far it goes back");
     history_note_oldest(s);
-    h->was_shortened |= h->doomed > 0;
-    return h->doomed > 0;
+    h->was_shortened = h->lacks_space = true;
+    return true;
+}
+
+bool history_give_way(struct storage *s)
+{
+    history_pin(s);
+    return history_shorten(s, true) || history_shorten(s, false);
 }
 
 /* The base goes last, so that the segment after it never looks like the beginning of a chain. */
@@ -190,6 +230,7 @@ static void history_correct_times(struct storage *s, struct moment now)
         struct history_file *f = i < count ? &files[i] : &h->snapshot;
         f->since_ms = f->since_ms < now.wall_ms ? f->since_ms : now.wall_ms;
         f->stamp_ms = f->stamp_ms < stamp_ms ? f->stamp_ms : stamp_ms;
+        f->ended_ms = f->ended_ms < now.wall_ms ? f->ended_ms : now.wall_ms;
     }
     h->ended_ms = h->ended_ms < now.wall_ms ? h->ended_ms : now.wall_ms;
 }
@@ -199,14 +240,33 @@ static bool is_a_period_ago(const struct storage *s, uint64_t wall_ms, struct mo
     return now.wall_ms >= wall_ms && now.wall_ms - wall_ms >= s->config.history_ms;
 }
 
-/* A span is needed until the next one covers the whole period. */
+static void history_forget_old_flushes(struct storage *s, struct moment now)
+{
+    size_t count;
+    struct history_file *files = history_files(s->history.state, &count);
+    for (size_t i = 0; i < count; i++)
+        files[i].has_flush = files[i].has_flush && !is_a_period_ago(s, files[i].ended_ms, now);
+}
+
+static void history_note_shortness(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    uint64_t oldest_ms = s->history.oldest_ms;
+    if (oldest_ms != 0 && history_stamp_ms(s, now) >= oldest_ms + s->config.history_ms / 2)
+        h->lacks_space = false;
+    s->history.is_short = h->lacks_space && s->config.history_ms != 0;
+}
+
+/* A span is needed until the next one covers the whole period. Before a gap, it is needed for a period after its end. */
 static bool first_span_is_needless(const struct storage *s, struct moment now)
 {
     const struct history_state *h = s->history.state;
     size_t count;
     const struct history_file *files = history_files(h, &count);
-    size_t end = first_span_files(files, count);
+    size_t end = history_span_end(files, count, 0);
     if (s->config.history_ms == 0 || !span_is_usable(files, count, 0))
+        return true;
+    if (files[end - 1].is_before_gap && is_a_period_ago(s, files[end - 1].ended_ms, now))
         return true;
     if (end < count)
         return is_a_period_ago(s, files[end].since_ms, now);
@@ -221,7 +281,8 @@ static bool history_may_request_snapshot(const struct storage *s)
     uint64_t segments = 2 * STORAGE_SEGMENT_BYTES_FIRST;
     return s->snapshot.dump.stage == DUMP_FILE_NONE && !s->snapshot.cleaning && !s->stopping &&
            s->error == 0 &&
-           (h->disk_bytes == 0 || h->free_bytes + s->history.bytes > live + live / 2 + segments);
+           (h->disk_bytes == 0 ||
+            h->free_bytes + history_unpinned_bytes(s) > live + live / 2 + segments);
 }
 
 /* Deleted data leaves the disk only with its span. So a node with changes needs a new base in each period. The snapshot of
@@ -251,13 +312,17 @@ void history_review(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     history_correct_times(s, now);
+    history_forget_old_flushes(s, now);
+    history_pin(s);
     struct history_sums t = history_add_up(h);
     s->history.bytes = t.own_bytes;
-    if (buffer_size(&h->files) > 0 && first_span_is_needless(s, now))
-        doom_first_span(h);
-    else if (t.own_bytes > history_allowance(s, LIMIT_SPANS * t.largest_bytes))
-        (void)history_shorten(s);
-    history_note_oldest(s);
-    if (h->chain != 0)
+    s->history.pinned_bytes = t.pinned_bytes;
+    if (h->chain != 0) /* first, because doomed files move */
         history_plan_base(s, &t, now);
+    if (buffer_size(&h->files) > 0 && first_span_is_needless(s, now))
+        doom_span(h, 0, false);
+    else if (history_unpinned_bytes(s) > history_allowance(s, LIMIT_SPANS * t.largest_bytes))
+        (void)history_shorten(s, true);
+    history_note_oldest(s);
+    history_note_shortness(s, now);
 }

@@ -89,6 +89,12 @@ static int write_end(struct storage *s, enum mark_type type)
     return error;
 }
 
+bool storage_current_has_flush(const struct storage *s)
+{
+    return s->flushes != store_deleting_flushes(s->replica->store) ||
+           (s->flushed_number != 0 && s->flushed_number >= s->current.number);
+}
+
 static int write_header(struct storage *s, uint64_t number, uint64_t position, uint64_t wall_ms)
 {
     uint8_t header[SEGMENT_HEADER_BYTES];
@@ -98,6 +104,7 @@ static int write_header(struct storage *s, uint64_t number, uint64_t position, u
                                .created_ms = wall_ms,
                                .origin = s->replica->origin,
                                .share_run = s->replica->share_run,
+                               .follows_flush = storage_current_has_flush(s),
                                .is_unsharded =
                                    !s->replica->config.is_shard || s->replica->was_unsharded};
     segment_header_encode(&h, header);
@@ -134,6 +141,10 @@ int storage_rotate(struct storage *s)
         buffer_truncate(&s->files, buffer_size(&s->files) - sizeof(struct storage_file));
         return error;
     }
+    size_t count;
+    struct storage_file *files = storage_files(s, &count);
+    files[count - 1].follows_flush = storage_current_has_flush(s);
+    s->flushes = store_deleting_flushes(s->replica->store);
     if (old.file != NULL) {
         s->ended = s->current;
         note_end(s, &s->ended, true); /* until the sync has cut off the unused space */

@@ -95,6 +95,14 @@ static void suspect(struct storage *s, const char *what)
     }
 }
 
+/* The header counts even if the segment has no entries, and this run creates it again. */
+static void recovery_note_flush_before(struct storage *s, struct storage_file *f)
+{
+    if (s->recovery.header.follows_flush)
+        s->flushed_number = f->number - 1;
+    f->follows_flush = s->flushed_number != 0 && s->flushed_number + 1 == f->number;
+}
+
 static int take_header(struct storage *s, const struct storage_file *f)
 {
     struct recovery *r = &s->recovery;
@@ -129,8 +137,10 @@ static int take_header(struct storage *s, const struct storage_file *f)
     }
     if (r->pass == RECOVERY_LOAD)
         recovery_file(s, r->index)->origin = r->header.origin;
-    if (journal)
+    if (journal) {
         s->replica->last_origin = r->header.origin;
+        recovery_note_flush_before(s, recovery_file(s, r->index));
+    }
     if (journal && r->pass == RECOVERY_LOAD)
         s->replica->was_unsharded = r->header.is_unsharded;
     if (journal && r->header.version < SEGMENT_VERSION)
@@ -289,6 +299,7 @@ static int go_on_writing(struct storage *s)
     s->snapshot.number = trusted && newest != NULL ? newest->number : 0;
     s->current = (struct storage_segment){.number = number, .start = position};
     s->synced = position;
+    s->flushes = store_deleting_flushes(s->replica->store);
     r->stage = RECOVERY_SEGMENT;
     storage_history_open(s);
     return 1;

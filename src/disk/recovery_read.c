@@ -139,6 +139,9 @@ static int merge_record(void *storage, const struct record *rec)
     if (rec->origin == REPLICA_NOTE_ORIGIN)
         return replica_restore_note(s->replica, rec, &r->entry, merge_record, s);
     r->records++;
+    /* Also if it deletes nothing now: the snapshot may have the flush already. */
+    if (rec->flush && r->header.kind == SEGMENT_JOURNAL)
+        s->flushed_number = r->header.number;
     if (record_is_backup_slots(rec))
         return 0;
     if (r->pass == RECOVERY_SALVAGE && rec->origin != r->salvaged_origin) {

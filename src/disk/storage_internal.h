@@ -46,6 +46,8 @@ void storage_segment_created(struct storage *s, int status, struct moment now);
 /* Ends the current segment, if there is one, and begins the one created ahead. Returns 0, -EBUSY if
  * the new one does not exist yet or the last one is not synced, or another error. */
 int storage_rotate(struct storage *s);
+/* True if a flush has deleted keys during the current segment, or during the last one before the start. */
+bool storage_current_has_flush(const struct storage *s);
 /* Ends the current segment before it is full. Call it in each tick until the next one has begun. */
 void storage_end_early(struct storage *s);
 /* Starts syncing the journal, unless a sync is running or not needed, or there is no memory. */

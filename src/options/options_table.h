@@ -129,7 +129,7 @@ enum option_kind {
     X(HISTORY, "history", TIME, 0, 3650 * OPTIONS_DAY_MS, OPTION_AT(history_ms), "1h", "TIME",     \
       "how far back a rewind can go; 0 = keep no history")                                         \
     X(HISTORY_SIZE, "history-size", SIZE, OPTIONS_KIB, OPTIONS_TIB, OPTION_AT(history_bytes),      \
-      "auto", "SIZE", "maximum size of the history; auto = about a tenth of the disk")             \
+      "auto", "SIZE", "history limit; auto = a tenth of the disk, 1GiB as redis-server")           \
     X(BACKUP_DIR, "backup-dir", PATH, 0, 0, OPTION_AT(backup_dir), NULL, "PATH",                   \
       "directory for periodic backups (default: none are made)")                                   \
     X(BACKUP_INTERVAL, "backup-interval", TIME, 1000, 3650 * OPTIONS_DAY_MS,                       \

@@ -3,6 +3,7 @@
 #include "unit.h"
 
 #include "kv/disk/history_names.h"
+#include "kv/disk/rewind.h"
 
 #define MINUTE_MS UINT64_C(60000)
 #define PERIOD_MS (10 * MINUTE_MS)
@@ -228,4 +229,252 @@ TEST(storage_history_removes_a_file_later_if_the_first_try_fails)
     live_for(&t, 2000);
     assert_int_equal(t.disk.link_count, 0);
     stored_close(&t);
+}
+
+/* --- flushes and space --------------------------------------------------------------------- */
+
+#define LIMIT_BYTES  100000u
+#define FLUSHED_KEYS 100u /* which take twice the limit */
+#define PEER         77u
+
+static const uint8_t LARGE[2000];
+
+static void open_with_limit(struct stored *t)
+{
+    stored_open(t, STORAGE_SYNC_EVERYSEC);
+    t->config.history_ms = PERIOD_MS;
+    t->config.history_bytes = LIMIT_BYTES;
+    t->config.snapshot_bytes = 4000;
+    t->disk.wall_ms = t->now.wall_ms;
+    assert_int_equal(stored_start(t), 0);
+}
+
+static void put_keys(struct stored *t, unsigned count)
+{
+    char key[32];
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(key, sizeof key, "precious%u", i);
+        put_value(t, key, bytes_of(LARGE, sizeof LARGE));
+        stored_settle(t);
+    }
+    live_for(t, 2000);
+}
+
+/* Writes the limit in 50 seconds, to eight keys. */
+static void overwrite_for(struct stored *t, uint64_t ms)
+{
+    char key[32];
+    for (unsigned second = 0; second < ms / 1000; second++) {
+        while (store_has_removed(t->node->replica.store))
+            store_free_removed(t->node->replica.store, 1000);
+        snprintf(key, sizeof key, "key%u", second % 8);
+        put_value(t, key, bytes_of(LARGE, sizeof LARGE));
+        live_for(t, 1000);
+    }
+}
+
+static void flush_database(struct stored *t, uint8_t database)
+{
+    struct record rec = {.database = database, .tombstone = true, .flush = true};
+    assert_int_equal(replica_write(&t->node->replica, t->now, &rec), 0);
+    stored_turn(t);
+}
+
+/* Returns the keys before this flush of those that the newest chain has, or -1. */
+static int64_t keys_before_flush(struct stored *t, size_t index)
+{
+    struct history_name name = {0};
+    struct memory_folder folder;
+    struct rewind r;
+    struct replica loaded = {0};
+    struct node_config config = t->node->replica.config;
+    char path[DISK_NAME_BYTES];
+    int64_t keys = -1;
+    newest_chain(t, &name.chain);
+    history_name_print(&name, path);
+    memory_folder_init(&folder, &t->disk, path);
+    rewind_init(&r, &t->allocator.allocator, &folder.disk, &t->disk.disk);
+    assert_int_equal(rewind_scan(&r, REWIND_LATEST), 0);
+    const struct rewind_flush *all = (const void *)buffer_bytes(&r.flushes).data;
+    if (index < buffer_size(&r.flushes) / sizeof *all && all[index].before.found) {
+        assert_int_equal(replica_init(&loaded, &config, &t->allocator.allocator, t->now), 0);
+        assert_int_equal(rewind_load(&r, &all[index].before, &loaded, t->now), 0);
+        keys = (int64_t)store_live_count(loaded.store);
+        replica_close(&loaded);
+    }
+    rewind_close(&r);
+    return keys;
+}
+
+/* Besides the flushed keys, the history has the limit, and what the last review has not seen. */
+static void assert_flush_outlasts_writes(struct stored *t)
+{
+    overwrite_for(t, PERIOD_MS / 2);
+    assert_int_equal(keys_before_flush(t, 0), FLUSHED_KEYS);
+    assert_true(memory_disk_history_bytes(&t->disk) <=
+                LIMIT_BYTES + 2 * FLUSHED_KEYS * (sizeof LARGE + 200));
+}
+
+TEST(storage_history_keeps_a_flush_beyond_its_size_limit_for_one_period)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    assert_flush_outlasts_writes(&t);
+    assert_true(covered_ms(&t) < 2 * MINUTE_MS); /* only the range without a gap counts */
+    overwrite_for(&t, PERIOD_MS / 2 - 2000);
+    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
+    overwrite_for(&t, 15000);
+    assert_false(disk_has_text(&t, "precious"));
+    assert_true(memory_disk_history_bytes(&t.disk) <= LIMIT_BYTES);
+    stored_close(&t);
+}
+
+TEST(storage_history_before_a_gap_goes_by_its_own_age)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    assert_flush_outlasts_writes(&t);
+    stored_stop(&t);
+    t.config.history_bytes = 0;
+    assert_int_equal(stored_start(&t), 0);
+    live_for(&t, PERIOD_MS / 2 + 15000);
+    assert_false(disk_has_text(&t, "precious"));
+    stored_close(&t);
+}
+
+TEST(storage_history_keeps_a_flush_across_restarts)
+{
+    static const uint64_t delays_ms[] = {0, 1000, 3000, 15000, 120000};
+    for (size_t i = 0; i < 2 * sizeof delays_ms / sizeof *delays_ms; i++) {
+        struct stored t;
+        open_with_limit(&t);
+        put_keys(&t, FLUSHED_KEYS);
+        flush_database(&t, 0);
+        overwrite_for(&t, delays_ms[i / 2]);
+        for (int restart = 0; restart < 3; restart++) {
+            if (i % 2 == 0)
+                stored_crash(&t, MEMORY_KILL);
+            else
+                stored_stop(&t);
+            assert_int_equal(stored_start(&t), 0);
+            live_for(&t, restart == 1 ? 3000 : 0);
+        }
+        assert_flush_outlasts_writes(&t);
+        stored_close(&t);
+    }
+}
+
+TEST(storage_history_keeps_a_flush_that_came_during_a_snapshot)
+{
+    for (int restarts = 0; restarts <= 2; restarts++) {
+        struct stored t;
+        open_with_limit(&t);
+        t.storage->config.snapshot_step_bytes = 100;
+        put_keys(&t, FLUSHED_KEYS);
+        assert_int_equal(storage_snapshot(t.storage), 0);
+        while (t.storage->snapshot.dump.bytes < 2 * sizeof LARGE ||
+               t.storage->snapshot.dump.stage != DUMP_FILE_WRITING) {
+            stored_turn(&t);
+            stored_finish(&t);
+        }
+        flush_database(&t, 0);
+        stored_settle(&t);
+        if (restarts > 0) {
+            overwrite_for(&t, restarts == 1 ? 0 : MINUTE_MS);
+            stored_crash(&t, MEMORY_POWER_CUT);
+            assert_int_equal(stored_start(&t), 0);
+        }
+        assert_flush_outlasts_writes(&t);
+        stored_close(&t);
+    }
+}
+
+TEST(storage_history_keeps_a_flush_of_a_peer)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    struct record rec = {
+        .stamp = stamp_of_wall(t.now.wall_ms), .origin = PEER, .tombstone = true, .flush = true};
+    live_for(&t, MINUTE_MS);
+    assert_int_equal(replica_receive(&t.node->replica, &rec), 0);
+    assert_int_equal(vector_advance(&t.node->replica.vector, PEER, rec.stamp), 0);
+    assert_flush_outlasts_writes(&t);
+    stored_close(&t);
+}
+
+TEST(storage_history_keeps_each_flush_that_has_deleted_keys)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    flush_database(&t, 1); /* which is empty */
+    overwrite_for(&t, 2 * MINUTE_MS);
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
+    assert_int_equal(keys_before_flush(&t, 1), 8);
+    assert_int_equal(keys_before_flush(&t, 2), -1);
+    stored_close(&t);
+}
+
+TEST(storage_history_gives_up_a_flush_only_for_a_write_that_finds_the_disk_full)
+{
+    struct stored t;
+    open_with_limit(&t);
+    put_keys(&t, FLUSHED_KEYS);
+    flush_database(&t, 0);
+    overwrite_for(&t, 2 * MINUTE_MS);
+    /* Before the next review, writes take the room of the other files. */
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
+    t.disk.dials.other_bytes = 100 * t.disk.dials.capacity_bytes;
+    while (t.disk.times_full == 0)
+        put_value(&t, "key0", bytes_of(LARGE, sizeof LARGE));
+    t.disk.dials.capacity_bytes += LIMIT_BYTES;
+    overwrite_for(&t, MINUTE_MS); /* far below the reserve */
+    assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
+    assert_int_equal(stored_told(&t, "may no longer undo a flush"), 0);
+    t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
+    overwrite_for(&t, MINUTE_MS);
+    assert_int_equal(keys_before_flush(&t, 0), -1);
+    assert_int_not_equal(stored_told(&t, "may no longer undo a flush"), 0);
+    assert_int_equal(t.storage->write_errors + t.storage->snapshots_failed, 0);
+    stored_close(&t);
+}
+
+TEST(storage_history_is_short_only_for_lack_of_space)
+{
+    struct stored t;
+    open_with_limit(&t);
+    overwrite_for(&t, 20000);
+    assert_false(t.storage->history.is_short); /* young */
+    overwrite_for(&t, 2 * MINUTE_MS);
+    assert_true(t.storage->history.is_short);
+    live_for(&t, PERIOD_MS / 2 - MINUTE_MS);
+    assert_true(t.storage->history.is_short);
+    for (int minute = 0; minute < 30; minute++) {
+        live_for(&t, MINUTE_MS);
+        assert_false(t.storage->history.is_short); /* idle */
+    }
+    stored_close(&t);
+}
+
+TEST(storage_history_has_a_maximum_only_for_its_automatic_limit)
+{
+    for (uint64_t given = 0; given <= 1; given++) {
+        struct stored t;
+        open_with_limit(&t);
+        t.storage->config.history_bytes = given * 10 * LIMIT_BYTES;
+        t.storage->config.history_automatic_bytes_max = LIMIT_BYTES;
+        t.disk.dials.capacity_bytes = UINT64_C(100) * LIMIT_BYTES;
+        overwrite_for(&t, 2 * MINUTE_MS);
+        assert_int_equal(memory_disk_history_bytes(&t.disk) > LIMIT_BYTES, given);
+        stored_close(&t);
+    }
 }

@@ -84,7 +84,9 @@ struct storage_config {
     bool repair_tail; /* with read_only: still cut off a torn tail */
     uint32_t look_ms; /* how often to check whether the files were changed; 0 = never */
     uint64_t history_ms; /* how far back a rewind can go; 0 = keep no history, and remove it */
-    uint64_t history_bytes; /* limit for the files that only the history has; 0 = automatic */
+    /* Limit for the files that only the history has, and that no flush needs; 0 = automatic. */
+    uint64_t history_bytes;
+    uint64_t history_automatic_bytes_max; /* the automatic limit is never greater; 0 = no maximum */
 };
 
 enum storage_file_kind { STORAGE_SNAPSHOT, STORAGE_JOURNAL };
@@ -99,6 +101,7 @@ struct storage_file {
     bool damaged; /* renamed, not removed, when a snapshot replaces it */
     bool unused; /* a segment without entries, created ahead */
     bool padded; /* unused space follows the data, and could not be cut off */
+    bool follows_flush; /* as in the header of a segment */
 };
 
 struct storage_segment {
@@ -236,8 +239,11 @@ struct storage_history {
     struct history_state *state; /* owned; NULL = not listed yet */
     struct disk_request request;
     bool is_due; /* the next step has work */
-    uint64_t oldest_ms; /* Unix ms of the oldest moment that a rewind can reach; 0 = none */
+    /* Unix ms of the oldest moment that a rewind can reach, without pinned files before a gap; 0 = none. */
+    uint64_t oldest_ms;
     uint64_t bytes; /* of the files that only the history has */
+    uint64_t pinned_bytes; /* those of them that a flush needs */
+    bool is_short; /* for lack of space, it covers less than half of config.history_ms */
     /* If the history should have newer writes by now: Unix ms up to which it has all. Otherwise 0. */
     uint64_t stalled_ms;
 };
@@ -262,6 +268,9 @@ struct storage {
     uint64_t mark_mono_ms; /* when the last mark was written */
     struct stamp_shift shift; /* the shift being written; by = 0: none */
     uint64_t shifted_number; /* number of the segment with the last shift */
+    uint64_t
+        flushed_number; /* of the last segment in which the start has found a flush; 0 = none */
+    uint32_t flushes; /* store_deleting_flushes() when the current segment began */
     bool marked_due; /* the last mark contains a shift that is due */
     uint64_t records_end; /* end of the last records; 0 = a mark says that they are synced */
     uint64_t creation_mono_ms; /* no segment is created before this time */

@@ -16,6 +16,9 @@
 
 #define MIB (1024.0 * 1024.0)
 
+/* A node that replaces Redis gets a disk that was planned without a history. */
+#define REDIS_HISTORY_BYTES_MAX (UINT64_C(1) << 30)
+
 /* make_room() of the disk until it has a storage. Removes the whole history. If there was one, it unsets itself, which tells
  * persistence_prepare() to try again. */
 static bool persistence_drop_history(void *persistence)
@@ -108,6 +111,8 @@ bool persistence_begin(struct persistence *p)
         .look_ms = PERSISTENCE_LOOK_MS,
         .history_ms = o->history_ms,
         .history_bytes = o->history_bytes == OPTIONS_NO_NUMBER ? 0 : o->history_bytes,
+        .history_automatic_bytes_max =
+            o->stands_for_redis || o->in_redis_image ? REDIS_HISTORY_BYTES_MAX : 0,
     };
     if (o->data_dir[0] == '\0')
         return true;
