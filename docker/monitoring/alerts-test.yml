@@ -332,6 +332,24 @@ tests:
               summary: node2 has no off-site copy of the last 21m 0s
               runbook: docs/guide/runbook.md#off-site-copies-have-stopped
 
+  - name: the history of node1 lacks space for good, and that of node2 for five minutes
+    interval: 1m
+    input_series:
+      - series: simplekv_history_short{job="simple-kv", instance="node1"}
+        values: 0+0x9 1+0x30
+      - series: simplekv_history_short{job="simple-kv", instance="node2"}
+        values: 0+0x14 1+0x4 0+0x20
+    alert_rule_test:
+      - alertname: SimpleKvHistoryShort
+        eval_time: 19m
+      - alertname: SimpleKvHistoryShort
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: simple-kv, instance: node1}
+            exp_annotations:
+              summary: node1 has room for less than half of its --history
+              runbook: docs/guide/runbook.md#the-history-is-too-short
+
   - name: the certificate of node1 expires in 14 days, that of node2 later
     interval: 1m
     input_series:

@@ -204,6 +204,16 @@ groups:
           summary: "{{ $labels.instance }} has no off-site copy of the last {{ $value | humanizeDuration }}"
           runbook: docs/guide/runbook.md#off-site-copies-have-stopped
 
+      # The node sets this only for lack of space, and not while it is young or idle.
+      - alert: SimpleKvHistoryShort
+        expr: simplekv_history_short == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has room for less than half of its --history"
+          runbook: docs/guide/runbook.md#the-history-is-too-short
+
       # Tools renew certificates 30 days before they expire. After 16 days without success, ask why.
       - alert: SimpleKvCertificateExpires
         expr: 0 < simplekv_certificate_expiry_timestamp_seconds - time() < 14 * 86400

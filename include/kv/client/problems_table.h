@@ -122,6 +122,10 @@
       "The next one is overdue (`--backup-interval`). The log of this node says why.")             \
     X(OFFSITE_OLD, WARNING, BOTH, "off-site-copies-have-stopped", "Off-site copies have stopped",  \
       "", "No copy has succeeded for more than {n} minutes. The log of the copier says why.")      \
+    X(HISTORY_SHORT, WARNING, BOTH, "the-history-is-too-short", "The history is too short",        \
+      "the history is much shorter than --history, because of --history-size or the disk's space", \
+      "For lack of space, a rewind can go back less than half of `--history`. Raise "              \
+      "`--history-size`, enlarge the disk, or lower `--history`.")                                 \
     X(CERTIFICATE_EARLY, ERRORS, BOTH, "", "The certificate is not valid yet", "",                 \
       "Clients refuse to connect with TLS. Check the clock of this machine, and the dates in "     \
       "the file {path}.")                                                                          \

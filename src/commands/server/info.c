@@ -536,6 +536,8 @@ static void tell_storage(const struct facts *f)
               "Unix time of the oldest moment that a rewind can reach, 0 = none");
     fact_number(f, "history_bytes", s->history.bytes, "history_bytes",
                 "Size of the files that only the history has");
+    fact_number(f, "history_short", s->history.is_short, "history_short",
+                "1 if the history covers less than half of --history for lack of space");
     fact_text(f, "disk_error", "%s", error == NULL ? "none" : error);
     fact_number(f, "disk_write_errors", s->write_errors, "disk_write_errors_total",
                 "Writes to the journal that have failed");

@@ -318,6 +318,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_backups(&g, n);
     if (n->clients.offsite.is_on)
         check_offsite(&g, n);
+    if (n->storage != NULL && n->storage->history.is_short)
+        report(&g, PROBLEM_HISTORY_SHORT, &(struct problem_details){0});
     check_certificate(&g, l);
     check_settings(&g, l);
 }
