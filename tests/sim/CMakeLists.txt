@@ -8,7 +8,7 @@ add_library(sim STATIC bank.c bank_audit.c evictions.c excuses.c lives.c visits.
                        checker.c checker_bounds.c checker_disk.c checker_end.c checker_join.c checker_reload.c
                        checker_shift.c choice_stories.c disks.c faults.c
                        fields.c fields_observers.c fields_reads.c fields_writes.c hash_model.c heaps.c libraries.c
-                       keeping.c pasts.c rewinds.c
+                       keeping.c kept_flushes.c pasts.c rewinds.c
                        dialogue_checks.c dialogue_excuses.c dialogue_requests.c dialogues.c failover_stories.c gateways.c
                        leader.c leader_callers.c leader_history.c leader_limits.c leader_local.c leader_model.c
                        leader_operator.c leader_requests.c leader_stories.c leader_voters.c member_stories.c

@@ -39,6 +39,7 @@ void keeping_open(struct sim *s, struct sim_node *n)
     n->disk.config.history_ms = times_ms[draw(n, 3)];
     n->disk.config.history_bytes = sizes[draw(n, 3)];
     buffer_init(&n->history.files, &s->plain);
+    buffer_init(&n->history.flushes, &s->plain);
     pasts_open(s, n);
 }
 
@@ -47,6 +48,7 @@ void keeping_close(struct sim *s, struct sim_node *n)
     if (!plan_uses(&s->plan, FEATURE_HISTORY))
         return;
     buffer_close(&n->history.files);
+    buffer_close(&n->history.flushes);
     pasts_close(n);
 }
 
@@ -54,6 +56,7 @@ void keeping_started(struct sim *s, struct sim_node *n)
 {
     if (!keeps(s, n))
         return;
+    kept_flushes_started(s, n);
     n->history.excess_ms = s->now_ms;
     n->history.synced = 0;
     n->history.earlier_lead_ms = n->history.lead_ms;
@@ -78,6 +81,7 @@ void keeping_void(struct sim *s, struct sim_node *n)
         return;
     pasts_void(n);
     buffer_truncate(&n->history.files, 0);
+    buffer_truncate(&n->history.flushes, 0);
     n->history.was_void = true;
 }
 
@@ -125,11 +129,22 @@ static bool has_needless_file(const struct sim_node *n)
     return false;
 }
 
+/* A start also pins the files before a header that it cannot read. */
+static bool may_pin_files(const struct sim *s, const struct sim_node *n)
+{
+    uint64_t flushed_ms = n->history.flushed_ms;
+    return n->disk.trouble_ms != 0 || n->history.was_void ||
+           (flushed_ms != 0 &&
+            (!has_steady_clocks(s) || s->now_ms < flushed_ms + 2 * n->disk.config.history_ms));
+}
+
 /* Returns which bound the history exceeds, or NULL. */
 static const char *excess_of(const struct sim *s, const struct sim_node *n)
 {
     const struct memory_disk *d = &n->disk.memory;
     uint64_t bytes = memory_disk_history_bytes(d), capacity = d->dials.capacity_bytes;
+    uint64_t pinned = may_pin_files(s, n) ? n->disk.storage->history.pinned_bytes : 0;
+    bytes -= pinned < bytes ? pinned : bytes;
     if (n->disk.config.history_bytes != 0 && bytes > n->disk.config.history_bytes)
         return "is larger than --history-size";
     if (bytes > 0 && capacity != 0 &&
@@ -155,6 +170,8 @@ static void check_bounds(struct sim *s, struct sim_node *n)
         h->excess_ms = s->now_ms;
     else if (s->now_ms - h->excess_ms > PATIENCE_MS)
         sim_fail(s, 50, "the history of %s %s", n->name, excess);
+    if (has_steady_clocks(s))
+        kept_flushes_check(s, n);
     h->links = d->link_count;
     h->looked_ms = s->now_ms;
 }
@@ -233,6 +250,7 @@ void keeping_look(struct sim *s, struct sim_node *n)
     struct memory_disk *d = &n->disk.memory;
     n->history.synced = storage->synced;
     check_refusal(s, n);
+    kept_flushes_note(s, n);
     if (s->now_ms - n->history.looked_ms >= SIM_TICK_MS)
         check_bounds(s, n);
     if (draw(n, s->healing ? 8 * REWIND_ONE_IN : REWIND_ONE_IN) != 0)

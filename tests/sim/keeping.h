@@ -19,6 +19,11 @@ void keeping_copied(struct sim *s, struct sim_node *n, const struct sim_node *fr
 /* Call it after each turn. */
 void keeping_look(struct sim *s, struct sim_node *n);
 
+/* kept_flushes.c: notes the flushes after each turn, and checks that their files stay. */
+void kept_flushes_started(struct sim *s, struct sim_node *n);
+void kept_flushes_note(struct sim *s, struct sim_node *n);
+void kept_flushes_check(struct sim *s, struct sim_node *n);
+
 /* rewinds.c: rewinds these files of the node to some moments. */
 struct rewound {
     struct memory_disk *disk;

@@ -202,6 +202,7 @@ static int64_t disk_write(struct disk *disk, struct disk_file *handle, uint64_t 
         return -EIO;
     size_t size = room_for(d, f, offset, bytes.size);
     d->failures += size < bytes.size;
+    d->times_full += size == 0;
     if (size == 0)
         return -ENOSPC;
     if (size > 1 && happens(d, d->dials.short_one_in))
@@ -346,6 +347,7 @@ static int create_file(struct memory_disk *d, const char *name, uint64_t bytes,
         return -EEXIST;
     if (!has_room(d, bytes)) {
         d->failures++;
+        d->times_full++;
         return -ENOSPC;
     }
     /* That the file is there is synced, how long it is is not. */

@@ -88,6 +88,7 @@ struct memory_disk {
     uint64_t handles; /* open ones */
     uint64_t steps; /* calls that change something, and ends of requests */
     uint64_t failures; /* calls and requests that the dials have made fail */
+    uint64_t times_full; /* those of them that got ENOSPC */
     struct memory_disk *copy; /* where to copy it … */
     uint64_t copy_at; /* … before the step of that number */
     bool copied; /* done */

@@ -207,6 +207,13 @@ struct sim_history {
     uint32_t links; /* how many files the history had then */
     uint64_t synced; /* position of the journal after the last turn */
     uint64_t excess_ms; /* when it last was within its bounds, or on its way there */
+    /* For kept_flushes.c. */
+    struct buffer flushes; /* of struct kept_flush */
+    uint64_t
+        flushed_ms; /* when a flush last deleted keys, or a start may have found one; 0 = never */
+    uint32_t deleting_flushes; /* of the store, after the last turn */
+    uint64_t position; /* of the end of the journal, after the last turn */
+    uint64_t times_full; /* of the disk, at the last check */
 };
 
 struct sim_node {

@@ -1,0 +1,95 @@
+/* Part of invariant 50: the files before a flush go only by their age, or because a write has found the disk full. */
+#include "keeping.h"
+
+#include "kv/disk/history_names.h"
+
+/* The node takes the time of a flush from a file, which can be a little older than the turn of the flush. */
+#define AGE_MARGIN_MS 500u
+
+struct kept_flush {
+    uint64_t position, segment; /* the journal had reached them before, and after the flush */
+    uint64_t wall_ms; /* by the clock of the node */
+    bool is_kept; /* the history has had all files for a rewind */
+};
+
+static uint64_t count_segments(const struct memory_disk *d, const struct history_name *first,
+                               uint64_t last)
+{
+    struct history_name name;
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < d->link_count; i++)
+        count += history_path_parse(&name, d->links[i].name) && name.chain == first->chain &&
+                 !name.is_base && name.number >= first->number && name.number <= last;
+    return count;
+}
+
+/* True if a chain has a state before the flush, and all segments from there to the flush. */
+static bool has_files_for(const struct memory_disk *d, const struct kept_flush *f)
+{
+    struct history_name name;
+    for (uint32_t i = 0; i < d->link_count; i++) {
+        if (!history_path_parse(&name, d->links[i].name) || name.number > f->segment)
+            continue;
+        bool begins = name.is_base
+                          ? name.needed <= f->position
+                          : name.number == 1 && (name.chain & 0xf) != HISTORY_CHAIN_HAS_BASE;
+        if (begins && count_segments(d, &name, f->segment) == f->segment - name.number + 1)
+            return true;
+    }
+    return false;
+}
+
+void kept_flushes_started(struct sim *s, struct sim_node *n)
+{
+    struct sim_history *h = &n->history;
+    const struct store *store = n->node->replica.store;
+    size_t kept = 0;
+    struct kept_flush *all = (void *)h->flushes.data;
+    /* The crash may have undone the others. */
+    for (size_t i = 0; i < buffer_size(&h->flushes) / sizeof *all; i++) {
+        if (all[i].is_kept)
+            all[kept++] = all[i];
+    }
+    buffer_truncate(&h->flushes, kept * sizeof *all);
+    h->deleting_flushes = store_deleting_flushes(store);
+    h->position = n->disk.storage->current.start + n->disk.storage->current.bytes;
+    h->flushed_ms = h->flushed_ms != 0 || store_flushes(store) != 0 ? s->now_ms : 0;
+}
+
+void kept_flushes_note(struct sim *s, struct sim_node *n)
+{
+    struct sim_history *h = &n->history;
+    const struct storage_segment *current = &n->disk.storage->current;
+    uint32_t flushes = store_deleting_flushes(n->node->replica.store);
+    if (flushes != h->deleting_flushes) {
+        struct kept_flush f = {h->position, current->number, sim_now(s, n).wall_ms, false};
+        buffer_append(&h->flushes, bytes_of(&f, sizeof f));
+        h->flushed_ms = s->now_ms;
+    }
+    h->deleting_flushes = flushes;
+    h->position = current->start + current->bytes;
+}
+
+void kept_flushes_check(struct sim *s, struct sim_node *n)
+{
+    struct sim_history *h = &n->history;
+    const struct memory_disk *d = &n->disk.memory;
+    uint64_t now_ms = sim_now(s, n).wall_ms;
+    bool was_full = d->times_full != h->times_full;
+    size_t kept = 0;
+    struct kept_flush *all = (void *)h->flushes.data;
+    for (size_t i = 0; i < buffer_size(&h->flushes) / sizeof *all; i++) {
+        struct kept_flush f = all[i];
+        f.wall_ms = f.wall_ms < now_ms ? f.wall_ms : now_ms; /* the clock was set back */
+        if (now_ms + AGE_MARGIN_MS >= f.wall_ms + n->disk.config.history_ms)
+            continue;
+        bool has_files = has_files_for(d, &f);
+        if (f.is_kept && !has_files && !was_full)
+            sim_fail(s, 50, "%s has removed the history before its flush in segment %llu", n->name,
+                     (unsigned long long)f.segment);
+        f.is_kept = has_files;
+        all[kept++] = f;
+    }
+    buffer_truncate(&h->flushes, kept * sizeof *all);
+    h->times_full = d->times_full;
+}
