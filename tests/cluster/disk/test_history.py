@@ -8,7 +8,9 @@ import time
 import pytest
 
 from disktest import TINY, file_number, fill, names, ready
-from kvtest import always, eventually
+from kvtest import Cluster, always, eventually, free_ports
+from resp import Resp
+from rewindcli import Rewinder
 
 WITHIN_S = 30
 VALUE = "x" * 4000
@@ -111,7 +113,7 @@ def test_a_broken_history_warns_once(kv, tmp_path, harm):
     assert node.log().count("rewinds may fail") == 1 and os.listdir(other) == []
 
 
-def test_flushed_data_stays_although_it_takes_a_third_of_the_disk(disk, kv):
+def test_flushed_data_stays_although_it_takes_a_third_of_the_disk(disk, kv, tmp_path):
     node = ready(kv.node(data_dir=disk / "data"))
     assert node.cmd("SET", "first", "the-first-value") == "OK"
     write_mib(node, 11)
@@ -119,8 +121,50 @@ def test_flushed_data_stays_although_it_takes_a_third_of_the_disk(disk, kv):
     eventually(lambda: node.number("history_bytes") > 10 << 20, WITHIN_S, "INFO counts the files")
     always(lambda: has_text(disk / "data/history", "the-first-value"), 1.5, "the data stays")
     (disk / "ballast").write_bytes(bytes(16 << 20))
+    always(lambda: has_text(disk / "data/history", "the-first-value"), 2.5, "it stays with less than a fifth free")
+    node.kill()
+    ready(node.start())
+    always(lambda: has_text(disk / "data/history", "the-first-value"), 2.5, "it stays after a restart")
+    assert "OK" in Rewinder([node], tmp_path).rewind("before-flush", "--yes")
+    assert node.cmd("GET", "first") == "the-first-value" and node.number("disk_write_errors") == 0
+
+
+def test_overwritten_data_leaves_a_fifth_of_the_disk_free(disk, kv):
+    node = ready(kv.node(data_dir=disk / "data"))
+    write_mib(node, 11)
+    node.write_many((f"k{i}", "small") for i in range(11 * 256))
+    snapshot(node)
+    eventually(lambda: node.number("history_bytes") > 10 << 20, WITHIN_S, "INFO counts the files")
+    (disk / "ballast").write_bytes(bytes(16 << 20))
     eventually(lambda: node.number("history_bytes") == 0, WITHIN_S, "the history leaves a fifth free")
     assert node.number("history_oldest_ms") > 0
+
+
+def test_each_node_keeps_a_flush_of_the_leader_while_writes_shorten_the_history(kv, tmp_path):
+    ports = free_ports(6)
+    peers = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
+    nodes = [kv.prepare(f"node{i}", port=ports[i], leader_port=ports[i + 3], peers=peers,
+                        data_dir=tmp_path / f"data{i}", history_size="256KiB", **TINY) for i in range(3)]
+    Cluster([node.start() for node in nodes]).wait_linked()
+    cli = Rewinder(nodes, tmp_path)
+    eventually(lambda: all(node.number("leader_port_ready") for node in nodes), WITHIN_S, "there is a leader")
+    assert b"history" not in cli.out("status")
+    with Resp("127.0.0.1", ports[3]) as client:
+        for i in range(200):
+            client.value("SET", f"precious{i}", VALUE)
+        client.value("FLUSHALL")
+        flushed_ms = time.time() * 1000
+
+        def is_shortened():
+            client.value("SET", "key", VALUE * 20)
+            return all(node.number("history_oldest_ms") > flushed_ms + 1000 for node in nodes)
+        eventually(is_shortened, WITHIN_S, "the files after the flush are removed")
+    for node in nodes:
+        eventually(lambda node=node: node.number("history_short") == 1, WITHIN_S, "INFO says so")
+        assert f"{node.name}: the history is much shorter than --history".encode() in cli.out("status")
+        assert "(before-flush)" in kv.run("--rewind", node.options["data_dir"]).stdout
+    cli.rewind("before-flush", "--yes")
+    eventually(lambda: [node.number("keys") for node in nodes] == [200] * 3, WITHIN_S, "the keys are back")
 
 
 @pytest.mark.parametrize("need", ["write", "snapshot", "save", "start", "dump"])
