@@ -278,10 +278,12 @@ static void tell_stats(const struct facts *f)
     fact_info(f, "acl_access_denied_channel", denied[ACCESS_REFUSES_CHANNEL]);
 }
 
-/* The id names this run of the node. */
+/* The id names this run of the node. The section has no metrics. */
 static void tell_replication(const struct facts *f)
 {
     struct problem_details replicas;
+    if (f->metrics)
+        return;
     uint64_t offset = roles_tell(f);
     (void)problem_of_replicas(f->clients, f->now, &replicas);
     if (replicas.limit != 0)

@@ -4,7 +4,7 @@
 
 #include "facts.h"
 
-/* Prints the role and the replicas, for INFO. Returns the replication offset. */
+/* Prints the role and the replicas, for INFO. Returns the replication offset. f: has a call. */
 uint64_t roles_tell(const struct facts *f);
 
 /* ROLE */
