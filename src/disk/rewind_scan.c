@@ -27,6 +27,7 @@ struct known_shift {
 struct stretch {
     bool begun;
     uint64_t position; /* after the last mark or header */
+    uint64_t next; /* where the next file must begin */
     uint32_t first, base, waiting; /* its first base, the newest usable one, and the next one */
     uint64_t stamp, written; /* as in a cut */
     uint64_t origin; /* of the run that has written the last segment */
@@ -35,6 +36,7 @@ struct stretch {
     uint64_t restored; /* older records come from a backup, whose vector need not cover them */
     struct rewind_cut oldest, newest, at; /* at: the newest one up to the target */
     uint64_t newest_records, at_early; /* the scan's `records` and `early` at these cuts */
+    uint64_t flushed[STORE_DATABASES]; /* the last flush in the first base or the journal */
 };
 
 struct scan {
@@ -51,7 +53,7 @@ struct scan {
     struct vector writers; /* the newest record of each origin so far, with its corrected stamp */
     struct vector pending, first_pending; /* records of the journal and of the first base */
     struct vector base_records, base_vector, base_dropped; /* of the waiting base */
-    uint64_t base_stamp;
+    uint64_t base_stamp, base_flushed[STORE_DATABASES];
     struct vector mark_vector, mark_dropped;
     struct replica *follower; /* only its log is used */
     struct buffer entry;
@@ -114,13 +116,22 @@ static bool scan_covers(const struct scan *c, struct vector *records)
     return true;
 }
 
+static bool scan_has_flushes_of_base(const struct scan *c)
+{
+    for (uint32_t i = 0; i < STORE_DATABASES; i++) {
+        if (c->base_flushed[i] > c->s.flushed[i])
+            return false;
+    }
+    return true;
+}
+
 /* The walk of a snapshot has ended, as far as its content shows, once the journal has all that the walk has met. */
 static bool scan_walk_has_ended(struct scan *c, const struct rewind_file *base)
 {
     if (!base->is_snapshot || base->header.kind == SEGMENT_BACKUP)
         return c->s.position >= base->needed;
     return c->s.stamp >= c->base_stamp && vector_covers_vector(&c->dropped, &c->base_dropped) &&
-           (scan_covers(c, &c->base_records) || c->r->inexact);
+           scan_has_flushes_of_base(c) && (scan_covers(c, &c->base_records) || c->r->inexact);
 }
 
 static void scan_list_sources(const struct scan *c, struct buffer *out)
@@ -222,6 +233,10 @@ static void scan_take_flush(struct scan *c, const struct record *rec, uint64_t s
     struct buffer *all = &c->r->flushes;
     uint64_t bit = UINT64_C(1) << rec->database % 64;
     struct rewind_flush f = {0};
+    /* The cuts have this flush already: the log or a peer has repeated it, or it came before the first mark of the base. */
+    if (c->s.base != NO_FILE && stamp <= c->s.flushed[rec->database])
+        return;
+    c->s.flushed[rec->database] = stamp_greater(stamp, c->s.flushed[rec->database]);
     if (buffer_size(all) > c->marked_flushes)
         memcpy(&f, buffer_bytes(all).data + buffer_size(all) - sizeof f, sizeof f);
     if (f.origin == rec->origin && f.records == c->records &&
@@ -349,9 +364,7 @@ static int scan_segment(struct scan *c, uint32_t index)
 {
     struct rewind_file *f = &c->files[index];
     struct segment_entry e;
-    bool follows_base = c->s.position == f->header.position + SEGMENT_HEADER_BYTES && index > 0 &&
-                        c->s.first == index - 1 && c->files[index - 1].is_base;
-    if (!c->s.begun || (c->s.position != f->header.position && !follows_base)) {
+    if (!c->s.begun || c->s.next != f->header.position) {
         if (c->s.begun)
             scan_note_fault(c, f, "does not follow the file before it");
         scan_end_stretch(c, false);
@@ -376,6 +389,7 @@ static int scan_segment(struct scan *c, uint32_t index)
             break;
     }
     f->bytes = c->s.position - f->header.position;
+    c->s.next = c->s.position;
     /* The node has not acknowledged a flush in a torn tail. */
     if (outcome == 0)
         buffer_truncate(&c->r->flushes, c->marked_flushes);
@@ -394,6 +408,8 @@ static int scan_read_base(struct scan *c, uint64_t *in_database, struct vector *
         if (e.kind == ENTRY_RECORD) {
             in_database[rec->database] += !rec->tombstone && rec->kind != RECORD_CLUSTER;
             scan_note_shard(c, rec);
+            if (rec->flush)
+                c->base_flushed[rec->database] = rec->stamp;
             outcome = vector_advance(&c->base_records, rec->origin, rec->stamp);
         } else if (is_first) {
             outcome = mark_vectors(&e.mark, &c->base_vector, first_dropped);
@@ -414,25 +430,30 @@ static int scan_base(struct scan *c, uint32_t index)
     uint64_t in_database[STORE_DATABASES] = {0};
     s->waiting = NO_FILE;
     c->base_records.count = c->base_records.advanced = 0;
+    memset(c->base_flushed, 0, sizeof c->base_flushed);
     int error = scan_read_base(c, in_database, &c->mark_dropped);
     if (error != 0)
         return error;
     f->bytes = c->reader.offset;
-    bool follows = s->begun && s->position == f->header.position;
+    bool follows = s->begun && s->next == f->header.position;
     if (s->begun && !follows)
         scan_note_fault(c, f, "does not follow the file before it");
     if (!follows || s->first == NO_FILE) {
         scan_end_stretch(c, false);
         /* Its segment may be missing. That does no harm if the walk ended before the first entry. */
         scan_begin_stretch(c, f->header.position + SEGMENT_HEADER_BYTES);
+        s->next = f->header.position;
         s->first = index;
     }
     s->waiting = index;
     c->base_stamp = scan_greatest(c, &c->base_records, 0);
+    for (uint32_t i = 0; i < STORE_DATABASES; i++)
+        c->base_flushed[i] = scan_corrected(c, c->base_flushed[i]);
     scan_note_time(c, stamp_of_wall(f->header.created_ms));
     if (s->first != index)
         return 0;
     memcpy(c->in_database, in_database, sizeof in_database);
+    memcpy(s->flushed, c->base_flushed, sizeof s->flushed);
     s->written = c->base_stamp;
     if (f->header.kind == SEGMENT_BACKUP) /* the stamps of a converted dump are no times */
         s->written = stamp_greater(s->written, stamp_of_wall(f->header.created_ms));

@@ -124,15 +124,21 @@ FIXTURE_TEST(rewind_steps_back_from_a_catch_up_unless_it_is_inexact)
     assert_int_equal(keys_at(p, REWIND_LATEST), 3);
 }
 
-FIXTURE_TEST(rewind_uses_no_base_for_a_time_during_its_walk)
+/* The snapshot then has its position in the journal, but its walk has not begun. */
+static void begin_snapshot(struct past *p)
 {
-    struct past *p = *state;
-    set(p, 0);
     assert_int_equal(storage_snapshot(p->t.storage), 0);
     while (p->t.storage->snapshot.dump.stage != DUMP_FILE_CREATING) {
         stored_finish(&p->t);
         stored_turn(&p->t);
     }
+}
+
+FIXTURE_TEST(rewind_uses_no_base_for_a_time_during_its_walk)
+{
+    struct past *p = *state;
+    set(p, 0);
+    begin_snapshot(p);
     struct memory_disk history;
     memory_disk_init(&history, 1);
     memory_disk_add(&history, "journal-0000000000000001",
@@ -177,6 +183,52 @@ FIXTURE_TEST(rewind_goes_before_the_flush_that_has_done_the_harm)
     set(p, 0);
     flush(p, 0);
     assert_int_equal(keys_before_flush(p), 1);
+}
+
+FIXTURE_TEST(rewind_offers_no_state_before_a_flush_that_its_only_base_has)
+{
+    struct past *p = *state;
+    struct record rec = {.tombstone = true, .flush = true};
+    set(p, 0);
+    begin_snapshot(p);
+    assert_int_equal(replica_write(&p->t.node->replica, p->t.now, &rec), 0);
+    set(p, 1);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 1);
+    assert_null(rewind_meant_flush(&p->rewind));
+}
+
+FIXTURE_TEST(rewind_goes_before_the_first_copy_of_a_repeated_flush)
+{
+    struct past *p = *state;
+    struct replica *r = &p->t.node->replica;
+    for (uint32_t i = 0; i < 3; i++)
+        set(p, i);
+    flush(p, 0);
+    set(p, 0);
+    /* As from a peer that has moved its stamps. */
+    struct record again = {.stamp = store_flushed(r->store, 0),
+                           .origin = r->origin + 1,
+                           .tombstone = true,
+                           .flush = true};
+    assert_true(replica_receive(r, &again) >= 0);
+    end_batch(p);
+    assert_int_equal(keys_before_flush(p), 3);
+}
+
+FIXTURE_TEST(rewind_sees_a_gap_if_the_empty_segment_of_a_base_is_missing)
+{
+    struct past *p = *state;
+    uint64_t first = set(p, 0);
+    begin_snapshot(p);
+    stored_settle(&p->t);
+    stored_crash(&p->t, MEMORY_KILL);
+    assert_int_equal(stored_start(&p->t), 0);
+    assert_int_equal(stored_file(&p->t, "journal", 2)->now.size, SEGMENT_HEADER_BYTES);
+    set(p, 1);
+    memory_disk_lose(&p->t.disk, "journal-0000000000000002");
+    assert_int_equal(keys_at(p, first + 1000), 1);
+    assert_int_equal(keys_at(p, REWIND_LATEST), 1);
+    assert_int_equal(buffer_size(&p->rewind.faults), sizeof(struct rewind_fault));
 }
 
 FIXTURE_TEST(rewind_ends_at_damage_and_asks_for_a_new_scan_if_a_file_goes)
