@@ -486,7 +486,7 @@ void storage_history_step(struct storage *s, struct moment now)
     } else if (storage_history_has_links(s)) {
         if (buffer_reserve(&h->files, sizeof h->requested) != NULL)
             history_begin_link(s, now);
-        else
+        else if (s->stopping) /* otherwise, the next tick tries again */
             history_end_chain(s, now);
     }
 }
