@@ -320,10 +320,24 @@ void storage_history_resume(struct storage *s, struct moment now)
                    "./kv-cli.sh rewind can restore it until --history has passed");
 }
 
+void storage_history_walked(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    if (h == NULL)
+        return;
+    h->walked_ms = now.wall_ms;
+    h->walked_stamp_ms = history_stamp_ms(s, now);
+}
+
+/* A rewind can use the snapshot from the end of its walk on, however long the syncs have taken. */
 void storage_history_published(struct storage *s, struct moment now)
 {
-    if (s->history.state != NULL)
-        history_note_snapshot(s, s->snapshot.journal_needed, now);
+    struct history_state *h = s->history.state;
+    if (h == NULL)
+        return;
+    history_note_snapshot(s, s->snapshot.journal_needed, now);
+    h->snapshot.since_ms = h->walked_ms;
+    h->snapshot.stamp_ms = h->walked_stamp_ms;
 }
 
 /* --- requests ------------------------------------------------------------------------------ */
@@ -467,6 +481,10 @@ void storage_history_step(struct storage *s, struct moment now)
 {
     struct history_state *h = s->history.state;
     char path[DISK_NAME_BYTES];
+    if (h != NULL && h->due_by != s->replica->clock.due.by) {
+        h->due_by = s->replica->clock.due.by;
+        history_note_oldest(s);
+    }
     if (h == NULL || !(s->history.is_due || s->stopping) || s->history.request.busy ||
         s->current.file == NULL)
         return;

@@ -76,7 +76,7 @@ static struct history_sums history_add_up(const struct history_state *h)
 }
 
 /* Only the spans after the last gap count. Without a span, a rewind has the files of the data directory. */
-static void history_note_oldest(struct storage *s)
+void history_note_oldest(struct storage *s)
 {
     const struct history_state *h = s->history.state;
     size_t count;

@@ -129,6 +129,7 @@ static void await_journal(struct storage *s, struct moment now)
         snapshot_abandon(s, error, now);
     else
         s->snapshot.journal_needed = storage_end_of(&s->current);
+    storage_history_walked(s, now);
 }
 
 /* A start does not read covered segments, so it could not add them to the history. */

@@ -112,6 +112,8 @@ void storage_history_open(struct storage *s);
 void storage_history_close(struct storage *s);
 /* Call when the journal begins: at a start, and after files were lost. */
 void storage_history_resume(struct storage *s, struct moment now);
+/* Call when the walk of a snapshot has ended, and when the snapshot has its name. */
+void storage_history_walked(struct storage *s, struct moment now);
 void storage_history_published(struct storage *s, struct moment now);
 void storage_history_tick(struct storage *s, struct moment now);
 void storage_history_step(struct storage *s, struct moment now);
