@@ -166,12 +166,17 @@ static void die(struct sim *s, struct sim_node *n)
     n->paused_until_ms = 0;
 }
 
-/* A session that waits for a paused script stays ready. */
+/* A session stays ready while it waits for a paused script, or for the store to take back open requests. */
+static bool holds_sessions(const struct node *node)
+{
+    return node->clients.script_session != NULL || node->replica.log.must_close;
+}
+
 static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
 {
     struct clients *clients = &n->node->clients;
     uint32_t left = 2 * clients->session_count;
-    while (!list_is_empty(&clients->ready) && (clients->script_session == NULL || left-- > 0)) {
+    while (!list_is_empty(&clients->ready) && (!holds_sessions(n->node) || left-- > 0)) {
         struct session *session = container_of(clients->ready.next, struct session, ready);
         list_remove(&session->ready);
         if (session->of_leader_port)
