@@ -157,7 +157,9 @@ static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_
     undo_from(n, position);
     if (offset == current->bytes)
         n->history.writes_end = is_end_mark(bytes);
-    if (written == (int64_t)bytes.size && !n->history.writes_end)
+    /* A mark ends with zeros, which the segment has already. So a short write can complete a batch. */
+    if (written > 0 && bytes_are_zero(bytes_after(bytes, (size_t)written)) &&
+        !n->history.writes_end)
         note_state(n->history.sim, n, (struct past){.position = position});
     return written;
 }
