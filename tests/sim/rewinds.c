@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 /* One rewind. */
 struct trial {
@@ -20,6 +21,7 @@ struct trial {
     struct past *pasts; /* owned. Their stamps are corrected by later shifts */
     size_t count;
     bool has_times; /* the checker knows which shifts the rewind finds */
+    bool lacks_segment; /* the node has removed one, and has kept an older file */
     struct rewind rewind;
     char what[96]; /* for messages */
 };
@@ -70,14 +72,20 @@ static bool follows_flush(const struct past *p, const struct rewind_flush *flush
     return false;
 }
 
+/* True if the rewind reports a gap, and the files can have one. */
+static bool tells_of_gap(const struct trial *t)
+{
+    return (t->files->has_gap || t->node->history.was_void || t->lacks_segment) &&
+           buffer_size(&t->rewind.faults) > 0;
+}
+
 /* Returns the last state that is surely whole, and before the time and the flush; 0 if there is none. */
 static size_t least_state(const struct trial *t, uint64_t wanted_ms,
                           const struct rewind_flush *flush)
 {
     size_t least = 0;
     /* A gap that the rewind reports can hide the end of the history, and writes that have arrived late. */
-    bool tells_gap =
-        (t->files->has_gap || t->node->history.was_void) && buffer_size(&t->rewind.faults) > 0;
+    bool tells_gap = tells_of_gap(t);
     if (!t->has_times || (tells_gap && wanted_ms == REWIND_LATEST))
         return 0;
     for (size_t i = 0; i < t->count; i++) {
@@ -182,6 +190,9 @@ static bool is_in_range(const struct trial *t, uint64_t wanted_ms)
     }
     if (t->files->oldest_ms == 0 || wanted_ms < t->files->oldest_ms)
         return false;
+    /* The node never reads its history, so it cannot know of damage there. */
+    if (t->node->history.was_void && tells_of_gap(t))
+        return false;
     /* From the reported time up to the wanted one, the node may only have been empty, or catching up. */
     size_t least = least_state(t, wanted_ms, NULL), next = next_state(t, least);
     return least > 0 && t->pasts[least].written != 0 &&
@@ -229,12 +240,38 @@ static void check_flush(struct trial *t)
     check_cut(t, &flush->before, REWIND_LATEST, flush);
 }
 
+static bool has_segment(const struct memory_disk *d, uint64_t chain, uint64_t number)
+{
+    char path[DISK_NAME_BYTES];
+    history_name_print(&(struct history_name){.chain = chain, .number = number}, path);
+    return memory_disk_find(d, path) != NULL || memory_disk_find(d, strrchr(path, '/') + 1) != NULL;
+}
+
+/* True if a number between the files of the chain and the data directory has no segment. */
+static bool lacks_segment(const struct memory_disk *d, uint64_t chain)
+{
+    uint64_t least = UINT64_MAX, most = 0;
+    for (uint32_t i = 0; i < d->link_count + d->file_count; i++) {
+        struct history_name n = {.chain = chain};
+        const char *name = i < d->link_count ? d->links[i].name : d->files[i - d->link_count]->name;
+        if (strncmp(name, "snapshot-", 9) == 0)
+            n.number = strtoull(name + 9, NULL, 16);
+        else if (!history_name_parse(&n, name) && !history_path_parse(&n, name))
+            continue;
+        least = n.chain == chain && n.number < least ? n.number : least;
+        most = n.chain == chain && n.number > most ? n.number : most;
+    }
+    while (least < most && has_segment(d, chain, least))
+        least++;
+    return least < most;
+}
+
 /* path: of a file in the chain, or NULL. Returns false if the data directory does not continue the chain. */
 static bool check_chain(struct trial *t, const char *path, struct disk *live)
 {
     struct rewind *r = &t->rewind;
     struct memory_folder folder;
-    struct history_name name;
+    struct history_name name = {0};
     uint64_t wanted_ms = draw_time(t);
     snprintf(t->what, sizeof t->what, "a rewind of %s to %" PRIu64, t->node->name, wanted_ms);
     rewind_init(r, &t->sim->plain, path != NULL ? &folder.disk : NULL, live);
@@ -244,6 +281,7 @@ static bool check_chain(struct trial *t, const char *path, struct disk *live)
         r->start =
             (name.chain & 0xf) == HISTORY_CHAIN_HAS_BASE ? REWIND_START_BASE : REWIND_START_EMPTY;
     }
+    t->lacks_segment = lacks_segment(t->files->disk, name.chain);
     int error = rewind_scan(r, wanted_ms);
     if (error != 0 && error != -EXDEV)
         sim_fail(t->sim, 49, "%s fails: %s", t->what, r->reason);
