@@ -2,6 +2,7 @@
 #include "sim.h"
 
 #include "checker.h"
+#include "keeping.h"
 #include "leader.h"
 
 #include "kv/base/check.h"
@@ -75,6 +76,8 @@ static void finish_request(struct sim *s, struct sim_node *n)
 {
     int status;
     struct disk_request *r = memory_disk_finish(&n->disk.memory, &status);
+    if (r != NULL && r->operation == DISK_LINK)
+        keeping_linked(n, status);
     if (r != NULL)
         storage_done(n->disk.storage, r, status, sim_now(s, n));
 }

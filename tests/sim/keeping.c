@@ -17,7 +17,7 @@
 
 /* A file of the history as it was first seen. */
 struct kept_file {
-    uint64_t path_hash, content_hash;
+    uint64_t path_hash, content_hash, size;
 };
 
 static bool keeps(const struct sim *s, const struct sim_node *n)
@@ -60,7 +60,13 @@ void keeping_started(struct sim *s, struct sim_node *n)
     n->history.excess_ms = s->now_ms;
     n->history.synced = 0;
     n->history.earlier_lead_ms = n->history.lead_ms;
+    n->history.chain_has_ended |= n->disk.storage->recovery.pass == RECOVERY_SALVAGE;
     pasts_started(s, n);
+}
+
+void keeping_linked(struct sim_node *n, int status)
+{
+    n->history.chain_has_ended = status != 0;
 }
 
 void keeping_shifted(struct sim *s, struct sim_node *n)
@@ -71,8 +77,10 @@ void keeping_shifted(struct sim *s, struct sim_node *n)
 
 void keeping_copied(struct sim *s, struct sim_node *n, const struct sim_node *from)
 {
-    if (keeps(s, n))
-        buffer_append(&n->history.pasts, buffer_bytes(&from->history.pasts));
+    if (!keeps(s, n))
+        return;
+    buffer_append(&n->history.pasts, buffer_bytes(&from->history.pasts));
+    CHECK(vector_merge(&n->history.merged, &from->history.merged) == 0);
 }
 
 void keeping_void(struct sim *s, struct sim_node *n)
@@ -87,20 +95,27 @@ void keeping_void(struct sim *s, struct sim_node *n)
 
 /* --- the files ----------------------------------------------------------------------------- */
 
+/* A failed sync can lose the cut of a segment. A power cut then brings back the zeros after its end, and a start cuts them off. */
+static bool is_unchanged(const struct kept_file *was, const struct kept_file *is,
+                         const struct memory_file *f)
+{
+    return was->content_hash == is->content_hash && (was->size == is->size || f->lost_resize);
+}
+
 static void check_unchanged(struct sim *s, struct sim_node *n, const struct memory_disk *d)
 {
     struct buffer *files = &n->history.files;
     for (uint32_t i = 0; i < d->link_count; i++) {
         const struct memory_link *l = &d->links[i];
-        struct kept_file is = {hash_key(bytes_text(l->name)),
-                               hash_mix(hash_key(memory_file_bytes(l->file)), l->file->now.size)};
+        struct kept_file is = {hash_key(bytes_text(l->name)), hash_key(memory_file_bytes(l->file)),
+                               l->file->now.size};
         const struct kept_file *was = (const void *)files->data;
         size_t left = buffer_size(files) / sizeof is;
         for (; left > 0 && was[left - 1].path_hash != is.path_hash; left--) {
         }
         if (left == 0)
             buffer_append(files, bytes_of(&is, sizeof is));
-        else if (was[left - 1].content_hash != is.content_hash)
+        else if (!is_unchanged(&was[left - 1], &is, l->file))
             sim_fail(s, 50, "%s has changed %s", n->name, l->name);
     }
 }
@@ -185,8 +200,9 @@ static void check_refusal(struct sim *s, const struct sim_node *n)
 
 /* --- rewinds ------------------------------------------------------------------------------- */
 
-/* Returns the time from which the node reports an unbroken history, or 0. Between two chains, time can be missing. Of the
- * files of earlier runs, the node knows only when its clock has written them, and not their stamps. */
+/* Returns the time from which the node reports an unbroken history, or 0. After the end of a chain, time can be missing,
+ * also before the next chain has a file. Of the files of earlier runs, the node knows only when its clock has written them,
+ * and not their stamps. */
 static uint64_t reported_oldest_ms(const struct sim_node *n)
 {
     const struct memory_disk *d = &n->disk.memory;
@@ -195,7 +211,7 @@ static uint64_t reported_oldest_ms(const struct sim_node *n)
     for (uint32_t i = 0; i < d->link_count; i++) {
         CHECK(history_path_parse(&first, d->links[0].name) &&
               history_path_parse(&other, d->links[i].name));
-        if (first.chain != other.chain)
+        if (first.chain != other.chain || n->history.chain_has_ended)
             return 0;
     }
     return oldest_ms == 0 ? 0 : oldest_ms + n->history.earlier_lead_ms;
@@ -225,6 +241,15 @@ static void rewind_after_power_cut(struct sim *s, struct sim_node *n)
     memory_disk_close(&copy);
 }
 
+static void damage_history(struct sim_node *n, struct memory_disk *d)
+{
+    struct memory_link link = d->links[draw(n, d->link_count)];
+    if (draw(n, 2) == 0 && memory_file_used(link.file) > 0)
+        memory_file_flip(link.file, draw(n, memory_file_used(link.file) * 8));
+    else
+        memory_disk_lose(d, link.name);
+}
+
 /* A rewind may then be refused, but it must not be wrong. */
 static void rewind_with_gap(struct sim *s, struct sim_node *n)
 {
@@ -232,11 +257,8 @@ static void rewind_with_gap(struct sim *s, struct sim_node *n)
     memory_disk_init(&copy, hash_mix(s->plan.seed, s->events));
     memory_disk_copy(&copy, &n->disk.memory);
     memory_disk_crash(&copy, MEMORY_KILL);
-    struct memory_link link = copy.links[draw(n, copy.link_count)];
-    if (draw(n, 2) == 0 && memory_file_used(link.file) > 0)
-        memory_file_flip(link.file, draw(n, memory_file_used(link.file) * 8));
-    else
-        memory_disk_lose(&copy, link.name);
+    if (copy.link_count > 0) /* the crash can finish the removal of the last file */
+        damage_history(n, &copy);
     rewinds_check(s, n,
                   &(struct rewound){.disk = &copy, .position = n->history.synced, .has_gap = true});
     memory_disk_close(&copy);

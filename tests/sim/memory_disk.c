@@ -287,6 +287,7 @@ static int sync_file(struct memory_disk *d, struct memory_file *f, uint32_t chan
         d->failures++;
         f->sync_failed = true;
         settle_changes(f, changes, &d->random);
+        f->lost_resize |= f->synced.size != f->now.size;
         return -EIO;
     }
     sync_changes(f, changes);
@@ -558,6 +559,7 @@ static struct memory_file *copy_file(struct memory_disk *into, const struct memo
     content_copy(&f->now, &from->now);
     content_copy(&f->synced, &from->synced);
     f->sync_failed = from->sync_failed;
+    f->lost_resize = from->lost_resize;
     f->written_ms = from->written_ms;
     for (uint32_t i = 0; i < from->change_count; i++) {
         struct memory_change c = from->changes[i];

@@ -41,6 +41,7 @@ struct memory_file {
     uint32_t links; /* its names in the history */
     uint64_t written_ms; /* memory_disk.wall_ms at its last change */
     bool sync_failed; /* the kernel may show what it will never write */
+    bool lost_resize; /* a failed sync has ever left another size on the disk */
 };
 
 /* A name in a folder of the history. */

@@ -198,6 +198,7 @@ struct sim_history {
     bool writes_end; /* the journal is getting an end mark, and no batch */
     bool is_crowded_out; /* the last write has failed only because of the history */
     bool was_void; /* the disk was ever damaged or replaced */
+    bool chain_has_ended; /* by a failed link or a salvage, and no link has succeeded since */
     struct buffer pasts; /* of struct past */
     struct vector merged; /* covers all records that any run has given to the journal */
     struct buffer files; /* of struct kept_file */
