@@ -377,6 +377,16 @@ static int look(const struct memory_disk *d, struct disk_request *r)
 }
 
 /* synced: false if the process dies before it has synced the folder. */
+/* The link syncs all changes, also those for which a running DISK_SYNC has begun. */
+static void overtake_syncs(struct memory_disk *d, const struct memory_file *f)
+{
+    for (struct memory_request *m = d->requests; m < d->requests + MEMORY_DISK_REQUESTS_MAX; m++) {
+        if (m->request != NULL && m->request->operation == DISK_SYNC && m->request->file != NULL &&
+            m->request->file->file == f)
+            m->changes = 0;
+    }
+}
+
 static int link_file(struct memory_disk *d, const struct disk_request *r, bool synced)
 {
     struct memory_file *f = memory_disk_find(d, r->name), *there = memory_disk_find(d, r->new_name);
@@ -384,6 +394,7 @@ static int link_file(struct memory_disk *d, const struct disk_request *r, bool s
         return -ENOENT;
     if (r->bytes != 0 && r->bytes != f->now.size)
         change_size(f, r->bytes);
+    overtake_syncs(d, f);
     int error = sync_file(d, f, f->change_count);
     if (error != 0)
         return error;
