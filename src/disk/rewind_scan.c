@@ -53,6 +53,7 @@ struct scan {
     struct vector writers; /* the newest record of each origin so far, with its corrected stamp */
     struct vector pending, first_pending; /* records of the journal and of the first base */
     struct vector base_records, base_vector, base_dropped; /* of the waiting base */
+    uint64_t base_ms; /* can be later than the first entries of its segment */
     uint64_t base_stamp, base_flushed[STORE_DATABASES];
     struct vector mark_vector, mark_dropped;
     struct replica *follower; /* only its log is used */
@@ -94,12 +95,13 @@ static uint64_t scan_greatest(const struct scan *c, const struct vector *v, uint
     return least;
 }
 
-static void scan_note_time(struct scan *c, uint64_t stamp)
+/* Returns the corrected Unix ms at which the file was created. */
+static uint64_t scan_take_time(struct scan *c, const struct rewind_file *f)
 {
-    uint64_t ms = stamp_wall_ms(scan_corrected(c, stamp));
-    c->s.newest_ms = stamp_greater(c->s.newest_ms, ms);
+    uint64_t ms = stamp_wall_ms(scan_corrected(c, stamp_of_wall(f->header.created_ms)));
     if (c->r->begun_ms == 0)
         c->r->begun_ms = ms;
+    return ms;
 }
 
 /* --- cuts ---------------------------------------------------------------------------------- */
@@ -153,6 +155,7 @@ static void scan_offer_cut(struct scan *c, uint32_t index)
     if (s->waiting != NO_FILE && scan_walk_has_ended(c, &c->files[s->waiting])) {
         s->base = s->waiting;
         s->waiting = NO_FILE;
+        s->newest_ms = stamp_greater(s->newest_ms, c->base_ms);
     }
     bool exact = scan_covers(c, &c->pending);
     if (s->base == NO_FILE)
@@ -379,7 +382,7 @@ static int scan_segment(struct scan *c, uint32_t index)
                      c->s.stamp <= c->target &&
                      c->target < scan_corrected(c, stamp_of_wall(f->header.created_ms));
     c->s.origin = f->header.origin;
-    scan_note_time(c, stamp_of_wall(f->header.created_ms));
+    c->s.newest_ms = stamp_greater(c->s.newest_ms, scan_take_time(c, f));
     scan_offer_cut(c, index);
     int outcome;
     while ((outcome = rewind_reader_next(&c->reader, &e)) > 0) {
@@ -449,7 +452,7 @@ static int scan_base(struct scan *c, uint32_t index)
     c->base_stamp = scan_greatest(c, &c->base_records, 0);
     for (uint32_t i = 0; i < STORE_DATABASES; i++)
         c->base_flushed[i] = scan_corrected(c, c->base_flushed[i]);
-    scan_note_time(c, stamp_of_wall(f->header.created_ms));
+    c->base_ms = scan_take_time(c, f);
     if (s->first != index)
         return 0;
     memcpy(c->in_database, in_database, sizeof in_database);
