@@ -81,6 +81,7 @@ void keeping_copied(struct sim *s, struct sim_node *n, const struct sim_node *fr
         return;
     buffer_append(&n->history.pasts, buffer_bytes(&from->history.pasts));
     CHECK(vector_merge(&n->history.merged, &from->history.merged) == 0);
+    CHECK(vector_merge(&n->history.unshifted, &from->history.unshifted) == 0);
 }
 
 void keeping_void(struct sim *s, struct sim_node *n)

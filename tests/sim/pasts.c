@@ -21,11 +21,12 @@ struct past *pasts_of(const struct sim_node *n, size_t *count)
     return (struct past *)(void *)b->data;
 }
 
-void pasts_read(struct replica *r, struct past *p, struct buffer *records)
+void pasts_read(struct replica *r, const struct vector *unshifted, struct past *p,
+                struct buffer *records)
 {
     struct store_cursor c;
     struct record rec;
-    p->is_covered = true;
+    p->is_covered = p->is_settled = true;
     for (uint8_t database = 0; database < PAST_DATABASES; database++)
         p->flushed[database] = store_flushed(r->store, database);
     for (uint32_t i = 0; i < STORE_PARTITIONS; i++) {
@@ -35,7 +36,10 @@ void pasts_read(struct replica *r, struct past *p, struct buffer *records)
         store_pass_begin(&c, r->store, STORE_RECORDS, i, i + 1);
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
             p->written = stamp_greater(p->written, rec.stamp);
-            p->is_covered = p->is_covered && vector_covers(&r->vector, rec.origin, rec.stamp);
+            if (!vector_covers(&r->vector, rec.origin, rec.stamp)) {
+                p->is_settled = false;
+                p->is_covered = p->is_covered && vector_covers(unshifted, rec.origin, rec.stamp);
+            }
             if (rec.tombstone)
                 continue;
             uint64_t content = hash_mix(record_identity(&rec), hash_key(rec.value));
@@ -69,7 +73,7 @@ static void read_from_disk(struct sim *s, struct sim_node *n, struct past *p,
     CHECK(other != NULL && node_open_storage(other, &d->disk, &config));
     while (storage_recover(other->storage, sim_now(s, n)) > 0) {
     }
-    pasts_read(&other->replica, p, records);
+    pasts_read(&other->replica, &n->history.unshifted, p, records);
     node_free(other);
     d->disk = disk;
     d->dials = dials;
@@ -84,7 +88,7 @@ static void note_state(struct sim *s, struct sim_node *n, struct past p)
     if (replica_is_paused(r) || r->log.is_open)
         read_from_disk(s, n, &p, &records);
     else
-        pasts_read(r, &p, &records);
+        pasts_read(r, &n->history.unshifted, &p, &records);
     for (uint32_t i = 0; i < r->outbox.appended.count; i++) {
         const struct vector_entry *e = &r->outbox.appended.entries[i];
         CHECK(e->origin == REPLICA_NOTE_ORIGIN || vector_advance(merged, e->origin, e->stamp) == 0);
@@ -95,7 +99,8 @@ static void note_state(struct sim *s, struct sim_node *n, struct past p)
     p.seen = stamp_greater(r->clock.stamps.last, p.written);
     for (uint32_t i = 0; i < r->vector.count; i++)
         p.seen = stamp_greater(p.seen, r->vector.entries[i].stamp);
-    p.is_settled = p.is_covered && !r->refilling && vector_covers_vector(&r->vector, merged);
+    CHECK(vector_copy(&n->history.vector, &r->vector) == 0);
+    p.is_settled = p.is_settled && !r->refilling && vector_covers_vector(&r->vector, merged);
     p.is_ahead = r->clock.due.by != 0;
     p.is_owed = true;
     if (stamp_wall_ms(p.seen) > sim_now(s, n).wall_ms + n->history.lead_ms)
@@ -168,6 +173,8 @@ void pasts_open(struct sim *s, struct sim_node *n)
 {
     buffer_init(&n->history.pasts, &s->plain);
     vector_init(&n->history.merged, &s->plain);
+    vector_init(&n->history.vector, &s->plain);
+    vector_init(&n->history.unshifted, &s->plain);
     n->history.sim = s;
     n->history.write = n->disk.memory.disk.write;
     n->disk.memory.disk.write = write_and_note;
@@ -177,6 +184,8 @@ void pasts_close(struct sim_node *n)
 {
     buffer_close(&n->history.pasts);
     vector_close(&n->history.merged);
+    vector_close(&n->history.vector);
+    vector_close(&n->history.unshifted);
 }
 
 void pasts_started(struct sim *s, struct sim_node *n)
@@ -189,6 +198,11 @@ void pasts_started(struct sim *s, struct sim_node *n)
 void pasts_shifted(struct sim *s, struct sim_node *n)
 {
     const struct stamp_shift *shift = &n->node->replica.clock.done;
+    for (uint32_t i = 0; i < n->history.vector.count; i++) {
+        const struct vector_entry *e = &n->history.vector.entries[i];
+        uint64_t stamp = e->stamp < shift->after ? e->stamp : shift->after;
+        CHECK(stamp == 0 || vector_advance(&n->history.unshifted, e->origin, stamp) == 0);
+    }
     shift_vector(&n->history.merged, shift);
     note_state(
         s, n, (struct past){.position = last_position(&n->disk.storage->current), .shift = *shift});

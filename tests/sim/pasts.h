@@ -17,8 +17,8 @@ struct past {
     uint64_t flushed[PAST_DATABASES];
     struct stamp_shift shift; /* that has led to it; by = 0: none */
     bool is_ahead; /* the node knows that it must move its stamps */
-    bool is_covered; /* the vector covers what the store has */
-    bool is_settled; /* … and all that the node has ever merged */
+    bool is_covered; /* the vector covers what the store has, or did before a shift */
+    bool is_settled; /* it covers all that the node has ever merged */
     bool is_owed; /* the present journal has led through it: no crash or damage has undone it */
 };
 
@@ -35,8 +35,10 @@ void pasts_void(struct sim_node *n);
 /* Returns the states, oldest first. Borrowed until the next turn. */
 struct past *pasts_of(const struct sim_node *n, size_t *count);
 
-/* Appends a struct past_record for each living record. Sets what *p says about the store. */
-void pasts_read(struct replica *r, struct past *p, struct buffer *records);
+/* Appends a struct past_record for each living record. Sets what *p says about the store.
+ * unshifted: see struct sim_history. */
+void pasts_read(struct replica *r, const struct vector *unshifted, struct past *p,
+                struct buffer *records);
 
 /* Returns past.sum for records from pasts_read(). */
 uint64_t pasts_sum(const struct buffer *records, uint64_t expired_ms);

@@ -162,7 +162,7 @@ static void check_cut(struct trial *t, const struct rewind_cut *cut, uint64_t wa
     if (s->plan.parts == PARTS_BANK && bank_sum(replica.store) != 0)
         sim_fail(s, 48, "%s has half of a request (at position %llu)", t->what,
                  (unsigned long long)cut->position);
-    pasts_read(&replica, &result, &records);
+    pasts_read(&replica, &t->node->history.unshifted, &result, &records);
     find_state(t, &records, cut, least_state(t, wanted_ms, flush), flush);
     s->uses[FEATURE_HISTORY]++;
     buffer_close(&records);

@@ -201,6 +201,9 @@ struct sim_history {
     bool chain_has_ended; /* by a failed link or a salvage, and no link has succeeded since */
     struct buffer pasts; /* of struct past */
     struct vector merged; /* covers all records that any run has given to the journal */
+    struct vector vector; /* the node's, in its last state */
+    /* What the vector covered before shifts lowered it. These records have stayed, and their requests are whole. */
+    struct vector unshifted;
     struct buffer files; /* of struct kept_file */
     uint64_t lead_ms,
         earlier_lead_ms; /* of stamps over the clock: the greatest, and of earlier runs */
