@@ -96,6 +96,15 @@ void keeping_void(struct sim *s, struct sim_node *n)
 
 /* --- the files ----------------------------------------------------------------------------- */
 
+/* Leaves out the zeros at the end. */
+static uint64_t hash_content(const struct memory_file *f)
+{
+    struct bytes content = memory_file_bytes(f);
+    while (content.size > 0 && content.data[content.size - 1] == 0)
+        content.size--;
+    return hash_key(content);
+}
+
 /* A failed sync can lose the cut of a segment. A power cut then brings back the zeros after its end, and a start cuts them off. */
 static bool is_unchanged(const struct kept_file *was, const struct kept_file *is,
                          const struct memory_file *f)
@@ -108,7 +117,7 @@ static void check_unchanged(struct sim *s, struct sim_node *n, const struct memo
     struct buffer *files = &n->history.files;
     for (uint32_t i = 0; i < d->link_count; i++) {
         const struct memory_link *l = &d->links[i];
-        struct kept_file is = {hash_key(bytes_text(l->name)), hash_key(memory_file_bytes(l->file)),
+        struct kept_file is = {hash_key(bytes_text(l->name)), hash_content(l->file),
                                l->file->now.size};
         const struct kept_file *was = (const void *)files->data;
         size_t left = buffer_size(files) / sizeof is;
