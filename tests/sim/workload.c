@@ -273,6 +273,12 @@ static void take_reply(struct sim *s, struct sim_node *n, struct sim_client *c)
     c->next_ms = s->now_ms + 1 + random_below(&s->work, THINK_MS);
 }
 
+/* The store cannot take back its open requests, so the session tries again in each turn. */
+static bool waits_for_store(const struct sim_node *n, const struct sim_client *c)
+{
+    return n->node->replica.log.must_close && !list_is_empty(&c->session.ready);
+}
+
 void workload_replies(struct sim *s, struct sim_node *n)
 {
     messages_read_news(s, n);
@@ -289,7 +295,7 @@ void workload_replies(struct sim *s, struct sim_node *n)
             session_init(&c->session, &n->node->clients);
             c->waiting = false;
             c->next_ms = s->now_ms + THINK_MS;
-        } else if (c->waiting && !session_is_waiting(&c->session)) {
+        } else if (c->waiting && !session_is_waiting(&c->session) && !waits_for_store(n, c)) {
             sim_fail(s, 14, "%s owes a client a reply that waits for nothing", n->name);
         } else if (n->disk.hangs && n->disk.config.sync == STORAGE_SYNC_ALWAYS) {
             c->due_ms = stamp_greater(c->due_ms, n->disk.failing_until_ms + longest_wait_ms(n) +
