@@ -136,6 +136,12 @@ static void refuse_unwritten(struct node *n, struct session *s)
     session_refuse_output(s, reason);
 }
 
+/* link_output() also handles frames that have waited, so it can merge a change of the users. */
+void node_begin_replies(struct node *n)
+{
+    stored_users_follow(&n->clients.stored, &n->clients);
+}
+
 struct buffer *node_reply(struct node *n, struct session *s, struct moment now)
 {
     session_resume(s, now);

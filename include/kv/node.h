@@ -54,14 +54,17 @@ void node_restored(struct node *n, struct moment now);
  *
  * The server first passes received bytes to link_read() and session_read(). Then it calls:
  *
- *     node_turn        requests missing records, releases confirmed replies, continues a long
- *                      script, runs the commands of guests, writes the journal, commits the log
- *     link_output      for each link; before the clients, because replies may wait for peers
- *     node_reply       for each session in clients.ready
- *     node_end_turn    continues syncs and snapshots
+ *     node_turn           requests missing records, releases confirmed replies, continues a long
+ *                         script, runs the commands of guests, writes the journal, commits the log
+ *     link_output         for each link; before the clients, because replies may wait for peers
+ *     node_begin_replies  closes the sessions of users that the links have deleted meanwhile
+ *     node_reply          for each session in clients.ready
+ *     node_end_turn       continues syncs and snapshots
  *
  * Nothing may be sent before node_turn: a reply promises that its write is in the journal. */
 void node_turn(struct node *n, struct moment now);
+
+void node_begin_replies(struct node *n);
 
 /* Returns the replies to send now. First runs commands that waited until earlier replies were sent,
  * and writes their records to the journal. If the journal cannot be written, the client gets an

@@ -202,6 +202,7 @@ static void server_on_turn(uv_prepare_t *turn)
         free_removed(s, TRIM_NS);
     node_turn(s->loop.node, now);
     send_to_peers(s);
+    node_begin_replies(s->loop.node);
     bus_links_turn(&s->loop);
     send_replies(s);
     io_send(&s->loop.io);

@@ -196,6 +196,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     if (!disk_survives(s, n))
         return false;
     network_flush(s, n);
+    node_begin_replies(n->node);
     send_replies(s, n, now);
     if (!disk_survives(s, n))
         return false;
