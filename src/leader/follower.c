@@ -60,6 +60,16 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
     entries_trim(mesh, now);
 }
 
+/* The node refuses logins until it has the change, so it must not wait for a leader to repeat the news of the commit. */
+bool follower_commit_users(struct mesh *mesh, struct moment now)
+{
+    const struct oplog *log = &mesh->replica->log;
+    if (!oplog_lacks_users(log) || !oplog_has(log, log->users))
+        return true;
+    follower_commit(mesh, now, log->users);
+    return !oplog_lacks_users(log);
+}
+
 /* --- rule 6: a gap before the leader's entries ------------------------------------------------ */
 
 static void end_gap(struct candidacy *c)
