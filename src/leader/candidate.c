@@ -135,6 +135,7 @@ void candidate_give_up(struct mesh *mesh)
     }
     e->term = e->began = e->confirmed = e->own.needs = e->own.answer.kept = 0;
     e->commits_in_pairs = e->is_stalled = e->hides_tail = e->stands_in = false;
+    e->has_sent_guests_on = false;
     e->successor = NULL;
     for (uint32_t i = 0; i < mesh->members.count; i++)
         mesh->members.list[i]->delegated = 0;

@@ -163,6 +163,9 @@ bool leader_step(struct mesh *mesh, struct moment now)
     e->confirmed = leader_confirmed_round(mesh, now);
     bool is_settled = look_at_voters(mesh, now) >= e->nodes_reached && has_begun;
     note_stall(mesh, now);
+    /* This node has not made way after all. Only a new term can resume its former guests. */
+    if (e->has_sent_guests_on && !e->hides_tail)
+        return false;
     if (has_begun && !e->is_stalled && (e->reviews_voters || e->successor != NULL)) {
         changes_step(mesh, now);
         leadership_transfer_step(mesh, now);

@@ -250,6 +250,7 @@ struct election {
     bool is_stalled; /* too many disks take no writes, so nothing can be committed */
     uint64_t stall_round; /* the first one that has said so */
     bool hides_tail; /* since a stall, commands read the store without the tail */
+    bool has_sent_guests_on; /* in that stall. They wait for the next term */
     uint64_t needless_mono_ms; /* since when the others could do more without it; 0 = they cannot */
     struct oplog_position shown; /* how far a stand-in had merged the log when it began */
     enum election_stage stage;

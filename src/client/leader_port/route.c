@@ -427,8 +427,9 @@ static void leave_in_stall(struct route *r)
 {
     struct session *s = r->session;
     bool goes_on = !s->closing && !s->failed && !s->killed;
-    if (goes_on && s->is_proxied && s->clients->mesh->election.needless_mono_ms != 0)
-        r->tunnel->yields = true;
+    struct election *e = &s->clients->mesh->election;
+    if (goes_on && s->is_proxied && e->needless_mono_ms != 0)
+        r->tunnel->yields = e->has_sent_guests_on = true;
     else if (goes_on)
         route_note_refusal(s, OBSTACLE_DOUBT);
     route_abandon(r);
