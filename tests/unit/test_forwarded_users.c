@@ -62,3 +62,19 @@ TEST(forwarded_users_are_answered_without_waiting_for_a_tick)
     session_close(&v.session);
     pair_close(&p);
 }
+
+TEST(forwarded_users_wrong_password_does_not_delay_a_handover)
+{
+    struct pair p;
+    struct visitor v;
+    pair_open(&p, NODES);
+    pair_start_with_leader(&p);
+    assert_true(visitor_open(&v, &p, ENTRANCE));
+    assert_string_equal(visitor_ask(&v, "ACL SETUSER app on >right\n"), "OK\n");
+    assert_string_equal(visitor_ask(&v, "AUTH app wrong\n"), "");
+    node_begin_stop(p.nodes[LEADER].node, pair_now(&p, LEADER));
+    assert_non_null(strstr(visitor_wait(&v), "wrong user name or password"));
+    assert_int_equal(p.nodes[LEADER].node->mesh.election.began, 0);
+    session_close(&v.session);
+    pair_close(&p);
+}

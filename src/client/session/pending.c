@@ -101,6 +101,13 @@ static bool is_at_entrance(const struct session *s, const struct pending_reply *
            vector_covers(&l->member->confirmed, term, p->wait.stamp);
 }
 
+/* The delay after a wrong password must not hold up a handover, in which no client can try another password. */
+static bool is_delayed(const struct session *s, const struct pending_reply *p)
+{
+    return p->wait.only_delays &&
+           (s->route == NULL || s->clients->mesh->election.stage == ELECTION_RUNS);
+}
+
 static void answer_pending(struct session *s, const struct pending_reply *p, uint32_t confirmed)
 {
     struct reply reply = {.out = &s->out, .form = p->form, .counts = &s->clients->errors};
@@ -133,7 +140,7 @@ void session_release(struct session *s, struct moment now)
     while (session_has_pending(s) && !s->failed) {
         const struct pending_reply *p = first_pending(s);
         uint32_t confirmed = confirmations(s, p);
-        bool kept = confirmed >= p->wait.peers && is_synced(s, p) && !p->wait.only_delays &&
+        bool kept = confirmed >= p->wait.peers && is_synced(s, p) && !is_delayed(s, p) &&
                     is_at_entrance(s, p);
         if (!kept && now.mono_ms < p->deadline_mono_ms)
             return;
