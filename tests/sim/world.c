@@ -186,6 +186,16 @@ static void send_replies(struct sim *s, struct sim_node *n, struct moment now)
     }
 }
 
+/* As loop_check_disk() in the server. */
+static bool must_exit(struct sim *s, struct sim_node *n)
+{
+    if (!n->node->replica.log.fatal)
+        return false;
+    sim_tell(s, "%s: cannot roll back its tail, and exits", n->name);
+    n->disk.how = MEMORY_KILL;
+    return true;
+}
+
 /* The steps of node_turn. The node may die of its disk in any of them: then what would have left later does
  * not. False when it has. */
 static bool take_turn(struct sim *s, struct sim_node *n)
@@ -206,7 +216,7 @@ static bool take_turn(struct sim *s, struct sim_node *n)
     }
     node_end_turn(n->node, now);
     heaps_turn(n);
-    return disk_survives(s, n);
+    return disk_survives(s, n) && !must_exit(s, n);
 }
 
 void sim_turn(struct sim *s, struct sim_node *n)
