@@ -379,7 +379,16 @@ void disk_damage_text(struct sim *s, struct sim_node *n, const char *text)
     leader_disk_void(s, n);
 }
 
-/* A node that has heard of the last run before the damage must repair the disk without the operator. */
+/* A node that has heard of the last run before the damage must repair the disk without the operator. But if the disk names
+ * neither this run nor a record, a peer without data looks the same as one that has started empty. */
+static bool must_repair(const struct replica *peer, const struct sim_node *n)
+{
+    const struct replica *r = &n->node->replica;
+    bool is_known = r->has_remains || vector_get(r->before_damage, n->disk.harmed_origin) != 0;
+    return vector_get(&peer->vector, n->disk.harmed_origin) != 0 &&
+           (is_known || !store_is_empty(peer->store));
+}
+
 void disk_salvage(struct sim *s, struct sim_node *n)
 {
     struct sim_disk *d = &n->disk;
@@ -389,7 +398,7 @@ void disk_salvage(struct sim *s, struct sim_node *n)
         d->salvage_ms = s->now_ms + SALVAGE_MS;
     for (uint32_t i = 0; i < s->size; i++) {
         const struct node *other = s->nodes[i].node;
-        if (other != NULL && vector_get(&other->replica.vector, d->harmed_origin) != 0)
+        if (other != NULL && must_repair(&other->replica, n))
             return;
     }
     if (s->now_ms < d->salvage_ms)
