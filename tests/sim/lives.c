@@ -7,6 +7,7 @@
 
 #include "kv/base/check.h"
 #include "kv/data/deadlines.h"
+#include "kv/peer/clocks.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -70,6 +71,8 @@ struct life {
     unsigned excuses; /* bits of enum excuse */
     uint32_t
         seen_early; /* bits: the nodes whose wrong clocks have been past an expiry of the key */
+    uint64_t
+        ended_ms[SIM_NODES_MAX]; /* the value with this expiry has ended before the node had it */
     uint64_t next_ms;
     unsigned count;
     struct life_write writes[WRITES_MAX]; /* the first one creates the key */
@@ -314,6 +317,7 @@ static void check_session(struct sim *s, struct sim_node *n, const struct life *
                                                             : l->seen_early) != 0;
     uint64_t until_ms = sure_until_ms(n, l);
     if (until_ms <= sim_now(s, n).wall_ms || until_ms <= SIM_START_WALL_MS + s->now_ms ||
+        until_ms <= l->ended_ms[n->index] ||
         excused(s, CHECK_RENEWED, l->excuses | (was_early ? EXCUSE_BIT(WRONG_CLOCK) : 0)))
         return;
     int64_t count = count_of(s, n, l);
@@ -477,6 +481,35 @@ static bool is_swept_by_most_clocks(const struct sim *s, const struct sim_node *
            rec.tombstone && rec.expires_ms > SIM_START_WALL_MS + s->now_ms;
 }
 
+static bool knows_clock(const struct sim *s, const struct sim_node *n, const struct sim_node *of)
+{
+    const struct member *m = members_find(&n->node->mesh.members, bytes_text(of->name));
+    return m != NULL && m->forgotten_ms == 0 &&
+           sim_now(s, n).mono_ms - m->clock_told_mono_ms <= CLOCKS_TOLD_MS &&
+           (uint64_t)llabs(m->clock_difference_ms) <= n->config.max_clock_drift_ms;
+}
+
+/* The sweep waits only for the clocks that its node knows. A node with another clock, which lacks the value of a string, may
+ * get only the tombstone. */
+static void note_sweep(struct sim *s, const struct sim_node *n)
+{
+    for (unsigned i = 0; i < life_count(s); i++) {
+        char name[16];
+        struct record rec;
+        struct life *l = life_at(s, i);
+        snprintf(name, sizeof name, "life%u", i);
+        if (l->use != USE_SESSION || type_of(s, l)->adds_up ||
+            !store_find_in(n->node->replica.store, VISITS_DATABASE, bytes_text(name), &rec) ||
+            !rec.tombstone || rec.expires_ms > sim_now(s, n).wall_ms)
+            continue;
+        struct life_write value = {rec.origin, rec.stamp, rec.expires_ms};
+        for (const struct sim_node *m = s->nodes; m < s->nodes + s->size; m++) {
+            if (m != n && !knows_clock(s, n, m) && (m->node == NULL || !covers(m, &value)))
+                l->ended_ms[m->index] = stamp_greater(l->ended_ms[m->index], rec.expires_ms);
+        }
+    }
+}
+
 static void note_damage(struct sim *s, const struct sim_node *n)
 {
     struct store *store = n->node->replica.store;
@@ -498,6 +531,8 @@ void lives_turn(struct sim *s, struct sim_node *n)
         return;
     if (n->node->replica.refilling && now->records_received == 0)
         note_damage(s, n);
+    if (now->expired != before->expired)
+        note_sweep(s, n);
     unsigned excuses = now->expired_forced != before->expired_forced ? EXCUSE_BIT(FORCED_OUT) : 0;
     bool may_drop = now->tombstones_dropped != before->tombstones_dropped || has_field_types(s);
     if (may_drop && excuses_is_unawaited(s, n))
