@@ -220,6 +220,19 @@ PAIR_TEST(2, due_fields_are_deleted_without_calling_off_a_watch)
     assert_int_equal(parts_at(p, A), 2); /* i, and the share of n */
 }
 
+PAIR_TEST(1, due_fields_that_return_with_the_clock_call_off_a_watch)
+{
+    struct pair *p = started(state);
+    pair_command(p, A, "HSET h g 1\nHSETEX h PX 10 FIELDS 1 f 1");
+    p->now.wall_ms += 20;
+    pair_command(p, A, "WATCH h");
+    p->now.wall_ms -= 5;
+    pair_command(p, A, "MULTI\nINCR n\nEXEC\nWATCH h");
+    p->now.wall_ms -= 10;
+    pair_command(p, A, "MULTI\nINCRBY n 2\nEXEC");
+    assert_at(p, A, "GET n", "1");
+}
+
 PAIR_TEST(1, due_fields_are_left_out_of_scans)
 {
     struct pair *p = started(state);

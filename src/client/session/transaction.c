@@ -40,6 +40,7 @@ void transaction_free(struct session *s)
 
 struct watch {
     struct awaited_watch watch;
+    uint64_t wall_ms; /* of the WATCH */
     uint64_t deadline_ms; /* when the next field of the key is due */
 };
 
@@ -70,7 +71,8 @@ static bool take_watch(struct bytes *rest, struct watch *w)
 bool transaction_watch(struct transaction *t, const struct command_call *call, struct bytes key)
 {
     struct watch w = {.watch.sees_open = call->session->of_leader_port,
-                      .watch.existed = key_exists(call, call->database, key)};
+                      .watch.existed = key_exists(call, call->database, key),
+                      .wall_ms = call->now.wall_ms};
     struct record rec = {.key = key, .database = call->database};
     uint64_t outlives = outlived_since(call->replica->store, &rec);
     w.deadline_ms = store_next_deadline(call->replica->store, &rec, call->now.wall_ms);
@@ -91,6 +93,15 @@ void transaction_unwatch(struct transaction *t, struct clients *clients)
     t->watched_bytes = 0;
 }
 
+/* A field that was due at the WATCH is back if the clock has gone back before its deadline. */
+static bool has_field_again(const struct watch *w, const struct command_call *call,
+                            uint8_t database, struct bytes key)
+{
+    struct record rec = {.key = key, .database = database};
+    return call->now.wall_ms < w->wall_ms &&
+           store_next_deadline(call->replica->store, &rec, call->now.wall_ms) <= w->wall_ms;
+}
+
 /* A key is gone at its time of expiry, before the sweep reports that. */
 bool transaction_is_outdated(const struct transaction *t, const struct command_call *call)
 {
@@ -99,7 +110,8 @@ bool transaction_is_outdated(const struct transaction *t, const struct command_c
     uint8_t database;
     for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);) {
         bool changed = awaited_has_changed(&w.watch, &database, &key);
-        changed = changed || w.deadline_ms <= call->now.wall_ms;
+        changed = changed || w.deadline_ms <= call->now.wall_ms ||
+                  has_field_again(&w, call, database, key);
         if (call->session->is_sharded && !shards_have(call->clients, key))
             return true;
         if (changed || key_exists(call, database, key) != w.watch.existed)
