@@ -51,6 +51,18 @@ static bool may_adopt_absent_tail(const struct mesh *mesh)
     return term == 0 || log->merged.term != term;
 }
 
+/* Returns the run of the member that has restarted last, or 0. */
+static uint64_t newest_run(const struct members *members)
+{
+    const struct member *newest = NULL;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *m = members->list[i];
+        if (m->forgotten_ms == 0 && m->run_stamp > (newest != NULL ? newest->run_stamp : 0))
+            newest = m;
+    }
+    return newest != NULL ? newest->run : 0;
+}
+
 enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
                               const struct record *expired)
 {
@@ -60,7 +72,8 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         stamp_of_wall(expired->expires_ms + r->clock.lead_ms + r->config.max_clock_drift_ms);
     uint32_t unknown = members_expected(&mesh->members), heard = 1, unheard = 0;
     uint64_t last = 0, last_of_forgotten = 0, last_relay = 0, last_start = 0;
-    bool awaits_linked = false;
+    uint64_t restarted = newest_run(&mesh->members);
+    bool awaits_third = false;
     for (uint32_t i = 0; i < mesh->members.count; i++) {
         const struct member *m = mesh->members.list[i];
         uint64_t until = vector_get(&r->vector, m->run);
@@ -77,8 +90,12 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         last_start = stamp_greater(last_start, m->run_stamp);
         if (m->receiver != NULL && !has_told_all) {
             last_relay = stamp_greater(last_relay, contact);
-            awaits_linked = true;
+            awaits_third = true;
         }
+        /* A renewal of the run before a restart can have reached the member long after the expiry. */
+        if (has_told_all && m->forgotten_ms == 0 && restarted != 0 &&
+            vector_get(&m->agreed, restarted) == 0)
+            awaits_third = true;
         uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
         if (until < after)
             *latest = stamp_greater(*latest, stamp_greater(until, contact));
@@ -88,7 +105,7 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
     }
     last_relay = stamp_greater(last_relay, last_start);
     /* If a member has lost its data, only a third node may still have the last renewal of its earlier run. */
-    if (awaits_linked && last_start > life_begun(r->store, expired))
+    if (awaits_third && last_start > life_begun(r->store, expired))
         last = stamp_greater(last, last_start);
     if (unknown > 0)
         last = stamp_greater(last, last_contact(r, now, 0));
