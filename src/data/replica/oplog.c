@@ -192,6 +192,9 @@ static void revert_voters(struct oplog *log)
     log->voters = log->committed;
     log->generation++;
     take_voters_of_tail(log, &log->voters, log->sealed_bytes);
+    /* If the lost voters come again, they must not look as if they were synced already. */
+    if (oplog_is_before(log->voters.at, log->now.voters))
+        log->now.voters = (struct oplog_position){0, 0};
 }
 
 bool oplog_learn_voters(struct oplog *log, struct oplog_position at, struct bytes roster)
