@@ -191,7 +191,7 @@ bool election_step(struct mesh *mesh, struct moment now)
         (void)replica_follow_vector(r);
     if (e->self.leader_port != 0 && !r->loading)
         candidate_step(mesh, now);
-    if (follower_commit_users(mesh, now))
+    if (follower_commit_again(mesh, now))
         stand_in_discard_refused(mesh);
     follow_leader(mesh, now);
     note_leader(mesh, now, from);

@@ -60,14 +60,14 @@ void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position
     entries_trim(mesh, now);
 }
 
-/* The node refuses logins until it has the change, so it must not wait for a leader to repeat the news of the commit. */
-bool follower_commit_users(struct mesh *mesh, struct moment now)
+/* Until then, the node can show half of a request, or refuse logins. So it must not wait for a leader to repeat the commit. */
+bool follower_commit_again(struct mesh *mesh, struct moment now)
 {
     const struct oplog *log = &mesh->replica->log;
-    if (!oplog_lacks_users(log) || !oplog_has(log, log->users))
+    if (!oplog_is_before(log->merged, log->unmerged) || !oplog_has(log, log->unmerged))
         return true;
-    follower_commit(mesh, now, log->users);
-    return !oplog_lacks_users(log);
+    follower_commit(mesh, now, log->unmerged);
+    return !oplog_is_before(log->merged, log->unmerged);
 }
 
 /* --- rule 6: a gap before the leader's entries ------------------------------------------------ */

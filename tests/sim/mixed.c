@@ -19,6 +19,12 @@ static bool has_gap_in_log(const struct node *node)
     return leader != NULL && leader->candidacy.has_gap;
 }
 
+static bool lacks_memory_for_entry(const struct sim *s, const struct node *node)
+{
+    const struct oplog *log = &node->replica.log;
+    return s->allocator.fail_one_in != 0 && oplog_is_before(log->merged, log->unmerged);
+}
+
 static bool has_uncovered_in(struct node *node, uint32_t partition)
 {
     struct store_cursor c;
@@ -62,7 +68,7 @@ static void follow_store(struct sim *s, struct sim_node *n)
     bool was_mixed = m->store;
     m->in_delta = catches_up(n->node) || (m->in_delta && m->deltas == deltas);
     m->deltas = deltas;
-    m->store = m->in_delta || has_gap_in_log(n->node) ||
+    m->store = m->in_delta || has_gap_in_log(n->node) || lacks_memory_for_entry(s, n->node) ||
                (m->store && (n->node->mesh.delta_source != NULL || has_uncovered(n)));
     if (was_mixed || m->store)
         pass_on(s, n);

@@ -111,7 +111,8 @@ struct oplog {
     size_t tail_at, sealed_bytes;
     uint64_t offset; /* of the first byte in `entries`. It leaps if entries are replaced */
     struct oplog_position merged; /* all up to here is committed, and in the store */
-    struct oplog_position users; /* the last entry with stored users whose merge has failed */
+    struct oplog_position unmerged; /* the last committed entry whose merge has failed, … */
+    struct oplog_position users; /* … and the last such entry with stored users */
     struct oplog_position torn; /* the last entry of which the journal has a part as records */
     struct oplog_state now, written, synced; /* in memory, in the journal, and on the disk */
     uint64_t boot; /* config.boot of the run that has last noted the state … */

@@ -64,8 +64,8 @@ void follower_step(struct mesh *mesh, struct moment now);
 void follower_reset(struct link *l);
 /* Merges the entries of the tail up to a position. They must be committed. */
 void follower_commit(struct mesh *mesh, struct moment now, struct oplog_position through);
-/* Merges a committed change of the users for which memory has run out. Returns false if it is still in the tail. */
-bool follower_commit_users(struct mesh *mesh, struct moment now);
+/* Merges the committed entries for which memory has run out. Returns false if one is still in the tail. */
+bool follower_commit_again(struct mesh *mesh, struct moment now);
 
 /* --- quorum.c --- */
 

@@ -133,6 +133,8 @@ void oplog_note_unmerged(struct oplog *log, struct oplog_position through)
     struct record rec;
     for (size_t at = log->tail_at; read_at(log, at, &e) && !oplog_is_before(through, e.at);
          at += e.whole.size) {
+        if (oplog_is_before(log->unmerged, e.at))
+            log->unmerged = e.at;
         for (struct bytes rest = e.records; rest.size > 0;) {
             rest = bytes_after(rest, (size_t)record_read(&rec, rest));
             if (record_is_acl(&rec) && oplog_is_before(log->users, e.at))
