@@ -181,6 +181,18 @@ static bool follows_forgetter(const struct sim *s, const struct sim_node *n,
     return false;
 }
 
+/* A key that has expired is hidden, and counts neither as live nor as a tombstone. */
+static bool has_record(struct store *store)
+{
+    struct store_cursor c;
+    struct record rec;
+    uint32_t work = 0;
+    store_pass_begin(&c, store, STORE_RECORDS, 0, STORE_PARTITIONS);
+    bool found = store_pass_next(&c, &work, UINT32_MAX, &rec);
+    store_cursor_close(&c);
+    return found;
+}
+
 /* Whether n starts with nothing although m, which it has been told of, has had data all the time: then the
  * first writes of its clients would replace that. */
 static void check_empty(struct sim *s, const struct sim_node *n, const struct sim_node *m)
@@ -191,7 +203,7 @@ static void check_empty(struct sim *s, const struct sim_node *n, const struct si
      * up with an impostor of m, and refuses m. */
     if (v->keys[m->index] == 0 || m->node == NULL ||
         store_live_count(m->node->replica.store) == 0 || w->started_ms > v->started_ms ||
-        store_live_count(r->store) + store_tombstone_count(r->store) > 0 ||
+        store_tombstone_count(r->store) > 0 || has_record(r->store) ||
         r->counters.records_received + r->counters.tombstones_dropped > 0 ||
         !can_hear_of(s, n, m) || has_forgotten(n, m) || is_impersonated(s, m) ||
         may_have_met_impostor(s, n) || follows_forgetter(s, n, m))
