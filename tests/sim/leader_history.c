@@ -240,17 +240,21 @@ static bool is_dialogue(const struct sim *s, const struct session *session)
     return dialogues_of(s) != NULL && session->of_leader_port && session->database != 1;
 }
 
-/* Before the next command, Redis serves all clients that wait for an item that is there. */
+/* Before the next command, Redis serves all clients that wait for an item that is there. Only a write wakes them, so an item
+ * that had expired when they began to wait does not, even if the clock goes back. */
 static void check_none_sleeps(struct sim *s, const struct clients *clients, struct model_call call)
 {
     const struct history *h = &s->leader->history;
+    uint64_t now_ms = call.now_ms;
     struct buffer reply;
     buffer_init(call.reply = &reply, &s->plain);
     list_for_each (item, &clients->routes) {
         const struct session *other = container_of(item, struct route, all)->session;
         if (!blocking_is_blocked(other) || clients->woken_waits || is_dialogue(s, other))
             continue;
-        model_run(&call, history_text(h, h->requests[request_of(other)].commands));
+        const struct request *waiter = &h->requests[last_run(h, request_of(other), false)];
+        call.now_ms = stamp_greater(now_ms, waiter->clock_ms);
+        model_run(&call, history_text(h, waiter->commands));
         if (!bytes_equal(buffer_bytes(&reply), bytes_text("nil ")))
             sim_fail(s, 29, "request %u waits for an item that is there", request_of(other));
         buffer_truncate(&reply, 0);
