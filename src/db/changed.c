@@ -12,6 +12,13 @@ static bool wakes_clients(const struct record *rec)
     return rec->tombstone ? rec->kind == RECORD_XGROUP : record_kinds[rec->kind].wakes;
 }
 
+/* A peer can free a field before this node's sweep has reached it, as after a start. */
+static bool deletes_due(const struct clients *clients, const struct record *rec)
+{
+    return clients->replica->request.deletes_due ||
+           store_has_freed_by(clients->replica->store, rec, clients->awaited.watched_ms);
+}
+
 void db_key_changed(void *owner, enum key_change change, const struct record *rec)
 {
     struct clients *clients = owner;
@@ -21,7 +28,7 @@ void db_key_changed(void *owner, enum key_change change, const struct record *re
      * the sweep can also find a value that the tail had replaced before the watch began. */
     if (change == CHANGE_FIELDS_EXPIRED)
         events_note_fields_expired(clients, rec);
-    else if (change == CHANGE_WRITTEN && !clients->replica->request.deletes_due)
+    else if (change == CHANGE_WRITTEN && !deletes_due(clients, rec))
         awaited_count_change(&clients->awaited, rec, clients->replica->log.repeats); /* WATCH */
     if (wakes_clients(rec))
         awaited_note(&clients->awaited, rec->database, rec->key); /* BLPOP, XREAD */

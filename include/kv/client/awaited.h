@@ -19,6 +19,7 @@ struct awaited {
     uint64_t watches;
     uint64_t watched_keys, waited_keys; /* keys with a watch; keys with a wait */
     struct list ready; /* the keys that have got an item, in this order */
+    uint64_t watched_ms; /* the wall time of the last WATCH. The caller sets it */
 };
 
 /* A client waits for a key. */

@@ -76,6 +76,9 @@ static inline bool record_frees_field(const struct record *rec)
  * changes may call this. */
 bool store_has_only_freed(const struct store *s, const struct record *rec);
 
+/* The same for a field that was due by wall_ms, even if the sweep has not come so far. */
+bool store_has_freed_by(const struct store *s, const struct record *rec, uint64_t wall_ms);
+
 /* Returns a lower bound for all deadlines. */
 uint64_t store_earliest_deadline(const struct store *s);
 

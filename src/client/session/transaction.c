@@ -81,6 +81,7 @@ bool transaction_watch(struct transaction *t, const struct command_call *call, s
         return false;
     buffer_append(&t->watches, bytes_of(&w, sizeof w));
     t->watched_bytes += sizeof w + key.size;
+    call->clients->awaited.watched_ms = w.wall_ms;
     return true;
 }
 

@@ -210,6 +210,11 @@ bool store_has_only_freed(const struct store *s, const struct record *rec)
     return record_frees_field(rec) && s->due.only_freed;
 }
 
+bool store_has_freed_by(const struct store *s, const struct record *rec, uint64_t wall_ms)
+{
+    return record_frees_field(rec) && s->due.met_deadline && rec->expires_ms <= wall_ms;
+}
+
 uint64_t store_earliest_deadline(const struct store *s)
 {
     return s->due.earliest_ms;
