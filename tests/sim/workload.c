@@ -207,6 +207,17 @@ uint64_t workload_order(struct sim *s, struct sim_node *n, uint32_t key, int kin
     return 0;
 }
 
+/* Before the reply leaves, a frame that has waited in a link can change the key. */
+static void check_read_at_once(struct sim *s, struct sim_node *n, struct sim_client *c)
+{
+    struct bytes reply = buffer_bytes(&c->session.out);
+    if (!c->reads || reply.size == 0 || c->session.job != NULL || c->session.failed ||
+        (reply.size >= 5 && memcmp(reply.data, "ERROR", 5) == 0))
+        return;
+    checker_read(s, n, c->key, reply);
+    c->reads = false;
+}
+
 void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
 {
     static char line[LINE_BYTES]; /* one at a time: there are no threads */
@@ -250,6 +261,7 @@ void workload_step(struct sim *s, struct sim_node *n, struct sim_client *c)
     line[size++] = '\n';
     send_line(s, n, c, line, size);
     c->reads = reads;
+    check_read_at_once(s, n, c);
 }
 
 static void take_reply(struct sim *s, struct sim_node *n, struct sim_client *c)
