@@ -71,6 +71,7 @@ struct route {
     size_t blocked_bytes; /* of the command that waits for an item, like the next two */
     struct buffer blocked; /* only if it is not proxied */
     uint64_t blocked_mono_ms;
+    uint64_t blocked_after; /* the stamp of the last write in the log that it has seen */
     struct route_batch newest; /* stands for session_state.newest_ids, which no reply shows */
     struct checkpoint_news checkpoint; /* follows `held`; a final one follows all output */
     struct checkpoint told; /* the last one */

@@ -160,6 +160,7 @@ void route_note_blocked(struct session *s, struct moment now, struct bytes comma
 {
     struct route *r = s->route;
     r->blocked_bytes = command.size;
+    r->blocked_after = s->clients->replica->log.last;
     r->blocked_mono_ms = now.mono_ms - route_waited_ms(s);
     r->newest.bytes = 0;
     /* A leader that is deposed, or whose tail is lost, may have read other ids than the next one would. */
@@ -422,6 +423,13 @@ static bool has_unsent_tail(const struct route *r, const struct oplog *log)
     return r->tunnel != NULL && r->tunnel->condition.stamp > log->merged.stamp;
 }
 
+/* The command may wait only because the tail has taken an item, and its timeout would say so. */
+static bool is_blocked_by_tail(const struct route *r, const struct oplog *log)
+{
+    const struct job *job = r->session->job;
+    return job != NULL && job->waits && r->blocked_after > log->merged.stamp;
+}
+
 /* If this node is about to make way, the next leader finds the receipts of a guest. */
 static void leave_in_stall(struct route *r)
 {
@@ -445,7 +453,7 @@ static void abandon_all(struct clients *clients, struct moment now, bool stalls)
         bool has_seen_tail = awaits_commit(&r->older, log) || awaits_commit(&r->newer, log) ||
                              awaits_commit(&r->newest, log) || awaits_commit(&r->silent, log) ||
                              has_unsent_tail(r, log) || route_is_in_command(r->session) ||
-                             r->session->transaction != NULL;
+                             r->session->transaction != NULL || is_blocked_by_tail(r, log);
         bool is_run_here = r->state == ROUTE_LED || r->state == ROUTE_RESUMES;
         if (is_run_here && r->began != clients->mesh->election.began)
             route_yield(r, now);
