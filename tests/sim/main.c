@@ -7,6 +7,7 @@
 
 #include "kv/base/hash.h"
 
+#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -249,6 +250,9 @@ int main(int count, char **words)
     o.repeats = o.seed_given && o.seeds == 0 && o.seconds == 0;
     if (o.seeds == 0)
         o.seeds = o.seed_given ? 1 : 100;
+    /* Nodes and their checks allocate the same large blocks again and again. Page faults took a third of the time. */
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    mallopt(M_TRIM_THRESHOLD, 1 << 30);
     setvbuf(stdout, NULL, _IOLBF, 0);
     signal(SIGABRT, on_abort);
     struct sigaction sanitizer; /* its report says more */
