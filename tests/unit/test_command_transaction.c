@@ -35,6 +35,17 @@ CLIENT_TEST(watch_notices_a_key_that_comes_and_expires)
     assert_answer(p, "EXEC", "NOT_FOUND");
 }
 
+CLIENT_TEST(watch_ignores_the_fields_of_an_expired_key)
+{
+    struct pair *p = *state;
+    pair_start(p, 0);
+    assert_answer(p, "HSETEX h PX 200 FIELDS 1 f v\nPEXPIRE h 100", "1\n1");
+    p->now.wall_ms += 100;
+    assert_answer(p, "WATCH h\nMULTI\nPING", "OK\nOK\nQUEUED");
+    p->now.wall_ms += 100;
+    assert_answer(p, "EXEC", "1\n+PONG");
+}
+
 CLIENT_TEST(exec_promises_as_much_as_its_writes)
 {
     static const char *const transactions[] = {"MULTI\nSET a 1\nGET a", "MULTI\nGET a\nSET a 1"};

@@ -111,8 +111,9 @@ bool transaction_is_outdated(const struct transaction *t, const struct command_c
     uint8_t database;
     for (struct bytes rest = buffer_bytes(&t->watches); take_watch(&rest, &w);) {
         bool changed = awaited_has_changed(&w.watch, &database, &key);
-        changed = changed || w.deadline_ms <= call->now.wall_ms ||
-                  has_field_again(&w, call, database, key);
+        if (w.watch.existed) /* the fields of an expired key do not count */
+            changed = changed || w.deadline_ms <= call->now.wall_ms ||
+                      has_field_again(&w, call, database, key);
         if (call->session->is_sharded && !shards_have(call->clients, key))
             return true;
         if (changed || key_exists(call, database, key) != w.watch.existed)
