@@ -47,8 +47,10 @@ static void take_tags(struct sim *s, const struct sim_node *n, struct session *c
 void local_read(struct sim *s, struct sim_node *n)
 {
     const struct replica *r = &n->node->replica;
+    /* If an allocation for the undo log has failed, only the commit ends the wait: rule 5. */
     bool may_wait = outbox_is_full(&r->outbox) || store_is_removing(r->store) ||
-                    r->request.paused || s->allocator.fail_one_in != 0;
+                    r->request.paused || s->allocator.fail_one_in != 0 ||
+                    !store_can_rollback(r->store);
     struct session client;
     session_init(&client, &n->node->clients);
     local_send(s, n, &client, READ);
