@@ -406,12 +406,15 @@ static void history_linked(struct storage *s, int status, struct moment now)
 {
     struct history_state *h = s->history.state;
     size_t count;
+    s->history.link_error = status;
     if (status != 0) {
         history_warn(s, DISK_LINK, s->history.request.new_name, status);
         history_end_chain(s, now);
         h->retry_mono_ms = now.mono_ms + history_segment_ms(s);
         return;
     }
+    h->has_linked = true;
+    h->held_mono_ms = 0;
     buffer_append(&h->files, bytes_of(&h->requested, sizeof h->requested)); /* was reserved */
     struct history_file *files = history_files(h, &count);
     size_t i = count - 1;
@@ -527,6 +530,7 @@ void storage_history_tick(struct storage *s, struct moment now)
     if (h == NULL)
         return;
     s->history.is_due = true;
+    h->has_refused_write = h->has_refused_write && s->error != 0;
     history_note_stall(s, now);
     if (h->must_list && now.mono_ms - h->measured_mono_ms >= HISTORY_MEASURE_MS &&
         !s->history.request.busy && h->doomed == 0)

@@ -47,6 +47,10 @@ struct history_state {
     bool must_measure;
     bool probes_chain; /* the last DISK_MEASURE has looked for the current chain */
     bool was_removed; /* the file of the running DISK_REMOVE was also removed to make room */
+    bool has_linked; /* in this run */
+    bool is_room_vital; /* during storage_made_room() */
+    bool has_refused_write; /* of a client, since the disk last accepted writes */
+    uint64_t held_mono_ms; /* when failing links have first cost a snapshot; 0 = they have not */
     bool was_shortened;
     bool lacks_space; /* it was shortened, and has not covered half of its period since */
     bool must_list; /* `files` may lack some of earlier runs */
@@ -81,6 +85,9 @@ bool history_read_header(struct disk *d, const struct history_file *f,
 /* True if the data directory knows of a flush in this segment. */
 bool history_live_has_flush(const struct storage *s, uint64_t number);
 
+/* The same for any of its segments. */
+bool history_live_has_any_flush(const struct storage *s);
+
 /* Sets `has_flush` and `walked` of the listed files. Blocks: it reads the header of each segment. */
 void history_find_flushes(struct storage *s);
 
@@ -97,7 +104,8 @@ void history_note_oldest(struct storage *s);
 /* Decides what to remove, and if a base is due. Updates the numbers for INFO. No file may be doomed. */
 void history_review(struct storage *s, struct moment now);
 
-/* For a full disk: dooms the oldest span that takes space, but pinned files last. Returns false if there is none. */
+/* For a full disk: dooms the oldest span that takes space, but pinned files last, and only if the room is vital.
+ * Returns false if there is none. */
 bool history_give_way(struct storage *s);
 
 /* Forgets the next doomed file, and writes its path. */

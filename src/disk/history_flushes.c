@@ -38,11 +38,9 @@ void history_find_flushes(struct storage *s)
     }
 }
 
-/* Returns the number of the first segment with a flush that the history has not linked yet, or UINT64_MAX. */
-static uint64_t first_unlinked_flush(const struct storage *s, uint64_t chain)
+/* Returns the number of the first segment of the data directory with a flush, from `next` on, or UINT64_MAX. */
+static uint64_t first_live_flush(const struct storage *s, uint64_t next)
 {
-    const struct history_name *last = &history_last_file(s->history.state)->name;
-    uint64_t next = last->chain == chain ? last->number + !last->is_base : 0;
     size_t count;
     const struct storage_file *files = storage_files(s, &count);
     for (size_t i = 0; i < count; i++) {
@@ -51,6 +49,18 @@ static uint64_t first_unlinked_flush(const struct storage *s, uint64_t chain)
             return files[i].number;
     }
     return UINT64_MAX;
+}
+
+bool history_live_has_any_flush(const struct storage *s)
+{
+    return first_live_flush(s, 0) != UINT64_MAX;
+}
+
+/* Returns the number of the first segment with a flush that the history has not linked yet, or UINT64_MAX. */
+static uint64_t first_unlinked_flush(const struct storage *s, uint64_t chain)
+{
+    const struct history_name *last = &history_last_file(s->history.state)->name;
+    return first_live_flush(s, last->chain == chain ? last->number + !last->is_base : 0);
 }
 
 /* Returns the last segment whose flush needs the span that ends here. The next base has no state before the end of its walk. */

@@ -3,8 +3,8 @@
  * A span is a base with the segments up to the next base, or the beginning of a chain without one. The oldest span is
  * removed first. Files that the data directory still has take no space of their own, so no limit removes them.
  *
- * Pinned files (history_flushes.c) go only by their age, or for a write that has found the disk full. The limits of space
- * remove the files after them, which leaves a gap. */
+ * Pinned files (history_flushes.c) go only by their age, or for a write of data that has found the disk full. The limits of
+ * space remove the files after them, which leaves a gap. */
 #include "history.h"
 
 #include "kv/base/check.h"
@@ -190,10 +190,27 @@ static bool history_shorten(struct storage *s, bool spares_pinned)
     return true;
 }
 
+/* After files were lost, only the memory has the data, until a snapshot succeeds. */
 bool history_give_way(struct storage *s)
 {
+    bool is_vital = s->history.state->is_room_vital || s->lost.stage != STORAGE_WHOLE;
     history_pin(s);
-    return history_shorten(s, true) || history_shorten(s, false);
+    return history_shorten(s, true) || (is_vital && history_shorten(s, false));
+}
+
+/* A history that has never worked must not stop the snapshots. */
+int storage_history_objection(struct storage *s, struct moment now)
+{
+    struct history_state *h = s->history.state;
+    if (s->history.link_error == 0 || (!h->has_linked && buffer_size(&h->files) == 0) ||
+        s->lost.stage != STORAGE_WHOLE || !history_live_has_any_flush(s))
+        return 0;
+    if (h->held_mono_ms == 0)
+        h->held_mono_ms = now.mono_ms;
+    bool has_room = h->disk_bytes == 0 || h->free_bytes > store_live_bytes(s->replica->store) +
+                                                              2 * s->config.segment_bytes;
+    return has_room && now.mono_ms - h->held_mono_ms < s->config.history_ms ? s->history.link_error
+                                                                            : 0;
 }
 
 /* The base goes last, so that the segment after it never looks like the beginning of a chain. */

@@ -269,7 +269,7 @@ static int write_marked(struct storage *s, size_t ready, struct bytes mark)
     return storage_write_all(s, s->current.file, s->current.bytes + ready, mark);
 }
 
-static int write_batch(struct storage *s, struct moment now)
+static int try_batch(struct storage *s, struct moment now)
 {
     if (s->current.bytes >= s->current.limit) {
         int error = storage_rotate(s);
@@ -296,6 +296,14 @@ static int write_batch(struct storage *s, struct moment now)
     }
     vector_close(&c.vector);
     vector_close(&c.dropped);
+    return error;
+}
+
+static int write_batch(struct storage *s, struct moment now)
+{
+    int error = try_batch(s, now);
+    while (storage_history_yields(s, error))
+        error = try_batch(s, now);
     return error;
 }
 

@@ -142,9 +142,16 @@ static bool history_lacks_covered(const struct storage *s)
 
 static void publish_when_synced(struct storage *s, struct moment now)
 {
-    if (s->synced < s->snapshot.journal_needed)
+    if (s->synced < s->snapshot.journal_needed) {
         storage_begin_sync(s, now);
-    else if (!history_lacks_covered(s))
+        return;
+    }
+    if (history_lacks_covered(s))
+        return;
+    int error = storage_history_objection(s, now);
+    if (error != 0)
+        snapshot_abandon(s, error, now);
+    else
         dump_file_publish(&s->snapshot.dump);
 }
 

@@ -85,7 +85,7 @@ static void storage_go_on(struct storage *s, struct moment now)
     int error = storage_resume(s, now);
     if (s->fatal)
         s->error = error; /* without a notice: s->reason says why */
-    else if (error != 0 && error != -EINPROGRESS)
+    else if (error != 0 && error != -EINPROGRESS && !storage_history_yields(s, error))
         storage_note_outcome(s, error, now);
 }
 

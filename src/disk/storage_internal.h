@@ -119,6 +119,10 @@ void storage_history_tick(struct storage *s, struct moment now);
 void storage_history_step(struct storage *s, struct moment now);
 /* True if finished files wait for their links. */
 bool storage_history_has_links(const struct storage *s);
+/* Call it after a write of the journal. True if data waits for the full disk, and files have gone for it: then try again. */
+bool storage_history_yields(struct storage *s, int error);
+/* Returns the error of the links if a snapshot would remove the only copy of flushed keys. Otherwise 0. */
+int storage_history_objection(struct storage *s, struct moment now);
 /* True if this file must not be removed yet. */
 bool storage_history_awaits(const struct storage *s, const struct storage_file *f);
 /* Handles the end of a request. False if it belongs to another part. */

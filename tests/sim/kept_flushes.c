@@ -1,7 +1,9 @@
-/* Part of invariant 50: the files before a flush go only by their age, or because a write has found the disk full. */
+/* Part of invariant 50: the files before a flush go only by their age, or because the journal has found the disk full. */
 #include "keeping.h"
 
 #include "kv/disk/history_names.h"
+
+#include <errno.h>
 
 /* The node takes the time of a flush from a file, which can be a little older than the turn of the flush. */
 #define AGE_MARGIN_MS 500u
@@ -66,6 +68,8 @@ void kept_flushes_note(struct sim *s, struct sim_node *n)
         buffer_append(&h->flushes, bytes_of(&f, sizeof f));
         h->flushed_ms = s->now_ms;
     }
+    h->lacked_room |= n->disk.storage->lost.stage != STORAGE_WHOLE ||
+                      (current->file == NULL && n->disk.storage->write_error == -ENOSPC);
     h->deleting_flushes = flushes;
     h->position = current->start + current->bytes;
 }
@@ -75,7 +79,6 @@ void kept_flushes_check(struct sim *s, struct sim_node *n)
     struct sim_history *h = &n->history;
     const struct memory_disk *d = &n->disk.memory;
     uint64_t now_ms = sim_now(s, n).wall_ms;
-    bool was_full = d->times_full != h->times_full;
     size_t kept = 0;
     struct kept_flush *all = (void *)h->flushes.data;
     for (size_t i = 0; i < buffer_size(&h->flushes) / sizeof *all; i++) {
@@ -84,12 +87,12 @@ void kept_flushes_check(struct sim *s, struct sim_node *n)
         if (now_ms + AGE_MARGIN_MS >= f.wall_ms + n->disk.config.history_ms)
             continue;
         bool has_files = has_files_for(d, &f);
-        if (f.is_kept && !has_files && !was_full)
+        if (f.is_kept && !has_files && !h->lacked_room)
             sim_fail(s, 50, "%s has removed the history before its flush in segment %llu", n->name,
                      (unsigned long long)f.segment);
         f.is_kept = has_files;
         all[kept++] = f;
     }
     buffer_truncate(&h->flushes, kept * sizeof *all);
-    h->times_full = d->times_full;
+    h->lacked_room = false;
 }

@@ -146,6 +146,16 @@ static bool has_room_without_history(const struct sim_node *n)
     return memory_disk_used(d) - memory_disk_history_bytes(d) < d->dials.capacity_bytes;
 }
 
+/* A mark without records may leave the files before a flush where they are. */
+static void note_room(struct sim_node *n, bool is_journal_full)
+{
+    const struct storage *storage = n->disk.storage;
+    bool may_spare = storage->outbox->records == 0 &&
+                     (n->history.flushed_ms != 0 || storage->history.pinned_bytes != 0);
+    n->history.lacked_room |= is_journal_full;
+    n->history.is_crowded_out = is_journal_full && !may_spare && has_room_without_history(n);
+}
+
 /* Stands in for the disk's write(). A batch can take several calls, and a failed one is written again. */
 static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_t offset,
                               struct bytes bytes)
@@ -154,7 +164,8 @@ static int64_t write_and_note(struct disk *disk, struct disk_file *file, uint64_
     const struct storage_segment *current = &n->disk.storage->current;
     int64_t written = n->history.write(disk, file, offset, bytes);
     uint64_t position = current->start + current->bytes;
-    n->history.is_crowded_out = written == -ENOSPC && has_room_without_history(n);
+    if (file == current->file || file == n->disk.storage->next)
+        note_room(n, written == -ENOSPC);
     if (file == n->disk.storage->snapshot.dump.file && offset == 0)
         note_snapshot(n);
     if (file != current->file)

@@ -217,7 +217,7 @@ struct sim_history {
         flushed_ms; /* when a flush last deleted keys, or a start may have found one; 0 = never */
     uint32_t deleting_flushes; /* of the store, after the last turn */
     uint64_t position; /* of the end of the journal, after the last turn */
-    uint64_t times_full; /* of the disk, at the last check */
+    bool lacked_room; /* for data, since the last check */
 };
 
 struct sim_node {

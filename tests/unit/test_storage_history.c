@@ -441,10 +441,10 @@ TEST(storage_history_gives_up_a_flush_only_for_a_write_that_finds_the_disk_full)
     assert_int_equal(keys_before_flush(&t, 0), FLUSHED_KEYS);
     assert_int_equal(stored_told(&t, "may no longer undo a flush"), 0);
     t.disk.dials.capacity_bytes = memory_disk_used(&t.disk);
-    overwrite_for(&t, MINUTE_MS);
+    put_keys(&t, FLUSHED_KEYS);
     assert_int_equal(keys_before_flush(&t, 0), -1);
     assert_int_not_equal(stored_told(&t, "may no longer undo a flush"), 0);
-    assert_int_equal(t.storage->write_errors + t.storage->snapshots_failed, 0);
+    assert_int_equal(t.storage->write_errors, 0);
     stored_close(&t);
 }
 

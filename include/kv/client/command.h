@@ -287,6 +287,9 @@ bool command_refuse_endless_reply(struct command_call *call, const struct reply_
 /* If the disk accepts no writes, replies with an error and returns true. */
 bool command_refuse_unwritable(struct command_call *call);
 
+/* The same for a command that writes no data, so the history does not give way to it. */
+bool command_refuse_over_disk(struct command_call *call);
+
 /* If fewer peers are there than min-replicas-to-write demands, replies with an error and returns true. */
 bool command_refuse_few_replicas(struct command_call *call);
 

@@ -126,6 +126,10 @@
       "the history is much shorter than --history, because of --history-size or the disk's space", \
       "For lack of space, a rewind can go back less than half of `--history`. Raise "              \
       "`--history-size`, enlarge the disk, or lower `--history`.")                                 \
+    X(HISTORY_FAILS, WARNING, BOTH, "the-history-cannot-be-written",                               \
+      "The history cannot be written", "the history cannot be written ({detail})",                 \
+      "The disk says: {detail}. A rewind may lack the latest writes. Repair the folder `history` " \
+      "in the data directory, or set `--history 0`.")                                              \
     X(CERTIFICATE_EARLY, ERRORS, BOTH, "", "The certificate is not valid yet", "",                 \
       "Clients refuse to connect with TLS. Check the clock of this machine, and the dates in "     \
       "the file {path}.")                                                                          \

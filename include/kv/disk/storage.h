@@ -244,6 +244,7 @@ struct storage_history {
     uint64_t bytes; /* of the files that only the history has */
     uint64_t pinned_bytes; /* those of them that a flush needs */
     bool is_short; /* for lack of space, it covers less than half of config.history_ms */
+    int link_error; /* of the last link; 0 = it succeeded */
     /* If the history should have newer writes by now: Unix ms up to which it has all. Otherwise 0. */
     uint64_t stalled_ms;
 };
@@ -336,6 +337,12 @@ void storage_set_sync(struct storage *s, enum storage_sync sync);
 
 /* Makes the next tick sync all writes so far, whatever config.sync is. */
 void storage_sync_soon(struct storage *s);
+
+/* Call it when a client's write is refused. If the disk is full, the next try may take the room of pinned files. */
+void storage_note_refusal(struct storage *s);
+
+/* Like disk_made_room(), but pinned files go, too. Only for what the node cannot do without. */
+bool storage_made_room(struct storage *s, int error);
 
 /* Loads the files into the node, one step per call.
  *

@@ -7,6 +7,7 @@
 #include "kv/client/problems.h"
 #include "kv/data/cluster_records.h"
 #include "kv/data/replica.h"
+#include "kv/disk/storage.h"
 #include "kv/peer/mesh.h"
 #include "kv/peer/versions.h"
 
@@ -355,7 +356,7 @@ void command_refuse_busy(struct command_call *call)
         "written nothing");
 }
 
-bool command_refuse_unwritable(struct command_call *call)
+bool command_refuse_over_disk(struct command_call *call)
 {
     const char *error = clients_disk_error(call->clients);
     char known[160], reason[NODE_REASON_BYTES];
@@ -375,6 +376,13 @@ bool command_refuse_unwritable(struct command_call *call)
                       "%s; reads still work; writes resume when the disk is writable",
                       clients_state_reason(call->clients, reason));
     return true;
+}
+
+bool command_refuse_unwritable(struct command_call *call)
+{
+    if (clients_disk_error(call->clients) != NULL)
+        storage_note_refusal(call->clients->storage);
+    return command_refuse_over_disk(call);
 }
 
 bool command_refuse_few_replicas(struct command_call *call)

@@ -61,7 +61,7 @@ static bool dumps_are_under_way(const struct session *s)
 static bool refuse_snapshot(struct command_call *call)
 {
     if (call->clients->storage != NULL)
-        return command_refuse_unwritable(call);
+        return command_refuse_over_disk(call);
     reply_error(call->reply, "this node has no --data-dir: its data is in memory only");
     return true;
 }

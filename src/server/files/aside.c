@@ -115,7 +115,7 @@ static int aside_save(struct loop *l)
     if (directory < 0)
         return errno;
     int error = aside_publish(l, directory, name);
-    while (l->node->storage != NULL && disk_made_room(l->node->storage->disk, -error))
+    while (l->node->storage != NULL && storage_made_room(l->node->storage, -error))
         error = aside_publish(l, directory, name);
     close(directory);
     if (error == 0)

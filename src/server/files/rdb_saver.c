@@ -5,6 +5,7 @@
 #include "kv/client/shard_view.h"
 #include "kv/disk/storage.h"
 #include "kv/server/converter.h"
+#include "kv/server/file_disk.h"
 #include "kv/server/own_dump.h"
 
 #include <errno.h>
@@ -168,13 +169,24 @@ static void feed_backup(struct rdb_saver *s)
         end_feeding(s);
 }
 
+/* The temporary file of a save is in TMPDIR, if that is set. */
+static bool has_filled_other_disk(const struct rdb_saver *s, const struct storage *storage)
+{
+    const char *temporary = getenv("TMPDIR");
+    struct stat status;
+    return temporary != NULL && strstr(s->answer, "TMPDIR") != NULL &&
+           (stat(temporary, &status) != 0 ||
+            status.st_dev != container_of(storage->disk, struct file_disk, disk)->device);
+}
+
 /* If the disk was full, and the history has given way, the same save begins again. */
 static bool repeats_save(struct rdb_saver *s)
 {
     const struct storage *storage = s->host->loop->node->storage;
     bool is_full =
         strstr(s->answer, strerror(ENOSPC)) != NULL || strstr(s->answer, strerror(EDQUOT)) != NULL;
-    if (!is_full || storage == NULL || !disk_made_room(storage->disk, -ENOSPC))
+    if (!is_full || storage == NULL || has_filled_other_disk(s, storage) ||
+        !disk_made_room(storage->disk, -ENOSPC))
         return false;
     converter_processes.close(s->converter);
     s->converter = NULL;

@@ -267,6 +267,16 @@ static void check_offsite(struct diagnosis *g, const struct node *n)
         report(g, PROBLEM_OFFSITE_OLD, &(struct problem_details){.n = OFFSITE_OLD_S / 60});
 }
 
+static void check_history(struct diagnosis *g, const struct storage *s)
+{
+    int error = s->history.link_error;
+    if (s->history.is_short)
+        report(g, PROBLEM_HISTORY_SHORT, &(struct problem_details){0});
+    if (error != 0)
+        report(g, PROBLEM_HISTORY_FAILS,
+               &(struct problem_details){.detail = s->disk->error_text(s->disk, error)});
+}
+
 static void check_certificate(struct diagnosis *g, const struct loop *l)
 {
     uint64_t now_s = g->view.now.wall_ms / 1000, expires_s = tls_expiry_s(l->tls.clients);
@@ -318,8 +328,8 @@ void diagnosis_run(struct loop *l, enum problem_places place, problem_fn *take, 
         check_backups(&g, n);
     if (n->clients.offsite.is_on)
         check_offsite(&g, n);
-    if (n->storage != NULL && n->storage->history.is_short)
-        report(&g, PROBLEM_HISTORY_SHORT, &(struct problem_details){0});
+    if (n->storage != NULL)
+        check_history(&g, n->storage);
     check_certificate(&g, l);
     check_settings(&g, l);
 }

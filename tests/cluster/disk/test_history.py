@@ -167,12 +167,28 @@ def test_each_node_keeps_a_flush_of_the_leader_while_writes_shorten_the_history(
     eventually(lambda: [node.number("keys") for node in nodes] == [200] * 3, WITHIN_S, "the keys are back")
 
 
+def overwrite(node):
+    """Afterwards, only the history has the old values."""
+    node.write_many((f"k{i}", "small") for i in range(8 * 256))
+    snapshot(node)
+    eventually(lambda: node.number("history_bytes") > 7 << 20, WITHIN_S, "INFO counts the files")
+
+
+def node_with_flushed_data(kv, data):
+    node = ready(kv.node(data_dir=data, save=""))
+    assert node.cmd("SET", "first", "the-first-value") == "OK"
+    write_mib(node, 8)
+    flush(node)
+    write_mib(node, 2)
+    return node
+
+
 @pytest.mark.parametrize("need", ["write", "snapshot", "save", "start", "dump"])
 def test_the_history_gives_way_on_a_disk_that_fills_suddenly(disk, kv, need):
     data = disk / "data"
     node = ready(kv.node(data_dir=data, save=""))
     write_mib(node, 8)
-    flush(node)
+    (flush if need in ("write", "dump") else overwrite)(node)
     assert node.cmd("SET", "key", "value") == "OK"
     if need == "dump":
         assert node.cmd("SAVE") == "OK" and node.cmd("SET", "key", "later") == "OK"
@@ -195,10 +211,60 @@ def test_the_history_gives_way_on_a_disk_that_fills_suddenly(disk, kv, need):
     assert (data / "replaced-1").exists() == (need == "dump")
 
 
+def test_saves_and_snapshots_leave_flushed_data_on_a_full_disk(disk, kv):
+    node = node_with_flushed_data(kv, disk / "data")
+    fill(disk / "ballast")
+    assert node.cmd("SAVE") != "OK"
+    node.cmd("SNAPSHOT")
+    node.wait_log("No space left on device", WITHIN_S)
+    always(lambda: has_text(disk / "data/history", "the-first-value"), 1.5, "the data stays")
+    write_mib(node, 4)
+    assert node.number("disk_write_errors") == 0
+
+
+def test_a_start_on_a_full_disk_leaves_flushed_data_until_a_client_writes(disk, kv):
+    node = node_with_flushed_data(kv, disk / "data")
+    node.stop()
+    fill(disk / "ballast")
+    assert ready(node.start()).cmd("SAVE") != "OK"
+    always(lambda: has_text(disk / "data/history", "the-first-value"), 3, "the data stays")
+    eventually(lambda: node.cmd("SET", "later", "value") == "OK", WITHIN_S, "the write gets the room")
+
+
+def test_a_full_tmpdir_on_another_disk_costs_no_history(disk, kv, tmp_path):
+    node = ready(kv.node(data_dir=tmp_path / "data", save="", env={"TMPDIR": str(disk)}))
+    write_mib(node, 8)
+    overwrite(node)
+    files = kept(tmp_path / "data")
+    fill(disk / "ballast")
+    assert node.cmd("SAVE") != "OK" and "set TMPDIR" in node.log()
+    assert all(path.exists() for path in files)
+
+
+def test_flushed_data_waits_while_the_history_cannot_be_written(kv, tmp_path):
+    data = tmp_path / "data"
+    node = ready(kv.node(data_dir=data, history="1m"))
+    cli = Rewinder([node], tmp_path)
+    write_mib(node, 0.1)
+    snapshot(node)
+    (data / "history").rename(tmp_path / "moved")
+    (data / "history").touch()
+    assert node.cmd("SET", "first", "the-first-value") == "OK" and node.cmd("FLUSHALL") == "OK"
+    assert node.cmd("SNAPSHOT") == "OK"
+    eventually(lambda: node.number("snapshots_failed") == 1, WITHIN_S, "the snapshot gives up")
+    assert b"the history cannot be written" in cli.out("status")
+    (data / "history").unlink()
+    (tmp_path / "moved").rename(data / "history")
+    eventually(lambda: b"cannot be written" not in cli.out("status"), WITHIN_S, "links work again")
+    snapshot(node)
+    assert "OK" in cli.rewind("before-flush", "--yes")
+    assert node.cmd("GET", "first") == "the-first-value"
+
+
 def test_the_history_gives_way_to_a_periodic_backup(disk, kv):
     node = ready(kv.node(data_dir=disk / "data"))
     write_mib(node, 8)
-    flush(node)
+    overwrite(node)
     write_mib(node, 1)
     node.stop()
     node = ready(kv.node(data_dir=disk / "data", backup_dir=disk / "backups", backup_interval="1s"))
