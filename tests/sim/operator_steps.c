@@ -111,6 +111,7 @@ void operator_copy(struct sim *s, struct sim_node *n, const struct sim_node *of)
     sim_tell(s, "%s: gets a copy of the disk of %s", n->name, of->name);
     memory_disk_copy(&n->disk.memory, &of->disk.memory);
     memory_disk_crash(&n->disk.memory, MEMORY_KILL);
+    n->mixed.disk = of->mixed.disk;
     keeping_copied(s, n, of);
     checker_disk_void(s, n);
     leader_disk_void(s, n);
