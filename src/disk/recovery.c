@@ -290,8 +290,8 @@ static int go_on_writing(struct storage *s)
         position = r->damaged_position - r->damaged_offset; /* the whole segment is removed */
     else if (r->torn)
         position = r->damaged_position;
-    else if (!trusted)
-        position = r->position_max;
+    else if (!trusted) /* leaves a gap: the history may have a file that this run has not loaded */
+        position = r->position_max + 1;
     if (trusted && (vector_copy(&s->marked, &r->vector) != 0 ||
                     vector_copy(&s->marked_dropped, &r->dropped) != 0))
         return recovery_out_of_memory(s);
