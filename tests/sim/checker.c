@@ -379,6 +379,16 @@ static bool is_beaten_by_delete(const struct sim *s, uint32_t key, const struct 
     return false;
 }
 
+/* A comparison does not delete a value that has expired by the node's clock: it leaves this to the sweep. If the node's
+ * vector covers the tombstone, no peer would send it anyway. */
+static bool is_left_to_sweep(struct sim *s, const struct sim_node *n, uint32_t key,
+                             const struct seen *tombstone)
+{
+    struct record rec;
+    return look_up(s, n, key, &rec) && record_expired(&rec, sim_now(s, n).wall_ms) &&
+           vector_covers(&n->node->replica.vector, tombstone->origin, tombstone->stamp);
+}
+
 /* The node has dropped a tombstone. No member that it waits for may still need it. */
 static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
 {
@@ -424,7 +434,8 @@ static void check_drop(struct sim *s, const struct sim_node *n, uint32_t key)
         const struct seen *there = &c->views[i].now[key];
         /* The same record, still to expire there, will do so by itself. */
         bool same = there->stamp == was->stamp && there->origin == was->origin;
-        if (there->present && !there->tombstone && !same && seen_compare(there, was) < 0)
+        if (there->present && !there->tombstone && !same && seen_compare(there, was) < 0 &&
+            !is_left_to_sweep(s, m, key, was))
             sim_fail(s, 9, "%s dropped the tombstone of k%u, and %s still has the key", n->name,
                      key, m->name);
     }
