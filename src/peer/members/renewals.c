@@ -96,6 +96,9 @@ enum renewal renewals_unheard(const struct mesh *mesh, struct moment now,
         if (has_told_all && m->forgotten_ms == 0 && restarted != 0 &&
             vector_get(&m->agreed, restarted) == 0)
             awaits_third = true;
+        /* A member whose link has ended since the expiry can have such a renewal, too. */
+        if (!has_told_all && m->forgotten_ms == 0 && until >= after)
+            awaits_third = true;
         uint64_t *latest = m->forgotten_ms == 0 ? &last : &last_of_forgotten;
         if (until < after)
             *latest = stamp_greater(*latest, stamp_greater(until, contact));
