@@ -264,6 +264,33 @@ static bool may_be_hidden(const struct sim *s, uint32_t key, const struct part_w
     return false;
 }
 
+/* True if a SET, DEL or flush that is not newer than the share has ended an expiry of its key. */
+static bool has_lost_expiry(const struct sim *s, const struct part_write *share)
+{
+    uint64_t expiry = UINT64_MAX, end = 0;
+    for (uint32_t i = 0; i < s->parts->count; i++) {
+        const struct part_write *x = &s->parts->list[i];
+        if (x->key == share->key && x->expires_ms != 0 && x->since < expiry)
+            expiry = x->since;
+        if ((x->key == share->key || x->key == KEY_ALL) && x->kind == RECORD_KEY &&
+            x->since <= share->since)
+            end = stamp_greater(end, x->since);
+    }
+    return expiry < end;
+}
+
+/* An odd `since` marks a share that belongs to an older expiry. If a delete ends this expiry, a node writes a tombstone
+ * for the share: see orphans.h. */
+static bool is_deleted_orphan(const struct sim *s, const struct part_write *share)
+{
+    for (uint32_t i = 0; i < s->parts->count && share->since % 2 != 0; i++) {
+        const struct part_write *x = &s->parts->list[i];
+        if (x->tombstone && x->identity == share->identity && part_writes_compare(x, share) >= 0)
+            return has_lost_expiry(s, share);
+    }
+    return false;
+}
+
 struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, uint32_t key,
                                uint64_t part)
 {
@@ -295,7 +322,7 @@ struct shown part_writes_shown(const struct sim *s, const struct sim_node *n, ui
             continue;
         is.most += x->number;
         is.may_exist = true;
-        if (covers(n, x) && x->since >= sure_life) {
+        if (covers(n, x) && x->since >= sure_life && !is_deleted_orphan(s, x)) {
             is.least += x->number;
             is.exists = true;
         }
