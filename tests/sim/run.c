@@ -81,7 +81,7 @@ static bool is_silent(struct sim *s)
     return records_received(s) == before;
 }
 
-/* Counts the parts that no vector covers, in keys with an expiry. */
+/* Counts the parts that no vector covers, and that have a deadline or are in a key with an expiry. */
 static uint64_t uncovered_expiring_parts(struct sim *s)
 {
     uint64_t count = 0;
@@ -97,15 +97,17 @@ static uint64_t uncovered_expiring_parts(struct sim *s)
         while (store_pass_next(&c, &work, UINT32_MAX, &rec)) {
             count += rec.kind != RECORD_KEY && rec.kind != RECORD_EXPIRY && !rec.tombstone &&
                      !vector_covers(&r->vector, rec.origin, rec.stamp) &&
-                     store_find_expiry(r->store, &rec, &x) && x.expires_ms != 0;
+                     (rec.expires_ms != 0 ||
+                      (store_find_expiry(r->store, &rec, &x) && x.expires_ms != 0));
         }
         store_cursor_close(&c);
     }
     return count;
 }
 
-/* A node deletes the uncovered parts of an expired key by tombstones (orphans.h), however late the key expires. So the
- * second try is repeated as long as such parts become fewer. */
+/* A node deletes the uncovered parts of an expired key by tombstones (orphans.h), however late the key expires. It frees
+ * an uncovered field only --forget-after past its deadline. So the second try is repeated as long as such parts
+ * become fewer. */
 static bool falls_silent(struct sim *s)
 {
     if (is_silent(s))
@@ -115,7 +117,7 @@ static bool falls_silent(struct sim *s)
         uint64_t left = uncovered_expiring_parts(s);
         if (left >= before)
             return false;
-        sim_tell(s, "uncovered parts of keys with an expiry: %llu of %llu are left",
+        sim_tell(s, "uncovered parts that will expire: %llu of %llu are left",
                  (unsigned long long)left, (unsigned long long)before);
         before = left;
     }
