@@ -395,13 +395,10 @@ def test_only_a_key_of_the_leader_port_keeps_a_backup_from_starting_its_cluster(
     for node in cluster:
         node.stop()
     (cluster[2].options["data_dir"] / "all.backup").write_bytes(backup_of(source))
-    if has_key:
-        assert "but the node has data" in kv.run(*cluster[2].arguments()).stderr
-        return
     for node in cluster:
         node.start()
-    eventually(lambda: all(node.number("keys") == 100 for node in cluster), 30, "the keys are back")
-    assert "not loaded" not in cluster[2].log()
+    eventually(lambda: all(node.number("keys") == (1 if has_key else 100) for node in cluster), 30, "the keys are back")
+    assert ("not loaded" in cluster[2].log()) == has_key
 
 
 @pytest.mark.parametrize("how", GIVEN)
