@@ -34,7 +34,7 @@ confirm() {
         KEYS="$(program --export <"$SOURCE" | sed -E '/^\{"library/d; s/,"[a-z0-9_]+":.*//' | uniq | wc -l) keys"
     [[ $FILE != - && -t 0 ]] ||
         misused "restore writes $KEYS over what the cluster holds now; --yes says that it may"
-    read -r -p "Write $KEYS over what the cluster holds now, by way of $NODE? [y/N] " answer
+    prompt "Write $KEYS over what the cluster holds now, by way of $NODE? [y/N] "
     [[ ${answer,,} == y || ${answer,,} == yes ]] || die 1 "nothing was written"
 }
 

@@ -457,10 +457,10 @@ ask_to_rewind() {
     [[ -t 0 ]] || misused "rewind writes over what the cluster holds now; --yes says that it may"
     say "The present data is saved first. If you can, stop your applications now. $WRITERS"
     if [[ ${SUMMARY[shrinks]} == 1 && -z $FORCE ]]; then
-        read -r -p "This deletes keys (${SUMMARY[deleted]}), and leaves almost none. To go on, type delete: " answer
+        prompt "This deletes keys (${SUMMARY[deleted]}), and leaves almost none. To go on, type delete: "
         [[ $answer == delete ]] && FORCE=yes
     else
-        read -r -p "Rewind? [y/N] " answer
+        prompt "Rewind? [y/N] "
         [[ ${answer,,} == y || ${answer,,} == yes ]]
     fi || exit 1
 }

@@ -161,7 +161,7 @@ confirm_shards() {
     [[ " ${FILES[*]} " != *' - '* && $FILE != - && -t 0 ]] ||
         misused "restore writes the keys of ${FILES[*]} over what $whose now; --yes says that it may"
     route restore "${ADDR[$NODE]}" --try "${ROUTE_OPTIONS[@]}" ${SKIP:+"$SKIP"} -- "${PAIRS[@]}" || exit
-    read -r -p "Write the keys of ${FILES[*]} over what $whose now? [y/N] " answer
+    prompt "Write the keys of ${FILES[*]} over what $whose now? [y/N] "
     [[ ${answer,,} == y || ${answer,,} == yes ]] || die 1 "nothing was written"
 }
 

@@ -40,6 +40,15 @@ parse_file() { # COMMAND [ARGUMENT…]: sets FILE, YES, SKIP and FOR
         misused "$command takes a file, not an address; only import reads a running Redis"
 }
 
+# Bash misses a Ctrl-C that comes just before `read` blocks. So each read is short, and the trap runs between two.
+prompt() { # QUESTION: sets `answer` to the line that the user types
+    local typed
+    answer=''
+    printf '%s' "$1" >&2
+    until read -r -t 0.2 typed || (($? <= 128)); do answer+=$typed; done
+    answer+=$typed
+}
+
 reaches_majority() { # the node whose fields are in INFO. Before 0.5.0, it does not say so itself
     [[ ${INFO[reaches_majority]:-$((2 * INFO[peers_linked] >= INFO[peers_expected]))} == 1 ]]
 }
